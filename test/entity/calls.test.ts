@@ -257,12 +257,22 @@ describe('concurrency', () => {
     expect(await cart.ask.items()).toEqual(['a']);
   });
 
+  it('drops no tell that waits for a long time', async () => {
+    const { system } = await start(ALL);
+    const cart = system.entity(Cart, 'ann');
+    for (const item of range(700)) cart.tell.addSlowly(`${item}`);
+    await system.advance(70_000);
+    expect(await cart.ask.items()).toHaveLength(700);
+  });
+
   it('limits the pending calls of a thread, and room() waits until they are answered', async () => {
     const { system } = await start(ALL);
     const session = system.entity(Session, 'ann');
     for (let sent = 0; sent < 65_536; sent++) session.tell.hit();
     expect(() => session.tell.hit()).toThrow(expect.objectContaining(withCode('TROUPE_MAILBOX_FULL')));
+    const other = system.entity(Session, 'bob').ask.hit();
     await session.room();
+    expect(await other).toBe(1);
     expect(await session.ask.hit()).toBe(65_537);
   });
 });
@@ -277,6 +287,30 @@ describe('request ids', () => {
     const again = (await start(ALL, { disk })).system.entity(Cart, 'ann');
     for (const id of range(63)) await again.ask.items(undefined, { requestId: `${id}` });
     expect([await again.ask.add('a', once), await again.ask.items()]).toEqual([1, ['a', 'b']]);
+  });
+
+  it('keeps the ids of handlers apart, and remembers them after an erase', async () => {
+    const { system, entities } = await start(ALL);
+    const cart = system.entity(Cart, 'ann');
+    const once = { requestId: 'order-1' };
+    await cart.ask.add('a', once);
+    await cart.ask.erase(undefined, once);
+    await system.advance(2_000);
+    expect(await Array.fromAsync(entities.keys(Cart))).toEqual([]);
+    await Promise.all([cart.ask.add('b'), cart.ask.erase(undefined, once), cart.ask.add('a', once)]);
+    expect(await cart.ask.items()).toEqual(['b']);
+  });
+
+  it('applies a burst of retries once, although new calls overtake it', async () => {
+    const { system, disk } = await start(ALL);
+    const counter = system.entity(Counter, 'a');
+    const burst = (prefix: string) => range(1_100).map((id) => counter.ask.add(1, { requestId: prefix + id }));
+    disk.nextSave = (changes) => disk.inner.save(changes).then(() => Promise.reject(new Error('timeout')));
+    await Promise.allSettled(burst('old'));
+    await system.advance(500);
+    await Promise.all(burst('new'));
+    await Promise.all(burst('old'));
+    expect(await counter.ask.get()).toBe(2_200);
   });
 
   it('discards old replies that do not fit, but never applies their calls again', async () => {
@@ -338,6 +372,16 @@ describe('failures of the store', () => {
     await system.entity(Cart, 'ann').ask.add('b');
     await expect(stale.ask.add('c')).rejects.toMatchObject(withCode('TROUPE_ENTITY_OUTCOME_UNKNOWN'));
     expect(await old.after(100, stale.ask.items())).toEqual(['a', 'b']);
+  });
+
+  it('does not answer from memory after another system has used the store', async () => {
+    const old = await start(ALL);
+    for (const key of 'ab') await old.system.entity(Counter, key).ask.add(1);
+    const { system } = await start(ALL, { disk: old.disk });
+    for (const key of 'ab') await system.entity(Counter, key).ask.add(1);
+    await expect(old.system.entity(Counter, 'a').ask.get()).rejects.toMatchObject({ kind: 'outcome-unknown' });
+    await old.system.settle();
+    expect(await Promise.all([...'ab'].map((key) => old.system.entity(Counter, key).ask.get()))).toEqual([2, 2]);
   });
 
   it('can be started again after the store was down', async () => {

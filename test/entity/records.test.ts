@@ -29,6 +29,8 @@ const split = ({ name }: { name: string }, version: number) => ({ names: [...nam
 
 const RECORD =
   '9601a45573657201c41381a46e616d65ac416461204c6f76656c6163659196a56772656574a56772656574cb4278cc251f7e8000cdea6000c406a568656c6c6f9192a27231c4010c';
+/** The same record with the handler and the time of its request, which earlier releases ignore. */
+const CURRENT = `${RECORD.replace('9192a27231', '9194a27231')}a672656e616d65cb4278cc251f400000`;
 const ADA = { type: 'User', key: 'ada' };
 const stored = async (disk: Disk) => Buffer.from((await disk.load([ADA]))[0] ?? []).toString('hex');
 const UNREADABLE = { code: 'TROUPE_ENTITY_UNREADABLE' };
@@ -43,7 +45,7 @@ describe('the stored format', () => {
   it('writes the pinned record', async () => {
     const { system, disk } = await start([First]);
     await system.entity(First, 'ada').ask.rename('Ada Lovelace', { requestId: 'r1' });
-    expect(await stored(disk)).toBe(RECORD);
+    expect(await stored(disk)).toBe(CURRENT);
   });
 
   it('reads the state, request id and reminder of the pinned record', async () => {
@@ -57,7 +59,7 @@ describe('the stored format', () => {
   });
 
   it.each([
-    ['a newer format', `9602${RECORD.slice(4)}`],
+    ['a newer format', `9603${RECORD.slice(4)}`],
     ['a truncated record', RECORD.slice(0, 40)],
     ['another value', 'c0'],
   ])('reports %s, and does not overwrite it', async (_, hex) => {

@@ -1,6 +1,6 @@
 /** Tests reminders under virtual time. */
 
-import { defineEntity, type ReminderOptions } from 'troupe/entity';
+import { type CronSchedule, defineEntity, type ReminderOptions } from 'troupe/entity';
 import { expect, it } from 'vitest';
 import { start } from './fixtures/kit.ts';
 
@@ -13,7 +13,8 @@ const Alarm = defineEntity(import.meta, 'Alarm', {
   idle: 500,
   readOnly: ['rings'],
   on: {
-    set: (_state, [kind, delay, options]: [string, number, ReminderOptions?], ctx) => ctx.remind(kind, delay, options),
+    set: (_state, [kind, delay, options]: [string, number | CronSchedule, ReminderOptions?], ctx) =>
+      ctx.remind(kind, delay, options),
     setAndFail(_state, delay: number, ctx) {
       ctx.remind('ring', delay);
       throw new Error('failed');
@@ -22,7 +23,7 @@ const Alarm = defineEntity(import.meta, 'Alarm', {
     erase: (_state, _none: undefined, ctx) => ctx.erase(),
     ring: (state, payload: unknown, ctx) => void state.rings.push([ctx.now() - EPOCH, payload]),
     flaky(state, _none: undefined, ctx) {
-      state.rings.push([ctx.now() - EPOCH, 'flaky']);
+      state.rings.push([ctx.now() - EPOCH, `attempt ${ctx.reminder?.attempt}`]);
       if (calls.attempts.push(ctx.now() - EPOCH) <= calls.failures) throw new Error('not yet');
     },
     async slow(state, _none: undefined, ctx) {
@@ -31,6 +32,8 @@ const Alarm = defineEntity(import.meta, 'Alarm', {
       calls.running--;
       state.rings.push([0, 'slow']);
     },
+    stall: (_state, _none: undefined, ctx) => ctx.sleep(30_000),
+    list: (_state, _none: undefined, ctx) => ctx.reminders(),
     rings: (state) => state.rings,
   },
 });
@@ -83,7 +86,7 @@ it('retries a reminder whose handler throws, with backoff', async () => {
   Object.assign(calls, { attempts: [], failures: 3 });
   await ref.ask.set(['flaky', 100]);
   await system.advance(60_000);
-  expect([calls.attempts, await ref.ask.rings()]).toEqual([[100, 1_100, 3_100, 7_100], [[7_100, 'flaky']]]);
+  expect([calls.attempts, await ref.ask.rings()]).toEqual([[100, 1_100, 3_100, 7_100], [[7_100, 'attempt 4']]]);
 });
 
 it('fires a reminder once although the store is down when it is due', async () => {
@@ -118,6 +121,51 @@ it('cluster-9: wakes a bounded number of entities concurrently after downtime, a
   expect([calls.runningMax, new Set(rings.map(({ length }) => length))]).toEqual([64, new Set([1])]);
 });
 
+it('keeps the schedule of a periodic reminder after a retry', async () => {
+  const { system, ref } = await alarm();
+  Object.assign(calls, { attempts: [], failures: 2 });
+  await ref.ask.set(['flaky', 10_000, { every: 10_000 }]);
+  await system.advance(35_000);
+  expect((await ref.ask.rings()).join(' ')).toBe('13000,attempt 3 20000,attempt 1 30000,attempt 1');
+});
+
+it('follows a cron expression across a change to summer time, and lists it', async () => {
+  const { system, ref } = await alarm({ startAt: Date.UTC(2024, 2, 30) - EPOCH });
+  const schedule = { cron: '0 9 * * *', timeZone: 'Europe/Berlin' };
+  await ref.ask.set(['ring', schedule, { payload: 1 }]);
+  await system.advance(2 * 86_400_000);
+  expect((await ref.ask.rings()).map(([at]) => at + EPOCH)).toEqual([
+    Date.UTC(2024, 2, 30, 8),
+    Date.UTC(2024, 2, 31, 7),
+  ]);
+  const dueAt = Date.UTC(2024, 3, 1, 7);
+  expect(await ref.ask.list()).toEqual([
+    { name: 'ring', kind: 'ring', payload: 1, dueAt, scheduledAt: dueAt, attempt: 1, ...schedule },
+  ]);
+});
+
+it('fires on time beside slow reminders', async () => {
+  const { system, ref } = await alarm();
+  await Promise.all(Array.from({ length: 200 }, (_, key) => system.entity(Alarm, `${key}`).ask.set(['stall', 0])));
+  await ref.ask.set(['ring', 1_000]);
+  await system.advance(1_000);
+  expect(await ref.ask.rings()).toEqual([[1_000, undefined]]);
+});
+
+it('backs off the reminders of a definition that is not listed, and fires them when it returns', async () => {
+  const first = await alarm();
+  await first.ref.ask.set(['ring', 100]);
+  await first.stop();
+  const { disk } = first;
+  const without = await start([Volatile], { disk });
+  await without.system.advance(600_000);
+  expect([disk.saves.length < 12, without.system.logs.length]).toEqual([true, 1]);
+  await without.stop();
+  const { system, ref } = await alarm({ disk, startAt: 600_000 });
+  await system.advance(600_000);
+  expect(await ref.ask.rings()).toHaveLength(1);
+});
+
 it('rejects an invalid reminder', async () => {
   const { system, ref, disk } = await alarm();
   const invalid: Parameters<typeof ref.ask.set>[0][] = [
@@ -125,6 +173,9 @@ it('rejects an invalid reminder', async () => {
     ['rings', 1],
     ['ring', Number.NaN],
     ['ring', 1, { every: 0 }],
+    ['ring', { cron: 'often' }],
+    ['ring', { cron: '0 0 30 2 *' }],
+    ['ring', { cron: '* * * * *', timeZone: 'Mars/Olympus' }],
     ['ring', 1, { name: 'x'.repeat(129) }],
   ];
   for (const call of invalid) await expect(ref.ask.set(call)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });

@@ -144,8 +144,12 @@ export class Kernel {
   isStandingIn = false;
   /** An async handler has run on this node, so any later call may come from an actor's async scope. */
   hasCarried = false;
-  /** Consulted when code outside any actor sends a tell. If it returns a function, that function defers the send. */
-  outputGate: (() => ((send: () => void) => void) | undefined) | undefined = undefined;
+  /**
+   * Consulted when code outside any actor sends a message. If it returns a function, that function defers a tell. If the
+   * function is marked `isRevoked`, an ask is rejected.
+   */
+  outputGate: (() => (((send: () => void) => void) & { readonly isRevoked?: boolean }) | undefined) | undefined =
+    undefined;
   declare private readonly copier: Copier;
   private readonly extensions = new Map<Extension<object>, object>();
 

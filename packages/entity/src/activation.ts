@@ -1,80 +1,108 @@
 /**
- * One entity in memory. It runs calls one at a time on a working state, and keeps the encoded image that the last
- * successful handler left. Handlers do not wait for saves: only their replies and sends do, in `outbox`.
+ * One entity in memory. It runs handlers one at a time on a working state, and commits each that succeeds to its
+ * `Contents`. Handlers do not wait for saves: only their replies and sends do, in `outputs`.
  */
 
 import { actorError, type Context } from '@troupe/actors';
-import type { BareKernel } from '@troupe/actors/host';
-import { CallContext } from './context.ts';
+import { type ActorLogger, actorLogger, type BareKernel } from '@troupe/actors/host';
+import { CallContext } from './call-context.ts';
+import { Collection, type StoredItems } from './collection.ts';
+import { Contents } from './contents.ts';
+import type { Deadlocks } from './deadlocks.ts';
 import type { EntityType, Handler } from './define-entity.ts';
-import { entityError, nameOf } from './errors.ts';
-import { gates, OutputGate } from './output-gate.ts';
-import { type Answer, Outcome } from './protocol.ts';
-import { decodeRecord, decodeValue, encodeValue, type Image, mustFit, type Reminder } from './record.ts';
-import { afterFailure, afterFiring, firstDue } from './reminders.ts';
-import { answerAgain, remember } from './requests.ts';
+import type { EntityStreams } from './entity-streams.ts';
+import { entityError, moved, nameOf } from './errors.ts';
+import { Inbox } from './inbox.ts';
+import type { Invoker, Running } from './invoker.ts';
+import { LiveParts } from './live-parts.ts';
+import { Outbox } from './outbox.ts';
+import { OutputGate } from './output-gate.ts';
+import { type Answer, type Command, Outcome } from './protocol.ts';
+import type { Reminder } from './record.ts';
+import { encodeReply } from './requests.ts';
+import { decodeValue, encodeValue, type RefResolver } from './values.ts';
+import { WakeUps } from './wake-ups.ts';
+import { job, type Output, type Work, WorkQueue } from './work.ts';
 
 const NONE: readonly never[] = [];
-
-/** A call that has arrived. */
-export interface Work {
-  readonly kind: string | null;
-  readonly payload: unknown;
-  readonly requestId: string | undefined;
-  /** Whether the caller has stopped waiting. */
-  isCancelled(): boolean;
-  answer(answer: Answer): void;
-}
-
-/** A call whose handler has finished. */
-export interface Output {
-  readonly work: Work;
-  readonly answer: Answer;
-  readonly sends: readonly (() => void)[];
-}
 
 /** What an activation needs from its node. */
 export interface Surroundings {
   readonly kernel: BareKernel;
   readonly context: Context | undefined;
-  /** Called when the activation has added to its outbox. */
+  readonly refs: RefResolver;
+  readonly invoker: Invoker;
+  readonly streams: EntityStreams;
+  readonly deadlocks: Deadlocks;
+  /** Called when the activation has an output or a change. */
   onOutput(activation: Activation): void;
-  /** Opens a stream, and returns its id. */
-  openStream(activation: Activation, handler: Handler, payload: unknown): number;
+  /** Saves the activation soon, unless another change saves it first. */
+  saveLater(activation: Activation): void;
+  /** Calls `run` in a later microtask, outside any handler. */
+  schedule(activation: Activation): void;
+  /** Returns a number that is greater than all earlier ones. */
+  nextSerial(): number;
+  /** Returns the wall-clock time since which only this incarnation of the node has served a shard. */
+  servedSince(shard: number): number;
+  /** Returns undefined if the store has no collections. */
+  itemsOf(activation: Activation): StoredItems | undefined;
+  /** Resolves with those of the senders whose stored outbox has no message for `receiver`. Never rejects. */
+  findDone(senders: readonly string[], receiver: string): Promise<readonly string[]>;
+}
+
+/** Code that may change the entity. */
+export interface Step {
+  readonly kind: string;
+  /** Whether it handles a reliable message, which no caller waits for. */
+  readonly isMessage?: boolean;
+  /** The reminder that fires, and the reminders that remain if it succeeds. */
+  readonly reminder?: Reminder;
+  readonly reminders?: readonly Reminder[];
+  run(state: unknown, ctx: CallContext): unknown;
+  /** Called after the commit or the rollback, in the same save. Its result replaces the handler's. */
+  finish?(answer: Answer): Answer;
 }
 
 export class Activation {
+  readonly surroundings: Surroundings;
   readonly type: EntityType;
   readonly key: string;
+  /** `type/key`. */
+  readonly id: string;
   readonly shard: number;
   readonly epoch: number;
-  /** The result of the handlers that have finished. Undefined until the entity is loaded. */
-  image: Image | undefined = undefined;
-  /** The last image that is known to be durable. */
-  saved: Image | undefined = undefined;
-  /** Whether `image` is a fresh state after an erase, so that the record must be deleted. */
-  isErased = false;
-  outbox: Output[] = [];
+  readonly contents: Contents = new Contents(this);
+  outputs: Output[] = [];
   /** The calls that `run` has not seen yet. */
   arrived: Work[] = [];
-  /** The calls whose handlers are awaiting. */
-  awaiting: Work[] = [];
+  /** The handlers that are awaiting. */
+  readonly awaiting: Running[] = [];
+  /** The gate of the handler that has the working state. */
+  writer: OutputGate | undefined = undefined;
+  /** Set when the record has been loaded and the `activated` hook has finished. */
+  isStarted = false;
   isSaving = false;
   /** Set when the entity must start no further handler. */
   isClosed = false;
-  /** For each open stream, the function that wakes it after a save. */
-  streams: Set<() => void> | undefined = undefined;
+  /** Set when the entity has left memory. It then saves nothing. */
+  isRemoved = false;
   usedAt = 0;
-  readonly surroundings: Surroundings;
+  /** Whether the next handler first checks that no other code has changed the working state. */
+  checksState = false;
+  /** The streams, background work and resources. */
+  live: LiveParts | undefined = undefined;
   private state: unknown = undefined;
-  private isWriting = false;
-  /** The writes that wait for the running one. `next` is in reverse order, and `later` follows it. */
-  private blocked: { next: Work[]; later: Work[] } | undefined = undefined;
+  /** The work that waits for the running handler. */
+  private queue: WorkQueue | undefined = undefined;
+  private wakeUps: WakeUps | undefined = undefined;
+  /** Set while a counted attempt is being saved or is running. `waiting` is the work that waits for the save. */
+  private attempt: { readonly undo: () => void; waiting: Work | undefined } | undefined = undefined;
 
-  constructor(surroundings: Surroundings, type: EntityType, key: string, shard: number, epoch: number) {
+  constructor(surroundings: Surroundings, type: EntityType, key: string, id: string, shard: number, epoch: number) {
     this.surroundings = surroundings;
     this.type = type;
     this.key = key;
+    this.id = id;
     this.shard = shard;
     this.epoch = epoch;
   }
@@ -83,194 +111,298 @@ export class Activation {
     return this.surroundings.kernel;
   }
 
-  /** Whether every call that started has been answered. */
+  get log(): ActorLogger {
+    return actorLogger(this.kernel.host.log, { entity: this.type.name, key: this.key });
+  }
+
+  get liveParts(): LiveParts {
+    return (this.live ??= new LiveParts(this));
+  }
+
+  /** Whether every call that started has been answered, and every change saved. */
   get isSettled(): boolean {
-    return this.awaiting.length === 0 && this.outbox.length === 0 && !this.isSaving;
+    return this.awaiting.length === 0 && this.outputs.length === 0 && !this.isSaving;
   }
 
   /** Whether the entity can be passivated. */
   get isIdle(): boolean {
-    return this.arrived.length === 0 && this.isSettled && this.streams === undefined;
+    const isBusy = this.live?.isBusy || this.contents.outbox?.isSending;
+    return this.arrived.length === 0 && this.queue === undefined && this.isSettled && !isBusy;
   }
 
-  /** Removes and returns the calls that have not started, in order. */
-  takeUnstarted(): Work[] {
-    const { next = [], later = [] } = this.blocked ?? {};
-    this.blocked = undefined;
-    return [...next.reverse(), ...later, ...this.arrived.splice(0)];
+  now(): number {
+    return Math.floor(this.kernel.host.clock.wall());
   }
 
-  /** @throws TROUPE_ENTITY_UNREADABLE, or the error of `init` */
-  load(record: Uint8Array | undefined): void {
-    this.saved = this.image = record === undefined ? this.fresh() : this.restored(record);
+  decode(bytes: Uint8Array): unknown {
+    return decodeValue(bytes, this.surroundings.refs);
   }
 
-  /** Starts the calls that can run now. */
-  run(): void {
-    if (this.image === undefined || this.isClosed) return;
-    while (this.blocked !== undefined && !this.isWriting) {
-      const { blocked } = this;
-      if (blocked.next.length === 0) blocked.next = blocked.later.splice(0).reverse();
-      const work = blocked.next.pop();
-      if (work === undefined) this.blocked = undefined;
-      else this.start(work);
-    }
-    for (const work of this.arrived.splice(0)) this.start(work);
-  }
-
-  private start(work: Work): void {
-    if (work.isCancelled()) return;
-    const handler = work.kind === null ? undefined : this.type.handlers.get(work.kind);
-    if (handler !== undefined && handler.mode !== 'write') this.read(work, handler);
-    else if (this.isWriting) (this.blocked ??= { next: [], later: [] }).later.push(work);
-    else if (work.kind === null) this.fireReminder(work);
-    else this.write(work, work.kind, work.payload, undefined);
-  }
-
-  private fresh(): Image {
-    const state = encodeValue('state', this.type.init(this.key));
-    // Decoding gives a copy, in case `init` returned an object that other entities share.
-    this.state = decodeValue(state);
-    return { state, reminders: NONE, requests: NONE };
-  }
-
-  private restored(record: Uint8Array): Image {
-    const { name, version, migrate } = this.type;
-    try {
-      const { version: stored, ...image } = decodeRecord(name, record);
-      if (stored > version || (stored < version && migrate === undefined))
-        throw new Error(
-          `Its state has version ${stored}, but the definition has version ${version}${stored < version ? ' and no migrate function' : ''}.`,
-        );
-      this.state = decodeValue(image.state);
-      if (stored < version) this.state = decodeValue(encodeValue('state', migrate?.(this.state, stored)));
-      // Encode it again, so that an unchanged state compares equal.
-      return { ...image, state: encodeValue('state', this.state) };
-    } catch (cause) {
-      const message = `Cannot load ${nameOf(name, this.key)}, and its record was not changed: ${(cause as Error)?.message ?? cause}`;
-      throw entityError('TROUPE_ENTITY_UNREADABLE', message, { type: name, key: this.key }, cause);
-    }
-  }
-
-  private read(work: Work, handler: Handler): void {
-    const gate = new OutputGate();
-    const { state } = this.image as Image;
-    const run =
-      handler.mode === 'stream'
-        ? () => this.surroundings.openStream(this, handler, work.payload)
-        : () => handler.run(decodeValue(state), work.payload, new CallContext(this, { gate }));
-    this.invoke(
-      work,
-      gate,
-      run,
-      (value) => this.kernel.copy(value, 'reply'),
-      () => {},
-    );
-  }
-
-  private fireReminder(work: Work): void {
-    const reminder = firstDue((this.image as Image).reminders, this.now());
-    if (reminder === undefined) this.output(work, [Outcome.Value, false], NONE);
-    else this.write(work, reminder[1], undefined, reminder);
-  }
-
-  private write(work: Work, kind: string, payload: unknown, reminder: Reminder | undefined): void {
-    const before = this.image as Image;
-    const { requestId } = work;
-    const known = requestId === undefined ? undefined : before.requests.find(([id]) => id === requestId);
-    if (known !== undefined) return this.output(work, answerAgain(known, this), NONE);
-    const gate = new OutputGate();
-    const reminders = reminder === undefined ? before.reminders : afterFiring(before.reminders, reminder, this.now());
-    const ctx = new CallContext(this, { gate, reminders });
-    const run = (): unknown => this.handlerOf(kind).run(this.state, reminder ? decodeValue(reminder[5]) : payload, ctx);
-    const commit = (value: unknown): unknown => {
-      const reply = reminder === undefined ? this.kernel.copy(value, 'reply') : true;
-      const after = ctx.isErased ? this.fresh() : this.changed(before, ctx, requestId, value);
-      if (after !== before) this.isErased = ctx.isErased;
-      this.image = after;
-      this.isWriting = false;
-      return reply;
-    };
-    const rollBack = (err: unknown): void => {
-      this.state = decodeValue(before.state);
-      this.isWriting = false;
-      if (reminder === undefined) return;
-      ctx.log.warn({ reminder: reminder[0], err }, 'a reminder failed, and will be retried');
-      this.image = { ...before, reminders: afterFailure(before.reminders, reminder, this.now()) };
-    };
-    this.isWriting = true;
-    this.invoke(work, gate, run, commit, rollBack);
-  }
-
-  /** Returns the image after a handler, which is `before` itself if nothing changed. */
-  private changed(before: Image, ctx: CallContext, requestId: string | undefined, reply: unknown): Image {
-    const state = encodeValue('state', this.state);
-    const reminders = ctx.reminders as readonly Reminder[];
-    if (requestId === undefined && reminders === before.reminders && Buffer.compare(state, before.state) === 0)
-      return before;
-    const requests = requestId === undefined ? before.requests : remember(before.requests, requestId, reply);
-    const after = { state, reminders, requests };
-    mustFit(after);
-    return after;
-  }
-
-  /** Runs a handler behind its gate, and then `commit`. If either throws, `rollBack` runs and the sends are dropped. */
-  private invoke(
-    work: Work,
-    gate: OutputGate,
-    run: () => unknown,
-    commit: (value: unknown) => unknown,
-    rollBack: (error: unknown) => void,
-  ): void {
-    const failed = (error: unknown): void => {
-      gate.isHolding = false;
-      rollBack(error);
-      this.output(work, [Outcome.Error, error], NONE);
-    };
-    const returned = (value: unknown): void => {
-      gate.isHolding = false;
-      let reply: unknown;
-      try {
-        reply = commit(value);
-      } catch (error) {
-        return failed(error);
-      }
-      this.output(work, [Outcome.Value, reply], gate.sends);
-    };
-    let result: unknown;
-    try {
-      result = gates.run(gate, run);
-    } catch (error) {
-      return failed(error);
-    }
-    if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') return returned(result);
-    this.awaiting.push(work);
-    const resume = (finish: (value: unknown) => void) => (value: unknown) => {
-      const at = this.awaiting.indexOf(work);
-      // The entity lost its shard in the meantime, and the call has been answered.
-      if (at < 0) return;
-      this.awaiting.splice(at, 1);
-      finish(value);
-      this.run();
-    };
-    Promise.resolve(result).then(resume(returned), resume(failed));
-  }
-
-  private output(work: Work, answer: Answer, sends: Output['sends']): void {
-    this.outbox.push({ work, answer, sends });
-    this.surroundings.onOutput(this);
-  }
-
-  private handlerOf(kind: string): Handler {
+  /** @throws TROUPE_UNKNOWN_HANDLER */
+  handlerOf(kind: string): Handler['run'] {
     const handler = this.type.handlers.get(kind);
-    if (handler !== undefined) return handler;
+    if (handler !== undefined && handler.mode !== 'stream')
+      return handler.mode === 'write' ? handler.run : this.onCopy(kind, handler);
     throw actorError(
       'TROUPE_UNKNOWN_HANDLER',
       `This version of ${this.type.name} has no handler ${JSON.stringify(kind.slice(0, 64))}.`,
     );
   }
 
-  private now(): number {
-    return Math.floor(this.kernel.host.clock.wall());
+  /** Returns undefined if the entity cannot have a collection. */
+  optionalCollection(hasItems = false): Collection | undefined {
+    const stored = this.contents.collection || !this.type.durable ? undefined : this.surroundings.itemsOf(this);
+    return (this.contents.collection ??= stored && new Collection(stored, hasItems));
+  }
+
+  /** @throws TROUPE_ENTITY_ITEMS_UNSUPPORTED */
+  collection(hasItems = false): Collection {
+    const collection = this.optionalCollection(hasItems);
+    if (collection !== undefined) return collection;
+    const reason = this.type.durable ? 'its store has no loadItems and listItems' : 'it is not durable';
+    throw entityError(
+      'TROUPE_ENTITY_ITEMS_UNSUPPORTED',
+      `${nameOf(this.type.name, this.key)} cannot have items: ${reason}.`,
+    );
+  }
+
+  /** Loads the entity and starts its calls. `onFailed` gets the error of loading, of `init` or of the `activated` hook. */
+  start(record: Uint8Array | undefined, onFailed: (error: unknown) => void): void {
+    const { contents } = this;
+    try {
+      contents.load(record);
+      this.state = this.decode(contents.state);
+    } catch (error) {
+      return onFailed(error);
+    }
+    const begin = (): void => {
+      this.isStarted = true;
+      contents.outbox?.resend();
+      contents.inbox?.schedule();
+      // The store's index may have been postponed while the entity could not be activated.
+      if (contents.reminders.some(([, , dueAt]) => dueAt < this.now())) this.surroundings.saveLater(this);
+    };
+    const { activated } = this.type.hooks;
+    if (activated === undefined) begin();
+    else
+      this.write(job(undefined), {
+        kind: 'activated',
+        run: activated,
+        finish: (answer) => {
+          if (this.isClosed) return answer;
+          if (answer[0] === Outcome.Value) begin();
+          else onFailed(answer[1]);
+          return answer;
+        },
+      });
+    this.run();
+  }
+
+  /** Starts the calls that can run now. */
+  run(): void {
+    if (!this.isStarted || this.isClosed) return;
+    this.drain();
+    for (const work of this.arrived.splice(0)) {
+      this.accept(work);
+      this.drain();
+    }
+  }
+
+  enqueue(work: Work): void {
+    if (!this.isClosed) (this.queue ??= new WorkQueue()).push(work);
+  }
+
+  /** Runs the queued work until a handler awaits. */
+  drain(): void {
+    while (this.queue !== undefined && this.canWrite) {
+      const work = this.queue.shift();
+      if (work === undefined) this.queue = undefined;
+      else this.execute(work);
+    }
+  }
+
+  /** Continues with the queued work, which may have been waiting for a save or for the outbox. */
+  resume(): void {
+    if (this.queue !== undefined && this.writer === undefined) this.surroundings.schedule(this);
+  }
+
+  /** Answers a call and runs `sends` once everything so far is saved. */
+  output(work: Work, answer: Answer, sends: Output['sends'] = NONE): void {
+    this.outputs.push({ work, answer, sends });
+    this.surroundings.onOutput(this);
+  }
+
+  /** Writes the record, and then calls `then`. */
+  save(then?: () => void): void {
+    this.contents.isDirty = true;
+    this.output(job(undefined), [Outcome.Value], then && [then]);
+  }
+
+  /** Calls `run` once the caller's count of an attempt is durable. A graceful stop calls `undo`, so it uses no attempt. */
+  saveAttempt(run: () => void, undo: () => void, work: Work = job(undefined)): void {
+    const attempt = (this.attempt = { undo, waiting: work as Work | undefined });
+    this.save(() => {
+      if (this.isClosed) return;
+      attempt.waiting = undefined;
+      (this.queue ??= new WorkQueue()).unshift(job(run, work.answer));
+      this.resume();
+    });
+  }
+
+  /** Starts no further handler, aborts the running ones, and returns the calls that have not started, in order. */
+  close(): Work[] {
+    const { attempt } = this;
+    const unstarted = [
+      ...(attempt?.waiting ? [attempt.waiting] : []),
+      ...(this.queue?.toArray() ?? []),
+      ...this.arrived.splice(0),
+    ];
+    this.isClosed = true;
+    this.queue = this.attempt = undefined;
+    attempt?.undo();
+    if (attempt !== undefined || this.contents.postponedTo !== 0) this.surroundings.saveLater(this);
+    this.contents.postponedTo = 0;
+    for (const { gate } of [...this.awaiting]) gate.abort(moved(this));
+    this.live?.abort();
+    return unstarted;
+  }
+
+  /** Logs a warning if code has changed `state`, which was decoded from `bytes`. @returns whether it has */
+  reportChange(state: unknown, bytes: Uint8Array, by: string, kind?: string): boolean {
+    try {
+      if (Buffer.compare(encodeValue('state', state), bytes) === 0) return false;
+    } catch {
+      // It could be encoded before.
+    }
+    this.log.warn({ kind }, `${by} changed the state of an entity; only a running handler's changes are saved`);
+    return true;
+  }
+
+  /** Reports a change that was made to the working state after its handler had finished. */
+  checkState(): void {
+    this.checksState = false;
+    if (this.isStarted && this.writer === undefined)
+      this.reportChange(this.state, this.contents.state, 'unawaited work');
+  }
+
+  /** Runs code that cannot change the entity, without waiting for the running handler. */
+  read(work: Work, kind: string, run: (ctx: CallContext) => unknown): void {
+    const gate = new OutputGate(this, true, work.origin?.chain);
+    const ctx = new CallContext(gate, 'read');
+    const commit = (value: unknown): unknown => {
+      const reply = this.kernel.copy(value, 'reply');
+      this.contents.outbox?.mustHaveRoom(gate.messageBytes);
+      this.post(gate);
+      return reply;
+    };
+    this.surroundings.invoker.invoke({
+      work,
+      gate,
+      kind,
+      isMessage: false,
+      run: () => run(ctx),
+      commit,
+      finish: undefined,
+    });
+  }
+
+  /** Runs code on the working state, and commits or discards its changes. */
+  write(work: Work, step: Step): void {
+    if (this.checksState) this.checkState();
+    const { contents, state } = this;
+    const { kind, isMessage = false } = step;
+    const gate = (this.writer = new OutputGate(this, true, work.origin?.chain));
+    const ctx = new CallContext(gate, 'write', step.reminders, step.reminder);
+    const commit = (value: unknown): unknown => {
+      const reply = step.finish === undefined ? this.kernel.copy(value, 'reply') : undefined;
+      const { requestId } = work;
+      const kept = requestId === undefined ? undefined : encodeReply(value);
+      if (gate.messages !== undefined) contents.outbox?.mustHaveRoom(gate.messageBytes);
+      if (ctx.isErased) contents.erase(contents.initialState());
+      else contents.update(encodeValue('state', state), ctx.pendingReminders);
+      // Nothing can fail from here on.
+      ctx.commit();
+      if (requestId !== undefined) contents.remember(kind, requestId, kept as Uint8Array);
+      if (requestId !== undefined && !ctx.isErased) contents.onChanged();
+      this.post(gate);
+      // Background work may have captured the state, so later handlers get another copy.
+      if (ctx.isErased || ctx.hasStartedWork) this.state = this.decode(contents.state);
+      if (ctx.hasStartedWork && !ctx.isErased) ctx.leftState = [state, contents.state];
+      return reply;
+    };
+    const finish = (answer: Answer): Answer => {
+      if (answer[0] === Outcome.Error) this.state = this.decode(contents.state);
+      this.writer = this.attempt = undefined;
+      return step.finish === undefined ? answer : step.finish(answer);
+    };
+    this.surroundings.invoker.invoke({ work, gate, kind, isMessage, run: () => step.run(state, ctx), commit, finish });
+  }
+
+  private get canWrite(): boolean {
+    return this.writer === undefined && this.attempt?.waiting === undefined && !this.contents.isCongested;
+  }
+
+  private accept(work: Work): void {
+    const { kind, payload } = work;
+    if (work.isCancelled()) return;
+    if (kind === null) return this.command(work, payload as Command | undefined);
+    const handler = this.type.handlers.get(kind);
+    if (handler?.mode === 'stream')
+      this.read(work, kind, () => this.surroundings.streams.open(this, kind, handler, work));
+    else if (handler?.mode === 'read')
+      this.read(work, kind, (ctx) => this.onCopy(kind, handler)(undefined, payload, ctx));
+    else if (this.queue === undefined && this.canWrite) this.execute(work);
+    else {
+      this.enqueue(work);
+      if (work.origin?.chain !== undefined) this.surroundings.deadlocks.watch(this, work);
+    }
+  }
+
+  private command(work: Work, command: Command | undefined): void {
+    if (command === undefined) return (this.wakeUps ??= new WakeUps(this)).wake(work);
+    if (command.op === 'probe') return this.surroundings.deadlocks.onProbe(this, work, command.path);
+    const inbox = (this.contents.inbox ??= new Inbox(this));
+    if (command.op === 'deliver' || command.op === 'send') inbox.receive(work, command);
+    else inbox.manage(work, command);
+  }
+
+  private execute(work: Work): void {
+    if (work.run !== undefined) return work.run(work);
+    const { payload, requestId, origin } = work;
+    const kind = work.kind as string;
+    if (origin?.chain !== undefined) this.surroundings.deadlocks.unwatch(this, work);
+    if (work.isCancelled()) return;
+    const reply = requestId === undefined ? undefined : this.contents.requests?.find(kind, requestId);
+    if (reply === undefined)
+      return this.write(work, { kind, run: (state, ctx) => this.handlerOf(kind)(state, payload, ctx) });
+    if (reply.length > 0) return this.output(work, [Outcome.Value, this.decode(reply)]);
+    const { type, key } = this;
+    const message = `${nameOf(type.name, key)} has already applied the request ${JSON.stringify(requestId)}, but its reply was too large to keep. Read the state instead.`;
+    this.output(work, [
+      Outcome.Error,
+      entityError('TROUPE_ENTITY_REPLY_DISCARDED', message, { type: type.name, key, requestId }),
+    ]);
+  }
+
+  /** Wraps a read-only handler, so that it gets a copy of the state and a change to the copy is reported. */
+  private onCopy(kind: string, { run }: Handler): Handler['run'] {
+    return (_state, payload, ctx) => {
+      const bytes = this.contents.state;
+      const copy = this.decode(bytes);
+      (ctx as CallContext).makeReadOnly();
+      const result = run(copy, payload, ctx);
+      const check = (): unknown => this.reportChange(copy, bytes, 'a read-only handler', kind);
+      if (result instanceof Promise) return result.finally(check);
+      check();
+      return result;
+    };
+  }
+
+  /** Moves a handler's tells to the outbox. */
+  private post({ messages }: OutputGate): void {
+    if (messages === undefined) return;
+    const outbox = (this.contents.outbox ??= new Outbox(this, undefined));
+    for (const message of messages) outbox.add(message);
+    this.contents.isDirty = true;
   }
 }

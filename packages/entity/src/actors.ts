@@ -6,13 +6,8 @@ import { clientHost } from '@troupe/service-kit';
 import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
 import { type EntityType, findEntityType } from './define-entity.ts';
 import type { Member } from './placement.ts';
-import type { Answer, Call, Description, HostShards, Lease } from './protocol.ts';
+import type { Answer, Call, HostSettings, HostShards, Lease } from './protocol.ts';
 import { ShardHost } from './shard-host.ts';
-
-export interface HostSettings extends Description {
-  readonly activeMax: number;
-  readonly handoffTimeout: number;
-}
 
 export interface HostProtocol {
   /** Loads the definitions. */
@@ -57,12 +52,15 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
     mailbox: { capacity: 2 ** 24 },
     hooks: { stopped: ({ handoffTimeout }, _reason, ctx) => hostOf(ctx).releaseAll(handoffTimeout) },
     on: {
-      start: ({ definitions, activeMax }, _none: undefined, ctx) => {
+      start: (settings, _none: undefined, ctx) => {
         const [{ kernel }, host] = [ctx.cell, hostOf(ctx)];
         host.context = ctx;
         clientHost(ctx).sharesHandles = true;
         return replyLater(ctx, async () =>
-          host.configure(await Promise.all(definitions.map(({ url, name }) => loadType(kernel, url, name))), activeMax),
+          host.configure(
+            await Promise.all(settings.definitions.map(({ url, name }) => loadType(kernel, url, name))),
+            settings,
+          ),
         );
       },
       active: (_state, _none: undefined, ctx) => hostOf(ctx).activeCount,

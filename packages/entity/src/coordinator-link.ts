@@ -4,11 +4,23 @@ import type { Context } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { PeerProtocol } from './actors.ts';
 import { notStarted } from './errors.ts';
-import type { CoordinatorMessage, Description, Lease, NodeLoad, RouteTable } from './protocol.ts';
+import type {
+  CoordinatorMessage,
+  Description,
+  KeysPage,
+  KeysQuery,
+  Lease,
+  NodeLoad,
+  RouteTable,
+  StuckHandler,
+} from './protocol.ts';
+import { peekRecord } from './record.ts';
 import type { EntityChange, EntityId, EntityStore } from './store/entity-store.ts';
 
 /** The reply to a load ends after about this many bytes, so that it fits in a message. */
 const LOAD_BYTES = 2 ** 22;
+/** The most records that one page of keys examines. */
+const KEYS_PAGE = 128;
 
 export interface Coordinating extends PeerProtocol {
   readonly store: EntityStore;
@@ -19,7 +31,8 @@ export interface Coordinating extends PeerProtocol {
   describe(): Description | undefined;
   nodeLoads(timeout: number | undefined): Promise<ReadonlyMap<string, NodeLoad | Error>>;
   save(changes: readonly EntityChange[]): Promise<readonly number[]>;
-  onLost(leases: readonly Lease[]): void;
+  stuck(longerThan: number): Promise<readonly StuckHandler[]>;
+  onLost(leases: readonly Lease[], isFenced: boolean): void;
   stop(): Promise<void>;
 }
 
@@ -34,15 +47,18 @@ export class CoordinatorLink {
     kernel.control.register<CoordinatorMessage>({
       'entity-describe': { fields: [], handle: () => this.coordinator?.describe() },
       'entity-status': { fields: [], handle: (_from, { timeout }) => this.started.nodeLoads(timeout) },
-      'entity-keys': {
-        fields: [],
-        handle: (_from, { type, after, limit }) => this.started.store.keys(type, after, limit),
-      },
+      'entity-stuck': { fields: [], handle: (_from, { longerThan }) => this.started.stuck(longerThan) },
+      'entity-keys': { fields: [], handle: (_from, query) => this.keys(query) },
+      'entity-item': { fields: [], handle: async (_from, { id }) => (await this.started.store.loadItems?.([id]))?.[0] },
+      'entity-items': { fields: [], handle: (_from, { range }) => this.started.store.listItems?.(range) },
       'entity-routes': { fields: [], handle: () => this.started.routes() },
       'entity-load': { fields: [['ids', list]], handle: (_from, { ids }) => this.load(ids) },
       'entity-save': { fields: [['changes', list]], handle: (_from, { changes }) => this.started.save(changes) },
       'entity-epochs': { fields: [['shards', list]], handle: (_from, { shards }) => this.started.store.epochs(shards) },
-      'entity-lost': { fields: [['leases', list]], handle: (_from, { leases }) => this.started.onLost(leases) },
+      'entity-lost': {
+        fields: [['leases', list]],
+        handle: (_from, { leases, isFenced }) => this.started.onLost(leases, isFenced),
+      },
     });
   }
 
@@ -50,6 +66,20 @@ export class CoordinatorLink {
   get started(): Coordinating {
     if (this.coordinator === undefined) throw notStarted();
     return this.coordinator;
+  }
+
+  /** An erased entity can still have a record, so the records must be read. */
+  private async keys({ type, after, having }: KeysQuery): Promise<KeysPage> {
+    const { store } = this.started;
+    const all = await store.keys(type, after, KEYS_PAGE);
+    const records = all.length === 0 ? [] : await store.load(all.map((key) => ({ type, key })));
+    const keys = all.filter((_, index) => {
+      const record = records[index];
+      if (record === undefined) return false;
+      const extras = peekRecord(type, record)?.extras;
+      return having === 'state' ? extras?.expiresAt === undefined : extras?.setAside !== undefined;
+    });
+    return { keys, last: all.at(-1) };
   }
 
   private async load(ids: readonly EntityId[]): Promise<readonly (Uint8Array | undefined)[]> {

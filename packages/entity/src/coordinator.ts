@@ -7,14 +7,15 @@
 
 import type { Context } from '@troupe/actors';
 import type { BareKernel, KernelListener, Timer } from '@troupe/actors/host';
-import type { HostSettings, PeerProtocol, PeerStatus } from './actors.ts';
+import type { PeerProtocol, PeerStatus } from './actors.ts';
 import type { Coordinating } from './coordinator-link.ts';
 import { stopped } from './errors.ts';
 import { LocalShards } from './local-shards.ts';
 import type { Peers } from './peers.ts';
 import { ALL_SHARDS, type Member, processOf } from './placement.ts';
-import type { Description, Lease, NodeLoad, RouteTable } from './protocol.ts';
+import type { Description, HostSettings, Lease, NodeLoad, RouteTable, StuckHandler } from './protocol.ts';
 import { ReminderClock } from './reminder-clock.ts';
+import { RULES } from './rules.ts';
 import type { EntityChange, EntityStore } from './store/entity-store.ts';
 import { within } from './waiting.ts';
 
@@ -23,6 +24,8 @@ const MOVES_MAX = 8;
 /** The delay after a failed round, and between rounds in a cluster, in milliseconds. */
 const RETRY = 200;
 const ROUND_PERIOD = 1_000;
+/** The delay between checks for another system on a shared store, outside a cluster. */
+const POLL_PERIOD = 10_000;
 /** The time that a node or peer gets to answer, beyond its handoff. */
 const GRACE = 1_000;
 /** How long `start` waits for the quorum of a replicated store, and `close` for other processes to take the shards. */
@@ -54,8 +57,18 @@ export class Coordinator implements Coordinating, KernelListener {
   private closingStore: Promise<void> | undefined = undefined;
   /** Whether the store needs other processes, and has not answered yet. */
   private awaitsQuorum = false;
+  private readonly pollsEpochs: boolean;
+  /** Whether the next round checks for shards that another system has claimed. */
+  private checksEpochs = false;
 
-  constructor(kernel: BareKernel, store: EntityStore, settings: HostSettings, peers: Peers | undefined) {
+  constructor(
+    kernel: BareKernel,
+    store: EntityStore,
+    settings: HostSettings,
+    peers: Peers | undefined,
+    pollsEpochs: boolean,
+  ) {
+    this.pollsEpochs = pollsEpochs;
     this.kernel = kernel;
     this.store = store;
     this.settings = settings;
@@ -108,6 +121,10 @@ export class Coordinator implements Coordinating, KernelListener {
     return this.local.load(timeout);
   }
 
+  stuck(longerThan: number): Promise<readonly StuckHandler[]> {
+    return this.local.stuck(longerThan);
+  }
+
   onStopping(): void {
     this.phase = 'stopped';
     this.kernel.timers.cancel(this.timer);
@@ -119,11 +136,10 @@ export class Coordinator implements Coordinating, KernelListener {
     if (this.kernel.nodes.isRemote(node) || this.phase === 'stopped') return;
     this.parent.promise
       .then((parent) => this.local.addHost(parent, node))
-      .then(
-        () => this.queueRound(),
-        (err: unknown) =>
-          this.kernel.host.log.error({ node: this.kernel.nodeName(node), err }, 'a node cannot host entities'),
-      );
+      .catch((err: unknown) =>
+        this.kernel.host.log.error({ node: this.kernel.nodeName(node), err }, 'a node cannot host entities'),
+      )
+      .then(() => this.queueRound());
   }
 
   onNodeDown(node: number, isFinal: boolean): void {
@@ -149,7 +165,8 @@ export class Coordinator implements Coordinating, KernelListener {
     return fenced;
   }
 
-  onLost(leases: readonly Lease[]): void {
+  onLost(leases: readonly Lease[], isFenced: boolean): void {
+    this.checksEpochs ||= isFenced && this.peers === undefined;
     this.local.forget(leases);
     this.queueRound();
   }
@@ -206,12 +223,13 @@ export class Coordinator implements Coordinating, KernelListener {
     if (this.phase !== 'running') return;
     const { timers, host } = this.kernel;
     timers.cancel(this.timer);
-    let delay = this.peers === undefined ? undefined : ROUND_PERIOD;
+    let delay = this.peers !== undefined ? ROUND_PERIOD : this.pollsEpochs ? POLL_PERIOD : undefined;
     try {
       // A claim that waited for the quorum would take the shards of the processes that have just returned.
       if (this.awaitsQuorum) await this.store.epochs([]);
       this.awaitsQuorum = false;
       await this.peers?.refresh();
+      if (this.checksEpochs || this.pollsEpochs) await this.dropFenced();
       const wanted = await this.wanted();
       await this.take(wanted.filter(({ owner }) => owner === undefined).map(({ shard }) => shard));
       this.failure = undefined;
@@ -228,6 +246,20 @@ export class Coordinator implements Coordinating, KernelListener {
       delay = RETRY;
     }
     if (delay !== undefined && this.phase === 'running') this.timer = timers.after(delay, () => this.queueRound());
+  }
+
+  /** Stops serving the shards that another system has claimed, so that they are claimed and loaded again. */
+  private async dropFenced(): Promise<void> {
+    const leases = [...this.local.owned.keys()].map(this.local.leaseOf);
+    this.checksEpochs = false;
+    const epochs = await this.store.epochs(leases.map(([shard]) => shard));
+    const fenced = leases.filter(([, epoch], index) => epoch !== epochs[index]);
+    if (fenced.length > 0)
+      this.kernel.host.log.warn(
+        { shards: fenced.length },
+        'another system has used the entity store; run both in one cluster',
+      );
+    await this.local.revoke(fenced);
   }
 
   /** Returns the shards that this process should own but does not. */
@@ -265,10 +297,10 @@ export class Coordinator implements Coordinating, KernelListener {
   }
 
   private async take(shards: readonly number[]): Promise<void> {
-    if (shards.length === 0 || this.phase !== 'running') return;
+    if (shards.length === 0 || this.phase !== 'running' || this.local.awaitsWorker) return;
     const epochs = await this.store.claim(shards);
     if (!(await this.local.assign(shards.map((shard, index) => [shard, epochs[index] as number])))) this.queueRound();
-    this.reminders.expect(0);
+    this.reminders.expect(RULES.scanAfterClaim());
   }
 
   private async notifyPeers(): Promise<void> {

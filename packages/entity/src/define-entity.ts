@@ -9,11 +9,25 @@ import {
   type ProtocolOf,
 } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
-import type { EntityContext } from './context.ts';
+import type { BackgroundContext, EntityContext } from './context.ts';
 import { type EntityRef, refMaker } from './ref.ts';
 
 /** A handler of an entity. Its return value is the reply to an ask. */
 export type EntityHandler<S> = { handle(state: S, payload: unknown, ctx: EntityContext<S>): unknown }['handle'];
+
+/**
+ * Why an entity leaves memory: it was `idle`, its shard `moved`, the entities `stopped`, or its shard was `lost` to a
+ * failed save or another owner.
+ */
+export type PassivationReason = 'idle' | 'moved' | 'stopped' | 'lost';
+
+/** The life-cycle hooks of an entity. */
+export interface EntityHooks<S> {
+  /** Runs like a handler before the first message of each activation. If it throws, the waiting calls reject with its error. */
+  activated?(state: S, ctx: EntityContext<S>): unknown;
+  /** Runs with a copy of the saved state when the entity leaves memory, but not after a crash. It gets `handoffTimeout` to finish. */
+  passivated?(state: S, reason: PassivationReason, ctx: BackgroundContext): unknown;
+}
 
 /** The third argument of `defineEntity`. */
 export interface EntitySpec<S, On> {
@@ -35,6 +49,13 @@ export interface EntitySpec<S, On> {
   readonly idle?: number;
   /** With `false`, nothing is stored: the state is lost when the entity is passivated or moved. @default true */
   readonly durable?: boolean;
+  /**
+   * How long a handler may run, in milliseconds. Then its `ctx.signal` aborts, its changes are discarded, and it can no longer
+   * send. It does not apply to streams and background work. @default Infinity
+   */
+  readonly timeout?: number;
+  /** Functions that run when the entity is activated and passivated. */
+  readonly hooks?: EntityHooks<NoInfer<S>>;
 }
 
 /** An entity definition, as returned by `defineEntity`. P is its protocol. */
@@ -64,14 +85,38 @@ export interface EntityType extends AnyEntityDefinition {
   readonly migrate: ((state: unknown, version: number) => unknown) | undefined;
   readonly idle: number;
   readonly durable: boolean;
+  readonly timeout: number;
+  readonly hooks: EntityHooks<unknown>;
 }
 
-const SPEC_KEYS = ['init', 'on', 'readOnly', 'version', 'migrate', 'idle', 'durable'];
+const SPEC_KEYS = ['init', 'on', 'readOnly', 'version', 'migrate', 'idle', 'durable', 'timeout', 'hooks'];
 const AsyncGeneratorFunction = Object.getPrototypeOf(async function* () {}).constructor;
 /** The definitions that this thread has loaded, by `url#name`. */
 const types = new Map<string, EntityType>();
 
 export const findEntityType = (url: string, name: string): EntityType | undefined => types.get(`${url}#${name}`);
+
+/** Stands for a definition that this process does not run. Its entities fail to activate with `error`. */
+export function unlistedType(name: string, error: Error): EntityType {
+  const handlers = new Map<string, Handler>();
+  const init = (): never => {
+    throw error;
+  };
+  const refOn = refMaker(name, handlers, true);
+  return {
+    name,
+    url: '',
+    init,
+    handlers,
+    version: 0,
+    migrate: undefined,
+    idle: 1,
+    durable: true,
+    timeout: Infinity,
+    hooks: {},
+    refOn,
+  };
+}
 
 /**
  * Defines a type of entity: an actor for each key, whose state is saved before it replies. Call it at the top level of a
@@ -106,7 +151,17 @@ export function defineEntity<S, On extends Record<string, EntityHandler<S>>>(
     throw invalid('a name of up to 128 letters, digits, dots, dashes or underscores');
   mustBeObject('the third argument of defineEntity', spec);
   mustHaveOnly('an entity', spec, SPEC_KEYS);
-  const { init, on, readOnly = [], version = 1, migrate, idle = 120_000, durable = true } = spec;
+  const {
+    init,
+    on,
+    readOnly = [],
+    version = 1,
+    migrate,
+    idle = 120_000,
+    durable = true,
+    timeout = Infinity,
+    hooks = {},
+  } = spec;
   if (typeof init !== 'function') throw invalid('init to be a function');
   if (typeof on !== 'object' || on === null || !Object.values(on).every((run) => typeof run === 'function'))
     throw invalid('on to be an object of functions');
@@ -116,14 +171,32 @@ export function defineEntity<S, On extends Record<string, EntityHandler<S>>>(
   if (!Number.isSafeInteger(version) || version < 1) throw optionInvalid('version', 'a positive integer', version);
   if (typeof idle !== 'number' || !(idle > 0)) throw optionInvalid('idle', 'a positive number of milliseconds', idle);
   if (typeof durable !== 'boolean') throw optionInvalid('durable', 'true or false', durable);
+  if (typeof timeout !== 'number' || !(timeout > 0))
+    throw optionInvalid('timeout', 'a positive number of milliseconds', timeout);
+  mustBeObject('hooks', hooks);
+  mustHaveOnly('the hooks of an entity', hooks, ['activated', 'passivated']);
+  if (!Object.values(hooks).every((hook) => hook === undefined || typeof hook === 'function'))
+    throw invalid('hooks to be an object of functions');
   const handlers = new Map<string, Handler>();
   for (const [kind, run] of Object.entries(on as unknown as Record<string, Run>))
     handlers.set(kind, {
       run,
       mode: run instanceof AsyncGeneratorFunction ? 'stream' : readOnly.includes(kind) ? 'read' : 'write',
     });
-  const refOn: (kernel: BareKernel, key: string) => never = refMaker(name, handlers);
-  const type: EntityType = { name, url: meta.url, init, handlers, version, migrate, idle, durable, refOn };
+  const refOn: (kernel: BareKernel, key: string) => never = refMaker(name, handlers, durable);
+  const type: EntityType = {
+    name,
+    url: meta.url,
+    init,
+    handlers,
+    version,
+    migrate,
+    idle,
+    durable,
+    timeout,
+    hooks,
+    refOn,
+  };
   types.set(`${meta.url}#${name}`, type);
   return type;
 }

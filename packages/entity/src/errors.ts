@@ -9,15 +9,23 @@ export const ENTITY_ERRORS = {
   TROUPE_ENTITY_OUTCOME_UNKNOWN:
     "The entity's node or process went down during the call, or the entity lost its shard. The change may or may not be saved. Read the state, or repeat the call with the same `requestId`.",
   TROUPE_ENTITY_TOO_LARGE:
-    "An entity's state and reminders exceed 1 MiB when encoded. The call changed nothing. Split the data over several entities.",
+    "An entity's state and reminders, an item, the items that one handler writes, or a durable message exceed their size limit. The call changed nothing. Keep growing data in `ctx.items`, and write it in smaller parts.",
+  TROUPE_ENTITY_HANDLER_TIMEOUT:
+    "An entity's handler ran for longer than the `timeout` of its definition. Its changes were discarded. Pass `ctx.signal` to its I/O, or move long work to `ctx.background`.",
+  TROUPE_ENTITY_HANDLER_CRASHED:
+    'A reliable message was set aside because its thread or process ended during five attempts to handle it. Fix the handler, and call `entities.retry`.',
+  TROUPE_ENTITY_EVENTS_OVERLOADED:
+    'The reader of a stream fell more than 4,096 live events behind. Open the stream again, and read the state to catch up.',
+  TROUPE_ENTITY_ITEMS_UNSUPPORTED:
+    '`ctx.items` was used by an entity that is not durable, or with a custom store that has no collections. Implement `loadItems` and `listItems`, or use a built-in store.',
   TROUPE_ENTITY_REPLY_DISCARDED:
     'A call with this `requestId` has already been applied, but its reply was discarded because the entity keeps only 256 KiB of replies. Do not repeat the call. Read the state instead.',
   TROUPE_ENTITY_UNREADABLE:
     'The stored record is from a newer version, is malformed, or its `migrate` threw. It was not changed. Deploy the newer version, or fix `migrate`.',
   TROUPE_ENTITY_READ_ONLY:
-    'A read-only handler, a stream, or work that outlived its handler tried to change reminders or erase the entity. Do that in an ordinary handler, before it returns.',
+    'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity. Do that in an ordinary handler, before it returns.',
   TROUPE_ENTITY_MOVED:
-    'A stream ended because its entity moved to another node, or its node stopped. Open the stream again.',
+    'A stream, a handler or background work was aborted because its entity moved to another node, or its node stopped. Open the stream again, or repeat the call.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
 export const entityError: ErrorFactory<keyof typeof ENTITY_ERRORS> = createError;
@@ -38,3 +46,14 @@ export const notStarted = (name?: string): Error =>
 
 /** Names an entity in a message, such as `Cart "user:1"`. */
 export const nameOf = (type: string, key: string): string => `${type} ${JSON.stringify(key.slice(0, 64))}`;
+
+/** The reason with which the code of an entity is aborted when the entity moves or stops. */
+export const moved = ({ type, key }: { readonly type: { readonly name: string }; readonly key: string }): Error =>
+  entityError(
+    'TROUPE_ENTITY_MOVED',
+    `${nameOf(type.name, key)} has moved or stopped, so this work was aborted. Try again.`,
+    {
+      type: type.name,
+      key,
+    },
+  );

@@ -1,15 +1,19 @@
-export type { EntityContext, ReminderOptions } from './context.ts';
+export type { BackgroundContext, CronSchedule, EntityContext, ReminderInfo, ReminderOptions } from './context.ts';
 export {
   type AnyEntityDefinition,
   defineEntity,
   type EntityDefinition,
   type EntityHandler,
+  type EntityHooks,
   type EntitySpec,
+  type PassivationReason,
 } from './define-entity.ts';
 export { ENTITY_ERRORS } from './errors.ts';
-export type { Entities } from './handle.ts';
-export type { NodeLoad } from './protocol.ts';
-export type { EntityAsk, EntityAskOptions, EntityRef } from './ref.ts';
+export type { Entities, SetAsideOptions, StuckOptions } from './handle.ts';
+export type { EntityItems, RangeOptions } from './items.ts';
+export type { NodeLoad, StuckHandler } from './protocol.ts';
+export type { EntityAsk, EntityAskOptions, EntityRef, EntitySend } from './ref.ts';
+export type { SetAsideMessage } from './set-aside.ts';
 export { type AttachOptions, attach, type EntitiesOptions, type StartOptions, start, startEntities } from './start.ts';
 export type {
   DueEntity,

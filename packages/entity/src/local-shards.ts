@@ -2,9 +2,9 @@
 
 import type { Context, Ref } from '@troupe/actors';
 import type { BareKernel, Channel } from '@troupe/actors/host';
-import { EntityHost, type HostProtocol, type HostSettings } from './actors.ts';
+import { EntityHost, type HostProtocol } from './actors.ts';
 import { ALL_SHARDS, winnerOf } from './placement.ts';
-import type { HostMessage, HostRef, HostShards, Lease, NodeLoad } from './protocol.ts';
+import type { HostMessage, HostRef, HostSettings, HostShards, Lease, NodeLoad, StuckHandler } from './protocol.ts';
 
 type Host = HostRef & Ref<Pick<HostProtocol, 'start' | 'active'>>;
 
@@ -16,6 +16,8 @@ export class LocalShards {
   private readonly hosts = new Map<number, Host>();
   /** The nodes that are being removed. */
   private readonly draining = new Set<number>();
+  /** The nodes that have exited, and have no host again yet. */
+  private readonly restarting = new Set<number>();
   /** Caches `nodeOf` by shard, until the nodes change. */
   private placement: number[] = [];
 
@@ -35,19 +37,28 @@ export class LocalShards {
       const host = (await parent.spawn(EntityHost, this.settings, options)) as unknown as Host;
       await host.ask.start(undefined, { timeout: Number.POSITIVE_INFINITY });
       if (isAlive()) this.hosts.set(node, host);
-      this.placement = [];
     } catch (error) {
       // If the node exited, it gets another host when it is up again.
       if (isAlive()) throw error;
+    } finally {
+      if (isAlive()) this.restarting.delete(node);
+      this.placement = [];
     }
   }
 
-  /** Forgets a node that is down, and its shards. @returns whether it had a host */
+  /** Forgets a node that is down, and its shards. @returns whether the placement has changed */
   removeHost(node: number, isFinal: boolean): boolean {
+    const wasRestarting = isFinal && this.restarting.delete(node);
     if (isFinal) this.draining.delete(node);
+    else if (this.hosts.has(node)) this.restarting.add(node);
     for (const shard of this.on(node)) this.owned.delete(shard);
     this.placement = [];
-    return this.hosts.delete(node);
+    return this.hosts.delete(node) || wasRestarting;
+  }
+
+  /** Whether shards must wait for a worker. On the main node, the handler that ended that worker would end the process. */
+  get awaitsWorker(): boolean {
+    return this.nodeOf(0) === 0 && this.restarting.values().some((node) => !this.draining.has(node));
   }
 
   /** Stops placing shards on a node. */
@@ -87,6 +98,7 @@ export class LocalShards {
 
   /** Gives newly claimed shards to their nodes. Resolves with false if a node exited in the meantime. */
   async assign(all: readonly Lease[]): Promise<boolean> {
+    if (this.awaitsWorker) return false;
     const assignments = [...Map.groupBy(all, ([shard]) => this.nodeOf(shard))].map(async ([node, leases]) => {
       const host = this.hosts.get(node);
       const isAssigned = await this.channel.call(node, { op: 'entity-assign', leases }).then(
@@ -116,6 +128,20 @@ export class LocalShards {
     return released.map(([shard]) => shard).filter((shard) => !this.owned.has(shard));
   }
 
+  /** Makes the nodes drop shards that another system has claimed. */
+  async revoke(leases: readonly Lease[]): Promise<void> {
+    this.forget(leases);
+    if (leases.length > 0) await this.broadcast({ op: 'entity-revoke', leases });
+  }
+
+  /** Lists the handlers that have been running for this long. A node that exits in the meantime has none. */
+  async stuck(longerThan: number): Promise<StuckHandler[]> {
+    const lists = [...this.hosts.keys()].map((node) =>
+      this.channel.call(node, { op: 'entity-running', longerThan }).catch(() => []),
+    );
+    return ((await Promise.all(lists)) as StuckHandler[][]).flat().sort((a, b) => b.milliseconds - a.milliseconds);
+  }
+
   forget(leases: readonly Lease[]): void {
     for (const [shard, epoch] of leases) if (this.owned.get(shard)?.epoch === epoch) this.owned.delete(shard);
   }
@@ -124,7 +150,7 @@ export class LocalShards {
     await Promise.allSettled([...this.hosts.keys()].map((node) => this.channel.call(node, message)));
   }
 
-  private readonly leaseOf = (shard: number): Lease => [shard, this.owned.get(shard)?.epoch as number];
+  readonly leaseOf = (shard: number): Lease => [shard, this.owned.get(shard)?.epoch as number];
 
   /** Entities run on the worker nodes, or on the main node while there is none. */
   private nodeOf(shard: number): number {

@@ -1,7 +1,7 @@
 /** Decides which shard has a key, and which process and node should own a shard. */
 
 import { hashKey } from '@troupe/hash-ring';
-import { SHARDS } from './store/entity-store.ts';
+import { type EntityId, SHARDS } from './store/entity-store.ts';
 
 /** A process that runs entities. */
 export interface Member {
@@ -13,7 +13,15 @@ export interface Member {
 export const ALL_SHARDS: readonly number[] = Array.from({ length: SHARDS }, (_, shard) => shard);
 
 /** Returns an entity's shard. Stored records and all processes depend on this function, so it must never change. */
-export const shardOf = (type: string, key: string): number => hashKey(`${type}/${key}`) % SHARDS;
+export const shardOf = (type: string, key: string): number => shardOfId(`${type}/${key}`);
+/** @param id The entity's `type/key`. */
+export const shardOfId = (id: string): number => hashKey(id) % SHARDS;
+
+/** Splits `type/key`. The name of a type has no slash. */
+export function splitId(id: string): EntityId {
+  const at = id.indexOf('/');
+  return { type: id.slice(0, at), key: id.slice(at + 1) };
+}
 
 /** Chooses by rendezvous hashing, so that adding or removing a candidate moves only that candidate's shards. */
 export function winnerOf(shard: number, candidates: readonly string[]): string | undefined {

@@ -1,18 +1,17 @@
 /**
- * The stored form of an entity: the MessagePack array `[1, type, version, state, reminders, requests]`. The state,
- * payloads and replies in it are self-contained frames of `@troupe/codec`, so they are read back equal or rejected.
+ * The stored form of an entity: the MessagePack array `[format, type, version, state, reminders, requests]`. Format 2
+ * appends a map with the fields of `Extras`. A record that needs none of them and has no cron reminder is written in
+ * format 1, so that a rollback can still read it.
  */
 
-import * as util from 'node:util';
-import { optionInvalid } from '@troupe/actors';
-import { Decoder, Encoder, isPlainMessagePack, valueInspector } from '@troupe/codec';
+import type { MessageContext } from '@troupe/actors';
+import { isPlainMessagePack } from '@troupe/codec';
 import { Packr } from 'msgpackr';
-import { entityError } from './errors.ts';
 
-const FORMAT = 1;
-export const RECORD_BYTES_MAX = 2 ** 20;
-
-/** `period` is 0 for a reminder that fires once. `failures` counts the consecutive attempts that threw. */
+/**
+ * `period` is 0 unless the reminder repeats at a fixed interval. `failures` counts the consecutive attempts that did not
+ * succeed. A retry postpones `dueAt`, and `scheduledAt` then keeps the original time.
+ */
 export type Reminder = readonly [
   name: string,
   kind: string,
@@ -20,91 +19,121 @@ export type Reminder = readonly [
   period: number,
   failures: number,
   payload: Uint8Array,
+  scheduledAt?: number,
+  cron?: readonly [expression: string, timeZone: string] | undefined,
 ];
-/** The id and the reply of a call that was applied. The reply is empty if it has been discarded. */
-export type Request = readonly [id: string, reply: Uint8Array];
 
-/** Everything that is stored for an entity. It is immutable. */
-export interface Image {
+/** A call that was applied. The reply is empty if it has been discarded. Earlier releases stored no kind and no time. */
+export type Request = readonly [id: string, reply: Uint8Array, kind?: string, at?: number];
+
+/** Orders the messages of one shard: the epoch of its owner, and a counter of that owner. */
+export type Sequence = readonly [epoch: number, serial: number];
+
+/** A message in an outbox. `to` is the receiver's `type/key`. */
+export type OutboxRow = readonly [
+  to: string,
+  kind: string,
+  epoch: number,
+  serial: number,
+  payload: Uint8Array,
+  context: MessageContext | undefined,
+];
+
+/** A message in an inbox. `from` is the sender's `type/key`, or empty. `attempts` counts those that were interrupted. */
+export type InboxRow = readonly [
+  from: string,
+  kind: string,
+  attempts: number,
+  notBefore: number,
+  payload: Uint8Array,
+  context: MessageContext | undefined,
+];
+
+export interface Extras {
+  /** Set if the entity has no state, because it was erased or never changed. The record can be deleted at this time. */
+  expiresAt?: number;
+  /** Whether the collection may have items. */
+  hasItems?: boolean;
+  outbox?: { readonly retryAt: number; readonly failures: number; readonly messages: readonly OutboxRow[] };
+  inbox?: readonly InboxRow[];
+  /** The last message that was accepted from each sender. */
+  marks?: readonly (readonly [from: string, epoch: number, serial: number])[];
+  /** For each shard, the highest mark of its entities that has been dropped. */
+  floors?: readonly (readonly [shard: number, epoch: number, serial: number])[];
+  /** The messages that were set aside. `count` includes those that overflowed into the collection. */
+  setAside?: { readonly count: number; readonly messages: readonly (readonly [id: string, message: Uint8Array])[] };
+}
+
+export interface EntityRecord {
+  readonly version: number;
   readonly state: Uint8Array;
   readonly reminders: readonly Reminder[];
   readonly requests: readonly Request[];
+  readonly extras: Extras | undefined;
 }
 
-const packr = new Packr({ useRecords: false, copyBuffers: true });
-const inspector = valueInspector(util);
-const encoders = new Map<string, Encoder>();
-const decoder = new Decoder();
-let buffer: Uint8Array | undefined;
+const FORMAT = 2;
+const packr = new Packr({ useRecords: false, copyBuffers: true, variableMapSize: true });
 
-/** @param root Names the value in errors. @throws TROUPE_VALUE_REFUSED, TROUPE_ENTITY_TOO_LARGE */
-export function encodeValue(root: 'state' | 'payload' | 'reply', value: unknown): Uint8Array {
-  const encoder = encoders.get(root) ?? newEncoder(root);
-  buffer ??= new Uint8Array(RECORD_BYTES_MAX);
-  encoder.assertIdle();
-  const end = encoder.encodeInto(value, buffer, 0, buffer.length);
-  if (end === -1) throw tooLarge();
-  if (encoder.transfers.length > 0) throw optionInvalid(`the ${root}`, 'free of buffers marked with move()', value);
-  return buffer.slice(0, end);
+// msgpackr returns a view of its shared buffer, which the result must not keep alive.
+export const pack = (value: unknown): Uint8Array => new Uint8Array(packr.pack(value));
+
+/** @throws Error if the bytes are malformed */
+export function unpack(bytes: Uint8Array): unknown {
+  if (!isPlainMessagePack(bytes)) throw new Error('Its record is malformed.');
+  // msgpackr adds a property to its input, after which the store's own array could not be sent to a node.
+  return packr.unpack(bytes.subarray());
 }
 
-function newEncoder(root: string): Encoder {
-  const encoder = new Encoder({ inspector, root });
-  // A full log makes the encoder write every object with its keys. Equal states then always have equal bytes.
-  encoder.logTo({ append: () => false, rewind: () => {} });
-  encoders.set(root, encoder);
-  return encoder;
-}
-
-export function decodeValue(bytes: Uint8Array): unknown {
-  decoder.reset();
-  return decoder.decode(bytes, 0, bytes.length);
-}
-
-/** @throws TROUPE_ENTITY_TOO_LARGE */
-export function mustFit({ state, reminders }: Image): void {
-  let bytes = state.length;
-  for (const [name, kind, , , , payload] of reminders) bytes += name.length + kind.length + payload.length;
-  if (bytes > RECORD_BYTES_MAX) throw tooLarge();
-}
-
-export function encodeRecord(type: string, version: number, { state, reminders, requests }: Image): Uint8Array {
-  // msgpackr returns a view of its shared buffer, which the record must not keep alive.
-  return new Uint8Array(packr.pack([FORMAT, type, version, state, reminders, requests]));
+export function encodeRecord(type: string, { version, state, reminders, requests, extras }: EntityRecord): Uint8Array {
+  return extras === undefined && !reminders.some((reminder) => reminder[7] !== undefined)
+    ? pack([1, type, version, state, reminders, requests])
+    : pack([FORMAT, type, version, state, reminders, requests, extras ?? {}]);
 }
 
 /** @throws Error if the record is malformed, of another type, or has a newer format. */
-export function decodeRecord(type: string, record: Uint8Array): Image & { readonly version: number } {
-  if (!isPlainMessagePack(record)) throw new Error('Its record is malformed.');
-  // msgpackr adds a property to its input, after which the store's own array could not be sent to a node.
-  const fields: unknown = packr.unpack(record.subarray());
-  const [format, stored, version, state, reminders, requests] = Array.isArray(fields) ? fields : [];
-  if (format !== FORMAT) throw new Error(`Its record has format ${format}, but this version reads format ${FORMAT}.`);
+export function decodeRecord(type: string, record: Uint8Array): EntityRecord {
+  const fields = unpack(record);
+  const [format, stored, version, state, reminders, requests, extras] = Array.isArray(fields) ? fields : [];
+  if (format !== 1 && format !== FORMAT)
+    throw new Error(`Its record has format ${format}, but this version reads formats 1 and ${FORMAT}.`);
   const isValid =
     stored === type &&
     Number.isInteger(version) &&
     state instanceof Uint8Array &&
-    areRows(reminders, ['string', 'string', 'number', 'number', 'number']) &&
-    areRows(requests, ['string']);
+    areRows(reminders, ['string', 'string', 'number', 'number', 'number', 'bytes']) &&
+    areRows(requests, ['string', 'bytes']) &&
+    (format === 1 ? extras === undefined : areExtras(extras));
   if (!isValid) throw new Error('Its record is malformed.');
-  return { version, state, reminders, requests };
+  return { version, state, reminders, requests, extras };
 }
 
-/** Whether `rows` is a list of arrays, each with values of these types followed by bytes. */
+/** Like `decodeRecord`, but returns undefined for a record that cannot be read. */
+export function peekRecord(type: string, record: Uint8Array): EntityRecord | undefined {
+  try {
+    return decodeRecord(type, record);
+  } catch {
+    return undefined;
+  }
+}
+
+function areExtras(extras: Extras | undefined): boolean {
+  if (typeof extras !== 'object' || extras === null) return false;
+  const { outbox, inbox = [], marks = [], floors = [], setAside } = extras;
+  const message = ['string', 'string', 'number', 'number', 'bytes'];
+  return (
+    (outbox === undefined || areRows(outbox.messages, message)) &&
+    areRows(inbox, message) &&
+    areRows(marks, ['string', 'number', 'number']) &&
+    areRows(floors, ['number', 'number', 'number']) &&
+    (setAside === undefined || areRows(setAside.messages, ['string', 'bytes']))
+  );
+}
+
+/** Whether `rows` is a list of arrays that start with values of these types. */
 function areRows(rows: unknown, types: readonly string[]): boolean {
   const isRow = (row: unknown): boolean =>
-    Array.isArray(row) && types.every((type, at) => typeof row[at] === type) && row[types.length] instanceof Uint8Array;
+    Array.isArray(row) &&
+    types.every((type, at) => (type === 'bytes' ? row[at] instanceof Uint8Array : typeof row[at] === type));
   return Array.isArray(rows) && rows.every(isRow);
-}
-
-export function nextDue({ reminders }: Image): number | undefined {
-  return reminders.length === 0 ? undefined : Math.min(...reminders.map(([, , dueAt]) => dueAt));
-}
-
-function tooLarge(): Error {
-  return entityError(
-    'TROUPE_ENTITY_TOO_LARGE',
-    `Cannot save more than ${RECORD_BYTES_MAX} bytes for one entity. The call changed nothing. Split the data over several entities.`,
-    { bytesMax: RECORD_BYTES_MAX },
-  );
 }

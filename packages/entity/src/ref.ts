@@ -1,12 +1,24 @@
 /** References to entities. */
 
-import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid, type Streams, type Tell } from '@troupe/actors';
-import type { BareKernel } from '@troupe/actors/host';
+import {
+  actorError,
+  mustBeObject,
+  mustBeSignal,
+  mustHaveOnly,
+  optionInvalid,
+  type Streams,
+  type Tell,
+} from '@troupe/actors';
+import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/actors/host';
 import type { Handler } from './define-entity.ts';
-import { currentGate } from './output-gate.ts';
+import { nameOf } from './errors.ts';
+import { HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, messageSize, type Outgoing } from './outbox.ts';
+import { gates, type OutputGate } from './output-gate.ts';
+import type { DurableSend } from './protocol.ts';
 import { type Request, Router } from './router.ts';
 import { KEY_LENGTH_MAX } from './store/entity-store.ts';
 import { StreamReader } from './stream-reader.ts';
+import { encodeValue, tooLarge } from './values.ts';
 
 /** Options of an ask. They follow the payload, so pass undefined first if the handler takes none. */
 export interface EntityAskOptions {
@@ -15,9 +27,9 @@ export interface EntityAskOptions {
   /** Ends the wait. A call that was already sent may still take effect, and its error then has the kind `outcome-unknown`. */
   readonly signal?: AbortSignal;
   /**
-   * Makes the call safe to repeat. An entity saves the ids and replies of its last 64 such calls, and answers a repeated
-   * one without running the handler. At most 128 characters. Beyond 256 KiB of replies, it keeps only the ids of the
-   * older calls, and repeating one rejects with TROUPE_ENTITY_REPLY_DISCARDED.
+   * Makes the call safe to repeat. An entity saves the id and the reply, and answers a repeated call to the same handler
+   * without running it. It keeps its last 64 ids, and those of the last ten minutes up to 1,024. At most 128 characters.
+   * Beyond 256 KiB of replies, repeating an older call rejects with TROUPE_ENTITY_REPLY_DISCARDED.
    */
   readonly requestId?: string;
 }
@@ -37,15 +49,23 @@ export type EntityAsk<P> = {
     : never;
 };
 
+/** The type of `ref.send`: one method for each handler that is not a stream. */
+export type EntitySend<P> = {
+  readonly [K in keyof Tell<P> & keyof P]: P[K] extends (...args: infer A) => unknown
+    ? (...args: Payload<A>) => Promise<void>
+    : never;
+};
+
 /**
- * A reference to the entity with one key. It is always valid, whether or not the entity is in memory. It belongs to one
- * thread, so send the key rather than the ref. Messages from one thread to one entity keep their order.
+ * A reference to the entity with one key. It is always valid, whether or not the entity is in memory. It can be sent in
+ * messages, and stored by entities. Messages from one thread to one entity keep their order.
  */
 export interface EntityRef<P> {
   /** The entity's key. */
   readonly key: string;
   /**
-   * Sends a message without waiting. If it cannot be handled and saved, a warning is logged.
+   * Sends a message without waiting. From an entity's handler, it is saved with the handler's changes, and applied exactly
+   * once and in order. From elsewhere it is not saved, and a warning is logged if it fails.
    *
    * @throws TROUPE_VALUE_REFUSED, or TROUPE_MAILBOX_FULL if 65,536 calls from this thread are pending.
    */
@@ -59,6 +79,14 @@ export interface EntityRef<P> {
    */
   readonly ask: EntityAsk<P>;
   /**
+   * Sends a message, and resolves once the entity has saved it, without waiting for its handler. It is then applied exactly
+   * once. If its handler throws, it is set aside.
+   *
+   * @throws (rejects) TROUPE_ENTITY_TOO_LARGE beyond 512 KiB, TROUPE_MAILBOX_FULL, or the errors of `ask` that leave the
+   * outcome unknown. Repeat the call with the same `requestId` after those.
+   */
+  readonly send: EntitySend<P>;
+  /**
    * Reads from a streaming handler. The stream ends with TROUPE_ENTITY_MOVED if the entity moves, and with
    * TROUPE_STOPPED when the reader's system begins to stop.
    */
@@ -68,99 +96,152 @@ export interface EntityRef<P> {
 }
 
 const REQUEST_ID_MAX = 128;
-/** How long a tell may wait for its entity, in milliseconds. */
-const TELL_TIMEOUT = 60_000;
 const TARGET = Symbol('entity');
 
-interface Target {
-  readonly kernel: BareKernel;
-  readonly type: string;
-  readonly key: string;
-}
+type Send = (target: EntityAddress, kind: string, payload: unknown, options: never) => unknown;
+type Verb = 'tell' | 'ask' | 'send' | 'stream';
 
-type Send = (target: Target, kind: string, payload: unknown, options: never) => unknown;
+/** The methods of each definition's refs. */
+const prototypes = new WeakMap<EntityInterface, Readonly<Record<Verb, object>>>();
+/** The kinds of tells that each node has warned about. */
+const warned = new WeakMap<BareKernel, Set<string>>();
 
 /** Returns the function that creates the refs of one definition. */
 export function refMaker(
-  type: string,
+  name: string,
   handlers: ReadonlyMap<string, Handler>,
+  isDurable: boolean,
 ): (kernel: BareKernel, key: string) => never {
-  const methods = (send: Send, isStream: boolean): object => {
+  const kindsOf = (isStream: boolean): string[] =>
+    [...handlers].flatMap(([kind, { mode }]) => ((mode === 'stream') === isStream ? [kind] : []));
+  const definition: EntityInterface = { name, kinds: kindsOf(false), streams: kindsOf(true), isDurable };
+  enableEntityRefs();
+  return (kernel, key) => {
+    mustBeKey(key);
+    return new EntityAddress(kernel, definition, key) as never;
+  };
+}
+
+/** @throws TROUPE_OPTION_INVALID */
+export function mustBeKey(key: unknown): void {
+  if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX)
+    throw optionInvalid('the key of an entity', `a string of at most ${KEY_LENGTH_MAX} characters`, key);
+}
+
+/** Gives the kernel's entity refs their methods on this thread. */
+export function enableEntityRefs(): void {
+  EntityAddress.methods ??= {
+    room: ({ kernel, definition, key }) => kernel.use(Router).room(definition.name, key),
+    bind(target, verb) {
+      const methods = Object.create(prototypesOf(target.definition)[verb]);
+      methods[TARGET] = target;
+      return methods;
+    },
+  };
+}
+
+function prototypesOf(definition: EntityInterface): Readonly<Record<Verb, object>> {
+  const known = prototypes.get(definition);
+  if (known !== undefined) return known;
+  const { kinds, streams } = definition;
+  const methods = (verb: Send, names: readonly string[]): object => {
     const prototype: Record<string, unknown> = Object.create(null);
-    for (const [kind, { mode }] of handlers)
-      if ((mode === 'stream') === isStream)
-        prototype[kind] = function (this: { [TARGET]: Target }, payload: unknown, options: never) {
-          return send(this[TARGET], kind, payload, options);
-        };
+    for (const kind of names)
+      prototype[kind] = function (this: { [TARGET]: EntityAddress }, payload: unknown, options: never) {
+        return verb(this[TARGET], kind, payload, options);
+      };
     return prototype;
   };
-  const prototypes = { tell: methods(tell, false), ask: methods(ask, false), stream: methods(stream, true) };
-  return (kernel, key) => {
-    if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX)
-      throw optionInvalid('the key of an entity', `a string of at most ${KEY_LENGTH_MAX} characters`, key);
-    return new EntityReference({ kernel, type, key }, prototypes) as never;
+  const made = {
+    tell: methods(tell, kinds),
+    ask: methods(ask, kinds),
+    send: methods(send, kinds),
+    stream: methods(stream, streams),
   };
+  prototypes.set(definition, made);
+  return made;
 }
 
-class EntityReference {
-  readonly #target: Target;
-  readonly #prototypes: Readonly<Record<'tell' | 'ask' | 'stream', object>>;
-  readonly key: string;
-
-  constructor(target: Target, prototypes: Readonly<Record<'tell' | 'ask' | 'stream', object>>) {
-    this.#target = target;
-    this.#prototypes = prototypes;
-    this.key = target.key;
-  }
-
-  get tell(): object {
-    return this.#bound('tell');
-  }
-
-  get ask(): object {
-    return this.#bound('ask');
-  }
-
-  get stream(): object {
-    return this.#bound('stream');
-  }
-
-  room(): Promise<void> {
-    return this.#target.kernel.use(Router).room();
-  }
-
-  #bound(verb: 'tell' | 'ask' | 'stream'): object {
-    const methods = Object.create(this.#prototypes[verb]);
-    methods[TARGET] = this.#target;
-    return methods;
-  }
+function requestOf(
+  { kernel, definition, key }: EntityAddress,
+  kind: string,
+  payload: unknown,
+  timeout: number,
+  requestId?: string,
+  chain?: readonly string[],
+): Request {
+  const context = kernel.current.interceptor?.capture();
+  const origin = context === undefined && chain === undefined ? undefined : { chain, context };
+  return { type: definition.name, key, kind, payload: kernel.copy(payload, 'payload'), requestId, timeout, origin };
 }
 
-function requestOf({ kernel, type, key }: Target, kind: string, payload: unknown, timeout: number): Request {
-  return { type, key, kind, payload: kernel.copy(payload, 'payload'), requestId: undefined, timeout };
+/** @throws TROUPE_VALUE_REFUSED, TROUPE_ENTITY_TOO_LARGE */
+function encodeMessage(payload: unknown): Uint8Array {
+  const bytes = encodeValue('payload', payload);
+  if (bytes.length > MESSAGE_BYTES_MAX) throw tooLarge('a message', MESSAGE_BYTES_MAX);
+  return bytes;
 }
 
-function tell(target: Target, kind: string, payload: unknown): void {
-  const { kernel, type, key } = target;
-  const request = requestOf(target, kind, payload, TELL_TIMEOUT);
+function tell(target: EntityAddress, kind: string, payload: unknown): void {
+  const { kernel, definition, key } = target;
+  const gate = gates.getStore();
+  const isStorable =
+    gate?.isHolding && definition.isDurable && gate.activation.type.durable && gate.activation.kernel === kernel;
+  const problem = isStorable ? post(gate, target, kind, payload) : undefined;
+  if (isStorable && problem === undefined) return;
+  // A tell has no deadline, because its entity may be making progress with earlier ones.
+  const request = requestOf(target, kind, payload, Number.POSITIVE_INFINITY);
+  if (problem !== undefined) warnOnce(gate as OutputGate, `${definition.name}.${kind}`, problem);
   const router = kernel.use(Router);
-  const send = (): void =>
+  const deliver = (): void =>
     void router
       .call(request)
-      .catch((err: unknown) => kernel.host.log.warn({ entity: type, key, kind, err }, 'a tell to an entity failed'));
-  const defer = currentGate();
-  if (defer !== undefined) return defer(send);
+      .catch((err: unknown) =>
+        kernel.host.log.warn({ entity: definition.name, key, kind, err }, 'a tell to an entity failed'),
+      );
+  if (gate?.isHolding || gate?.isRevoked) return gate.send(deliver);
   router.mustHaveRoom(request);
-  send();
+  deliver();
 }
 
-async function ask(target: Target, kind: string, payload: unknown, options?: EntityAskOptions): Promise<unknown> {
-  if (options !== undefined) {
-    mustBeObject('the options of an ask', options);
-    mustHaveOnly('an ask to an entity', options, ['timeout', 'signal', 'requestId']);
-    mustBeSignal(options.signal);
+/** Adds a tell to those that are saved with a handler's changes. Returns the reason if it cannot be stored. */
+function post(gate: OutputGate, { kernel, definition, key }: EntityAddress, kind: string, value: unknown): unknown {
+  let payload: Uint8Array;
+  try {
+    payload = encodeMessage(value);
+  } catch (error) {
+    return error;
   }
-  const { timeout = target.kernel.options.askTimeout, requestId } = options ?? {};
+  const to = `${definition.name}/${key}`;
+  const context = kernel.current.interceptor?.capture();
+  const bytes = gate.messageBytes + messageSize(to, kind, payload, context);
+  if (bytes > HANDLER_MESSAGE_BYTES_MAX) return tooLarge('the tells of one handler', HANDLER_MESSAGE_BYTES_MAX);
+  const message: Outgoing = { to, kind, payload, context, sequence: [0, 0], previous: undefined, status: 'unsaved' };
+  gate.messageBytes = bytes;
+  (gate.messages ??= []).push(message);
+  gate.sends.push(() => gate.activation.contents.outbox?.send(message));
+  return undefined;
+}
+
+function warnOnce({ activation }: OutputGate, to: string, err: unknown): void {
+  const kinds = warned.get(activation.kernel) ?? new Set();
+  if (kinds.has(to)) return;
+  warned.set(activation.kernel, kinds.add(to));
+  activation.log.warn({ to, err }, 'a tell between entities cannot be stored, so a crash or a stop can lose it');
+}
+
+/** Validates the options of a call, and returns its timeout. @throws TROUPE_OPTION_INVALID, TROUPE_REVOKED */
+export function timeoutOf(kernel: BareKernel, options: EntityAskOptions | undefined, gate = gates.getStore()): number {
+  if (gate?.isRevoked) {
+    const { type, key } = gate.activation;
+    const message = `This code of ${nameOf(type.name, key)} was abandoned after a timeout, a move or a stop, so it can no longer send. Check ctx.signal.`;
+    throw actorError('TROUPE_REVOKED', message);
+  }
+  if (options === undefined) return kernel.options.askTimeout;
+  mustBeObject('the options of an ask', options);
+  mustHaveOnly('an ask to an entity', options, ['timeout', 'signal', 'requestId']);
+  mustBeSignal(options.signal);
+  const { timeout = kernel.options.askTimeout, requestId } = options;
   if (typeof timeout !== 'number' || !(timeout >= 0))
     throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
   if (
@@ -168,14 +249,49 @@ async function ask(target: Target, kind: string, payload: unknown, options?: Ent
     (typeof requestId !== 'string' || requestId.length > REQUEST_ID_MAX || /\p{Cs}/u.test(requestId))
   )
     throw optionInvalid('requestId', `a well-formed string of at most ${REQUEST_ID_MAX} characters`, requestId);
-  const request = { ...requestOf(target, kind, payload, timeout), requestId };
+  return timeout;
+}
+
+async function ask(
+  target: EntityAddress,
+  kind: string,
+  payload: unknown,
+  options?: EntityAskOptions,
+): Promise<unknown> {
+  const gate = gates.getStore();
+  const timeout = timeoutOf(target.kernel, options, gate);
+  const waiter = gate?.isHolding ? gate : undefined;
+  const request = requestOf(target, kind, payload, timeout, options?.requestId, waiter?.chain);
   const router = target.kernel.use(Router);
   router.mustHaveRoom(request);
-  return (await router.call(request, options?.signal)).value;
+  if (waiter !== undefined) (waiter.asks ??= new Set()).add(request);
+  try {
+    return (await router.call(request, options?.signal)).value;
+  } finally {
+    waiter?.asks?.delete(request);
+  }
+}
+
+async function send(target: EntityAddress, kind: string, value: unknown, options?: EntityAskOptions): Promise<void> {
+  const { kernel, definition, key } = target;
+  const timeout = timeoutOf(kernel, options);
+  if (!definition.isDurable) throw optionInvalid('the receiver of a durable send', 'a durable entity', definition.name);
+  const payload: DurableSend = {
+    op: 'send',
+    kind,
+    payload: encodeMessage(value),
+    context: kernel.current.interceptor?.capture(),
+  };
+  const request = { type: definition.name, key, kind: null, payload, requestId: options?.requestId, timeout };
+  const router = kernel.use(Router);
+  router.mustHaveRoom(request);
+  if ((await router.call(request, options?.signal)).value === 'accepted') return;
+  const message = `${nameOf(definition.name, key)} is on a process whose version of Troupe has no durable sends. Finish the upgrade.`;
+  throw actorError('TROUPE_UNKNOWN_HANDLER', message);
 }
 
 function stream(
-  target: Target,
+  target: EntityAddress,
   kind: string,
   payload: unknown,
   options?: { readonly signal?: AbortSignal },

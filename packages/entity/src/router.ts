@@ -10,11 +10,21 @@ import type { ActorRef, BareKernel, Channel, KernelListener } from '@troupe/acto
 import { isTroupeError } from '@troupe/protocol';
 import { entityError, nameOf, notStarted, stopped, uncertain } from './errors.ts';
 import { shardOf } from './placement.ts';
-import { type Answer, type CoordinatorMessage, type HostRef, Outcome, type RouteTable } from './protocol.ts';
+import {
+  type Answer,
+  type CoordinatorMessage,
+  type HostRef,
+  kindOf,
+  type Origin,
+  Outcome,
+  type RouteTable,
+} from './protocol.ts';
 import { sleep, until } from './waiting.ts';
 
 /** The most calls that one node may have pending. `room` waits for a quarter of it. */
 const PENDING_MAX = 65_536;
+/** A shard may always have this many calls pending, so that a stuck entity does not block the calls to other shards. */
+const LANE_RESERVE = 64;
 /** The delay between attempts to send waiting calls, in milliseconds. It doubles while none can be sent. */
 const RETRY = { min: 2, max: 100 } as const;
 const REROUTE_TIMEOUT = 2_000;
@@ -27,6 +37,7 @@ export interface Request {
   readonly payload: unknown;
   readonly requestId: string | undefined;
   readonly timeout: number;
+  readonly origin?: Origin | undefined;
 }
 
 interface Pending {
@@ -67,7 +78,8 @@ export class Router implements KernelListener {
   private isRetrying = false;
   private pending = 0;
   private serial = 0;
-  private hasRoom: PromiseWithResolvers<void> | undefined = undefined;
+  /** The senders that wait in `room`. */
+  private readonly crowded = new Map<Lane, PromiseWithResolvers<void>>();
 
   constructor(kernel: BareKernel) {
     this.kernel = kernel;
@@ -77,15 +89,19 @@ export class Router implements KernelListener {
 
   /** @throws TROUPE_MAILBOX_FULL */
   mustHaveRoom({ type, key }: Request): void {
-    if (this.pending < PENDING_MAX) return;
+    if (this.pending < PENDING_MAX || !isCrowded(this.lanes.get(shardOf(type, key)))) return;
     throw actorError(
       'TROUPE_MAILBOX_FULL',
       `Cannot send to ${nameOf(type, key)}: ${PENDING_MAX} calls to entities are pending on ${this.kernel.name}. Await ref.room() before sending again.`,
     );
   }
 
-  async room(): Promise<void> {
-    if (this.pending >= PENDING_MAX / 4) await (this.hasRoom ??= Promise.withResolvers()).promise;
+  async room(type: string, key: string): Promise<void> {
+    const lane = this.pending < PENDING_MAX / 4 ? undefined : this.lanes.get(shardOf(type, key));
+    if (lane === undefined || !isCrowded(lane)) return;
+    const waiters = this.crowded.get(lane) ?? Promise.withResolvers<void>();
+    this.crowded.set(lane, waiters);
+    await waiters.promise;
   }
 
   /** Resolves with the reply, and with the host that gave it. */
@@ -167,7 +183,7 @@ export class Router implements KernelListener {
   }
 
   private send(lane: Lane, route: Route, pending: Pending): void {
-    const { type, key, kind, payload, requestId } = pending.request;
+    const { type, key, kind, payload, requestId, origin } = pending.request;
     // Round the time left, because the kernel keeps one list of deadlines for each timeout value.
     const left = Math.ceil(Math.max(0, pending.deadline - this.kernel.timers.now()) / 100) * 100;
     const timeout = Math.min(pending.request.timeout, left);
@@ -175,7 +191,7 @@ export class Router implements KernelListener {
     lane.inFlight++;
     route.host.ask
       .call(
-        [route.epoch, type, key, kind, payload, requestId],
+        [route.epoch, type, key, kind, payload, requestId, origin],
         signal === undefined ? { timeout } : { timeout, signal },
       )
       .then(
@@ -196,8 +212,8 @@ export class Router implements KernelListener {
       return [Outcome.Error, uncertain(error)];
     if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) return [Outcome.Error, error];
     this.invalidate(lane, route);
-    const { type, key, kind } = request;
-    const message = `The outcome of '${kind}' on ${nameOf(type, key)} is unknown, because its node went down. Read the state, or repeat the call with a requestId.`;
+    const { type, key } = request;
+    const message = `The outcome of '${kindOf(request)}' on ${nameOf(type, key)} is unknown, because its node went down. Read the state, or repeat the call with a requestId.`;
     return [Outcome.Error, entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type, key }, error)];
   }
 
@@ -208,7 +224,7 @@ export class Router implements KernelListener {
       lane.bounced = route;
       lane.queue.push(pending);
     } else {
-      this.settled();
+      this.settled(lane);
       if (outcome === Outcome.Value) pending.resolve({ host: route.host, value });
       else pending.reject(value);
     }
@@ -220,10 +236,13 @@ export class Router implements KernelListener {
     if (this.routes.get(shard) === route) this.routes.delete(shard);
   }
 
-  private settled(): void {
-    if (--this.pending >= PENDING_MAX / 4) return;
-    this.hasRoom?.resolve();
-    this.hasRoom = undefined;
+  private settled(lane: Lane): void {
+    this.pending--;
+    if (this.crowded.size === 0) return;
+    for (const each of this.pending < PENDING_MAX / 4 ? this.crowded.keys() : isCrowded(lane) ? [] : [lane]) {
+      this.crowded.get(each)?.resolve();
+      this.crowded.delete(each);
+    }
   }
 
   private async retry(): Promise<void> {
@@ -251,7 +270,7 @@ export class Router implements KernelListener {
     const failed = lane.queue.filter(isFailed);
     if (failed.length > 0) lane.queue = lane.queue.filter((pending) => !isFailed(pending));
     for (const { request, reject } of failed) {
-      this.settled();
+      this.settled(lane);
       reject(error(request));
     }
   }
@@ -281,12 +300,17 @@ export class Router implements KernelListener {
   }
 }
 
-function timedOut({ type, key, kind, timeout }: Request, cause?: unknown): Error {
-  const message = `${nameOf(type, key)} did not answer '${kind}' within ${timeout} ms. The call ${cause === undefined ? 'had no' : 'may still take'} effect.`;
+const isCrowded = (lane: Lane | undefined): boolean =>
+  lane !== undefined && lane.queue.length + lane.inFlight >= LANE_RESERVE;
+
+function timedOut(request: Request, cause?: unknown): Error {
+  const { type, key, timeout } = request;
+  const message = `${nameOf(type, key)} did not answer '${kindOf(request)}' within ${timeout} ms. The call ${cause === undefined ? 'had no' : 'may still take'} effect.`;
   return actorError('TROUPE_ASK_TIMEOUT', message, { type, key, timeout }, cause);
 }
 
-function cancelled({ type, key, kind }: Request, signal: AbortSignal): Error {
-  const message = `The call '${kind}' to ${nameOf(type, key)} was cancelled by its signal, and had no effect.`;
+function cancelled(request: Request, signal: AbortSignal): Error {
+  const { type, key } = request;
+  const message = `The call '${kindOf(request)}' to ${nameOf(type, key)} was cancelled by its signal, and had no effect.`;
   return actorError('TROUPE_ASK_CANCELLED', message, { type, key }, signal.reason);
 }

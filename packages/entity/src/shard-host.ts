@@ -1,23 +1,38 @@
 /** Serves one node's shards: it activates and passivates their entities, and hands shards back to the coordinator. */
 
 import { type Context, plainError } from '@troupe/actors';
-import type { BareKernel, DeferredReply, Timer } from '@troupe/actors/host';
-import { Activation, type Surroundings, type Work } from './activation.ts';
-import type { EntityType, Handler } from './define-entity.ts';
+import type { BareKernel, DeferredReply, KernelListener } from '@troupe/actors/host';
+import { Activation, type Surroundings } from './activation.ts';
+import { ActivationTable } from './activation-table.ts';
+import type { StoredItems } from './collection.ts';
+import { Deadlocks } from './deadlocks.ts';
+import { type EntityType, type PassivationReason, unlistedType } from './define-entity.ts';
 import { EntityStreams } from './entity-streams.ts';
 import { entityError, nameOf, uncertain } from './errors.ts';
+import { Invoker } from './invoker.ts';
 import { currentGate } from './output-gate.ts';
-import { shardOf } from './placement.ts';
-import { type Answer, type Call, type HostMessage, type Lease, Outcome } from './protocol.ts';
+import { shardOfId } from './placement.ts';
+import {
+  type Answer,
+  type Call,
+  type Command,
+  type HostMessage,
+  type HostSettings,
+  isCall,
+  kindOf,
+  type Lease,
+  Outcome,
+} from './protocol.ts';
+import { enableEntityRefs } from './ref.ts';
 import { Router } from './router.ts';
 import { Saver } from './saver.ts';
-import { KEY_LENGTH_MAX } from './store/entity-store.ts';
-import { until } from './waiting.ts';
+import { LOAD_MAX, StoreClient } from './store-client.ts';
+import type { RefResolver } from './values.ts';
+import { until, within } from './waiting.ts';
+import type { Work } from './work.ts';
 
-/** The most records in one load. */
-const LOAD_MAX = 64;
-/** The bounds on the interval at which idle entities are passivated, in milliseconds. */
-const SWEEP = { min: 10, max: 10_000 } as const;
+/** After a pause of this many milliseconds, an entity checks that no unawaited work has changed its state. */
+const STATE_CHECK_PAUSE = 100;
 
 interface Shard {
   readonly epoch: number;
@@ -25,29 +40,41 @@ interface Shard {
   readonly activations: Set<Activation>;
 }
 
-export class ShardHost implements Surroundings {
+export class ShardHost implements Surroundings, KernelListener {
   readonly kernel: BareKernel;
   readonly streams: EntityStreams;
+  readonly invoker: Invoker;
+  readonly deadlocks: Deadlocks;
   /** The context of this node's host actor, which owns the handles that entities attach. */
   context: Context | undefined = undefined;
+  readonly refs: RefResolver = (name, key) => this.typeOf(name).refOn(this.kernel as never, key);
   private types: ReadonlyMap<string, EntityType> = new Map();
-  private activeMax = 0;
+  /** The types that have been due although they are not listed. */
+  private readonly orphans = new Set<string>();
+  private hasCollections = false;
   private readonly shards = new Map<number, Shard>();
-  /** By `type/key`, least recently used first. */
-  private readonly active = new Map<string, Activation>();
+  private readonly assignedAt = new Map<number, number>();
+  private readonly table: ActivationTable;
   private readonly saver: Saver;
+  private readonly store: StoreClient;
   /** The entities that have calls to start, or a record to load. */
   private readonly runnable = new Set<Activation>();
   private loading: Activation[] = [];
-  private sweeper: Timer | undefined = undefined;
-  /** The number of active entities at which to passivate next. */
-  private trimAt = 0;
+  private serial = 0;
 
   constructor(kernel: BareKernel) {
     this.kernel = kernel;
     this.saver = new Saver(kernel, (lease, error) => this.lose(lease, error));
     this.streams = new EntityStreams(kernel, answer);
+    this.invoker = new Invoker(kernel);
+    this.deadlocks = new Deadlocks(kernel);
+    this.store = new StoreClient(kernel);
+    this.table = new ActivationTable(kernel, {
+      passivateIfIdle: (each) => each.isIdle && !this.saver.isPending(each) && this.remove(each, 'idle'),
+      onSweep: (now) => this.streams.sweep(now),
+    });
     kernel.outputGate = currentGate;
+    enableEntityRefs();
     const router = kernel.use(Router);
     const list = Array.isArray;
     kernel.control.register<HostMessage>({
@@ -56,68 +83,106 @@ export class ShardHost implements Surroundings {
         fields: [['leases', list]],
         handle: (_from, { leases, timeout }) => this.releaseSome(leases, timeout),
       },
+      'entity-revoke': {
+        fields: [['leases', list]],
+        handle: (_from, { leases }) => {
+          for (const lease of leases) this.drop(lease, 'lost');
+        },
+      },
       'entity-reroute': { fields: [], handle: () => router.reroute() },
+      'entity-running': { fields: [], handle: (_from, { longerThan }) => this.invoker.stuck(longerThan) },
       'entity-end-streams': { fields: [], handle: () => router.endStreams() },
     });
   }
 
   get activeCount(): number {
-    return this.active.size;
+    return this.table.active.size;
   }
 
-  configure(types: readonly EntityType[], activeMax: number): void {
+  configure(
+    types: readonly EntityType[],
+    { activeMax, handoffTimeout, isExclusive, hasCollections }: HostSettings,
+  ): void {
     this.types = new Map(types.map((type) => [type.name, type]));
-    this.activeMax = this.trimAt = activeMax;
+    this.table.configure({ activeMax, idle: Math.min(...types.map(({ idle }) => idle)), hookTimeout: handoffTimeout });
+    this.saver.isExclusive = isExclusive;
+    this.hasCollections = hasCollections;
     this.kernel.use(Router).readers ??= new Set();
   }
 
+  isBusy(): boolean {
+    return this.saver.isRunning || this.invoker.isHandlingMessage;
+  }
+
   /** Queues a call, which may come from another process. Its handler runs outside the turn of the receiving actor. */
-  receive([epoch, name, key, kind, payload, requestId]: Call, reply: DeferredReply): void {
-    const isValid =
-      typeof key === 'string' && key.length <= KEY_LENGTH_MAX && (kind === null || typeof kind === 'string');
-    const type =
-      isValid && (requestId === undefined || typeof requestId === 'string') ? this.types.get(name) : undefined;
-    if (type === undefined) {
-      const message = `The entity type ${String(name).slice(0, 128)} was not passed to entity.start in the process that owns its shard.`;
-      return answer(reply, [Outcome.Error, entityError('TROUPE_ENTITY_NOT_STARTED', message)]);
-    }
-    const number = shardOf(name, key);
+  receive(call: Call, reply: DeferredReply): void {
+    const [epoch, name, key, kind, payload, requestId, origin] = call;
+    const isWakeUp = kind === null && payload === undefined;
+    if (!isCall(call) || !(isWakeUp || this.types.has(name))) return answer(reply, [Outcome.Error, notListed(name)]);
+    const id = `${name}/${key}`;
+    const number = shardOfId(id);
     const shard = this.shards.get(number);
     if (shard?.epoch !== epoch || !shard.isOpen) return answer(reply, [Outcome.Moved]);
-    const id = `${name}/${key}`;
-    let activation = this.active.get(id);
-    if (activation !== undefined) this.active.delete(id);
+    const { active } = this.table;
+    let activation = active.get(id);
+    if (activation !== undefined) active.delete(id);
+    else if (kind === null && (payload as Command | undefined)?.op === 'probe') return answer(reply, [Outcome.Value]);
     else {
-      activation = new Activation(this, type, key, number, epoch);
+      activation = new Activation(this, this.typeOf(name), key, id, number, epoch);
       shard.activations.add(activation);
       this.loading.push(activation);
     }
-    this.active.set(id, activation);
-    activation.usedAt = this.kernel.timers.now();
+    active.set(id, activation);
+    const now = this.kernel.timers.now();
+    if (activation.isStarted && now - activation.usedAt >= STATE_CHECK_PAUSE) activation.checksState = true;
+    activation.usedAt = now;
     activation.arrived.push({
       kind,
       payload,
       requestId,
+      origin,
+      reply,
+      run: undefined,
       isCancelled: () => reply.settled,
       answer: (result) => answer(reply, result),
     });
+    this.schedule(activation);
+  }
+
+  schedule(activation: Activation): void {
     if (this.runnable.size === 0) this.kernel.host.turns.soon(() => this.kernel.current.as(undefined, this.run));
     this.runnable.add(activation);
   }
 
   onOutput(activation: Activation): void {
-    this.saver.add(activation);
+    if (!activation.isRemoved) this.saver.add(activation);
   }
 
-  openStream(activation: Activation, handler: Handler, payload: unknown): number {
-    return this.streams.open(activation, handler, payload);
+  saveLater(activation: Activation): void {
+    if (!activation.isRemoved) this.saver.addLater(activation);
+  }
+
+  nextSerial(): number {
+    return ++this.serial;
+  }
+
+  servedSince(shard: number): number {
+    return this.assignedAt.get(shard) ?? Number.POSITIVE_INFINITY;
+  }
+
+  itemsOf(activation: Activation): StoredItems | undefined {
+    return this.hasCollections ? this.store.itemsOf(activation) : undefined;
+  }
+
+  findDone(senders: readonly string[], receiver: string): Promise<readonly string[]> {
+    return this.store.findDone(senders, receiver);
   }
 
   /** Stops serving all shards. */
   async releaseAll(timeout: number): Promise<void> {
     const leases = [...this.shards].map(([number, { epoch }]): Lease => [number, epoch]);
     await until(this.kernel, timeout, () => leases.every((lease) => this.isQuiet(lease)));
-    await this.release(leases, timeout);
+    await this.release(leases, timeout, 'stopped');
   }
 
   /** Stops serving the shards that are quiet first, or all of them after `timeout`. Resolves with their leases. */
@@ -125,7 +190,7 @@ export class ShardHost implements Surroundings {
     await until(this.kernel, timeout, () => leases.some((lease) => this.isQuiet(lease)));
     const quiet = leases.filter((lease) => this.isQuiet(lease));
     const released = quiet.length > 0 ? quiet : leases;
-    await this.release(released, timeout);
+    await this.release(released, timeout, 'moved');
     return released;
   }
 
@@ -138,13 +203,15 @@ export class ShardHost implements Surroundings {
     );
   }
 
-  /** Closes shards, and waits up to `timeout` until their calls are answered. */
-  private async release(leases: readonly Lease[], timeout: number): Promise<void> {
+  /** Closes shards, and waits up to `timeout` until their calls are answered, and again for their hooks. */
+  private async release(leases: readonly Lease[], timeout: number, reason: PassivationReason): Promise<void> {
     const shards = leases.flatMap((lease) => this.held(lease) ?? []);
     for (const shard of shards) this.closeShard(shard);
+    this.saver.flush();
     const isSettled = ({ activations }: Shard): boolean => activations.values().every((each) => each.isSettled);
     await until(this.kernel, timeout, () => shards.every(isSettled));
-    for (const lease of leases) this.drop(lease, undefined);
+    for (const lease of leases) if (this.drop(lease, reason)) this.assignedAt.delete(lease[0]);
+    if (this.table.retiring.size > 0) await within(this.kernel, 2 * timeout, Promise.all(this.table.retiring.values()));
   }
 
   private held([number, epoch]: Lease): Shard | undefined {
@@ -152,10 +219,15 @@ export class ShardHost implements Surroundings {
     return shard?.epoch === epoch ? shard : undefined;
   }
 
+  private typeOf(name: string): EntityType {
+    return this.types.get(name) ?? unlistedType(name, notListed(name));
+  }
+
   private assign(leases: readonly Lease[]): void {
     for (const [number, epoch] of leases) {
-      this.drop([number, this.shards.get(number)?.epoch ?? 0], undefined);
+      this.drop([number, this.shards.get(number)?.epoch ?? 0], 'lost');
       this.shards.set(number, { epoch, isOpen: true, activations: new Set() });
+      if (!this.assignedAt.has(number)) this.assignedAt.set(number, this.kernel.host.clock.wall());
     }
   }
 
@@ -164,121 +236,107 @@ export class ShardHost implements Surroundings {
     const { loading } = this;
     this.runnable.clear();
     this.loading = [];
-    for (const activation of loading) if (!activation.type.durable) this.activate(activation, undefined);
-    const stored = loading.filter(({ type }) => type.durable);
-    for (let at = 0; at < stored.length; at += LOAD_MAX) void this.load(stored.slice(at, at + LOAD_MAX));
+    const ready: Activation[] = [];
+    for (const activation of loading) {
+      const retiring = this.table.retiring.get(activation.id);
+      if (retiring === undefined) ready.push(activation);
+      else void retiring.then(() => this.load([activation]));
+    }
+    for (let at = 0; at < ready.length; at += LOAD_MAX) void this.load(ready.slice(at, at + LOAD_MAX));
     for (const activation of runnable) activation.run();
-    this.trim();
-    if (this.sweeper === undefined) this.sweepLater();
+    this.table.tidy();
   };
 
   private async load(activations: readonly Activation[]): Promise<void> {
-    const ids = activations.map(({ type, key }) => ({ type: type.name, key }));
-    let records: readonly (Uint8Array | undefined)[];
-    try {
-      records = (await this.kernel.use(Router).coordinator.call(0, { op: 'entity-load', ids })) as typeof records;
-    } catch (error) {
-      for (const activation of activations) this.fail(activation, error);
-      return;
+    for (const activation of activations) if (!activation.type.durable) this.activate(activation, undefined);
+    const stored = activations.filter(({ type }) => type.durable);
+    while (stored.length > 0) {
+      let records: readonly (Uint8Array | undefined)[];
+      try {
+        records = await this.store.load(stored.map(({ type, key }) => ({ type: type.name, key })));
+      } catch (error) {
+        for (const activation of stored) this.fail(activation, error);
+        return;
+      }
+      for (const record of records) this.activate(stored.shift() as Activation, record);
     }
-    for (const [index, record] of records.entries()) this.activate(activations[index] as Activation, record);
-    if (records.length < activations.length) await this.load(activations.slice(records.length));
   }
 
   private activate(activation: Activation, record: Uint8Array | undefined): void {
     if (activation.isClosed) return;
-    try {
-      activation.load(record);
-    } catch (err) {
-      this.kernel.host.log.error(
-        { entity: activation.type.name, key: activation.key, err },
-        'an entity could not be activated',
+    const { name } = activation.type;
+    const onFailed = (err: unknown): void => {
+      if (!this.orphans.has(name)) activation.log.error({ err }, 'an entity could not be activated');
+      if (!this.types.has(name)) this.orphans.add(name);
+      const wakeUps = activation.arrived.filter(({ kind, payload }) => kind === null && payload === undefined);
+      if (record === undefined || wakeUps.length === 0) return this.fail(activation, err);
+      // The entity stays in the table meanwhile, so that no other activation saves it.
+      const lease: Lease = [activation.shard, activation.epoch];
+      this.store.postpone(activation, record).then(
+        (isAccepted) => {
+          if (!isAccepted) return this.lose(lease, undefined);
+          for (const work of wakeUps) work.answer([Outcome.Value, true]);
+          this.fail(activation, err);
+        },
+        (error: unknown) => this.lose(lease, error),
       );
-      return this.fail(activation, err);
-    }
-    activation.run();
+    };
+    if (this.types.has(name)) activation.start(record, onFailed);
+    else onFailed(notListed(name));
   }
 
-  /** Rejects the calls of an entity that could not be loaded. The next call tries again. */
+  /** Rejects the calls of an entity that could not be activated. The next call tries again. */
   private fail(activation: Activation, error: unknown): void {
-    for (const work of activation.takeUnstarted()) work.answer([Outcome.Error, error]);
-    this.remove(activation);
+    for (const work of activation.close()) work.answer([Outcome.Error, error]);
+    this.remove(activation, 'idle');
   }
 
-  private remove(activation: Activation): void {
-    const id = `${activation.type.name}/${activation.key}`;
-    activation.isClosed = true;
-    if (this.active.get(id) === activation) this.active.delete(id);
+  private remove(activation: Activation, reason: PassivationReason): void {
+    if (activation.isRemoved) return;
+    activation.isClosed = activation.isRemoved = true;
     this.shards.get(activation.shard)?.activations.delete(activation);
+    this.table.remove(activation, reason);
   }
 
-  private passivateIfIdle(activation: Activation): void {
-    if (activation.isIdle) this.remove(activation);
-  }
-
-  /** Passivates the least recently used entities beyond the limit, a tenth at a time. Busy entities stay. */
-  private trim(): void {
-    if (this.active.size <= this.trimAt) return;
-    const step = Math.floor(this.activeMax / 10);
-    for (const activation of this.active.values()) {
-      if (this.active.size <= this.activeMax - step) break;
-      this.passivateIfIdle(activation);
-    }
-    this.trimAt = Math.max(this.activeMax, this.active.size + step);
-  }
-
-  private sweepLater(): void {
-    const { timers } = this.kernel;
-    const idle = Math.min(...this.types.values().map((type) => type.idle));
-    this.sweeper = timers.after(Math.min(Math.max(idle / 4, SWEEP.min), SWEEP.max), () => {
-      const now = timers.now();
-      this.streams.sweep(now);
-      for (const activation of this.active.values()) {
-        if (now - activation.usedAt < idle) break;
-        if (now - activation.usedAt >= activation.type.idle) this.passivateIfIdle(activation);
-      }
-      this.trimAt = this.activeMax;
-      this.trim();
-      this.sweeper = undefined;
-      if (this.active.size > 0) this.sweepLater();
-    });
-  }
-
-  /** Starts no further handler in a shard, and bounces the calls that have not started. */
+  /** Starts no further handler in a shard, aborts the running ones, and bounces the calls that have not started. */
   private closeShard(shard: Shard): void {
     shard.isOpen = false;
     this.streams.closeAll((activation) => shard.activations.has(activation));
-    for (const activation of shard.activations) {
-      activation.isClosed = true;
-      for (const work of activation.takeUnstarted()) work.answer([Outcome.Moved]);
-    }
+    for (const activation of shard.activations) for (const work of activation.close()) work.answer([Outcome.Moved]);
   }
 
   private lose(lease: Lease, error: unknown): void {
-    if (this.drop(lease, error))
-      this.kernel
-        .use(Router)
-        .coordinator.call(0, { op: 'entity-lost', leases: [lease] })
-        .catch(() => {});
+    if (!this.drop(lease, 'lost', error)) return;
+    const message = { op: 'entity-lost', leases: [lease], isFenced: error === undefined } as const;
+    this.kernel
+      .use(Router)
+      .coordinator.call(0, message)
+      .catch(() => {});
   }
 
   /** Forgets a shard immediately, and rejects the calls that have started. @returns whether this node had the lease */
-  private drop(lease: Lease, error: unknown): boolean {
+  private drop(lease: Lease, reason: PassivationReason, error?: unknown): boolean {
     const shard = this.held(lease);
     if (shard === undefined) return false;
     this.closeShard(shard);
     for (const activation of shard.activations) {
-      const started = [...this.saver.abandon(activation).map(({ work }) => work), ...activation.awaiting.splice(0)];
-      for (const work of started)
+      const unsaved = this.saver.abandon(activation).map(({ work }) => work);
+      for (const work of [...unsaved, ...this.invoker.abandon(activation)])
         work.answer([Outcome.Error, error === undefined ? outcomeUnknown(activation, work) : uncertain(error)]);
-      this.remove(activation);
+      this.remove(activation, reason);
     }
     return this.shards.delete(lease[0]);
   }
 }
 
-function outcomeUnknown({ type, key }: Activation, { kind }: Work): Error {
-  const message = `The outcome of '${kind}' on ${nameOf(type.name, key)} is unknown, because the entity lost its shard during the call. Read the state, or repeat the call with a requestId.`;
+const notListed = (name: unknown): Error =>
+  entityError(
+    'TROUPE_ENTITY_NOT_STARTED',
+    `The entity type ${String(name).slice(0, 128)} was not passed to entity.start in the process that owns its shard.`,
+  );
+
+function outcomeUnknown({ type, key }: Activation, work: Work): Error {
+  const message = `The outcome of '${kindOf(work)}' on ${nameOf(type.name, key)} is unknown, because the entity lost its shard during the call. Read the state, or repeat the call with a requestId.`;
   return entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type: type.name, key });
 }
 

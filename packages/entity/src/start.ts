@@ -96,8 +96,17 @@ export async function start(system: System, options: StartOptions | EntitiesOpti
     await cluster?.allow(EntityHost, 'troupe.entity.Host');
     await cluster?.allow(EntityCoordinator, 'troupe.entity.Coordinator');
     const store = await openStore(system, option);
-    const settings = { name, definitions: entities.map(({ url, name }) => ({ url, name })), activeMax, handoffTimeout };
-    const coordinator = new Coordinator(kernel, store, settings, cluster && new Peers(system, cluster));
+    const settings = {
+      name,
+      definitions: entities.map(({ url, name }) => ({ url, name })),
+      activeMax,
+      handoffTimeout,
+      isExclusive: store.isExclusive && cluster === undefined,
+      hasCollections: store.listItems !== undefined,
+    };
+    // A timer that never ends would keep a test with a custom store from running out of virtual time.
+    const pollsEpochs = cluster === undefined && Object.hasOwn(option as object, 'postgres');
+    const coordinator = new Coordinator(kernel, store, settings, cluster && new Peers(system, cluster), pollsEpochs);
     await run(lifetime, link, coordinator, raft?.processes !== undefined);
     return new Entities(lifetime);
   });

@@ -32,6 +32,7 @@ export type { Extension, KernelListener } from '../extension.ts';
 export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host.ts';
 /** The kernel as an extension sees it, without the types of other extensions. */
 export type { Kernel as BareKernel } from '../kernel.ts';
+export { checkResource, ResourceSet } from '../lifecycle/resource.ts';
 export { Shutdown } from '../lifecycle/shutdown.ts';
 export { Held } from '../mailbox/held.ts';
 export { Names } from '../naming/names.ts';
@@ -40,6 +41,7 @@ export { Receptionist } from '../naming/receptionist.ts';
 export { Topics } from '../naming/topics.ts';
 export { Backlog, type FrameHead, type WaitingFrame } from '../nodes/backlog.ts';
 export type { Channel, MessageSpec, MessageSpecs } from '../nodes/control.ts';
+export { EntityAddress, type EntityInterface } from '../nodes/entity-address.ts';
 export { NodeLives } from '../nodes/node-lives.ts';
 export { NODES_MAX, REMOTE_FIRST, REMOVED } from '../nodes/nodes.ts';
 export { UNKNOWN } from '../nodes/ref-table.ts';

@@ -55,7 +55,10 @@ export class Asks {
     let asker = kernel.running;
     let parent: Question | undefined;
     if (asker !== undefined) parent = kernel.isStandingIn ? undefined : asker.ctx?.question;
-    else if (kernel.hasCarried) {
+    else if (kernel.outputGate?.()?.isRevoked === true) {
+      reject(revoked());
+      return false;
+    } else if (kernel.hasCarried) {
       const ctx = kernel.current.acrossAwait();
       if (ctx?.revoked) {
         (kernel.stats[Stat.Revoked] as number)++;

@@ -62,7 +62,7 @@ export function defineResource<R>(name: string, spec: ResourceSpec<R>): Resource
   return resource;
 }
 
-/** @throws TROUPE_OPTION_INVALID */
+/** Validates the arguments of `ctx.resource`. @throws TROUPE_OPTION_INVALID */
 export function checkResource(resource: Resource<unknown>, key: unknown): void {
   if (!defined.has(resource)) throw optionInvalid('the resource', 'a result of defineResource', resource);
   if (typeof key !== 'string') throw optionInvalid('the key of a resource', 'a string', key);

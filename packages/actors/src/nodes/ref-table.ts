@@ -10,6 +10,7 @@ import { Interface, isKindName } from '../interface.ts';
 import type { Kernel } from '../kernel.ts';
 import { ActorRef, isRef } from '../ref.ts';
 import { Stat } from '../stats.ts';
+import { EntityAddress } from './entity-address.ts';
 import { ID_MAX, isCount, isId, KINDS_MAX, type RefData } from './wire.ts';
 
 /**
@@ -166,7 +167,7 @@ export class RefTable implements ReferenceHook {
   // --- in messages
 
   is(value: object): boolean {
-    return isRef(value);
+    return isRef(value) || value instanceof EntityAddress;
   }
 
   /** Rejects a ref from another system, where its address would mean a different actor or none. */
@@ -176,8 +177,11 @@ export class RefTable implements ReferenceHook {
     return [`a ref of another system, ${ref}`, 'Use a single system, or send the data instead of the ref.'];
   }
 
-  encode(value: object): SealedRefData {
-    const ref = value as ActorRef;
+  encode(value: object): readonly unknown[] {
+    return value instanceof EntityAddress ? value.toData() : this.encodeActor(value as ActorRef);
+  }
+
+  encodeActor(ref: ActorRef): SealedRefData {
     if (ref.cell !== undefined && ref.id === 0) this.exportId(ref.cell);
     const { key, kinds, streams } = ref.interface;
     const data: RefData = [ref.nodeIndex, ref.id, key, kinds, streams, ref.name ?? null];
@@ -186,7 +190,12 @@ export class RefTable implements ReferenceHook {
   }
 
   /** @throws TROUPE_FRAME_MALFORMED */
-  decode(data: unknown): ActorRef {
+  decode(data: unknown): object {
+    return EntityAddress.isData(data) ? EntityAddress.decode(this.kernel, data) : this.decodeActor(data);
+  }
+
+  /** @throws TROUPE_FRAME_MALFORMED */
+  decodeActor(data: unknown): ActorRef {
     const [node, id, key, kinds, streams, name, seal] = checkRefData(data, this.kernel.nodes);
     const ref = this.at(node, id, interfaceOf(key, kinds, streams), name ?? undefined);
     if (seal !== undefined) this.seals.set(ref, seal);

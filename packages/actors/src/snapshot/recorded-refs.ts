@@ -9,7 +9,7 @@ import type { Interface } from '../interface.ts';
 import type { Kernel } from '../kernel.ts';
 import type { RefTable } from '../nodes/ref-table.ts';
 import { isCount, isId } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
+import { type ActorRef, isRef } from '../ref.ts';
 import { ActorAddress } from './actor-address.ts';
 import type { DefinitionSnapshot } from './system-snapshot.ts';
 
@@ -50,7 +50,7 @@ export class RecordedRefs implements ReferenceHook {
   }
 
   is(value: object): boolean {
-    return this.refs.is(value);
+    return isRef(value);
   }
 
   refusal(value: object): readonly [got: string, advice: string] | undefined {

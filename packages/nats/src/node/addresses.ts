@@ -8,7 +8,7 @@
 
 import { createHmac } from 'node:crypto';
 import { contextIn, innerExtra, isCount, type Kernel, withContext } from '@troupe/actors';
-import { type ActorRef, UNKNOWN } from '@troupe/actors/host';
+import { type ActorRef, EntityAddress, UNKNOWN } from '@troupe/actors/host';
 import type { ReferenceHook } from '@troupe/codec';
 import { isFields, malformed } from '../broker/records.ts';
 import { isName } from '../options.ts';
@@ -84,7 +84,7 @@ export class Addresses implements ReferenceHook {
   refusal(value: object): readonly [got: string, advice: string] | undefined {
     const ref = value as ActorRef;
     const { refs, nodes } = this.kernel;
-    if (ref.kernel !== this.kernel) return refs.refusal(ref);
+    if (ref.kernel !== this.kernel || value instanceof EntityAddress) return refs.refusal(ref);
     const isRemote = nodes.isRemote(ref.nodeIndex);
     if (isRemote ? refs.seals.has(ref) : this.allowed.byKey(ref.interface.key) !== undefined) return undefined;
     return isRemote || ref.interface === UNKNOWN
@@ -96,8 +96,9 @@ export class Addresses implements ReferenceHook {
   }
 
   encode(value: object): unknown {
+    if (value instanceof EntityAddress) return value.toData();
     const ref = value as ActorRef;
-    const [node, id, key, kinds, streams, name, seal] = this.kernel.refs.encode(ref);
+    const [node, id, key, kinds, streams, name, seal] = this.kernel.refs.encodeActor(ref);
     // The key of a remote ref is its incarnation, `#` and the name of its definition.
     const definition = this.allowed.byKey(key)?.name ?? key.slice(key.indexOf('#') + 1);
     if (seal === undefined && !this.ownSeals.has(ref)) this.ownSeals.set(ref, this.sealOf(node, id, definition));
@@ -105,7 +106,8 @@ export class Addresses implements ReferenceHook {
   }
 
   /** @throws TROUPE_FRAME_MALFORMED */
-  decode(data: unknown): ActorRef {
+  decode(data: unknown): object {
+    if (EntityAddress.isData(data)) return EntityAddress.decode(this.kernel, data);
     const [wire, id, definition, kinds, streams, name, seal] = Array.isArray(data) ? (data as unknown[]) : [];
     if (!isCount(id) || typeof definition !== 'string' || !Array.isArray(kinds) || !isCount(seal))
       throw malformed('ref');
@@ -115,11 +117,11 @@ export class Addresses implements ReferenceHook {
     const remote = this.table.at(node);
     if (remote !== undefined) {
       const key = `${incarnationOf(remote.id)}#${definition}`;
-      return this.kernel.refs.decode([node, id, key, kinds, streams, name, seal]);
+      return this.kernel.refs.decodeActor([node, id, key, kinds, streams, name, seal]);
     }
     const own = this.allowed.byName(definition);
     if (own === undefined || seal !== this.sealOf(node, id, definition)) throw malformed('ref');
-    return this.kernel.refs.decode([node, id, own.key, own.kinds, own.streams, name]);
+    return this.kernel.refs.decodeActor([node, id, own.key, own.kinds, own.streams, name]);
   }
 
   private sealOf(node: number, id: number, definition: string): number {

@@ -1,0 +1,73 @@
+/** One node's reads from the store, which is on the main node. */
+
+import type { BareKernel } from '@troupe/actors/host';
+import type { Activation } from './activation.ts';
+import type { StoredItems } from './collection.ts';
+import { splitId } from './placement.ts';
+import type { CoordinatorMessage } from './protocol.ts';
+import { peekRecord } from './record.ts';
+import { nextDue } from './reminders.ts';
+import { Router } from './router.ts';
+import type { EntityId } from './store/entity-store.ts';
+
+/** The most records in one load. */
+export const LOAD_MAX = 64;
+/** The bounds on the delay before an entity that cannot be activated is woken again, in milliseconds. */
+const POSTPONE = { min: 5_000, max: 600_000 } as const;
+
+export class StoreClient {
+  private readonly kernel: BareKernel;
+
+  constructor(kernel: BareKernel) {
+    this.kernel = kernel;
+  }
+
+  /** Resolves with the records of the first ids, at least one. */
+  load(ids: readonly EntityId[]): Promise<readonly (Uint8Array | undefined)[]> {
+    return this.call({ op: 'entity-load', ids: ids.slice(0, LOAD_MAX) });
+  }
+
+  itemsOf({ type: { name: type }, key }: Activation): StoredItems {
+    return {
+      get: (item) => this.call({ op: 'entity-item', id: { type, key, item } }),
+      list: (range) => this.call({ op: 'entity-items', range: { ...range, type, key } }),
+    };
+  }
+
+  /** Resolves with those of the senders whose stored outbox has no message for `receiver`. Never rejects. */
+  async findDone(senders: readonly string[], receiver: string): Promise<readonly string[]> {
+    const done: string[] = [];
+    for (let at = 0; at < senders.length; ) {
+      const records = await this.load(senders.slice(at, at + LOAD_MAX).map(splitId)).catch(() => undefined);
+      if (records === undefined) break;
+      for (const bytes of records) {
+        const sender = senders[at++] as string;
+        const record = bytes && peekRecord(splitId(sender).type, bytes);
+        const isPending = record?.extras?.outbox?.messages.some(([to]) => to === receiver);
+        if (bytes === undefined || (record !== undefined && !isPending)) done.push(sender);
+      }
+    }
+    return done;
+  }
+
+  /**
+   * Moves an entity that cannot be activated back in the index of reminders, so that it does not delay others. The record
+   * is unchanged. The delay is the time by which the entity is overdue, so it doubles with each attempt.
+   *
+   * @returns whether the write was accepted
+   */
+  async postpone(activation: Activation, record: Uint8Array): Promise<boolean> {
+    const { type, key, shard, epoch } = activation;
+    const now = activation.now();
+    const { reminders = [], extras } = peekRecord(type.name, record) ?? {};
+    const since = Math.min(nextDue(reminders), extras?.outbox?.retryAt ?? Infinity);
+    const dueAt =
+      now + Math.min(Math.max(since === Infinity ? POSTPONE.max / 10 : now - since, POSTPONE.min), POSTPONE.max);
+    const changes = [{ type: type.name, key, shard, epoch, record, dueAt }];
+    return (await this.call<readonly number[]>({ op: 'entity-save', changes })).length === 0;
+  }
+
+  private call<T>(message: CoordinatorMessage): Promise<T> {
+    return this.kernel.use(Router).coordinator.call(0, message) as Promise<T>;
+  }
+}
