@@ -2,6 +2,7 @@
 
 import { defineActor, type RefOf } from 'troupe';
 import { defineEntity, type EntityChange, type EntityRef } from 'troupe/entity';
+import { instrument, requestContext, withRequestContext } from 'troupe/telemetry';
 import { describe, expect, it } from 'vitest';
 import { type Disk, newDisk, start, watch } from './fixtures/kit.ts';
 
@@ -24,6 +25,7 @@ const Sink = defineEntity(import.meta, 'Sink', {
     },
     hang: () => new Promise(() => world.hangs++),
     notify: (_state, actor: RefOf<typeof Relay>) => actor.tell.note(),
+    user: (state) => state.got.push(requestContext()['user']),
     got: (state) => state.got,
     erase: (_state, _none: undefined, ctx) => ctx.erase(),
   },
@@ -38,6 +40,7 @@ const Source = defineEntity(import.meta, 'Source', {
     send(_state, [kind, items]: ['put' | 'slow' | 'fail', (number | Uint8Array)[]], ctx) {
       for (const item of items) ctx.entity(Sink, 'sink').tell[kind](item as number);
     },
+    user: (_state, _none: undefined, ctx) => ctx.entity(Sink, 'sink').tell.user(),
     sendAndErase(_state, item: number, ctx) {
       ctx.entity(Sink, 'sink').tell.put(item);
       ctx.erase();
@@ -171,6 +174,14 @@ describe('tells between entities', () => {
     await source.ask.use(7);
     expect(await sink.ask.got()).toEqual([7]);
   });
+});
+
+it('gives every handler the request context of its own sender', async () => {
+  const { system, sink, source } = await setUp();
+  await using _ = await instrument(system);
+  const calls = { asks: () => sink.ask.user(), sends: () => sink.send.user(), relays: () => source.ask.user() };
+  await Promise.all(Object.entries(calls).map(([user, call]) => withRequestContext<unknown>({ user }, call)));
+  expect(await sink.ask.got()).toEqual(['asks', 'sends', 'relays']);
 });
 
 describe('a durable send', () => {

@@ -1,7 +1,7 @@
 /** Tests planned moves between nodes, in the simulator. */
 
 import { defineActor, type System } from 'troupe';
-import { defineEntity, type Entities, startEntities } from 'troupe/entity';
+import { defineEntity, type Entities, type EntityRef, startEntities } from 'troupe/entity';
 import { type ActorWorld, defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { expect, it } from 'vitest';
 import { newDisk } from './fixtures/kit.ts';
@@ -17,6 +17,7 @@ const Tally = defineEntity(import.meta, 'Tally', {
     /** Awaits another entity, which may be moving as well. */
     relay: (_state, key: string, ctx): Promise<string> => ctx.entity(Far, key).ask.where(),
     items: (state) => state.items,
+    locate: (_state, other: EntityRef<{ where(): string }>): Promise<string> => other.ask.where(),
     hang: (_state, _none: undefined, ctx) => ctx.sleep(1e9),
     where: (_state, _none: undefined, ctx) => ctx.node,
     async *follow(_state, _none: undefined, ctx) {
@@ -144,4 +145,10 @@ it('ends a stream with TROUPE_ENTITY_MOVED, and falls back to the main node when
     for (const node of ['n1', 'n2']) await system.removeNode(node);
     expect(await ended).toMatchObject({ code: 'TROUPE_ENTITY_MOVED' });
     expect([await tally.ask.where(), (await tally.stream.follow().next()).value]).toEqual(['main', { items: [1] }]);
+  }));
+
+it('sends the ref of an entity to another node', () =>
+  simulate(0, async (system) => {
+    const [[near = ''], [far = '']] = [await keysOn(system, 'n1', 8), await keysOn(system, 'n2', 8)];
+    expect(await system.entity(Tally, near).ask.locate(system.entity(Tally, far))).toBe('n2');
   }));

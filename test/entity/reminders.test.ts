@@ -152,6 +152,17 @@ it('fires on time beside slow reminders', async () => {
   expect(await ref.ask.rings()).toEqual([[1_000, undefined]]);
 });
 
+it('saves the attempt of a reminder that a crash may have interrupted, and backs off', async () => {
+  const { ref, disk, system } = await alarm();
+  await ref.ask.set(['stall', 0]);
+  await system.advance(100);
+  // A system that is left alone has crashed, as far as its successor can tell.
+  const second = await alarm({ disk, startAt: 10_000 });
+  await second.system.advance(100);
+  const third = await alarm({ disk, startAt: 11_000 });
+  expect(await third.ref.ask.list()).toMatchObject([{ attempt: 2, dueAt: EPOCH + 15_000, scheduledAt: EPOCH }]);
+});
+
 it('backs off the reminders of a definition that is not listed, and fires them when it returns', async () => {
   const first = await alarm();
   await first.ref.ask.set(['ring', 100]);
