@@ -28,7 +28,8 @@ function cycles(locks: Locks, clients: number, closeBackend: () => Promise<void>
 
 async function onRedis(): Promise<Bench> {
   const { address, close } = await startSingleRedis();
-  return cycles(await connect({ backend: 'redis', servers: address }), 1, close);
+  // The server runs without persistence on purpose.
+  return cycles(await connect({ backend: 'redis', servers: address, onWarning() {} }), 1, close);
 }
 
 async function onDisk(): Promise<Bench> {

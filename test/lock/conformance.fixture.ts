@@ -1,6 +1,6 @@
 /** The behaviour that every lock backend has while nothing fails. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FencingGuard, type HeldLock, type Locks, type LocksOptions } from 'troupe/lock';
+import { FencingGuard, type HeldLock, type HeldLocks, type Locks, type LocksOptions } from 'troupe/lock';
 import { expect, it, onTestFinished } from 'vitest';
 import { until } from '../until.ts';
 
@@ -165,6 +165,16 @@ export function conformance(backend: Backend): void {
     expect((await a.info('expiry'))?.token).toBe(next.token);
   });
 
+  it('locks several keys in any order without deadlock, and releases them if it fails', async () => {
+    const [a, b] = await pair();
+    const tokensOf = ({ fences }: HeldLocks): number[] => fences.map(({ token }) => token);
+    const both = [a.withLock(['one', 'two'], tokensOf), b.withLock(['two', 'one', 'two'], tokensOf)];
+    expect(new Set((await Promise.all(both)).flat()).size).toBe(4);
+    await using _two = await a.lock('two');
+    await expect(b.lockAll(['two', 'one'], { timeout: 0 })).rejects.toMatchObject(code('TIMEOUT'));
+    await a.withLock('one', () => {});
+  });
+
   it('treats every character of a key as text', async () => {
     const [a, b] = await pair();
     const keys = ['k', 'k/', 'k/a', '/k', '.', '..', '../k', 'k%002f', 'k*', '{k}', 'k\r\nPING', 'k\0', "'", 'token'];
@@ -184,5 +194,15 @@ export function conformance(backend: Backend): void {
     await expect(a.tryLock('close')).rejects.toMatchObject(code('CLOSED'));
     await expect(a.info('close')).rejects.toMatchObject(code('CLOSED'));
     await (await b.lock('close')).unlock();
+  });
+
+  it('raises the tokens of all handles above minToken', async () => {
+    const minToken = 2 ** 51;
+    const [raised, other] = await Promise.all([openFor(backend, { minToken }), openFor(backend)]);
+    const held = await raised.lock('minimum');
+    expect(held.token).toBeGreaterThan(minToken);
+    expect((await other.info('minimum'))?.token).toBe(held.token);
+    await held.unlock();
+    expect((await other.lock('minimum')).token).toBeGreaterThan(held.token);
   });
 }

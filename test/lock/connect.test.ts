@@ -18,7 +18,17 @@ it.each([
   { backend: 'redis', url: servers },
   { backend: 'zookeeper', servers, prefix: 'relative' },
   { backend: 'zookeeper', servers, prefix: '/a/../b' },
+  { backend: 'zookeeper', servers: '127.0.0.1:99999' },
+  { backend: 'zookeeper', servers, clientOptions: { sessionTimeout: 2 ** 31 } },
+  { backend: 'zookeeper', servers, clientOptions: { auth: 'app:secret' } },
   { backend: 'etcd', servers, ttl: '5s' },
+  { backend: 'etcd', servers, minToken: -1 },
+  { backend: 'etcd', servers, onWarning: true },
+  { backend: 'etcd', client: {} },
+  { backend: 'zookeeper', client: {} },
+  { backend: 'redis', client: {} },
+  { backend: 'redis', client: [] },
+  { backend: 'redis', servers, client: {} },
 ])('rejects bad options %#', async (options) => {
   await expect(lock.connect(options as lock.ConnectOptions)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
 });

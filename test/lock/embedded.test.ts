@@ -2,7 +2,7 @@ import { createSystem, type System } from 'troupe';
 import * as lock from 'troupe/lock';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Ledger, Worker } from './actors.fixture.ts';
-import { conformance, LONG_TTL, lossOf } from './conformance.fixture.ts';
+import { code, conformance, LONG_TTL, lossOf } from './conformance.fixture.ts';
 
 const INVALID = { code: 'TROUPE_OPTION_INVALID' };
 
@@ -79,6 +79,25 @@ describe('embedded locks on one thread', () => {
     );
     const brief = await locks.lock('brief', { ttl: 300, autoRenew: false });
     expect(await lossOf(brief)).toMatchObject(failure('TROUPE_LOCK_LOST', 'brief'));
+  });
+
+  it('releases the lock of withLock however the work ends, and reports a loss', async () => {
+    await using system = await createSystem();
+    const locks = await lock.start(system, { requestTimeout: 60_000 });
+    expect(await locks.withLock('k', async ({ key }) => [key, await locks.isLocked('k')])).toEqual(['k', true]);
+    await expect(locks.withLock(['j', 'k'], () => Promise.reject(new Error('work')))).rejects.toThrow('work');
+    expect([await locks.isLocked('j'), await locks.isLocked('k')]).toEqual([false, false]);
+    const brief = { ttl: 300, autoRenew: false };
+    await expect(locks.withLock('k', lossOf, brief)).rejects.toMatchObject(code('LOST'));
+    await locks.lock('z');
+    await expect(locks.lockAll(['y', 'z'], brief)).rejects.toMatchObject({ ...code('LOST'), data: { key: 'y' } });
+    await expect(locks.lockAll(['x', 'z'], { timeout: 20 })).rejects.toMatchObject({ data: { timeout: 20 } });
+    await expect(locks.lockAll(['x', 'z'], { signal: AbortSignal.timeout(20) })).rejects.toMatchObject(
+      code('CANCELLED'),
+    );
+    for (const keys of [[], ['k', ''], 'k'])
+      await expect(locks.lockAll(keys as string[])).rejects.toMatchObject(INVALID);
+    await expect(locks.withLock('k', {} as never)).rejects.toMatchObject(INVALID);
   });
 
   it('rejects bad settings, and attaching before the start', async () => {

@@ -43,6 +43,15 @@ export function clientFaults(backend: Backend): void {
     },
   );
 
+  it.runIf(IS_FULL)("pause: a caller's own stall does not make the backend unavailable", async () => {
+    // The first handle waits until the backend has started.
+    await openFor(backend);
+    const locks = await openFor(backend, { requestTimeout: 2_000 });
+    const requests = Promise.all([locks.lock('stall'), locks.isLocked('stall-free')]);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_500);
+    expect(await requests).toMatchObject([{ isHeld: true }, false]);
+  });
+
   it("clock jump, lock-12: a jump of the client's wall clock neither ends nor extends a lock", async () => {
     const [a, b] = await Promise.all([openFor(backend), openFor(backend)]);
     onTestFinished(() => void vi.useRealTimers());

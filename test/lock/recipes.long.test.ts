@@ -1,17 +1,19 @@
 /** The traps that are specific to one server, checked by inspecting that server. */
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { startProxy } from '@troupe/nats/testing';
 import { Redis } from 'ioredis';
 import * as lock from 'troupe/lock';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { until } from '../until.ts';
-import { code, openFor } from './conformance.fixture.ts';
+import { code, LONG_TTL, openFor } from './conformance.fixture.ts';
+import { IS_FULL } from './faults.fixture.ts';
 import { isInstalled, type Server, type ServerKind, type Servers, startServers } from './servers.fixture.ts';
 
 const open = (backend: ServerKind, servers: readonly string[], options?: lock.LocksOptions) =>
-  openFor({ open: (settings) => lock.connect({ backend, servers, ...settings }) }, options);
+  openFor({ open: (settings) => lock.connect({ backend, servers, onWarning() {}, ...settings }) }, options);
 
 function inspect({ address }: Server): Redis {
   const redis = new Redis(address).on('error', () => {});
@@ -64,7 +66,7 @@ describe.skipIf(!isInstalled('redis'))('the Redis backend (needs redis)', () => 
     expect([first.token > 1_000, second.token > first.token]).toEqual([true, true]);
   });
 
-  it('restart, lock-11: forgets locks and reuses tokens without appendfsync always', async () => {
+  it('restart, lock-11: forgets locks, but does not reuse tokens, without appendfsync always', async () => {
     await using servers = await startServers('redis', { isVolatile: true });
     const server = servers.all[0] as Server;
     await using locks = await open('redis', servers.addresses);
@@ -72,9 +74,130 @@ describe.skipIf(!isInstalled('redis'))('the Redis backend (needs redis)', () => 
     await server.kill();
     await server.start();
     await using next = await locks.lock('k');
-    expect([former.isHeld, next.token]).toEqual([true, former.token]);
+    expect([former.isHeld, next.token > former.token]).toEqual([true, true]);
     await expect(former.renew()).rejects.toMatchObject(code('LOST'));
     expect(await locks.isLocked('k')).toBe(true);
+  });
+
+  it('warns about each unsafe setting', async () => {
+    await using servers = await startServers('redis');
+    const [address] = servers.addresses as [string];
+    const warnings = async (addresses = [address]): Promise<string[]> => {
+      const seen: string[] = [];
+      const onWarning = (message: string): void => void seen.push(message);
+      await (await lock.connect({ backend: 'redis', servers: addresses, requestTimeout: 60_000, onWarning })).close();
+      return seen;
+    };
+    // On a loaded machine, `connect` may return before it has read the settings.
+    const expectWarning = (text: string, addresses?: string[]) =>
+      until(async () => (await warnings(addresses)).join().includes(text), text);
+    expect(await warnings()).toEqual([]);
+    await expectWarning('are the same Redis server', [address, `redis://${address}`]);
+    const redis = inspect(servers.all[0] as Server);
+    await redis.config('SET', 'maxmemory', '1gb', 'maxmemory-policy', 'volatile-lru', 'appendfsync', 'everysec');
+    await expectWarning('maxmemory-policy volatile-lru');
+    await expectWarning('appendfsync everysec');
+    await redis.config('SET', 'appendonly', 'no');
+    await expectWarning('appendonly no');
+  });
+
+  it('polls, and warns, if it may not subscribe', async () => {
+    await using servers = await startServers('redis');
+    await inspect(servers.all[0] as Server).call('ACL', 'SETUSER', 'default', 'resetchannels');
+    const onWarning = vi.fn();
+    const options = { servers: servers.addresses, ttl: LONG_TTL, requestTimeout: 60_000, onWarning };
+    await using locks = await lock.connect({ backend: 'redis', ...options });
+    await until(() => onWarning.mock.calls.length > 0);
+    expect(onWarning).toHaveBeenCalledWith(expect.stringContaining("the channel 'troupe:lock:"));
+    const held = await locks.lock('k');
+    const waiting = locks.lock('k');
+    await held.unlock();
+    expect((await waiting).isHeld).toBe(true);
+  });
+
+  it.runIf(IS_FULL)('failover: follows its address to a new primary that is behind', async () => {
+    await using servers = await startServers('redis', { count: 2 });
+    const [first, second] = servers.all as [Server, Server];
+    // As with a DNS name, only new connections follow a change.
+    let primary = first;
+    await using front = createServer((client) => {
+      const server = connect(primary.port, '127.0.0.1').on('error', () => client.destroy());
+      client
+        .on('error', () => {})
+        .pipe(server)
+        .pipe(client);
+    }).listen(0, '127.0.0.1');
+    await once(front, 'listening');
+    await using locks = await open('redis', [`127.0.0.1:${(front.address() as AddressInfo).port}`]);
+    await inspect(second).set('troupe:lock:token', 1);
+    for (let round = 0; round < 3; round++) await locks.withLock('k', () => {});
+    primary = second;
+    await inspect(first).replicaof('127.0.0.1', second.port);
+    const held = await locks.lock('k');
+    const waiting = locks.lock('k');
+    await held.unlock();
+    expect([held.token > 3, (await waiting).token > held.token]).toEqual([true, true]);
+  });
+
+  it.runIf(IS_FULL)('failover: keeps a lock in Redis Cluster through a planned and an unplanned one', async () => {
+    await using servers = await startServers('redis-cluster', { count: 4, hasSpare: true });
+    const nodes = servers.all.map(inspect);
+    const locks = await open('redis-cluster', servers.addresses);
+    const held = await locks.lock('k');
+    const owner = (await Promise.all(nodes.map((node) => node.dbsize()))).findIndex((size) => size > 0);
+    const [primary, spare] = [nodes[owner], nodes[3]] as [Redis, Redis];
+    const hasRole = (node: Redis, text: string) => until(async () => (await node.info('replication')).includes(text));
+    const id = await primary.cluster('MYID');
+    await until(() => spare.cluster('REPLICATE', id).catch(() => false));
+    await hasRole(spare, 'master_link_status:up');
+    await until(async () => ((await primary.cluster('REPLICAS', id)) as unknown[]).length > 0);
+    await until(async () => {
+      await spare.cluster('FAILOVER').catch(() => {});
+      await sleep(2_000);
+      return (await spare.info('replication')).includes('role:master');
+    });
+    await held.renew();
+    await hasRole(primary, 'master_link_status:up');
+    await servers.all[3]?.kill();
+    const waiting = locks.lock('k');
+    await held.unlock();
+    expect((await waiting).token).toBeGreaterThan(held.token);
+    await expect(
+      open('redis', [servers.addresses[owner] as string]).then((plain) => plain.lock('k')),
+    ).rejects.toMatchObject(code('BACKEND_MISMATCH'));
+    await locks.close();
+  });
+});
+
+describe.skipIf(!IS_FULL || !isInstalled('etcd'))('the etcd backend (needs etcd)', () => {
+  it('sends each waiter the same number of bytes, however long the queue is', async () => {
+    await using servers = await startServers('etcd');
+    await using locks = await open('etcd', servers.addresses);
+    const metric = async (name: string): Promise<number> => {
+      const metrics = await (await fetch(`http://${servers.addresses[0]}/metrics`)).text();
+      return Number(new RegExp(`^${name} (.*)`, 'm').exec(metrics)?.[1]);
+    };
+    await locks.lock('k');
+    const costs: number[] = [];
+    for (const length of [50, 100]) {
+      const before = await metric('etcd_network_client_grpc_sent_bytes_total');
+      for (let waiter = 0; waiter < 50; waiter++) locks.lock('k').catch(() => {});
+      await until(async () => (await metric('etcd_debugging_mvcc_watcher_total')) === length);
+      costs.push((await metric('etcd_network_client_grpc_sent_bytes_total')) - before);
+    }
+    expect(costs[1]).toBeLessThan(1.5 * (costs[0] as number));
+  });
+
+  it('warns about members of different clusters', async () => {
+    await using one = await startServers('etcd');
+    await using two = await startServers('etcd');
+    const onWarning = vi.fn();
+    const servers = [...one.addresses, ...two.addresses];
+    await until(async () => {
+      await (await lock.connect({ backend: 'etcd', servers, requestTimeout: 60_000, onWarning })).close();
+      return onWarning.mock.calls.length > 0;
+    });
+    expect(onWarning).toHaveBeenCalledWith(expect.stringContaining('different etcd clusters'));
   });
 });
 
@@ -93,6 +216,23 @@ describe.skipIf(!isInstalled('zookeeper'))('the ZooKeeper backend (needs zookeep
     const paths = (await text(socket)).split(/^(?=\/)/m).filter((entry) => entry.startsWith(`/troupe/lock/${key}`));
     return paths.map((entry) => entry.split('\t').length - 1);
   }
+
+  it('names a chroot that does not exist', async () => {
+    await expect(
+      open('zookeeper', [`${servers.addresses[0]}/shop`]).then((locks) => locks.lock('k')),
+    ).rejects.toMatchObject({
+      code: 'TROUPE_LOCK_BACKEND_MISMATCH',
+      message: expect.stringContaining('/shop'),
+    });
+  });
+
+  it('accepts the longest TTL, and warns that the server shortens it', async () => {
+    const onWarning = vi.fn();
+    const options = { servers: servers.addresses, ttl: 2 ** 31 - 1, requestTimeout: 60_000, onWarning };
+    await using locks = await lock.connect({ backend: 'zookeeper', ...options });
+    expect((await locks.lock('long')).isHeld).toBe(true);
+    expect(onWarning).toHaveBeenCalledWith(expect.stringContaining('maxSessionTimeout'));
+  });
 
   it('lock-12: each waiter watches only its predecessor', async () => {
     const handles = await Promise.all([1, 2, 3, 4].map(() => open('zookeeper', servers.addresses)));

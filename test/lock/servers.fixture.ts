@@ -2,13 +2,16 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, globSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { freePorts } from '@troupe/nats/testing';
+import { Redis } from 'ioredis';
+import { until } from '../until.ts';
 
-export type ServerKind = 'redis' | 'zookeeper' | 'etcd';
+export type ServerKind = 'redis' | 'redis-cluster' | 'zookeeper' | 'etcd';
 
 const HOST = '127.0.0.1';
+const SLOTS = 16_384;
 const ZOOKEEPER_JAR = '/usr/share/java/zookeeper.jar';
 const [FAKETIME] = globSync('/usr/lib/*/faketime/libfaketimeMT.so.1');
 /** Prints the server's process id, and kills the server when stdin closes, so that it never outlives the tests. */
@@ -19,7 +22,7 @@ const runs = (program: string, flag: string): boolean => spawnSync(program, [fla
 /** Returns whether the server is installed. */
 export function isInstalled(kind: ServerKind): boolean {
   if (kind === 'zookeeper') return existsSync(ZOOKEEPER_JAR) && runs('java', '-version');
-  return runs(kind === 'redis' ? 'redis-server' : 'etcd', '--version');
+  return runs(kind === 'etcd' ? 'etcd' : 'redis-server', '--version');
 }
 
 /** etcd reads the clock without the C library, so libfaketime cannot shift it. */
@@ -30,11 +33,15 @@ export function canShiftClock(kind: ServerKind): boolean {
 /** One server process, which keeps its port and its directory across restarts. */
 export class Server {
   readonly address: string;
+  readonly port: number;
   readonly #command: readonly string[];
+  readonly #directory: string;
   #guard: ChildProcess | undefined;
   #pid = 0;
 
-  constructor(port: number, command: readonly string[]) {
+  constructor(port: number, command: readonly string[], directory: string) {
+    this.port = port;
+    this.#directory = directory;
     this.address = `${HOST}:${port}`;
     this.#command = command;
   }
@@ -54,6 +61,13 @@ export class Server {
     this.#guard = undefined;
     guard.stdin?.end();
     await once(guard, 'close');
+  }
+
+  /** Kills the process and deletes its data. */
+  async wipe(): Promise<void> {
+    await this.kill();
+    for (const name of ['appendonlydir', 'member', 'version-2'])
+      rmSync(join(this.#directory, name), { recursive: true, force: true });
   }
 
   pause(): void {
@@ -77,11 +91,13 @@ interface ServerOptions {
   /** Whether Redis runs without `appendfsync always`. */
   readonly isVolatile?: boolean;
   readonly hasFakeClock?: boolean;
+  /** Whether the last server of a Redis Cluster has no slots. */
+  readonly hasSpare?: boolean;
 }
 
-/** Starts independent Redis servers, or a ZooKeeper or etcd cluster. */
+/** Starts independent Redis servers, or a cluster. */
 export async function startServers(kind: ServerKind, options: ServerOptions = {}): Promise<Servers> {
-  const { count = 1, isVolatile = false, hasFakeClock = false } = options;
+  const { count = 1, isVolatile = false, hasFakeClock = false, hasSpare = false } = options;
   const root = mkdtempSync(join(tmpdir(), 'troupe-lock-'));
   const clockFile = join(root, 'clock');
   const shiftClock = (seconds: number): void => {
@@ -98,9 +114,10 @@ export async function startServers(kind: ServerKind, options: ServerOptions = {}
     const directory = join(root, String(index));
     mkdirSync(directory);
     const command = COMMANDS[kind]({ directory, index, port, members, isVolatile });
-    return new Server(port, hasFakeClock ? [...fakeClock, ...command] : command);
+    return new Server(port, hasFakeClock ? [...fakeClock, ...command] : command, directory);
   });
   await Promise.all(all.map((server) => server.start()));
+  if (kind === 'redis-cluster') await formCluster(members, hasSpare);
   return {
     all,
     addresses: all.map(({ address }) => address),
@@ -127,11 +144,19 @@ const COMMANDS: Readonly<Record<ServerKind, (member: Member) => string[]>> = {
     ...['redis-server', '--bind', HOST, '--port', String(port), '--dir', directory, '--save', ''],
     ...(isVolatile ? [] : ['--appendonly', 'yes', '--appendfsync', 'always']),
   ],
+  'redis-cluster': (member) => [
+    ...COMMANDS.redis(member),
+    ...['--cluster-enabled', 'yes', '--cluster-port', String(member.members[member.index]?.[1])],
+    ...['--cluster-node-timeout', '3000', '--repl-diskless-sync-delay', '0'],
+  ],
   etcd({ directory, index, port, members }) {
+    const key = join(directory, 'jwt.key');
+    writeFileSync(key, 'a key for tests');
     const peers = members.map(([, peer]) => `http://${HOST}:${peer}`);
     const [client, peer] = [`http://${HOST}:${port}`, peers[index] as string];
     return [
       ...['etcd', '--name', `m${index}`, '--data-dir', directory],
+      ...['--auth-token', `jwt,sign-method=HS256,priv-key=${key},ttl=1h`, '--bcrypt-cost', '4'],
       ...['--listen-client-urls', client, '--advertise-client-urls', client],
       ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
       ...['--initial-cluster', peers.map((url, member) => `m${member}=${url}`).join()],
@@ -151,10 +176,15 @@ const COMMANDS: Readonly<Record<ServerKind, (member: Member) => string[]>> = {
   },
 };
 
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, HOST));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
+/** Joins Redis servers into a cluster. With `hasSpare`, the last one has no slots. */
+async function formCluster(members: readonly Ports[], hasSpare: boolean): Promise<void> {
+  const nodes = members.map(([port]) => new Redis(port, HOST, { retryStrategy: () => 20, maxRetriesPerRequest: null }));
+  for (const node of nodes) node.on('error', () => {});
+  const primaries = hasSpare ? nodes.slice(0, -1) : nodes;
+  const slotAt = (index: number): number => Math.floor((index * SLOTS) / primaries.length);
+  for (const [index, node] of primaries.entries())
+    await node.call('CLUSTER', 'ADDSLOTSRANGE', slotAt(index), slotAt(index + 1) - 1);
+  for (const node of nodes) for (const [port, bus] of members) await node.call('CLUSTER', 'MEET', HOST, port, bus);
+  for (const node of nodes) await until(async () => (await node.cluster('INFO')).includes('cluster_state:ok'));
+  for (const node of nodes) node.disconnect();
 }

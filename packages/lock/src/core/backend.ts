@@ -29,9 +29,10 @@ export interface Claim {
   readonly waits: boolean;
 }
 
-/** The backend did not answer. The request may have taken effect, or may still. */
+/** The backend did not answer, or rejected the request. The request may have taken effect, or may still. */
 export interface Failed {
   readonly kind: 'failed';
+  /** The request is repeated, unless `isPermanent` holds for this error. */
   readonly error: unknown;
 }
 

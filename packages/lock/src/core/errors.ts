@@ -1,4 +1,4 @@
-import { type ErrorCode, type ErrorKind, TroupeError } from '@troupe/protocol';
+import { type ErrorCode, type ErrorKind, isTroupeError, TroupeError } from '@troupe/protocol';
 
 /** The error codes of locks, with their meanings and remedies. */
 export const LOCK_ERRORS = {
@@ -8,6 +8,10 @@ export const LOCK_ERRORS = {
     'The signal aborted. A caller that waited for a lock has left the queue. A release or renewal that was sent may still take effect.',
   TROUPE_LOCK_UNAVAILABLE:
     'The backend did not answer within requestTimeout. The cause is its last error. A lock that could not be released expires after its TTL. Check that the server, or a quorum of servers, is running.',
+  TROUPE_LOCK_ACCESS_DENIED:
+    'The server rejected the credentials, or a permission is missing. The request is not repeated. Correct the credentials, or grant access to the keys under the prefix.',
+  TROUPE_LOCK_BACKEND_MISMATCH:
+    'The server cannot hold locks with these settings, for example because a ZooKeeper chroot is missing. The request is not repeated. Correct the setting that the message names.',
   TROUPE_LOCK_LOST:
     'The lease expired or the backend no longer has the lock, so another owner may hold it. Stop the protected work, and acquire the lock again.',
   TROUPE_LOCK_NOT_OWNER:
@@ -32,8 +36,17 @@ export function lockError(
   return new TroupeError(code, message, { data, ...(cause !== undefined && { cause }), ...(kind && { kind }) });
 }
 
-/** Reports that the backend did not answer a request to `action` a lock. */
+/** Returns whether repeating the request that failed with this error is useless. */
+export function isPermanent(error: unknown): error is TroupeError {
+  return isTroupeError(error, 'TROUPE_LOCK_ACCESS_DENIED') || isTroupeError(error, 'TROUPE_LOCK_BACKEND_MISMATCH');
+}
+
+/** Reports that a request to `action` a lock has failed. A permanent error keeps its code. */
 export function unavailable(action: string, key: string, cause: unknown): TroupeError {
+  if (isPermanent(cause)) {
+    const message = `Cannot ${action} the lock '${key}'. ${cause.message}`;
+    return lockError(cause.code as LockErrorCode, message, { key }, cause.cause);
+  }
   const why = cause instanceof Error ? ` (${cause.message})` : '';
   const message = `Cannot ${action} the lock '${key}': the backend did not answer in time${why}. Check that it is running.`;
   // An unanswered request for a lock has no lasting effect, because its claim is removed or expires.

@@ -9,9 +9,10 @@
  */
 import type { TroupeError } from '@troupe/protocol';
 import type { Busy, Cancel, Claim, Failed, Granted, LockBackend, LockScheduler, Ticket } from './backend.ts';
-import { lockError, unavailable } from './errors.ts';
+import { isPermanent, lockError, unavailable } from './errors.ts';
 import { retry } from './retry.ts';
 import { LOCK_RULES, type LockRules } from './rules.ts';
+import { afterDeadline } from './timeouts.ts';
 
 /** The margin for clocks that run at different rates is this share of the TTL, plus `GRANULARITY`. */
 const DRIFT = 0.01;
@@ -27,6 +28,8 @@ export interface LeaseHost {
   /** How long a request is repeated while the backend does not answer. @units milliseconds */
   readonly requestTimeout: number;
   readonly rules?: LockRules;
+  /** Receives the permanent error of a renewal in the background, which has no caller. */
+  readonly warn?: (message: string) => void;
 }
 
 /** Receives the events of a lease. Either `granted` or `denied` is called first, and `finished` is called last. */
@@ -59,6 +62,8 @@ export class Lease {
   #isWoken = false;
   #expiredGrants = 0;
   #loss: TroupeError | undefined;
+  /** The permanent error of the last automatic renewal. */
+  #rejection: TroupeError | undefined;
   /** Cancels the next step: a request for the lock, a wait, or an automatic renewal. */
   #cancelStep: Cancel | undefined;
   /** Cancels the timeout of the wait, or the expiry of the lease. */
@@ -76,7 +81,9 @@ export class Lease {
   /** Requests the lock, and waits for at most `timeout` milliseconds. */
   start(timeout: number): void {
     if (timeout !== Number.POSITIVE_INFINITY)
-      this.#cancelDeadline = this.#host.scheduler.after(timeout, () => this.abort(timedOut(this.claim.key, timeout)));
+      this.#cancelDeadline = afterDeadline(this.#host.scheduler, timeout, () =>
+        this.abort(timedOut(this.claim.key, timeout)),
+      );
     this.#acquire();
   }
 
@@ -129,7 +136,9 @@ export class Lease {
     const validUntil = this.#endOf(result, sentAt);
     if (!this.#rules.isUsable(this.#host.scheduler.now(), validUntil)) {
       if (++this.#expiredGrants < EXPIRED_GRANTS_MAX) return this.#acquire();
-      const cause = new Error(`its answers take longer than the TTL of ${result.ttl} ms`);
+      const cause = new Error(
+        `grants expire before they are read: the TTL of ${result.ttl} ms is too short for the backend, or this thread is blocked`,
+      );
       return this.abort(unavailable('acquire', this.claim.key, cause));
     }
     this.#phase = 'held';
@@ -168,12 +177,24 @@ export class Lease {
     this.validUntil = Math.max(this.validUntil, this.#endOf(grant, sentAt));
     this.#cancelDeadline?.();
     this.#cancelDeadline = scheduler.after(this.#rules.expiryDelay(now, this.validUntil), () => this.#expire());
-    if (!this.#autoRenew) return;
+    this.#rejection = undefined;
+    if (this.#autoRenew) this.#renewAfter(Math.max(0, sentAt + grant.ttl / RENEWALS_PER_TTL - now), grant.ttl);
+  }
+
+  #renewAfter(delay: number, ttl: number): void {
     this.#cancelStep?.();
-    this.#cancelStep = scheduler.after(Math.max(0, sentAt + grant.ttl / RENEWALS_PER_TTL - now), () => {
+    this.#cancelStep = this.#host.scheduler.after(delay, () => {
       // A lost connection is not a lost lock. The renewal is repeated until the lease expires.
-      if (this.check()) this.#cancelStep = this.#renew(grant.ttl, () => {});
+      if (this.check()) this.#cancelStep = this.#renew(ttl, (error) => this.#onRenewal(error, ttl));
     });
+  }
+
+  /** After a permanent error the lease is still valid, and access may be restored before the next regular renewal. */
+  #onRenewal(error: TroupeError | null, ttl: number): void {
+    if (!isPermanent(error)) return;
+    if (this.#rejection === undefined) this.#host.warn?.(error.message);
+    this.#rejection = error;
+    this.#renewAfter(ttl / RENEWALS_PER_TTL, ttl);
   }
 
   #renew(timeout: number, completion: Completion): Cancel {
@@ -208,7 +229,7 @@ export class Lease {
   }
 
   #expire(): void {
-    this.abort(this.#lost('its lease expired'));
+    this.abort(this.#lost(this.#rejection === undefined ? 'its lease expired' : 'the backend rejected its renewal'));
   }
 
   #end(): void {
@@ -220,7 +241,7 @@ export class Lease {
   #lost(why: string): TroupeError {
     const { key } = this.claim;
     const message = `The lock '${key}' was lost: ${why}. Another owner may hold it. Stop the protected work.`;
-    return lockError('TROUPE_LOCK_LOST', message, { key, token: this.token });
+    return lockError('TROUPE_LOCK_LOST', message, { key, token: this.token }, this.#rejection);
   }
 
   #notHeld(): TroupeError {

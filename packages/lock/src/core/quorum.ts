@@ -5,13 +5,18 @@
  * that same majority before the caller sees it. The next majority shares a server with this one, so its token is
  * higher. The second round is skipped if the tokens were equal.
  *
+ * A renewal puts the claim back on servers that have lost it, so a lock survives a rolling restart.
+ *
  * There is no queue, because the servers could order the claims differently. Waiting claims poll with backoff.
  */
 import type { Absent, Busy, Claim, Done, Failed, Granted, LockBackend, LockScheduler, Ticket } from './backend.ts';
+import { isPermanent } from './errors.ts';
 import { backoff } from './retry.ts';
 import { LOCK_RULES, type LockRules } from './rules.ts';
 import type { LockServer } from './server.ts';
 import type { LockCommand, LockResult } from './table.ts';
+import { afterRunning } from './timeouts.ts';
+import { TokenFloor } from './tokens.ts';
 
 /** The settings of `quorumBackend`. */
 export interface QuorumOptions {
@@ -20,12 +25,15 @@ export interface QuorumOptions {
   /** How long a round waits for servers that do not answer. @units milliseconds */
   readonly serverTimeout: number;
   readonly rules?: LockRules;
+  readonly tokens?: TokenFloor;
 }
 
 /** The answers of one round, by server, and the last error of a server that failed. */
 interface Round {
   readonly answers: Map<LockServer, LockResult>;
   error: unknown;
+  /** The permanent errors among the failures. */
+  readonly rejections: unknown[];
 }
 
 const ABSENT: Absent = { kind: 'absent' };
@@ -39,15 +47,25 @@ export function quorumBackend(options: QuorumOptions): LockBackend {
 class Quorum {
   readonly options: QuorumOptions;
   readonly majority: number;
+  readonly tokens: TokenFloor;
 
   constructor(options: QuorumOptions) {
     this.options = options;
+    this.tokens = options.tokens ?? new TokenFloor();
     this.majority = Math.floor(options.servers.length / 2) + 1;
   }
 
-  /** Sends a command to `servers`. The round ends when a majority agrees, all have answered, or the time is up. */
-  round(servers: readonly LockServer[], command: LockCommand, done: (round: Round) => void): void {
-    const round: Round = { answers: new Map(), error: undefined };
+  /**
+   * Sends a command to `servers`. The round ends when its outcome is decided, all have answered, or the time is up.
+   * `late` receives the answers that arrive after that.
+   */
+  round(
+    servers: readonly LockServer[],
+    command: LockCommand,
+    done: (round: Round) => void,
+    late?: (server: LockServer, result: LockResult | Failed) => void,
+  ): void {
+    const round: Round = { answers: new Map(), error: undefined, rejections: [] };
     let pending = servers.length;
     let isOver = false;
     const finish = (): void => {
@@ -55,13 +73,14 @@ class Quorum {
       cancelTimeout();
       done(round);
     };
-    const cancelTimeout = this.options.scheduler.after(this.options.serverTimeout, finish);
+    const cancelTimeout = afterRunning(this.options.scheduler, this.options.serverTimeout, finish);
     for (const server of servers) {
       server.execute(command, (result) => {
-        if (isOver) return;
-        if (result.kind === 'failed') round.error = result.error;
-        else round.answers.set(server, result);
-        if (--pending === 0 || this.agreed(round) !== undefined) finish();
+        if (isOver) return late?.(server, result);
+        if (result.kind !== 'failed') round.answers.set(server, result);
+        else if (isPermanent(result.error)) round.rejections.push(result.error);
+        else round.error = result.error;
+        if (--pending === 0 || this.agreed(round) !== undefined || this.#isRejected(round)) finish();
       });
     }
   }
@@ -73,7 +92,15 @@ class Quorum {
     return all.find((one) => all.filter((other) => nameOf(other) === nameOf(one)).length >= this.majority);
   }
 
-  failure({ answers, error }: Round): Failed {
+  /** Whether the servers that have not failed permanently are too few for a majority. */
+  #isRejected({ rejections }: Round): boolean {
+    return this.options.servers.length - rejections.length < this.majority;
+  }
+
+  failure(round: Round): Failed {
+    const { answers, rejections } = round;
+    const error = rejections[0] ?? round.error;
+    if (this.#isRejected(round)) return { kind: 'failed', error };
     const detail = error instanceof Error ? `: ${error.message}` : '';
     const message = `no majority among the ${answers.size} of ${this.options.servers.length} servers that answered${detail}`;
     return { kind: 'failed', error: new Error(message, { cause: error }) };
@@ -103,6 +130,7 @@ class QuorumTicket implements Ticket {
   /** Each attempt has its own id. Otherwise the delayed release of a failed attempt could delete a later one. */
   #id = '';
   #token = 0;
+  #isReleased = false;
 
   constructor(quorum: Quorum, claim: Claim) {
     this.#quorum = quorum;
@@ -118,6 +146,7 @@ class QuorumTicket implements Ticket {
     if (this.#token !== 0) this.#abandon();
     const id = `${this.#claim.id}.${++this.#attempts}`;
     this.#id = id;
+    const floor = quorum.tokens.highest;
     const giveUp = (result: Busy | Failed): void => {
       if (this.#rules.releasesMinority()) this.#abandon();
       done(result);
@@ -128,12 +157,15 @@ class QuorumTicket implements Ticket {
       if (grants.length < quorum.majority)
         return giveUp({ kind: 'busy', retryAfter: backoff(scheduler, this.#attempts - 1) });
       const tokens = grants.map(([, answer]) => (answer as Granted).token);
-      const token = Math.max(...tokens);
+      const isBehind = Math.max(...tokens) <= floor;
+      if (isBehind) quorum.tokens.reportLoss(floor);
+      const token = isBehind ? quorum.tokens.next() : Math.max(...tokens);
       const grant = (): void => {
         this.#token = token;
+        quorum.tokens.observe(token);
         done({ kind: 'granted', token, ttl });
       };
-      if (!this.#rules.mustStoreToken(tokens)) return grant();
+      if (!isBehind && !this.#rules.mustStoreToken(tokens)) return grant();
       const granting = grants.map(([server]) => server);
       quorum.round(granting, { kind: 'renew', key, id, ttl, token }, (stored) =>
         quorum.agreed(stored)?.kind === 'granted' ? grant() : giveUp(quorum.failure(stored)),
@@ -144,13 +176,27 @@ class QuorumTicket implements Ticket {
   renew(done: Done<Granted | Absent>): void {
     const quorum = this.#quorum;
     const { key, ttl } = this.#claim;
-    quorum.round(quorum.options.servers, { kind: 'renew', key, id: this.#id, ttl, token: this.#token }, (round) =>
-      done((quorum.agreed(round) as Granted | Absent | undefined) ?? quorum.failure(round)),
-    );
+    const renewal: LockCommand = { kind: 'renew', key, id: this.#id, ttl, token: this.#token };
+    let isLost = false;
+    const restore = (server: LockServer, result: LockResult | Failed): void => {
+      if (result.kind !== 'absent' || isLost || this.#isReleased) return;
+      server.execute({ ...this.#claim, kind: 'acquire', id: this.#id, waits: false }, ({ kind }) => {
+        // The renewal replaces the server's own token with the claim's.
+        if (kind === 'granted') server.execute(renewal, () => {});
+      });
+    };
+    const finish = (round: Round): void => {
+      const agreed = quorum.agreed(round) as Granted | Absent | undefined;
+      isLost = agreed?.kind === 'absent';
+      for (const [server, answer] of round.answers) restore(server, answer);
+      done(agreed ?? quorum.failure(round));
+    };
+    quorum.round(quorum.options.servers, renewal, finish, restore);
   }
 
   release(done: Parameters<Ticket['release']>[0]): void {
     const quorum = this.#quorum;
+    this.#isReleased = true;
     quorum.round(quorum.options.servers, { kind: 'release', key: this.#claim.key, id: this.#id }, (round) => {
       if (round.answers.size < quorum.majority) return done(quorum.failure(round));
       done(quorum.agreed(round)?.kind === 'absent' ? ABSENT : { kind: 'released' });

@@ -1,5 +1,7 @@
 /** Repeats an idempotent request until the backend answers it. */
 import type { Cancel, Done, Failed, LockScheduler } from './backend.ts';
+import { isPermanent } from './errors.ts';
+import { afterRunning } from './timeouts.ts';
 
 const BACKOFF_MIN = 10;
 const BACKOFF_MAX = 250;
@@ -10,8 +12,8 @@ export function backoff(scheduler: LockScheduler, attempts: number): number {
 }
 
 /**
- * Calls `send` until it succeeds or `timeout` has passed, and then calls `done` once. `done` also gets the time at
- * which the last attempt was sent, and the number of attempts that failed.
+ * Calls `send` until it succeeds, fails permanently or `timeout` has passed, and then calls `done` once. `done` also gets
+ * the time at which the last attempt was sent, and the number of attempts that failed.
  */
 export function retry<Result extends { readonly kind: string }>(
   scheduler: LockScheduler,
@@ -37,13 +39,14 @@ export function retry<Result extends { readonly kind: string }>(
     if (isOver) return;
     if (result.kind !== 'failed') return finish(result);
     ({ error } = result as Failed);
+    if (isPermanent(error)) return finish(result);
     cancelBackoff = scheduler.after(backoff(scheduler, failures++), attempt);
   };
   const attempt = (): void => {
     sentAt = scheduler.now();
     send(receive);
   };
-  const cancelTimeout = scheduler.after(timeout, () => finish({ kind: 'failed', error }));
+  const cancelTimeout = afterRunning(scheduler, timeout, () => finish({ kind: 'failed', error }));
   attempt();
   return cancel;
 }

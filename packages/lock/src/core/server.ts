@@ -1,6 +1,7 @@
 /** The backend for one server that executes lock commands atomically: a Raft group or a Redis server. */
 import type { Cancel, Claim, Done, LockBackend } from './backend.ts';
 import type { LockCommand, LockResult } from './table.ts';
+import { TokenFloor } from './tokens.ts';
 
 /** Executes commands with the semantics of `lockTable`. */
 export interface LockServer {
@@ -10,19 +11,33 @@ export interface LockServer {
 }
 
 /** Returns a backend with fair queueing. */
-export function serverBackend(server: LockServer): LockBackend {
+export function serverBackend(server: LockServer, tokens: TokenFloor = new TokenFloor()): LockBackend {
   return {
     open(claim, wake) {
       const { key, id, ttl, details, waits } = claim;
       // The watch starts before the first request, because a notification can overtake that request's reply.
       const unwatch = waits ? server.watch?.(claim, wake) : undefined;
       let token = 0;
+      // The highest token from a time at which the claim certainly had none.
+      let floor = tokens.highest;
       return {
-        acquire: (done) =>
-          server.execute({ kind: 'acquire', key, id, ttl, details, waits }, (result) => {
-            if (result.kind === 'granted') ({ token } = result);
-            (done as Done<LockResult>)(result);
-          }),
+        acquire(done) {
+          const { highest } = tokens;
+          const receive: Done<LockResult> = (result) => {
+            if (result.kind === 'busy') floor = highest;
+            else if (result.kind === 'granted') {
+              if (result.token <= floor) {
+                tokens.reportLoss(floor);
+                return server.execute({ kind: 'renew', key, id, ttl, token: tokens.next() }, receive);
+              }
+              ({ token } = result);
+              tokens.observe(token);
+            }
+            // Only the renewal above can find the claim absent.
+            (done as Done<LockResult>)(result.kind === 'absent' ? { kind: 'busy', retryAfter: 0 } : result);
+          };
+          server.execute({ kind: 'acquire', key, id, ttl, details, waits }, receive);
+        },
         renew: (done) => server.execute({ kind: 'renew', key, id, ttl, token }, done as Done<LockResult>),
         release(done) {
           unwatch?.();

@@ -1,16 +1,16 @@
 /** Applies `timeout`, `signal` and the closing of a handle to its calls, other than those that request a lock. */
 import type { ErrorKind, TroupeError } from '@troupe/protocol';
 import { type RequestOptions, withinLimits } from '@troupe/service-kit';
-import { type Completion, type LockScheduler, lockError } from '../index.ts';
+import { afterDeadline, type Completion, type LockScheduler, lockError } from '../index.ts';
 
 type Action = 'read' | 'renew' | 'release';
 
 export class Calls {
-  readonly #scheduler: LockScheduler;
+  readonly #scheduler: Pick<LockScheduler, 'after'>;
   readonly #pending = new Map<Completion, Action>();
 
   constructor(scheduler: LockScheduler) {
-    this.#scheduler = scheduler;
+    this.#scheduler = { after: (timeout, fire) => afterDeadline(scheduler, timeout, fire) };
   }
 
   /** Runs a request, and settles the promise even if the handle's timers have stopped. */

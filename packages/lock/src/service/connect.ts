@@ -4,32 +4,43 @@ import { hostname } from 'node:os';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import { Lifetime, memberStatuses, type RequestOptions } from '@troupe/service-kit';
-import type { LockBackend } from '../index.ts';
+import { afterDeadline, afterRunning, isPermanent, type LockBackend, TokenFloor } from '../index.ts';
 import { openEtcd } from './etcd.ts';
 import type { ExternalBackend, ExternalSettings } from './external.ts';
 import { Locks } from './locks.ts';
 import { checkText, HANDLE_OPTIONS, type LocksOptions, settingsOf } from './options.ts';
 import { RealTime } from './real-time.ts';
 import { openRedis } from './redis.ts';
-import { openZooKeeper, SESSION_SHARE } from './zookeeper.ts';
+import { openZooKeeper } from './zookeeper.ts';
 
-/** The options of `connect`. */
+/** The options of `connect`. Pass either `servers` or `client`. */
 export interface ConnectOptions extends LocksOptions {
   /** The backend. Install its client yourself: `ioredis`, `node-zookeeper-client` or `etcd3`. */
-  readonly backend: 'redis' | 'zookeeper' | 'etcd';
+  readonly backend: 'redis' | 'redis-cluster' | 'zookeeper' | 'etcd';
   /**
-   * The addresses, as `host:port`, or as URLs for Redis and etcd. Several Redis servers must be independent of each
-   * other, and a lock needs a majority of them. For ZooKeeper and etcd, list the members of one cluster.
+   * The addresses, as `host:port`, or as URLs for Redis and etcd. Several `redis` servers must be independent of each
+   * other, and a lock needs a majority of them. For the other backends, list the members of one cluster.
    */
-  readonly servers: string | readonly string[];
+  readonly servers?: string | readonly string[];
   /**
-   * The start of all keys or paths on the server.
+   * An existing client, or a list of `ioredis` clients for a quorum. The handle opens its own connections with the
+   * client's addresses, credentials and options. It never changes or closes the client.
+   */
+  readonly client?: object | readonly object[];
+  /**
+   * The start of all keys, paths and channels on the server. The handle needs no permission outside it.
    *
    * @default 'troupe:lock:' for Redis, '/troupe/lock' for ZooKeeper, 'troupe/lock/' for etcd
    */
   readonly prefix?: string;
   /** Passed to the backend's client, for example for TLS and credentials. */
   readonly clientOptions?: Readonly<Record<string, unknown>>;
+  /**
+   * Receives warnings about unsafe server settings, lost data and rejected renewals.
+   *
+   * @default a process warning of the type `TroupeLockWarning`
+   */
+  readonly onWarning?: (message: string) => void;
 }
 
 /** The status of an external server that has answered a request. */
@@ -41,24 +52,30 @@ export interface ServerStatus {
 
 interface BackendType {
   readonly prefix: string;
-  open(settings: ExternalSettings, ttl: number): ExternalBackend | Promise<ExternalBackend>;
+  open(settings: ExternalSettings): ExternalBackend | Promise<ExternalBackend>;
 }
 
 const BACKENDS: Readonly<Record<ConnectOptions['backend'], BackendType>> = {
-  redis: { prefix: 'troupe:lock:', open: openRedis },
-  zookeeper: {
-    prefix: '/troupe/lock',
-    open: (settings, ttl) => openZooKeeper(settings, Math.ceil(ttl / SESSION_SHARE)),
-  },
+  redis: { prefix: 'troupe:lock:', open: (settings) => openRedis(settings, false) },
+  'redis-cluster': { prefix: 'troupe:lock:', open: (settings) => openRedis(settings, true) },
+  zookeeper: { prefix: '/troupe/lock', open: openZooKeeper },
   etcd: { prefix: 'troupe/lock/', open: openEtcd },
 };
+const OPTIONS = [...HANDLE_OPTIONS, 'backend', 'servers', 'client', 'prefix', 'clientOptions', 'onWarning'];
+/** How long `connect` waits for the settings of a server that hangs, while others have answered. */
+const INSPECTION_MILLISECONDS = 500;
+const PROBE_KEY = 'connect';
+
+const wallClock = (): number => Date.now();
+const emitWarning = (message: string): void => process.emitWarning(message, 'TroupeLockWarning');
 
 /**
  * Connects to a lock server, and resolves once it has answered. The handle reconnects by itself. It needs no actor
  * system, and must be closed. Its `name` is the prefix. Its `status` has an entry for each Redis server, and one for a
- * whole ZooKeeper or etcd cluster.
+ * whole cluster. Unsafe server settings are reported to `onWarning`.
  *
- * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_LOCK_CLIENT_MISSING, TROUPE_LOCK_UNAVAILABLE
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_LOCK_CLIENT_MISSING, TROUPE_LOCK_UNAVAILABLE,
+ * TROUPE_LOCK_ACCESS_DENIED, TROUPE_LOCK_BACKEND_MISMATCH
  * @example
  * ```ts
  * await using locks = await lock.connect({ backend: 'redis', servers: 'redis://127.0.0.1:6379' });
@@ -66,23 +83,40 @@ const BACKENDS: Readonly<Record<ConnectOptions['backend'], BackendType>> = {
  * ```
  */
 export async function connect(options: ConnectOptions): Promise<Locks<ServerStatus>> {
-  mustHaveOnly('lock.connect', options, [...HANDLE_OPTIONS, 'backend', 'servers', 'prefix', 'clientOptions']);
+  mustHaveOnly('lock.connect', options, OPTIONS);
   if (!Object.hasOwn(BACKENDS, options.backend))
     throw optionInvalid('backend', `one of ${Object.keys(BACKENDS).join(', ')}`, options.backend);
   const type = BACKENDS[options.backend];
-  const { prefix = type.prefix, clientOptions = {} } = options;
+  const { prefix = type.prefix, clientOptions = {}, onWarning = emitWarning } = options;
   checkText('prefix', prefix);
   if (options.backend === 'zookeeper' && !/^(\/(?!\.\.?(\/|$))[^/]+)+$/.test(prefix))
     throw optionInvalid('prefix', "an absolute ZooKeeper path, such as '/troupe/lock'", prefix);
   mustBeObject('clientOptions', clientOptions);
+  if (typeof onWarning !== 'function') throw optionInvalid('onWarning', 'a function', onWarning);
+  // A callback that throws must not interrupt the request that led to the warning.
+  const warn = (message: string): void =>
+    void Promise.resolve(message)
+      .then(onWarning)
+      .catch(() => emitWarning(message));
   const settings = settingsOf(options, `${hostname()}:${process.pid}`);
   const { requestTimeout, ttl } = settings;
   const handleId = randomBytes(12).toString('hex');
   const scheduler = new RealTime();
-  const external = { handleId, addresses: addressesOf(options), prefix, scheduler, requestTimeout, clientOptions };
+  const tokens = new TokenFloor(settings.minToken, wallClock, warn);
+  const external = {
+    ...targetOf(options),
+    handleId,
+    prefix,
+    scheduler,
+    requestTimeout,
+    ttl,
+    clientOptions,
+    tokens,
+    warn,
+  };
   let backend: ExternalBackend;
   try {
-    backend = await type.open(external, ttl);
+    backend = await type.open(external);
   } catch (error) {
     scheduler.close();
     if (isTroupeError(error)) throw error;
@@ -94,25 +128,21 @@ export async function connect(options: ConnectOptions): Promise<Locks<ServerStat
     scheduler.close();
     return backend.close();
   });
-  const names = external.addresses.map(withoutCredentials);
-  const servers = new Map(
-    backend.servers?.map((server, at) => [names[at] as string, server]) ?? [[names.join(','), backend]],
-  );
+  const { servers } = backend;
+  const deadlines = { after: (timeout: number, fire: () => void) => afterDeadline(scheduler, timeout, fire) };
   const status = (limits: RequestOptions) =>
-    memberStatuses(scheduler, servers.keys(), limits, async (name, timeout) => ({
+    memberStatuses(deadlines, servers.keys(), limits, async (name, timeout) => ({
       backend: options.backend,
       latency: await probe(scheduler, servers.get(name) as LockBackend, timeout),
     }));
-  const locks = new Locks(lifetime, { backend, scheduler, wallClock: () => Date.now(), status }, settings, handleId);
+  const locks = new Locks(lifetime, { backend, scheduler, wallClock, warn, status }, settings, handleId);
   try {
-    await locks.isLocked('connect');
+    await locks.isLocked(PROBE_KEY);
+    await inspect(scheduler, backend);
     return locks;
   } catch (error) {
     await locks.close();
-    const { code, cause } = error as TroupeError;
-    const why = cause instanceof Error ? ` (${cause.message})` : '';
-    const message = `Cannot connect to ${options.backend}: no answer within ${requestTimeout} ms${why}. Check 'servers', and that the server is running.`;
-    throw new TroupeError(code, message, { cause, data: { backend: options.backend } });
+    throw cannotConnect(options.backend, requestTimeout, error as TroupeError);
   }
 }
 
@@ -120,7 +150,9 @@ export async function connect(options: ConnectOptions): Promise<Locks<ServerStat
 function probe(scheduler: RealTime, server: LockBackend, timeout: number): Promise<number> {
   const begin = scheduler.now();
   return new Promise((resolve, reject) => {
-    const cancel = scheduler.after(timeout, () => reject(new Error(`The server did not answer within ${timeout} ms.`)));
+    const cancel = afterRunning(scheduler, timeout, () =>
+      reject(new Error(`The server did not answer within ${timeout} ms.`)),
+    );
     server.info('status', (result) => {
       cancel();
       if (result.kind === 'failed') reject(result.error);
@@ -129,15 +161,36 @@ function probe(scheduler: RealTime, server: LockBackend, timeout: number): Promi
   });
 }
 
-/** A URL can have a password before the host, or in its query. */
-const withoutCredentials = (address: string): string => address.replace(/^(\w+:\/\/)?.*@/, '$1').replace(/\?.*/, '');
+/** Rejects only with a permanent error. */
+async function inspect(scheduler: RealTime, backend: ExternalBackend): Promise<void> {
+  const { promise, resolve, reject } = Promise.withResolvers<unknown>();
+  const cancel = afterRunning(scheduler, INSPECTION_MILLISECONDS, () => resolve(undefined));
+  backend.inspect().then(resolve, (error: unknown) => (isPermanent(error) ? reject(error) : resolve(undefined)));
+  await promise.finally(cancel);
+}
 
-function addressesOf({ servers }: ConnectOptions): readonly string[] {
+function cannotConnect(backend: string, requestTimeout: number, error: TroupeError): TroupeError {
+  const { code, cause } = error;
+  const why = cause instanceof Error ? ` (${cause.message})` : '';
+  const message = isPermanent(error)
+    ? `Cannot connect to ${backend}. ${error.message.replace(`Cannot read the lock '${PROBE_KEY}'. `, '')}`
+    : `Cannot connect to ${backend}: no answer within ${requestTimeout} ms${why}. Check 'servers', and that the server is running.`;
+  return new TroupeError(code, message, { cause, data: { backend } });
+}
+
+function targetOf({ servers, client }: ConnectOptions): Pick<ExternalSettings, 'addresses' | 'clients'> {
+  if (client !== undefined) {
+    if (servers !== undefined) throw optionInvalid('servers', "omitted when 'client' is given", servers);
+    const clients: readonly object[] = Array.isArray(client) ? client : [client];
+    if (clients.length === 0) throw optionInvalid('client', 'a client or a list of clients', client);
+    for (const each of clients) mustBeObject('client', each);
+    return { addresses: [], clients };
+  }
   const addresses = typeof servers === 'string' ? [servers] : servers;
   if (!Array.isArray(addresses) || addresses.length === 0)
     throw optionInvalid('servers', 'an address or a list of addresses', servers);
   for (const address of addresses) checkText('each address in servers', address);
   // A server that is listed twice would count twice toward a quorum.
   if (new Set(addresses).size < addresses.length) throw optionInvalid('servers', 'distinct addresses', servers);
-  return addresses;
+  return { addresses, clients: [] };
 }

@@ -18,7 +18,7 @@ import {
   serviceName,
   startService,
 } from '@troupe/service-kit';
-import { serverBackend } from '../index.ts';
+import { serverBackend, TokenFloor } from '../index.ts';
 import { type Connection, Locks } from './locks.ts';
 import { LockTable } from './machine.ts';
 import { checkText, HANDLE_OPTIONS, type LocksOptions, settingsOf } from './options.ts';
@@ -113,11 +113,15 @@ function defaultNodes({ nodes }: System): readonly string[] {
 
 function open(lifetime: Lifetime, group: LockGroup, settings: Required<LocksOptions>): Locks<RaftStatus> {
   const { host } = lifetime;
+  const wallClock = (): number => host.wall();
+  const warn = (message: string): void => host.log.warn({ service: lifetime.name }, message);
+  const tokens = new TokenFloor(settings.minToken, wallClock, warn);
   const connection: Connection<RaftStatus> = {
     // A proposal times out first, so that its error becomes the cause of TROUPE_LOCK_UNAVAILABLE.
-    backend: serverBackend(new RaftServer(group, settings.requestTimeout / 2)),
+    backend: serverBackend(new RaftServer(group, settings.requestTimeout / 2), tokens),
     scheduler: host,
-    wallClock: () => host.wall(),
+    wallClock,
+    warn,
     status: (options) => group.status(options),
   };
   return new Locks(lifetime, connection, settings, handleId(host));

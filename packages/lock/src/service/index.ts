@@ -3,5 +3,6 @@ export { type Fence, FencingGuard, LOCK_ERRORS, type LockErrorCode } from '../in
 export { type ConnectOptions, connect, type ServerStatus } from './connect.ts';
 export { type AttachOptions, attach, type StartOptions, start } from './embedded.ts';
 export type { HeldLock } from './held-lock.ts';
+export type { HeldLocks } from './held-locks.ts';
 export type { LockInfo, Locks } from './locks.ts';
 export type { LockMetadata, LockOptions, LocksOptions, TryLockOptions } from './options.ts';

@@ -1,5 +1,6 @@
 /** The promise-based interface that all backends share. */
-import { mustBeObject } from '@troupe/actors';
+import { mustBeObject, optionInvalid } from '@troupe/actors';
+import { isTroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
   type Lifetime,
@@ -23,6 +24,7 @@ import {
 } from '../index.ts';
 import { Calls, cancelled, closed } from './calls.ts';
 import { HeldLock } from './held-lock.ts';
+import { type HeldLocks, lockInOrder } from './held-locks.ts';
 import {
   checkLockOptions,
   checkText,
@@ -52,6 +54,7 @@ export interface Connection<Status> {
   readonly scheduler: LockScheduler;
   /** Returns milliseconds since 1970. Only `info` uses it. */
   readonly wallClock: () => number;
+  readonly warn: (message: string) => void;
   readonly status: (options: RequestOptions) => Promise<ReadonlyMap<string, Status | Error>>;
 }
 
@@ -59,7 +62,8 @@ export interface Connection<Status> {
  * A handle to a store of locks, returned by `start`, `attach` and `connect`. Locks are not re-entrant: a second call
  * for a held key waits, even on the same handle. Closing the handle rejects its waiting calls, releases its locks and
  * aborts their signals. Every method may also reject with TROUPE_OPTION_INVALID, TROUPE_LOCK_TIMEOUT,
- * TROUPE_LOCK_CANCELLED, TROUPE_LOCK_UNAVAILABLE and TROUPE_LOCK_CLOSED.
+ * TROUPE_LOCK_CANCELLED, TROUPE_LOCK_UNAVAILABLE, TROUPE_LOCK_ACCESS_DENIED, TROUPE_LOCK_BACKEND_MISMATCH and
+ * TROUPE_LOCK_CLOSED.
  */
 export class Locks<Status = unknown> extends ServiceHandle<ReadonlyMap<string, Status | Error>> {
   readonly #lifetime: Lifetime<LifetimeHost>;
@@ -82,12 +86,12 @@ export class Locks<Status = unknown> extends ServiceHandle<ReadonlyMap<string, S
     id: string,
   ) {
     super(lifetime);
-    const { backend, scheduler } = connection;
+    const { backend, scheduler, warn } = connection;
     this.#lifetime = lifetime;
     this.#connection = connection;
     this.#calls = new Calls(scheduler);
     this.#settings = settings;
-    this.#host = { backend, scheduler, requestTimeout: settings.requestTimeout };
+    this.#host = { backend, scheduler, requestTimeout: settings.requestTimeout, warn };
     this.#id = id;
     this.#defaultDetails = encodeDetails(settings.owner, Math.ceil(settings.ttl));
     lifetime.defer(async () => {
@@ -111,6 +115,51 @@ export class Locks<Status = unknown> extends ServiceHandle<ReadonlyMap<string, S
   async tryLock(key: string, options: TryLockOptions = {}): Promise<HeldLock | null> {
     checkLockOptions('tryLock', options);
     return await this.#acquire(key, options, false);
+  }
+
+  /**
+   * Waits for the locks of several keys. They are taken in sorted order, so callers of `lockAll` cannot deadlock each
+   * other. `timeout` covers all of them. If the call fails, it releases the locks that it has taken.
+   *
+   * @throws (rejects) TROUPE_LOCK_LOST if one lock is lost during the wait for another
+   * @example
+   * ```ts
+   * await using held = await locks.lockAll([`account:${from}`, `account:${to}`]);
+   * ```
+   */
+  async lockAll(keys: readonly string[], options: LockOptions = {}): Promise<HeldLocks> {
+    checkLockOptions('lockAll', options);
+    if (!Array.isArray(keys) || keys.length === 0) throw optionInvalid('keys', 'a list of one or more keys', keys);
+    for (const key of keys) checkText('the key of a lock', key);
+    return await lockInOrder(keys, options, this.#host.scheduler, (key, limits) => this.lock(key, limits));
+  }
+
+  /**
+   * Waits for the lock of a key, or the locks of a list of keys, and holds them while `work` runs. Resolves with the
+   * result of `work`, even if the release gets no answer.
+   *
+   * @throws (rejects) the error of `work`, or TROUPE_LOCK_LOST if `work` succeeded but a lock was lost meanwhile
+   * @example
+   * ```ts
+   * const response = await locks.withLock('report', ({ signal }) => fetch(url, { signal }), { timeout: 5_000 });
+   * ```
+   */
+  withLock<T>(key: string, work: (held: HeldLock) => T, options?: LockOptions): Promise<Awaited<T>>;
+  withLock<T>(keys: readonly string[], work: (held: HeldLocks) => T, options?: LockOptions): Promise<Awaited<T>>;
+  async withLock(
+    keys: string | readonly string[],
+    work: (held: never) => unknown,
+    options: LockOptions = {},
+  ): Promise<unknown> {
+    if (typeof work !== 'function') throw optionInvalid('the second argument of withLock', 'a function', work);
+    checkLockOptions('withLock', options);
+    await using held = await (Array.isArray(keys) ? this.lockAll(keys, options) : this.lock(keys as string, options));
+    const result = await work(held as never);
+    await held.unlock().catch((error: unknown) => {
+      if (held.signal.aborted) throw held.signal.reason;
+      if (isTroupeError(error, 'TROUPE_LOCK_LOST')) throw error;
+    });
+    return result;
   }
 
   /**

@@ -25,6 +25,13 @@ export interface LocksOptions {
    * @default 5000
    */
   readonly requestTimeout?: number;
+  /**
+   * A fencing token that all tokens of this handle must exceed, such as the highest one in your database. If the
+   * backend's tokens are lower, for example because it is new or has lost its data, the handle raises them.
+   *
+   * @default 0
+   */
+  readonly minToken?: number;
 }
 
 /** The options of `tryLock`. */
@@ -65,26 +72,30 @@ export interface Details {
   readonly metadata: LockMetadata;
 }
 
-export const HANDLE_OPTIONS = ['owner', 'ttl', 'requestTimeout'];
+export const HANDLE_OPTIONS = ['owner', 'ttl', 'requestTimeout', 'minToken'];
 const LOCK_OPTIONS = ['ttl', 'owner', 'metadata', 'autoRenew', 'signal', 'timeout'];
 
 const KEY_LENGTH_MAX = 512;
 const DETAILS_LENGTH_MAX = 4_096;
 const TTL_MIN = 50;
+/** Leaves half of the safe integers for later tokens. */
+const MIN_TOKEN_MAX = 2 ** 52;
 /** The longest delay of a Node.js timer. */
-const DELAY_MAX = 2 ** 31 - 1;
+export const DELAY_MAX = 2 ** 31 - 1;
 
 /** Validates a handle's settings and fills in the defaults. @throws TROUPE_OPTION_INVALID */
 export function settingsOf(options: LocksOptions, defaultOwner: string): Required<LocksOptions> {
-  const { owner = defaultOwner, ttl = 10_000, requestTimeout = 5_000 } = options;
+  const { owner = defaultOwner, ttl = 10_000, requestTimeout = 5_000, minToken = 0 } = options;
   checkText('owner', owner);
   checkDuration('ttl', ttl, TTL_MIN);
   checkDuration('requestTimeout', requestTimeout, 1);
-  return { owner, ttl, requestTimeout };
+  if (!Number.isInteger(minToken) || minToken < 0 || minToken > MIN_TOKEN_MAX)
+    throw optionInvalid('minToken', 'an integer from 0 to 2^52', minToken);
+  return { owner, ttl, requestTimeout, minToken };
 }
 
 /** @throws TROUPE_OPTION_INVALID */
-export function checkLockOptions(method: 'lock' | 'tryLock', options: LockOptions): void {
+export function checkLockOptions(method: string, options: LockOptions): void {
   mustHaveOnly(method, options, LOCK_OPTIONS);
   const { ttl, owner, metadata, autoRenew, signal, timeout } = options;
   if (ttl !== undefined) checkDuration('ttl', ttl, TTL_MIN);

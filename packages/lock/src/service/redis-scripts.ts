@@ -60,7 +60,7 @@ return 1`;
 
 /**
  * ARGV: id. Returns 1 if the claim existed. If the lock is free afterwards, the next claim's id is published on the
- * channel of its handle.
+ * channel of its handle. That channel starts with the prefix, which is the common start of the keys.
  */
 export const RELEASE = `
 local holder = string.match(redis.call('GET', KEYS[1]) or '', '^%S+')
@@ -73,8 +73,18 @@ else
   if holder then return removed end
 end ${QUEUE}
 local first = firstWaiter()
-if first then redis.pcall('PUBLISH', 'troupe:lock:' .. string.match(first, '^[^-]*'), first) end
+if first then
+  local length = 0
+  while KEYS[1]:byte(length + 1) == KEYS[2]:byte(length + 1) do length = length + 1 end
+  redis.pcall('PUBLISH', KEYS[1]:sub(1, length) .. string.match(first, '^[^-]*'), first)
+end
 return removed`;
+
+/** KEYS: counter. ARGV: floor, token. If the counter is below the floor, sets it to the token and returns 1. */
+export const RAISE = `
+if tonumber(redis.call('GET', KEYS[1]) or 0) >= tonumber(ARGV[1]) then return 0 end
+redis.call('SET', KEYS[1], ARGV[2])
+return 1`;
 
 /** KEYS: holder. Returns the token, the description and the remaining time, or nil. */
 export const INFO = `${READ_HOLDER}

@@ -1,6 +1,6 @@
-/** Locks on one Redis server, with a fair queue, or on a majority of independent servers. */
+/** Locks on one Redis server or Redis Cluster, with a fair queue, or on a majority of independent servers. */
 
-import type { Redis } from 'ioredis';
+import { optionInvalid } from '@troupe/actors';
 import {
   type Cancel,
   type Claim,
@@ -11,98 +11,88 @@ import {
   quorumBackend,
   serverBackend,
 } from '../index.ts';
-import { clientMissing, type ExternalBackend, type ExternalSettings, escapeKey } from './external.ts';
-import { ACQUIRE, INFO, RELEASE, RENEW } from './redis-scripts.ts';
+import { type ExternalBackend, type ExternalSettings, escapeKey } from './external.ts';
+import { redisTargets } from './redis-clients.ts';
+import { RedisConnection } from './redis-connection.ts';
+import { inspectRedis } from './redis-settings.ts';
 
-const RECONNECT_MILLISECONDS = 100;
 /** The longest time that a quorum waits for a server that hangs. */
 const SERVER_TIMEOUT_MAX = 500;
+/** How often a waiting claim asks if the handle may not subscribe to notifications. */
+const POLL_MILLISECONDS = 250;
 
-const SCRIPTS = {
-  lockAcquire: { lua: ACQUIRE, numberOfKeys: 4 },
-  lockRenew: { lua: RENEW, numberOfKeys: 2 },
-  lockRelease: { lua: RELEASE, numberOfKeys: 3 },
-  lockInfo: { lua: INFO, numberOfKeys: 1 },
-};
-
-type Client = Redis & Record<keyof typeof SCRIPTS, (...args: (string | number)[]) => Promise<unknown>>;
-
-/** @throws (rejects) TROUPE_LOCK_CLIENT_MISSING */
-export async function openRedis(settings: ExternalSettings): Promise<ExternalBackend> {
-  let ioredis: { readonly Redis: typeof Redis };
-  try {
-    ioredis = await import('ioredis');
-  } catch (error) {
-    throw clientMissing('ioredis', error);
-  }
-  const { addresses, clientOptions, requestTimeout, scheduler } = settings;
-  const options = {
-    retryStrategy: () => RECONNECT_MILLISECONDS,
-    disconnectTimeout: 0,
-    ...clientOptions,
-    // The lock client does all retries. A command that ioredis kept for later could recreate an abandoned claim.
-    enableOfflineQueue: false,
-    autoResendUnfulfilledCommands: false,
-    maxRetriesPerRequest: 0,
-    lazyConnect: false,
-    scripts: SCRIPTS,
-  };
-  const servers = addresses.map((url) => new RedisServer(new ioredis.Redis(url, options) as Client, settings));
-  const close = (): void => {
-    for (const server of servers) server.close();
-  };
-  const [first] = servers as [RedisServer];
-  if (servers.length === 1) return { ...serverBackend(first.subscribe()), close };
+/** @throws (rejects) TROUPE_LOCK_CLIENT_MISSING, TROUPE_OPTION_INVALID */
+export async function openRedis(settings: ExternalSettings, isCluster: boolean): Promise<ExternalBackend> {
+  const { requestTimeout, scheduler, tokens } = settings;
+  const targets = await redisTargets(settings, isCluster);
+  const names = targets.map(({ name }) => name);
+  if (settings.clients.length > new Set(names).size)
+    throw optionInvalid('client', 'clients of distinct servers', names.join(', '));
+  const connections = targets.map((target) => new RedisConnection(target, settings));
+  const servers = connections.map((connection) => new RedisServer(connection, settings));
   const serverTimeout = Math.min(SERVER_TIMEOUT_MAX, requestTimeout / 2);
-  return { ...quorumBackend({ servers, scheduler, serverTimeout }), servers: servers.map(serverBackend), close };
+  return {
+    ...(servers.length === 1
+      ? serverBackend((servers[0] as RedisServer).standAlone(), tokens)
+      : quorumBackend({ servers, scheduler, serverTimeout, tokens })),
+    servers: new Map(servers.map((server, index) => [names[index] as string, serverBackend(server)])),
+    inspect: () => inspectRedis(connections, settings.warn),
+    close() {
+      for (const connection of connections) connection.close();
+    },
+  };
 }
 
 class RedisServer implements LockServer {
-  readonly #client: Client;
+  readonly #connection: RedisConnection;
   readonly #settings: ExternalSettings;
   readonly #wakers = new Map<string, () => void>();
-  #subscriber: Redis | undefined;
-  /** Explains a failed command better than the "stream is not writable" error that the command gets. */
-  #connectionError: unknown;
-  /** Whether the server has owed an answer since the watchdog's last check. */
-  #isOverdue = false;
+  #mustPoll = false;
 
-  constructor(client: Client, settings: ExternalSettings) {
-    this.#client = client;
+  constructor(connection: RedisConnection, settings: ExternalSettings) {
+    this.#connection = connection;
     this.#settings = settings;
-    client.on('error', (error) => {
-      this.#connectionError = error;
-    });
-    client.on('ready', () => {
-      this.#connectionError = undefined;
-      this.#isOverdue = false;
-    });
-    this.#watchConnection();
   }
 
-  /** Opens a second connection, on which the release script notifies this handle's waiting claims. */
-  subscribe(): this {
-    const subscriber = this.#client.duplicate({ autoResubscribe: false });
-    this.#subscriber = subscriber;
-    // Waiting claims also poll, so they survive errors. They may have missed a notification while disconnected.
-    const wakeAll = (): void => {
-      for (const wake of this.#wakers.values()) wake();
-    };
-    subscriber.on('error', () => {});
-    subscriber.on('ready', () =>
-      subscriber.subscribe(`troupe:lock:${this.#settings.handleId}`).then(wakeAll, () => {}),
+  /** Subscribes to the notifications of the release script, and checks the token counter after each reconnection. */
+  standAlone(): this {
+    const { handleId, tokens, warn } = this.#settings;
+    const { client, name, prefix } = this.#connection;
+    const channel = `${client.options.keyPrefix ?? ''}${prefix}${handleId}`;
+    this.#connection.subscribe(
+      channel,
+      (id) => this.#wakers.get(id)?.(),
+      (isDenied) => {
+        if (isDenied && !this.#mustPoll)
+          warn(
+            `Redis at ${name} denies the subscription to the channel '${channel}', so waiters poll. Allow SUBSCRIBE and PUBLISH on the channels under the prefix.`,
+          );
+        this.#mustPoll = isDenied;
+        // Notifications may have been missed.
+        for (const wake of this.#wakers.values()) wake();
+      },
     );
-    subscriber.on('message', (_channel: string, id: string) => this.#wakers.get(id)?.());
+    // A promoted replica may be behind. A handle that has seen less would not notice, so every handle checks early.
+    client.on('ready', () => {
+      const floor = tokens.highest;
+      if (floor === 0) return;
+      const onReply = (isRaised: unknown): void => void (Number(isRaised) === 1 && tokens.reportLoss(floor));
+      client.lockRaise(`${prefix}token`, floor, tokens.next()).then(onReply, () => {});
+    });
     return this;
   }
 
   execute(command: LockCommand, done: Done<LockResult>): void {
-    this.#send(command).then(
-      (reply) => {
-        this.#isOverdue = false;
-        done(resultOf(command, reply));
+    const connection = this.#connection;
+    const reply = connection.isEnded ? connection.reopen().then(() => this.#send(command)) : this.#send(command);
+    reply.then(
+      (value) => {
+        connection.onAnswer();
+        const result = resultOf(command, value);
+        const isCapped = this.#mustPoll && result.kind === 'busy' && result.retryAfter > POLL_MILLISECONDS;
+        done(isCapped ? { kind: 'busy', retryAfter: POLL_MILLISECONDS } : result);
       },
-      (error: unknown) => done({ kind: 'failed', error: this.#connectionError ?? error }),
+      (error: Error) => done({ kind: 'failed', error: connection.onFailure(error) }),
     );
   }
 
@@ -111,23 +101,8 @@ class RedisServer implements LockServer {
     return () => void this.#wakers.delete(id);
   }
 
-  close(): void {
-    this.#client.disconnect();
-    this.#subscriber?.disconnect();
-  }
-
-  /** Reconnects if the server stops answering. The `socketTimeout` of ioredis would cost a timer per command. */
-  #watchConnection(): void {
-    const { status, commandQueue, stream } = this.#client;
-    const isWaiting = status === 'connect' || commandQueue.length > 0;
-    if (isWaiting && this.#isOverdue) stream.destroy(new Error('Redis has stopped answering'));
-    this.#isOverdue = isWaiting && !this.#isOverdue;
-    this.#settings.scheduler.after(this.#settings.requestTimeout / 3, () => this.#watchConnection());
-  }
-
   #send(command: LockCommand): Promise<unknown> {
-    const client = this.#client;
-    const { prefix } = this.#settings;
+    const { client, prefix } = this.#connection;
     const key = escapeKey(command.key);
     const [holder, queue, expiries] = [`${prefix}holder:${key}`, `${prefix}queue:${key}`, `${prefix}expiries:${key}`];
     const counter = `${prefix}token`;

@@ -1,67 +1,83 @@
 /**
  * Locks on ZooKeeper. A claim is an ephemeral sequential node, the lowest node holds the lock, and every other claim
- * watches only its predecessor. The fencing token is the id of the transaction that created the node. Sequence numbers
- * would restart, because the parent of an unused lock is deleted.
+ * watches only its predecessor. The fencing token is the id of the transaction that created the node, plus the
+ * stored offset. Sequence numbers would restart, because the parent of an unused lock is deleted.
  *
  * @paper Hunt et al.: ZooKeeper (USENIX ATC 2010), §2.4
  */
-import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Absent, Busy, Claim, Granted, Holder, Released } from '../index.ts';
+import {
+  type Absent,
+  type Busy,
+  type Claim,
+  type Granted,
+  type Holder,
+  isPermanent,
+  type LockBackend,
+  type Released,
+} from '../index.ts';
 import {
   type AsyncTicket,
-  clientMissing,
+  decodeOffset,
   type ExternalBackend,
   type ExternalSettings,
+  encodeOffset,
   escapeKey,
   inOrder,
+  mismatch,
+  OFFSET_NAME,
   report,
 } from './external.ts';
-import { type NodeStatus, Session, type ZooKeeperClient } from './zookeeper-session.ts';
+import { zooKeeperTarget } from './zookeeper-clients.ts';
+import { ANY_VERSION, type NodeStatus, Session } from './zookeeper-session.ts';
 
 /** The data of a claim's node. The times come from the owner's wall clock, and only `info` reads them. */
 interface NodeData {
   readonly details: string;
   readonly acquiredAt: number;
   readonly expiresAt: number;
+  /** The difference between the token and the transaction id, unless it is 0. */
+  readonly offset?: number;
 }
 
 /**
  * The share of the session timeout for which an answered write proves that the session lives. The rest allows for the
  * delay with which followers report activity to the leader.
  */
-export const SESSION_SHARE = 2 / 3;
+const SESSION_SHARE = 2 / 3;
 
 const EPHEMERAL_SEQUENTIAL = 3;
-const ANY_VERSION = -1;
 const SEQUENCE_DIGITS = 10;
 /** ZooKeeper's counter overflows here, and no longer orders the nodes. */
 const SEQUENCE_MAX = 2 ** 31 - 1;
 const RETRY_MILLISECONDS = 100;
 const ABSENT: Absent = { kind: 'absent' };
 
-/** @throws TROUPE_LOCK_CLIENT_MISSING */
-export function openZooKeeper(settings: ExternalSettings, sessionTimeout: number): ExternalBackend {
-  let zookeeper: { createClient(servers: string, options: object): ZooKeeperClient };
-  try {
-    zookeeper = createRequire(import.meta.url)('node-zookeeper-client');
-  } catch (error) {
-    throw clientMissing('node-zookeeper-client', error);
-  }
-  // The client's own retries could create a node twice.
-  const options = { sessionTimeout, spinDelay: 2 * RETRY_MILLISECONDS, ...settings.clientOptions, retries: 0 };
-  const connect = (number: number) =>
-    new Session(zookeeper.createClient(settings.addresses.join(), options), number, settings.requestTimeout);
-  let session = connect(1);
+/** @throws TROUPE_LOCK_CLIENT_MISSING, TROUPE_OPTION_INVALID */
+export function openZooKeeper(settings: ExternalSettings): ExternalBackend {
+  const target = zooKeeperTarget(settings, Math.ceil(settings.ttl / SESSION_SHARE));
+  let session = new Session(target.open(), 1, settings);
   let isClosed = false;
   const currentSession = (): Session => {
-    if (session.isEnded && !isClosed) session = connect(session.number + 1);
+    if (session.isEnded && !isClosed) session = new Session(target.open(), session.number + 1, settings);
     return session;
   };
-  const parentOf = (key: string): string => `${settings.prefix}/${escapeKey(key)}`;
+  const backend: LockBackend = {
+    open: (claim, wake) => inOrder(new ZooKeeperTicket(currentSession, settings, claim, wake)),
+    info: (key, done) => void report(describeHolder(currentSession(), parentOf(settings, key)), done),
+  };
   return {
-    open: (claim, wake) => inOrder(new ZooKeeperTicket(currentSession, parentOf(claim.key), claim, wake)),
-    info: (key, done) => void report(describeHolder(currentSession(), parentOf(key)), done),
+    ...backend,
+    servers: new Map([[target.name, backend]]),
+    async inspect() {
+      await session.mustHaveRoot();
+      // ZooKeeper accepts any password, and reports a wrong one only as a missing permission.
+      await listQueue(session, settings.prefix);
+      if (leaseOf(session) >= Math.floor(settings.ttl)) return;
+      settings.warn(
+        `The ZooKeeper session timeout is ${session.timeout} ms, so a lease lasts ${leaseOf(session)} ms instead of the TTL of ${settings.ttl} ms. Raise the server's maxSessionTimeout, or lower the TTL.`,
+      );
+    },
     close() {
       isClosed = true;
       session.close();
@@ -71,6 +87,7 @@ export function openZooKeeper(settings: ExternalSettings, sessionTimeout: number
 
 class ZooKeeperTicket implements AsyncTicket {
   readonly #currentSession: () => Session;
+  readonly #settings: ExternalSettings;
   readonly #parent: string;
   readonly #claim: Claim;
   readonly #wake: () => void;
@@ -79,10 +96,14 @@ class ZooKeeperTicket implements AsyncTicket {
   /** The name of the node, once it is known. */
   #node: string | undefined;
   #acquiredAt: number | undefined;
+  /** The handle's highest token before the node was created. */
+  #floor = 0;
+  #offset = 0;
 
-  constructor(currentSession: () => Session, parent: string, claim: Claim, wake: () => void) {
+  constructor(currentSession: () => Session, settings: ExternalSettings, claim: Claim, wake: () => void) {
     this.#currentSession = currentSession;
-    this.#parent = parent;
+    this.#settings = settings;
+    this.#parent = parentOf(settings, claim.key);
     this.#claim = claim;
     this.#wake = wake;
   }
@@ -91,7 +112,8 @@ class ZooKeeperTicket implements AsyncTicket {
     if (this.#session?.isEnded === true) this.#forget();
     const node = (await this.#findNode()) ?? (await this.#createNode());
     const session = this.#session as Session;
-    const queue = await listQueue(session, this.#parent);
+    // The offset is read after the queue, so it is at least that of the previous holder.
+    const [queue, offset] = await Promise.all([listQueue(session, this.#parent), readNode(session, this.#offsetPath)]);
     const index = queue.indexOf(node);
     if (index > 0 && !this.#claim.waits) {
       await this.release();
@@ -101,21 +123,28 @@ class ZooKeeperTicket implements AsyncTicket {
       const predecessor = await readNode(session, `${this.#parent}/${queue[index - 1]}`, this.#wake);
       return { kind: 'busy', retryAfter: predecessor === null ? 0 : Number.POSITIVE_INFINITY };
     }
+    this.#offset = decodeOffset('ZooKeeper', offset?.[0]);
     const result = index === 0 ? await this.renew() : ABSENT;
-    if (result.kind === 'granted') return result;
-    this.#forget();
-    throw new Error(`the node ${this.#parent}/${node} was deleted`);
+    if (result.kind !== 'granted') {
+      // The node still exists if the server is behind.
+      await this.release();
+      throw new Error(`the node ${this.#parent}/${node} was deleted`);
+    }
+    if (result.token <= this.#floor) return await this.#raiseOffset(session, offset?.[1]);
+    this.#settings.tokens.observe(result.token);
+    return result;
   }
 
   /** Uses a write, because a follower that has lost its leader may still answer reads. */
   async renew(): Promise<Granted | Absent> {
     const session = this.#session;
     if (session === undefined || session.isEnded) return ABSENT;
-    const ttl = Math.min(this.#claim.ttl, Math.floor(session.timeout * SESSION_SHARE));
+    const ttl = Math.min(this.#claim.ttl, leaseOf(session));
     this.#acquiredAt ??= Date.now();
     const path = `${this.#parent}/${this.#node}`;
-    const status = await session.call<NodeStatus>((client, done) => client.setData(path, this.#data(ttl), done));
-    return status === null ? ABSENT : { kind: 'granted', token: tokenOf(status), ttl };
+    const data = this.#data(ttl);
+    const status = await session.call<NodeStatus>((client, done) => client.setData(path, data, ANY_VERSION, done));
+    return status === null ? ABSENT : { kind: 'granted', token: tokenOf(status, this.#offset), ttl };
   }
 
   /** Keeps trying for as long as the session lives, because the node would block the lock for that long. */
@@ -130,19 +159,37 @@ class ZooKeeperTicket implements AsyncTicket {
         remove(this.#parent).catch(() => {});
         this.#forget();
         return existed || failures > 0 ? { kind: 'released' } : ABSENT;
-      } catch {
+      } catch (error) {
+        if (isPermanent(error)) {
+          // The node has no expiry of its own. One attempt per lease removes it if the permission returns.
+          this.#settings.scheduler.after(leaseOf(session), () => void this.release().catch(() => {}));
+          throw error;
+        }
         await sleep(RETRY_MILLISECONDS, undefined, { ref: false });
       }
     }
     return ABSENT;
   }
 
+  get #offsetPath(): string {
+    return `${this.#settings.prefix}/${OFFSET_NAME}`;
+  }
+
+  /** Replaces the offset, unless another client has changed it, and asks again. */
+  async #raiseOffset(session: Session, stored: NodeStatus | undefined): Promise<Granted | Busy> {
+    const { tokens } = this.#settings;
+    tokens.reportLoss(this.#floor);
+    const data = encodeOffset(tokens.next());
+    if (stored === undefined) await session.ensure(this.#offsetPath, data);
+    else await session.call((client, done) => client.setData(this.#offsetPath, data, stored.version, done));
+    return await this.acquire();
+  }
+
   /** Returns the claim's node. If the reply to `create` was lost, the node may exist under an unknown name. */
   async #findNode(): Promise<string | undefined> {
     const session = this.#session;
     if (this.#node !== undefined || session === undefined) return this.#node;
-    // A write makes this server catch up with the leader, and the client has no `sync`.
-    await session.call<string>((client, done) => client.mkdirp(this.#parent, done));
+    await session.sync();
     const prefix = this.#nodePrefix(session);
     this.#node = (await listQueue(session, this.#parent)).find((name) => name.startsWith(prefix));
     return this.#node;
@@ -151,21 +198,23 @@ class ZooKeeperTicket implements AsyncTicket {
   async #createNode(): Promise<string> {
     const session = this.#session ?? this.#currentSession();
     this.#session = session;
+    this.#floor = this.#settings.tokens.highest;
+    session.endListeners.add(this.#wake);
     const path = `${this.#parent}/${this.#nodePrefix(session)}`;
-    for (;;) {
-      const data = this.#data(this.#claim.ttl);
-      const created = await session.call<string>((client, done) =>
-        client.create(path, data, EPHEMERAL_SEQUENTIAL, done),
-      );
-      if (created !== null) {
-        this.#node = created.slice(created.lastIndexOf('/') + 1);
-        if (Number(created.slice(-SEQUENCE_DIGITS)) < SEQUENCE_MAX) return this.#node;
-        await this.release();
-        throw new Error(`the sequence numbers of ${this.#parent} are used up until its queue is empty`);
-      }
-      // The parent does not exist, and another client may delete it again.
-      await session.call<string>((client, done) => client.mkdirp(this.#parent, done));
+    const create = (): Promise<string | null> =>
+      session.call((client, done) => client.create(path, this.#data(this.#claim.ttl), EPHEMERAL_SEQUENTIAL, done));
+    let created: string | null;
+    try {
+      created = (await create()) ?? (await session.ensure(this.#parent).then(create));
+    } catch (error) {
+      if (isPermanent(error)) this.#forget();
+      throw error;
     }
+    if (created === null) throw new Error(`another client has deleted ${this.#parent}`);
+    this.#node = created.slice(created.lastIndexOf('/') + 1);
+    if (Number(created.slice(-SEQUENCE_DIGITS)) < SEQUENCE_MAX) return this.#node;
+    await this.release();
+    throw new Error(`the sequence numbers of ${this.#parent} are used up until its queue is empty`);
   }
 
   /** Includes the session, because the nodes of an expired session can still be listed for a moment. */
@@ -176,15 +225,19 @@ class ZooKeeperTicket implements AsyncTicket {
   #data(ttl: number): Buffer {
     const now = Date.now();
     const data: NodeData = { details: this.#claim.details, acquiredAt: this.#acquiredAt ?? now, expiresAt: now + ttl };
-    return Buffer.from(JSON.stringify(data));
+    return Buffer.from(JSON.stringify(this.#offset === 0 ? data : { ...data, offset: this.#offset }));
   }
 
   #forget(): void {
+    this.#session?.endListeners.delete(this.#wake);
     this.#session = undefined;
     this.#node = undefined;
     this.#acquiredAt = undefined;
   }
 }
+
+const parentOf = ({ prefix }: ExternalSettings, key: string): string => `${prefix}/${escapeKey(key)}`;
+const leaseOf = (session: Session): number => Math.floor(session.timeout * SESSION_SHARE);
 
 /** Returns the names of a lock's nodes, oldest first. */
 async function listQueue(session: Session, parent: string): Promise<string[]> {
@@ -201,15 +254,22 @@ async function describeHolder(session: Session, parent: string): Promise<Holder 
   for (const name of await listQueue(session, parent)) {
     const node = await readNode(session, `${parent}/${name}`);
     if (node === null) continue;
-    const { details, acquiredAt, expiresAt } = JSON.parse(node[0].toString()) as NodeData;
+    const { details, acquiredAt, expiresAt, offset = 0 } = JSON.parse(node[0].toString()) as NodeData;
     const now = Date.now();
-    return { kind: 'holder', token: tokenOf(node[1]), details, age: now - acquiredAt, remaining: expiresAt - now };
+    return {
+      kind: 'holder',
+      token: tokenOf(node[1], offset),
+      details,
+      age: now - acquiredAt,
+      remaining: expiresAt - now,
+    };
   }
   return ABSENT;
 }
 
-function tokenOf({ czxid }: NodeStatus): number {
-  const token = Number(czxid.readBigUInt64BE());
+function tokenOf({ czxid }: NodeStatus, offset: number): number {
+  const token = Number(czxid.readBigUInt64BE()) + offset;
   if (Number.isSafeInteger(token)) return token;
-  throw new Error(`the transaction id 0x${czxid.toString('hex')} is too large for a fencing token`);
+  const cause = new Error(`the transaction id 0x${czxid.toString('hex')} is too large for a fencing token`);
+  throw mismatch('ZooKeeper', cause, 'Use another ensemble.');
 }

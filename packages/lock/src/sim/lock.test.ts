@@ -13,12 +13,12 @@ const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string
   'lock-5': [1, PROPERTIES.notification],
   'lock-6': [1, PROPERTIES.loss],
   'lock-7': [1, PROPERTIES.cleanup],
-  'lock-8': [8, PROPERTIES.loss],
+  'lock-8': [1, PROPERTIES.loss],
   'lock-9': [4, PROPERTIES.exclusion],
   'lock-10': [5, PROPERTIES.cleanup],
   'lock-11': [4, PROPERTIES.tokens],
-  'lock-12': [1, PROPERTIES.loss],
-  'lock-13': [8, PROPERTIES.tokens],
+  'lock-12': [2, PROPERTIES.loss],
+  'lock-13': [5, PROPERTIES.tokens],
 };
 
 describe('the lock simulation', () => {

@@ -1,4 +1,7 @@
-/** Locks in a Raft group. A client acquires a lock, renews it to confirm that it is still the holder, and releases it. */
+/**
+ * Locks in a Raft group. A client acquires a lock, renews it to confirm that it is still the holder, and releases it. It
+ * also locks several keys together.
+ */
 import * as lock from '@troupe/lock/service';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
 
@@ -40,6 +43,11 @@ export const lockWorkload = defineWorkload({
       sleep(HOLD_MAX).then(release, () => {});
       return held.token;
     },
+    /** Holds several keys briefly. Two calls compete in opposite orders, and would deadlock if the order mattered. */
+    async withAll({ handle, options, sleep }: LockCaller, keys: string[]) {
+      const hold = (order: string[]) => handle.withLock(order, ({ fences }) => sleep(10).then(() => fences), options);
+      return (await Promise.all([hold(keys), hold(keys.toReversed())])).flat();
+    },
     renew: async ({ handle, options }: LockCaller, fence: lock.Fence) => void (await handle.renew(fence, options)),
     unlock: ({ handle, options }: LockCaller, fence: lock.Fence) => handle.unlock(fence, options),
     holder: async ({ handle, options }: LockCaller, key: string) => (await handle.info(key, options))?.token ?? null,
@@ -49,9 +57,16 @@ export const lockWorkload = defineWorkload({
   history: (): Grant[] => [],
   async operate(client, grants) {
     const key = client.pick('key', KEYS);
-    const choice = client.choose('operation', 12);
+    const choice = client.choose('operation', 14);
     if (choice === 11) return client.call('status', null);
     const requestedAt = client.now;
+    if (choice > 11) {
+      const several = await client.call('withAll', choice === 12 ? KEYS : KEYS.filter((other) => other !== key));
+      if (several.type !== 'ok') return;
+      for (const fence of several.value)
+        grants.push({ ...fence, requestedAt, grantedAt: client.now, confirmedAt: requestedAt });
+      return client.reach('several keys are locked');
+    }
     const result = await client.call('acquire', [key, choice < 8 ? 'lock' : 'tryLock']);
     if (result.type !== 'ok') return;
     if (result.value === null) return client.reach('a lock is contended');
@@ -70,6 +85,8 @@ export const lockWorkload = defineWorkload({
     return client.call('unlock', fence, true);
   },
   async finish(client, grants) {
+    // This never succeeds if the two orders deadlock.
+    await client.until('withAll', KEYS);
     for (const key of KEYS) {
       await client.until('isLocked', key, (isLocked) => !isLocked);
       const requestedAt = client.now;
@@ -83,5 +100,5 @@ export const lockWorkload = defineWorkload({
     'fencing tokens increase': (grants) =>
       findPair(grants, (earlier, later) => later.token === earlier.token || later.grantedAt < earlier.requestedAt),
   },
-  sometimes: ['a lock is contended', 'a lock is confirmed'],
+  sometimes: ['a lock is contended', 'a lock is confirmed', 'several keys are locked'],
 });

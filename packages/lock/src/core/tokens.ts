@@ -1,0 +1,47 @@
+/** Keeps fencing tokens increasing when a backend loses data, or restores older data. */
+
+const MICROSECONDS_PER_MILLISECOND = 1_000;
+/** Exceeds the tokens that other clients have seen since. A ZooKeeper election alone advances tokens by 2^32. */
+const GAP = 2 ** 36;
+
+/**
+ * The highest token that one client has been granted. A backend issues the tokens of all keys from one sequence. A new
+ * claim whose token is not above the floor therefore proves that the sequence has gone back.
+ */
+export class TokenFloor {
+  highest: number;
+  readonly #minimum: number;
+  readonly #wallClock: () => number;
+  readonly #warn: (message: string) => void;
+  #reported = 0;
+
+  /**
+   * @param minimum a token that the caller knows from elsewhere, or 0
+   * @param wallClock returns milliseconds since 1970
+   */
+  constructor(minimum = 0, wallClock: () => number = () => 0, warn: (message: string) => void = () => {}) {
+    this.highest = minimum;
+    this.#minimum = minimum;
+    this.#wallClock = wallClock;
+    this.#warn = warn;
+  }
+
+  /** Records a grant. */
+  observe(token: number): void {
+    if (token > this.highest) this.highest = token;
+  }
+
+  /** Returns the token with which a sequence that has gone back continues. The clock orders repeated losses. */
+  next(): number {
+    return Math.max(this.highest + GAP, Math.floor(this.#wallClock()) * MICROSECONDS_PER_MILLISECOND);
+  }
+
+  /** Warns once that the backend no longer knows the token `floor`. */
+  reportLoss(floor: number): void {
+    if (floor <= this.#minimum || floor <= this.#reported) return;
+    this.#reported = this.highest;
+    this.#warn(
+      `The lock backend has lost data: its fencing tokens went back from ${floor}. They now continue from a higher value. A lock from before the loss may have been granted again.`,
+    );
+  }
+}
