@@ -7,13 +7,14 @@ import { type Bench, timed } from '../harness/outcome.ts';
 import { PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
 import type { Subject } from './subject.ts';
 
-const loads = PBFT_LOADS.filter(({ authentication }) => authentication === 'signed');
+/** One handle signs the commands of a turn together, so the limit applies only with one command per handle. */
+const loads = PBFT_LOADS.filter(({ authentication, handles }) => authentication === 'signed' && handles > 1);
 
 export const subjects: readonly Subject[] = [
   {
     name: 'limit:ed25519',
     kind: 'limit',
-    note: 'one Ed25519 verification per command and replica, spread over all CPU cores, and nothing else; its latency is derived from its rate. A Troupe handle signs the commands of one turn together, so one handle can exceed this limit',
+    note: 'one Ed25519 verification per command and replica, spread over all CPU cores, and nothing else; its latency is derived from its rate. Troupe verifies each signature at the primary only, so it can exceed this limit',
     suites: { pbft: Object.fromEntries(loads.map((load) => [load.name, () => verifications(load)])) },
   },
 ];

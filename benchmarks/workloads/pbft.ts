@@ -36,14 +36,14 @@ const TIMED_EVERY = 61;
 
 function throughput({ name, authentication, replicas, bytes, inFlight, handles }: PbftLoad): Workload {
   const clients = handles === 1 ? 'one handle' : `${handles} handles`;
-  const isCompared = replicas === 4 && bytes === 0 && inFlight === 256;
+  const isCompared = replicas === 4 && bytes === 0 && handles === 1;
   return {
     name,
     about: `Commands of ${bytes} bytes to a counting machine in memory, on ${replicas} replicas with '${authentication}' authentication, ${inFlight} in flight from ${clients}.`,
     results: [rate(name, 'commands/s'), cost(`${name}-p50`, 'µs'), cost(`${name}-p99`, 'µs')],
     count: 1_000_000,
     ...(isCompared && { warmsAfter: inFlight * WARM_ROUNDS }),
-    ...(authentication === 'signed' && { limit: 'limit:ed25519' }),
+    ...(authentication === 'signed' && handles > 1 && { limit: 'limit:ed25519' }),
   };
 }
 

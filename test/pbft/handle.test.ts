@@ -99,6 +99,16 @@ describe('a PBFT handle', () => {
     expect(await handle.read('all')).toEqual(['a', 'b']);
   });
 
+  it('accepts the consistency levels of Raft and Paxos', async () => {
+    await using handle = await pbft.start(system, options);
+    await handle.propose({ append: 1 });
+    for (const consistency of ['linearizable', 'stale', 'read-index', 'lease'] as const)
+      expect(await handle.read('all', { consistency })).toEqual([1]);
+    await expect(handle.read('all', { consistency: 'any' as never })).rejects.toMatchObject(
+      code('TROUPE_OPTION_INVALID'),
+    );
+  });
+
   it('runs the key-value store, with watches and leases', async () => {
     await using handle = await pbft.start(system, { ...options, machine: Store });
     using store = new pbft.KeyValueStore(handle);

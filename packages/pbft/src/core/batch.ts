@@ -12,9 +12,18 @@ export interface ClientRequest {
   readonly session: string;
   readonly digest: string;
   readonly message: MessageOf<'request'>;
+  /** A signature, one MAC per replica, or the signature followed by the MACs. */
   readonly tags: readonly string[];
   readonly frame: Uint8Array;
+  /** Whether the signature is valid. Undefined until it has been checked. */
+  hasValidSignature: boolean | undefined;
 }
+
+/**
+ * `accepted`: a correct replica has validated the batch. The limits and the list of clients do not apply to it, because
+ * they may have changed since.
+ */
+export type Origin = 'new' | 'accepted';
 
 export interface Batch {
   readonly digest: string;
@@ -33,25 +42,41 @@ export function batchBytesMax(settings: PbftSettings): number {
 }
 
 /** Decodes and validates a client's request frame, without authenticating it. Returns undefined if it is invalid. */
-export function parseRequest(bytes: unknown, settings: PbftSettings, verifier: Verifier): ClientRequest | undefined {
-  if (!(bytes instanceof Uint8Array) || bytes.length > requestFrameBytesMax(settings)) return undefined;
+export function parseRequest(
+  bytes: unknown,
+  settings: PbftSettings,
+  verifier: Verifier,
+  origin: Origin = 'new',
+): ClientRequest | undefined {
+  const isNew = origin === 'new';
+  if (!(bytes instanceof Uint8Array) || (isNew && bytes.length > requestFrameBytesMax(settings))) return undefined;
   const frame = decode(bytes, settings.group);
   if (frame?.message.kind !== 'request') return undefined;
   const { sender: client, message, tags } = frame;
+  const { length: replicas } = settings.nodes;
   const inFlight = message.timestamp - message.acknowledged;
   const isValid =
-    settings.clients.includes(client) &&
-    tags.length === (settings.authentication === 'mac' ? settings.nodes.length : 1) &&
+    (!isNew || (settings.clients.includes(client) && message.operation.length <= settings.requestBytesMax)) &&
+    (settings.authentication === 'mac'
+      ? tags.length === replicas
+      : tags.length === 1 || tags.length === 1 + replicas) &&
     // These strings are encoded again, in checkpoints and digests. Malformed UTF-8 might not survive that unchanged.
     isPrintable(message.instance) &&
     tags.every(isPrintable) &&
-    message.operation.length <= settings.requestBytesMax &&
     message.epoch < Number.MAX_SAFE_INTEGER &&
     inFlight >= 0 &&
     inFlight < REQUESTS_IN_FLIGHT_MAX;
   if (!isValid) return undefined;
   const session = `${message.epoch}/${message.instance}`;
-  return { client, session, digest: verifier.digest(frame.body), message, tags, frame: bytes };
+  return {
+    client,
+    session,
+    digest: verifier.digest(frame.body),
+    message,
+    tags,
+    frame: bytes,
+    hasValidSignature: undefined,
+  };
 }
 
 /** Encodes requests as one batch and computes its digest. */
@@ -60,14 +85,21 @@ export function makeBatch(time: number, requests: readonly ClientRequest[], veri
   return { digest: digestOf(time, requests, verifier), time, requests, bytes };
 }
 
-export function parseBatch(bytes: Uint8Array, settings: PbftSettings, verifier: Verifier): Batch | undefined {
-  const values = bytes.length <= batchBytesMax(settings) ? unpackArray(bytes) : undefined;
+export function parseBatch(
+  bytes: Uint8Array,
+  settings: PbftSettings,
+  verifier: Verifier,
+  origin: Origin = 'new',
+): Batch | undefined {
+  const isNew = origin === 'new';
+  const values = !isNew || bytes.length <= batchBytesMax(settings) ? unpackArray(bytes) : undefined;
   if (values?.length !== 2) return undefined;
   const [time, frames] = values;
-  if (!isCount(time) || !Array.isArray(frames) || frames.length > settings.batchRequestsMax) return undefined;
+  if (!isCount(time) || !Array.isArray(frames) || (isNew && frames.length > settings.batchRequestsMax))
+    return undefined;
   const requests: ClientRequest[] = [];
   for (const frame of frames) {
-    const request = parseRequest(frame, settings, verifier);
+    const request = parseRequest(frame, settings, verifier, origin);
     if (request === undefined || request.message.mode === 'read') return undefined;
     requests.push(request);
   }

@@ -7,39 +7,71 @@
  * @paper Castro & Liskov §4.3
  */
 import { assert, type NodeId } from '@troupe/protocol';
-import { openCertificate } from './certificate.ts';
+import { manifestOf } from '@troupe/state-machine';
 import type { Verifier } from './cryptography.ts';
 import { type Certificate, deleteWhere, type Snapshot } from './durable.ts';
 import { pack, unpackArray } from './message-pack.ts';
 import type { MessageOf } from './messages.ts';
 import { broadcastFrame, persist, type Replica, sign } from './replica.ts';
 import { answerPending } from './requests.ts';
+import { retainLog, trimRetained } from './retention.ts';
 import { rowsOf, type SessionRows, tableOf } from './sessions.ts';
 import type { PbftResult } from './shape.ts';
-import { isStalled } from './state.ts';
 
-const SNAPSHOT_VERSION = 1;
+const SNAPSHOT_VERSION = 2;
+
+type Contents = [version: number, index: number, time: number, rows: SessionRows, machine: Uint8Array];
 
 export function onSnapshot(replica: Replica, result: PbftResult): void {
   assert(result.kind === 'snapshot' && result.data instanceof Uint8Array, "the machine's snapshot to be a Uint8Array");
-  const { state, settings, cryptography } = replica;
-  const data = pack([SNAPSHOT_VERSION, state.index, state.time, rowsOf(state.sessions), result.data]);
-  const manifest: string[] = [];
-  for (let at = 0; at < data.length; at += settings.chunkBytes)
-    manifest.push(cryptography.digest(data.subarray(at, at + settings.chunkBytes)));
-  const snapshot = { sequence: state.lastExecuted, digest: manifestDigest(manifest, cryptography), manifest, data };
-  if (snapshot.sequence < replica.durable.stable.sequence) return;
+  const { lastExecuted, index, time, sessions } = replica.state;
+  if (lastExecuted < replica.durable.stable.sequence) return;
+  const snapshot = snapshotOf(replica, lastExecuted, [SNAPSHOT_VERSION, index, time, rowsOf(sessions), result.data]);
   persist(replica, { kind: 'snapshot', snapshot });
   voteFor(replica, snapshot);
+}
+
+function snapshotOf({ settings, cryptography }: Replica, sequence: number, contents: Contents): Snapshot {
+  const data = pack(contents);
+  const manifest = manifestOf(data, settings.chunkBytes, (chunk) => cryptography.digest(chunk));
+  return { sequence, digest: manifestDigest(manifest, cryptography), manifest, data };
+}
+
+function contentsOf({ sequence, data }: Snapshot): Contents {
+  const values = unpackArray(data);
+  assert(values?.[0] === SNAPSHOT_VERSION || values?.[0] === 1, 'a snapshot of a known version', { sequence });
+  return values as Contents;
+}
+
+/**
+ * Converts a snapshot of version 1, which may contain answers that differ between replicas. The original stays on disk
+ * until a certificate shows which of the two the group has agreed on.
+ */
+function upgraded(replica: Replica, snapshot: Snapshot): Snapshot {
+  const [version, index, time, rows, machine] = contentsOf(snapshot);
+  if (version === SNAPSHOT_VERSION) return snapshot;
+  return snapshotOf(replica, snapshot.sequence, [SNAPSHOT_VERSION, index, time, rowsOf(tableOf(rows)), machine]);
+}
+
+function adoptUpgraded(replica: Replica, { sequence, digest }: Certificate): void {
+  const { snapshots } = replica.durable;
+  const own = snapshots.get(sequence);
+  if (own === undefined || own.digest === digest) return;
+  const converted = upgraded(replica, own);
+  if (converted.digest !== digest) return;
+  // Writing a snapshot discards the later ones.
+  const later = [...snapshots.values()].filter((other) => other.sequence > sequence);
+  for (const snapshot of [converted, ...later]) persist(replica, { kind: 'snapshot', snapshot });
 }
 
 export function manifestDigest(manifest: readonly string[], verifier: Verifier): string {
   return verifier.digest(pack(manifest));
 }
 
-export function voteFor(replica: Replica, { sequence, digest }: Snapshot): void {
-  if (sequence <= replica.durable.stable.sequence) return;
-  const message = { kind: 'checkpoint', sequence, digest } as const;
+export function voteFor(replica: Replica, snapshot: Snapshot): void {
+  const { sequence } = snapshot;
+  if (sequence <= replica.durable.stable.sequence || sequence % replica.settings.checkpointInterval !== 0) return;
+  const message = { kind: 'checkpoint', sequence, digest: upgraded(replica, snapshot).digest } as const;
   const frame = sign(replica, message);
   broadcastFrame(replica, frame);
   onCheckpoint(replica, replica.settings.self, message, frame);
@@ -66,32 +98,25 @@ export function onCheckpoint(
   }
 }
 
-export function onStable(replica: Replica, frames: readonly Uint8Array[]): void {
-  const { state, settings, durable, rules, cryptography, ignore } = replica;
-  const certificate = openCertificate(frames, settings, rules.quorum(settings), cryptography);
-  if (certificate === undefined) return ignore('invalid certificate');
-  if (durable.snapshots.has(certificate.sequence) || rules.skipsToCheckpoint(isStalled(state)))
-    makeStable(replica, certificate);
-}
-
 /** Moves the watermarks and discards everything below them. */
 export function makeStable(replica: Replica, certificate: Certificate): void {
   const { state, durable, out } = replica;
   const { sequence } = certificate;
   if (sequence <= durable.stable.sequence) return;
+  retainLog(replica, sequence);
   persist(replica, { kind: 'stable', certificate });
+  adoptUpgraded(replica, certificate);
+  trimRetained(replica);
   deleteWhere(state.slots, (other) => other <= sequence);
   deleteWhere(state.checkpoints, (other) => other <= sequence);
   out.indicate({ kind: 'checkpoint-stable', sequence });
 }
 
 /** Replaces the replicated state with a snapshot that this replica took, or that a certificate proves. */
-export function restore(replica: Replica, { sequence, data }: Snapshot): void {
+export function restore(replica: Replica, snapshot: Snapshot): void {
   const { state, rules, out } = replica;
-  const values = unpackArray(data);
-  assert(values?.[0] === SNAPSHOT_VERSION, `a snapshot of version ${SNAPSHOT_VERSION}`, { sequence });
-  const [, index, time, rows, machine] = values as [number, number, number, SessionRows, Uint8Array];
-  state.lastExecuted = sequence;
+  const [, index, time, rows, machine] = contentsOf(snapshot);
+  state.lastExecuted = snapshot.sequence;
   state.index = index;
   state.time = time;
   state.sessions = rules.restoredSessions(tableOf(rows), state.sessions);

@@ -2,6 +2,7 @@ import type { Ticks } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
 import { Cluster, requestFrame } from './cluster.fixture.ts';
 import { REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
+import { SESSION_VERSION } from './sessions.ts';
 import { decodeNumber, encodeNumber } from './testing/index.ts';
 
 describe('PbftClient', () => {
@@ -40,6 +41,15 @@ describe('PbftClient', () => {
     expect([first.write(3), first.write(4), cluster.client().write(5)]).toEqual([['session-expired'], [3], [4]]);
   });
 
+  it('repeats an ordered query only once when two instances evict each other', () => {
+    const cluster = new Cluster({ sessionsMax: 1 });
+    const outcomes: string[] = [];
+    for (const { client } of [cluster.client(), cluster.client()])
+      client.readInOrder(cluster.now, encodeNumber(0), ({ kind }) => outcomes.push(kind));
+    cluster.tick(4);
+    expect(outcomes).toHaveLength(2);
+  });
+
   it('never has a request of an evicted session executed again, even if the primary orders it', () => {
     const cluster = new Cluster({ sessionsMax: 1 });
     cluster.submit(requestFrame());
@@ -55,6 +65,41 @@ describe('PbftClient', () => {
     const submit = () => client.submit(cluster.now, encodeNumber(1), (outcome) => outcomes.push(outcome));
     expect([client.cancel(submit()), write(2)]).toEqual([true, [1]]);
     expect([client.cancel(submit()), write(3), outcomes]).toEqual([false, [3], []]);
+  });
+
+  it('does not let a read overtake a cancelled operation', () => {
+    const cluster = new Cluster();
+    const { client, write, read } = cluster.client();
+    write(1);
+    cluster.reaches = () => false;
+    client.cancel(client.submit(cluster.now, encodeNumber(2), () => {}));
+    cluster.reaches = () => true;
+    const answers = read();
+    cluster.tick(2);
+    expect(answers).toEqual([2]);
+  });
+
+  it('gets an answer to an ordered query that a checkpoint covers', () => {
+    const cluster = new Cluster({ checkpointInterval: 2 });
+    const query = requestFrame({ mode: 'query', timestamp: 1 });
+    cluster.submit(requestFrame({ mode: 'open', operation: Uint8Array.of(SESSION_VERSION) }));
+    const replies = cluster.submit(query);
+    for (const i of cluster.nodes.keys()) cluster.restart(i);
+    expect(cluster.state(0).sessions.get('bob')?.sessions.get('0/raw')?.replies[1]?.result).toBeNull();
+    expect([replies.length, cluster.submit(query)]).toEqual([4, replies]);
+  });
+
+  it('frees its session when it closes, so that clients that come and go evict no other', () => {
+    const cluster = new Cluster({ authentication: 'mac', sessionsMax: 100 });
+    const idle = cluster.client();
+    idle.write(0);
+    for (let each = 0; each < 120; each++) {
+      const { client, write } = cluster.client();
+      expect(write(each)).toEqual([each + 2]);
+      client.close();
+      cluster.settle();
+    }
+    expect([idle.write(0), cluster.state(1).sessions.get('alice')?.sessions.size]).toEqual([[122], 1 + 120 - 65]);
   });
 
   it('rejects an oversized operation with TROUPE_PBFT_REQUEST_TOO_LARGE', () => {

@@ -12,6 +12,8 @@ import { pbftError } from './errors.ts';
 import { decode, encodeFrame, equalBytes, isAuthentic, serialize } from './frames.ts';
 import { type MessageOf, REQUESTS_IN_FLIGHT_MAX, type RequestMode } from './messages.ts';
 import { assertName, type GroupOptions, type GroupSettings, groupSettings, positiveInteger } from './options.ts';
+import { sendingTicks } from './pacing.ts';
+import { SESSION_VERSION } from './sessions.ts';
 
 /** The options of a `PbftClient`. */
 export interface PbftClientOptions extends GroupOptions {
@@ -19,7 +21,7 @@ export interface PbftClientOptions extends GroupOptions {
   readonly client: string;
   /** A string that no other `PbftClient` with this name has used or will use, such as a random UUID. */
   readonly instance: string;
-  /** The time before the first retransmission. It doubles up to eight times this value. @default 500 */
+  /** The time before the first retransmission. It doubles up to eight times this value. Large requests wait longer. @default 500 */
   readonly retransmitTicks?: Ticks;
   /** How long a read waits for a quorum of matching replies before it is ordered. @default 200 */
   readonly readTicks?: Ticks;
@@ -50,6 +52,8 @@ interface Sent {
 }
 
 const BACKOFF_MAX = 8;
+/** A request is not resent while more than this is outstanding before it, because it may still be queued on the link. */
+const RESENT_BYTES_MAX = 64 << 10;
 
 /**
  * Submits operations to a PBFT group. Operations submitted through one client execute in the order of submission.
@@ -121,15 +125,31 @@ export class PbftClient {
   }
 
   /**
-   * Runs a linearizable query. It sees every operation that completed before the call.
+   * Runs a linearizable query. It sees every operation that completed before the call. A cancelled operation that it
+   * does not see never executes.
    * Its outcome is `session-expired` only if it had to be ordered and two sessions in a row were evicted.
    *
    * @returns an id for `cancel`
    * @throws TROUPE_PBFT_REQUEST_TOO_LARGE
    */
   read(now: Ticks, query: Uint8Array, done: (outcome: PbftOutcome) => void): number {
+    for (const { call } of this.#ordered.values())
+      if (call.mode === 'write' && call.done === undefined) return this.readInOrder(now, query, done);
     const call = this.#call('read', query, done);
     this.#transmit(this.#reads, call, call.id, call.id, now + this.#readTicks);
+    return call.id;
+  }
+
+  /**
+   * Like `read`, but the query runs after every operation that has been submitted.
+   *
+   * @returns an id for `cancel`
+   * @throws TROUPE_PBFT_REQUEST_TOO_LARGE
+   */
+  readInOrder(now: Ticks, query: Uint8Array, done: (outcome: PbftOutcome) => void): number {
+    const call = this.#call('query', query, done);
+    this.#queue.set(call.id, call);
+    this.#sendQueued(now);
     return call.id;
   }
 
@@ -172,12 +192,52 @@ export class PbftClient {
 
   /** Retransmits overdue requests and orders overdue reads. */
   tick(now: Ticks): void {
-    for (const sent of this.#ordered.values()) {
-      if (sent.deadline > now) continue;
-      sent.deadline = now + this.#retransmitTicks * Math.min(2 ** ++sent.attempts, BACKOFF_MAX);
-      for (const replica of this.#settings.nodes) this.#send(replica, sent.frame);
+    let bytesAhead = 0;
+    let deferredTo = 0;
+    for (const [digest, sent] of this.#ordered) {
+      const { call, replies } = sent;
+      if (sent.deadline > now) {
+        // The request is not overdue.
+      } else if (bytesAhead > RESENT_BYTES_MAX) {
+        sent.deadline = deferredTo;
+      } else if (call.mode === 'query' && replies.size > this.#settings.faults && sent.attempts > 0) {
+        // The query has executed, but the answers differ. Replicas that have restored a checkpoint cannot repeat theirs.
+        this.#ordered.delete(digest);
+        if (call.done !== undefined) this.#queue.set(call.id, call);
+        continue;
+      } else {
+        sent.deadline =
+          now + (this.#retransmitTicks + this.#sendingTicks(sent.frame)) * Math.min(2 ** ++sent.attempts, BACKOFF_MAX);
+        for (const replica of this.#settings.nodes) this.#send(replica, sent.frame);
+      }
+      if (bytesAhead <= RESENT_BYTES_MAX) deferredTo = sent.deadline;
+      bytesAhead += sent.frame.length;
     }
     for (const [digest, sent] of this.#reads) if (sent.deadline <= now) this.#orderRead(now, digest, sent.call);
+    this.#sendQueued(now);
+  }
+
+  /**
+   * Abandons all calls, and asks the replicas to free the session. That request is sent once. If it is lost, the session
+   * stays until it is evicted.
+   */
+  close(): void {
+    const call: Call = { id: 0, mode: 'close', operation: new Uint8Array(0), done: undefined };
+    if (this.#timestamp > 0) this.#transmit(this.#ordered, call, this.#timestamp, this.#timestamp, 0);
+    this.#reads.clear();
+    this.#queue.clear();
+    this.#reset(this.#epoch + 1);
+  }
+
+  #reset(epoch: number): void {
+    this.#ordered.clear();
+    this.#epoch = epoch;
+    this.#timestamp = 0;
+    this.#isOpen = false;
+  }
+
+  #sendingTicks(frame: Uint8Array): number {
+    return sendingTicks(frame.length, this.#settings.nodes.length);
   }
 
   #call(mode: RequestMode, operation: Uint8Array, done: Call['done']): Call {
@@ -226,10 +286,7 @@ export class PbftClient {
     const isRepeatable = ({ mode, isRepeated }: Call): boolean => mode === 'query' && isRepeated !== true;
     const queries = calls.filter(isRepeatable).map((call): Call => ({ ...call, isRepeated: true }));
     this.#queue = new Map([...queries, ...this.#queue.values()].map((call) => [call.id, call]));
-    this.#ordered.clear();
-    this.#epoch = nextEpoch;
-    this.#timestamp = 0;
-    this.#isOpen = false;
+    this.#reset(nextEpoch);
     this.#sendQueued(now);
     for (const call of calls) if (!isRepeatable(call)) call.done?.({ kind: 'session-expired' });
   }
@@ -238,8 +295,8 @@ export class PbftClient {
     const deadline = now + this.#retransmitTicks;
     for (const call of this.#queue.values()) {
       if (this.#timestamp === 0) {
-        // A session starts with an empty request, which is safe to repeat if the epoch turns out to be too old.
-        const open: Call = { id: 0, mode: 'open', operation: new Uint8Array(0), done: undefined };
+        // A session starts with a request of its own, which is safe to repeat if the epoch turns out to be too old.
+        const open: Call = { id: 0, mode: 'open', operation: Uint8Array.of(SESSION_VERSION), done: undefined };
         this.#transmit(this.#ordered, open, this.#timestamp++, 0, deadline);
       }
       const oldest = this.#ordered.values().next().value?.timestamp ?? this.#timestamp;
@@ -263,10 +320,17 @@ export class PbftClient {
       operation,
     });
     const digest = cryptography.digest(body);
-    const tags =
-      authentication === 'mac' ? nodes.map((node) => cryptography.mac(node, digest)) : [cryptography.sign(digest)];
+    const tags = authentication === 'mac' ? [] : [cryptography.sign(digest)];
+    for (const node of nodes) tags.push(cryptography.mac(node, digest));
     const frame = encodeFrame(body, tags);
-    table.set(digest, { call, timestamp, frame, replies: new Map(), attempts: 0, deadline });
+    table.set(digest, {
+      call,
+      timestamp,
+      frame,
+      replies: new Map(),
+      attempts: 0,
+      deadline: deadline + this.#sendingTicks(frame),
+    });
     for (const replica of nodes) this.#send(replica, frame);
   }
 }

@@ -85,6 +85,7 @@ export class Cluster {
   /** Starts a replica from its records. */
   restart(position: number, overrides: Partial<PbftOptions> = {}): void {
     const node = this.node(position);
+    const isRestart = node.driver !== undefined;
     const { size: _size, rules, ...given } = this.#options;
     const keys = standInCryptography(nameOf(position));
     const verify: typeof keys.verify = (...args) => ++node.verifications > 0 && keys.verify(...args);
@@ -128,7 +129,7 @@ export class Cluster {
       ),
     );
     Object.assign(node, { driver, isUp: true });
-    driver.start(this.now, node.records.length > 0);
+    driver.start(this.now, isRestart);
   }
 
   /** Runs until no frame, write or machine command is outstanding. */

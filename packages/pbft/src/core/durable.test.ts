@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Cluster, nameOf, requestFrame } from './cluster.fixture.ts';
 import { fold, type PbftRecord } from './durable.ts';
+import type { PbftOptions } from './options.ts';
 
 describe('recovery from disk', () => {
   it('keeps every completed operation when all replicas restart together', () => {
@@ -60,12 +61,49 @@ describe('recovery from disk', () => {
     expect([cluster.client().write(1), cluster.node(0).records]).toEqual([[1], []]);
   });
 
+  it.each<Partial<PbftOptions>>([
+    { requestBytesMax: 4 },
+    { batchRequestsMax: 1 },
+    { clients: ['bob'] },
+    { checkpointInterval: 12 },
+    { logWindow: 100 },
+  ])('continues after a restart with %j', (changed) => {
+    const cluster = new Cluster({ pipelineMax: 1 });
+    const { client, write } = cluster.client();
+    for (let value = 1; value <= 4; value++) write(value);
+    // The last replica must fetch these batches.
+    cluster.node(3).isUp = false;
+    for (let each = 0; each < 3; each++) client.submit(cluster.now, new Uint8Array(5_000), () => {});
+    cluster.settle();
+    for (const i of cluster.nodes.keys()) cluster.restart(i, changed);
+    cluster.tick(8);
+    const other = cluster.client({ client: 'bob' });
+    for (let value = 8; value < 70; value++) expect(other.write(value)).toEqual([value]);
+    expect(cluster.each('index')).toEqual([69, 69, 69, 69]);
+  });
+
+  it('does not start again from the empty state when all replicas restart without records', () => {
+    const cluster = new Cluster({ persistence: false });
+    cluster.client().write(1);
+    for (const i of cluster.nodes.keys()) cluster.restart(i);
+    const { read, write } = cluster.client();
+    const outcomes = [read(), write(2)];
+    cluster.tick(20);
+    expect(outcomes).toEqual([[], []]);
+  });
+
   it('rejects the records of another replica, configuration or version with TROUPE_PBFT_FOREIGN_STORE', () => {
     const cluster = new Cluster();
     const foreign = expect.objectContaining({ code: 'TROUPE_PBFT_FOREIGN_STORE' });
-    for (const options of [{ self: nameOf(1) }, { group: 'other' }, { checkpointInterval: 8 }]) {
+    for (const options of [
+      { self: nameOf(1) },
+      { group: 'other' },
+      { checkpointInterval: 6 },
+      { logWindow: 8 },
+      { sessionsMax: 64 },
+    ]) {
       expect(() => cluster.restart(0, options)).toThrow(foreign);
     }
-    expect(() => fold(undefined, { version: 2, number: 1, changes: [] })).toThrow(foreign);
+    expect(() => fold(undefined, { version: 3, number: 1, changes: [] })).toThrow(foreign);
   });
 });

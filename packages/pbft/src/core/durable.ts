@@ -7,11 +7,11 @@
  */
 import type { NodeId } from '@troupe/protocol';
 import { pbftError } from './errors.ts';
-import type { PbftSettings } from './options.ts';
+import { legacySessionsMax, type PbftSettings } from './options.ts';
 import type { EquivocationProof } from './shape.ts';
 
-/** The version of `PbftRecord` and `PbftDurable`. */
-export const RECORD_VERSION = 1;
+/** The version of `PbftRecord` and `PbftDurable`. Version 1 has the same layout, with older snapshots and requests. */
+export const RECORD_VERSION = 2;
 
 export interface Vote {
   readonly view: number;
@@ -49,7 +49,7 @@ export interface LogEntry {
 
 /** The fold of a replica's records. It is plain data, and a store may replace the records with it at any time. */
 export interface PbftDurable {
-  readonly version: number;
+  version: number;
   /** The number of the last record folded. */
   records: number;
   identity: string | null;
@@ -115,6 +115,7 @@ export function fold(previous: PbftDurable | undefined, record: PbftRecord): Pbf
   checkVersion(record.version);
   if (record.number !== durable.records + 1) return durable;
   durable.records = record.number;
+  durable.version = record.version;
   for (const change of record.changes) applyChange(durable, change);
   return durable;
 }
@@ -170,39 +171,56 @@ export function deleteWhere(map: Map<number, unknown>, test: (sequence: number) 
 }
 
 /** The settings that stored messages and checkpoints depend on. */
+const IDENTITY = [
+  'group',
+  'self',
+  'nodes',
+  'faults',
+  'authentication',
+  'checkpointInterval',
+  'logWindow',
+  'sessionsMax',
+  'chunkBytes',
+] as const;
+
 export function identityOf(settings: PbftSettings): string {
-  const { group, self, nodes, faults, authentication, checkpointInterval, logWindow, sessionsMax, chunkBytes } =
-    settings;
   return JSON.stringify({
-    group,
-    self,
-    nodes,
-    faults,
-    authentication,
-    checkpointInterval,
-    logWindow,
-    sessionsMax,
-    chunkBytes,
+    ...Object.fromEntries(IDENTITY.map((name) => [name, settings[name]])),
+    version: RECORD_VERSION,
   });
 }
 
 /** @throws TROUPE_PBFT_FOREIGN_STORE */
 export function checkOwner(durable: PbftDurable, settings: PbftSettings): void {
   checkVersion(durable.version);
-  const [stored, expected] = [durable.identity, identityOf(settings)];
-  if (stored === null || stored === expected) return;
+  if (durable.identity === null) return;
+  const stored = JSON.parse(durable.identity) as Pick<PbftSettings, (typeof IDENTITY)[number]> & { version?: number };
+  const { checkpointInterval, logWindow, sessionsMax } = settings;
+  // The new window must contain the log, and each new checkpoint that the replica has passed must have a snapshot.
+  const isRaised =
+    checkpointInterval % stored.checkpointInterval === 0 &&
+    logWindow - checkpointInterval >= stored.logWindow - stored.checkpointInterval;
+  const expected = {
+    ...settings,
+    ...(isRaised && { checkpointInterval: stored.checkpointInterval, logWindow: stored.logWindow }),
+    ...(stored.version === undefined && { sessionsMax: legacySessionsMax(sessionsMax) }),
+  };
+  const changes = IDENTITY.filter((name) => `${stored[name]}` !== `${expected[name]}`).map(
+    (name) => `${name} ${stored[name]}, not ${settings[name]}`,
+  );
+  if (changes.length === 0) return;
   throw pbftError(
     'TROUPE_PBFT_FOREIGN_STORE',
-    `Cannot start ${expected} from a store written by ${stored}. Use the replica's own store and original settings.`,
-    { stored, expected },
+    `Cannot start replica ${settings.self}: its store was written with ${changes.join('; ')}. Use its own store and the original settings. Of these, only logWindow may grow, and checkpointInterval to a multiple.`,
+    { stored: durable.identity, expected: identityOf(settings) },
   );
 }
 
 function checkVersion(version: number): void {
-  if (version === RECORD_VERSION) return;
+  if (version === RECORD_VERSION || version === 1) return;
   throw pbftError(
     'TROUPE_PBFT_FOREIGN_STORE',
-    `Cannot read PBFT records of version ${version}: this release reads version ${RECORD_VERSION}. Use the release that wrote them.`,
+    `Cannot read PBFT records of version ${version}: this release reads versions up to ${RECORD_VERSION}. Use the release that wrote them.`,
     { version },
   );
 }

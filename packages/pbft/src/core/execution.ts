@@ -9,7 +9,7 @@ import type { PbftOperation, PbftResult } from './shape.ts';
 import { needsState, type PbftState } from './state.ts';
 
 const NULL_BATCH: Pick<Batch, 'time' | 'requests'> = { time: 0, requests: [] };
-const OPENED = new Uint8Array(0);
+const NO_RESULT = new Uint8Array(0);
 
 export function execute(replica: Replica): void {
   const { state, out } = replica;
@@ -47,11 +47,11 @@ function executeBatches(replica: Replica): void {
     for (const request of batch.requests) {
       ordered.push(request.digest);
       if (!rules.executes(state.sessions, request)) continue;
-      markExecuted(state.sessions, request, settings.sessionsMax);
+      markExecuted(state.sessions, request, settings.sessionsMax, rules.checkpointsResult(request.message.mode));
       if (replica.durable.isActive) state.failedViews = 0;
       const { mode, operation: data } = request.message;
-      if (mode === 'open') {
-        cacheResult(state, request, OPENED);
+      if (mode === 'open' || mode === 'close') {
+        cacheResult(state, request, NO_RESULT);
         continue;
       }
       if (mode === 'write') state.index++;
@@ -61,6 +61,7 @@ function executeBatches(replica: Replica): void {
     if (++state.lastExecuted % settings.checkpointInterval === 0) break;
   }
   state.idlePeriods = 0;
+  state.catchUp.executedAt = replica.now;
   if (operations.length === 0) return answerPending(replica, ordered);
   state.running = { kind: 'execute', executed, ordered };
   out.apply({ kind: 'execute', operations }, 'execute');

@@ -2,13 +2,15 @@
  * Encodes, decodes and authenticates frames.
  *
  * A frame is the MessagePack array `[version, body, tags, attachment]`. The body is a binary that holds the array
- * `[kind, group, sender, ...fields]`. The tags are signatures or MACs of the body's digest.
+ * `[kind, group, sender, ...fields]`. The tags are signatures or MACs of the body's digest. Votes also have a shorter
+ * form, in `vote-frames.ts`.
  */
 import type { NodeId } from '@troupe/protocol';
 import type { Cryptography, Verifier } from './cryptography.ts';
 import { pack, unpackArray } from './message-pack.ts';
 import { isBytes, isSigned, listOf, type Message, type MessageKind, type MessageOf, SCHEMAS } from './messages.ts';
 import { type GroupOptions, isName } from './options.ts';
+import { decodeVote, VOTE_FRAME_VERSION } from './vote-frames.ts';
 
 /** The version of the frame format. */
 export const FRAME_VERSION = 1;
@@ -22,8 +24,11 @@ export interface Frame<M extends Message = Message> {
   readonly attachment: Uint8Array | null;
 }
 
-const FIELDS = new Map<unknown, [name: string, check: (value: unknown) => boolean][]>(
-  Object.entries(SCHEMAS).map(([kind, schema]) => [kind, Object.entries(schema)]),
+const FIELDS = new Map<unknown, { name: string; check: (value: unknown) => boolean }[]>(
+  Object.entries(SCHEMAS).map(([kind, schema]) => [
+    kind,
+    Object.entries(schema).map(([name, check]) => ({ name, check })),
+  ]),
 );
 const HEADER_LENGTH = 3;
 const isTags = listOf(isName);
@@ -31,7 +36,7 @@ const isTags = listOf(isName);
 /** Encodes the body of a frame, which is the part that tags authenticate. */
 export function serialize(group: string, sender: string, message: Message): Uint8Array {
   const values: unknown[] = [message.kind, group, sender];
-  for (const [name] of FIELDS.get(message.kind) ?? []) values.push((message as Record<string, unknown>)[name]);
+  for (const { name } of FIELDS.get(message.kind) ?? []) values.push((message as Record<string, unknown>)[name]);
   return pack(values);
 }
 
@@ -59,7 +64,9 @@ export function seal(
 
 /** Decodes a frame of this group and checks the types of its fields. Returns undefined for any other input. */
 export function decode(bytes: unknown, group: string): Frame | undefined {
-  const outer = isBytes(bytes) ? unpackArray(bytes) : undefined;
+  if (!isBytes(bytes)) return undefined;
+  if (bytes[0] === VOTE_FRAME_VERSION) return decodeVote(bytes, group);
+  const outer = unpackArray(bytes);
   if (outer?.length !== 4) return undefined;
   const [version, body, tags, attachment] = outer;
   if (version !== FRAME_VERSION || !isBytes(body) || !isTags(tags)) return undefined;
@@ -68,10 +75,10 @@ export function decode(bytes: unknown, group: string): Frame | undefined {
   const fields = FIELDS.get(kind);
   if (fields?.length !== values.length - HEADER_LENGTH || groupName !== group || !isName(sender)) return undefined;
   if (attachment !== null && !(kind === 'pre-prepare' && isBytes(attachment))) return undefined;
-  if (tags.length !== 1 && kind !== 'request') return undefined;
+  if (tags.length !== 1 && kind !== 'request' && (attachment === null || tags.length === 0)) return undefined;
   const message: Record<string, unknown> = { kind };
   let at = HEADER_LENGTH;
-  for (const [name, check] of fields) {
+  for (const { name, check } of fields) {
     const value = values[at++];
     if (!check(value)) return undefined;
     message[name] = value;
@@ -86,6 +93,14 @@ export function isAuthentic({ sender, message, body, tags }: Frame, cryptography
   return isSigned(message.kind)
     ? cryptography.verify(sender, digest, tag)
     : equalTags(cryptography.mac(sender, digest), tag);
+}
+
+/**
+ * Returns what the MACs of a PRE-PREPARE cover. It includes the signature, so that only the primary can make a backup
+ * accept an invalid one.
+ */
+export function signedDigest(verifier: Verifier, digest: string, signature: string): string {
+  return verifier.digest(pack([digest, signature]));
 }
 
 /** Decodes a frame that is nested in another. Returns undefined unless it has this kind and a replica's valid signature. */

@@ -1,5 +1,5 @@
 /** Every message of the protocol, with its fields in wire order and a check for each field. */
-import { isName } from './options.ts';
+import { isName, isPrintable } from './options.ts';
 
 /** The number of ordered requests that one session may have in flight, and so the size of its reply cache. */
 export const REQUESTS_IN_FLIGHT_MAX = 64;
@@ -7,8 +7,8 @@ export const REQUESTS_IN_FLIGHT_MAX = 64;
 /** The digest of the null request, which fills a gap in the sequence after a view change. */
 export const NULL_DIGEST = '';
 
-/** `open` starts a session, `query` is an ordered read, and `read` uses the read-only path. */
-export type RequestMode = 'open' | 'write' | 'query' | 'read';
+/** `open` and `close` start and end a session, `query` is an ordered read, and `read` uses the read-only path. */
+export type RequestMode = 'open' | 'close' | 'write' | 'query' | 'read';
 
 /** An entry of a P or Q set: the latest view in which a batch prepared or pre-prepared at a sequence number. */
 export type SetEntry = readonly [sequence: number, digest: string, view: number];
@@ -17,10 +17,12 @@ type Check<T> = (value: unknown) => value is T;
 
 export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 export const isBytes = (value: unknown): value is Uint8Array => value instanceof Uint8Array;
-export const isDigest = (value: unknown): value is string => value === NULL_DIGEST || isName(value);
+/** Votes encode a digest with one byte per character. */
+export const isDigest = (value: unknown): value is string =>
+  value === NULL_DIGEST || (isName(value) && isPrintable(value));
 const isBoolean = (value: unknown): value is boolean => typeof value === 'boolean';
 const isMode = (value: unknown): value is RequestMode =>
-  value === 'write' || value === 'read' || value === 'query' || value === 'open';
+  value === 'write' || value === 'read' || value === 'query' || value === 'open' || value === 'close';
 const isSetEntry = (value: unknown): value is SetEntry =>
   Array.isArray(value) && value.length === 3 && isCount(value[0]) && isDigest(value[1]) && isCount(value[2]);
 
@@ -62,7 +64,7 @@ export const SCHEMAS = {
     wantedView: isCount,
     lastExecuted: isCount,
     stable: isCount,
-    /** The sender made no progress in its last period, and wants retransmissions. */
+    /** The sender made no progress in its last period or is catching up, and wants retransmissions. */
     isStalled: isBoolean,
     /** The sender has not synchronized its log clock yet, and wants a status in return. */
     isStarting: isBoolean,

@@ -1,7 +1,7 @@
 /** Feeds a replica damaged copies of real frames. */
 import { fingerprint } from '@troupe/protocol';
 import { Random } from '@troupe/protocol/testing';
-import { Cluster, GROUP, nameOf, requestFrame } from './cluster.fixture.ts';
+import { Cluster, GROUP, nameOf, requestFrame, sealed } from './cluster.fixture.ts';
 import { decode, equalBytes, type Frame } from './frames.ts';
 import type { Authentication } from './options.ts';
 
@@ -28,7 +28,8 @@ function corpus(authentication: Authentication): Uint8Array[] {
     cluster.sent.filter(({ to }) => to === TARGET),
     ({ message }) => message.kind,
   );
-  return [request(0), ...[...byKind.values()].flatMap((sent) => sent.slice(0, 3).map(({ frame }) => frame))];
+  const report = sealed(2, TARGET, { kind: 'executed', first: 1, digests: ['x'] });
+  return [request(0), report, ...[...byKind.values()].flatMap((sent) => sent.slice(0, 3).map(({ frame }) => frame))];
 }
 
 function mutate(frame: Uint8Array, other: Uint8Array, random: Random): Uint8Array {
@@ -60,7 +61,7 @@ function mutate(frame: Uint8Array, other: Uint8Array, random: Random): Uint8Arra
 function isGenuine(bytes: Uint8Array, originals: readonly Frame[]): boolean {
   const frame = decode(bytes, GROUP);
   if (frame === undefined) return false;
-  const tagOf = ({ tags }: Frame) => tags[tags.length === 1 ? 0 : TARGET];
+  const tagOf = ({ message, tags }: Frame) => tags[message.kind === 'request' && tags.length > 1 ? TARGET : 0];
   const attachmentOf = ({ attachment }: Frame) => attachment ?? new Uint8Array(0);
   return originals.some(
     (other) =>

@@ -29,7 +29,7 @@ export interface PbftOptions extends GroupOptions {
   readonly clients: readonly string[];
   /** Plain data for the `cryptographyOf` function given to `pbft()`. The core does not read it. */
   readonly keys?: unknown;
-  /** Whether to write records. Without records, a restarted replica counts as one of the f faulty replicas. @default true */
+  /** Whether to write records. Without records, a restarted replica counts as one of the f faulty replicas, and waits for the state of the others. @default true */
   readonly persistence?: boolean;
   /** The period of status messages and retransmissions, and the resolution of `viewChangeTicks`. @default 100 */
   readonly retransmitTicks?: Ticks;
@@ -47,7 +47,7 @@ export interface PbftOptions extends GroupOptions {
   readonly batchRequestsMax?: number;
   /** The number of waiting requests per client name. Further requests are dropped as `overloaded`. @default 512 */
   readonly pendingMax?: number;
-  /** The number of sessions per client name. Opening another evicts the least recently used one. @default 64 */
+  /** The number of sessions per client name. Opening another evicts the least recently used one. @default 3200 */
   readonly sessionsMax?: number;
   /** The size of one state-transfer chunk. @default 256 KiB */
   readonly chunkBytes?: number;
@@ -65,9 +65,14 @@ export const PBFT_DEFAULTS = {
   pipelineMax: 2,
   batchRequestsMax: 256,
   pendingMax: 512,
-  sessionsMax: 64,
+  sessionsMax: 3_200,
   chunkBytes: 1 << 18,
 } as const;
+
+/** Returns the limit under which release 0.1.0 executed its requests. Its default was lower, and a replay must not differ. */
+export function legacySessionsMax(sessionsMax: number): number {
+  return sessionsMax === PBFT_DEFAULTS.sessionsMax ? 64 : sessionsMax;
+}
 
 /** Validated group options with defaults filled in. */
 export interface GroupSettings extends Required<GroupOptions> {

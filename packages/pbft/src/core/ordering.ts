@@ -5,22 +5,25 @@
  */
 import type { NodeId } from '@troupe/protocol';
 import { type Batch, makeBatch, parseBatch, requestFrameBytesMax } from './batch.ts';
+import { fetchBatch, lacksBatch } from './catch-up.ts';
 import type { Vote } from './durable.ts';
 import { onConflict } from './equivocation.ts';
-import { encodeFrame, type Frame, serialize } from './frames.ts';
+import { encodeFrame, equalTags, type Frame, serialize, signedDigest } from './frames.ts';
 import { isSynchronized, logTime } from './log-clock.ts';
-import { type MessageOf, NULL_DIGEST } from './messages.ts';
+import type { MessageOf } from './messages.ts';
 import { primaryOf } from './options.ts';
-import { broadcast, broadcastFrame, hold, isPrimary, persist, type Replica, sendFrame } from './replica.ts';
-import { admit, authenticateRelayed, isEndorsed } from './requests.ts';
+import { sendingTicks } from './pacing.ts';
+import { broadcastFrame, broadcastVote, hold, isPrimary, persist, type Replica, sendFrame } from './replica.ts';
+import { admit, authenticateRelayed, discard, isEndorsed, isProvable } from './requests.ts';
 import { sessionOf } from './sessions.ts';
-import { type OwnCommit, type Pending, type Slot, slotAt } from './state.ts';
+import { awaitsLostState, type OwnCommit, type Pending, type Slot, slotAt } from './state.ts';
 
 /** As the primary, orders pending requests while the pipeline and the log have room. */
 export function propose(replica: Replica): void {
   const { state, settings, durable, cryptography, rules } = replica;
   if (state.pending.size === 0 || !durable.isActive || !isPrimary(replica) || !isSynchronized(state.clock, settings))
     return;
+  if (awaitsLostState(state)) return;
   // The last interval of the window stays free, because a backup may learn of a stable checkpoint later than the primary.
   const highest = durable.stable.sequence + settings.logWindow - settings.checkpointInterval;
   for (;;) {
@@ -40,9 +43,15 @@ export function propose(replica: Replica): void {
       sequence,
       digest: batch.digest,
     });
-    const tags = [cryptography.sign(cryptography.digest(body))];
+    const bodyDigest = cryptography.digest(body);
+    const signature = cryptography.sign(bodyDigest);
+    const tags = [signature];
+    if (settings.authentication === 'mac') {
+      const covered = signedDigest(cryptography, bodyDigest, signature);
+      for (const node of settings.nodes) if (node !== settings.self) tags.push(cryptography.mac(node, covered));
+    }
     slotAt(state, sequence).batches.set(batch.digest, batch);
-    prePrepare(replica, sequence, batch.digest, encodeFrame(body, tags));
+    prePrepare(replica, sequence, batch.digest, encodeFrame(body, [signature]));
     broadcastFrame(replica, encodeFrame(body, tags, batch.bytes));
   }
 }
@@ -66,6 +75,10 @@ function nextBatch(replica: Replica): Pending[] {
       if (request.message.timestamp !== next) continue;
       if (!pending.isProposed) {
         if (rules.needsEndorsement(state, request.client) && !isEndorsed(replica, request.digest)) continue;
+        if (!rules.ordersSigned(isProvable(replica, request))) {
+          discard(replica, pending, 'unauthenticated');
+          continue;
+        }
         bytesLeft -= request.frame.length;
         if (bytesLeft < 0 || chosen.push(pending) === settings.batchRequestsMax) return chosen;
       }
@@ -74,6 +87,17 @@ function nextBatch(replica: Replica): Pending[] {
     candidates = early;
   }
   return chosen;
+}
+
+/** In `mac` mode, a backup checks its MAC of a PRE-PREPARE, and verifies the signature only when it needs a proof. */
+export function hasPrePrepareMac({ settings, cryptography }: Replica, { sender, body, tags }: Frame): boolean {
+  const { authentication, nodes, self } = settings;
+  if (authentication !== 'mac' || tags.length !== nodes.length) return false;
+  // The signature comes first, and the sender has no MAC.
+  const own = nodes.indexOf(self);
+  const tag = tags[own < nodes.indexOf(sender as NodeId) ? own + 1 : own] as string;
+  const covered = signedDigest(cryptography, cryptography.digest(body), tags[0] as string);
+  return equalTags(cryptography.mac(sender, covered), tag);
 }
 
 export function onPrePrepare(
@@ -89,12 +113,11 @@ export function onPrePrepare(
   if (known?.digest === digest) return ignore('duplicate pre-prepare');
   const batch = frame.attachment === null ? undefined : parseBatch(frame.attachment, settings, replica.cryptography);
   if (frame.attachment !== null && batch?.digest !== digest) return ignore('invalid batch');
-  const header = encodeFrame(frame.body, frame.tags);
+  const header = encodeFrame(frame.body, frame.tags.slice(0, 1));
   if (known !== null)
     return known.header === null ? ignore('conflicting pre-prepare') : onConflict(replica, known.header, header);
   if (batch === undefined) return ignore('pre-prepare without a batch');
   const isAuthentic = admitRequests(replica, batch);
-  if (!isAuthentic && settings.authentication === 'signed') return ignore('invalid batch');
   const slot = slotAt(state, sequence);
   slot.batches.set(digest, batch);
   slot.proposal = { digest, header, phase: 'received' };
@@ -125,9 +148,10 @@ function admitRequests(replica: Replica, { requests }: Batch): boolean {
 }
 
 /** A batch may be late by the view-change timeout, so that the tolerance grows with the network's delay. */
-function isTimely({ state, settings, rules, now }: Replica, { time }: Batch): boolean {
+function isTimely({ state, settings, rules, now }: Replica, { time, bytes }: Batch): boolean {
   const ahead = time - logTime(state.clock, now);
-  const delayMax = settings.viewChangeTicks * rules.backoff(state.failedViews);
+  const sending = sendingTicks(bytes.length, settings.nodes.length * settings.pipelineMax);
+  const delayMax = (settings.viewChangeTicks + sending) * rules.backoff(state.failedViews);
   return ahead <= settings.clockSkewTicks && -ahead <= settings.clockSkewTicks + delayMax;
 }
 
@@ -155,7 +179,7 @@ export function prePrepare(replica: Replica, sequence: number, digest: string, h
   });
   if (!isPrimary(replica)) {
     slot.prepares.set(settings.self, { view, digest });
-    broadcast(replica, { kind: 'prepare', view, sequence, digest });
+    broadcastVote(replica, { kind: 'prepare', view, sequence, digest });
   }
   tryPrepare(replica, sequence, slot);
 }
@@ -201,10 +225,12 @@ function tryPrepare(replica: Replica, sequence: number, slot: Slot): void {
   proposal.phase = 'prepared';
   state.lastPrepared = Math.max(state.lastPrepared, sequence);
   const commit: OwnCommit = { view: durable.view, sequence, digest: proposal.digest };
-  persist(replica, { kind: 'prepared', ...commit });
-  broadcast(replica, { kind: 'commit', ...commit });
+  const { view, digest } = commit;
+  const vote = { kind: 'commit', view, sequence, digest } as const;
+  persist(replica, { kind: 'prepared', view, sequence, digest });
+  broadcastVote(replica, vote);
   // The replica's own vote counts only once it is on disk, like the votes that it sends.
-  if (!hold(replica, settings.self, commit)) onVote(replica, settings.self, { kind: 'commit', ...commit });
+  if (!hold(replica, settings.self, commit)) onVote(replica, settings.self, vote);
 }
 
 /** A quorum's commits prove that f+1 correct replicas prepared the batch, even if this replica did not. */
@@ -212,15 +238,7 @@ function tryCommit(replica: Replica, sequence: number, slot: Slot, { view, diges
   if (slot.committed !== null) return;
   let count = 0;
   for (const vote of slot.commits.values()) if (replica.rules.matches(vote, view, digest)) count++;
-  if (count >= replica.rules.quorum(replica.settings)) markCommitted(replica, sequence, slot, digest);
-}
-
-export function markCommitted(replica: Replica, sequence: number, slot: Slot, digest: string): void {
+  if (count < replica.rules.quorum(replica.settings)) return;
   slot.committed = digest;
-  fetchMissingBatch(replica, sequence, slot);
-}
-
-export function fetchMissingBatch(replica: Replica, sequence: number, { committed: digest, batches }: Slot): void {
-  if (digest !== null && digest !== NULL_DIGEST && !batches.has(digest))
-    broadcast(replica, { kind: 'fetch-batch', sequence, digest });
+  if (lacksBatch(slot)) fetchBatch(replica, sequence, slot, null);
 }

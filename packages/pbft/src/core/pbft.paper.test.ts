@@ -5,6 +5,7 @@ import { Cluster, GROUP, nameOf, PERIOD, requestFrame, sealed } from './cluster.
 import { seal } from './frames.ts';
 import { NULL_DIGEST } from './messages.ts';
 import { pbftSettings } from './options.ts';
+import { SESSION_VERSION } from './sessions.ts';
 import { decodeNumber, encodeNumber, standInCryptography } from './testing/index.ts';
 
 /** A group in which no frame arrives unless the test injects it. */
@@ -161,22 +162,20 @@ describe('§4.2 normal-case operation', () => {
     expect(cluster.each('lastExecuted')).toEqual([4, 4, 4, 4]);
   });
 
-  it('verifies one signature per request, plus one per batch at a backup', () => {
-    const cluster = new Cluster({ checkpointInterval: 64 });
+  it.each(['signed', 'mac'] as const)('verifies only the signatures that it needs (%s)', (authentication) => {
+    const cluster = new Cluster({ authentication, checkpointInterval: 64 });
     cluster.client().write(1, 2, 3, 4, 5, 6, 7, 8, 9);
     const batches = cluster.state(0).lastExecuted;
-    expect(cluster.nodes.map(({ verifications }) => verifications)).toEqual([
-      10,
-      10 + batches,
-      10 + batches,
-      10 + batches,
-    ]);
+    expect(cluster.nodes.map(({ verifications }) => verifications)).toEqual(
+      authentication === 'signed' ? [10, batches, batches, batches] : [0, 0, 0, 0],
+    );
   });
 });
 
 describe('§4.3 garbage collection', () => {
   const fill = (cluster: Cluster, count: number) => {
-    for (let timestamp = 0; timestamp < count; timestamp++) cluster.submit(requestFrame({ timestamp }), [0]);
+    cluster.submit(requestFrame({ mode: 'open', operation: Uint8Array.of(SESSION_VERSION) }), [0]);
+    for (let timestamp = 1; timestamp < count; timestamp++) cluster.submit(requestFrame({ timestamp }), [0]);
   };
 
   it('discards the log below a stable checkpoint, in memory and on disk', () => {
@@ -199,7 +198,7 @@ describe('§4.3 garbage collection', () => {
     expect(cluster.each('lastExecuted')).toEqual([12, 12, 12, 12]);
     cluster.delivers = () => true;
     cluster.tick(3);
-    expect(cluster.each('index')).toEqual([20, 20, 20, 20]);
+    expect(cluster.each('index')).toEqual([19, 19, 19, 19]);
   });
 
   it('transfers state to a late replica, past a source that corrupts it (pbft-11, pbft-14)', () => {
@@ -213,7 +212,7 @@ describe('§4.3 garbage collection', () => {
     };
     cluster.restart(3);
     cluster.tick(4);
-    expect(cluster.each('index')).toEqual([22, 22, 22, 22]);
+    expect(cluster.each('index')).toEqual([21, 21, 21, 21]);
     expect(cluster.node(3).indications).toContainEqual({ kind: 'state-transferred', sequence: 20 });
     expect(cluster.each('dropped')[3]).toMatchObject({ 'corrupt chunk': 1 });
     expect(cluster.submit(requestFrame({ timestamp: 3 }), [3])).toMatchObject([{ kind: 'reply' }]);
@@ -228,7 +227,7 @@ describe('§4.3 garbage collection', () => {
       'state-diverged',
       'state-transferred',
     ]);
-    expect(cluster.each('index')).toEqual([6, 6, 6, 6]);
+    expect(cluster.each('index')).toEqual([5, 5, 5, 5]);
   });
 });
 

@@ -5,7 +5,8 @@
  */
 import { type Core, type Event, type NodeId, type RequestId, unreachable } from '@troupe/protocol';
 import { batchBytesMax, parseRequest } from './batch.ts';
-import { onCheckpoint, onSnapshot, onStable, restore, voteFor } from './checkpoints.ts';
+import { advanceCatchUp, missingBatches, onBatch, onExecutedReport, onFetchBatch, retryFetches } from './catch-up.ts';
+import { onCheckpoint, onSnapshot, restore, voteFor } from './checkpoints.ts';
 import type { Cryptography } from './cryptography.ts';
 import { checkOwner, emptyDurable, fold, identityOf } from './durable.ts';
 import { onConflict } from './equivocation.ts';
@@ -14,8 +15,8 @@ import { decode, isAuthentic } from './frames.ts';
 import { startLogClock } from './log-clock.ts';
 import { viewChangeBytesMax } from './new-view.ts';
 import { type PbftSettings, pbftSettings } from './options.ts';
-import { onPrePrepare, onVote, propose, revalidate } from './ordering.ts';
-import { ageReads, onAnswers, onRead, runReads } from './reads.ts';
+import { hasPrePrepareMac, onPrePrepare, onVote, propose, revalidate } from './ordering.ts';
+import { ageReads, onAnswers, runReads } from './reads.ts';
 import {
   broadcast,
   drop,
@@ -26,12 +27,13 @@ import {
   UNACKNOWLEDGED_RECORDS_MAX,
   writeRecord,
 } from './replica.ts';
-import { admit, agePending, hasValidTag, onEndorse, onForward, wasExecuted } from './requests.ts';
-import { onBatch, onExecutedReport, onFetchBatch, onStatus, startPeriod } from './retransmission.ts';
+import { addRead, admit, agePending, hasValidTag, onEndorse, onForward, wasExecuted } from './requests.ts';
+import { trimRetained } from './retention.ts';
+import { onStatus, startPeriod } from './retransmission.ts';
 import { RULES, type Rules } from './rules.ts';
 import type { Pbft, PbftRequest, PbftResult } from './shape.ts';
-import { createState } from './state.ts';
-import { advanceTransfer, onFetchState, onState, retryTransfer } from './state-transfer.ts';
+import { createState, upgradeState } from './state.ts';
+import { advanceTransfer, onFetchState, onStable, onState, retryTransfer } from './state-transfer.ts';
 import { statusMessage, statusOf } from './status.ts';
 import { announceViewChange, followWantedViews, onNewView, onViewChange, runViewTimer } from './view-change.ts';
 
@@ -73,6 +75,7 @@ export function pbftWith(cryptographyOf: CryptographyOf, rules: Rules): Core<Pbf
       return createState(settings, durable, cryptographyFor(settings));
     },
     step(state, event, out) {
+      if (state.catchUp === undefined) upgradeState(state);
       const { settings, durable } = state;
       const ignore = (reason: string): void => {
         state.dropped[reason] = (state.dropped[reason] ?? 0) + 1;
@@ -86,6 +89,7 @@ export function pbftWith(cryptographyOf: CryptographyOf, rules: Rules): Core<Pbf
       followWantedViews(replica);
       execute(replica);
       advanceTransfer(replica);
+      advanceCatchUp(replica);
       runReads(replica);
       propose(replica);
       writeRecord(replica);
@@ -97,7 +101,7 @@ export function pbftWith(cryptographyOf: CryptographyOf, rules: Rules): Core<Pbf
 function onEvent(replica: Replica, event: Event<Pbft>): void {
   switch (event.kind) {
     case 'start':
-      return onStart(replica);
+      return onStart(replica, event.restarted);
     case 'message':
       return onMessage(replica, event.message);
     case 'request':
@@ -118,9 +122,11 @@ function onEvent(replica: Replica, event: Event<Pbft>): void {
   }
 }
 
-function onStart(replica: Replica): void {
+function onStart(replica: Replica, isRestart: boolean): void {
   const { state, settings, durable, out } = replica;
-  if (durable.identity === null) persist(replica, { kind: 'identity', identity: identityOf(settings) });
+  state.hasLostState = isRestart && !settings.persistence;
+  const identity = identityOf(settings);
+  if (durable.identity !== identity) persist(replica, { kind: 'identity', identity });
   const snapshots = [...durable.snapshots.values()].sort((a, b) => a.sequence - b.sequence);
   const latest = snapshots.at(-1);
   if (latest !== undefined) restore(replica, latest);
@@ -135,6 +141,8 @@ function onPeriod(replica: Replica): void {
   retryFailedWrites(replica);
   startPeriod(replica);
   retryTransfer(replica);
+  retryFetches(replica);
+  trimRetained(replica);
   revalidate(replica);
   ageReads(replica);
   runViewTimer(replica, agePending(replica));
@@ -156,9 +164,9 @@ function onRequest(replica: Replica, id: RequestId | null, input: PbftRequest): 
   if (input?.kind === 'proofs') return out.reply(id, { kind: 'proofs', proofs: [...durable.proofs.values()] });
   const request = input?.kind === 'request' ? parseRequest(input.frame, settings, cryptography) : undefined;
   if (request === undefined) return drop(replica, id, 'malformed');
-  // A request that executed is authentic. Skipping its check keeps a replica at one signature verification per request.
+  // A request that executed is authentic. Skipping its check keeps a replica at one per request.
   if (!wasExecuted(replica, request) && !hasValidTag(replica, request)) return drop(replica, id, 'unauthenticated');
-  if (request.message.mode === 'read') onRead(replica, request, id);
+  if (request.message.mode === 'read') addRead(replica, request, id, replica.rules.readBarrier(state));
   else if (admit(replica, request, id) === 'overloaded') drop(replica, id, 'overloaded');
 }
 
@@ -172,13 +180,18 @@ function frameBytesMax(settings: PbftSettings): number {
 function onMessage(replica: Replica, bytes: Uint8Array): void {
   const { state, settings, cryptography, ignore } = replica;
   if (state.disk.unacknowledged.length >= UNACKNOWLEDGED_RECORDS_MAX) return ignore('disk is behind');
-  const frame = bytes?.length <= frameBytesMax(settings) ? decode(bytes, settings.group) : undefined;
+  // A committed batch may exceed a limit that has been lowered since.
+  const fits = bytes?.length <= frameBytesMax(settings) || missingBatches(state).length > 0;
+  const frame = fits ? decode(bytes, settings.group) : undefined;
   if (frame === undefined || frame.message.kind === 'request' || frame.message.kind === 'reply')
     return ignore('malformed message');
   const { message } = frame;
   const sender = frame.sender as NodeId;
   const isPeer = sender !== settings.self && settings.nodes.includes(sender);
-  if (!isPeer || !isAuthentic(frame, cryptography)) return ignore('unauthenticated message');
+  // The last COMMIT of each batch arrives after the quorum, and is not worth authenticating.
+  if (message.kind === 'commit' && state.slots.get(message.sequence)?.committed === message.digest) return;
+  const isValid = isPeer && (hasPrePrepareMac(replica, frame) || isAuthentic(frame, cryptography));
+  if (!isValid) return ignore('unauthenticated message');
   switch (message.kind) {
     case 'pre-prepare':
       return onPrePrepare(replica, frame, message);
@@ -188,7 +201,7 @@ function onMessage(replica: Replica, bytes: Uint8Array): void {
     case 'checkpoint':
       return onCheckpoint(replica, sender, message, bytes);
     case 'stable':
-      return onStable(replica, message.certificate);
+      return onStable(replica, sender, message.certificate);
     case 'view-change':
       return onViewChange(replica, sender, message, bytes);
     case 'new-view':

@@ -7,20 +7,12 @@
  *
  * @paper Castro & Liskov §5.1
  */
-import type { RequestId } from '@troupe/protocol';
-import type { ClientRequest } from './batch.ts';
 import { drop, type Replica, reply } from './replica.ts';
-import { REQUEST_AGE_MAX, release, reserve } from './requests.ts';
-import { needsState } from './state.ts';
-
-export function onRead(replica: Replica, request: ClientRequest, waiter: RequestId | null): void {
-  const { state, rules } = replica;
-  if (!reserve(replica, request)) return drop(replica, waiter, 'overloaded');
-  state.reads.push({ request, waiter, barrier: rules.readBarrier(state), age: 0 });
-}
+import { REQUEST_AGE_MAX, release } from './requests.ts';
+import { awaitsLostState, needsState } from './state.ts';
 
 export function runReads({ state, out }: Replica): void {
-  if (state.reads.length === 0 || state.reading.length > 0 || needsState(state)) return;
+  if (state.reads.length === 0 || state.reading.length > 0 || needsState(state) || awaitsLostState(state)) return;
   state.reading = state.reads.filter(({ barrier }) => barrier <= state.lastExecuted);
   if (state.reading.length === 0) return;
   state.reads = state.reads.filter(({ barrier }) => barrier > state.lastExecuted);

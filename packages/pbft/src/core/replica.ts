@@ -14,6 +14,7 @@ import { type PbftSettings, primaryOf } from './options.ts';
 import type { Rules } from './rules.ts';
 import type { DropReason, Pbft } from './shape.ts';
 import type { OwnCommit, PbftState } from './state.ts';
+import { type VoteMessage, voteBody, voteFrame } from './vote-frames.ts';
 
 /** Messages beyond this many bytes are dropped while they wait for the disk. Retransmission replaces them. */
 const HELD_BYTES_MAX = 64 << 20;
@@ -34,6 +35,13 @@ export interface Replica {
 
 export function isPrimary({ settings, durable }: Replica): boolean {
   return primaryOf(settings, durable.view) === settings.self;
+}
+
+/** Returns the replica that follows `after`, other than this one. */
+export function nextPeer(settings: PbftSettings, after: NodeId): NodeId {
+  const { nodes, self } = settings;
+  const next = nodes[(nodes.indexOf(after) + 1) % nodes.length] as NodeId;
+  return next === self ? nextPeer(settings, next) : next;
 }
 
 export function persist({ state, settings, durable }: Replica, change: Change): void {
@@ -111,6 +119,16 @@ export function broadcast(replica: Replica, message: Message): void {
   const digest = cryptography.digest(body);
   for (const node of settings.nodes) {
     if (node !== settings.self) sendFrame(replica, node, encodeFrame(body, [cryptography.mac(node, digest)]));
+  }
+}
+
+/** Like `broadcast`, with the shorter frames of votes. */
+export function broadcastVote(replica: Replica, vote: VoteMessage): void {
+  const { cryptography, settings } = replica;
+  const body = voteBody(settings.group, settings.self, vote);
+  const digest = cryptography.digest(body);
+  for (const node of settings.nodes) {
+    if (node !== settings.self) sendFrame(replica, node, voteFrame(body, cryptography.mac(node, digest)));
   }
 }
 

@@ -8,14 +8,22 @@
  * 2. A request starts the view-change timer only once a quorum endorses it, so the primary can authenticate it too.
  * 3. After any MAC of a client has failed, the primary orders that client's requests only once a quorum endorses them.
  *
+ * In `signed` mode a request has a signature and MACs. A replica accepts it by its MAC, but verifies the signature before
+ * it orders, forwards or endorses it. A request from a correct primary is therefore acceptable to every backup, and one
+ * with an invalid signature never starts the view-change timer.
+ *
  * @paper Clement et al.: Making Byzantine fault tolerant systems tolerate Byzantine faults (NSDI 2009)
  */
 import type { NodeId, RequestId } from '@troupe/protocol';
+import { startRetransmission, takeRetransmission } from '@troupe/state-machine';
 import { type ClientRequest, parseRequest, requestFrameBytesMax } from './batch.ts';
 import { equalTags } from './frames.ts';
 import { REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
-import { broadcast, drop, type Replica, reply } from './replica.ts';
+import { primaryOf } from './options.ts';
+import { sendingTicks } from './pacing.ts';
+import { broadcast, drop, type Replica, reply, send } from './replica.ts';
 import { cachedReply, verdictOf } from './sessions.ts';
+import type { DropReason } from './shape.ts';
 import type { Pending } from './state.ts';
 
 /** A request that no quorum endorses, or a read, is dropped after this many retransmission periods. */
@@ -24,15 +32,28 @@ export const REQUEST_AGE_MAX = 50;
 const REFORWARD_PERIODS = 4;
 const NO_RESULT = new Uint8Array(0);
 
-/** Checks the client's signature or MAC, unless this replica has already accepted the same request. */
-export function hasValidTag({ state, settings, cryptography }: Replica, request: ClientRequest): boolean {
+/** Checks the client's MAC or else its signature, unless this replica has already accepted the same request. */
+export function hasValidTag(replica: Replica, request: ClientRequest): boolean {
+  const { state, settings, cryptography } = replica;
   const { client, digest, tags } = request;
-  const at = settings.authentication === 'mac' ? settings.nodes.indexOf(settings.self) : 0;
-  const tag = tags[at] as string;
+  const isSigned = settings.authentication === 'signed';
+  const own = settings.nodes.indexOf(settings.self);
+  const at = isSigned ? 0 : own;
   const known = state.pending.get(digest)?.request.tags[at];
-  if (known !== undefined && equalTags(known, tag)) return true;
-  if (settings.authentication === 'mac') return equalTags(cryptography.mac(client, digest), tag);
-  return cryptography.verify(client, digest, tag);
+  if (known !== undefined && equalTags(known, tags[at] as string)) return true;
+  const mac = tags[isSigned ? own + 1 : own];
+  if (mac !== undefined && equalTags(cryptography.mac(client, digest), mac)) return true;
+  return isSigned && isProvable(replica, request);
+}
+
+/** In `signed` mode, verifies the signature, which convinces every replica. In `mac` mode, endorsements replace it. */
+export function isProvable({ state, settings, cryptography }: Replica, request: ClientRequest): boolean {
+  if (settings.authentication === 'mac') return true;
+  const { client, digest, tags } = request;
+  const known = state.pending.get(digest)?.request;
+  const checked = known !== undefined && known.tags[0] === tags[0] ? known : request;
+  checked.hasValidSignature ??= cryptography.verify(client, digest, tags[0] as string);
+  return checked.hasValidSignature;
 }
 
 export function wasExecuted({ state }: Replica, request: ClientRequest): boolean {
@@ -42,7 +63,6 @@ export function wasExecuted({ state }: Replica, request: ClientRequest): boolean
 /** Authenticates a request that another replica passed on. If that fails, the client becomes a suspect. */
 export function authenticateRelayed(replica: Replica, request: ClientRequest): boolean {
   if (wasExecuted(replica, request) || hasValidTag(replica, request)) return true;
-  // With signatures, the copy in a batch must be valid itself, so that all correct replicas reach the same verdict.
   if (replica.settings.authentication === 'signed') return false;
   suspect(replica, request.client);
   return endorsers(replica, request.digest) > replica.settings.faults;
@@ -89,7 +109,8 @@ export function onForward(replica: Replica, sender: NodeId, frame: Uint8Array): 
   const request = parseRequest(frame, replica.settings, replica.cryptography);
   if (request === undefined || request.message.mode === 'read') return replica.ignore('invalid forward');
   onEndorse(replica, sender, request.digest);
-  if (!authenticateRelayed(replica, request)) return replica.ignore('unauthenticated forward');
+  if (!authenticateRelayed(replica, request) || !(wasExecuted(replica, request) || isProvable(replica, request)))
+    return replica.ignore('unauthenticated forward');
   if (admit(replica, request, null) === 'overloaded') {
     // A faulty client must not be able to fill the primary's queue and then have the backups time out.
     const oldest = [...replica.state.pending.values()].find(
@@ -102,7 +123,7 @@ export function onForward(replica: Replica, sender: NodeId, frame: Uint8Array): 
 }
 
 /** Counts a request against its client's limits. Returns false if it does not fit. */
-export function reserve({ state, settings }: Replica, { client, frame }: ClientRequest): boolean {
+function reserve({ state, settings }: Replica, { client, frame }: ClientRequest): boolean {
   const usage = state.usage.get(client) ?? { count: 0, bytes: 0 };
   const bytesMax = REQUESTS_IN_FLIGHT_MAX * requestFrameBytesMax(settings);
   if (usage.count >= settings.pendingMax || usage.bytes + frame.length > bytesMax) return false;
@@ -123,6 +144,11 @@ export function release({ state }: Replica, { client, frame }: ClientRequest): v
 export function admit(replica: Replica, request: ClientRequest, waiter: RequestId | null): 'overloaded' | undefined {
   const { state } = replica;
   const pending = state.pending.get(request.digest);
+  if (pending !== undefined && pending.request.tags[0] !== request.tags[0] && !isProvable(replica, pending.request)) {
+    // A faulty replica has damaged the signature of the earlier copy, which must not keep this one out.
+    discard(replica, pending, 'superseded');
+    return admit(replica, request, waiter);
+  }
   if (pending !== undefined) {
     if (waiter === null) return undefined;
     if (pending.waiter !== null) drop(replica, pending.waiter, 'superseded');
@@ -145,7 +171,12 @@ function tryAnswer(replica: Replica, request: ClientRequest, waiter: RequestId |
     return true;
   }
   const cached = cachedReply(sessions, request);
-  if (cached?.result === null) return false;
+  if (cached?.result === null) {
+    if (cached.digest !== request.digest || request.message.mode !== 'query') return false;
+    // The answer is not in the checkpoint. The current state is not older than the ordered query, so it serves as well.
+    if (waiter !== null) addRead(replica, request, waiter, replica.state.lastExecuted);
+    return true;
+  }
   if (cached?.digest === request.digest) reply(replica, waiter, request, cached.result);
   else if (waiter !== null) drop(replica, waiter, 'stale');
   return true;
@@ -162,7 +193,13 @@ export function answerPending(replica: Replica, digests: Iterable<string>): void
   }
 }
 
-function discard(replica: Replica, { request, waiter }: Pending, reason: 'stale' | 'overloaded'): void {
+/** Queues a query for the machine, which runs it once `barrier` has executed. */
+export function addRead(replica: Replica, request: ClientRequest, waiter: RequestId | null, barrier: number): void {
+  if (reserve(replica, request)) replica.state.reads.push({ request, waiter, barrier, age: 0 });
+  else drop(replica, waiter, 'overloaded');
+}
+
+export function discard(replica: Replica, { request, waiter }: Pending, reason: DropReason): void {
   replica.state.pending.delete(request.digest);
   release(replica, request);
   drop(replica, waiter, reason);
@@ -174,24 +211,46 @@ function discard(replica: Replica, { request, waiter }: Pending, reason: 'stale'
  * @returns the digest of the oldest request that justifies a view change if it does not execute
  */
 export function agePending(replica: Replica): string | null {
-  const { state } = replica;
+  const { state, settings } = replica;
   answerPending(replica, state.pending.keys());
   const forwarded = new Set<string>();
   let oldest: string | null = null;
   for (const pending of state.pending.values()) {
-    const { client, digest, frame } = pending.request;
+    const { request } = pending;
     const age = pending.age++;
-    const isNext = verdictOf(state.sessions, pending.request) === 'next';
-    const isDue = isNext && isEndorsed(replica, digest);
-    if (isDue) oldest ??= digest;
-    if (!isDue && age > REQUEST_AGE_MAX) {
+    const isNext = verdictOf(state.sessions, request) === 'next';
+    const isDue = isNext && isEndorsed(replica, request.digest);
+    const sending = sendingTicks(request.frame.length, settings.nodes.length);
+    if (isDue) oldest ??= request.digest;
+    if (!isDue && age > REQUEST_AGE_MAX + sending / settings.retransmitTicks) {
       discard(replica, pending, 'stale');
-    } else if (isNext && age > 0 && !forwarded.has(client)) {
-      forwarded.add(client);
-      if (isDue && age % REFORWARD_PERIODS !== 1) continue;
-      state.period.endorsed.add(digest);
-      broadcast(replica, { kind: 'forward', request: frame });
+    } else if (isNext && age > 0 && !forwarded.has(request.client)) {
+      if (!isProvable(replica, request)) {
+        discard(replica, pending, 'unauthenticated');
+        continue;
+      }
+      forwarded.add(request.client);
+      if (sending > 0) {
+        forwardLarge(replica, pending, sending);
+      } else if (!isDue || age % REFORWARD_PERIODS === 1) {
+        state.period.endorsed.add(request.digest);
+        broadcast(replica, { kind: 'forward', request: request.frame });
+      }
     }
   }
   return oldest;
+}
+
+/** Endorses a large request by its digest. The request itself follows later, with backoff, to replicas that may lack it. */
+function forwardLarge(replica: Replica, pending: Pending, sending: number): void {
+  const { state, settings, durable, now } = replica;
+  const { digest, frame } = pending.request;
+  endorse(replica, digest);
+  pending.forward ??= startRetransmission(now, sending);
+  if (!takeRetransmission(pending.forward, now, sending)) return;
+  for (const node of settings.nodes) {
+    // The primary may have dropped the request since it endorsed it.
+    const mayLack = node === primaryOf(settings, durable.view) || state.endorsements.get(node)?.has(digest) !== true;
+    if (node !== settings.self && mayLack) send(replica, node, { kind: 'forward', request: frame });
+  }
 }

@@ -5,7 +5,7 @@
 import type { NodeId } from '@troupe/protocol';
 import type { ClientRequest } from './batch.ts';
 import type { LogEntry, Vote } from './durable.ts';
-import type { MessageKind } from './messages.ts';
+import type { MessageKind, RequestMode } from './messages.ts';
 import type { GroupSettings } from './options.ts';
 import { type SessionTable, verdictOf } from './sessions.ts';
 import { isBetweenWatermarks, type PbftState, type Pending } from './state.ts';
@@ -48,6 +48,12 @@ export interface Rules {
   skipsToCheckpoint(isStalled: boolean): boolean;
   /** Transferred data must match the digest that the checkpoint certificate proves. @paper thesis §5.3 */
   acceptsTransferred(digest: string, proven: string | undefined): boolean;
+  /** The answer to a query is not part of a checkpoint, because it may depend on more than the replicated state. */
+  checkpointsResult(mode: RequestMode): boolean;
+  /** A replica keeps a snapshot and the log after it for a peer that is catching up. */
+  keepsForLaggingPeers(): boolean;
+  /** The primary verifies a client's signature before it orders the request, so that every backup can accept it. */
+  ordersSigned(hasValidSignature: boolean): boolean;
   /** The session table is part of the checkpoint. */
   restoredSessions(checkpointed: SessionTable, current: SessionTable): SessionTable;
 }
@@ -72,5 +78,8 @@ export const RULES: Rules = {
   relaysNewView: () => true,
   skipsToCheckpoint: (isStalled) => isStalled,
   acceptsTransferred: (digest, proven) => digest === proven,
+  checkpointsResult: (mode) => mode !== 'query',
+  keepsForLaggingPeers: () => true,
+  ordersSigned: (hasValidSignature) => hasValidSignature,
   restoredSessions: (checkpointed) => checkpointed,
 };

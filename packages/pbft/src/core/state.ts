@@ -1,8 +1,9 @@
 /** A replica's state, and how it is rebuilt from the durable part after a restart. */
 import type { NodeId, RequestId } from '@troupe/protocol';
+import type { Assembly, Receivers, Retransmission } from '@troupe/state-machine';
 import { type Batch, type ClientRequest, parseBatch } from './batch.ts';
 import type { Verifier } from './cryptography.ts';
-import type { Change, PbftDurable, PbftRecord, Vote } from './durable.ts';
+import type { Certificate, Change, PbftDurable, PbftRecord, Snapshot, Vote } from './durable.ts';
 import { createLogClock, type LogClock } from './log-clock.ts';
 import type { ViewChange } from './new-view.ts';
 import type { PbftSettings } from './options.ts';
@@ -47,6 +48,10 @@ export interface PbftState {
   /** CHECKPOINT messages between the watermarks. */
   readonly checkpoints: Map<number, Map<NodeId, { readonly digest: string; readonly frame: Uint8Array }>>;
   transfer: Transfer | null;
+  readonly catchUp: CatchUp;
+  readonly retention: Retention;
+  /** The replica restarted without records. It does not propose or answer reads while its state is empty. */
+  hasLostState: boolean;
 
   /** The highest view that each other replica asked for. */
   readonly wantedViews: Map<NodeId, number>;
@@ -63,7 +68,7 @@ export interface PbftState {
   /** The consecutive periods that started since the replica last executed a batch or received a chunk. */
   idlePeriods: number;
   /** What happened in this period, to limit each kind of response to one per period. */
-  readonly period: { readonly helped: Set<NodeId>; readonly endorsed: Set<string>; isBehind: boolean };
+  readonly period: { readonly helped: Map<NodeId, number>; readonly endorsed: Set<string>; isBehind: boolean };
 }
 
 export interface Disk {
@@ -91,6 +96,10 @@ export interface Slot {
   /** The digest that each replica reports having executed. */
   readonly claims: Map<NodeId, string>;
   committed: string | null;
+  /** The timeout of the request for the committed batch. */
+  fetchRetry?: Retransmission;
+  /** The timeouts of a large PRE-PREPARE, by recipient. */
+  resends?: Map<NodeId, Retransmission>;
 }
 
 /** `received`: the backup could not validate the batch yet. */
@@ -102,6 +111,8 @@ export interface Pending {
   /** In retransmission periods. */
   age: number;
   isProposed: boolean;
+  /** The timeout for forwarding a large request. */
+  forward?: Retransmission;
 }
 
 export interface Read {
@@ -121,8 +132,32 @@ export interface Transfer {
   readonly sequence: number;
   /** Empty until chunk 0 arrives. */
   manifest: readonly string[];
-  readonly chunks: Uint8Array[];
+  assembly: Assembly | null;
+  /** The number of chunks received. */
+  chunks: number;
   source: NodeId;
+  /** Whether this source has already moved the transfer to a later checkpoint. */
+  isRedirected: boolean;
+  retry: Retransmission;
+}
+
+export interface CatchUp {
+  /** The highest sequence number learned from reports or a transfer, or 0 once it has executed. */
+  goal: number;
+  /** Batches are fetched from the peer after this one. */
+  lastSource: NodeId;
+  executedAt: number;
+  /** After a transfer, the replica starts another only if it executes nothing for this long. */
+  graceTicks: number;
+}
+
+export interface Retention {
+  readonly receivers: Receivers<Snapshot>;
+  /** Committed batches up to the stable checkpoint, oldest first. The null request has no bytes. */
+  readonly batches: Map<number, { readonly digest: string; readonly bytes: Uint8Array | null }>;
+  /** Earlier stable checkpoints, oldest first. */
+  readonly certificates: Map<number, Certificate>;
+  bytes: number;
 }
 
 export function createState(settings: PbftSettings, durable: PbftDurable, verifier: Verifier): PbftState {
@@ -147,7 +182,7 @@ export function createState(settings: PbftSettings, durable: PbftDurable, verifi
     reads: [],
     reading: [],
     checkpoints: new Map(),
-    transfer: null,
+    ...createCatchUpState(settings),
     wantedViews: new Map(),
     viewChanges: new Map(),
     watched: null,
@@ -155,13 +190,13 @@ export function createState(settings: PbftSettings, durable: PbftDurable, verifi
     failedViews: 0,
     periods: 0,
     idlePeriods: 2,
-    period: { helped: new Set(), endorsed: new Set(), isBehind: false },
+    period: { helped: new Map(), endorsed: new Set(), isBehind: false },
   };
   for (const [sequence, { accepted, prepared }] of durable.log) {
     const slot = slotAt(state, sequence);
     if (prepared !== null) state.lastPrepared = Math.max(state.lastPrepared, sequence);
     for (const [digest, { view, header, batch: bytes }] of accepted) {
-      const batch = bytes === null ? undefined : parseBatch(bytes, settings, verifier);
+      const batch = bytes === null ? undefined : parseBatch(bytes, settings, verifier, 'accepted');
       if (batch !== undefined) slot.batches.set(digest, batch);
       if (view !== durable.view) continue;
       slot.proposal = { digest, header, phase: prepared?.view === view ? 'prepared' : 'pre-prepared' };
@@ -171,6 +206,27 @@ export function createState(settings: PbftSettings, durable: PbftDurable, verifi
     }
   }
   return state;
+}
+
+function createCatchUpState({
+  self,
+}: PbftSettings): Pick<PbftState, 'transfer' | 'catchUp' | 'retention' | 'hasLostState'> {
+  return {
+    transfer: null,
+    catchUp: { goal: 0, lastSource: self, executedAt: 0, graceTicks: 0 },
+    retention: { receivers: new Map(), batches: new Map(), certificates: new Map(), bytes: 0 },
+    hasLostState: false,
+  };
+}
+
+/** Completes a state that was restored from a system snapshot of release 0.1.0. */
+export function upgradeState(state: PbftState): void {
+  Object.assign(state, createCatchUpState(state.settings), { period: { ...state.period, helped: new Map() } });
+}
+
+/** True if the replica must not act on its empty state, because the group may have had another. */
+export function awaitsLostState({ hasLostState, lastExecuted }: PbftState): boolean {
+  return hasLostState && lastExecuted === 0;
 }
 
 export function slotAt({ slots }: PbftState, sequence: number): Slot {

@@ -16,6 +16,7 @@ import type { MessageOf, SetEntry } from './messages.ts';
 import { computeOSet, hasValidSets, highestStable, type ViewChange, viewChangeBytesMax } from './new-view.ts';
 import { primaryOf } from './options.ts';
 import { prePrepare } from './ordering.ts';
+import { sendingTicks } from './pacing.ts';
 import { broadcastFrame, isPrimary, persist, type Replica, sendFrame, sign } from './replica.ts';
 import { needsState } from './state.ts';
 import { askForView } from './status.ts';
@@ -32,9 +33,16 @@ export function runViewTimer(replica: Replica, overdue: string | null): void {
   if (durable.isActive && (state.watched === null || !state.pending.has(state.watched))) {
     state.watched = overdue;
     state.waited = 0;
-  } else if (++state.waited * settings.retransmitTicks >= settings.viewChangeTicks * rules.backoff(state.failedViews)) {
+  } else if (++state.waited * settings.retransmitTicks >= timeoutOf(replica) * rules.backoff(state.failedViews)) {
     askForView(replica, durable.view + 1);
   }
+}
+
+/** The primary gets extra time to send the pending requests, up to the size of one batch. */
+function timeoutOf({ state, settings, durable }: Replica): number {
+  let bytes = 0;
+  if (durable.isActive) for (const usage of state.usage.values()) bytes += usage.bytes;
+  return settings.viewChangeTicks + sendingTicks(Math.min(bytes, settings.requestBytesMax), settings.nodes.length);
 }
 
 export function onWantedView({ state }: Replica, sender: NodeId, view: number): void {

@@ -73,7 +73,14 @@ export async function attach<Command, Query, Result, Answer>(
     subscribe();
     // A replica forgets its subscribers when its node restarts.
     lifetime.onClose(host.onNodeUp(subscribe));
-    return new PbftHandle<Command, Query, Result, Answer>({ lifetime, group, keys: clientKeys, replicas, events });
+    return new PbftHandle<Command, Query, Result, Answer>({
+      lifetime,
+      group,
+      keys: clientKeys,
+      replicas,
+      events,
+      ownsGroup: false,
+    });
   });
 }
 

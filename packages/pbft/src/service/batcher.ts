@@ -1,7 +1,7 @@
 /** Packs the commands, or the queries, of one turn into operations, and settles each call with its result or its timeout. */
 
 import { BlockWriter, PendingCall, refusedPart } from '@troupe/replication';
-import { checkRequestOptions, type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import { plainCopy, plainSize } from '@troupe/state-machine';
 import type { PbftOutcome } from '../index.ts';
 import { Alarm } from './alarm.ts';
@@ -44,10 +44,15 @@ export class Batcher {
     this.alarm = new Alarm(scheduler, () => this.expire());
   }
 
-  call(data: unknown, options?: RequestOptions): Promise<unknown> {
+  /** @param check validates the options */
+  call<Options extends RequestOptions>(
+    data: unknown,
+    options: Options | undefined,
+    check: (options: Options) => void,
+  ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (this.closedWith !== undefined) throw this.closedWith;
-      if (options !== undefined) checkRequestOptions(`a ${this.options.kind}`, options);
+      if (options !== undefined) check(options);
       const signal = options?.signal;
       if (signal?.aborted === true) throw CLIENT_ERRORS.cancelled(signal);
       const bytes = plainSize(data, this.options.requestBytesMax) ?? 0;
@@ -61,11 +66,21 @@ export class Batcher {
           `${this.queue.length} calls are queued. Await some of them first.`,
         );
       const call = new PendingCall(copied.copy, bytes, options?.timeout ?? TIMEOUT_DEFAULT, resolve, reject);
-      if (signal !== undefined) call.endWith(signal, () => this.giveUp(call, CLIENT_ERRORS.cancelled(signal)));
+      if (signal !== undefined)
+        call.endWith(signal, () => {
+          this.giveUp(call, CLIENT_ERRORS.cancelled(signal));
+          this.abandonQueries();
+        });
       this.queue.push(call);
       this.queuedBytes += bytes;
       this.schedule();
     });
+  }
+
+  /** Whether a command that ended with an unknown outcome is still in flight. */
+  get hasUnknownOutcome(): boolean {
+    for (const { calls } of this.inFlight) if (calls.some(({ isSettled }) => isSettled)) return true;
+    return false;
   }
 
   /**
@@ -173,6 +188,18 @@ export class Batcher {
     this.queue = this.queue.filter((call) => !call.isSettled);
     this.queuedBytes = this.queue.reduce((sum, call) => sum + call.bytes, 0);
     this.alarm.ringBy(earliest);
+    this.abandonQueries();
+  }
+
+  /** Abandons the queries that no caller waits for. Replicas may never agree on their answers. */
+  private abandonQueries(): void {
+    if (this.options.kind !== 'query') return;
+    for (const batch of this.inFlight) {
+      if (!batch.calls.every(({ isSettled }) => isSettled)) continue;
+      batch.abandon();
+      this.inFlight.delete(batch);
+      this.schedule();
+    }
   }
 
   /** A command that has been sent may still be applied, whatever made its caller give up. */
@@ -204,7 +231,7 @@ function unavailable(timeout: number): Error {
 }
 
 function outcomeUnknown(why: string, cause?: Error): Error {
-  const message = `The command may or may not be applied: ${why}. Read the state before you repeat it.`;
+  const message = `The command may or may not be applied: ${why}. Before you repeat it, read the state through the same handle.`;
   return serviceError('TROUPE_PBFT_OUTCOME_UNKNOWN', message, {}, cause);
 }
 

@@ -5,9 +5,10 @@ import type { ClientHost } from '@troupe/service-kit';
 import { type Cryptography, PbftClient, type PbftClientOptions, type PbftOutcome } from '../index.ts';
 import { Alarm } from './alarm.ts';
 import type { ReplicaRef } from './replica.ts';
+import { fieldsOf } from './reports.ts';
 
-/** A reply that takes longer is fetched from the replica's reply cache by a retransmission. */
-const ASK = { timeout: 4_000 } as const;
+/** It allows for large requests and replies on slow links. A retransmission ends the earlier ask sooner. */
+const ASK = { timeout: 30_000 } as const;
 
 export class Connection {
   /** Whether any replica has replied. Until then, the client sends no command. */
@@ -40,37 +41,51 @@ export class Connection {
     });
   }
 
-  /** Sends an operation. @returns a function that abandons it */
-  request(isRead: boolean, operation: Uint8Array, done: (outcome: PbftOutcome) => void): () => void {
-    const { client } = this;
-    const id = isRead ? client.read(this.now(), operation, done) : client.submit(this.now(), operation, done);
+  /** Sends an operation with one of the client's methods. @returns a function that abandons it */
+  request(
+    method: 'submit' | 'read' | 'readInOrder',
+    operation: Uint8Array,
+    done: (outcome: PbftOutcome) => void,
+  ): () => void {
+    const id = this.client[method](this.now(), operation, done);
     this.schedule();
-    return () => void client.cancel(id);
+    return () => void this.client.cancel(id);
   }
 
-  close(): void {
+  /** @param freesSession whether to tell the replicas, which is useless if they stop with the handle */
+  close(freesSession: boolean): void {
+    if (this.isClosed) return;
     this.isClosed = true;
     this.alarm.cancel();
+    if (freesSession) this.client.close();
   }
 
   private send(id: NodeId, frame: Uint8Array): void {
-    const replied = this.host.detached(() => this.replicas.get(id)?.ask.request({ kind: 'request', frame }, ASK));
-    replied?.then(
-      (reply) => {
-        if (this.isClosed) return;
-        if (reply.kind === 'reply') {
-          this.hasReply = true;
-          this.rejecting.delete(id);
-          this.client.receive(this.now(), reply.frame);
-          this.schedule();
-        } else if (reply.kind === 'dropped' && (reply.reason === 'unauthenticated' || reply.reason === 'malformed')) {
-          // A request in the other authentication mode is malformed.
-          this.onRejected(this.rejecting.add(id).size);
-        }
-      },
-      // A replica that is down or slow counts as a lost frame.
-      () => {},
-    );
+    const replica = this.replicas.get(id);
+    const request = { kind: 'request', frame } as const;
+    if (replica === undefined) return;
+    if (this.isClosed) return void this.host.detached(() => replica.tell.request(request));
+    this.host
+      .detached(() => replica.ask.request(request, ASK))
+      .then(
+        (reply) => this.receive(id, reply),
+        // A replica that is down or slow counts as a lost frame.
+        () => {},
+      );
+  }
+
+  private receive(id: NodeId, reply: unknown): void {
+    if (this.isClosed) return;
+    const { kind, frame, reason } = fieldsOf(reply);
+    if (kind === 'reply' && frame instanceof Uint8Array) {
+      this.hasReply = true;
+      this.rejecting.delete(id);
+      this.client.receive(this.now(), frame);
+      this.schedule();
+    } else if (kind === 'dropped' && (reason === 'unauthenticated' || reason === 'malformed')) {
+      // A request in the other authentication mode is malformed.
+      this.onRejected(this.rejecting.add(id).size);
+    }
   }
 
   private schedule(): void {

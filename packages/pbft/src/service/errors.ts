@@ -18,7 +18,7 @@ export const PBFT_SERVICE_ERRORS = {
   TROUPE_PBFT_UNAVAILABLE:
     'The call timed out and had no effect. More than f replicas may be down, or a view change is in progress. It is safe to retry.',
   TROUPE_PBFT_OUTCOME_UNKNOWN:
-    'A command was sent but not confirmed. It is applied once or not at all. Read the state before you repeat it.',
+    'A command was sent but not confirmed. It is applied once or not at all. Before you repeat it, read the state through the same handle.',
   TROUPE_PBFT_CANCELLED: "The call's signal was aborted, and the call had no effect. It is safe to retry.",
   TROUPE_PBFT_OVERLOADED: "The handle's request queue is full. Wait for pending requests before sending more.",
   TROUPE_PBFT_CLOSED:
@@ -27,6 +27,8 @@ export const PBFT_SERVICE_ERRORS = {
     'The key-value machine rejected a command or query, and nothing changed. `data.reason` names the limit or the unknown lease.',
   TROUPE_PBFT_COMPACTED:
     'A watch asked for changes that the key-value machine no longer has. Read the range again, and watch from its revision.',
+  TROUPE_PBFT_REPLY_INVALID:
+    'A replica sent a malformed status. The group tolerates f such replicas. Check which code that replica runs.',
   TROUPE_PBFT_NOT_RUNNING: 'No group of that name runs in this system. Start it first, or check the `name` option.',
   TROUPE_PBFT_STORE_MISSING:
     "A replica's store does not exist. Bootstrap a new group once. For an existing group, check the path and the mount.",

@@ -1,18 +1,35 @@
-import type { Subscription } from '@troupe/actors';
+import { optionInvalid, type Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
-import { type Lifetime, memberStatuses, type RequestOptions, watchMembers } from '@troupe/service-kit';
-import type { EquivocationProof, PbftReply, PbftSettings, PbftStatus } from '../index.ts';
-import { verifyEquivocation } from '../index.ts';
+import {
+  checkRequestOptions,
+  type Lifetime,
+  memberStatuses,
+  type RequestOptions,
+  watchMembers,
+} from '@troupe/service-kit';
+import type { EquivocationProof, PbftSettings, PbftStatus, Verifier } from '../index.ts';
 import { Batcher } from './batcher.ts';
 import { Connection } from './connection.ts';
-import { cryptographyOf, verifierOf } from './cryptography.ts';
+import { cryptographyOf } from './cryptography.ts';
 import { CLIENT_ERRORS, serviceError } from './errors.ts';
 import type { KeySet } from './keys.ts';
 import type { PbftEvent } from './listener.ts';
 import type { ReplicaRef } from './replica.ts';
+import { isEvent, proofsIn, statusIn } from './reports.ts';
 
 const FOLLOW_MILLISECONDS = 50;
+const CONSISTENCIES = ['linearizable', 'stale', 'read-index', 'lease'] as const;
+
+/** The options of `handle.read`. */
+export interface ReadOptions extends RequestOptions {
+  /**
+   * Accepted for programs written for Raft or Paxos. Every read is linearizable, because one replica cannot be trusted.
+   *
+   * @default 'linearizable'
+   */
+  readonly consistency?: (typeof CONSISTENCIES)[number];
+}
 
 /** @internal */
 export type GroupSettings = Pick<
@@ -29,6 +46,8 @@ export interface HandleParts {
   /** The handle keeps the refs of replicas in other processes current. */
   readonly replicas: Map<NodeId, ReplicaRef>;
   readonly events: GroupEvents<PbftEvent>;
+  /** Whether the whole group stops when the handle closes. */
+  readonly ownsGroup: boolean;
 }
 
 /**
@@ -42,6 +61,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   readonly tickMilliseconds: number = 1;
   readonly #parts: HandleParts;
   readonly #connection: Connection;
+  readonly #verifier: Verifier;
   readonly #commands: Batcher;
   readonly #queries: Batcher;
   /** The latest view that each replica has reported. */
@@ -50,25 +70,29 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   /** @internal */
   constructor(parts: HandleParts) {
     super(parts.lifetime);
-    const { lifetime, group, keys, replicas, events } = parts;
+    const { lifetime, group, keys, replicas } = parts;
     const { host } = lifetime;
     this.#parts = parts;
     this.nodes = group.nodes;
     const client = keys.privateKeys[0]?.name as string;
-    const connection = new Connection(host, replicas, { ...group, client }, cryptographyOf(keys), (rejecting) => {
+    const cryptography = cryptographyOf(keys);
+    this.#verifier = cryptography;
+    const connection = new Connection(host, replicas, { ...group, client }, cryptography, (rejecting) => {
       // At least one correct replica is among them, and all correct replicas have the same keys.
       if (rejecting > group.faults) this.#fail(foreignKeys(client, group), !this.#connection.hasReply);
     });
+    // A read must not overtake a command whose outcome the caller wants to learn.
+    const readMethod = () => (this.#commands.hasUnknownOutcome ? 'readInOrder' : 'read');
     const batcher = (kind: 'command' | 'query'): Batcher =>
       new Batcher(host, {
         kind,
         requestBytesMax: group.requestBytesMax,
-        send: (operation, done) => connection.request(kind === 'query', operation, done),
+        send: (operation, done) => connection.request(kind === 'query' ? readMethod() : 'submit', operation, done),
       });
     this.#connection = connection;
     this.#commands = batcher('command');
     this.#queries = batcher('query');
-    events.watch(({ node, indication }) => {
+    this.watch(({ node, indication }) => {
       if (indication.kind === 'view-changed') this.#views.set(node, indication.view);
     });
     if (host.process !== undefined) followProcesses(parts);
@@ -89,16 +113,17 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
    * if `apply` threw. After any other error the command was not applied.
    */
   propose(command: Command, options?: RequestOptions): Promise<Result> {
-    return this.#commands.call(command, options) as Promise<Result>;
+    return this.#commands.call(command, options, checkCommandOptions) as Promise<Result>;
   }
 
   /**
-   * Runs a linearizable query: it sees every command that completed before the call.
+   * Runs a linearizable query: it sees every command that completed before the call. If a command of this handle ended with
+   * an unknown outcome and the query does not see it, that command is never applied.
    *
    * @throws (rejects) TROUPE_PBFT_UNAVAILABLE, TROUPE_PBFT_MACHINE_FAILED, TROUPE_PBFT_CANCELLED, TROUPE_PBFT_CLOSED
    */
-  read(query: Query, options?: RequestOptions): Promise<Answer> {
-    return this.#queries.call(query, options) as Promise<Answer>;
+  read(query: Query, options?: ReadOptions): Promise<Answer> {
+    return this.#queries.call(query, options, checkReadOptions) as Promise<Answer>;
   }
 
   /**
@@ -114,28 +139,22 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
 
   /** Returns each replica's own, unverified report of its state, or the error if it does not answer within a second. */
   async status(options: RequestOptions = {}): Promise<ReadonlyMap<NodeId, PbftStatus | Error>> {
+    const { group } = this.#parts;
     const statuses = new Map<NodeId, PbftStatus | Error>();
-    for (const [id, reply] of await this.#askAll('status', options)) {
-      if (!(reply instanceof Error) && reply.status.mode !== 'view-change') this.#views.set(id, reply.status.view);
-      statuses.set(id, reply instanceof Error ? reply : reply.status);
+    for (const [id, answer] of await this.#askAll('status', options)) {
+      const status = answer instanceof Error ? answer : (statusIn(answer.reply, id, group) ?? invalidStatus(id));
+      if (!(status instanceof Error) && status.mode !== 'view-change') this.#views.set(id, status.view);
+      statuses.set(id, status);
     }
     return statuses;
   }
 
   /** Collects proofs of equivocation from the replicas. Returns one per guilty replica, after verifying its signatures. */
   async proofs(options: RequestOptions = {}): Promise<EquivocationProof[]> {
-    const { group, keys } = this.#parts;
-    const verifier = verifierOf(keys);
     const proven = new Map<NodeId, EquivocationProof>();
-    for (const [, reply] of await this.#askAll('proofs', options)) {
-      try {
-        for (const proof of reply instanceof Error ? [] : reply.proofs) {
-          verifyEquivocation(proof, group, verifier);
-          proven.set(proof.replica, proof);
-        }
-      } catch {
-        // Only a faulty replica sends an invalid proof.
-      }
+    for (const [, answer] of await this.#askAll('proofs', options)) {
+      if (answer instanceof Error) continue;
+      for (const proof of proofsIn(answer.reply, this.#parts.group, this.#verifier)) proven.set(proof.replica, proof);
     }
     return [...proven.values()];
   }
@@ -147,25 +166,49 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
    * @throws TROUPE_OPTION_INVALID
    */
   watch(listener: (event: PbftEvent) => void): Subscription {
-    return this.#parts.events.watch(listener);
+    const { events, group } = this.#parts;
+    if (typeof listener !== 'function') throw optionInvalid('the argument of handle.watch', 'a function', listener);
+    return events.watch((event) => {
+      if (isEvent(event, group, this.#verifier)) listener(event);
+    });
   }
 
   #fail(error: Error, isUnapplied: boolean): void {
-    this.#connection.close();
+    this.#connection.close(!isUnapplied && !this.#parts.ownsGroup);
     this.#commands.close(error, isUnapplied);
     this.#queries.close(error, isUnapplied);
   }
 
-  #askAll<Kind extends 'status' | 'proofs'>(
-    kind: Kind,
-    options: RequestOptions,
-  ): Promise<Map<NodeId, Extract<PbftReply, { kind: Kind }> | Error>> {
+  #askAll(kind: 'status' | 'proofs', options: RequestOptions): Promise<Map<NodeId, { reply: unknown } | Error>> {
     const { replicas, lifetime } = this.#parts;
-    return memberStatuses(this.scheduler, replicas.keys(), options, async (id, timeout) => {
-      const ask = () => (replicas.get(id) as ReplicaRef).ask.request({ kind }, { timeout });
-      return (await lifetime.host.detached(ask)) as Extract<PbftReply, { kind: Kind }>;
+    return memberStatuses(this.scheduler, this.nodes, options, async (id, timeout) => {
+      const replica = replicas.get(id);
+      if (replica === undefined) return notFound(id);
+      const ask = () => replica.ask.request({ kind }, { timeout });
+      return { reply: await lifetime.host.detached(ask) };
     });
   }
+}
+
+function checkCommandOptions(options: RequestOptions): void {
+  checkRequestOptions('a command', options);
+}
+
+function checkReadOptions(options: ReadOptions): void {
+  checkRequestOptions('a query', options, ['consistency']);
+  const { consistency = 'linearizable' } = options;
+  if (!CONSISTENCIES.includes(consistency))
+    throw optionInvalid('consistency', `one of ${CONSISTENCIES.join(', ')}`, consistency);
+}
+
+function notFound(replica: NodeId): Error {
+  const message = `Replica ${replica} has not been found since this handle opened. Check that its process runs.`;
+  return serviceError('TROUPE_PBFT_NOT_RUNNING', message, { replica });
+}
+
+function invalidStatus(replica: NodeId): Error {
+  const message = `Replica ${replica} sent a malformed status. It is faulty, or runs another release.`;
+  return serviceError('TROUPE_PBFT_REPLY_INVALID', message, { replica });
 }
 
 /** Keeps the refs of the replicas in other processes current, and subscribes to each. */

@@ -21,7 +21,7 @@ export { type AttachOptions, attach } from './attach.ts';
 export { verifierOf } from './cryptography.ts';
 export { definePbft, type PbftDefinition, type PbftDefinitionSettings, type PbftTuning } from './define-pbft.ts';
 export { PBFT_SERVICE_ERRORS } from './errors.ts';
-export type { PbftHandle } from './handle.ts';
+export type { PbftHandle, ReadOptions } from './handle.ts';
 export { readKeys, writeKeys } from './key-files.ts';
 export { type KeyValueHandle, KeyValueStore } from './key-value-store.ts';
 export { type GenerateKeysOptions, generateKeys, type KeySet, type NamedKeys } from './keys.ts';

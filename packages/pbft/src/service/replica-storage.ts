@@ -89,13 +89,14 @@ export function replicaStorage(
         `${options.location.path} holds no PBFT log. It belongs to another protocol, or its bootstrap was interrupted.`,
       );
     const store = volume.open(LOG);
-    claim(store, options);
+    checkClaim(store, options);
     const log = new RecordLog(core, store, volumes.errors);
     return {
       load() {
         const durable = log.load();
         // `init` rejects a store with other settings. Here that fails `start`. Later it would cause a restart loop.
         core.init(coreOptions, durable);
+        store.write({ values: { keys: Buffer.from(options.keys), machine: Buffer.from(options.machine) } });
         return durable as PbftDurable;
       },
       writeAll: (records) => void log.append(records),
@@ -103,8 +104,8 @@ export function replicaStorage(
   });
 }
 
-/** Checks the keys and the machine against those that the store was written with, and records them for the next start. */
-function claim(store: LogStore, { location: { path }, keys, machine, acceptMachine }: StoreOptions): void {
+/** Checks the keys and the machine against those that the store was written with. */
+function checkClaim(store: LogStore, { location: { path }, keys, machine, acceptMachine }: StoreOptions): void {
   const stored = (name: string): string | undefined => {
     const bytes = store.get(name);
     return bytes && Buffer.from(bytes).toString();
@@ -121,5 +122,4 @@ function claim(store: LogStore, { location: { path }, keys, machine, acceptMachi
       `The store at ${path} was written by '${stored('machine')}', not by '${machine}'. Start that machine, or pass acceptMachine.`,
       { path, expected: machine, got: stored('machine') },
     );
-  store.write({ values: { keys: Buffer.from(keys), machine: Buffer.from(machine) } });
 }

@@ -94,11 +94,17 @@ export async function start<Command, Query, Result, Answer>(
         self,
         keys: keysFor(keys, 'replicas', self),
         store: location === null ? undefined : { location, keys: keysHash, machine: machine.version, acceptMachine },
-        persistence: location !== null,
       }),
       subscriber: events.listener,
       whenLoaded: (replica, load) => replica.ask.request({ kind: 'status' }, load),
     });
-    return new PbftHandle<Command, Query, Result, Answer>({ lifetime, group, keys: clientKeys, replicas, events });
+    return new PbftHandle<Command, Query, Result, Answer>({
+      lifetime,
+      group,
+      keys: clientKeys,
+      replicas,
+      events,
+      ownsGroup: !isClustered,
+    });
   });
 }

@@ -2,8 +2,9 @@
 
 import type { NodeId, Ticks } from '@troupe/protocol';
 import type { ClientWorld } from '@troupe/sim';
-import { decodeNumber, encodeFrame, encodeNumber, serialize, standInCryptography } from '../core/testing/index.ts';
+import { encodeFrame, encodeNumber, serialize, standInCryptography } from '../core/testing/index.ts';
 import { type GroupOptions, PbftClient, type PbftClientOptions, type PbftOutcome } from '../index.ts';
+import { countIn } from './machine.ts';
 import { CORRECT_CLIENTS, FAULTY_CLIENT, GROUP, type Report, type SimulatedPbft } from './replicas.ts';
 
 type World = ClientWorld<SimulatedPbft>;
@@ -13,6 +14,8 @@ export const SAFETY_TICKS = 700;
 const FINAL_CALLS = 12;
 const FAULTY_ROUNDS = 16;
 const POLL_TICKS = 40;
+/** A replica has caught up if it lacks at most this many of the completed operations. */
+const LAG_MAX = 2;
 
 /** @param overrides replaces options of the correct clients, to inject bugs */
 export function startClients(world: World, overrides: Partial<PbftClientOptions> = {}): void {
@@ -60,7 +63,12 @@ class Workload {
     this.#loop(() => shared, 0);
     let current = this.#open(alice);
     this.#loop(() => {
-      if (world.choose('client restarts', 4) === 1) current = this.#open(alice);
+      const restart = world.choose('client restarts', 8);
+      if (restart === 2) {
+        current.close();
+        this.#report({ kind: 'closed' });
+      }
+      if (restart === 1 || restart === 2) current = this.#open(alice);
       return current;
     }, 0);
     const other = this.#open(bob);
@@ -69,7 +77,29 @@ class Workload {
       this.#running++;
       world.after(SAFETY_TICKS - world.choose('faulty client starts', 400), () => this.#attack(0));
     }
+    if (world.choose('writes continue', 3) === 1) {
+      this.#running++;
+      world.after(Math.max(0, SAFETY_TICKS - world.now), () => {
+        this.#report({ kind: 'writing' });
+        this.#writeUntilCaughtUp(other, new Set(this.#group.nodes));
+      });
+    }
     this.#poll();
+  }
+
+  /** Writes without a pause until each correct replica has been seen close behind the writes. */
+  #writeUntilCaughtUp(client: PbftClient, lagging: Set<NodeId>): void {
+    if (lagging.size === 0) {
+      this.#running--;
+      return this.#report({ kind: 'caught-up' });
+    }
+    const goal = this.#highest - LAG_MAX;
+    for (const node of lagging) {
+      this.#world.request(node, { kind: 'progress' }, (reply) => {
+        if (reply.kind === 'progress' && reply.index >= goal) lagging.delete(node);
+      });
+    }
+    this.#call(client, false, () => this.#writeUntilCaughtUp(client, lagging));
   }
 
   get #now(): Ticks {
@@ -122,7 +152,7 @@ class Workload {
     const next = (): void => {
       if (world.now >= SAFETY_TICKS && left-- === 0) this.#running--;
       else
-        this.#call(clientOf(), () =>
+        this.#call(clientOf(), world.choose('call', 3) === 1, () =>
           world.after(world.now >= SAFETY_TICKS ? 0 : world.choose('client pause', 150), next),
         );
     };
@@ -130,14 +160,13 @@ class Workload {
     next();
   }
 
-  #call(client: PbftClient, then: () => void): void {
-    const isRead = this.#world.choose('call', 3) === 1;
+  #call(client: PbftClient, isRead: boolean, then: () => void): void {
     // Operations are even, so flipping the last bit of one never gives another.
     const operation = isRead ? null : 2 * ++this.#operations;
     const atLeast = this.#highest + (isRead ? 0 : 1);
     const done = (outcome: PbftOutcome): void => {
       if (outcome.kind === 'result') {
-        const result = decodeNumber(outcome.result);
+        const result = countIn(outcome.result);
         this.#highest = Math.max(this.#highest, result);
         this.#world.completed();
         this.#report({ kind: 'completed', operation, result, atLeast });
@@ -150,7 +179,7 @@ class Workload {
     else client.submit(this.#now, encodeNumber(operation), done);
   }
 
-  /** Sends each replica a request whose MACs are valid only there, and one whose predecessor never comes. */
+  /** Sends requests with an invalid signature and MACs that are valid at one replica, and one whose predecessor never comes. */
   #attack(round: number): void {
     const world = this.#world;
     if (round === FAULTY_ROUNDS) {
@@ -170,7 +199,7 @@ class Workload {
       const body = serialize(GROUP, FAULTY_CLIENT, { kind: 'request', mode: 'open', ...request });
       const digest = cryptography.digest(body);
       const macs = nodes.map((node) => (isValidAt(node) ? cryptography.mac(node, digest) : 'wrong'));
-      const tags = authentication === 'mac' ? macs : [timestamp === 0 ? 'wrong' : cryptography.sign(digest)];
+      const tags = authentication === 'mac' ? macs : [timestamp === 0 ? 'wrong' : cryptography.sign(digest), ...macs];
       world.request(target, { kind: 'request', frame: encodeFrame(body, tags) });
     };
     for (const target of nodes) send(target, 0, (node) => node === target);

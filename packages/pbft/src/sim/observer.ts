@@ -10,6 +10,7 @@ import type { Observer } from '@troupe/sim';
 import { decodeNumber, NULL_DIGEST, standInCryptography } from '../core/testing/index.ts';
 import { type PbftOperation, verifyEquivocation } from '../index.ts';
 import { SAFETY_TICKS } from './clients.ts';
+import { countIn } from './machine.ts';
 import { GROUP, type Report, type SimulatedPbft } from './replicas.ts';
 
 export const SAFETY_PROPERTIES = [
@@ -62,7 +63,7 @@ export const observer: Observer<SimulatedPbft, PbftObserved> = {
     if (command.kind !== 'execute' || result.kind !== 'results') return;
     for (const [i, operation] of command.operations.entries()) {
       if (operation.isQuery) observed.reached.add('ordered query');
-      else onExecuted(observed, node, operation, decodeNumber(result.results[i] as Uint8Array), now);
+      else onExecuted(observed, node, operation, countIn(result.results[i] as Uint8Array), now);
     }
   },
 };

@@ -45,6 +45,11 @@ export const bugs: readonly PbftBug[] = [
   bug('pbft-17', 'a replica that missed the NEW-VIEW catches up but stays in the view change', {
     relaysNewView: () => false,
   }),
+  bug('pbft-18', 'the answers to ordered queries enter the checkpoint', { checkpointsResult: () => true }),
+  bug('pbft-19', 'a new checkpoint discards the snapshot and the log that a lagging replica is fetching', {
+    keepsForLaggingPeers: () => false,
+  }),
+  bug('pbft-20', 'the primary orders a signed request after checking only its MAC', { ordersSigned: () => true }),
   {
     id: 'pbft-too-many-faults',
     what: 'f+1 replicas equivocate, which is more than PBFT tolerates',

@@ -4,9 +4,9 @@
  */
 
 import { defineSimulation, type Properties, type View } from '@troupe/sim';
-import { counterMachine } from '../core/testing/index.ts';
 import { SAFETY_TICKS, startClients } from './clients.ts';
 import { exploration } from './exploration.ts';
+import { simulatedMachine } from './machine.ts';
 import { observer, type PbftObserved, SAFETY_PROPERTIES } from './observer.ts';
 import { faultsOf, replicaOptions, type SimulatedPbft, simulatedCore } from './replicas.ts';
 
@@ -28,6 +28,8 @@ const MILESTONES = {
   'a backup cannot authenticate an ordered request': 'batch with an unauthenticated request',
   'a read uses the read-only path': 'read-only query',
   'a read falls back to ordering': 'ordered query',
+  'a session is closed': 'closed',
+  'every replica keeps up with continuous writes': 'caught-up',
   'an evicted session is reported': 'session-expired',
 };
 
@@ -37,7 +39,7 @@ export default defineSimulation<SimulatedPbft, PbftObserved>({
   core: simulatedCore(),
   nodes: [4, 7],
   options: replicaOptions,
-  machine: counterMachine,
+  machine: simulatedMachine,
   // A replica that recovers from its disk is not faulty, so all may be down at once. The `silent` behaviour covers permanent crashes.
   faults: {
     processes: { crashes: (nodes) => nodes, staysDown: () => 0, crashesInWrites: true },
@@ -57,7 +59,11 @@ export default defineSimulation<SimulatedPbft, PbftObserved>({
     observed.reached.has(MILESTONES[name]),
   ),
   exploration,
-  eventually: { 'every call completes, and the correct replicas converge': hasSettled },
+  eventually: {
+    'a lagging replica catches up while writes continue': ({ observed: { reached } }) =>
+      !reached.has('writing') || reached.has('caught-up'),
+    'every call completes, and the correct replicas converge': hasSettled,
+  },
 });
 
 function properties<Name extends string>(

@@ -32,7 +32,7 @@ export const FAULTY_CLIENT = 'mallory';
 export type Report =
   | { readonly kind: 'completed'; readonly operation: number | null; readonly result: number; readonly atLeast: number }
   | { readonly kind: 'session-expired' }
-  | { readonly kind: 'finished' };
+  | { readonly kind: 'writing' | 'caught-up' | 'closed' | 'finished' };
 
 /** What a simulated replica tells the observer, in addition to its own indications. */
 type Probe =
@@ -48,8 +48,11 @@ type Probe =
   | { readonly kind: 'ignored'; readonly reason: string; readonly blamed: string | null };
 
 export type SimulatedPbft = Omit<Pbft, 'Request' | 'Reply' | 'Indication'> & {
-  Request: PbftRequest | { readonly kind: 'report'; readonly report: Report } | { readonly kind: 'group' };
-  Reply: PbftReply | { readonly kind: 'group'; readonly group: Required<GroupOptions> };
+  Request: PbftRequest | { readonly kind: 'report'; readonly report: Report } | { readonly kind: 'group' | 'progress' };
+  Reply:
+    | PbftReply
+    | { readonly kind: 'group'; readonly group: Required<GroupOptions> }
+    | { readonly kind: 'progress'; readonly index: number };
   Indication: PbftIndication | Probe;
 };
 
@@ -79,7 +82,7 @@ export function replicaOptions(self: NodeId, all: readonly NodeId[], draw: DrawO
     pipelineMax: pick('pipeline', [4, 1, 2]),
     batchRequestsMax: pick('batch size', [16, 1, 2]),
     sessionsMax: pick('sessions', [8, 8, 1]),
-    chunkBytes: pick('chunk size', [1 << 16, 100]),
+    chunkBytes: pick('chunk size', [1 << 16, 100, 400]),
   };
 }
 
@@ -111,7 +114,10 @@ export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
       const inner = out as Effects<Pbft>;
       const step = (effects: Effects<Pbft>) => core.step(state, event as Event<Pbft>, effects);
       if (isExplored(state.settings)) return exploredStep(correct, state, event as Event<Pbft>, inner);
-      if (behavioursOf(state.settings).length > 0) {
+      const isByzantine = behavioursOf(state.settings).length > 0;
+      if (event.kind === 'request' && event.request.kind === 'progress')
+        return out.reply(event.id, { kind: 'progress', index: isByzantine ? Number.MAX_SAFE_INTEGER : state.index });
+      if (isByzantine) {
         if (event.kind === 'start') out.indicate({ kind: 'byzantine' });
         return step(inner);
       }
@@ -120,7 +126,9 @@ export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
         return out.reply(event.id, { kind: 'group', group: settings });
       if (event.kind === 'start') out.indicate({ kind: 'correct', nodes: settings.nodes });
       const ignore = (reason: string): void => {
-        const isInvalid = event.kind === 'message' && /^(invalid|corrupt) /.test(reason);
+        // With signatures, every backup can authenticate the requests that a correct primary orders.
+        const isForged = settings.authentication === 'signed' && reason === 'batch with an unauthenticated request';
+        const isInvalid = event.kind === 'message' && (isForged || /^(invalid|corrupt) /.test(reason));
         out.indicate({ kind: 'ignored', reason, blamed: (isInvalid && decode(event.message, GROUP)?.sender) || null });
       };
       // Votes are broadcast, so it is enough to decode the frames for one recipient.

@@ -1,6 +1,5 @@
 /** A PBFT key-value store with four correct replicas, and frequent checkpoints. */
 import * as pbft from '@troupe/pbft/service';
-import { isKnownFailure } from '../known-failures.ts';
 import { defineWorkload, THREE } from '../workload.ts';
 import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
 
@@ -23,7 +22,7 @@ export const pbftWorkload = defineWorkload({
     open(await pbft.attach(ctx, { machine: PbftStore, keys: keys as pbft.KeySet, authentication })),
   operations: storeOperations,
   history: () => new StoreHistory(),
-  operate: (client, history) => operateStore(client, history, !isKnownFailure('pbft-watch')),
+  operate: operateStore,
   finish: finishStore,
   promises: storePromises,
   sometimes: ['a history is checked'],

@@ -72,7 +72,7 @@ export class StoreHistory extends CallHistory {
 type StoreClient = Client<typeof storeOperations>;
 
 /** Performs one random operation on a store. */
-export async function operateStore(client: StoreClient, history: StoreHistory, mayWatch = true): Promise<unknown> {
+export async function operateStore(client: StoreClient, history: StoreHistory): Promise<unknown> {
   const id = client.nextId();
   const key = keyFor(id, client.choose('key', 2));
   const choice = client.choose('operation', 40);
@@ -92,7 +92,7 @@ export async function operateStore(client: StoreClient, history: StoreHistory, m
   }
   if (choice < 36) return history.add(client.id, { f: 'delete', key }, () => client.call('delete', key));
   if (choice === 36) return client.call('lease', id);
-  if (choice === 37 || !mayWatch) {
+  if (choice === 37) {
     const result = await client.call('status', null);
     if (result.type === 'ok' && result.value.length < client.processes.length) history.omitsMember = true;
     return;
