@@ -17,6 +17,8 @@ const Tally = defineEntity(import.meta, 'Tally', {
     /** Awaits another entity, which may be moving as well. */
     relay: (_state, key: string, ctx): Promise<string> => ctx.entity(Far, key).ask.where(),
     items: (state) => state.items,
+    everySecond: (_state, _none: undefined, ctx) =>
+      ctx.remind('add', { cron: '* * * * * *', timeZone: 'Asia/Tokyo' }, { payload: 1 }),
     locate: (_state, other: EntityRef<{ where(): string }>): Promise<string> => other.ask.where(),
     hang: (_state, _none: undefined, ctx) => ctx.sleep(1e9),
     where: (_state, _none: undefined, ctx) => ctx.node,
@@ -151,4 +153,12 @@ it('sends the ref of an entity to another node', () =>
   simulate(0, async (system) => {
     const [[near = ''], [far = '']] = [await keysOn(system, 'n1', 8), await keysOn(system, 'n2', 8)];
     expect(await system.entity(Tally, near).ask.locate(system.entity(Tally, far))).toBe('n2');
+  }));
+
+it('takes the time of a cron reminder from the simulator, and keeps the reminder through a move', () =>
+  simulate(0, async (system, world) => {
+    const [key = ''] = await keysOn(system, 'n1', 8);
+    await system.entity(Tally, key).ask.everySecond();
+    await Promise.all([world.sleep(3_500), system.removeNode('n1')]);
+    expect((await system.entity(Tally, key).ask.items()).length).toBeOneOf([3, 4]);
   }));

@@ -77,7 +77,13 @@ export class Marks {
   }
 
   writeTo(extras: Extras): void {
-    extras.marks = Array.from(this.marks, ([from, mark]) => [from, mark[0], mark[1]]);
-    if (this.floors.size > 0) extras.floors = Array.from(this.floors, ([shard, floor]) => [shard, floor[0], floor[1]]);
+    extras.marks = rowsOf(this.marks);
+    if (this.floors.size > 0) extras.floors = rowsOf(this.floors);
   }
+}
+
+function rowsOf<K>(sequences: ReadonlyMap<K, Sequence>): [K, number, number][] {
+  const rows: [K, number, number][] = [];
+  for (const [key, sequence] of sequences) rows.push([key, sequence[0], sequence[1]]);
+  return rows;
 }

@@ -106,7 +106,11 @@ function parseCron(schedule: CronSchedule, now: number): [dueAt: number, cron: N
   return [dueAt, [cron, timeZone]];
 }
 
-/** Without a callback, croner sets no timer and does not read the clock. */
+/**
+ * Without a callback, croner sets no timer. Its `nextRun` reads the real clock, which a simulation rejects, and passes it
+ * to this internal method. The version of croner is therefore pinned.
+ */
 function nextMatch([expression, timezone]: NonNullable<Reminder[7]>, after: number): number | undefined {
-  return new Cron(expression, { timezone }).nextRun(new Date(after))?.getTime();
+  const cron = new Cron(expression, { timezone }) as unknown as { _nextTarget(after: Date, now: Date): Date | null };
+  return cron._nextTarget(new Date(after), new Date(after))?.getTime();
 }

@@ -81,7 +81,7 @@ export class WakeUps {
         },
       });
     // A reminder that was due before this node got the shard may have ended the thread of the previous owner.
-    if (failures === 0 && dueAt > activation.surroundings.servedSince(activation.shard)) return run();
+    if (failures === 0 && dueAt >= activation.surroundings.servedSince(activation.shard)) return run();
     contents.reminders = afterFailure(contents.reminders, reminder, now, CRASH_DELAY);
     const undo = (): unknown => (contents.reminders = [...without(contents.reminders, name), reminder]);
     activation.saveAttempt(run, undo, work);
