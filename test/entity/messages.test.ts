@@ -45,6 +45,7 @@ const Source = defineEntity(import.meta, 'Source', {
       ctx.entity(Sink, 'sink').tell.put(item);
       ctx.erase();
     },
+    sendTo: (_state, key: string, ctx) => ctx.entity(Sink, key).tell.put(1),
     passOn: (_state, actor: RefOf<typeof Relay>, ctx) => ctx.entity(Sink, 'sink').tell.notify(actor),
     keep: (state, target: Target) => void (state.saved = target),
     use: (state, item: number) => state.saved?.tell.put(item),
@@ -94,6 +95,18 @@ describe('tells between entities', () => {
       expect(await sink.ask.got()).toEqual([1, 2, 3, 4]);
     },
   );
+
+  it('reach a key with a lone surrogate from such a key, once', async () => {
+    const { system, disk } = await setUp();
+    const key = '\ud800'.repeat(100);
+    const repair = breakSaves(disk, 'Source', true);
+    await system.entity(Source, key).ask.sendTo(key).catch(repair);
+    const repairSink = breakSaves(disk, 'Sink', true);
+    await system.advance(2_010);
+    repairSink();
+    await system.advance(60_000);
+    expect(await system.entity(Sink, key).ask.got()).toEqual([1]);
+  });
 
   it('resume after a restart and an erase, without activating idle entities', async () => {
     const first = await setUp();

@@ -88,7 +88,7 @@ export function unpack(bytes: Uint8Array): unknown {
 export function encodeRecord(type: string, { version, state, reminders, requests, extras }: EntityRecord): Uint8Array {
   return extras === undefined && !reminders.some((reminder) => reminder[7] !== undefined)
     ? pack([1, type, version, state, reminders, requests])
-    : pack([FORMAT, type, version, state, reminders, requests, extras ?? {}]);
+    : pack([FORMAT, type, version, state, reminders, requests, mapIds(extras ?? {}, escapeId)]);
 }
 
 /** @throws Error if the record is malformed, of another type, or has a newer format. */
@@ -105,7 +105,7 @@ export function decodeRecord(type: string, record: Uint8Array): EntityRecord {
     areRows(requests, ['string', 'bytes']) &&
     (format === 1 ? extras === undefined : areExtras(extras));
   if (!isValid) throw new Error('Its record is malformed.');
-  return { version, state, reminders, requests, extras };
+  return { version, state, reminders, requests, extras: extras && mapIds(extras, unescapeId) };
 }
 
 /** Like `decodeRecord`, but returns undefined for a record that cannot be read. */
@@ -115,6 +115,26 @@ export function peekRecord(type: string, record: Uint8Array): EntityRecord | und
   } catch {
     return undefined;
   }
+}
+
+/** MessagePack strings are UTF-8, which has no lone surrogates. A `type/key` with one is stored as a JSON string. */
+export const escapeId = (id: string): string => (id.isWellFormed() ? id : JSON.stringify(id));
+export const unescapeId = (id: string): string => (id.startsWith('"') ? JSON.parse(id) : id);
+
+/** Converts the `type/key` in each row. It copies nothing in the usual case that none changes. */
+function mapIds(extras: Extras, convert: (id: string) => string): Extras {
+  const { outbox, inbox, marks } = extras;
+  const changes = (rows: readonly (readonly [string, ...unknown[]])[] | undefined): boolean =>
+    rows?.some((row) => convert(row[0]) !== row[0]) === true;
+  if (!changes(outbox?.messages) && !changes(inbox) && !changes(marks)) return extras;
+  const map = <Row extends readonly [string, ...unknown[]]>(rows: readonly Row[]): Row[] =>
+    rows.map((row) => row.with(0, convert(row[0])) as unknown as Row);
+  return {
+    ...extras,
+    ...(outbox && { outbox: { ...outbox, messages: map(outbox.messages) } }),
+    ...(inbox && { inbox: map(inbox) }),
+    ...(marks && { marks: map(marks) }),
+  };
 }
 
 function areExtras(extras: Extras | undefined): boolean {

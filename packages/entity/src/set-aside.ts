@@ -7,7 +7,7 @@ import { plainError } from '@troupe/actors';
 import type { Collection } from './collection.ts';
 import { RESERVED } from './items.ts';
 import { splitId } from './placement.ts';
-import { type Extras, type InboxRow, pack, type Sequence, unpack } from './record.ts';
+import { type Extras, escapeId, type InboxRow, pack, type Sequence, unescapeId, unpack } from './record.ts';
 import { type EntityId, type Item, pageOf } from './store/entity-store.ts';
 import { decodeValue, type RefResolver } from './values.ts';
 
@@ -59,7 +59,15 @@ export class SetAside {
   add([from, kind, , , payload]: InboxRow, error: unknown, now: number, sequence: Sequence): string | undefined {
     const { name, message, code } = plainError(error) as Error & { readonly code?: unknown };
     const cut = (text: unknown): string => String(text).slice(0, TEXT_MAX).toWellFormed();
-    const row: Row = [from, kind, payload, now, cut(name), cut(message), code === undefined ? code : cut(code)];
+    const row: Row = [
+      escapeId(from),
+      kind,
+      payload,
+      now,
+      cut(name),
+      cut(message),
+      code === undefined ? code : cut(code),
+    ];
     const bytes = pack(row);
     const id = sequence.map((part) => part.toString(36).padStart(8, '0')).join('-');
     const used = this.inRecord.values().reduce((sum, { length }) => sum + id.length + length, bytes.length);
@@ -92,7 +100,7 @@ export class SetAside {
     const later = items.filter(([id]) => id > after).sort(([a], [b]) => (a < b ? -1 : 1));
     return pageOf(later, PAGE).map(([id, bytes]) => {
       const [sender, kind, payload, at, name, message, code] = unpack(bytes) as Row;
-      const from = sender === '' ? undefined : splitId(sender);
+      const from = sender === '' ? undefined : splitId(unescapeId(sender));
       return { key, id, kind, payload: decodeValue(payload, refs), from, at, error: { name, message, code } };
     });
   }
