@@ -72,6 +72,11 @@ describe('a system snapshot of release 0565a5db', () => {
     expect(cluster.member('b')).toMatchObject({ role: 'web' });
   });
 
+  it('restores a system with a cache', async () => {
+    await using system = await restore('cache');
+    expect(await system.whereis('cache.shard/a')).toBeDefined();
+  });
+
   it('restores locks', async () => {
     await using system = await restore('locks');
     await using locks = await lock.attach(system);

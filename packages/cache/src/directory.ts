@@ -2,21 +2,21 @@
 import type { Ref, RefOf } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import type { Cancel, ClientHost } from '@troupe/service-kit';
+import type { CacheMember } from './member/actor.ts';
 import type { CacheSettings } from './settings.ts';
-import type { CacheShard } from './shard.ts';
 
-export type ShardRef = RefOf<typeof CacheShard>;
+export type MemberRef = RefOf<typeof CacheMember>;
 type CacheName = Pick<CacheSettings, 'name' | 'isClustered'>;
 
-export const shardName = (cache: string, id: string): string => `${cache}.shard/${id}`;
+export const memberName = (cache: string, id: string): string => `${cache}.shard/${id}`;
 
 /** The keys differ, so that each process of a cluster can also run a private cache of the same name. */
 export const membersKey = ({ name, isClustered }: CacheName): string =>
   `troupe/${isClustered ? 'cluster/' : ''}cache/${name}`;
 
 /** Returns the running members. A cache on this process's threads hides one across processes. */
-export async function findShards(host: ClientHost, name: string): Promise<ShardRef[]> {
-  const find = async (isClustered: boolean): Promise<ShardRef[]> => {
+export async function findMembers(host: ClientHost, name: string): Promise<MemberRef[]> {
+  const find = async (isClustered: boolean): Promise<MemberRef[]> => {
     const cache = { name, isClustered };
     return [...byId(host, cache, await host.find(membersKey(cache))).values()];
   };
@@ -26,7 +26,7 @@ export async function findShards(host: ClientHost, name: string): Promise<ShardR
 
 /** The members that this node can see. A member leaves the list when it stops, or its node is declared down. */
 export class Directory {
-  refs: ReadonlyMap<string, ShardRef> = new Map();
+  refs: ReadonlyMap<string, MemberRef> = new Map();
   readonly close: Cancel;
 
   constructor(host: ClientHost, cache: CacheName, onChange: () => void = () => {}) {
@@ -41,10 +41,10 @@ function byId(
   host: ClientHost,
   { name, isClustered }: CacheName,
   refs: readonly Ref<unknown>[],
-): Map<string, ShardRef> {
-  const { length } = shardName(name, '');
+): Map<string, MemberRef> {
+  const { length } = memberName(name, '');
   const members = refs.filter((ref) => isClustered || !host.isRemote(ref));
-  return new Map(members.map((ref) => [ref.name?.slice(length) ?? '', ref as ShardRef]));
+  return new Map(members.map((ref) => [ref.name?.slice(length) ?? '', ref as MemberRef]));
 }
 
 /** Asks on behalf of no actor, and waits for up to `timeout` milliseconds while the member's mailbox or link is full. */

@@ -1,4 +1,7 @@
 /** A replicated in-memory cache: `import * as cache from 'troupe/cache'`. */
+// Ships the module, which system snapshots of earlier releases name.
+import './shard.ts';
+
 export type { CacheHandle, ConditionalOptions, EntryOptions } from './handle.ts';
 export { type KeyvStore, keyvStore } from './keyv.ts';
 export type { CacheStats } from './messages.ts';

@@ -32,6 +32,12 @@ export class KeyvStore {
     return true;
   }
 
+  /** Resolves with `true` for each entry. Keyv 6 leaves namespaces to an adapter only if it has this and `deleteMany`. */
+  // biome-ignore lint/suspicious/noExplicitAny: Keyv 5 declares the result as void, but returns it to its caller
+  setMany(entries: { key: string; value: unknown; ttl?: number }[]): Promise<any> {
+    return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+  }
+
   /** Returns whether the key has a value. */
   has(key: string): Promise<boolean> {
     return this.#cache.has(this.#prefix + key);
@@ -46,6 +52,11 @@ export class KeyvStore {
   async delete(key: string): Promise<boolean> {
     const [existed] = await Promise.all([this.has(key), this.#cache.delete(this.#prefix + key)]);
     return existed;
+  }
+
+  /** Removes the keys, and returns whether all of them had a value. */
+  async deleteMany(keys: string[]): Promise<boolean> {
+    return (await Promise.all(keys.map((key) => this.delete(key)))).every((existed) => existed);
   }
 
   /** Removes all keys of the namespace. */

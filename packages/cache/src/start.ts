@@ -15,10 +15,10 @@ import {
   startService,
 } from '@troupe/service-kit';
 import { clientOf, welcomeFrom } from './client/client.ts';
-import { askWhenFree, membersKey, type ShardRef, shardName } from './directory.ts';
+import { askWhenFree, type MemberRef, memberName, membersKey } from './directory.ts';
 import { CacheHandle, mustBeTtl } from './handle.ts';
+import { CacheMember } from './member/actor.ts';
 import { type CacheSettings, retryLimit, stopTopic } from './settings.ts';
-import { CacheShard } from './shard.ts';
 import { isReplicated } from './view.ts';
 
 /** The options of {@link start}. Give either `nodes` or `processes`. Times are in milliseconds. */
@@ -109,17 +109,17 @@ export async function start<V = unknown>(system: System, options: StartOptions):
   const settings = cacheSettings(name, voters, options);
   return await startService(system, { protocol: 'cache', group: name }, async (lifetime) => {
     const { host } = lifetime;
-    const others = settings.isClustered ? ((await host.find(membersKey(settings))) as readonly ShardRef[]) : [];
+    const others = settings.isClustered ? ((await host.find(membersKey(settings))) as readonly MemberRef[]) : [];
     await mustMatchOthers(host, settings, others);
-    if (settings.isClustered) await host.allow(CacheShard);
-    const refs: ShardRef[] = [];
+    if (settings.isClustered) await host.allow(CacheMember);
+    const refs: MemberRef[] = [];
     for (const [id, node] of nodes) {
-      const spawn = { node, name: shardName(name, id), offer: membersKey(settings) };
-      refs.push(lifetime.own(await host.spawn(CacheShard, { id, settings }, spawn)));
+      const spawn = { node, name: memberName(name, id), offer: membersKey(settings) };
+      refs.push(lifetime.own(await host.spawn(CacheMember, { id, settings }, spawn)));
     }
     if (!settings.isClustered) lifetime.defer(() => host.isEnded || system.publish(stopTopic(name), null));
     if (!settings.isClustered || others.length >= Math.floor(voters.length / 2))
-      await whenServing(host, settings, refs[0] as ShardRef);
+      await whenServing(host, settings, refs[0] as MemberRef);
     const client = await clientOf(host, name, refs);
     lifetime.defer(() => lifetime.untilDone((done) => client.router.whenIdle(done)));
     return new CacheHandle<V>(lifetime, client);
@@ -185,7 +185,7 @@ function membersOf(
 }
 
 /** Members that list other processes could form a majority of their own. They also ignore each other. */
-async function mustMatchOthers(host: ClientHost, settings: CacheSettings, refs: readonly ShardRef[]): Promise<void> {
+async function mustMatchOthers(host: ClientHost, settings: CacheSettings, refs: readonly MemberRef[]): Promise<void> {
   const other = await welcomeFrom(host, settings.name, refs, settings.quorumTimeout).catch(() => undefined);
   const [ours, theirs] = [settings, other?.settings ?? settings].map(({ voters }) => voters.map(({ id }) => id));
   if (JSON.stringify(ours) === JSON.stringify(theirs)) return;
@@ -197,9 +197,9 @@ async function mustMatchOthers(host: ClientHost, settings: CacheSettings, refs: 
  * Waits, for a limited time, until a new member serves and has its copies. A rolling restart then does not stop the next
  * member too early. Calls do not depend on this wait.
  */
-async function whenServing(host: ClientHost, settings: CacheSettings, member: ShardRef): Promise<void> {
+async function whenServing(host: ClientHost, settings: CacheSettings, member: MemberRef): Promise<void> {
   const deadline = host.now() + retryLimit(settings);
-  const ask = () => member.ask.settings(true, { timeout: settings.quorumTimeout });
+  const ask = () => member.ask.welcome(true, { timeout: settings.quorumTimeout });
   for (let delay = 1; host.now() < deadline; delay = Math.min(2 * delay, 100)) {
     const welcome = await askWhenFree(host, 0, ask).catch(() => undefined);
     if (welcome?.view !== undefined && isReplicated(welcome.view)) return;

@@ -2,7 +2,7 @@
 import { dhtError } from '@troupe/dht/connection';
 import { isTroupeError } from '@troupe/protocol';
 import { type Cancel, type ClientHost, cachedClient, Lifetime } from '@troupe/service-kit';
-import { askWhenFree, findShards, type ShardRef, shardName } from '../directory.ts';
+import { askWhenFree, findMembers, type MemberRef, memberName } from '../directory.ts';
 import type { Command, Found, Results, Welcome } from '../messages.ts';
 import { keepRelay } from '../relay.ts';
 import { type CacheSettings, invalidationTopic, stopTopic } from '../settings.ts';
@@ -29,9 +29,9 @@ export function notRunning(name: string): Error {
  * @param own the members that the host has just started
  * @throws (rejects) TROUPE_DHT_NOT_RUNNING, TROUPE_DHT_UNAVAILABLE
  */
-export function clientOf(host: ClientHost, name: string, own?: readonly ShardRef[]): Promise<CacheClient> {
+export function clientOf(host: ClientHost, name: string, own?: readonly MemberRef[]): Promise<CacheClient> {
   return cachedClient(host, `cache\0${name}`, async (forget) => {
-    const refs = own ?? (await findShards(host, name));
+    const refs = own ?? (await findMembers(host, name));
     const client = new CacheClient(host, await welcomeFrom(host, name, refs), refs);
     client.lifetime.onClose(forget);
     return client;
@@ -42,10 +42,10 @@ export function clientOf(host: ClientHost, name: string, own?: readonly ShardRef
 export async function welcomeFrom(
   host: ClientHost,
   name: string,
-  refs: readonly ShardRef[],
+  refs: readonly MemberRef[],
   timeout: number = CONNECT_TIMEOUT,
 ): Promise<Welcome> {
-  const asks = refs.map((ref) => askWhenFree(host, timeout, () => ref.ask.settings(false, { timeout })));
+  const asks = refs.map((ref) => askWhenFree(host, timeout, () => ref.ask.welcome(false, { timeout })));
   return await Promise.any(asks).catch((cause: AggregateError) => {
     if (cause.errors.every((error) => isTroupeError(error, 'TROUPE_DEAD_REF'))) throw notRunning(name);
     throw dhtError('TROUPE_DHT_UNAVAILABLE', `No member of cache '${name}' answered. Retry later.`, {}, cause);
@@ -60,11 +60,11 @@ export class CacheClient {
   readonly router: Router;
   readonly loads: Loads = new Loads(this);
   readonly near: NearCache | undefined;
-  readonly #found: readonly ShardRef[];
+  readonly #found: readonly MemberRef[];
   #nearHits: string[] = [];
   #cancelReport: Cancel | undefined;
 
-  constructor(host: ClientHost, welcome: Welcome, found: readonly ShardRef[]) {
+  constructor(host: ClientHost, welcome: Welcome, found: readonly MemberRef[]) {
     const { name, near, isClustered } = welcome.settings;
     const lifetime = new Lifetime(host, name);
     this.host = host;
@@ -115,8 +115,8 @@ export class CacheClient {
   }
 
   /** Returns a member. The directory of a new client may not list it yet. */
-  memberOf(id: string): ShardRef | undefined {
-    const name = shardName(this.settings.name, id);
+  memberOf(id: string): MemberRef | undefined {
+    const name = memberName(this.settings.name, id);
     return this.router.directory.refs.get(id) ?? this.#found.find((ref) => ref.name === name);
   }
 
@@ -129,7 +129,7 @@ export class CacheClient {
     const options = { timeout: this.settings.quorumTimeout };
     for (const [id, keys] of Map.groupBy(this.#nearHits, (key) => view?.placements[partitionOf(key)]?.holders[0])) {
       const ref = directory.refs.get(id ?? '');
-      if (ref !== undefined) askWhenFree(this.host, 0, () => ref.ask.read(keys, options)).catch(() => {});
+      if (ref !== undefined) askWhenFree(this.host, 0, () => ref.ask.recordNearHits(keys, options)).catch(() => {});
     }
     this.#nearHits = [];
   }

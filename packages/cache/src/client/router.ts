@@ -5,7 +5,7 @@
 import { errorOf } from '@troupe/dht';
 import { dhtError } from '@troupe/dht/connection';
 import { type ClientHost, isUndelivered } from '@troupe/service-kit';
-import { askWhenFree, Directory, type ShardRef } from '../directory.ts';
+import { askWhenFree, Directory, type MemberRef } from '../directory.ts';
 import {
   type Answer,
   type Command,
@@ -52,7 +52,7 @@ export class Router {
   readonly #active = new Set<Lane>();
   /** The members with a request in flight, or in a pause after a failure. */
   readonly #busy = new Set<string | undefined>();
-  readonly #refreshing = new Set<ShardRef>();
+  readonly #refreshing = new Set<MemberRef>();
   #idleListeners: (() => void)[] = [];
   #batches = 0;
   #isScheduled = false;
@@ -88,7 +88,7 @@ export class Router {
     for (const ref of this.directory.refs.values()) {
       if (this.#refreshing.has(ref)) continue;
       this.#refreshing.add(ref);
-      askWhenFree(this.#host, 0, () => ref.ask.settings(true, options))
+      askWhenFree(this.#host, 0, () => ref.ask.welcome(true, options))
         .then(({ view }) => this.#adopt(view))
         .catch(() => {})
         .finally(() => this.#refreshing.delete(ref));
@@ -198,7 +198,7 @@ export class Router {
     const request = { view: view.id, client: this.id, batches };
     const { quorumTimeout: timeout } = this.#settings;
     try {
-      return await askWhenFree(this.#host, timeout, () => ref.ask.write(request, { timeout }));
+      return await askWhenFree(this.#host, timeout, () => ref.ask.execute(request, { timeout }));
     } catch (error) {
       return isUndelivered(error) ? 'rejected' : 'interrupted';
     }

@@ -9,13 +9,13 @@
  * that do not serve, and their next sweep tries again.
  */
 import { compareIds, type NodeId } from '@troupe/protocol';
-import { askWhenFree, type ShardRef } from '../directory.ts';
+import { askWhenFree, type MemberRef } from '../directory.ts';
 import type { MemberStatus } from '../messages.ts';
 import type { CacheSettings } from '../settings.ts';
 import { isReplicated, nextView, type View } from '../view.ts';
 import type { Member } from './member.ts';
 
-type Candidate = MemberStatus & { readonly ref: ShardRef };
+type Candidate = MemberStatus & { readonly ref: MemberRef };
 
 /** Orders member ids, with the voters first. */
 export function byRank({ voters }: CacheSettings): (a: string, b: string) => number {
