@@ -19,6 +19,7 @@ import { Store } from './fixtures/definitions.ts';
 import { inThisCheckout } from './fixtures/installations.ts';
 import { unpackSample } from './fixtures/samples.ts';
 import { Checkout, PaxosStore, PbftStore } from './fixtures/service-definitions.ts';
+import { members } from './fixtures/services.ts';
 
 const sample = unpackSample('0565a5db', 'system-snapshots');
 afterAll(() => sample[Symbol.dispose]());
@@ -74,7 +75,8 @@ describe('a system snapshot of release 0565a5db', () => {
 
   it('restores a system with a cache', async () => {
     await using system = await restore('cache');
-    expect(await system.whereis('cache.shard/a')).toBeDefined();
+    const { actors } = await system.snapshot({ whenIdle: true });
+    expect(actors.filter(({ name }) => name?.startsWith('cache.shard/'))).toHaveLength(members.length);
   });
 
   it('restores locks', async () => {

@@ -63,7 +63,7 @@ export const membershipWorkload = defineWorkload({
       return {
         ...summaryOf(handle.view),
         versions: Object.fromEntries(versions),
-        fromEvents: followers.get(handle)?.(),
+        fromEvents: handle.closed ? undefined : followers.get(handle)?.(),
       };
     },
     update: ({ handle, options }: MembershipCaller, [member, id]: [string, number]) =>
