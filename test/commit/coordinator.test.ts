@@ -63,7 +63,9 @@ describe.each(['two-phase', 'three-phase'] as const)('%s commit with participant
     ]);
     await until(() => hooksIn(file)[1]?.['b'] === 'prepare commit' && Object.keys(hooksIn(file)[2] ?? {}).length === 2);
     await test.system[Symbol.asyncDispose]();
-    expect(await runs).toMatchObject(Array(2).fill({ reason: { code: 'TROUPE_COMMIT_OUTCOME_UNKNOWN' } }));
+    expect(await runs).toMatchObject(
+      [1, 2].map((id) => ({ reason: { code: 'TROUPE_COMMIT_OUTCOME_UNKNOWN', data: { id } } })),
+    );
     await test.release();
     await using system = await createSystem({ logLevel: 'fatal' });
     await using second = await commit.start(system, test.options);

@@ -4,6 +4,7 @@ import { optionInvalid } from '@troupe/actors';
 import { type ErrorKind, type NodeId, nodeId, type RequestId, TroupeError, ticks } from '@troupe/protocol';
 import type { RaftHandle } from '@troupe/raft/service';
 import { type ClientHost, type Lifetime, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
+import { repliesOnClose } from '../core/transactions/coordinator.ts';
 import {
   type AbortCause,
   type CoordinatorCall,
@@ -73,8 +74,8 @@ export abstract class CoordinatorClient<Status> extends ServiceHandle<ReadonlyMa
     lifetime.defer(async () => {
       if (this.#waiting.size > 0) await lifetime.untilDone((done) => (this.#onIdle = done));
       this.#driver.stop();
-      const unknown: RunReply = { id: null, outcome: 'unknown', cause: null, pending: [], split: [] };
-      for (const id of this.#waiting.keys()) this.#settle(id, unknown);
+      const replies = repliesOnClose(this.#driver.state);
+      for (const id of this.#waiting.keys()) this.#settle(id, replies.get(id) ?? CLOSED);
     });
     this.#driver.step((driver, now) => driver.start(now, false));
   }
@@ -179,6 +180,9 @@ export const CANCELLED: RunReply = {
   split: [],
 };
 
+/** The reply for a transaction that had no id when its handle closed. No participant has received it. */
+const CLOSED: RunReply = { ...CANCELLED, cause: { kind: 'closed', participant: null, reason: null } };
+
 const KINDS: Readonly<Record<AbortCause['kind'], ErrorKind>> = {
   vote: 'failed',
   timeout: 'timeout',
@@ -186,15 +190,20 @@ const KINDS: Readonly<Record<AbortCause['kind'], ErrorKind>> = {
   overloaded: 'overloaded',
   recovery: 'timeout',
   cancelled: 'cancelled',
+  closed: 'closed',
 };
 
 const CAUSES: Readonly<Record<AbortCause['kind'], (cause: AbortCause) => string>> = {
   vote: ({ participant, reason }) => `'${participant}' voted no: ${reason}`,
   timeout: ({ participant }) => `'${participant}' did not vote in time`,
   'log-unavailable': () => 'the decision log did not answer in time. Check that a majority of its members is running',
-  overloaded: () => 'too many transactions are in progress',
+  overloaded: ({ participant }) =>
+    participant === null
+      ? 'too many transactions are in progress'
+      : `'${participant}' has too many unfinished transactions. Check that it and its resource are running`,
   recovery: () => 'it took so long that recovery took it over',
   cancelled: () => 'its signal aborted',
+  closed: () => 'the handle closed before it began',
 };
 
 /** Returns the caller's error, or undefined if the transaction committed. */

@@ -1,8 +1,15 @@
-import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { type AnyDefinition, mustBeObject, optionInvalid } from '@troupe/actors';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
 import { refusedPart } from '@troupe/replication';
-import { type Lifetime, mustBeInteger, type RequestOptions } from '@troupe/service-kit';
+import {
+  type ClientHost,
+  checkRequestOptions,
+  type Lifetime,
+  mustBeInteger,
+  mustRunDefinition,
+  type RequestOptions,
+} from '@troupe/service-kit';
 import { plainSize, plainToBytes } from '@troupe/state-machine';
 import type { CommitProtocol, ParticipantReply, ParticipantRequest, TransactionId } from '../index.ts';
 import { CALL_MILLISECONDS, CoordinatorClient, failureOf } from './coordinator-client.ts';
@@ -20,6 +27,8 @@ export interface RunDefaults {
 
 /** The options of `run`. */
 export interface RunOptions extends RunDefaults {
+  /** Overrides the default. It may be 0 or `Infinity`, but no transaction waits longer than a day. @units milliseconds */
+  readonly timeout?: number;
   /** Aborts the transaction if votes are still missing. After that, it only ends the wait. */
   readonly signal?: AbortSignal;
 }
@@ -33,7 +42,9 @@ export interface Committed {
 
 export const RUN_DEFAULTS: Required<RunDefaults> = { protocol: 'two-phase', timeout: 5_000 };
 const PAYLOAD_BYTES_MAX = 1 << 20;
+/** Other coordinators wait this long before they recover a transaction, so it must be finite. */
 const TIMEOUT_MAX = 86_400_000;
+const GLOBAL_ID_PREFIX_LENGTH = 32;
 
 /** @throws TROUPE_OPTION_INVALID */
 export function runOptionsOf(options: RunDefaults, defaults: Required<RunDefaults>): Required<RunDefaults> {
@@ -49,6 +60,8 @@ export interface Roster {
   readonly group: string;
   readonly listed: readonly string[];
   readonly refs: Map<NodeId, ParticipantRef>;
+  /** The definitions that `attach` was given. */
+  readonly expected?: ReadonlyMap<string, Pick<AnyDefinition, 'key' | 'name'>>;
 }
 
 /**
@@ -56,6 +69,7 @@ export interface Roster {
  * return one. `Payloads` maps each participant's name to the type of its payload.
  */
 export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
+  readonly #host: ClientHost;
   readonly #roster: Roster;
   readonly #defaults: Required<RunDefaults>;
 
@@ -63,12 +77,16 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
   constructor(lifetime: Lifetime, log: Log, roster: Roster, defaults: Required<RunDefaults>) {
     const { host } = lifetime;
     lifetime.defer(watchParticipants(host, roster.group, roster.refs));
+    // Ids repeat across logs, and in a log that was restored from a copy.
+    const prefix = host.secret().slice(0, GLOBAL_ID_PREFIX_LENGTH);
     const call = async (name: NodeId, request: ParticipantRequest): Promise<ParticipantReply> => {
       const ref = roster.refs.get(name);
       if (ref === undefined) throw new Error(`The participant '${name}' is not running.`);
-      return await host.detached(() => ref.ask.request(request, { timeout: CALL_MILLISECONDS }));
+      const sent = request.kind === 'prepare' ? { ...request, globalId: `${prefix}-${request.id}` } : request;
+      return await host.detached(() => ref.ask.request(sent, { timeout: CALL_MILLISECONDS }));
     };
     super(lifetime, log, call);
+    this.#host = host;
     this.#roster = roster;
     this.#defaults = defaults;
   }
@@ -85,10 +103,10 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
    */
   async run(payloads: Partial<Payloads>, options: RunOptions = {}): Promise<Committed> {
     mustBeObject('the payloads of a transaction', payloads);
-    mustHaveOnly('coordinator.run', options, ['protocol', 'timeout', 'signal']);
-    const { signal } = options;
-    mustBeSignal(signal);
-    const { protocol, timeout } = runOptionsOf(options, this.#defaults);
+    checkRequestOptions('coordinator.run', options, ['protocol']);
+    const { signal, timeout: given = this.#defaults.timeout } = options;
+    const limited = Math.min(TIMEOUT_MAX, Math.max(1, Math.ceil(given)));
+    const { protocol, timeout } = runOptionsOf({ ...options, timeout: limited }, this.#defaults);
     const parts = new Map(
       Object.entries(payloads).map(([name, payload]) => [this.#known(name), encode(name, payload)]),
     );
@@ -107,13 +125,28 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
     return await this.log.status(options);
   }
 
+  /** @internal Checks the running participants against the definitions of `attach`. @throws TROUPE_OPTION_INVALID */
+  mustRunDefinitions(): void {
+    const { refs, expected } = this.#roster;
+    for (const name of expected?.keys() ?? []) {
+      // In a cluster, the participant's process may be down.
+      if (refs.has(name as NodeId) || this.#host.process === undefined) this.#known(name);
+    }
+  }
+
   /** A transaction with a participant that does not exist could never finish. */
   #known(name: string): NodeId {
-    const { listed, refs } = this.#roster;
-    if (refs.has(name as NodeId) || listed.includes(name)) return name as NodeId;
+    const { listed, refs, expected } = this.#roster;
+    const [ref, definition] = [refs.get(name as NodeId), expected?.get(name)];
+    if (ref !== undefined && definition !== undefined)
+      mustRunDefinition(this.#host, [ref], `participants.${name}`, definition);
+    if (ref !== undefined || listed.includes(name)) return name as NodeId;
     const known = [...new Set([...listed, ...refs.keys()])];
-    const message = `There is no participant '${name}'. The known ones are: ${known.join(', ') || 'none'}.`;
-    throw commitError('TROUPE_COMMIT_PARTICIPANT_UNKNOWN', message, { participant: name, known });
+    const mayBeDown = definition !== undefined && this.#host.process !== undefined;
+    const problem = mayBeDown ? `The participant '${name}' is not running` : `There is no participant '${name}'`;
+    const message = `${problem}. The known ones are: ${known.join(', ') || 'none'}.`;
+    const data = { participant: name, known };
+    throw commitError('TROUPE_COMMIT_PARTICIPANT_UNKNOWN', message, data, mayBeDown ? 'not-running' : undefined);
   }
 }
 

@@ -1,12 +1,8 @@
-import { type Definition, defineActor, mustBeObject, optionInvalid } from '@troupe/actors';
+import { type Definition, defineActor, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { ParticipantRequest, TransactionParticipant } from '../index.ts';
-import {
-  type ParticipantHooks,
-  type ParticipantProtocol,
-  ParticipantRuntime,
-  type ParticipantStart,
-} from './participant-runtime.ts';
+import type { ParticipantHooks, ParticipantSettings } from './hook-runner.ts';
+import { type ParticipantProtocol, ParticipantRuntime, type ParticipantStart } from './participant-runtime.ts';
 
 declare const payload: unique symbol;
 
@@ -27,9 +23,9 @@ export const participantDefinitions: WeakSet<object> = new WeakSet();
  * @example
  * ```ts
  * export const Payments = defineParticipant(import.meta, 'Payments', {
- *   prepare: (payment: { cents: number }, { id }) => bank.authorize(id, payment.cents),
- *   commit: (_payment, { id }) => bank.capture(id),
- *   abort: (_payment, { id }) => bank.release(id),
+ *   prepare: (payment: { cents: number }, { globalId }) => bank.authorize(globalId, payment.cents),
+ *   commit: (_payment, { globalId }) => bank.capture(globalId),
+ *   abort: (_payment, { globalId }) => bank.release(globalId),
  * });
  * ```
  */
@@ -37,10 +33,15 @@ export function defineParticipant<Payload>(
   meta: Pick<ImportMeta, 'url'>,
   name: string,
   hooks: ParticipantHooks<Payload>,
+  settings: ParticipantSettings = {},
 ): ParticipantDefinition<Payload> {
   mustBeObject('the hooks of defineParticipant', hooks);
   for (const hook of ['prepare', 'commit', 'abort'] as const)
     if (typeof hooks[hook] !== 'function') throw optionInvalid(`hooks.${hook}`, 'a function', hooks[hook]);
+  mustHaveOnly('defineParticipant', settings, ['timeout']);
+  const { timeout } = settings;
+  if (timeout !== undefined && !(typeof timeout === 'number' && timeout > 0))
+    throw optionInvalid('timeout', 'a positive number of milliseconds', timeout);
   // Kept outside the actor's state, which must stay plain data.
   const runtimes = new WeakMap<ParticipantStart, ParticipantRuntime>();
   const runtimeOf = (state: ParticipantStart): ParticipantRuntime => {
@@ -52,7 +53,7 @@ export function defineParticipant<Payload>(
     init: (start: ParticipantStart): ParticipantStart => ({ ...start }),
     hooks: {
       async started(state, ctx) {
-        runtimes.set(state, await ParticipantRuntime.open(ctx, state, hooks));
+        runtimes.set(state, await ParticipantRuntime.open(ctx, state, hooks, settings));
       },
     },
     on: {

@@ -14,6 +14,10 @@ export const COMMIT_ERRORS = {
     'A transaction names a participant that was not started. Nothing was sent. Check the name against `participants`.',
   TROUPE_COMMIT_VALUE_INVALID:
     'A payload, key or value is too large or is not plain data. Nothing was sent. Use smaller, plain data.',
+  TROUPE_COMMIT_HOOK_TIMEOUT:
+    "A participant's hook exceeded its `timeout`, and its signal was aborted. A `prepare` votes no, and the other hooks are retried. Check the resource, or raise the timeout.",
+  TROUPE_COMMIT_POSTGRES_SETUP:
+    'A PostgreSQL participant cannot prepare transactions. Install the package `pg`, and set `max_prepared_transactions` above 0 on the server.',
   TROUPE_COMMIT_CLOSED:
     'The handle is closed, or a transaction was used after its function had returned. The call had no effect.',
   TROUPE_COMMIT_STORE_MISSING:

@@ -39,6 +39,10 @@ export class HostDriver<S extends CoreShape> {
     this.#driver = new CoreDriver(core, options, all, durable);
   }
 
+  get state(): S['State'] {
+    return this.#driver.state;
+  }
+
   /** Delivers an event, unless the core has stopped. */
   step(deliver: (driver: CoreDriver<S>, now: Ticks) => unknown): void {
     if (!this.#isStopped && !this.#host.isEnded) deliver(this.#driver, Math.floor(this.#host.now()) as Ticks);

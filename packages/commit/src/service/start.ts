@@ -29,13 +29,16 @@ export interface PlacedParticipant<Payload> {
 }
 
 /** The options of `attach`. */
-export interface AttachOptions extends RunDefaults {
+// biome-ignore lint/suspicious/noExplicitAny: options without participants suit a coordinator of any payloads
+export interface AttachOptions<Payloads = any> extends RunDefaults {
   /** The name of the service, in the system and in its logs. @default 'transactions' */
   readonly name?: string;
+  /** The participants that the caller expects, as in `start`. They are checked against the running ones, and type `run`. */
+  readonly participants?: StartOptions<Payloads>['participants'];
 }
 
 /** The options of `start`. `nodes` or `processes` places the members of the decision log. */
-export interface StartOptions<Payloads> extends AttachOptions, DeploymentOptions {
+export interface StartOptions<Payloads> extends Omit<AttachOptions, 'participants'>, DeploymentOptions {
   /** The participants by name. A name consists of letters, digits, `_` and `-`. */
   readonly participants: {
     readonly [Name in keyof Payloads]: ParticipantDefinition<Payloads[Name]> | PlacedParticipant<Payloads[Name]>;
@@ -43,7 +46,7 @@ export interface StartOptions<Payloads> extends AttachOptions, DeploymentOptions
 }
 
 const NAME_DEFAULT = 'transactions';
-const ATTACH_OPTIONS = Object.keys(RUN_DEFAULTS);
+const ATTACH_OPTIONS = [...Object.keys(RUN_DEFAULTS), 'participants'];
 
 /**
  * Starts a decision log and participants, and returns a coordinator for them. Transactions that an earlier run left
@@ -65,7 +68,7 @@ const ATTACH_OPTIONS = Object.keys(RUN_DEFAULTS);
  */
 export async function start<Payloads>(system: System, options: StartOptions<Payloads>): Promise<Coordinator<Payloads>> {
   const host = clientHost(system);
-  const known = [...ATTACH_OPTIONS, ...PLACEMENT_OPTIONS, 'storage', 'participants'];
+  const known = [...ATTACH_OPTIONS, ...PLACEMENT_OPTIONS, 'storage'];
   const name = serviceName('commit.start', options, known, NAME_DEFAULT);
   mustBeObject('participants', options.participants);
   const group = groupOf(name);
@@ -101,20 +104,32 @@ export async function start<Payloads>(system: System, options: StartOptions<Payl
  * Opens another coordinator for a running service, from any thread or process. Closing it leaves the service running.
  * In an actor or an entity, pass `ctx` in each handler: the calls share one coordinator, which closes with its owner.
  *
- * @throws (rejects) TROUPE_OPTION_INVALID, or TROUPE_RAFT_MEMBER_UNKNOWN if the service is not running
+ * @throws (rejects) TROUPE_OPTION_INVALID, also if a participant runs another definition,
+ * TROUPE_COMMIT_PARTICIPANT_UNKNOWN, or TROUPE_RAFT_MEMBER_UNKNOWN if the service is not running
  */
 export async function attach<Payloads = Record<string, unknown>>(
   owner: ClientOwner,
-  options: AttachOptions = {},
+  options: AttachOptions<Payloads> = {},
 ): Promise<Coordinator<Payloads>> {
   const name = serviceName('commit.attach', options, ATTACH_OPTIONS, NAME_DEFAULT);
   const group = groupOf(name);
   const defaults = runOptionsOf(options, RUN_DEFAULTS);
-  return await attachService(owner, { protocol: 'commit', group: name, variant: defaults }, async (lifetime) => {
+  const { participants = {} } = options;
+  mustBeObject('participants', participants);
+  const expected = new Map(
+    Object.entries(participants).map(([self, given]) => [self, placeOf(self, given).definition]),
+  );
+  const variant = [defaults, [...expected].map(([self, { key }]) => [self, key])];
+  const coordinator = await attachService(owner, { protocol: 'commit', group: name, variant }, async (lifetime) => {
     const log = await attachLog(owner, lifetime);
     const refs = await findMembers<ParticipantRef>(lifetime.host, { protocol: 'commit', group });
-    return new Coordinator<Payloads>(lifetime, log, { group, listed: [], refs }, defaults);
+    const opened = new Coordinator<Payloads>(lifetime, log, { group, listed: [], refs, expected }, defaults);
+    opened.mustRunDefinitions();
+    return opened;
   });
+  // A participant may have been replaced since the coordinator was cached.
+  coordinator.mustRunDefinitions();
+  return coordinator;
 }
 
 const directoryOf = (participant: string): string => `participant-${participant}`;
@@ -124,6 +139,15 @@ function placed(
   given: unknown,
   { processes }: DeploymentOptions,
 ): PlacedParticipant<never> & { readonly self: NodeId } {
+  const place = placeOf(name, given);
+  if (processes === undefined ? place.process !== undefined : typeof place.process !== 'string') {
+    const expected = "a process name if, and only if, 'processes' is given";
+    throw optionInvalid(`participants.${name}.process`, expected, place.process);
+  }
+  return { ...place, self: name as NodeId };
+}
+
+function placeOf(name: string, given: unknown): PlacedParticipant<never> {
   const option = `participants.${name}`;
   if (!/^[\w-]{1,64}$/.test(name))
     throw optionInvalid("a participant's name", 'up to 64 letters, digits, _ and -', name);
@@ -134,7 +158,5 @@ function placed(
     throw optionInvalid(option, 'the result of defineParticipant, or { definition, node, process }', given);
   mustHaveOnly(option, place, ['definition', 'node', 'process']);
   if (place.node !== undefined) mustBeName(`${option}.node`, place.node);
-  if (processes === undefined ? place.process !== undefined : typeof place.process !== 'string')
-    throw optionInvalid(`${option}.process`, "a process name if, and only if, 'processes' is given", place.process);
-  return { ...place, self: name as NodeId };
+  return place;
 }

@@ -4,7 +4,7 @@ import type { AnyShape } from '@troupe/protocol';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
 import type { StorePart, TransactionCoordinator, TransactionParticipant } from '../index.ts';
-import { PARTS, type Parts } from './transaction/nodes.ts';
+import { LOG, machineOf, PARTS, type Parts } from './transaction/nodes.ts';
 import type { TransactionsObserved } from './transaction/observer.ts';
 import { transactionSimulation } from './transaction.ts';
 
@@ -21,6 +21,15 @@ const coordinator = (mutation: Mutation<TransactionCoordinator>) => ({
 const participant = (mutation: Mutation<TransactionParticipant>) => ({
   participant: mutate(PARTS.participant, mutation),
 });
+
+const withoutValidation: Parts['store'] = {
+  ...PARTS.store,
+  apply(state, request, at) {
+    if (request.kind !== 'prepare') return PARTS.store.apply(state, request, at);
+    return PARTS.store.apply(state, { ...request, payload: { ...(request.payload as StorePart), reads: [] } }, at);
+  },
+  query: (state, query) => PARTS.store.query(state, query.kind === 'get' ? query : { ...query, reads: [] }),
+};
 
 export const bugs: readonly TransactionBug[] = [
   bug(
@@ -120,4 +129,23 @@ export const bugs: readonly TransactionBug[] = [
       },
     },
   }),
+  {
+    id: 'transaction-one-group',
+    what: 'a transaction validates its reads in only one group',
+    inject: () => ({
+      ...transactionSimulation(PARTS),
+      machine: (self) =>
+        machineOf((self === LOG ? PARTS.log : self === 'n5' ? withoutValidation : PARTS.store) as never),
+    }),
+  },
+  bug(
+    'transaction-early-vote',
+    'a no vote counts as the acknowledgement of an abort that has not finished',
+    coordinator({
+      event: (event) =>
+        event.kind === 'message' && event.message.kind === 'voted-no'
+          ? { ...event, message: { ...event.message, kind: 'report', state: 'aborted' } }
+          : event,
+    }),
+  ),
 ];

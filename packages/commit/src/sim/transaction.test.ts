@@ -15,6 +15,8 @@ const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>>
   'transaction-11': [210, 'agreement'],
   'transaction-11-blocking': [0, 'no running participant is in doubt'],
   'transaction-12-zombie': [56, 'atomicity'],
+  'transaction-one-group': [3, 'the history is strictly serializable'],
+  'transaction-early-vote': [188, RESOLVED],
   'transaction-write-skew': [1, 'the history is strictly serializable'],
 };
 

@@ -16,7 +16,16 @@ export type TransactionSimulation = Simulation<AnyShape, TransactionsObserved>;
 
 const SAFETY_TICKS = 800;
 const PROPERTIES = ['atomicity', 'validity', 'prepare is called at most once'] as const;
-const CONDITIONS = ['commit', 'unknown', 'abort by vote', 'abort by timeout', 'recovering', 'cancel'];
+const CONDITIONS = [
+  'commit',
+  'unknown',
+  'abort by vote',
+  'abort by timeout',
+  'abort by overloaded',
+  'an early no vote',
+  'recovering',
+  'cancel',
+];
 
 /** Creates the simulation of transactions for one commit protocol. */
 export function transactionSimulation(
@@ -35,6 +44,7 @@ export function transactionSimulation(
       retryTicks: ticks(30),
       scanTicks: ticks(80),
       abandonedBelow: 0,
+      backlogMax: self === 'n1' ? 1 : 4,
     }),
     machine: (self) => machineOf((self === LOG ? parts.log : parts.store) as never),
     faults: {

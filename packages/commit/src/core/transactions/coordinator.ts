@@ -24,6 +24,8 @@ export interface CoordinatorOptions {
   readonly scanTicks: Ticks;
   /** Transactions below this id are known to be abandoned, so they are recovered without waiting for their timeouts. */
   readonly abandonedBelow: TransactionId;
+  /** A participant that has left this many outcomes unacknowledged gets no new transactions. @default 1024 */
+  readonly backlogMax?: number;
 }
 
 /** Asks a coordinator to run one transaction. */
@@ -40,9 +42,9 @@ export interface CancelRequest {
   readonly cancel: RequestId;
 }
 
-/** Why a transaction aborted. `participant` is null unless one voted no or did not vote. */
+/** Why a transaction aborted. `participant` is null unless one voted no, did not vote or has a backlog. */
 export interface AbortCause {
-  readonly kind: 'vote' | 'timeout' | 'log-unavailable' | 'overloaded' | 'recovery' | 'cancelled';
+  readonly kind: 'vote' | 'timeout' | 'log-unavailable' | 'overloaded' | 'recovery' | 'cancelled' | 'closed';
   readonly participant: NodeId | null;
   readonly reason: string | null;
 }
@@ -84,6 +86,10 @@ interface CoordinatorState extends CoordinatorOptions {
   seen: Map<TransactionId, Ticks>;
   /** The version of the horizon that each known participant has acknowledged. */
   readonly horizons: Map<NodeId, string>;
+  /** As of the last tick, the decided transactions without a caller. They do not count against `RUNNING_MAX`. */
+  background: number;
+  /** How many of those each participant has left unacknowledged, although they were sent repeatedly. */
+  readonly backlogs: Map<NodeId, number>;
   isTicking: boolean;
 }
 
@@ -107,6 +113,8 @@ type State = CoordinatorState;
 type Out = Effects<TransactionCoordinator>;
 
 const RUNNING_MAX = 16_384;
+const BACKLOG_MAX = 1_024;
+const BACKLOG_ATTEMPTS = 3;
 const causeOf = (kind: AbortCause['kind']): AbortCause => ({ kind, participant: null, reason: null });
 
 /**
@@ -125,6 +133,8 @@ export const transactionCoordinator: Core<TransactionCoordinator> = {
     running: new Map(),
     seen: new Map(),
     horizons: new Map(),
+    background: 0,
+    backlogs: new Map(),
     isTicking: false,
   }),
   step(state, event, out) {
@@ -147,7 +157,12 @@ export const transactionCoordinator: Core<TransactionCoordinator> = {
 function onRun(state: State, caller: RequestId | null, { protocol, parts, timeoutTicks }: RunRequest, out: Out): void {
   if (caller === null) return out.ignore('a transaction without a caller');
   const transaction = track(state, { protocol, participants: sortedIds(parts.keys()), timeoutTicks }, parts, caller);
-  if (state.beginning.size + state.running.size >= RUNNING_MAX) return reject(state, transaction, 'overloaded', out);
+  const { backlogs, backlogMax = BACKLOG_MAX } = state;
+  const behind = transaction.participants.find((name) => (backlogs.get(name) ?? 0) >= backlogMax);
+  if (behind !== undefined || state.beginning.size + state.running.size - state.background >= RUNNING_MAX) {
+    transaction.cause = { ...causeOf('overloaded'), participant: behind ?? null };
+    return reply(transaction, out);
+  }
   state.beginning.set(caller, transaction);
   enter(state, transaction, 'beginning', out);
 }
@@ -249,6 +264,12 @@ function onMessage(state: State, from: NodeId, message: TransactionCoordinator['
     }
     case 'report':
       return onReport(state, from, message, out);
+    case 'voted-no': {
+      const transaction = state.running.get(message.id);
+      if (transaction?.phase !== 'preparing') return out.ignore('a late answer');
+      transaction.cause = { kind: 'vote', participant: from, reason: message.reason };
+      return propose(state, transaction, 'abort', out);
+    }
     case 'forgot':
       state.horizons.set(from, message.version);
       return;
@@ -300,8 +321,11 @@ function splitOf({ participants, reports, decision }: Running): NodeId[] {
 
 function onTick(state: State, out: Out): void {
   state.isTicking = false;
+  state.background = 0;
+  state.backlogs.clear();
   for (const transaction of [...state.beginning.values(), ...state.running.values()]) {
     const { phase } = transaction;
+    if (phase === 'finishing' && transaction.caller === null) countBacklog(state, transaction);
     const isLate = state.now >= transaction.deadline;
     if (isLate && phase === 'beginning') reject(state, transaction, 'log-unavailable', out);
     else if (isLate && phase === 'preparing') {
@@ -314,6 +338,20 @@ function onTick(state: State, out: Out): void {
       else if (state.now >= transaction.resendAt) send(state, transaction, out);
     }
   }
+}
+
+function countBacklog(state: State, transaction: Running): void {
+  state.background++;
+  if (transaction.attempts < BACKLOG_ATTEMPTS) return;
+  for (const name of unanswered(transaction)) state.backlogs.set(name, (state.backlogs.get(name) ?? 0) + 1);
+}
+
+/** Returns the replies to the callers whose transactions have an id, for a coordinator that stops. */
+export function repliesOnClose({ running }: State): Map<RequestId, RunReply> {
+  const replies = new Map<RequestId, RunReply>();
+  for (const [id, { caller }] of running)
+    if (caller !== null) replies.set(caller, { id, outcome: 'unknown', cause: null, pending: [], split: [] });
+  return replies;
 }
 
 function reject(state: State, transaction: Running, kind: AbortCause['kind'], out: Out): void {

@@ -11,6 +11,8 @@ export type ParticipantRequest =
       readonly kind: 'prepare';
       readonly id: TransactionId;
       readonly payload: unknown;
+      /** A name that is unique across logs. The participant stores it for its hooks. */
+      readonly globalId?: string;
       /** The settings of the termination protocol. Null in two-phase commit. */
       readonly threePhase: { readonly participants: readonly NodeId[]; readonly timeoutTicks: Ticks } | null;
     }
@@ -30,6 +32,8 @@ export interface ParticipantReport {
 /** A participant's reply to a `ParticipantRequest`. */
 export type ParticipantReply =
   | ParticipantReport
+  /** A no vote from a participant that has not finished its abort. It is not an acknowledgement. */
+  | { readonly kind: 'voted-no'; readonly id: TransactionId; readonly reason: string }
   | { readonly kind: 'forgot'; readonly version: string }
   /** The request was dropped in favour of a later copy. */
   | { readonly kind: 'superseded' };

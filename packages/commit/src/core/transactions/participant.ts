@@ -28,7 +28,7 @@ type Phase = 'preparing' | 'prepared' | 'precommitted' | 'committing' | 'abortin
 type Prepare = Extract<ParticipantRequest, { kind: 'prepare' }>;
 
 /** The whole durable state of one transaction, so a failed write is repaired by the next one. */
-interface Entry extends Pick<Prepare, 'id' | 'payload' | 'threePhase'> {
+interface Entry extends Pick<Prepare, 'id' | 'globalId' | 'payload' | 'threePhase'> {
   readonly phase: Phase;
   readonly reason: string | null;
 }
@@ -62,7 +62,7 @@ export type TransactionParticipant = Shape<{
   Durable: { horizon: Horizon; readonly entries: Map<TransactionId, Entry> };
   State: State;
   Message: { readonly id: TransactionId; readonly message: TerminationMessage };
-  Timer: `${'retry' | 'terminate'} ${TransactionId}`;
+  Timer: `${'retry' | 'terminate' | 'vote'} ${TransactionId}`;
   /** The id of a transaction, or 0 for a write of the horizon. */
   Token: number;
   Record: Entry | Horizon;
@@ -70,7 +70,7 @@ export type TransactionParticipant = Shape<{
   Reply: ParticipantReply;
   /** The transaction was aborted while its `prepare` hook is running. */
   Indication: { readonly kind: 'cancel'; readonly id: TransactionId };
-  LowerRequest: { readonly hook: Hook; readonly id: TransactionId; readonly payload: unknown };
+  LowerRequest: { readonly hook: Hook } & Pick<Prepare, 'id' | 'globalId' | 'payload'>;
   /** Null if the hook succeeded. A failure of `prepare` is a no vote. */
   LowerReply: { readonly failure: string | null };
 }>;
@@ -109,9 +109,11 @@ export const transactionParticipant: Core<TransactionParticipant> = {
     if (transaction === undefined) return;
     if (event.kind === 'replied') return onReturned(state, transaction, event.reply.failure, out);
     if (event.kind === 'timeout' && event.timer.startsWith('terminate')) return terminate(transaction, out);
+    if (event.kind === 'timeout' && event.timer.startsWith('vote')) return voteNo(transaction, out);
     if (event.kind !== 'timeout' && --transaction.writes > 0) return;
     if (event.kind === 'persist-failed') return retryLater(state, transaction, out);
     if (event.kind === 'persisted') transaction.durable = transaction.entry.phase;
+    if (event.kind === 'persisted' && transaction.durable === 'aborting') awaitAbort(state, transaction, out);
     proceed(transaction, out);
   },
   fold(durable = { horizon: FIRST_HORIZON, entries: new Map() }, record) {
@@ -154,14 +156,26 @@ function onRequest(state: State, caller: RequestId | null, request: ParticipantR
     become(transaction, 'precommitted', out);
   if (waiting.length === WAITING_MAX) out.reply(waiting.shift() ?? null, { kind: 'superseded' });
   if (caller !== null) waiting.push(caller);
-  answer(transaction, out);
+  if (kind === 'prepare' && transaction.durable === 'aborting') voteNo(transaction, out);
+  else answer(transaction, out);
+}
+
+/** The no vote usually doubles as the acknowledgement of the abort. It waits only briefly for the `abort` hook. */
+function awaitAbort({ retryTicks }: State, { entry, waiting }: Transaction, out: Out): void {
+  if (entry.reason !== null && waiting.length > 0) out.setTimer(`vote ${entry.id}`, ticks(2 * retryTicks));
+}
+
+function voteNo({ entry: { id, phase, reason }, waiting }: Transaction, out: Out): void {
+  if (phase !== 'aborting' || reason === null) return;
+  for (const caller of waiting.splice(0)) out.reply(caller, { kind: 'voted-no', id, reason });
 }
 
 /** Anything but `prepare` opens the transaction as aborted, so that a late `prepare` is rejected. */
 function open(state: State, id: TransactionId, prepare: Prepare | null, out: Out): Transaction {
-  const { payload, threePhase = null } = prepare ?? {};
+  const { globalId, payload, threePhase = null } = prepare ?? {};
   const phase = prepare === null ? 'aborted' : 'preparing';
-  const transaction = transactionOf({ id, phase, payload, threePhase, reason: null }, null);
+  const entry: Entry = { id, phase, payload, threePhase, reason: null };
+  const transaction = transactionOf(globalId === undefined ? entry : { ...entry, globalId }, null);
   state.transactions.set(id, transaction);
   write(transaction, out);
   return transaction;
@@ -229,12 +243,13 @@ function retryLater({ retryTicks }: State, transaction: Transaction, out: Out): 
 
 /** Does what the current phase requires next, unless a write or a hook is in flight. */
 function proceed(transaction: Transaction, out: Out): void {
-  const { id, phase, payload } = transaction.entry;
+  const { id, globalId, phase, payload } = transaction.entry;
   if (transaction.writes > 0 || transaction.calling !== null) return;
   if (transaction.durable !== phase) return write(transaction, out);
   if (phase !== 'preparing' && phase !== 'committing' && phase !== 'aborting') return answer(transaction, out);
   transaction.calling = DECISIONS[phase] ?? 'prepare';
-  out.request({ hook: transaction.calling, id, payload }, id);
+  const hook = transaction.calling;
+  out.request(globalId === undefined ? { hook, id, payload } : { hook, id, globalId, payload }, id);
 }
 
 function answer({ entry: { id, phase, reason }, durable, waiting }: Transaction, out: Out): void {

@@ -156,7 +156,10 @@ function participantNode(core: Core<TransactionParticipant>): Core<AnyShape> {
       return { kind: 'replied', now, token: id, reply: { failure: isFailure ? 'the hook failed' : null } };
     },
     out: (out): Partial<Effects<AnyShape>> => ({
-      reply: (id, reply) => out.send(id as NodeId, reply),
+      reply(id, reply) {
+        if (reply.kind === 'voted-no') out.indicate({ kind: 'an early no vote' });
+        out.send(id as NodeId, reply);
+      },
       request({ hook, id }) {
         out.indicate({ kind: 'called', hook, id });
         out.setTimer(`hook ${hook} ${id}`, ticks(1 + out.choose('hook takes', 10)));

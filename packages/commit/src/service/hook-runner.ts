@@ -1,0 +1,179 @@
+/** Calls the hooks of one incarnation of a participant, one at a time for each transaction, and gives up those that hang. */
+import type { Context } from '@troupe/actors';
+import { type ClientHost, clientHost } from '@troupe/service-kit';
+import { plainFromBytes } from '@troupe/state-machine';
+import type { TransactionId, TransactionParticipant } from '../index.ts';
+import { commitError } from './errors.ts';
+
+/** The second argument of a participant's hooks. */
+export interface TransactionContext {
+  /** The number of the transaction in its decision log, as `run` and `outcome` use it. Every log starts at 1. */
+  readonly id: TransactionId;
+  /**
+   * Identifies the transaction among those of all logs and programs. Use it to make hooks idempotent. It has at most 50
+   * letters, digits and hyphens, and is the same in all hooks of all participants, also after a restart.
+   */
+  readonly globalId: string;
+  /** The name of this participant. Add it to `globalId` if two participants share a resource. */
+  readonly participant: string;
+  /** Aborts when the hook times out or the participant stops. In `prepare`, it also aborts when the transaction does. */
+  readonly signal: AbortSignal;
+  /** The participant's actor, for finding other actors and attaching to services. */
+  readonly ctx: Context;
+}
+
+/** The functions with which a resource takes part in transactions. Hooks of different transactions run concurrently. */
+export interface ParticipantHooks<Payload> {
+  /** Durably reserves everything that `commit` needs. Throw or return false to vote no. Called at most once. */
+  prepare(payload: Payload, transaction: TransactionContext): unknown;
+  /** Makes the changes take effect. It must be idempotent, and is retried until it succeeds. */
+  commit(payload: Payload, transaction: TransactionContext): unknown;
+  /** Undoes `prepare`, which may have done all, some or none of its work. It must be idempotent, and is retried too. */
+  abort(payload: Payload, transaction: TransactionContext): unknown;
+}
+
+/** The options of `defineParticipant`. */
+export interface ParticipantSettings {
+  /**
+   * How long one call of a hook may take. It may be `Infinity`. A `prepare` that times out votes no. The other hooks are
+   * retried, with twice the time after each timeout.
+   *
+   * @default 30000, which for `prepare` counts from the moment that its transaction aborts
+   * @units milliseconds
+   */
+  readonly timeout?: number;
+}
+
+type HookCall = TransactionParticipant['LowerRequest'];
+/** Why a hook failed, or null if it succeeded. */
+type Failure = string | null;
+
+const TIMEOUT_DEFAULT = 30_000;
+const REPEAT_ABORT_MILLISECONDS = 3_000;
+const REASON_LENGTH_MAX = 1_000;
+
+/** The hooks running on one node of one system. A restarted actor waits for those of its previous incarnation. */
+class RunningHooks {
+  readonly calls = new Map<string, Promise<unknown>>();
+}
+
+export class HookRunner {
+  readonly #ctx: Context;
+  readonly #host: ClientHost;
+  readonly #group: string;
+  readonly #participant: string;
+  readonly #hooks: ParticipantHooks<never>;
+  readonly #timeout: number | undefined;
+  readonly #controllers = new Set<AbortController>();
+  /** The functions that abort each `prepare` in flight. */
+  readonly #preparing = new Map<TransactionId, () => void>();
+  /** For each `prepare` that has timed out and is still running, whether `abort` has been called since. */
+  readonly #overtaken = new Map<TransactionId, boolean>();
+  /** The raised timeouts of the hooks that have timed out. */
+  readonly #timeouts = new Map<TransactionId, number>();
+
+  constructor(
+    ctx: Context,
+    group: string,
+    participant: string,
+    hooks: ParticipantHooks<never>,
+    settings: ParticipantSettings,
+  ) {
+    this.#ctx = ctx;
+    this.#host = clientHost(ctx);
+    this.#group = group;
+    this.#participant = participant;
+    this.#hooks = hooks;
+    this.#timeout = settings.timeout;
+    this.#host.onEnd(() => {
+      for (const each of this.#controllers) each.abort(new Error(`The participant '${participant}' has stopped.`));
+    });
+  }
+
+  /** Aborts the signal of a transaction's `prepare`. */
+  cancel(id: TransactionId): void {
+    this.#preparing.get(id)?.();
+  }
+
+  /** Resolves when the hook has ended or timed out. It never rejects. */
+  call(call: HookCall): Promise<Failure> {
+    const { hook, id } = call;
+    const key = `${this.#group}/${this.#participant}/${id}`;
+    const running = this.#ctx.cell.kernel.use(RunningHooks).calls;
+    const controller = new AbortController();
+    const { promise, resolve } = Promise.withResolvers<Failure>();
+    const timeout = this.#timeouts.get(id) ?? this.#timeout ?? TIMEOUT_DEFAULT;
+    let cancelTimer: (() => void) | undefined;
+    let isOver = false;
+    const end = (failure: Failure): void => {
+      isOver = true;
+      cancelTimer?.();
+      if (running.get(key) === promise) running.delete(key);
+      this.#controllers.delete(controller);
+      if (hook === 'prepare') this.#preparing.delete(id);
+      else if (failure === null) this.#timeouts.delete(id);
+      resolve(failure);
+    };
+    const startTimer = (): void => {
+      if (timeout !== Infinity)
+        cancelTimer ??= this.#host.after(timeout, () => end(this.#timedOut(call, controller, timeout)));
+    };
+    this.#controllers.add(controller);
+    if (this.#overtaken.has(id)) this.#overtaken.set(id, true);
+    if (hook !== 'prepare' || this.#timeout !== undefined) startTimer();
+    if (hook === 'prepare')
+      this.#preparing.set(id, () => {
+        startTimer();
+        controller.abort(new Error(`Transaction ${id} was aborted.`));
+      });
+    void this.#invoke(call, controller.signal, running.get(key)).then((failure) => {
+      if (!isOver) return end(failure);
+      if (hook !== 'prepare') return;
+      const isOvertaken = this.#overtaken.get(id);
+      this.#overtaken.delete(id);
+      if (isOvertaken) void this.#abortAgain(call);
+    });
+    running.set(key, promise);
+    return promise;
+  }
+
+  async #invoke(call: HookCall, signal: AbortSignal, previous: Promise<unknown> | undefined): Promise<Failure> {
+    // Release 0.1 logged no global id, and its hooks named the transaction by its number.
+    const { hook, id, globalId = String(id), payload } = call;
+    await previous;
+    try {
+      signal.throwIfAborted();
+      const context = { id, globalId, participant: this.#participant, signal, ctx: this.#ctx };
+      const result = await this.#hooks[hook](plainFromBytes(payload as Uint8Array) as never, context);
+      return hook === 'prepare' && result === false ? 'prepare returned false' : null;
+    } catch (error) {
+      if (hook !== 'prepare' && !signal.aborted)
+        this.#host.log.error({ err: error, id, hook }, 'a transaction hook failed and will be retried');
+      return reasonOf(error);
+    }
+  }
+
+  #timedOut({ hook, id }: HookCall, controller: AbortController, timeout: number): string {
+    const message = `The ${hook} hook of '${this.#participant}' did not finish within ${timeout} ms`;
+    const error = commitError('TROUPE_COMMIT_HOOK_TIMEOUT', `${message}.`, { id, hook });
+    if (hook === 'prepare') this.#overtaken.set(id, false);
+    else this.#timeouts.set(id, 2 * timeout);
+    this.#host.log.error({ err: error, id, hook }, 'a transaction hook timed out');
+    controller.abort(error);
+    return message;
+  }
+
+  /** A `prepare` that ends after it was given up may have reserved something since `abort` ran. */
+  async #abortAgain(call: HookCall): Promise<void> {
+    if (this.#host.isEnded || (await this.call({ ...call, hook: 'abort' })) === null) return;
+    this.#host.after(REPEAT_ABORT_MILLISECONDS, () => void this.#abortAgain(call));
+  }
+}
+
+function reasonOf(error: unknown): string {
+  try {
+    return String(error instanceof Error ? error.message : error).slice(0, REASON_LENGTH_MAX);
+  } catch {
+    return 'the hook threw a value that cannot be converted to a string';
+  }
+}

@@ -1,0 +1,141 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import pg from 'pg';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
+import { until } from '../until.ts';
+import { gate, startProgram } from './fixtures/postgres.ts';
+
+const PROGRAM = join(import.meta.dirname, 'fixtures/postgres.ts');
+const ADD = 'UPDATE counter SET n = n + 1';
+const isShort = process.env['TROUPE_LONG'] === 'short';
+
+describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { timeout: 120_000 }, () => {
+  let server: Postgres;
+  let pool: pg.Pool;
+  let directory: string;
+  const valuesOf = async (query: string) => (await pool.query({ text: query, rowMode: 'array' })).rows.flat();
+  const prepared = () => valuesOf('SELECT gid FROM pg_prepared_xacts');
+  const allowPrepared = async (count: number): Promise<void> => {
+    await pool.query(`ALTER SYSTEM SET max_prepared_transactions = ${count}`);
+    await server.kill();
+    await server.restart();
+    await until(() =>
+      pool.query('SELECT 1').then(
+        () => true,
+        () => false,
+      ),
+    );
+  };
+  const settled = async ({ coordinator }: Awaited<ReturnType<typeof startProgram>>): Promise<void> => {
+    await until(async () => (await coordinator.pending()).length === 0);
+    expect(await prepared()).toEqual([]);
+  };
+  const closeGate = (): (() => void) => {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    gate.isOpen = promise;
+    return resolve;
+  };
+
+  beforeAll(async () => {
+    server = await startPostgres();
+    const { hostname, port, username } = new URL(server.connectionString);
+    const variables = { PGHOST: hostname, PGPORT: port, PGUSER: username, PGDATABASE: 'postgres' };
+    for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value);
+    pool = new pg.Pool({ connectionString: server.connectionString }).on('error', () => {});
+    await allowPrepared(50);
+  }, 120_000);
+  afterAll(async () => {
+    vi.unstubAllEnvs();
+    await pool.end();
+    await server[Symbol.asyncDispose]();
+  });
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'troupe-commit-'));
+    onTestFinished(() => rm(directory, { recursive: true, force: true }));
+    await pool.query(`DROP TABLE IF EXISTS counter, names;
+      CREATE TABLE counter AS SELECT 0 AS n;
+      CREATE TABLE names (name text UNIQUE DEFERRABLE INITIALLY DEFERRED)`);
+  });
+
+  it('commits in two participants, and votes no after an error, even one that was caught', async () => {
+    await using program = await startProgram(directory);
+    const run = (other: string[]) => program.coordinator.run({ database: [ADD], other });
+    await run(["INSERT INTO names VALUES ('ann')"]);
+    await expect(run(["INSERT INTO names VALUES ('ann')"])).rejects.toThrow(/duplicate key/);
+    await expect(run(['SELECT 1 / 0 -- ignored'])).rejects.toThrow(/rolled back/);
+    await expect(run(["INSERT INTO names VALUES ('bob')", 'no'])).rejects.toThrow(/returned false/);
+    await settled(program);
+    expect(await valuesOf('SELECT n, name FROM counter, names')).toEqual([1, 'ann']);
+  });
+
+  it('finishes transactions while its pool is full of others that wait for their locks', async () => {
+    await using program = await startProgram(directory);
+    await Promise.all(Array.from({ length: 12 }, () => program.coordinator.run({ database: [ADD] })));
+    expect(await valuesOf('SELECT n FROM counter')).toEqual([12]);
+  });
+
+  it("does not roll back another program's transaction with the same number", async () => {
+    await using first = await startProgram(join(directory, 'first'));
+    await using second = await startProgram(join(directory, 'second'));
+    const open = closeGate();
+    const running = first.coordinator.run({ database: [ADD], gated: null });
+    await until(async () => (await prepared()).length === 1);
+    await expect(second.coordinator.run({ database: ['no'] })).rejects.toMatchObject({ data: { id: 1 } });
+    await until(async () => (await second.coordinator.pending()).length === 0);
+    open();
+    expect([await running, await valuesOf('SELECT n FROM counter')]).toEqual([{ id: 1, pending: [] }, [1]]);
+  });
+
+  it.skipIf(isShort)('rolls back after a kill between the prepare and the vote', async () => {
+    const child = spawn(process.execPath, [PROGRAM, directory, ADD], { stdio: 'inherit' });
+    expect([await once(child, 'close'), (await prepared()).length]).toEqual([[null, 'SIGKILL'], 1]);
+    await using program = await startProgram(directory);
+    await settled(program);
+    expect(await valuesOf('SELECT n FROM counter')).toEqual([0]);
+  });
+
+  it('leaves no orphan after a kill while PREPARE TRANSACTION is still running', async () => {
+    const insert = "INSERT INTO names VALUES ('ann')";
+    // The check of the deferred constraint waits for this transaction.
+    await pool.query(`BEGIN; ${insert}; PREPARE TRANSACTION 'rival'`);
+    const preparing = () =>
+      valuesOf("SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'PREPARE TRANSACTION%'");
+    const child = spawn(process.execPath, [PROGRAM, directory, insert], { stdio: 'inherit' });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    await until(async () => (await preparing()).length === 1);
+    child.kill('SIGKILL');
+    await once(child, 'close');
+    await using program = await startProgram(directory);
+    await until(async () => (await program.coordinator.pending()).length === 0);
+    await pool.query("ROLLBACK PREPARED 'rival'");
+    await until(async () => (await preparing()).length === 0);
+    expect([await prepared(), await valuesOf('SELECT name FROM names')]).toEqual([[], []]);
+  });
+
+  it.skipIf(isShort)('commits after the server restarts, and reports a server that cannot prepare', async () => {
+    {
+      await using program = await startProgram(directory);
+      const open = closeGate();
+      const running = program.coordinator.run({ database: [ADD], gated: null }).then(
+        () => 1,
+        () => 0,
+      );
+      await until(async () => (await prepared()).length === 1);
+      await allowPrepared(50);
+      open();
+      // The crash can lose the reply to PREPARE TRANSACTION, which then counts as a no vote.
+      const committed = await running;
+      await settled(program);
+      expect(await valuesOf('SELECT n FROM counter')).toEqual([committed]);
+    }
+    await pool.query('CHECKPOINT');
+    await allowPrepared(0);
+    await using program = await startProgram(directory);
+    await expect(program.coordinator.run({ database: [ADD] })).rejects.toThrow(/max_prepared_transactions/);
+    await settled(program);
+  });
+});
