@@ -7,7 +7,7 @@ import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { until } from '../until.ts';
-import { gate, startProgram } from './fixtures/postgres.ts';
+import { errors, gate, startProgram } from './fixtures/postgres.ts';
 
 const PROGRAM = join(import.meta.dirname, 'fixtures/postgres.ts');
 const ADD = 'UPDATE counter SET n = n + 1';
@@ -136,6 +136,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { t
     await allowPrepared(0);
     await using program = await startProgram(directory);
     await expect(program.coordinator.run({ database: [ADD] })).rejects.toThrow(/max_prepared_transactions/);
+    expect(errors.at(-1)).toMatchObject({ code: 'TROUPE_COMMIT_POSTGRES_SETUP' });
     await settled(program);
   });
 });

@@ -47,7 +47,8 @@ async function expectSagas(name: string, isReplicated: boolean): Promise<void> {
     reserve: { item: 'coffee', isOld: true },
     pay: 'paid coffee',
   });
-  expect((await sagas.run({ item: 'milk' })).status).toBe('completed');
+  // A log that a release created keeps its format of idempotency keys.
+  expect((await sagas.run({ item: 'key' }, { id: 'new' })).results.pay).toBe('new/pay');
 }
 
 async function expectAccounts(system: System): Promise<void> {

@@ -24,7 +24,7 @@ describe.each([
   ['a local log', {}],
   ['a replicated log', { nodes: ['main'] }],
 ])('with %s', (_name, placement) => {
-  it('resumes after a restart, and rejects a changed definition without losing the saga', SLOW, async () => {
+  it('resumes after a restart, rejects changed steps, and sets aside an unknown version', SLOW, async () => {
     await using system = await createSystem({ logLevel: 'fatal' });
     const options = { name: 'orders', storage, ...placement };
     {
@@ -38,9 +38,15 @@ describe.each([
       expect(signal.aborted).toBe(true);
     }
     Object.assign(script, { calls: [], behaviours: {} });
-    for (const saga of [Changed, Replaced]) {
-      const changed = { code: 'TROUPE_SAGA_DEFINITION_CHANGED', data: { id: 'open', version: 1 } };
-      await expect(start(system, { saga, ...options })).rejects.toMatchObject(changed);
+    const changed = { code: 'TROUPE_SAGA_DEFINITION_CHANGED', data: { id: 'open' } };
+    await expect(start(system, { saga: Changed, ...options })).rejects.toMatchObject(changed);
+    {
+      await using sagas = await start(system, { saga: Replaced, ...options, unfinishedMax: 1 });
+      await expect(sagas.wait('open')).rejects.toMatchObject(changed);
+      await expect(sagas.cancel('open')).rejects.toMatchObject(changed);
+      expect((await sagas.run('other')).status).toBe('completed');
+      expect([(await sagas.get('open'))?.status, (await sagas.metrics()).setAside]).toEqual(['running', 1]);
+      script.calls = [];
     }
     await using sagas = await start(system, { saga: Upgraded, ...options });
     expect(await sagas.wait('open')).toMatchObject({ status: 'completed', version: 1, data: 'second' });
@@ -73,13 +79,13 @@ it('keeps a parked saga on disk while the log is compacted', SLOW, async () => {
   expect((await sagas.wait('parked')).status).toBe('compensated');
 });
 
-it('reopens the log after a failed write, and repeats only the step whose result was lost', SLOW, async () => {
+it('reopens the log after a failed write, and stores the result without repeating its action', SLOW, async () => {
   await using system = await createSystem({ logLevel: 'fatal' });
   await using sagas = await start(system, { saga: Order, storage });
   // Opening the volume again revokes the orchestrator's handle.
   script.behaviours['ship'] = async ({ epoch }) => epoch === 1 && (await (await openLog()).close());
   expect((await sagas.run(1)).status).toBe('completed');
-  expect(script.calls).toEqual(['reserve', 'pay', 'pack', 'ship', 'ship']);
+  expect(script.calls).toEqual(['reserve', 'pay', 'pack', 'ship']);
 });
 
 it('rejects a log with a record of a later format', async () => {
@@ -121,7 +127,7 @@ describe('when the thread of the orchestrator dies', () => {
     const env = await system.spawn(Ledger, undefined, { node: 'main' });
     await using sagas = await start(system, { saga: Transfer, env, node: 'n1', storage });
     await interrupt(sagas, (node) => system.kill(node));
-    expect(await env.ask.applied()).toEqual(['a/credit', 'a/debit']);
+    expect(await env.ask.applied()).toEqual(['Transfer/a/credit', 'Transfer/a/debit']);
     expect((await sagas.metrics()).totals.resumed).toBe(2);
   });
 
@@ -131,7 +137,7 @@ describe('when the thread of the orchestrator dies', () => {
     const env = await system.spawn(Ledger, undefined, { node: 'main' });
     await using sagas = await start(system, { saga: Transfer, env, nodes, storage, lease: 1_500 });
     const killed = await interrupt(sagas, (node) => system.kill(node));
-    expect(await env.ask.applied()).toEqual(['a/credit', 'a/debit']);
+    expect(await env.ask.applied()).toEqual(['Transfer/a/credit', 'Transfer/a/debit']);
     expect((await sagas.metrics()).node).not.toBe(killed);
   });
 });

@@ -1,7 +1,7 @@
 import { connect, defineSaga, type SagaEvent, StepRejection, start, steps } from 'troupe/saga';
 import { testSystem } from 'troupe/testkit';
 import { beforeEach, describe, expect, expectTypeOf, it, onTestFinished } from 'vitest';
-import { Order, script } from './fixtures/scripted.ts';
+import { Changed, Order, Patient, script } from './fixtures/scripted.ts';
 
 beforeEach(() => void Object.assign(script, { calls: [], behaviours: {} }));
 
@@ -22,7 +22,7 @@ const reject = (): never => {
   throw new StepRejection('declined');
 };
 const fail = (): never => {
-  throw Object.assign(new Error('down'), { code: 'ECONNRESET' });
+  throw Object.assign(new Error('down'), { code: 'ECONNRESET', cause: new Error('no route') });
 };
 const hang = (): Promise<never> => new Promise(() => {});
 
@@ -35,7 +35,7 @@ describe('a saga', () => {
     expect(script.calls).toEqual(['reserve', 'pay', 'pack', 'ship']);
     expect(outcome).toMatchObject({ id: 'a', status: 'completed', failure: null });
     const results = { reserve: 'reserve done', pay: 'pay done', pack: 'pack done' };
-    expect(outcome.results.ship).toEqual({ data, results, key: 'a/ship' });
+    expect(outcome.results.ship).toEqual({ data, results, key: 'Order/a/ship' });
   });
 
   it('infers the types of the results', () => {
@@ -61,11 +61,17 @@ describe('a saga', () => {
     const began = system.now;
     const attempts: unknown[] = [];
     script.behaviours['reserve'] = ({ key, attempt }) => attempts.push([key, attempt, system.now - began]) && fail();
-    expect((await run()).failure).toEqual({ step: 'reserve', message: 'down', code: 'ECONNRESET' });
+    expect((await run()).failure).toEqual({
+      step: 'reserve',
+      message: 'down',
+      code: 'ECONNRESET',
+      stack: expect.stringContaining('semantics.test.ts'),
+      cause: { message: 'no route', code: null, stack: expect.any(String) },
+    });
     expect(attempts).toEqual([
-      ['a/reserve', 1, 0],
-      ['a/reserve', 2, 100],
-      ['a/reserve', 3, 300],
+      ['Order/a/reserve', 1, 0],
+      ['Order/a/reserve', 2, 100],
+      ['Order/a/reserve', 3, 300],
     ]);
     expect(script.calls.slice(3)).toEqual(['undo reserve']);
   });
@@ -104,11 +110,58 @@ describe('a saga', () => {
     expect(seen).toEqual([clean, clean]);
   });
 
-  it('treats a result that cannot be stored as a failure', async () => {
+  it.each([
+    ['TROUPE_VALUE_REFUSED', () => {}],
+    ['TROUPE_SAGA_TOO_LARGE', 'x'.repeat(300_000)],
+  ])('compensates an action whose result fails with %s, without repeating it', async (code, result) => {
     const { run } = await running();
-    script.behaviours['reserve'] = () => () => {};
-    expect(await run()).toMatchObject({ status: 'compensated', failure: { code: 'TROUPE_VALUE_REFUSED' } });
-    expect(script.calls.at(-1)).toBe('undo reserve');
+    script.behaviours['reserve'] = () => result;
+    expect(await run()).toMatchObject({ status: 'compensated', failure: { code } });
+    expect(script.calls).toEqual(['reserve', 'undo reserve']);
+  });
+
+  it('completes a step with unlimited attempts whose result cannot be stored', async () => {
+    await using system = testSystem();
+    const sagas = await start(system, { saga: Patient, storage: 'memory' });
+    script.behaviours['notify'] = () => new Response('ok');
+    const { status, steps, results } = await sagas.run(1);
+    expect([status, steps[1]?.error?.code, results.notify]).toEqual(['completed', 'TROUPE_VALUE_REFUSED', undefined]);
+    expect(script.calls).toEqual(['approve', 'notify']);
+  });
+
+  it('has other keys under another definition or service name', async () => {
+    const { system, sagas } = await running();
+    script.behaviours['reserve'] = ({ key }) => key;
+    const others = [
+      await start(system, { saga: Changed, storage: 'memory' }),
+      await start(system, { saga: Order, name: 'gifts', storage: 'memory' }),
+    ];
+    const keys = [sagas, ...others].map(async (each) => (await each.run(1, { id: 'a' })).results.reserve);
+    expect(await Promise.all(keys)).toEqual(['Order/a/reserve', 'Changed/a/reserve', 'Order:gifts/a/reserve']);
+  });
+});
+
+describe('cancelling a saga', () => {
+  it('aborts an action that never ends, compensates, and may be repeated', async () => {
+    const { system, sagas } = await running();
+    let signal: AbortSignal | undefined;
+    script.behaviours = { pay: (call) => (signal = call.signal) && hang(), pack: fail };
+    const outcome = sagas.run(1, { id: 'a' });
+    await system.advance(50);
+    await Promise.all([sagas.cancel('a'), sagas.cancel('a')]);
+    expect(await outcome).toMatchObject({ status: 'compensated', failure: { code: 'TROUPE_SAGA_CANCELLED' } });
+    await sagas.cancel('a');
+    await system.advance(5_000);
+    expect(signal?.reason).toMatchObject({ code: 'TROUPE_SAGA_CANCELLED' });
+    expect(script.calls).toEqual(['reserve', 'pay', 'pack', 'undo pay', 'undo pack', 'undo reserve']);
+  });
+
+  it('is rejected if the saga has completed or does not exist', async () => {
+    const { sagas, run } = await running();
+    await run();
+    await expect(sagas.cancel('a')).rejects.toMatchObject({ code: 'TROUPE_SAGA_COMPLETED' });
+    await expect(sagas.cancel('b')).rejects.toMatchObject({ code: 'TROUPE_SAGA_NOT_FOUND' });
+    expect((await sagas.get('a'))?.status).toBe('completed');
   });
 });
 

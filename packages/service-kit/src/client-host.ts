@@ -290,6 +290,14 @@ export class ClientHost implements Scheduler {
     return this.untilEnd(() => void hooks.delete(hook));
   }
 
+  /** On the main node, calls `hook` before a worker node is removed. The removal waits for it, so it must be brief. */
+  beforeNodeRemoval(hook: (node: string) => Promise<unknown>): Cancel {
+    const { nodeHooks } = this.kernel.use(ShutdownHooks);
+    const byIndex = async (node: number): Promise<unknown> => node !== 0 && hook(this.kernel.nodes.all[node] as string);
+    nodeHooks.add(byIndex);
+    return this.untilEnd(() => void nodeHooks.delete(byIndex));
+  }
+
   /** Calls `listener` when the owner ends, or immediately if it has ended. */
   onEnd(listener: () => void): Cancel {
     if (this.ended) listener();

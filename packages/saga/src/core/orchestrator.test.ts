@@ -3,9 +3,10 @@ import { pack, unpack } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import { applyOnce, type Barrier, compensateOnce, pruneBarrier } from './barrier.ts';
 import { orchestrator } from './orchestrator.ts';
-import { type RetryPolicy, retryDelay, type SagaPlan } from './plan.ts';
+import type { SagaPlan } from './plan.ts';
 import { newRecord } from './record.ts';
 import { decodeWrite, encodeWrite } from './record-format.ts';
+import { type RetryPolicy, retryDelay } from './retry.ts';
 import type { Orchestrator } from './shape.ts';
 
 const policy: RetryPolicy = { timeout: Infinity, attempts: 1, backoff: { min: 10, max: 50, factor: 2, jitter: 0.5 } };
@@ -79,10 +80,18 @@ describe('a stored saga', () => {
     for (const one of [write, { id: 'a', saga: null }]) expect(decodeWrite(encodeWrite(one))).toEqual(one);
   });
 
+  it('has format 2 if its keys have a prefix, which release 0.1 would drop', () => {
+    const progress = { retryAt: 5, spent: 6, crashes: 1, isAlone: true };
+    const saga = newRecord('a', data, plan, 0, 'Order/');
+    const prefixed = { id: 'a', saga: { ...saga, steps: saga.steps.map((step) => ({ ...step, progress })) } };
+    expect(unpack(encodeWrite(prefixed))[0]).toBe(2);
+    expect(decodeWrite(encodeWrite(prefixed))).toEqual(prefixed);
+  });
+
   it('is rejected if it is truncated, has a later format or has an invalid field', () => {
     const bytes = encodeWrite(write);
     const truncated = Array.from(bytes, (_, length) => bytes.subarray(0, length));
-    for (const bad of [...truncated, pack([2, 'a']), pack([1, 'a', 1, 0, data, [['pay']], null, 0, 0])])
+    for (const bad of [...truncated, pack([3, 'a']), pack([1, 'a', 1, 0, data, [['pay']], null, 0, 0])])
       expect(() => decodeWrite(bad)).toThrow(expect.objectContaining({ code: 'TROUPE_SAGA_RECORD_MALFORMED' }));
   });
 });

@@ -7,27 +7,23 @@
  *
  * The host must give the core exclusive use of the log, and fail the writes of an earlier orchestrator.
  */
-import { assertOption, type Core, type Effects, type RequestId, type Ticks, unreachable } from '@troupe/protocol';
+import { assertOption, type Core, type Event, type RequestId, unreachable } from '@troupe/protocol';
+import { invokeDue, onOutcome, onShutdown, onTimeout } from './attempts.ts';
 import type { SagaErrorCode } from './errors.ts';
-import { JITTER_STEPS, type RetryPolicy, retryDelay, type SagaPlan } from './plan.ts';
-import { isFinished, newRecord, planFor, type SagaRecord, type StepRecord } from './record.ts';
+import type { SagaPlan } from './plan.ts';
+import { isFinished, mustMatchPlan, newRecord, type SagaRecord, type StepRecord } from './record.ts';
+import { onStart, runFirstSuspects, runOtherSuspects, SUSPECT_TIMER } from './recovery.ts';
+import { RECOVERY_TIMING } from './retry.ts';
 import { SAGA_RULES, type SagaRules } from './rules.ts';
-import type { Activity, Orchestrator, OrchestratorState, Phase, SagaEvent, SagaRequest, SagaRun } from './shape.ts';
-import { type AttemptOutcome, advance, afterAction, afterCompensation, changeSteps } from './transitions.ts';
-
-/** Everything that the handling of one event needs. */
-interface Turn {
-  readonly rules: SagaRules;
-  readonly state: OrchestratorState;
-  readonly out: Effects<Orchestrator>;
-  readonly now: number;
-}
+import type { Orchestrator, OrchestratorState, PendingWrite, SagaReply, SagaRequest, SagaRun } from './shape.ts';
+import { afterCancel, changeSteps } from './transitions.ts';
+import { activityOf, endActivity, type Turn, write } from './turn.ts';
 
 const NO_STEPS: readonly number[] = [];
 
 /**
- * Creates the orchestrator core. Its `init` throws TROUPE_SAGA_DEFINITION_CHANGED if an unfinished saga does not match
- * its plan.
+ * Creates the orchestrator core. Its `init` throws TROUPE_SAGA_DEFINITION_CHANGED if the version of an unfinished saga
+ * now has other steps. A saga whose version has no plan is set aside: it stays in the log unchanged.
  *
  * @param rules Replaced only by tests that inject bugs.
  */
@@ -43,26 +39,32 @@ export function orchestrator(rules: SagaRules = SAGA_RULES): Core<Orchestrator> 
     step(state, event, out) {
       if (state.isHalted) return out.ignore('an event after a failed write');
       const turn = { rules, state, out, now: event.now };
-      switch (event.kind) {
-        case 'start':
-          return onStart(turn);
-        case 'request':
-          return onRequest(turn, event.id, event.request);
-        case 'persisted':
-          return onPersisted(turn, event.token);
-        case 'persist-failed':
-          // The record may or may not be in the log, so the state in memory can no longer be trusted.
-          state.isHalted = true;
-          return;
-        case 'replied':
-          return onOutcome(turn, event.token, event.reply);
-        case 'timeout':
-          return onTimeout(turn, event.timer);
-        default:
-          return unreachable(event);
-      }
+      dispatch(turn, event);
+      if (state.onProbation.length > 0 && !state.isHalted) runOtherSuspects(turn);
     },
   };
+}
+
+function dispatch(turn: Turn, event: Event<Orchestrator>): void {
+  switch (event.kind) {
+    case 'start':
+      return onStart(turn);
+    case 'request':
+      if (event.request.kind === 'shutdown') return onShutdown(turn, event.request.phase);
+      return onRequest(turn, event.id, event.request);
+    case 'persisted':
+      return onPersisted(turn, event.token);
+    case 'persist-failed':
+      // The record may or may not be in the log, so the state in memory can no longer be trusted.
+      turn.state.isHalted = true;
+      return;
+    case 'replied':
+      return onOutcome(turn, event.token, event.reply);
+    case 'timeout':
+      return event.timer === SUSPECT_TIMER ? runFirstSuspects(turn) : onTimeout(turn, event.timer);
+    default:
+      return unreachable(event);
+  }
 }
 
 function init(options: Orchestrator['Options'], durable: Orchestrator['Durable'] | undefined): OrchestratorState {
@@ -70,24 +72,32 @@ function init(options: Orchestrator['Options'], durable: Orchestrator['Durable']
   assertOption(options.finishedMax >= 1, 'finishedMax to be at least 1', options.finishedMax);
   const runs = new Map<string, SagaRun>();
   const finished = new Set<string>();
-  for (const saga of [...(durable?.values() ?? [])].sort((a, b) => a.updatedAt - b.updatedAt)) {
+  const setAside = new Set<string>();
+  const sagas = [...(durable?.values() ?? [])].sort((a, b) => a.updatedAt - b.updatedAt);
+  for (const saga of sagas) {
+    const plan = options.plans.find(({ version }) => version === saga.version);
     if (isFinished(saga.status)) finished.add(saga.id);
-    else planFor(saga, options.plans);
-    const resumed = saga.steps.flatMap(({ status }, index) => (status === 'running' ? [index] : []));
+    else if (plan === undefined) setAside.add(saga.id);
+    else mustMatchPlan(saga, plan);
+    const resumed = saga.steps.flatMap(({ status }, at) => (status === 'running' || status === 'parked' ? [at] : []));
     runs.set(saga.id, { latest: saga, stored: saga, write: -1, tickets: [], resumed });
   }
-  return { options, runs, finished, activities: new Map(), writes: new Map(), nextTicket: 0, isHalted: false };
-}
-
-function onStart(turn: Turn): void {
-  for (const run of turn.state.runs.values()) {
-    const { id, status } = run.latest;
-    if (status !== 'running' && status !== 'compensating') continue;
-    turn.out.indicate({ kind: 'resumed', id, at: turn.now });
-    // Parallel actions may have been in flight when the compensation began. They must now be marked as failed.
-    if (status === 'compensating' && run.resumed.length > 0) write(turn, run, run.latest, [], null);
-    else invokeDue(turn, run);
-  }
+  return {
+    options,
+    timing: options.timing ?? RECOVERY_TIMING,
+    // A log never becomes empty again, so its first saga fixes the prefix.
+    keyPrefix: (sagas[0] ?? options).keyPrefix ?? '',
+    runs,
+    finished,
+    setAside,
+    activities: new Map(),
+    onProbation: [],
+    writes: new Map(),
+    nextTicket: 0,
+    shutdown: null,
+    shutdownAt: 0,
+    isHalted: false,
+  };
 }
 
 function onRequest(turn: Turn, request: RequestId | null, body: SagaRequest): void {
@@ -97,21 +107,57 @@ function onRequest(turn: Turn, request: RequestId | null, body: SagaRequest): vo
   if (body.kind === 'start') {
     if (run?.stored !== undefined) return out.reply(request, { kind: 'stored' });
     if (run !== undefined) return void (request !== null && state.writes.get(run.write)?.requests.push(request));
-    if (state.runs.size - state.finished.size >= state.options.unfinishedMax) return reject('TROUPE_SAGA_OVERLOADED');
-    const latest = newRecord(body.id, body.data, state.options.plans[0] as SagaPlan, now);
+    if (body.firstSentAt !== undefined && mayHaveForgotten(state, body.firstSentAt))
+      return reject('TROUPE_SAGA_OUTCOME_UNKNOWN');
+    const unfinished = state.runs.size - state.finished.size - state.setAside.size;
+    if (unfinished >= state.options.unfinishedMax) return reject('TROUPE_SAGA_OVERLOADED');
+    const latest = newRecord(body.id, body.data, state.options.plans[0] as SagaPlan, now, state.keyPrefix);
     const started: SagaRun = { latest, stored: undefined, write: -1, tickets: [], resumed: NO_STEPS };
     state.runs.set(body.id, started);
     return write(turn, started, latest, [{ kind: 'started', id: body.id, at: now }], request);
   }
   if (run === undefined) return reject('TROUPE_SAGA_NOT_FOUND');
+  if (state.setAside.has(body.id)) return reject('TROUPE_SAGA_DEFINITION_CHANGED');
+  if (body.kind === 'cancel') return onCancel(turn, request, run);
   const { latest } = run;
   const isNamed = ({ name }: StepRecord): boolean => body.step === null || name === body.step;
   if (!latest.steps.some(isNamed)) return reject('TROUPE_SAGA_UNKNOWN_STEP');
   const isTarget = (step: StepRecord): boolean => step.status === 'parked' && isNamed(step);
   if (!latest.steps.some(isTarget)) return reject('TROUPE_SAGA_NOT_PARKED');
-  const change: Partial<StepRecord> =
-    body.kind === 'retry' ? { status: 'compensating', failures: 0 } : { status: 'compensated' };
-  write(turn, run, { ...changeSteps(latest, isTarget, change), status: 'compensating' }, [], request);
+  const isAction = latest.failure === null;
+  let next: SagaRecord;
+  if (body.kind === 'resolve') {
+    const resolved = changeSteps(latest, isTarget, { status: 'compensated' });
+    next = isAction ? afterCancel(resolved) : { ...resolved, status: 'compensating' };
+  } else if (isAction) next = { ...changeSteps(latest, isTarget, { status: 'running' }), status: 'running' };
+  else next = { ...changeSteps(latest, isTarget, { status: 'compensating', failures: 0 }), status: 'compensating' };
+  write(turn, run, next, [], request);
+}
+
+/** Returns whether a saga that finished after this time can have been forgotten. */
+function mayHaveForgotten({ options, finished, runs }: OrchestratorState, time: number): boolean {
+  const [oldest] = finished;
+  return finished.size >= options.finishedMax && (runs.get(oldest as string) as SagaRun).latest.updatedAt >= time;
+}
+
+/** Gives up the actions in flight, as their timeouts would, so that even one that never ends can be cancelled. */
+function onCancel(turn: Turn, request: RequestId | null, run: SagaRun): void {
+  const { state, out } = turn;
+  const { latest } = run;
+  const hasAction = latest.steps.some(({ status }) => status === 'running');
+  if (hasAction || (latest.failure === null && latest.status !== 'completed')) {
+    run.tickets.forEach((token, step) => {
+      if (activityOf(state, run, step)?.kind !== 'action') return;
+      out.request({ kind: 'abort', token: token as number, reason: 'cancel' });
+      endActivity(turn, run, step);
+    });
+    write(turn, run, afterCancel(latest), [], request);
+  } else if (latest === run.stored) out.reply(request, cancelReply(latest));
+  else if (request !== null) ((state.writes.get(run.write) as PendingWrite).cancels ??= []).push(request);
+}
+
+function cancelReply({ status }: SagaRecord): SagaReply {
+  return status === 'completed' ? { kind: 'rejected', code: 'TROUPE_SAGA_COMPLETED' } : { kind: 'stored' };
 }
 
 function onPersisted(turn: Turn, token: number): void {
@@ -123,80 +169,9 @@ function onPersisted(turn: Turn, token: number): void {
   run.stored = written.saga;
   for (const event of written.events) out.indicate(event);
   for (const request of written.requests) out.reply(request, { kind: 'stored' });
+  if (written.cancels !== null) for (const request of written.cancels) out.reply(request, cancelReply(written.saga));
   if (isFinished(run.stored.status)) retire(turn, written.id);
   else invokeDue(turn, run);
-}
-
-function onTimeout(turn: Turn, ticket: number): void {
-  const activity = turn.state.activities.get(ticket);
-  if (activity === undefined) return;
-  const run = turn.state.runs.get(activity.id) as SagaRun;
-  if (activity.kind === 'backoff') {
-    endActivity(turn, run, activity.step);
-    return invokeDue(turn, run);
-  }
-  turn.out.request({ kind: 'abort', token: ticket });
-  const { timeout } = policyOf(turn, run, activity.step, activity.kind);
-  const message = `The ${activity.kind} did not finish within its timeout of ${timeout}.`;
-  onOutcome(turn, ticket, { kind: 'failed', error: { message, code: 'TROUPE_SAGA_STEP_TIMEOUT' } });
-}
-
-function onOutcome(turn: Turn, ticket: number, outcome: AttemptOutcome): void {
-  const { rules, state, out, now } = turn;
-  const activity = state.activities.get(ticket);
-  if (activity === undefined || activity.kind === 'backoff') return out.ignore('the outcome of an abandoned attempt');
-  const { id, step, kind: phase, since } = activity;
-  const run = state.runs.get(id) as SagaRun;
-  endActivity(turn, run, step);
-  const before = run.latest.steps[step] as StepRecord;
-  const policy = policyOf(turn, run, step, phase);
-  const next =
-    phase === 'action'
-      ? afterAction(rules, run.latest, step, outcome, policy, run.resumed.includes(step))
-      : afterCompensation(rules, run.latest, step, outcome, policy);
-  const attempt = before.failures + 1;
-  if (next.steps[step]?.status === before.status) {
-    const delay = retryDelay(policy, attempt, out.choose('jitter', JITTER_STEPS));
-    beginActivity(turn, run, { id, step, kind: 'backoff', since: now }, delay);
-  }
-  const error = outcome.kind === 'succeeded' ? null : outcome.error;
-  const duration = now - since;
-  const ended: SagaEvent = { kind: 'attempt-ended', id, at: now, step: before.name, phase, attempt, duration, error };
-  write(turn, run, next, [ended], null);
-}
-
-/** Advances the saga from `changed`, and writes the result. */
-function write(turn: Turn, run: SagaRun, changed: SagaRecord, events: SagaEvent[], request: RequestId | null): void {
-  const { rules, state, out, now } = turn;
-  const kindAt = (index: number) => state.activities.get(run.tickets[index] ?? -1)?.kind;
-  const saga = { ...advance(rules, changed, (index) => kindAt(index) === 'action'), updatedAt: now };
-  const { id } = saga;
-  // Cancel the retries of actions that were given up.
-  for (let index = 0; index < run.tickets.length; index++)
-    if (run.latest.steps[index]?.status === 'running' && saga.steps[index]?.status !== 'running')
-      endActivity(turn, run, index);
-  if (changed.status !== run.latest.status)
-    events.push({ kind: 'status-changed', id, at: now, status: changed.status });
-  if (saga.status !== changed.status) events.push({ kind: 'status-changed', id, at: now, status: saga.status });
-  run.latest = saga;
-  run.write = state.nextTicket++;
-  state.writes.set(run.write, { id, saga, events, requests: request === null ? [] : [request] });
-  out.persist(run.write, { id, saga });
-}
-
-/** Invokes the steps that are due and idle, unless a write of the saga is in flight. */
-function invokeDue(turn: Turn, run: SagaRun): void {
-  const saga = run.latest;
-  if (saga !== run.stored) return;
-  saga.steps.forEach(({ name, status, failures }, step) => {
-    if ((status !== 'running' && status !== 'compensating') || run.tickets[step] !== undefined) return;
-    const phase = status === 'running' ? 'action' : 'compensation';
-    const { timeout } = policyOf(turn, run, step, phase);
-    const ticket = beginActivity(turn, run, { id: saga.id, step, kind: phase, since: turn.now }, timeout);
-    const attempt = failures + 1;
-    const key = turn.rules.keyOf(saga.id, name, attempt);
-    turn.out.request({ kind: 'invoke', saga, step, phase, key, attempt }, ticket);
-  });
 }
 
 /** Adds a saga to the finished ones, and forgets the oldest of them if there are too many. */
@@ -210,24 +185,4 @@ function retire({ state, out }: Turn, id: string): void {
     out.persist(state.nextTicket++, { id: oldest, saga: null });
     if (finished.size <= state.options.finishedMax) return;
   }
-}
-
-function beginActivity({ state, out }: Turn, run: SagaRun, activity: Activity, limit: number): number {
-  const ticket = state.nextTicket++;
-  state.activities.set(ticket, activity);
-  run.tickets[activity.step] = ticket;
-  if (limit !== Infinity) out.setTimer(ticket, limit as Ticks);
-  return ticket;
-}
-
-function endActivity({ state, out }: Turn, run: SagaRun, step: number): void {
-  const ticket = run.tickets[step];
-  if (ticket === undefined) return;
-  run.tickets[step] = undefined;
-  state.activities.delete(ticket);
-  out.cancelTimer(ticket);
-}
-
-function policyOf({ state }: Turn, { latest }: SagaRun, step: number, phase: Phase): RetryPolicy {
-  return state.options.plans.find(({ version }) => version === latest.version)?.steps[step]?.[phase] as RetryPolicy;
 }

@@ -1,19 +1,23 @@
 /**
  * The stored form of a saga: a standard MessagePack array that starts with the format version.
  *
- *     saga:     [1, id, version, status, data, [step, ...], failure, startedAt, updatedAt]
+ *     saga:     [2, id, version, status, data, [step, ...], failure, startedAt, updatedAt, keyPrefix]
  *     removal:  [1, id]
- *     step:     [name, stage, hasCompensation, status, failures, result, error]
+ *     step:     [name, stage, hasCompensation, status, failures, result, error, progress?]
+ *     progress: [retryAt, spent, crashes, isAlone]
  *
+ * A saga without a key prefix has format 1 and ends at `updatedAt`. Release 0.1 reads it, and ignores the progress.
  * A status is an index into `SAGA_STATUSES` or `STEP_STATUSES`.
  */
 import { isPlainMessagePack } from '@troupe/codec';
 import { TroupeError } from '@troupe/protocol';
 import { Packr } from 'msgpackr';
 import { SAGA_STATUSES, type SagaRecord, STEP_STATUSES, type StepError, type StepRecord } from './record.ts';
+import type { AttemptProgress } from './retry.ts';
 import type { SagaWrite } from './shape.ts';
 
 const FORMAT_VERSION = 1;
+const PREFIXED_FORMAT_VERSION = 2;
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true, copyBuffers: true });
 
@@ -24,17 +28,27 @@ export function encodeWrite({ id, saga }: SagaWrite): Uint8Array {
 }
 
 function fieldsOf(saga: SagaRecord): unknown[] {
-  const { id, version, status, data, failure, startedAt, updatedAt } = saga;
-  const steps = saga.steps.map((step) => [
-    step.name,
-    step.stage,
-    step.hasCompensation,
-    STEP_STATUSES.indexOf(step.status),
-    step.failures,
-    step.result,
-    step.error,
-  ]);
-  return [FORMAT_VERSION, id, version, SAGA_STATUSES.indexOf(status), data, steps, failure, startedAt, updatedAt];
+  const { id, version, data, failure, startedAt, updatedAt, keyPrefix } = saga;
+  const status = SAGA_STATUSES.indexOf(saga.status);
+  const steps = saga.steps.map(stepFieldsOf);
+  return keyPrefix
+    ? [PREFIXED_FORMAT_VERSION, id, version, status, data, steps, failure, startedAt, updatedAt, keyPrefix]
+    : [FORMAT_VERSION, id, version, status, data, steps, failure, startedAt, updatedAt];
+}
+
+function stepFieldsOf({
+  name,
+  stage,
+  hasCompensation,
+  status,
+  failures,
+  result,
+  error,
+  progress,
+}: StepRecord): unknown[] {
+  const fields: unknown[] = [name, stage, hasCompensation, STEP_STATUSES.indexOf(status), failures, result, error];
+  if (progress) fields.push([progress.retryAt, progress.spent, progress.crashes, progress.isAlone]);
+  return fields;
 }
 
 /**
@@ -45,11 +59,14 @@ function fieldsOf(saga: SagaRecord): unknown[] {
 export function decodeWrite(bytes: Uint8Array): SagaWrite {
   const fields = unpackArray(bytes);
   const [format, id, version, status, data, steps, failure, startedAt, updatedAt] = fields;
-  if (format !== FORMAT_VERSION) throw malformedRecord(`its format is ${String(format)}, not ${FORMAT_VERSION}`);
-  if (fields.length === 2 && typeof id === 'string') return { id, saga: null };
-  const saga = { id, version, status: SAGA_STATUSES[status as number], data, failure, startedAt, updatedAt };
+  if (format !== FORMAT_VERSION && format !== PREFIXED_FORMAT_VERSION)
+    throw malformedRecord(`its format is ${String(format)}, not ${FORMAT_VERSION} or ${PREFIXED_FORMAT_VERSION}`);
+  if (format === FORMAT_VERSION && fields.length === 2 && typeof id === 'string') return { id, saga: null };
+  const keyPrefix = format === FORMAT_VERSION ? '' : fields[9];
+  const saga = { id, version, status: SAGA_STATUSES[status as number], data, failure, startedAt, updatedAt, keyPrefix };
   const isValid =
     typeof id === 'string' &&
+    typeof keyPrefix === 'string' &&
     saga.status !== undefined &&
     data instanceof Uint8Array &&
     Array.isArray(steps) &&
@@ -78,7 +95,7 @@ function malformedRecord(reason: string): TroupeError {
 }
 
 function decodeStep(fields: unknown): StepRecord {
-  const [name, stage, hasCompensation, index, failures, result, error] = Array.isArray(fields) ? fields : [];
+  const [name, stage, hasCompensation, index, failures, result, error, progress] = Array.isArray(fields) ? fields : [];
   const status = STEP_STATUSES[index];
   const isValid =
     typeof name === 'string' &&
@@ -88,7 +105,15 @@ function decodeStep(fields: unknown): StepRecord {
     isError(error) &&
     [stage, failures].every(Number.isSafeInteger);
   if (!isValid) throw malformedRecord('a field of a step has the wrong type');
-  return { name, stage, hasCompensation, status, failures, result, error };
+  return { name, stage, hasCompensation, status, failures, result, error, progress: decodeProgress(progress) };
+}
+
+function decodeProgress(fields: unknown): AttemptProgress | null {
+  if (fields === undefined) return null;
+  const [retryAt, spent, crashes, isAlone] = Array.isArray(fields) ? fields : [];
+  if (![retryAt ?? 0, spent, crashes].every(Number.isFinite) || typeof isAlone !== 'boolean')
+    throw malformedRecord('the progress of a step has the wrong type');
+  return { retryAt, spent, crashes, isAlone };
 }
 
 function isError(value: unknown): boolean {

@@ -1,11 +1,12 @@
 /** The stored state of one saga. Records are immutable: every change produces a new record that replaces the old one. */
 import { TroupeError } from '@troupe/protocol';
 import type { SagaPlan } from './plan.ts';
+import type { AttemptProgress } from './retry.ts';
 
 /** The statuses of a saga. Stored records refer to them by index, so the order must not change. */
 export const SAGA_STATUSES = ['running', 'completed', 'compensating', 'compensated', 'failed'] as const;
 
-/** The status of a saga. `failed` means that a compensation is parked until an operator retries or resolves it. */
+/** The status of a saga. `failed` means that a step is parked until an operator retries or resolves it. */
 export type SagaStatus = (typeof SAGA_STATUSES)[number];
 
 /** The statuses of a step. Stored records refer to them by index, so the order must not change. */
@@ -28,6 +29,10 @@ export interface StepError {
   readonly message: string;
   /** The error's `code`, if it had one. */
   readonly code: string | null;
+  /** The error's stack trace, if it had one. */
+  readonly stack?: string;
+  /** The error's `cause`, if it had one. */
+  readonly cause?: StepError;
 }
 
 /** The stored state of one step. */
@@ -42,6 +47,8 @@ export interface StepRecord {
   readonly result: Uint8Array | null;
   /** The latest failure of the action or the compensation. */
   readonly error: StepError | null;
+  /** The progress of the current attempt. Without it, a running or compensating step has just begun an attempt. */
+  readonly progress?: AttemptProgress | null;
 }
 
 /** The stored state of one saga. */
@@ -57,6 +64,8 @@ export interface SagaRecord {
   readonly failure: (StepError & { readonly step: string }) | null;
   readonly startedAt: number;
   readonly updatedAt: number;
+  /** The text before the id in this saga's idempotency keys. */
+  readonly keyPrefix?: string;
 }
 
 /** Returns whether a saga with this status can never change again. A `failed` saga can, when it is retried. */
@@ -64,8 +73,19 @@ export function isFinished(status: SagaStatus): boolean {
   return status === 'completed' || status === 'compensated';
 }
 
+/** Returns whether a step has an attempt in flight, or waits for one. */
+export function isActive({ status }: StepRecord): boolean {
+  return status === 'running' || status === 'compensating';
+}
+
 /** Returns the record of a saga in which no step has started. */
-export function newRecord(id: string, data: Uint8Array, { version, steps }: SagaPlan, now: number): SagaRecord {
+export function newRecord(
+  id: string,
+  data: Uint8Array,
+  { version, steps }: SagaPlan,
+  now: number,
+  keyPrefix = '',
+): SagaRecord {
   return {
     id,
     version,
@@ -79,28 +99,28 @@ export function newRecord(id: string, data: Uint8Array, { version, steps }: Saga
       failures: 0,
       result: null,
       error: null,
+      progress: null,
     })),
     failure: null,
     startedAt: now,
     updatedAt: now,
+    keyPrefix,
   };
 }
 
 /**
- * Returns the plan that an unfinished saga continues with. Timeouts and retry policies may have changed.
+ * Checks that an unfinished saga can continue with the plan of its version. Timeouts and retry policies may have changed.
  *
- * @throws TROUPE_SAGA_DEFINITION_CHANGED if its version is missing, or has other steps or another order.
+ * @throws TROUPE_SAGA_DEFINITION_CHANGED if the plan has other steps or another order.
  */
-export function planFor({ id, version, steps }: SagaRecord, plans: readonly SagaPlan[]): SagaPlan {
-  const plan = plans.find((candidate) => candidate.version === version);
+export function mustMatchPlan({ id, version, steps }: SagaRecord, plan: SagaPlan): void {
   const stored = outline(steps);
-  const defined = plan && outline(plan.steps.map((step) => ({ ...step, hasCompensation: step.compensation !== null })));
-  if (plan !== undefined && stored === defined) return plan;
-  const problem = defined === undefined ? 'that version is not defined' : `that version now has the steps ${defined}`;
+  const defined = outline(plan.steps.map((step) => ({ ...step, hasCompensation: step.compensation !== null })));
+  if (stored === defined) return;
   throw new TroupeError(
     'TROUPE_SAGA_DEFINITION_CHANGED',
-    `Cannot resume the saga '${id}': it started with version ${version} and the steps ${stored}, but ${problem}. Give the new steps a new version, and keep the old ones in 'previous'.`,
-    { data: { id, version, stored, defined: defined ?? null } },
+    `Cannot resume the saga '${id}': it started with version ${version} and the steps ${stored}, but that version now has the steps ${defined}. Give the new steps a new version, and keep the old ones in 'previous'.`,
+    { data: { id, version, stored, defined } },
   );
 }
 

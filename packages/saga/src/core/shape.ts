@@ -3,6 +3,7 @@ import type { RequestId, Shape } from '@troupe/protocol';
 import type { SagaErrorCode } from './errors.ts';
 import type { SagaPlan } from './plan.ts';
 import type { SagaRecord, SagaStatus, StepError } from './record.ts';
+import type { RecoveryTiming } from './retry.ts';
 import type { AttemptOutcome } from './transitions.ts';
 
 /** The options of the orchestrator core. */
@@ -13,14 +14,32 @@ export interface OrchestratorOptions {
   readonly unfinishedMax: number;
   /** How many completed and compensated sagas are kept. The oldest are forgotten. */
   readonly finishedMax: number;
+  /** The text before the id in idempotency keys. A log that holds sagas keeps their prefix instead. @default '' */
+  readonly keyPrefix?: string;
+  /** @default the times for ticks of one millisecond */
+  readonly timing?: RecoveryTiming;
 }
 
 /** A request to the orchestrator. */
 export type SagaRequest =
-  /** Starts a saga, unless one with this id exists. */
-  | { readonly kind: 'start'; readonly id: string; readonly data: Uint8Array }
-  /** Retries a parked compensation, or records that an operator has done it. A `step` of `null` means all of them. */
+  /**
+   * Starts a saga, unless one with this id exists. A request that may have arrived before has `firstSentAt`, and is
+   * rejected if its saga may have finished and been forgotten since then.
+   */
+  | { readonly kind: 'start'; readonly id: string; readonly data: Uint8Array; readonly firstSentAt?: number }
+  /** Gives up the actions of a saga that has not completed, and compensates. */
+  | { readonly kind: 'cancel'; readonly id: string }
+  /** Retries a parked step, or records that an operator has undone it. A `step` of `null` means all of them. */
   | { readonly kind: 'retry' | 'resolve'; readonly id: string; readonly step: string | null };
+
+/**
+ * Reports the phase of a graceful stop, and has no reply. From `draining` on, errors and timeouts interrupt an attempt
+ * without using it up. From `stopping` on, rejections do too. `stopped` interrupts all attempts, and begins no more.
+ */
+export interface ShutdownRequest {
+  readonly kind: 'shutdown';
+  readonly phase: 'draining' | 'stopping' | 'stopped';
+}
 
 /** The reply to a request. `stored` is sent once the change is durable. */
 export type SagaReply = { readonly kind: 'stored' } | { readonly kind: 'rejected'; readonly code: SagaErrorCode };
@@ -58,18 +77,29 @@ export interface Invocation {
   readonly attempt: number;
 }
 
+/** Asks the host to abort the invocation with this token. Its outcome will be ignored. */
+export type Abort = { readonly kind: 'abort'; readonly token: number } & (
+  | { readonly reason: 'timeout' | 'cancel' }
+  /** The saga with this id makes no more progress under this orchestrator. */
+  | { readonly reason: 'shutdown'; readonly id: string }
+);
+
 /** Replaces the record of a saga, or removes it if `saga` is `null`. */
 export interface SagaWrite {
   readonly id: string;
   readonly saga: SagaRecord | null;
 }
 
-/** An attempt in flight, or the delay before the next one. Its ticket names both its timer and its invocation. */
+/** An attempt in flight, or the wait for the next one. Its ticket names both its timer and its invocation. */
 export interface Activity {
   readonly id: string;
   readonly step: number;
-  readonly kind: Phase | 'backoff';
+  readonly kind: Phase | 'backoff' | 'suspect';
   readonly since: number;
+  /** How much of its timeout the attempt had used before `since`. */
+  readonly spent: number;
+  /** Whether its timer is the timeout. Earlier timers store the attempt's progress. */
+  isLastTimer: boolean;
 }
 
 /** A saga in the orchestrator's memory. */
@@ -82,7 +112,7 @@ export interface SagaRun {
   write: number;
   /** The ticket of each step's activity. */
   readonly tickets: (number | undefined)[];
-  /** The steps that were running when this orchestrator took over. */
+  /** The steps that were running or parked when this orchestrator took over. */
   readonly resumed: readonly number[];
 }
 
@@ -90,17 +120,29 @@ export interface SagaRun {
 export interface PendingWrite extends SagaWrite {
   readonly events: readonly SagaEvent[];
   readonly requests: RequestId[];
+  /** The cancellations whose reply depends on this record. */
+  cancels: RequestId[] | null;
 }
 
 /** The state of the orchestrator core. */
 export interface OrchestratorState {
   readonly options: OrchestratorOptions;
+  readonly timing: RecoveryTiming;
+  /** The prefix of the idempotency keys of new sagas. */
+  readonly keyPrefix: string;
   readonly runs: Map<string, SagaRun>;
   /** The ids of the finished sagas in `runs`, oldest first. */
   readonly finished: Set<string>;
+  /** The ids of the unfinished sagas whose version has no plan. */
+  readonly setAside: Set<string>;
   readonly activities: Map<number, Activity>;
+  /** The suspects that run first after repeated crashes. */
+  onProbation: Activity[];
   readonly writes: Map<number, PendingWrite>;
   nextTicket: number;
+  shutdown: ShutdownRequest['phase'] | null;
+  /** When the shutdown began. */
+  shutdownAt: number;
   /** Set when a write has failed. The host must load the log into a new orchestrator. */
   isHalted: boolean;
 }
@@ -113,10 +155,9 @@ export type Orchestrator = Shape<{
   Timer: number;
   Token: number;
   Record: SagaWrite;
-  Request: SagaRequest;
+  Request: SagaRequest | ShutdownRequest;
   Reply: SagaReply;
   Indication: SagaEvent;
-  /** `abort` names the token of an invocation that has timed out. */
-  LowerRequest: Invocation | { readonly kind: 'abort'; readonly token: number };
+  LowerRequest: Invocation | Abort;
   LowerReply: AttemptOutcome;
 }>;

@@ -1,12 +1,15 @@
 /** The state transitions of one saga, as functions from a record to the next record. */
-import type { RetryPolicy } from './plan.ts';
 import type { SagaRecord, StepError, StepRecord, StepStatus } from './record.ts';
+import type { RetryPolicy } from './retry.ts';
 import type { SagaRules } from './rules.ts';
 
-/** How an attempt ended. After `rejected`, the attempt had no effect. After `failed`, it may have had one. */
+/**
+ * How an attempt ended. After `rejected`, the attempt had no effect. After `failed`, it may have had one. `unstorable`
+ * means that an action succeeded, but its result cannot be stored.
+ */
 export type AttemptOutcome =
   | { readonly kind: 'succeeded'; readonly result: Uint8Array | null }
-  | { readonly kind: 'rejected' | 'failed'; readonly error: StepError };
+  | { readonly kind: 'rejected' | 'failed' | 'unstorable'; readonly error: StepError };
 
 export function withStep(saga: SagaRecord, index: number, change: Partial<StepRecord>): SagaRecord {
   return { ...saga, steps: saga.steps.with(index, { ...(saga.steps[index] as StepRecord), ...change }) };
@@ -22,14 +25,29 @@ export function afterAction(
   isResumed: boolean,
 ): SagaRecord {
   if (outcome.kind === 'succeeded')
-    return withStep(saga, index, { status: 'completed', result: outcome.result, error: null });
+    return withStep(saga, index, { status: 'completed', result: outcome.result, error: null, progress: null });
   const step = saga.steps[index] as StepRecord;
   const { kind, error } = outcome;
+  // A step that is never given up must not undo its saga.
+  if (kind === 'unstorable' && attempts === Infinity)
+    return withStep(saga, index, { status: 'completed', error, progress: null });
   const failures = step.failures + 1;
-  if (kind === 'failed' && failures < attempts) return withStep(saga, index, { failures, error });
+  if (kind === 'failed' && failures < attempts) return withStep(saga, index, { failures, error, progress: null });
   const status = kind === 'rejected' && rules.provesNoEffect(step, isResumed) ? 'rejected' : 'failed';
-  const failure = saga.failure ?? { step: step.name, ...error };
-  return { ...withStep(saga, index, { status, failures, error }), status: 'compensating', failure };
+  return turnBack(withStep(saga, index, { status, failures, error, progress: null }), { step: step.name, ...error });
+}
+
+/** Begins the compensation of a saga that an operator or a caller has cancelled. */
+export function afterCancel(saga: SagaRecord): SagaRecord {
+  const { name } = saga.steps.find(({ status }) => status !== 'completed') as StepRecord;
+  return turnBack(saga, { step: name, message: 'The saga was cancelled.', code: 'TROUPE_SAGA_CANCELLED' });
+}
+
+/** Begins the compensation, unless it has begun. Steps that are parked until then are actions, which may have had an effect. */
+function turnBack(saga: SagaRecord, failure: SagaRecord['failure']): SagaRecord {
+  if (saga.failure !== null) return saga;
+  const stopped = changeSteps(saga, ({ status }) => status === 'parked', { status: 'failed' });
+  return { ...stopped, status: 'compensating', failure };
 }
 
 /** Applies the outcome of an attempt of a compensation. The step stays `compensating` if it will be retried. */
@@ -40,10 +58,10 @@ export function afterCompensation(
   outcome: AttemptOutcome,
   { attempts }: RetryPolicy,
 ): SagaRecord {
-  if (outcome.kind === 'succeeded') return withStep(saga, index, { status: 'compensated' });
+  if (outcome.kind === 'succeeded') return withStep(saga, index, { status: 'compensated', progress: null });
   const failures = (saga.steps[index] as StepRecord).failures + 1;
   const status = outcome.kind === 'failed' && failures < attempts ? 'compensating' : rules.afterLastCompensation();
-  return withStep(saga, index, { status, failures, error: outcome.error });
+  return withStep(saga, index, { status, failures, error: outcome.error, progress: null });
 }
 
 /**
@@ -54,6 +72,7 @@ export function afterCompensation(
 export function advance(rules: SagaRules, saga: SagaRecord, isInFlight: (index: number) => boolean): SagaRecord {
   if (saga.status === 'running') {
     if (has(saga, 'running')) return saga;
+    if (has(saga, 'parked')) return { ...saga, status: 'failed' };
     const next = saga.steps.find(({ status }) => status === 'pending');
     if (next === undefined) return { ...saga, status: 'completed' };
     return changeSteps(saga, (step) => step.stage === next.stage, { status: 'running' });
@@ -62,6 +81,7 @@ export function advance(rules: SagaRules, saga: SagaRecord, isInFlight: (index: 
   // A parallel action that is in flight may finish its attempt. One that waits for a retry gets none.
   const stopped = changeSteps(saga, (step, index) => step.status === 'running' && !isInFlight(index), {
     status: 'failed',
+    progress: null,
   });
   if (has(stopped, 'running') || has(stopped, 'compensating')) return stopped;
   // Earlier stages wait for a parked compensation, because they may only be undone after it.

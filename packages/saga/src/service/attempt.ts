@@ -7,6 +7,9 @@ import { resultsOf } from './view.ts';
 
 /** Longer error messages are cut before they are stored. */
 const MESSAGE_LENGTH_MAX = 1_000;
+const STACK_LENGTH_MAX = 3_000;
+/** How many causes of an error are stored. */
+const CAUSES_MAX = 3;
 
 /** The parts of a step's context that all attempts of one orchestrator share. */
 export interface Surroundings {
@@ -35,6 +38,7 @@ async function run(
   { epoch, env, ctx }: Surroundings,
   controller: AbortController,
 ): Promise<AttemptOutcome> {
+  let result: unknown;
   try {
     const context: CompensationContext<unknown, unknown, unknown, unknown> = {
       id: saga.id,
@@ -55,19 +59,30 @@ async function run(
       await functions.compensate?.(context);
       return { kind: 'succeeded', result: null };
     }
-    const result = await functions.action(context);
-    return { kind: 'succeeded', result: result === undefined ? null : encodeValue(`the result of '${name}'`, result) };
+    result = await functions.action(context);
   } catch (thrown) {
     const error = describe(thrown);
     return { kind: error.code === 'TROUPE_SAGA_STEP_REJECTED' ? 'rejected' : 'failed', error };
   }
+  try {
+    return { kind: 'succeeded', result: result === undefined ? null : encodeValue(`the result of '${name}'`, result) };
+  } catch (thrown) {
+    const message = 'An action succeeded, but its result cannot be stored. Return a sendable value, or nothing.';
+    ctx.log.error({ err: thrown, saga: saga.id, step: name }, message);
+    return { kind: 'unstorable', error: describe(thrown) };
+  }
 }
 
-function describe(thrown: unknown): StepError {
-  const clean = (text: string): string => text.slice(0, MESSAGE_LENGTH_MAX).toWellFormed();
+function describe(thrown: unknown, causes = CAUSES_MAX): StepError {
+  const clean = (text: string, length = MESSAGE_LENGTH_MAX): string => text.slice(0, length).toWellFormed();
   try {
-    const { message = thrown, code } = Object(thrown) as { message?: unknown; code?: unknown };
-    return { message: clean(String(message)), code: typeof code === 'string' ? clean(code) : null };
+    const { message = thrown, code, stack, cause } = Object(thrown) as Record<string, unknown>;
+    return {
+      message: clean(String(message)),
+      code: typeof code === 'string' ? clean(code) : null,
+      ...(typeof stack === 'string' && { stack: clean(stack, STACK_LENGTH_MAX) }),
+      ...(cause !== undefined && causes > 0 && { cause: describe(cause, causes - 1) }),
+    };
   } catch {
     return { message: 'The step threw a value that cannot be converted to a string.', code: null };
   }

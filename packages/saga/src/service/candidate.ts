@@ -6,15 +6,20 @@ import type { Context } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { type ClientHost, clientHost, type ShutdownPhase } from '@troupe/service-kit';
 import { SAGA_ERRORS } from '../index.ts';
+import { delayOfActive } from './blocked-peers.ts';
+import type { OrchestratorRef } from './connection.ts';
 import { DiskLog } from './disk-log.ts';
 import { NO_LOG, type SagaLog } from './log.ts';
 import { ReplicatedLog, type ReplicatedLogOptions } from './replicated-log.ts';
 import { type Call, type Respond, Server } from './server.ts';
 import type { Version } from './session.ts';
+import { UnwrittenOutcomes } from './unwritten.ts';
 
 /** Open calls are answered with `pending` this often, which shows callers that the orchestrator is alive. */
 export const PENDING_MILLISECONDS = 2_000;
 const RETRY_MILLISECONDS = { min: 50, max: 5_000 };
+/** A step may block its thread for its timeout without causing a takeover, but for no longer than this. */
+const BLOCK_MILLISECONDS_MAX = 60_000;
 
 /** The argument of an orchestrator actor. */
 export interface CandidateSetup {
@@ -22,6 +27,8 @@ export interface CandidateSetup {
   /** The name of this orchestrator, and those of all orchestrators of the log. */
   readonly member: string;
   readonly members: readonly string[];
+  /** The receptionist key of all orchestrators of the log. A system snapshot of release 0.1 has none. */
+  readonly offer?: string;
   readonly log: 'memory' | { readonly directory: string } | ReplicatedLogOptions;
   readonly env: unknown;
   readonly unfinishedMax: number;
@@ -55,7 +62,11 @@ export class Candidate {
   readonly #host: ClientHost;
   readonly #setup: CandidateSetup;
   readonly #versions: readonly Version[];
+  readonly #keyPrefix: string;
+  readonly #blockMax: number;
   readonly #log: SagaLog;
+  readonly #unwritten = new UnwrittenOutcomes();
+  #peers: readonly OrchestratorRef[] = [];
   readonly #ended: Promise<void>;
   #server: Server | undefined;
   #error: unknown;
@@ -64,19 +75,26 @@ export class Candidate {
   #isStopping = false;
   #wake: (() => void) | undefined;
 
-  constructor(ctx: Context, setup: CandidateSetup, versions: readonly Version[]) {
-    const { log, name } = setup;
+  constructor(ctx: Context, setup: CandidateSetup, definition: string, versions: readonly Version[]) {
+    const { log, name, offer } = setup;
     this.#ctx = ctx;
     this.#host = clientHost(ctx);
     this.#host.sharesHandles = true;
     this.#setup = setup;
     this.#versions = versions;
+    this.#keyPrefix = keyPrefixOf(definition, name);
+    const timeouts = versions.flatMap(({ steps }) => steps.map(({ action }) => action.timeout));
+    this.#blockMax = Math.min(BLOCK_MILLISECONDS_MAX, Math.max(...timeouts));
     this.#log =
       log === 'memory'
         ? NO_LOG
         : 'directory' in log
           ? new DiskLog(this.#host, log.directory, name)
           : new ReplicatedLog(ctx, log);
+    if (offer !== undefined && this.#log instanceof ReplicatedLog)
+      this.#host.watch(offer, (refs) => {
+        this.#peers = refs as readonly OrchestratorRef[];
+      });
     const { promise, resolve } = Promise.withResolvers<unknown>();
     this.firstClaim = promise;
     this.#ended = this.#host.detached(() => this.#run(resolve));
@@ -88,6 +106,7 @@ export class Candidate {
     if (call.kind === 'status') respond({ kind: 'done', value: this.#status() });
     else if (call.kind === 'shutdown') {
       if (this.#shutdown !== 'stopping') this.#shutdown = call.phase;
+      this.#server?.session.notify(call.phase);
       respond({ kind: 'done', value: null });
     } else if (this.#server === undefined) respond({ kind: 'inactive', error: this.#error, mayHaveArrived: false });
     else this.#server.serve(call, respond);
@@ -119,10 +138,10 @@ export class Candidate {
         if (claim === undefined) delay = this.#log.renewEvery ?? delay;
         else if (!this.#isStopping) {
           const { env, unfinishedMax, finishedMax } = this.#setup;
-          const options = { plans: this.#versions, unfinishedMax, finishedMax };
+          const options = { plans: this.#versions, unfinishedMax, finishedMax, keyPrefix: this.#keyPrefix };
           const surroundings = { epoch: claim.epoch, env, ctx: this.#ctx };
-          const shutdown = (): ShutdownPhase | undefined => this.#shutdown;
-          const server = new Server({ host: this.#host, log: this.#log, claim, options, surroundings, shutdown });
+          const shared = { host: this.#host, log: this.#log, unwritten: this.#unwritten, blockMax: this.#blockMax };
+          const server = new Server({ ...shared, claim, options, surroundings });
           onClaim(undefined);
           delay = RETRY_MILLISECONDS.min;
           await this.#lead(server);
@@ -140,7 +159,17 @@ export class Candidate {
       // If this fails, the lease expires instead.
       await this.#log.release().catch(() => {});
       if (!this.#isStopping) await this.#sleep(delay);
+      while (!this.#isStopping && (await this.#wasActiveBlocked())) await this.#sleep(4 * (this.#log.renewEvery ?? 0));
     }
+  }
+
+  /** Waits while the active orchestrator is blocked. It then needs time to renew its lease. */
+  #wasActiveBlocked(): Promise<boolean> {
+    const { renewEvery = Infinity } = this.#log;
+    return new Promise((resolve) => {
+      this.#wake = () => resolve(false);
+      void delayOfActive(this.#host, this.#peers, this.#blockMax).then((delay) => resolve(delay > renewEvery));
+    });
   }
 
   async #lead(server: Server): Promise<void> {
@@ -151,7 +180,7 @@ export class Candidate {
     let cancel = this.#host.after(PENDING_MILLISECONDS, tick);
     this.#server = server;
     try {
-      await server.session.run();
+      await server.session.run(this.#shutdown);
     } finally {
       cancel();
       this.#server = undefined;
@@ -165,4 +194,10 @@ export class Candidate {
       this.#host.after(delay, resolve);
     });
   }
+}
+
+/** Returns `Definition/`, or `Definition:name/` for a service with a name of its own. */
+function keyPrefixOf(definition: string, name: string): string {
+  const parts = name === definition ? [definition] : [definition, name];
+  return `${parts.map((part) => encodeURIComponent(part.toWellFormed())).join(':')}/`;
 }

@@ -28,7 +28,7 @@ export function orchestratorsKey({ process = '' }: ClientHost, name: string, isC
 }
 
 /** The calls that change the log. */
-const WRITES: readonly Call['kind'][] = ['start', 'run', 'retry', 'resolve'];
+const WRITES: readonly Call['kind'][] = ['start', 'run', 'cancel', 'retry', 'resolve'];
 
 export class Connection {
   readonly #lifetime: Lifetime;
@@ -75,6 +75,7 @@ export class Connection {
     const host = this.#host;
     const data = { name: this.#lifetime.name, id: 'id' in call ? call.id : null };
     let activeAt = host.now();
+    const [since, wall] = [activeAt, host.wall()];
     const deadline = activeAt + timeout;
     let tried: OrchestratorRef[] = [];
     let pause = PAUSE_MILLISECONDS.min;
@@ -98,7 +99,9 @@ export class Connection {
       } catch (error) {
         throw mayHaveEffect ? giveUp(call, data, signal, error, true) : error;
       }
-      const answer = await this.#ask(ref, call, Math.max(1, Math.min(left, ASK_TIMEOUT)), signal);
+      const sent =
+        mayHaveArrived && 'data' in call ? { ...call, firstSent: { at: wall, age: host.now() - since } } : call;
+      const answer = await this.#ask(ref, sent, Math.max(1, Math.min(left, ASK_TIMEOUT)), signal);
       if (answer.kind === 'inactive') {
         // An ask that the caller's own deadline cut short says nothing about the orchestrator.
         if (host.now() < deadline - 1) cause = answer.error ?? cause;

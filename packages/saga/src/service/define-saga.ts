@@ -75,7 +75,7 @@ export function defineSaga<Data, Env, Results, Earlier>(
   const versions = [versionOf(version, steps), ...earlier];
   const candidateOf = (setup: CandidateSetup, ctx: Context): Candidate => {
     let candidate = candidates.get(ctx);
-    if (candidate === undefined) candidates.set(ctx, (candidate = new Candidate(ctx, setup, versions)));
+    if (candidate === undefined) candidates.set(ctx, (candidate = new Candidate(ctx, setup, name, versions)));
     return candidate;
   };
   const actor = defineActor(meta, name, {

@@ -30,7 +30,7 @@ export const sagaError: ErrorFactory<keyof typeof SAGA_SERVICE_ERRORS | SagaErro
  * ```
  */
 export class StepRejection extends TroupeError {
-  constructor(message: string) {
-    super('TROUPE_SAGA_STEP_REJECTED', message);
+  constructor(message: string, options?: { readonly cause?: unknown }) {
+    super('TROUPE_SAGA_STEP_REJECTED', message, options?.cause === undefined ? undefined : { cause: options.cause });
   }
 }

@@ -30,7 +30,7 @@ export interface RunOptions extends RequestOptions {
 
 /** The options of `list`. */
 export interface ListOptions extends RequestOptions {
-  /** Lists only the sagas with this status. Those with a parked compensation are `failed`. */
+  /** Lists only the sagas with this status. Those with a parked step are `failed`. */
   readonly status?: SagaStatus;
   /**
    * The maximum number of sagas.
@@ -60,7 +60,8 @@ export class SagaHandle<Data, Results> extends ServiceHandle<ReadonlyMap<string,
    * Starts a saga and resolves when it is `completed`, `compensated` or `failed`. A failed step does not make it reject.
    * It has no timeout by default.
    *
-   * @throws (rejects) TROUPE_SAGA_ID_CONFLICT, TROUPE_SAGA_OVERLOADED, TROUPE_SAGA_TOO_LARGE, TROUPE_VALUE_REFUSED
+   * @throws (rejects) TROUPE_SAGA_ID_CONFLICT, TROUPE_SAGA_OVERLOADED, TROUPE_SAGA_TOO_LARGE, TROUPE_VALUE_REFUSED,
+   * TROUPE_SAGA_OUTCOME_UNKNOWN, TROUPE_SAGA_DEFINITION_CHANGED
    * @example
    * ```ts
    * const outcome = await orders.run({ sku: 'tea', quantity: 2 }, { id: 'order-1' });
@@ -85,7 +86,7 @@ export class SagaHandle<Data, Results> extends ServiceHandle<ReadonlyMap<string,
   /**
    * Resolves when a saga is `completed`, `compensated` or `failed`. It has no timeout by default.
    *
-   * @throws (rejects) TROUPE_SAGA_NOT_FOUND
+   * @throws (rejects) TROUPE_SAGA_NOT_FOUND, TROUPE_SAGA_DEFINITION_CHANGED
    */
   async wait(id: string, options: RequestOptions = {}): Promise<SagaInfo<Data, Results>> {
     checkRequestOptions('sagas.wait', options);
@@ -117,7 +118,23 @@ export class SagaHandle<Data, Results> extends ServiceHandle<ReadonlyMap<string,
   }
 
   /**
-   * Gives the parked compensations of a saga a new set of attempts. Resolves once that is in the log. Use `wait` for the
+   * Cancels a saga: aborts its actions in flight, and compensates every step that may have taken effect. Resolves once
+   * that is in the log, after which the saga cannot complete. Use `wait` for the outcome. Repeating the call is harmless.
+   *
+   * @throws (rejects) TROUPE_SAGA_COMPLETED if it is too late, TROUPE_SAGA_NOT_FOUND, TROUPE_SAGA_DEFINITION_CHANGED
+   * @example
+   * ```ts
+   * await orders.cancel('order-1');
+   * const { status } = await orders.wait('order-1');
+   * ```
+   */
+  async cancel(id: string, options: RequestOptions = {}): Promise<void> {
+    checkRequestOptions('sagas.cancel', options);
+    await this.#call({ kind: 'cancel', id: checkedId(id) }, options);
+  }
+
+  /**
+   * Gives the parked steps of a saga a new set of attempts. Resolves once that is in the log. Use `wait` for the
    * outcome.
    *
    * @param options `step` limits the retry to one step.

@@ -17,6 +17,7 @@ export { defineSaga, type SagaDefinition, type SagaSettings } from './define-sag
 export { SAGA_SERVICE_ERRORS, StepRejection } from './errors.ts';
 export type { ListOptions, RunOptions, SagaHandle } from './handle.ts';
 export type { AttemptMetrics, SagaMetrics } from './metrics.ts';
+export type { RetryOptions } from './retry.ts';
 export {
   type AttachOptions,
   attach,
@@ -28,7 +29,6 @@ export {
 } from './start.ts';
 export {
   type CompensationContext,
-  type RetryOptions,
   type Step,
   type StepContext,
   type Steps,

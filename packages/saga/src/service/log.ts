@@ -14,8 +14,12 @@ export interface Claim {
 export interface SagaLog {
   /** Takes over the log and reads it. Resolves with undefined if another orchestrator holds it. */
   claim(): Promise<Claim | undefined>;
-  /** Stores the writes durably. Resolves with false, and stores nothing, if another orchestrator has taken over. */
-  write(writes: readonly EncodedWrite[]): Promise<boolean>;
+  /**
+   * Stores the writes durably. Resolves with false, and stores nothing, if another orchestrator has taken over.
+   *
+   * @param leaseMin Keeps the log for at least this many milliseconds, or until the next write.
+   */
+  write(writes: readonly EncodedWrite[], leaseMin: number): Promise<boolean>;
   /** Lets another orchestrator take over. It does nothing if the log is not claimed. */
   release(): Promise<void>;
   /** Bounds the wait for the calls that are still to come, because the orchestrator is stopping. */

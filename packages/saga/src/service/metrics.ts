@@ -25,6 +25,8 @@ export interface SagaMetrics {
   readonly process: string | undefined;
   /** The sagas in the log now, by status. */
   readonly stored: Readonly<Record<SagaStatus, number>>;
+  /** The unfinished sagas that do not run, because the definition does not have their version. */
+  readonly setAside: number;
   /** How many sagas were started, were resumed, and reached each of these statuses. */
   readonly totals: Readonly<Record<'started' | 'resumed' | 'completed' | 'compensated' | 'failed', number>>;
   /** The attempts by step name. */
@@ -58,10 +60,11 @@ export class EventHistory {
     return Array.from({ length: this.count - from }, (_, at) => this.#ring[(from + at) % EVENTS_KEPT] as SagaEvent);
   }
 
-  metrics(epoch: number, { node, process }: ClientHost, { runs }: OrchestratorState): SagaMetrics {
+  metrics(epoch: number, { node, process }: ClientHost, { runs, setAside }: OrchestratorState): SagaMetrics {
     const stored = Object.fromEntries(SAGA_STATUSES.map((status) => [status, 0])) as Record<SagaStatus, number>;
     for (const run of runs.values()) if (run.stored !== undefined) stored[run.stored.status]++;
-    return { epoch, node, process, stored, totals: this.#totals, steps: Object.fromEntries(this.#steps) };
+    const steps = Object.fromEntries(this.#steps);
+    return { epoch, node, process, stored, setAside: setAside.size, totals: this.#totals, steps };
   }
 }
 

@@ -83,10 +83,11 @@ export class ReplicatedLog implements SagaLog {
     }
   }
 
-  async write(writes: readonly EncodedWrite[]): Promise<boolean> {
+  async write(writes: readonly EncodedWrite[], leaseMin = 0): Promise<boolean> {
     const epoch = this.#epoch;
     if (epoch === null) return false;
-    return (await this.#propose({ kind: 'write', epoch, writes, lease: this.#options.lease })) !== null;
+    const lease = Math.max(this.#options.lease, leaseMin);
+    return (await this.#propose({ kind: 'write', epoch, writes, lease })) !== null;
   }
 
   async release(): Promise<void> {

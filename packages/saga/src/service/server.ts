@@ -1,6 +1,14 @@
 /** Answers the handles' calls during one epoch. Callers only ever see durable state. */
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
-import { encodeWrite, type SagaEvent, type SagaRecord, type SagaRequest, type SagaStatus } from '../index.ts';
+import {
+  encodeWrite,
+  isFinished,
+  type SagaEvent,
+  type SagaRecord,
+  type SagaRequest,
+  type SagaStatus,
+} from '../index.ts';
+import { AwaitedOutcomes } from './awaited.ts';
 import { EventHistory } from './metrics.ts';
 import { Session, type SessionSetup } from './session.ts';
 import { isSameValue } from './values.ts';
@@ -11,9 +19,16 @@ export interface EventCursor {
   readonly seen: number;
 }
 
+/** When a call that may have arrived before was first sent: the caller's wall-clock time, and the milliseconds since. */
+export interface FirstSent {
+  readonly at: number;
+  readonly age: number;
+}
+
 /** A call from a handle. Every call may be sent more than once. */
 export type Call =
-  | { readonly kind: 'start' | 'run'; readonly id: string; readonly data: Uint8Array }
+  | { readonly kind: 'start' | 'run'; readonly id: string; readonly data: Uint8Array; readonly firstSent?: FirstSent }
+  | { readonly kind: 'cancel'; readonly id: string }
   | { readonly kind: 'wait' | 'get'; readonly id: string }
   | { readonly kind: 'retry' | 'resolve'; readonly id: string; readonly step: string | null }
   | { readonly kind: 'list'; readonly status: SagaStatus | null; readonly after: string; readonly limit: number }
@@ -41,6 +56,7 @@ export class Server {
   readonly session: Session;
   readonly #setup: ServerSetup;
   readonly #history = new EventHistory();
+  readonly #awaited: AwaitedOutcomes;
   /** The calls that wait for a write. */
   readonly #writing = new Set<Respond>();
   /** The calls that wait for the outcome of a saga, by its id. */
@@ -52,25 +68,26 @@ export class Server {
   /** @throws TROUPE_SAGA_DEFINITION_CHANGED */
   constructor(setup: ServerSetup) {
     this.#setup = setup;
+    this.#awaited = new AwaitedOutcomes(setup.host);
     this.session = new Session({
       ...setup,
       onEvent: (event) => this.#onEvent(event),
       onInterrupted: (id) => this.#onInterrupted(id),
     });
+    const { setAside } = this.session.state;
+    if (setAside.size === 0) return;
+    const message =
+      "Some sagas are set aside, because the definition does not have their version. Add it to 'previous'.";
+    setup.host.log.error({ count: setAside.size, sagas: [...setAside.values().take(10)] }, message);
   }
 
   serve(call: Call, respond: Respond): void {
     const done = (value: unknown): void => respond({ kind: 'done', value });
     switch (call.kind) {
       case 'start':
-      case 'run': {
-        const { id, data } = call;
-        const known = this.session.state.runs.get(id)?.latest;
-        if (known !== undefined && !isSameValue(known.data, data))
-          return this.#reject('TROUPE_SAGA_ID_CONFLICT', id, respond);
-        const stored = call.kind === 'run' ? () => this.#wait(id, respond) : () => done(null);
-        return this.#change({ kind: 'start', id, data }, respond, stored);
-      }
+      case 'run':
+        return this.#start(call, respond);
+      case 'cancel':
       case 'retry':
       case 'resolve':
         return this.#change(call, respond, () => done(null));
@@ -91,6 +108,7 @@ export class Server {
 
   /** Gives every call that is still open this answer. Besides ending them, that bounds the memory of abandoned calls. */
   answerAll(answer: Answer): void {
+    this.#awaited.expect(this.#waiting.keys());
     const open = [
       ...this.#writing,
       ...[...this.#waiting.values()].flat(),
@@ -106,6 +124,20 @@ export class Server {
     return this.session.state.runs.get(id)?.stored;
   }
 
+  #start({ kind, id, data, firstSent }: Extract<Call, { data: Uint8Array }>, respond: Respond): void {
+    const known = this.session.state.runs.get(id)?.latest;
+    if (known !== undefined && !isSameValue(known.data, data))
+      return this.#reject('TROUPE_SAGA_ID_CONFLICT', id, respond);
+    const stored = kind === 'run' ? () => this.#wait(id, respond) : () => respond({ kind: 'done', value: null });
+    if (firstSent === undefined || known !== undefined)
+      return this.#change({ kind: 'start', id, data }, respond, stored);
+    // The age omits the time in transit, and the clocks of two machines may differ, so the earlier estimate counts.
+    const firstSentAt = this.session.now() - Math.max(firstSent.age, this.#setup.host.wall() - firstSent.at) - 1;
+    const outcome = this.#awaited.find(id);
+    if (outcome !== undefined && outcome.updatedAt >= firstSentAt && isSameValue(outcome.data, data)) stored();
+    else this.#change({ kind: 'start', id, data, firstSentAt }, respond, stored);
+  }
+
   #change(request: SagaRequest, respond: Respond, onStored: () => void): void {
     this.#writing.add(respond);
     this.session.request(request, (reply) => {
@@ -116,9 +148,12 @@ export class Server {
   }
 
   #wait(id: string, respond: Respond): void {
-    const saga = this.#stored(id);
+    const { runs, setAside } = this.session.state;
+    const run = runs.get(id);
+    const saga = run === undefined ? this.#awaited.find(id) : run.stored;
     if (saga === undefined) this.#reject('TROUPE_SAGA_NOT_FOUND', id, respond);
     else if (isSettled(saga.status)) respond({ kind: 'done', value: encode(saga) });
+    else if (setAside.has(id)) this.#reject('TROUPE_SAGA_DEFINITION_CHANGED', id, respond);
     else if (this.#interrupted.has(id)) respond({ kind: 'interrupted' });
     else this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), respond]);
   }
@@ -157,8 +192,8 @@ export class Server {
       this.#setup.host.soon(() => this.#sendEvents(seen, respond));
     if (event.kind !== 'status-changed' || !isSettled(event.status)) return;
     const { id } = event;
-    if (event.status === 'failed')
-      this.#setup.host.log.error({ saga: id }, 'A compensation is parked. Fix its cause, then retry the saga.');
+    if (isFinished(event.status)) this.#awaited.onFinished(this.#stored(id) as SagaRecord);
+    else this.#setup.host.log.error({ saga: id }, 'A step is parked. Fix its cause, then retry the saga.');
     this.#answerWaiting(id);
   }
 
@@ -179,9 +214,12 @@ export class Server {
     const messages: Readonly<Record<ErrorCode, string>> = {
       TROUPE_SAGA_ID_CONFLICT: `The saga '${id}' already exists with different data. Use a new id for a new saga.`,
       TROUPE_SAGA_OVERLOADED: `Cannot start the saga '${id}': ${this.#setup.options.unfinishedMax} sagas are unfinished. Try again later, or raise unfinishedMax.`,
+      TROUPE_SAGA_DEFINITION_CHANGED: `The saga '${id}' is set aside: it started with version ${saga?.version}, which the definition does not have. Add that version to 'previous'.`,
+      TROUPE_SAGA_COMPLETED: `Cannot cancel the saga '${id}': it has already completed.`,
+      TROUPE_SAGA_OUTCOME_UNKNOWN: `The saga '${id}' may have finished and been forgotten while its start was being resent, so it was not started again. Ask its participants for the outcome, and raise finishedMax.`,
       TROUPE_SAGA_NOT_FOUND: `There is no saga '${id}'. It was never started, or it finished and has been forgotten.`,
       TROUPE_SAGA_UNKNOWN_STEP: `The saga '${id}' has no step '${step}'. Its steps are ${steps.join(', ')}.`,
-      TROUPE_SAGA_NOT_PARKED: `The saga '${id}' has no parked compensation${step === null ? '' : ` of '${step}'`}. Its status is ${saga?.status}.`,
+      TROUPE_SAGA_NOT_PARKED: `The saga '${id}' has no parked step${step === null ? '' : ` '${step}'`}. Its status is ${saga?.status}.`,
     };
     respond({ kind: 'rejected', error: new TroupeError(code, messages[code] ?? code, { data: { id, step, steps } }) });
   }

@@ -1,8 +1,8 @@
 /** Hosts the orchestrator core for one epoch: runs its timers and attempts, and writes its records in batches. */
-import { type Core, CoreDriver, type RequestId, type Ticks } from '@troupe/protocol';
+import { CoreDriver, type RequestId, type Ticks } from '@troupe/protocol';
 import type { Cancel, ClientHost, ShutdownPhase } from '@troupe/service-kit';
 import {
-  type AttemptOutcome,
+  type Abort,
   encodeWrite,
   type Orchestrator,
   type OrchestratorOptions,
@@ -17,9 +17,14 @@ import { Attempt, type Surroundings } from './attempt.ts';
 import { sagaError } from './errors.ts';
 import type { Claim, EncodedWrite, SagaLog } from './log.ts';
 import type { DefinedStep } from './steps.ts';
+import type { UnwrittenOutcomes } from './unwritten.ts';
 
 /** A batch is split into writes of about this size. */
 const WRITE_BYTES = 2 ** 20;
+/** A timer that is this late was held up by a blocked thread. @units milliseconds */
+const LATE_MILLISECONDS = 500;
+/** How long such a timer then waits, so that the answers that have arrived meanwhile come first. @units milliseconds */
+const CATCH_UP_MILLISECONDS = 50;
 
 /** One version of a definition. */
 export interface Version {
@@ -33,8 +38,9 @@ export interface SessionSetup {
   readonly claim: Claim;
   readonly options: OrchestratorOptions & { readonly plans: readonly Version[] };
   readonly surroundings: Surroundings;
-  /** Returns the phase of the shutdown, if one has begun. */
-  readonly shutdown: () => ShutdownPhase | undefined;
+  readonly unwritten: UnwrittenOutcomes;
+  /** How long a step may block the thread. @units milliseconds */
+  readonly blockMax: number;
   /** Called when a saga can make no more progress in this session, because the shutdown has interrupted an attempt. */
   readonly onInterrupted: (id: string) => void;
   /** Called during a step of the core, so it must not call the session. */
@@ -45,10 +51,14 @@ export class Session {
   readonly #setup: SessionSetup;
   readonly #driver: CoreDriver<Orchestrator>;
   readonly #timers = new Map<number, Cancel>();
-  readonly #attempts = new Map<number, Attempt>();
+  readonly #attempts = new Map<number, Pick<Attempt, 'abort'>>();
   readonly #replies = new Map<RequestId, (reply: SagaReply) => void>();
   /** The latest unwritten record of each saga. */
   #batch = new Map<string, SagaWrite>();
+  /** Stored times must mean the same to the next orchestrator, so the core's clock starts at the wall-clock time. */
+  readonly #clockOffset: number;
+  /** Until then, a step that was interrupted by a takeover may be about to block this thread too. */
+  #mayBlockUntil = -Infinity;
   #lastSequence = -1;
   #nextRequest = 0;
   #wake: (() => void) | undefined;
@@ -58,18 +68,13 @@ export class Session {
   constructor(setup: SessionSetup) {
     const { host, options, claim, onEvent } = setup;
     this.#setup = setup;
+    this.#clockOffset = host.wall() - host.now();
     this.#driver = new CoreDriver<Orchestrator>(
-      this.#interruptible(orchestrator()),
+      orchestrator(),
       options,
       {
         choose: (label, n) => host.choose(label, n),
-        setTimer: (ticket, delay) => {
-          const fire = (): void => {
-            this.#timers.delete(ticket);
-            this.#driver.timeout(this.#now(), ticket);
-          };
-          this.#timers.set(ticket, host.after(delay, fire));
-        },
+        setTimer: (ticket, delay) => this.#setTimer(ticket, delay, host.now() + delay + LATE_MILLISECONDS),
         cancelTimer: (ticket) => {
           this.#timers.get(ticket)?.();
           this.#timers.delete(ticket);
@@ -103,37 +108,64 @@ export class Session {
   request(request: SagaRequest, onReply: (reply: SagaReply) => void): void {
     const id = this.#nextRequest++ as RequestId;
     this.#replies.set(id, onReply);
-    this.#driver.request(this.#now(), id, request);
+    this.#driver.request(this.now(), id, request);
+  }
+
+  /** From now on, the failures that the shutdown may cause use up no attempt. */
+  notify(phase: ShutdownPhase | 'stopped'): void {
+    if (!this.#isStopping) this.#driver.request(this.now(), null, { kind: 'shutdown', phase });
   }
 
   /**
    * Resumes the stored sagas, and runs until `stop` is called or another orchestrator takes over.
    *
+   * @param shutdown The phase of the shutdown, if one has already begun.
    * @throws (rejects) The error of a failed write.
    */
-  async run(): Promise<void> {
+  async run(shutdown: ShutdownPhase | undefined): Promise<void> {
     try {
-      this.#driver.start(this.#now(), true);
+      this.#driver.start(this.now(), true);
+      if (shutdown !== undefined) this.notify(shutdown);
+      const { host, log } = this.#setup;
+      const wasCrashed = ({ saga }: SagaWrite) => saga?.steps.some(({ progress }) => progress && progress.crashes > 0);
+      if (log.renewEvery !== undefined && this.#batch.values().some(wasCrashed))
+        this.#mayBlockUntil = host.now() + log.renewEvery;
       for (let isLast = false; !isLast; ) {
         if (this.#batch.size === 0 && !this.#isStopping) await this.#idle();
         isLast = this.#isStopping;
         const sequence = this.#batch.size === 0 ? undefined : this.#lastSequence;
         if (!(await this.#writeBatch())) return;
-        if (sequence !== undefined) this.#driver.persisted(this.#now(), sequence);
+        if (sequence !== undefined) this.#driver.persisted(this.now(), sequence);
       }
     } finally {
-      this.stop();
+      this.#isStopping = true;
+      for (const attempt of this.#attempts.values()) attempt.abort(abortError('shutdown'));
+      this.#attempts.clear();
       for (const cancel of this.#timers.values()) cancel();
+      this.#setup.unwritten.collect(this.state);
     }
   }
 
-  /** Aborts the attempts in flight, and makes `run` end once the outcomes that are already known are written. */
+  /** Interrupts the attempts in flight, and makes `run` end once that and the known outcomes are written. */
   stop(): void {
+    this.notify('stopped');
     this.#isStopping = true;
     this.#wake?.();
-    const reason = stopped();
-    for (const attempt of this.#attempts.values()) attempt.abort(reason);
-    this.#attempts.clear();
+  }
+
+  /** Returns the time of the core. */
+  now(): Ticks {
+    return Math.floor(this.#setup.host.now() + this.#clockOffset) as Ticks;
+  }
+
+  #setTimer(ticket: number, delay: number, lateAt: number): void {
+    const { host } = this.#setup;
+    const fire = (): void => {
+      if (host.now() > lateAt) return this.#setTimer(ticket, CATCH_UP_MILLISECONDS, Infinity);
+      this.#timers.delete(ticket);
+      this.#driver.timeout(this.now(), ticket);
+    };
+    this.#timers.set(ticket, host.after(delay, fire));
   }
 
   /** Waits for a record or the next renewal of the lease. Records from the same turn share a batch. */
@@ -150,72 +182,49 @@ export class Session {
   }
 
   async #writeBatch(): Promise<boolean> {
-    const { log } = this.#setup;
+    const { log, host, blockMax } = this.#setup;
+    const leaseMin = host.now() < this.#mayBlockUntil ? blockMax : 0;
     const batch = this.#batch;
     this.#batch = new Map();
     let writes: EncodedWrite[] = [];
     let bytes = 0;
     for (const write of batch.values()) {
       if (bytes >= WRITE_BYTES) {
-        if (!(await log.write(writes))) return false;
+        if (!(await log.write(writes, leaseMin))) return false;
         [writes, bytes] = [[], 0];
       }
       const encoded = write.saga === null ? null : encodeWrite(write);
       writes.push([write.id, encoded]);
       bytes += encoded?.length ?? write.id.length;
     }
-    return await log.write(writes);
+    return await log.write(writes, leaseMin);
   }
 
   #execute(request: Orchestrator['LowerRequest'], token: number): void {
+    const { host, options, surroundings, unwritten, onInterrupted } = this.#setup;
     if (request.kind === 'abort') {
-      this.#attempts.get(request.token)?.abort(sagaError('TROUPE_SAGA_STEP_TIMEOUT', 'The attempt timed out.'));
+      const attempt = this.#attempts.get(request.token);
       this.#attempts.delete(request.token);
+      attempt?.abort(abortError(request.reason));
+      if (request.reason === 'shutdown' && this.state.shutdown !== 'stopped')
+        host.soon(() => onInterrupted(request.id));
       return;
     }
-    if (this.#isStopping) return;
-    const { options, surroundings } = this.#setup;
     const plan = options.plans.find(({ version }) => version === request.saga.version) as Version;
-    const attempt = new Attempt(plan.steps[request.step] as DefinedStep, request, surroundings);
+    const known = unwritten.find(request);
+    const attempt =
+      known === undefined
+        ? new Attempt(plan.steps[request.step] as DefinedStep, request, surroundings)
+        : { outcome: Promise.resolve(known), abort() {} };
     this.#attempts.set(token, attempt);
     void attempt.outcome.then((outcome) => {
-      if (this.#attempts.delete(token)) this.#driver.replied(this.#now(), token, outcome);
+      if (this.#attempts.delete(token)) this.#driver.replied(this.now(), token, outcome);
     });
-  }
-
-  /** Hides interrupted attempts from the core. The log still shows them as running, so the next session repeats them. */
-  #interruptible(core: Core<Orchestrator>): Core<Orchestrator> {
-    const step: Core<Orchestrator>['step'] = (state, event, out) => {
-      if (event.kind !== 'timeout' && event.kind !== 'replied') return core.step(state, event, out);
-      const token = event.kind === 'timeout' ? event.timer : event.token;
-      const activity = this.#isInterrupted(event.kind === 'timeout' ? 'failed' : event.reply.kind)
-        ? state.activities.get(token)
-        : undefined;
-      if (activity === undefined || activity.kind === 'backoff') return core.step(state, event, out);
-      this.#setup.host.soon(() => {
-        this.#attempts.get(token)?.abort(stopped());
-        this.#attempts.delete(token);
-        this.#setup.onInterrupted(activity.id);
-      });
-    };
-    return { ...core, step };
-  }
-
-  /**
-   * A shutdown may itself cause a failure, which must then count as it does in a crash. While a drain still waits for
-   * queued messages, the participants are running, so their rejections count.
-   */
-  #isInterrupted(outcome: AttemptOutcome['kind']): boolean {
-    if (outcome === 'succeeded') return false;
-    const phase = this.#isStopping ? 'stopping' : this.#setup.shutdown();
-    return phase === 'stopping' || (phase === 'draining' && outcome === 'failed');
-  }
-
-  #now(): Ticks {
-    return Math.floor(this.#setup.host.now()) as Ticks;
   }
 }
 
-function stopped(): Error {
+function abortError(reason: Abort['reason']): Error {
+  if (reason === 'timeout') return sagaError('TROUPE_SAGA_STEP_TIMEOUT', 'The attempt timed out.');
+  if (reason === 'cancel') return sagaError('TROUPE_SAGA_CANCELLED', 'The saga was cancelled.');
   return sagaError('TROUPE_SAGA_NOT_RUNNING', 'The orchestrator stopped. Its successor repeats this attempt.');
 }

@@ -113,7 +113,7 @@ export async function start<Data, Env, Results>(
     lifetime.defer(() => connection?.close());
     const refs: OrchestratorRef[] = [];
     for (const { member, node, log } of local) {
-      const setup: CandidateSetup = { name, member, members, log, env, unfinishedMax, finishedMax };
+      const setup: CandidateSetup = { name, member, members, offer, log, env, unfinishedMax, finishedMax };
       // A restart would silently forget the sagas in memory.
       const restart = log === 'memory' ? 'temporary' : 'transient';
       const spawn = { node, offer, restart, name: `${offer}/${refs.length}` } as const;
@@ -197,11 +197,13 @@ async function findOrchestrators(
 /** The orchestrators must know of a shutdown before it can make a step fail. */
 function notifyOfShutdown(lifetime: Lifetime, refs: readonly OrchestratorRef[]): void {
   const { host } = lifetime;
-  const notify = (phase: ShutdownPhase): Promise<unknown> =>
+  const notify = (phase: ShutdownPhase, affected = refs): Promise<unknown> =>
     Promise.allSettled(
-      refs.map((ref) => host.detached(async () => await ref.ask.call({ kind: 'shutdown', phase }, NOTIFY))),
+      affected.map((ref) => host.detached(async () => await ref.ask.call({ kind: 'shutdown', phase }, NOTIFY))),
     );
   lifetime.onClose(host.beforeShutdown(notify));
+  const on = (node: string): OrchestratorRef[] => refs.filter((ref) => ref.node === node);
+  lifetime.onClose(host.beforeNodeRemoval((node) => notify('stopping', on(node))));
   lifetime.defer(() => host.isEnded || notify('stopping'));
 }
 

@@ -1,6 +1,7 @@
 /** The typed builder of a saga's steps. */
-import { type BackoffOptions, backoffPolicy, type Context, mustHaveOnly, optionInvalid } from '@troupe/actors';
-import type { RetryPolicy, StepPlan } from '../index.ts';
+import { type Context, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import type { StepPlan } from '../index.ts';
+import { type RetryOptions, retryPolicy } from './retry.ts';
 
 /** The argument of an action. `data` and `results` are copies, so changing them affects no other attempt. */
 export interface StepContext<Data, Env, Results> {
@@ -10,13 +11,13 @@ export interface StepContext<Data, Env, Results> {
   readonly data: Data;
   /** The results of the steps before this one, by name. */
   readonly results: Results;
-  /** The idempotency key, `id/step`. It is the same for every attempt of the action and of its compensation. */
+  /** The idempotency key, such as `Checkout/order-1/pay`. It is the same for every attempt of the action and of its compensation. */
   readonly key: string;
   /** One more than the number of failed attempts. An attempt that a crash interrupts is repeated with its number. */
   readonly attempt: number;
   /** Increases whenever an orchestrator takes over the log. A participant can use it as a fencing token. */
   readonly epoch: number;
-  /** Aborts when the attempt times out or the orchestrator stops. */
+  /** Aborts when the attempt times out, the saga is cancelled or the orchestrator stops. */
   readonly signal: AbortSignal;
   /** The `env` option of `start`. */
   readonly env: Env;
@@ -30,22 +31,6 @@ export interface CompensationContext<Data, Env, Results, Result> extends StepCon
   readonly result: Result | undefined;
 }
 
-/** How often and how soon a failed attempt is repeated. */
-export interface RetryOptions {
-  /**
-   * The total number of attempts. It may be `Infinity`.
-   *
-   * @default 3 for an action, 10 for a compensation
-   */
-  readonly attempts?: number;
-  /**
-   * The delay between attempts, in milliseconds.
-   *
-   * @default { min: 100, max: 30_000, factor: 2, jitter: 0.2 }
-   */
-  readonly backoff?: BackoffOptions;
-}
-
 /** One step of a saga. */
 export interface Step<Data, Env, Results, Result> {
   /** Does the step's work. It runs at least once, so it must be idempotent. Its result is stored in the log. */
@@ -53,7 +38,8 @@ export interface Step<Data, Env, Results, Result> {
   /** Undoes the action. It must be idempotent, and must succeed if the action never took effect. */
   compensate?(context: CompensationContext<Data, Env, Results, NoInfer<Result>>): unknown;
   /**
-   * How long one attempt of the action or the compensation may take, in milliseconds. It may be `Infinity`.
+   * How long one attempt of the action or the compensation may take, in milliseconds. It may be `Infinity`. An
+   * attempt that a restart interrupts continues with the time that it has left.
    *
    * @default 30000
    */
@@ -75,7 +61,6 @@ type With<Results, Name extends string, Result> = {
 
 const STEPS_MAX = 50;
 const TIMEOUT_DEFAULT = 30_000;
-const BACKOFF_DEFAULT = { min: 100, max: 30_000, factor: 2, jitter: 0.2 };
 
 /**
  * An immutable list of steps. Create one with `steps()`. `Results` has the results of all steps, and `Earlier` has
@@ -128,8 +113,8 @@ export class Steps<Data, Env, Results, Earlier> {
       throw optionInvalid(`${name}.compensate`, 'a function', compensate);
     if (typeof timeout !== 'number' || !(timeout > 0))
       throw optionInvalid(`${name}.timeout`, 'a positive number of milliseconds', timeout);
-    const compensation = policyOf(`${name}.compensationRetry`, compensationRetry, timeout, 10);
-    const policies = { action: policyOf(`${name}.retry`, retry, timeout, 3), compensation };
+    const compensation = retryPolicy(`${name}.compensationRetry`, compensationRetry, timeout, 10);
+    const policies = { action: retryPolicy(`${name}.retry`, retry, timeout, 3), compensation };
     return [...this.list, { name, stage, functions, ...policies, ...(compensate ? {} : { compensation: null }) }];
   }
 }
@@ -150,14 +135,4 @@ export class Steps<Data, Env, Results, Earlier> {
  */
 export function steps<Data = void, Env = undefined>(): Steps<Data, Env, Record<never, never>, Record<never, never>> {
   return new Steps([]);
-}
-
-function policyOf(what: string, options: RetryOptions, timeout: number, attemptsDefault: number): RetryPolicy {
-  mustHaveOnly(what, options, ['attempts', 'backoff']);
-  const { attempts = attemptsDefault } = options;
-  if (attempts !== Infinity && !(Number.isSafeInteger(attempts) && attempts >= 1))
-    throw optionInvalid(`${what}.attempts`, 'a positive integer or Infinity', attempts);
-  const backoff = backoffPolicy(options.backoff, BACKOFF_DEFAULT, `${what}.backoff`);
-  if (backoff.max === Infinity) throw optionInvalid(`${what}.backoff.max`, 'finite', backoff.max);
-  return { timeout: Math.ceil(timeout), attempts, backoff };
 }

@@ -10,6 +10,8 @@ export interface StepInfo {
   readonly failures: number;
   /** The latest failure of the action or the compensation. */
   readonly error: StepError | null;
+  /** When the next attempt is due. It is present only during a backoff delay. @units milliseconds since 1970 */
+  readonly retryAt?: number;
 }
 
 /** The durable state of a saga. Check `status` to narrow the type of `results`. */
@@ -31,8 +33,14 @@ export type SagaInfo<Data, Results> = {
 );
 
 export function infoOf<Data, Results>(saga: SagaRecord): SagaInfo<Data, Results> {
-  const steps = saga.steps.map(({ name, status, failures, error }) => ({ name, status, failures, error }));
-  return { ...saga, data: decodeValue(saga.data), results: resultsOf(saga.steps), steps } as SagaInfo<Data, Results>;
+  const { id, version, status, failure, startedAt, updatedAt } = saga;
+  const [data, results, steps] = [decodeValue(saga.data), resultsOf(saga.steps), saga.steps.map(stepInfoOf)];
+  return { id, version, status, data, failure, startedAt, updatedAt, steps, results } as SagaInfo<Data, Results>;
+}
+
+function stepInfoOf({ name, status, failures, error, progress }: StepRecord): StepInfo {
+  const retryAt = progress?.retryAt;
+  return retryAt ? { name, status, failures, error, retryAt } : { name, status, failures, error };
 }
 
 /** Returns the results by step name. Steps that have no result are left out. */

@@ -4,7 +4,8 @@
  * persists become writes to the log, and invocations become messages to the participant.
  */
 import { type Core, clonePlain, type Effects, type Event, type NodeId, type Shape, type Ticks } from '@troupe/protocol';
-import type { AttemptOutcome, Orchestrator, OrchestratorOptions, SagaRecord, SagaWrite } from '../index.ts';
+import { retryDelay } from '../core/retry.ts';
+import type { AttemptOutcome, Invocation, Orchestrator, OrchestratorOptions, SagaRecord, SagaWrite } from '../index.ts';
 import {
   applyChange,
   type Change,
@@ -23,6 +24,11 @@ const RESEND = 30 as Ticks;
 const DELAY_MAX = 200;
 /** The scope of the participant's timers. Epochs start at 1. */
 const DELAYED = 0;
+/** The name of the timer that ends a drain, and the longest drain. */
+const DRAIN_TIMER = -100;
+const DRAIN_MAX = 60;
+/** In a saga whose data is not empty, the action of this step crashes its orchestrator. */
+export const CRASHING_STEP = 3;
 const CALLS_PER_BOOT = 1_000_000;
 
 type Invoke = Work & {
@@ -54,6 +60,12 @@ interface NodeState {
     | {
         readonly epoch: number;
         readonly state: Orchestrator['State'];
+        readonly since: number;
+        /** The sagas as they were in the log when the session began. */
+        readonly found: readonly SagaRecord[];
+        drainsSince: number | null;
+        /** Set when a step has ended the thread. */
+        hasCrashed: boolean;
         readonly batch: { readonly token: number; readonly write: SagaWrite }[];
       }
     | undefined;
@@ -70,7 +82,12 @@ export type Deployment = Shape<{
   Record: Change;
   Request: Orchestrator['Request'];
   Reply: Orchestrator['Reply'];
-  Indication: Orchestrator['Indication'] | ({ readonly kind: 'invoked' } & Work) | { readonly kind: 'fenced' };
+  Indication:
+    | Orchestrator['Indication']
+    | ({ readonly kind: 'invoked' } & Work)
+    | {
+        readonly kind: 'fenced' | 'stopped in backoff' | 'attempt used by a stop' | 'backoff cut short' | 'step parked';
+      };
 }>;
 
 type Out = Effects<Deployment>;
@@ -98,8 +115,11 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
       const name = node.delayed.push({ from, message }) - 1;
       out.setTimer({ scope: DELAYED, name }, out.choose('delay of a step', DELAY_MAX) as Ticks);
     } else if (message.kind === 'log-reply') onLogReply(node, message, now, out);
-    else if (message.epoch === node.session?.epoch)
+    else if (message.epoch === node.session?.epoch) {
       run(node, { kind: 'replied', now, token: message.token, reply: message.outcome }, out);
+      if (message.outcome.kind === 'failed' && out.choose('stop after a failure', 4) === 3)
+        drain(node, { kind: 'request', now, id: null, request: { kind: 'shutdown', phase: 'draining' } }, out);
+    }
   }
 
   function execute(node: NodeState, from: NodeId, message: Invoke, out: Out): void {
@@ -121,7 +141,9 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
       node.session = undefined;
     } else if (reply.sagas !== undefined) {
       const sagas = new Map(clonePlain(reply.sagas).map((saga) => [saga.id, saga]));
-      node.session = { epoch: reply.epoch, state: core.init(node.options, sagas), batch: [] };
+      const state = core.init(node.options, sagas);
+      const found = clonePlain(reply.sagas);
+      node.session = { epoch: reply.epoch, state, since: now, found, drainsSince: null, hasCrashed: false, batch: [] };
       run(node, { kind: 'start', now, restarted: true }, out);
     }
     if (reply.epoch !== null) for (const token of inFlight.tokens) run(node, { kind: 'persisted', now, token }, out);
@@ -130,6 +152,7 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
   function run({ session }: NodeState, event: Event<Orchestrator>, out: Out): void {
     if (session === undefined) return;
     const { epoch } = session;
+    if (session.hasCrashed) return;
     core.step(session.state, event, {
       send: () => {},
       apply: () => {},
@@ -139,18 +162,48 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
       cancelTimer: (name) => out.cancelTimer({ scope: epoch, name }),
       persist: (token, write) => void session.batch.push({ token, write }),
       reply: (id, reply) => out.reply(id, reply),
-      indicate: (indication) => out.indicate(indication),
+      indicate(indication) {
+        out.indicate(indication);
+        if (
+          indication.kind === 'status-changed' &&
+          indication.status === 'failed' &&
+          !session.state.runs.get(indication.id)?.stored?.failure
+        )
+          out.indicate({ kind: 'step parked' });
+        if (indication.kind !== 'attempt-ended' || indication.at <= (session.drainsSince ?? Infinity)) return;
+        if (indication.error !== null && indication.error.message !== 'declined')
+          out.indicate({ kind: 'attempt used by a stop' });
+      },
       choose: (label, n) => out.choose(label, n),
       ignore: (reason) => out.ignore(reason),
       request(request, token) {
         if (request.kind === 'abort' || token === undefined) return;
+        if (event.now < dueAt(session, request)) out.indicate({ kind: 'backoff cut short' });
+        session.hasCrashed ||=
+          request.saga.data.length > 0 && request.step === CRASHING_STEP && request.phase === 'action';
+        if (session.hasCrashed) return;
         const work = { id: request.saga.id, step: request.step, phase: request.phase, key: request.key };
         out.indicate({ kind: 'invoked', ...work });
         // Drawn by the sender, so that the participant gives all copies of one attempt the same answer.
-        const isDeclined = out.choose('the participant declines', request.attempt === 1 ? 10 : 3) === 1;
+        const isDeclined =
+          out.choose('the participant declines', request.saga.steps[request.step]?.progress ? 2 : 10) === 1;
         out.send(PARTICIPANT, { kind: 'invoke', epoch, token, isDeclined, ...work });
       },
     });
+  }
+
+  function drain(node: NodeState, event: Event<Orchestrator>, out: Out): void {
+    const { session } = node;
+    if (session?.drainsSince !== null) return;
+    session.drainsSince = event.now;
+    run(node, event, out);
+    out.setTimer({ scope: session.epoch, name: DRAIN_TIMER }, out.choose('length of a drain', DRAIN_MAX) as Ticks);
+  }
+
+  function stop(node: NodeState, now: Ticks, out: Out): void {
+    if (node.session?.state.activities.values().some(({ kind }) => kind === 'backoff'))
+      out.indicate({ kind: 'stopped in backoff' });
+    run(node, { kind: 'request', now, id: null, request: { kind: 'shutdown', phase: 'stopped' } }, out);
   }
 
   return {
@@ -171,7 +224,7 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
     step(node, event, out) {
       const isOrchestrator = node.options.self !== LOG && node.options.self !== PARTICIPANT;
       if (event.kind === 'message') onMessage(node, event.from, event.message, event.now, out);
-      else if (event.kind === 'request') run(node, event, out);
+      else if (event.kind === 'request') (event.request.kind === 'shutdown' ? drain : run)(node, event, out);
       else if (event.kind === 'start' && isOrchestrator) store(node, { kind: 'boot' }, out);
       else if (event.kind === 'persisted' && isOrchestrator) callLog(node, out);
       else if (event.kind === 'timeout') {
@@ -180,11 +233,31 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
         else if (timer.scope === DELAYED) {
           const { from, message } = node.delayed[timer.name] as NodeState['delayed'][number];
           execute(node, from, message, out);
-        } else if (timer.scope === node.session?.epoch) run(node, { ...event, timer: timer.name }, out);
+        } else if (timer.scope !== node.session?.epoch) out.ignore('a timer of an earlier session');
+        else if (timer.name === DRAIN_TIMER) stop(node, event.now, out);
+        else run(node, { ...event, timer: timer.name }, out);
+      }
+      // The orchestrator restarts after a crash, or once the writes of a graceful stop are durable.
+      const { session } = node;
+      if (session?.hasCrashed || (session?.state.shutdown === 'stopped' && session.state.writes.size === 0)) {
+        node.session = node.inFlight = undefined;
+        callLog(node, out);
       }
       if (node.inFlight === undefined && (node.session?.batch.length ?? 0) > 0) callLog(node, out);
     },
   };
+}
+
+/** Returns the end of the backoff delay that an earlier orchestrator began before this attempt, or 0. */
+function dueAt(
+  { found, since, state }: NonNullable<NodeState['session']>,
+  { saga, step, phase, attempt }: Invocation,
+): number {
+  const stored = found.find(({ id }) => id === saga.id)?.steps[step];
+  const policy = state.options.plans[0]?.steps[step]?.[phase];
+  if (!policy || stored?.status !== saga.steps[step]?.status || stored?.failures !== attempt - 1) return 0;
+  // The clock of the earlier orchestrator may have been ahead.
+  return Math.min(stored.progress?.retryAt ?? 0, since + retryDelay(policy, stored.failures, 0));
 }
 
 /** Sends the next claim or write, or repeats the one in flight. A write without records renews the lease. */

@@ -1,8 +1,9 @@
 /** Injected bugs in the saga orchestrator, its shared log and the participant's barrier. The simulator must find them. */
 import type { Core } from '@troupe/protocol';
-import { mutate } from '@troupe/protocol/testing';
+import { type Mutation, mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
 import {
+  type AttemptProgress,
   applyToSharedLog,
   compensateOnce,
   type Orchestrator,
@@ -52,10 +53,44 @@ export const bugs: readonly Bug[] = [
     needsCompensation: (step) => step.status === 'completed',
   }),
   bug('saga-4', 'the orchestrator acts on a record before it is durable', withoutWriteAhead(orchestrator()), {}),
+  inCore('saga-5', 'a failure during a drain uses up an attempt', {
+    event: (event) =>
+      event.kind === 'request' && 'phase' in event.request && event.request.phase === 'draining' ? undefined : event,
+  }),
+  afterRestart('saga-6', 'a restart forgets the backoff delay', (progress) => ({
+    ...progress,
+    retryAt: progress.retryAt && 0,
+  })),
+  afterRestart('saga-7', 'a restart forgets the crashes of a step', (progress) => ({ ...progress, crashes: 0 })),
+  inCore('saga-8', 'a cancellation is acknowledged before it is durable', {
+    event(event, { runs }, out) {
+      if (event.kind !== 'request' || event.request.kind !== 'cancel' || !runs.has(event.request.id)) return event;
+      out.reply(event.id, { kind: 'stored' });
+      return { ...event, id: null };
+    },
+  }),
 ];
 
 function inRules(id: string, what: string, rules: Partial<SagaRules>): Bug {
   return bug(id, what, orchestrator({ ...SAGA_RULES, ...rules }), {});
+}
+
+function inCore(id: string, what: string, mutation: Mutation<Orchestrator>): Bug {
+  return bug(id, what, mutate(orchestrator(), mutation), {});
+}
+
+function afterRestart(id: string, what: string, change: (progress: AttemptProgress) => AttemptProgress): Bug {
+  return inCore(id, what, {
+    event(event, { runs }) {
+      for (const run of event.kind === 'start' ? runs.values() : []) {
+        const steps = run.latest.steps.map((step) =>
+          step.progress ? { ...step, progress: change(step.progress) } : step,
+        );
+        run.latest = run.stored = { ...run.latest, steps };
+      }
+      return event;
+    },
+  });
 }
 
 function inService(id: string, what: string, code: Partial<ServiceCode>): Bug {

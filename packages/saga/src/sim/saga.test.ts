@@ -6,17 +6,21 @@ const loaded = await loadSimulation('saga');
 
 /** The first seed that finds each bug. If the simulation changes, the search continues from there. */
 const SEEDS: Readonly<Record<string, number>> = {
-  'transaction-7': 4,
-  'transaction-8': 0,
+  'transaction-7': 3,
+  'transaction-8': 1,
   'transaction-8-barrier': 0,
-  'transaction-9': 5,
-  'transaction-10': 11,
-  'transaction-10-order': 1,
-  'transaction-12': 3,
-  'saga-1': 13,
-  'saga-2': 1_564,
-  'saga-3': 2,
+  'transaction-9': 15,
+  'transaction-10': 4,
+  'transaction-10-order': 0,
+  'transaction-12': 1,
+  'saga-1': 176,
+  'saga-2': 184,
+  'saga-3': 5,
   'saga-4': 0,
+  'saga-5': 3,
+  'saga-6': 286,
+  'saga-7': 28,
+  'saga-8': 0,
 };
 
 describe('sagas, simulated', () => {

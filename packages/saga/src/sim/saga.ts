@@ -1,12 +1,13 @@
 /**
  * Simulates sagas under crashes, pauses, partitions, and lost, duplicated and reordered messages. Two orchestrators
  * compete for a shared log. A participant applies steps behind a barrier, and sometimes declines or fails them. An
- * operator retries parked compensations. The properties compare the log with the effects at the participant.
+ * operator retries parked steps, cancels sagas and stops orchestrators gracefully. A step may crash its orchestrator.
+ * The properties compare the log with the effects at the participant.
  */
 import type { NodeId } from '@troupe/protocol';
 import { type ClientWorld, defineSimulation, type View } from '@troupe/sim';
 import { isFinished, orchestrator, type RetryPolicy, type SagaPlan, type SagaStatus } from '../index.ts';
-import { type Deployment, deployment } from './deployment.ts';
+import { CRASHING_STEP, type Deployment, deployment } from './deployment.ts';
 import { SERVICE_CODE, type Work } from './services.ts';
 
 /** What clients and operators have seen during a run. */
@@ -16,6 +17,9 @@ export interface SagaObserved {
   /** The ids of the sagas whose start was acknowledged, and those of the starts that are not yet. */
   readonly accepted: Set<string>;
   readonly requests: Map<unknown, string>;
+  /** The id of each request to cancel, and whether the reply for each saga accepted it. */
+  readonly cancelling: Map<unknown, string>;
+  readonly cancels: Map<string, boolean>;
   /** The latest invocation. */
   invoked: Work | undefined;
   contradiction: string | undefined;
@@ -42,6 +46,7 @@ export default defineSimulation<Deployment, SagaObserved>({
     plans: [plan(1 + draw('action attempts', 3), 1 + draw('compensation attempts', 3), 45 - 15 * draw('timeout', 3))],
     unfinishedMax: 3 - draw('fewer unfinished sagas', 2),
     finishedMax: IDS.length,
+    timing: { timeoutMin: 12, suspectDelay: 20, probation: 40 },
   }),
   // Any node may crash, because the services are durable. All of them are back in the fault-free phase.
   faults: { processes: { crashes: (nodes) => nodes, staysDown: () => 0, crashesInWrites: true } },
@@ -53,6 +58,8 @@ export default defineSimulation<Deployment, SagaObserved>({
       outcomes: new Map(),
       accepted: new Set(),
       requests: new Map(),
+      cancelling: new Map(),
+      cancels: new Map(),
       invoked: undefined,
       contradiction: undefined,
       seen: new Set(),
@@ -60,6 +67,9 @@ export default defineSimulation<Deployment, SagaObserved>({
     on(observed, occurrence) {
       if (occurrence.kind === 'request' && occurrence.request.kind === 'start')
         observed.requests.set(occurrence.id, occurrence.request.id);
+      if (occurrence.kind === 'request' && occurrence.request.kind === 'cancel')
+        observed.cancelling.set(occurrence.id, occurrence.request.id);
+      if (occurrence.kind === 'reply') onCancelReply(observed, occurrence.id, occurrence.reply);
       const started =
         occurrence.kind === 'reply' && occurrence.reply.kind === 'stored' && observed.requests.get(occurrence.id);
       if (typeof started === 'string') observed.accepted.add(started);
@@ -80,6 +90,10 @@ export default defineSimulation<Deployment, SagaObserved>({
       IDS.every((id) => [undefined, statusOf(view, id)].includes(view.observed.outcomes.get(id))),
     'an acknowledged saga is in the log': (view) =>
       IDS.every((id) => !view.observed.accepted.has(id) || statusOf(view, id) !== undefined),
+    'a graceful stop uses no attempt': ({ observed }) => !observed.seen.has('attempt used by a stop'),
+    'a backoff delay survives a restart': ({ observed }) => !observed.seen.has('backoff cut short'),
+    'a saga completes if, and only if, its cancellation is too late': (view) =>
+      [...view.observed.cancels].every(([id, isAccepted]) => isAccepted !== (statusOf(view, id) === 'completed')),
     'each action is applied at most once, and undone only if it was applied': (view) =>
       IDS.every((id) => effectsOf(view, id).every((count) => count === 0 || count === 1)),
     'a saga takes effect completely or not at all': (view) =>
@@ -114,6 +128,9 @@ export default defineSimulation<Deployment, SagaObserved>({
     'a saga completes': ({ observed }) => observed.seen.has('completed'),
     'a saga is compensated': ({ observed }) => observed.seen.has('compensated'),
     'a compensation is parked': ({ observed }) => observed.seen.has('failed'),
+    'a step that crashes its orchestrator is parked': ({ observed }) => observed.seen.has('step parked'),
+    'a saga is cancelled': ({ observed }) => observed.cancels.values().some((isAccepted) => isAccepted),
+    'an orchestrator stops during a backoff delay': ({ observed }) => observed.seen.has('stopped in backoff'),
     'a saga is resumed': ({ observed }) => observed.seen.has('resumed'),
     'an orchestrator is fenced': ({ observed }) => observed.seen.has('fenced'),
   },
@@ -121,6 +138,12 @@ export default defineSimulation<Deployment, SagaObserved>({
     'every saga finishes': (view) => IDS.every((id) => isFinished(statusOf(view, id) ?? 'running')),
   },
 });
+
+function onCancelReply({ cancelling, cancels }: SagaObserved, request: unknown, reply: Deployment['Reply']): void {
+  const id = cancelling.get(request);
+  if (id === undefined || (reply.kind === 'rejected' && reply.code !== 'TROUPE_SAGA_COMPLETED')) return;
+  cancels.set(id, reply.kind === 'stored');
+}
 
 function statusOf({ nodes }: SagaView, id: string): SagaStatus | undefined {
   return nodes[0]?.durable?.log.sagas.get(id)?.status;
@@ -134,7 +157,7 @@ function plan(actionAttempts: number, compensationAttempts: number, timeout: num
   const policy = (attempts: number): RetryPolicy => ({
     timeout,
     attempts,
-    backoff: { min: 2, max: 20, factor: 2, jitter: 0.5 },
+    backoff: { min: 10, max: 80, factor: 2, jitter: 0.5 },
   });
   const policies = { action: policy(actionAttempts), compensation: policy(compensationAttempts) };
   return { version: 1, steps: STAGES.map((stage, step) => ({ name: `step-${step}`, stage, ...policies })) };
@@ -143,12 +166,23 @@ function plan(actionAttempts: number, compensationAttempts: number, timeout: num
 /** Clients do not know which orchestrator is active, so they send to both. */
 function clients(world: ClientWorld<Deployment>): void {
   const orchestrators: readonly NodeId[] = world.nodes.slice(2);
+  const send = (request: Deployment['Request']): void => {
+    for (const node of orchestrators) world.request(node, request);
+  };
+  const crashing = world.choose('a step crashes', 6) === 5 ? 'c' : undefined;
+  for (let stops = world.choose('graceful stops', 4); stops > 0; stops--)
+    world.after(world.choose('stop after', 2 * START_TICKS_MAX), () => send({ kind: 'shutdown', phase: 'draining' }));
   for (const id of IDS) {
+    const data = new Uint8Array(id === crashing ? 1 : 0);
+    if (world.choose('cancel', 4) === 3)
+      world.after(world.choose('cancel after', 2 * START_TICKS_MAX), () =>
+        orchestrators.forEach((node) => void world.request(node, { kind: 'cancel', id }, () => {})),
+      );
     let isStored = false;
     const start = (): void => {
       if (isStored) return;
       for (const node of orchestrators)
-        world.request(node, { kind: 'start', id, data: new Uint8Array() }, ({ kind }) => {
+        world.request(node, { kind: 'start', id, data }, ({ kind }) => {
           if (kind === 'stored' && !isStored) world.completed();
           isStored ||= kind === 'stored';
         });
@@ -157,7 +191,8 @@ function clients(world: ClientWorld<Deployment>): void {
     world.after(world.choose('start after', START_TICKS_MAX), start);
   }
   const operate = (): void => {
-    for (const id of IDS) for (const node of orchestrators) world.request(node, { kind: 'retry', id, step: null });
+    if (crashing !== undefined) send({ kind: 'resolve', id: crashing, step: `step-${CRASHING_STEP}` });
+    for (const id of IDS) send({ kind: 'retry', id, step: null });
     world.after(OPERATOR_TICKS, operate);
   };
   world.after(OPERATOR_TICKS, operate);
