@@ -67,6 +67,10 @@ class StackClient implements Client<AnyOperations> {
     return ++this.#ids.last;
   }
 
+  restart(process: string): Promise<void> {
+    return this.#world.restart(process);
+  }
+
   reach(condition: string): void {
     this.#world.observed.reached.add(`${this.#workload.name}: ${condition}`);
   }

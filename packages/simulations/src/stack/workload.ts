@@ -97,6 +97,8 @@ export interface Client<Operations> {
   choose(label: string, n: number): number;
   pick<const T>(label: string, values: readonly T[]): T;
   sleep(ticks: number): Promise<void>;
+  /** Stops a process gracefully, and starts it again. Call it only in `finish`. */
+  restart(process: string): Promise<void>;
   /** Reports that one of the workload's `sometimes` conditions holds. */
   reach(condition: string): void;
 }

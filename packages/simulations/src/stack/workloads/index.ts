@@ -1,5 +1,6 @@
 import type { Workload } from '../workload.ts';
 import { cacheWorkload } from './cache.ts';
+import { commitWorkload } from './commit.ts';
 import { dhtWorkload } from './dht.ts';
 import { entityWorkload } from './entity.ts';
 import { lockWorkload } from './lock.ts';
@@ -22,4 +23,5 @@ export const WORKLOADS: readonly Workload[] = [
   pbftWorkload,
   cacheWorkload,
   membershipWorkload,
+  commitWorkload,
 ];

@@ -1,6 +1,9 @@
 /** The saga of the saga workload, and its participant: a Raft machine that records what each step did. */
+import { defineActor, type RefOf } from '@troupe/actors';
+import { isTroupeError } from '@troupe/protocol';
 import * as raft from '@troupe/raft/service';
 import * as saga from '@troupe/saga/service';
+import { clientHost } from '@troupe/service-kit';
 
 /** The steps of an order. `pay` and `pack` run in parallel. */
 export const STEPS = ['reserve', 'pay', 'pack', 'ship'] as const;
@@ -11,6 +14,8 @@ export interface Order {
   readonly failure: { readonly step: string; readonly isRejection: boolean } | null;
   /** Whether the first compensation of `reserve` is rejected, which parks it. */
   readonly parks: boolean;
+  /** Whether `ship` fails once, waits in backoff, and then uses an actor of its process for a while. */
+  readonly isSlow: boolean;
   readonly note: string;
 }
 
@@ -61,7 +66,30 @@ const ledger: raft.StateMachine<State, Command, null, boolean, State['accounts']
 
 export const Ledger = raft.defineRaft(import.meta, 'Ledger', ledger);
 
-type Attempt = saga.StepContext<Order, undefined, object>;
+/** The code of a step's error that only a graceful stop of its own process causes. */
+export const STOPPING = 'STOPPING';
+
+/** A participant in the orchestrator's process. A graceful stop ends it before the orchestrator. */
+export const Courier = defineActor(import.meta, 'Courier', { init: () => ({}), on: { ping() {} } });
+
+/** Takes time to stop, after the courier and before the orchestrator. */
+export const SlowStopper = defineActor(import.meta, 'SlowStopper', {
+  init: () => ({}),
+  hooks: { stopped: (_state, _reason, ctx) => clientHost(ctx).sleep(150) },
+  on: { ping() {} },
+});
+
+type Attempt = saga.StepContext<Order, RefOf<typeof Courier>, object>;
+
+async function waitForCourier({ attempt, env, ctx }: Attempt): Promise<void> {
+  if (attempt === 1) throw new Error('no courier yet');
+  for (let round = 0; round < 8; round++) {
+    await env.ask.ping().catch((error: unknown) => {
+      throw isTroupeError(error, 'TROUPE_DEAD_REF') ? Object.assign(new Error('stopping'), { code: STOPPING }) : error;
+    });
+    await ctx.sleep(60);
+  }
+}
 
 async function send(kind: Command['kind'], step: string, { ctx, id, key, results, signal }: Attempt): Promise<boolean> {
   const seen = Object.entries(results).map(([name, result]) => `${name}=${result}`);
@@ -72,10 +100,11 @@ async function send(kind: Command['kind'], step: string, { ctx, id, key, results
 function stepOf(step: string) {
   return {
     timeout: 1_000,
-    retry: { attempts: 2, backoff: { min: 20, max: 200 } },
+    retry: { attempts: 2, backoff: { min: step === 'ship' ? 800 : 20, max: 800 } },
     compensationRetry: { attempts: Infinity, backoff: { min: 20, max: 500 } },
     async action(attempt: Attempt): Promise<string> {
       const { failure } = attempt.data;
+      if (step === 'ship' && attempt.data.isSlow) await waitForCourier(attempt);
       if (failure?.step === step && failure.isRejection) throw new saga.StepRejection('rejected');
       if (!(await send('apply', step, attempt))) throw new saga.StepRejection('already compensated');
       if (failure?.step === step) throw new Error('failed after taking effect');
@@ -92,7 +121,7 @@ export const Checkout = saga.defineSaga(
   import.meta,
   'Checkout',
   saga
-    .steps<Order>()
+    .steps<Order, RefOf<typeof Courier>>()
     .step('reserve', stepOf('reserve'))
     .step('pay', stepOf('pay'))
     .parallel('pack', stepOf('pack'))
