@@ -5,7 +5,7 @@ import { defineEntity, type EntityRef, startEntities } from 'troupe/entity';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { Counter } from './fixtures/counter.ts';
-import { newDisk, start, watch } from './fixtures/kit.ts';
+import { collect, newDisk, start, watch } from './fixtures/kit.ts';
 
 const added = defineTopic<string>('added');
 
@@ -296,7 +296,7 @@ describe('request ids', () => {
     await cart.ask.add('a', once);
     await cart.ask.erase(undefined, once);
     await system.advance(2_000);
-    expect(await Array.fromAsync(entities.keys(Cart))).toEqual([]);
+    expect(await collect(entities.keys(Cart))).toEqual([]);
     await Promise.all([cart.ask.add('b'), cart.ask.erase(undefined, once), cart.ask.add('a', once)]);
     expect(await cart.ask.items()).toEqual(['b']);
   });

@@ -4,7 +4,7 @@ import { defineActor, defineResource, type RefOf } from 'troupe';
 import { defineEntity } from 'troupe/entity';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Counter } from './fixtures/counter.ts';
-import { start, watch } from './fixtures/kit.ts';
+import { collect, start, watch } from './fixtures/kit.ts';
 
 let seen: unknown[] = [];
 beforeEach(() => void (seen = []));
@@ -121,6 +121,13 @@ describe('a handler', () => {
     },
   );
 
+  it('is rolled back at its timeout, and the next one starts', async () => {
+    const { agent, after } = await setUp();
+    const calls = [watch(agent.ask.wait()), watch(agent.ask.finish('next'))];
+    expect(await after(500, agent.ask.answers())).toEqual(['next']);
+    expect(calls[0]?.outcome).toMatchObject({ code: 'TROUPE_ENTITY_HANDLER_TIMEOUT', kind: 'timeout' });
+  });
+
   it('has a signal that aborts when its caller stops waiting', async () => {
     const { agent, after } = await setUp();
     await after(200, agent.ask.wait(undefined, { timeout: 100 }));
@@ -197,7 +204,7 @@ it('fails a stream that falls too far behind its events', async () => {
 it('reports every change to the state that is not saved', async () => {
   const { system, agent, logged } = await setUp();
   await agent.ask.tamper();
-  await Array.fromAsync(agent.stream.tamperInStream());
+  await collect(agent.stream.tamperInStream());
   await agent.ask.answer({ text: 'a', tampers: true });
   await system.advance(1_100);
   await agent.ask.leave();

@@ -4,7 +4,7 @@ import { defineActor, type RefOf } from 'troupe';
 import { defineEntity, type EntityChange, type EntityRef } from 'troupe/entity';
 import { instrument, requestContext, withRequestContext } from 'troupe/telemetry';
 import { describe, expect, it } from 'vitest';
-import { type Disk, newDisk, start, watch } from './fixtures/kit.ts';
+import { collect, type Disk, newDisk, start, watch } from './fixtures/kit.ts';
 
 const DAY = 86_400_000;
 const world = { isBroken: true, hangs: 0 };
@@ -119,7 +119,7 @@ describe('tells between entities', () => {
     const { system, sink, active, entities } = await setUp({ disk: first.disk, startAt: 10_000 });
     await system.advance(100);
     expect([await active(), await sink.ask.got()]).toEqual([2, [0, 0, 0, 1]]);
-    expect(await Array.fromAsync(entities.keys(Source))).toEqual([]);
+    expect(await collect(entities.keys(Source))).toEqual([]);
   });
 
   it('are not applied again after the receiver is erased, whose record goes after a day', async () => {
@@ -129,7 +129,7 @@ describe('tells between entities', () => {
     // The sender forgets that the message was accepted.
     disk.nextSave = () => Promise.reject(new Error('disk full'));
     await system.advance(60_000);
-    expect([await sink.ask.got(), await Array.fromAsync(entities.keys(Sink))]).toEqual([[], []]);
+    expect([await sink.ask.got(), await collect(entities.keys(Sink))]).toEqual([[], []]);
     expect(await disk.keys('Sink', undefined, 9)).toEqual(['sink']);
     await system.advance(DAY + 60_000);
     expect([await disk.keys('Sink', undefined, 9), await disk.keys('Source', undefined, 9)]).toEqual([[], []]);
@@ -225,7 +225,7 @@ describe('a durable send', () => {
     // A system that is left alone has crashed, as far as its successor can tell.
     for (const number of range(5)) await restart(10 + number);
     expect([world.hangs, await kit.sink.ask.got()]).toEqual([11, [1]]);
-    expect(await Array.fromAsync(kit.entities.setAside(Sink))).toMatchObject([
+    expect(await collect(kit.entities.setAside(Sink))).toMatchObject([
       { kind: 'hang', from: undefined, error: { code: 'TROUPE_ENTITY_HANDLER_CRASHED' } },
     ]);
   });
@@ -238,7 +238,7 @@ describe('a message whose handler throws', () => {
     await source.ask.send(['fail', range(700)]);
     await source.ask.send(['put', [-1]]);
     await system.advance(5_000);
-    const listed = await Array.fromAsync(entities.setAside(Sink));
+    const listed = await collect(entities.setAside(Sink));
     expect([await sink.ask.got(), listed.map(({ payload }) => payload)]).toEqual([[-1], range(700)]);
     const from = { type: 'Source', key: 'source' };
     expect(listed[0]).toMatchObject({
@@ -260,7 +260,7 @@ describe('a message whose handler throws', () => {
     ]);
     await system.advance(5_000);
     expect(await sink.ask.got()).toEqual([-1, 0, 699]);
-    expect(await Array.fromAsync(entities.setAside(Sink, { key: 'sink' }))).toHaveLength(697);
+    expect(await collect(entities.setAside(Sink, { key: 'sink' }))).toHaveLength(697);
   });
 
   it('stays in the inbox if a store without collections has no space for it', async () => {
@@ -268,10 +268,10 @@ describe('a message whose handler throws', () => {
     const { system, sink, entities } = await setUp({ disk: await newDisk(false) });
     for (const _ of range(3)) await sink.send.fail(new Uint8Array(400_000));
     await sink.send.put(1);
-    const [first] = await Array.fromAsync(entities.setAside(Sink));
+    const [first] = await collect(entities.setAside(Sink));
     expect(await sink.ask.got()).toEqual([]);
     await entities.discard(Sink, 'sink', first?.id ?? '');
     await system.advance(60_000);
-    expect([await sink.ask.got(), (await Array.fromAsync(entities.setAside(Sink))).length]).toEqual([[1], 2]);
+    expect([await sink.ask.got(), (await collect(entities.setAside(Sink))).length]).toEqual([[1], 2]);
   });
 });

@@ -2,7 +2,7 @@
 
 import { defineEntity } from 'troupe/entity';
 import { describe, expect, it } from 'vitest';
-import { type Disk, newDisk, start } from './fixtures/kit.ts';
+import { collect, type Disk, newDisk, start } from './fixtures/kit.ts';
 
 const First = defineEntity({ url: 'file:///first/user.ts' }, 'User', {
   init: () => ({ name: '' }),
@@ -66,6 +66,42 @@ describe('the stored format', () => {
     const { system, disk } = await start([First], { disk: await diskWith(hex) });
     await expect(system.entity(First, 'ada').ask.rename('x')).rejects.toMatchObject(UNREADABLE);
     expect(await stored(disk)).toBe(hex);
+  });
+});
+
+describe('the stored format with messages', () => {
+  const Post = defineEntity({ url: 'file:///post.ts' }, 'User', {
+    init: () => ({}),
+    on: {
+      begin(_state, _none: undefined, ctx): void {
+        ctx.items.put('a', 1);
+        ctx.remind('fail', { cron: '@daily' });
+        ctx.entity(First, 'bob').tell.greet('hi');
+      },
+      fail() {
+        throw new Error('no');
+      },
+      wait: (_state, _none: undefined, ctx) => ctx.sleep(100),
+      reminders: (_state, _none: undefined, ctx) => ctx.reminders().map(({ cron }) => cron),
+    },
+  });
+  const PINNED =
+    '9702a45573657201c401809198a46661696ca46661696ccb4278cc77850000000000c403d40000cb4278cc778500000092a6406461696c79a35554439084a86861734974656d73c3a8736574417369646582a5636f756e7401a86d657373616765739192b130303030303030312d3030303030303031c42197a0a46661696cc403d40000cb4278cc251f400000a54572726f72a26e6fd40000a5696e626f789196a0a4776169740000c403d40000d40000a66f7574626f7883a772657472794174cb4278cc251fbd0000a86661696c7572657300a86d657373616765739196a8557365722f626f62a567726565740102c403a26869d40000';
+
+  it('writes and reads the pinned record', async () => {
+    const writer = await start([Post]);
+    const ada = writer.system.entity(Post, 'ada');
+    await Promise.all([ada.send.fail(), ada.ask.begin(), ada.send.wait()]);
+    expect(await stored(writer.disk)).toBe(PINNED);
+
+    const { system, entities } = await start([Post], { disk: await diskWith(PINNED) });
+    const reminders = system.entity(Post, 'ada').ask.reminders();
+    await system.advance(100);
+    expect(await reminders).toEqual(['@daily']);
+    expect(await collect(entities.setAside(Post))).toMatchObject([
+      { key: 'ada', kind: 'fail', error: { message: 'no' } },
+      { key: 'bob', kind: 'greet', payload: 'hi', error: { code: 'TROUPE_UNKNOWN_HANDLER' } },
+    ]);
   });
 });
 
