@@ -6,7 +6,6 @@ import pg from 'pg';
 import { createSystem, type System } from 'troupe';
 import { type EntityStoreOption, openEntityStore } from 'troupe/entity';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { Tag } from '../../packages/entity/src/store/embedded-rows.ts';
 import { until } from '../until.ts';
 import { hasPostgres, type Postgres, startPostgres } from './postgres.fixture.ts';
 import { put, storeConformance, writer } from './store-conformance.fixture.ts';
@@ -44,7 +43,9 @@ for (const [name, option, isAvailable] of STORES)
     storeConformance(() => openEntityStore(system, option()), name !== 'memory'),
   );
 
-describe('the embedded store', () => {
+describe('the files of the embedded store', () => {
+  /** The first bytes of its keys, as in docs/reference/formats.md. */
+  const Tag = { Collections: 3, Item: 5, Dropped: 6 };
   const rowsOf = async (path: string, tag: number) => {
     const table = await openTable({ path, owner: 'entities 1' });
     const { length } = table.keys(Uint8Array.of(tag), Uint8Array.of(tag + 1), 10_000);
