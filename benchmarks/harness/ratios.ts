@@ -21,6 +21,7 @@ const HEADLINES: readonly (readonly [
   ['lock', 'durable-cycle-64', 'etcd', 'Durable lock cycles, 64 keys', 'etcd, over sockets'],
   ['paxos', 'commit-256', 'raft', 'Paxos commands, 256 in flight', "Troupe's Raft"],
   ['entities', 'http-increment-64', 'workerd', 'Entities over HTTP, 64 in flight', 'Durable Objects on workerd'],
+  ['entities', 'http-append-64', 'workerd', 'Appends to entities over HTTP', 'Durable Objects on workerd'],
   ['pbft', 'mac-256', 'raft', 'PBFT commands, 256 in flight', "Troupe's Raft"],
   ['dht', 'put-64', 'redis', 'DHT writes, 64 in flight', 'Redis with replicas, over sockets'],
   ['dht', 'get-64', 'redis', 'DHT reads, 64 in flight', 'Redis with replicas, over sockets'],

@@ -4,22 +4,70 @@ import { createSystem } from 'troupe';
 import { startEntities } from 'troupe/entity';
 import { liveHeapBytes } from '../harness/heap.ts';
 import { type Bench, type Outcome, timed } from '../harness/outcome.ts';
-import { residentBytes } from '../peers/http/counter-server.ts';
-import { ACTIVE_MAX, cycle, httpWorkloads, KEYS } from '../workloads/entities.ts';
+import { residentBytes, type ServerCommand } from '../peers/http/counter-server.ts';
+import { ACTIVE_MAX, appends, cycle, httpWorkloads, KEYS } from '../workloads/entities.ts';
 import { scratch } from '../workloads/storage.ts';
 import type { Prepare } from './subject.ts';
-import { Counter } from './troupe.entities.counter.ts';
+import { Account, Counter } from './troupe.entities.definitions.ts';
 
 const SERVER = join(import.meta.dirname, 'troupe.entities.server.ts');
 const MIB = 2 ** 20;
+/** The accounts that each account pays. */
+const PAYEES = 16;
+
+const serve =
+  (kind: 'counters' | 'conversations'): ServerCommand =>
+  (port, folder) => [process.execPath, ...process.execArgv, SERVER, String(port), folder, kind];
 
 export const entities: Readonly<Record<string, Prepare>> = {
-  ...httpWorkloads((port, folder) => [process.execPath, ...process.execArgv, SERVER, String(port), folder]),
+  ...httpWorkloads(serve('counters')),
+  'http-append-64': () => appends(serve('conversations')),
+  'transfer-256': () => transfers(true),
   'increment-256': increments,
   activation,
   'memory-100k-keys': () => memory('100k-keys', 100_000),
   'memory-1m-keys': () => memory('1m-keys', 1_000_000),
 };
+
+export const emptyEntities: Readonly<Record<string, Prepare>> = {
+  'http-append-64': () => appends(serve('conversations'), 0),
+};
+export const noTellEntities: Readonly<Record<string, Prepare>> = { 'transfer-256': () => transfers(false) };
+
+/** `handled` is the growth of what the accounts have received, or without tells of what they have paid. */
+async function transfers(tells: boolean): Promise<Bench> {
+  const { folder: directory, remove } = scratch();
+  const system = await createSystem({ logLevel: 'error' });
+  await startEntities(system, { entities: [Account], storage: { directory } });
+  const accounts = Array.from({ length: KEYS }, (_, index) => system.entity(Account, `key-${index}`));
+  async function total(): Promise<number> {
+    const states = await Promise.all(accounts.map((account) => account.ask.read()));
+    return states.reduce((sum, { paid, received }) => sum + (tells ? received : paid), 0);
+  }
+  let sent = 0;
+  return {
+    async run(count) {
+      const before = sent;
+      let seen = before;
+      const client = async (): Promise<void> => {
+        while (sent < before + count) {
+          const [from, round] = [sent % KEYS, Math.floor(sent++ / KEYS)];
+          const to = `key-${(from + 61 * (1 + (round % PAYEES))) % KEYS}`;
+          await accounts[from]?.ask[tells ? 'transfer' : 'debit'](to);
+        }
+      };
+      const work = async (): Promise<void> => {
+        await Promise.all(Array.from({ length: 256 }, client));
+        for (const end = performance.now() + 60_000; seen < sent && performance.now() < end; ) seen = await total();
+      };
+      return await timed(count, work, () => seen - before);
+    },
+    async close() {
+      await system[Symbol.asyncDispose]();
+      remove();
+    },
+  };
+}
 
 async function openCounters(activeMax: number) {
   const { folder: directory, remove } = scratch();

@@ -6,7 +6,7 @@ import { cluster } from './troupe.cluster.ts';
 import { codec, copy } from './troupe.codec.ts';
 import { commit } from './troupe.commit.ts';
 import { dht } from './troupe.dht.ts';
-import { entities } from './troupe.entities.ts';
+import { emptyEntities, entities, noTellEntities } from './troupe.entities.ts';
 import { explorer } from './troupe.explore.ts';
 import { hashRing } from './troupe.hash-ring.ts';
 import { createOneByOne, local, spawn, threadRing } from './troupe.local.ts';
@@ -108,4 +108,6 @@ export const subjects: readonly Subject[] = [
     note: 'the check and copy applied to a message sent within a thread',
     suites: { codec: copy },
   },
+  { name: 'troupe:empty', ...installed, note: 'the conversations start empty', suites: { entities: emptyEntities } },
+  { name: 'troupe:no-tell', ...installed, note: 'the debit without its tell', suites: { entities: noTellEntities } },
 ];

@@ -6,6 +6,9 @@ export const KEYS = 1_000;
 /** The limit on active entities while the number of stored keys grows. */
 export const ACTIVE_MAX = 10_000;
 const IN_FLIGHT = 64;
+const CONVERSATIONS = 64;
+const MESSAGES_HELD = 10_000;
+const MESSAGE = 'Lorem ipsum dolor sit amet. '.repeat(15).slice(0, 400);
 
 const overHttp = (inFlight: number): string =>
   `Increments of 1,000 counters over HTTP on loopback, with ${inFlight} in flight. Each is synced to disk before its response.`;
@@ -20,7 +23,7 @@ function memoryWith(name: string, keys: string): Workload {
   };
 }
 
-/** Durable entities, each holding one counter. */
+/** Durable entities: counters, conversations and accounts. */
 export const ENTITIES: readonly Workload[] = [
   {
     name: 'http-increment-64',
@@ -37,6 +40,15 @@ export const ENTITIES: readonly Workload[] = [
     warmsAfter: 3_000,
   },
   {
+    name: 'http-append-64',
+    about:
+      'Appends of 400-byte messages over HTTP on loopback, with 64 in flight, to 64 conversations that each start with 10,000. Each is synced to disk before its response.',
+    results: [rate('http-append-64', 'requests/s')],
+    count: 50_000,
+    warmsAfter: 3_000,
+    alternates: true,
+  },
+  {
     name: 'active-bytes',
     about:
       "The growth of a warmed-up server's resident anonymous memory, divided by the keys that it has activated. It starts with 1,000 keys and gets new ones for the length of each sample, so a faster server ends with more. No garbage collection is forced.",
@@ -49,6 +61,15 @@ export const ENTITIES: readonly Workload[] = [
     results: [rate('increment-256', 'asks/s')],
     count: 500_000,
     warmsAfter: 50_000,
+  },
+  {
+    name: 'transfer-256',
+    about:
+      'Transfers among 1,000 accounts from the same process, with 256 in flight. Each is a durable debit and a reliable tell that credits another account. Every account pays 16 others in turn. The time includes all credits.',
+    results: [rate('transfer-256', 'transfers/s')],
+    count: 200_000,
+    warmsAfter: 20_000,
+    alternates: true,
   },
   {
     name: 'activation',
@@ -86,6 +107,14 @@ async function increments(command: ServerCommand, inFlight: number): Promise<Ben
     },
     close: server.close,
   };
+}
+
+/** Prepares `http-append-64` from the command that starts a subject's server of conversations. */
+export async function appends(command: ServerCommand, messagesHeld = MESSAGES_HELD): Promise<Bench> {
+  const server = await startCounterServer(command, MESSAGE);
+  const nextKey = cycle(CONVERSATIONS);
+  await server.fill(CONVERSATIONS, messagesHeld);
+  return { run: (count) => server.increment(count, IN_FLIGHT, nextKey), close: server.close };
 }
 
 async function activeBytes(command: ServerCommand): Promise<Bench> {

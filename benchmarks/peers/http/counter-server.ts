@@ -1,6 +1,7 @@
 /**
  * A counter server in a separate process, and the load generator for it. `POST /KEY` increments a counter and replies
- * with its value. The generator uses raw keep-alive sockets, so that it takes little CPU time from the server.
+ * with its value. A server of conversations also stores the request's body, and its counter is the number of messages.
+ * The generator uses raw keep-alive sockets, so that it takes little CPU time from the server.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,6 +20,8 @@ export type ServerCommand = (port: number, folder: string) => readonly string[];
 export interface CounterServer {
   /** Sends `count` increments. `handled` is the total by which the counters in the replies have grown. */
   increment(count: number, inFlight: number, nextKey: () => number): Promise<Outcome>;
+  /** Appends the body `times` times to each of the first `keys` conversations, in bulk. */
+  fill(keys: number, times: number): Promise<void>;
   /** Returns the server's resident anonymous memory in bytes. */
   memory(): number;
   close(): Promise<void>;
@@ -26,8 +29,11 @@ export interface CounterServer {
 
 const GUARD = join(import.meta.dirname, '../etcd/guard.sh');
 const START_MILLISECONDS = 20_000;
+/** The messages that one request of `fill` appends. */
+const FILL_TIMES = 1_000;
 
-export async function startCounterServer(command: ServerCommand): Promise<CounterServer> {
+/** @param body The body of every request, in ASCII. */
+export async function startCounterServer(command: ServerCommand, body = ''): Promise<CounterServer> {
   const [port] = (await freePorts(1)) as [number];
   const { folder } = scratch();
   const guard = spawn('sh', [GUARD, folder, ...command(port, folder)]);
@@ -42,7 +48,7 @@ export async function startCounterServer(command: ServerCommand): Promise<Counte
       let sent = 0;
       let grown = 0;
       const client = async (socket: Socket): Promise<void> => {
-        const post = poster(socket);
+        const post = poster(socket, body);
         while (sent++ < count) {
           const key = nextKey();
           const value = Number(await post(`/key-${key}`));
@@ -55,6 +61,19 @@ export async function startCounterServer(command: ServerCommand): Promise<Counte
       const outcome = await timed(count, work, () => grown);
       for (const socket of sockets) socket.destroy();
       return outcome;
+    },
+    async fill(keys, times) {
+      const socket = await open(port, 0);
+      const post = poster(socket, body);
+      for (let done = 0; done < times; done += FILL_TIMES)
+        for (let key = 0; key < keys; key++) {
+          const total = Math.min(done + FILL_TIMES, times);
+          const reply = await post(`/key-${key}?times=${total - done}`);
+          if (Number(reply) !== total)
+            throw new Error(`Expected ${total} messages in conversation ${key}, got ${reply}`);
+          counters.set(key, total);
+        }
+      socket.destroy();
     },
     memory: () => residentBytes(pid).anonymous,
     async close() {
@@ -89,7 +108,7 @@ async function open(port: number, retryUntil: number): Promise<Socket> {
 }
 
 /** Returns a function that sends one request at a time, and resolves with the body of the response. */
-function poster(socket: Socket): (path: string) => Promise<string> {
+function poster(socket: Socket, body: string): (path: string) => Promise<string> {
   let pending = Promise.withResolvers<string>();
   let received = '';
   socket.setEncoding('latin1').on('data', (chunk: string) => {
@@ -106,7 +125,7 @@ function poster(socket: Socket): (path: string) => Promise<string> {
   return (path) => {
     pending = Promise.withResolvers();
     received = '';
-    socket.write(`POST ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 0\r\n\r\n`, 'latin1');
+    socket.write(`POST ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: ${body.length}\r\n\r\n${body}`, 'latin1');
     return pending.promise;
   };
 }

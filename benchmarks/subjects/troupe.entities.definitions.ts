@@ -1,0 +1,42 @@
+import { defineEntity, type EntityDefinition } from 'troupe/entity';
+
+export const Counter = defineEntity(import.meta, 'Counter', {
+  init: () => ({ count: 0 }),
+  on: {
+    increment: (state) => ++state.count,
+    read: (state) => state.count,
+  },
+});
+
+export const Conversation = defineEntity(import.meta, 'Conversation', {
+  init: () => ({ count: 0 }),
+  on: {
+    append(state, { text, times }: { text: string; times: number }, ctx) {
+      for (let time = 0; time < times; time++) ctx.items.put(String(state.count++).padStart(10, '0'), text);
+      return state.count;
+    },
+  },
+});
+
+interface Totals {
+  paid: number;
+  received: number;
+}
+
+export const Account: EntityDefinition<{
+  transfer(to: string): void;
+  debit(to: string): void;
+  credit(amount: number): void;
+  read(): Totals;
+}> = defineEntity(import.meta, 'Account', {
+  init: (): Totals => ({ paid: 0, received: 0 }),
+  on: {
+    transfer(state, to: string, ctx) {
+      state.paid++;
+      ctx.entity(Account, to).tell.credit(1);
+    },
+    debit: (state, _to: string) => void state.paid++,
+    credit: (state, amount: number) => void (state.received += amount),
+    read: (state) => state,
+  },
+});
