@@ -1,4 +1,4 @@
-/** Runs the chat in a child process, so that a check can kill it. */
+/** Runs an example's server in a child process, so that a check can kill it. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -10,8 +10,12 @@ export interface ServerProcess extends AsyncDisposable {
   kill(signal: NodeJS.Signals): Promise<number | null>;
 }
 
-export async function startServer(directory: string, port = '0'): Promise<ServerProcess> {
-  const args = [join(import.meta.dirname, 'main.ts'), '--serve', '--port', port, '--directory', directory];
+export async function startServer(
+  directory: string,
+  port = '0',
+  main = join(import.meta.dirname, 'main.ts'),
+): Promise<ServerProcess> {
+  const args = [main, '--serve', '--port', port, '--directory', directory];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(child, 'exit');
   const kill = async (signal: NodeJS.Signals): Promise<number | null> => {
@@ -23,5 +27,5 @@ export async function startServer(directory: string, port = '0'): Promise<Server
     if (url !== undefined)
       return { url: new URL(url), kill, [Symbol.asyncDispose]: async () => void (await kill('SIGKILL')) };
   }
-  throw new Error(`The chat server exited with code ${(await exited)[0]} before it was listening.`);
+  throw new Error(`The server exited with code ${(await exited)[0]} before it was listening.`);
 }

@@ -1,0 +1,129 @@
+/**
+ * One entity for each conversation. The messages are in its collection, so a turn costs the same however long the
+ * history is. The model runs as background work, so `cancel` and `page` do not wait for it.
+ */
+import { defineEntity, type EntityContext, type EntityDefinition } from 'troupe/entity';
+import { generate, type Message } from './model.ts';
+
+export interface StoredMessage extends Message {
+  /** The position in the conversation, from 0. */
+  readonly index: number;
+  readonly isCancelled?: true;
+}
+
+/** A piece of the answer to the message `turn`. After a crash the answer starts again, at position 0. */
+export interface Token {
+  readonly turn: number;
+  readonly position: number;
+  readonly text: string;
+}
+
+interface State {
+  count: number;
+  /** The index of the user's message that has no answer yet. */
+  turn: number | null;
+}
+
+/** The messages that the model sees. */
+const CONTEXT_MESSAGES = 20;
+/** How often an unfinished turn is checked, and started again if a crash or an error has ended it. */
+const RESUME_PERIOD = 1_000;
+
+export interface ConversationProtocol {
+  /** Starts a turn, and replies with the index of the message. Replies with null while another turn is running. */
+  say(text: string): number | null;
+  /** Replies whether a turn was running. */
+  cancel(): boolean;
+  /** Appends earlier messages without asking the model, and replies with the new count, or null during a turn. */
+  import(messages: readonly Message[]): number | null;
+  /** Replies with the latest messages before an index, oldest first. */
+  page(range: { readonly before?: number; readonly limit: number }): Promise<StoredMessage[]>;
+  /** Yields every saved message from an index on. */
+  messages(from: number): AsyncGenerator<StoredMessage>;
+  /** Yields null once it has subscribed, and then the live tokens, which are not saved. */
+  tokens(): AsyncGenerator<Token | null>;
+  finish(answer: { readonly turn: number; readonly text: string }): void;
+  resume(): void;
+}
+
+export const Conversation: EntityDefinition<ConversationProtocol> = defineEntity(import.meta, 'Conversation', {
+  init: (): State => ({ count: 0, turn: null }),
+  readOnly: ['page'],
+  on: {
+    say(state, text: string, ctx) {
+      if (state.turn !== null) return null;
+      state.turn = append(state, { role: 'user', text }, ctx);
+      ctx.remind('resume', RESUME_PERIOD, { every: RESUME_PERIOD });
+      answer(state.turn, ctx);
+      return state.turn;
+    },
+    cancel(state, _none: undefined, ctx) {
+      if (state.turn === null) return false;
+      ctx.cancelBackground('answer');
+      endTurn(state, { role: 'assistant', text: '', isCancelled: true }, ctx);
+      return true;
+    },
+    import(state, messages: readonly Message[], ctx) {
+      if (state.turn !== null) return null;
+      for (const { role, text } of messages) append(state, { role, text }, ctx);
+      return state.count;
+    },
+    page: (state, { before = state.count, limit }: { before?: number; limit: number }, ctx) =>
+      latest(ctx, before, limit),
+    async *messages(_state, from: number, ctx) {
+      let next = from;
+      for await (const { count } of ctx.changes())
+        while (next < count) {
+          const items = await ctx.items.range<StoredMessage>({ from: keyOf(next), before: keyOf(count), limit: 100 });
+          for (const [, message] of items) yield message;
+          next += items.length;
+        }
+    },
+    async *tokens(_state, _none: undefined, ctx) {
+      const tokens = ctx.events<Token>();
+      yield null;
+      yield* tokens;
+    },
+    finish(state, { turn, text }: { turn: number; text: string }, ctx) {
+      // The turn may have been cancelled while this call was in flight.
+      if (state.turn === turn) endTurn(state, { role: 'assistant', text }, ctx);
+    },
+    resume(state, _none: undefined, ctx) {
+      if (state.turn !== null && !ctx.hasBackground('answer')) answer(state.turn, ctx);
+    },
+  },
+});
+
+/** Runs the model beside the handlers. It changes the state only through `finish`. */
+function answer(turn: number, ctx: EntityContext): void {
+  ctx.background('answer', async (task) => {
+    const tokens: string[] = [];
+    for await (const text of generate(await latest(task, turn + 1, CONTEXT_MESSAGES), task))
+      task.emit({ turn, position: tokens.push(text) - 1, text } satisfies Token);
+    await task.entity(Conversation, task.key).ask.finish({ turn, text: tokens.join('') });
+  });
+}
+
+function endTurn(state: State, message: Omit<StoredMessage, 'index'>, ctx: EntityContext): void {
+  append(state, message, ctx);
+  state.turn = null;
+  ctx.cancelReminder('resume');
+}
+
+function append(state: State, message: Omit<StoredMessage, 'index'>, ctx: EntityContext): number {
+  const index = state.count++;
+  ctx.items.put(keyOf(index), { index, ...message });
+  return index;
+}
+
+async function latest(
+  { items }: Pick<EntityContext, 'items'>,
+  before: number,
+  limit: number,
+): Promise<StoredMessage[]> {
+  const page = await items.range<StoredMessage>({ before: keyOf(before), reverse: true, limit });
+  return page.map(([, message]) => message).reverse();
+}
+
+/** Keys sort as strings, so numbers are padded. */
+const keyOf = (index: number): string => String(index).padStart(10, '0');
