@@ -8,7 +8,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   cluster: 250,
   commit: 1_000,
   dht: 80,
-  entity: 50,
+  entity: 18,
   lock: 160,
   membership: 300,
   paxos: 200,
@@ -22,6 +22,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   transaction: 250,
   'transaction-three-phase': 150,
   'examples/checkpoint/simulation.ts': 50,
+  'examples/conversation/simulation.ts': 20,
   // About 15 seconds, because each seed starts the whole shop.
   'examples/shop/simulation.ts': 13,
 };

@@ -1,67 +1,47 @@
-/** Injected bugs in the way that entities are stored, which the simulator must find. */
+/** Injected bugs, which the simulator must find. Each replaces one of the rules that the runtime and the stores call. */
 
-import type { ActorSimulation } from '@troupe/sim';
-import type { EntityId, EntityStore } from '../index.ts';
-import { type EntityObserved, entitySimulation, type StoreLayers } from './scenario.ts';
+import { currentProcess } from '@troupe/actors/host';
+import type { SimulatedProcess } from '@troupe/sim';
+import { RULES, type Rules } from '../rules.ts';
+import { textBytes } from '../store/text-bytes.ts';
+import { main } from './application.ts';
+import simulation from './entity.ts';
+import type { Run } from './run.ts';
 
 interface Bug {
   readonly id: string;
   readonly what: string;
-  readonly inject: () => ActorSimulation<EntityObserved>;
+  readonly inject: () => typeof simulation;
 }
 
-const escaped = <T extends EntityId>(id: T): T => ({ ...id, key: id.key.replace(':', '_') });
-
 export const bugs: readonly Bug[] = [
-  bug('cluster-1', 'a save of a former activation is not fenced off', 'below', (store) => {
-    const epochs = new Map<number, number | undefined>();
-    return {
-      async claim(shards) {
-        const claimed = await store.claim(shards);
-        for (const [index, shard] of shards.entries()) epochs.set(shard, claimed[index]);
-        return claimed;
-      },
-      save: (changes) => store.save(changes.map((change) => ({ ...change, epoch: epochs.get(change.shard) ?? 0 }))),
-    };
+  bug('cluster-1', 'a save of a former activation is not fenced off', { acceptsEpoch: () => true }),
+  bug('cluster-8', 'a save that failed is assumed to have committed', { losesShardAfterFailedSave: () => false }),
+  bug('cluster-9', 'the new owner of a shard does not look for its reminders', {
+    scanAfterClaim: () => Number.POSITIVE_INFINITY,
   }),
-  bug('cluster-8', 'a save that timed out is assumed to have committed', 'above', (store) => ({
-    save: (changes) => store.save(changes).catch(() => []),
-  })),
-  bug('cluster-9', 'reminders are indexed in memory, and vanish when their shard moves', 'below', (store) => {
-    const indexed = new Map<string, number>();
-    return {
-      claim(shards) {
-        for (const [key, shard] of indexed) if (shards.includes(shard)) indexed.delete(key);
-        return store.claim(shards);
-      },
-      save(changes) {
-        for (const { key, shard } of changes) indexed.set(key, shard);
-        return store.save(changes);
-      },
-      due: async (...args) => (await store.due(...args)).filter(({ key }) => indexed.has(key)),
-    };
-  }),
-  bug('cluster-11', 'escaping maps two keys to one record', 'below', (store) => ({
-    load: (ids) => store.load(ids.map(escaped)),
-    save: (changes) => store.save(changes.map(escaped)),
-  })),
-  bug('entity-1', 'replies and tells leave before the save has committed', 'above', (store) => ({
-    async save(changes) {
-      store.save(changes).catch(() => {});
-      return [];
-    },
-  })),
+  bug('cluster-11', 'escaping maps two keys to one record', { idBytes: (id) => textBytes(id.replace(':', '_')) }),
+  bug('entity-1', 'replies and tells leave before the save has committed', { holdsOutput: () => false }),
+  bug('entity-2', 'a message that is sent again is applied again', { isDuplicate: () => false }),
+  bug('entity-3', 'a system reads from memory after another has taken the store', { confirmsEpoch: () => false }),
+  bug('entity-4', 'an erase leaves the collection behind', { clearsItems: () => false }),
 ];
 
-function bug(
-  id: string,
-  what: string,
-  layer: keyof StoreLayers,
-  replace: (store: EntityStore) => Partial<EntityStore>,
-): Bug {
-  return {
-    id,
-    what,
-    inject: () => entitySimulation({ [layer]: (store: EntityStore) => ({ ...store, ...replace(store) }) }),
+/** The rules of the simulated processes that have a bug. All other code keeps the original ones. */
+const faulty = new WeakMap<object, Partial<Rules>>();
+const original = { ...RULES };
+
+function bug(id: string, what: string, rules: Partial<Rules>): Bug {
+  const faultyMain = (process: SimulatedProcess<Run>): ReturnType<typeof main> => {
+    faulty.set(currentProcess()?.launcher as object, rules);
+    return main(process);
   };
+  const inject = (): typeof simulation => {
+    for (const name of Object.keys(rules) as (keyof Rules)[])
+      Object.defineProperty(RULES, name, {
+        get: () => faulty.get(currentProcess()?.launcher as object)?.[name] ?? original[name],
+      });
+    return { ...simulation, processes: { a: faultyMain, b: faultyMain, c: faultyMain } };
+  };
+  return { id, what, inject };
 }

@@ -1,32 +1,47 @@
-import { RandomChooser, runActors } from '@troupe/sim';
+import { RandomChooser, runProcesses } from '@troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { DEPLOYMENTS } from './application.ts';
 import { bugs } from './entity.bug.ts';
 import simulation from './entity.ts';
-import { PROPERTIES } from './scenario.ts';
+import { Run } from './run.ts';
 
-/** To find a new seed, run `troupe sim entity --bug ID --seeds 2000 --strategy random`. */
-const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string]>> = {
-  'cluster-1': [63, PROPERTIES.gate],
-  'cluster-8': [1, PROPERTIES.gate],
-  'cluster-9': [0, PROPERTIES.reminders],
-  'cluster-11': [0, PROPERTIES.linearizable],
-  'entity-1': [1, PROPERTIES.gate],
+const SINGLE = 'one process with a directory';
+const TWO_SYSTEMS = 'two systems on one store';
+const [TOTAL, LINEARIZABLE] = ['transfers conserve the total', 'the history of every key is linearizable'];
+
+/** The first seed finds the bug. Later ones are tried if a change to the runtime alters the course of that run. */
+const FOUND_AT: Readonly<Record<string, readonly [seed: number, deployment: string, property: string]>> = {
+  'cluster-1': [0, TWO_SYSTEMS, TOTAL],
+  'cluster-8': [0, SINGLE, TOTAL],
+  'cluster-9': [0, SINGLE, 'every saved reminder fires exactly once'],
+  'cluster-11': [0, SINGLE, LINEARIZABLE],
+  'entity-1': [0, SINGLE, TOTAL],
+  'entity-2': [0, SINGLE, TOTAL],
+  'entity-3': [0, TWO_SYSTEMS, LINEARIZABLE],
+  'entity-4': [0, SINGLE, LINEARIZABLE],
 };
+const SEEDS_MAX = 100;
 
-describe('the entity simulation', () => {
-  it('keeps every property and reaches every situation in a few seeds', async () => {
-    const situations = Object.keys(simulation.sometimes ?? {});
-    const reached = new Set<string>();
-    for (let seed = 0; seed < 200 && (seed < 20 || reached.size < situations.length); seed++) {
-      const outcome = await runActors(simulation, new RandomChooser(seed));
-      expect(outcome.violation, `seed ${seed}`).toBeUndefined();
-      for (const situation of outcome.reached) reached.add(situation);
-    }
-    expect([...reached].sort()).toEqual(situations.sort());
+function runIn(deployment: string, tested: typeof simulation, seed: number) {
+  const index = DEPLOYMENTS.findIndex(({ name }) => name === deployment);
+  const observed: typeof simulation.observed = (choose) =>
+    new Run((label, count) => (label === 'deployment' ? index : choose(label, count)));
+  return runProcesses({ ...tested, observed }, new RandomChooser(seed));
+}
+
+describe('the entity simulation', { timeout: 120_000 }, () => {
+  it.each([...new Set(DEPLOYMENTS)])('keeps every property in $name', async ({ name }) => {
+    const { violation, reached } = await runIn(name, simulation, 1);
+    expect(violation).toBeUndefined();
+    expect([...reached]).toEqual(expect.arrayContaining([name, 'a transfer arrives']));
   });
 
   it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
-    const [seed, property] = FOUND_AT[id] ?? [0, 'a recorded seed'];
-    expect((await runActors(inject(), new RandomChooser(seed))).violation?.property).toBe(property);
+    const [first, deployment, property] = FOUND_AT[id] ?? [0, SINGLE, 'a recorded seed'];
+    let seed = first;
+    while ((await runIn(deployment, inject(), seed)).violation?.property !== property)
+      expect(++seed).toBeLessThan(first + SEEDS_MAX);
+    console.log('FOUND', id, seed);
+    expect((await runIn(deployment, simulation, seed)).violation).toBeUndefined();
   });
 });

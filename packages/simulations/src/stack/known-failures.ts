@@ -3,7 +3,6 @@
  * entry, fix the fault, and delete the entry and the `isKnownFailure` conditions that name it.
  */
 const KNOWN_FAILURES = {
-  'entity-tells': 'A tell between entities can be lost, even in a graceful stop. Only "at most once" is checked.',
   'dht-write-order': 'A later DHT write or delete can lose to an earlier one. A deleted key may keep its value.',
   'dht-deleted-keys': 'The keys() of a DHT lists deleted keys. The list is not checked for them.',
   'status-omits-member':

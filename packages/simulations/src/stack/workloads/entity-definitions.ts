@@ -28,25 +28,37 @@ export const Counter = entity.defineEntity(import.meta, 'Counter', {
   },
 });
 
-/** Lists the ids that reminders and tells have delivered to it. */
+/** Keeps in its collection the ids that reminders and tells have delivered to it, in their order of arrival. */
 export const Journal = entity.defineEntity(import.meta, 'Journal', {
-  init: () => ({ ids: [] as number[] }),
+  init: () => ({ count: 0, balance: 0 }),
   idle: IDLE,
   on: {
-    note: (state, id: number) => void state.ids.push(id),
+    note: (state, id: number, ctx) => note(state, id, ctx),
     remind: (_state, id: number, ctx) => ctx.remind('note', (id % 10) * 100, { name: `note-${id}`, payload: id }),
-    ids: (state) => state.ids,
+    credit(state, amount: number, ctx) {
+      state.balance += amount;
+      note(state, amount, ctx);
+    },
+    read: async (state, _none: undefined, ctx) => ({
+      ...state,
+      ids: (await ctx.items.range<number>({})).map(([, id]) => id),
+    }),
   },
 });
 
-/** Tells a journal to note an id. */
+function note(state: { count: number }, id: number, ctx: entity.EntityContext): void {
+  ctx.items.put(`${state.count++}`.padStart(6, '0'), id);
+}
+
+/** Pays journals with tells. The amount is the id that the journal notes. */
 export const Sender = entity.defineEntity(import.meta, 'Sender', {
-  init: () => ({ sent: 0 }),
+  init: () => ({ paid: [] as number[] }),
   idle: IDLE,
   on: {
-    send(state, { key, id }: { key: string; id: number }, ctx) {
-      state.sent++;
-      ctx.entity(Journal, key).tell.note(id);
+    pay(state, { key, id }: { key: string; id: number }, ctx) {
+      state.paid.push(id);
+      ctx.entity(Journal, key).tell.credit(id);
     },
+    paid: (state) => state.paid,
   },
 });

@@ -1,14 +1,16 @@
-/** Entities on a Raft store: counters with request ids, reminders, tells, streams and passivation. */
+/** Entities on a Raft store: counters with request ids, collections, reminders, reliable messages, streams and passivation. */
 import { type Call, defineModel, ILLEGAL } from '@troupe/check';
 import * as entity from '@troupe/entity';
 import { CallHistory } from '../call-history.ts';
-import { isKnownFailure } from '../known-failures.ts';
 import { keyFor, valueFor } from '../values.ts';
 import { type Caller, type Client, defineWorkload, type Result, THREE } from '../workload.ts';
 import { Counter, Journal, Sender } from './entity-definitions.ts';
 
 const ATTEMPTS = 3;
 const JOURNALS = ['x', 'y'];
+const SENDERS = ['s0', 's1', 's2'];
+
+const NOTE_CALLS = ['remind', 'remind', 'tell', 'tell', 'tell', 'send'] as const;
 
 const ENTITIES = [Counter, Journal, Sender];
 type EntityCaller = Caller<entity.Entities>;
@@ -38,8 +40,11 @@ const operations = {
   remind: ({ owner, options }: EntityCaller, [key, id]: [string, number]) =>
     owner.entity(Journal, key).ask.remind(id, options),
   tell: ({ owner, options }: EntityCaller, [key, id]: [string, number]) =>
-    owner.entity(Sender, `s${id % 3}`).ask.send({ key, id }, options),
-  ids: ({ owner, options }: EntityCaller, key: string) => owner.entity(Journal, key).ask.ids(undefined, options),
+    owner.entity(Sender, SENDERS[id % SENDERS.length] as string).ask.pay({ key, id }, options),
+  send: ({ owner, options }: EntityCaller, [key, id]: [string, number]) =>
+    owner.entity(Journal, key).send.note(id, options),
+  paid: ({ owner, options }: EntityCaller, key: string) => owner.entity(Sender, key).ask.paid(undefined, options),
+  journal: ({ owner, options }: EntityCaller, key: string) => owner.entity(Journal, key).ask.read(undefined, options),
   async keys({ handle, options }: EntityCaller, _: null) {
     const keys: string[] = [];
     for await (const key of handle.keys(Counter, options)) keys.push(key);
@@ -49,10 +54,12 @@ const operations = {
 };
 
 class EntityHistory extends CallHistory {
-  readonly notes: { key: string; id: number; by: 'remind' | 'tell'; type: Result<unknown>['type'] }[] = [];
+  readonly notes: { key: string; id: number; by: (typeof NOTE_CALLS)[number]; type: Result<unknown>['type'] }[] = [];
   readonly streams: { key: string; counts: readonly number[] }[] = [];
   readonly finalCounts = new Map<string, number>();
-  readonly finalIds: number[] = [];
+  /** The amounts that each sender has paid, in order, and the journals, at the end of the run. */
+  readonly paid: (readonly number[])[] = [];
+  readonly journals: { count: number; balance: number; ids: readonly number[] }[] = [];
 }
 
 /** Repeats a call with the same request id. It had no effect only if no attempt may have had one. */
@@ -66,6 +73,8 @@ async function addOnce(client: Client<typeof operations>, key: string, id: numbe
     if (attempt === ATTEMPTS) return unknown ?? result;
   }
 }
+
+const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, each) => sum + each, 0);
 
 const counter = defineModel<number, Call, unknown>({
   name: 'counter',
@@ -89,14 +98,14 @@ export const entityWorkload = defineWorkload({
     const id = client.nextId();
     const key = keyFor(id, client.choose('key', 3));
     const choice = client.choose('operation', 24);
-    if (choice < 10) return history.add(client.id, { f: 'add', key }, () => addOnce(client, key, id));
-    if (choice < 17) {
+    if (choice < 9) return history.add(client.id, { f: 'add', key }, () => addOnce(client, key, id));
+    if (choice < 15) {
       // An earlier key has probably been passivated.
-      const read = choice === 16 ? keyFor(client.choose('earlier', id), 0) : key;
-      return history.add(client.id, { f: 'get', key: read }, () => client.call(choice < 13 ? 'peek' : 'get', read));
+      const read = choice === 14 ? keyFor(client.choose('earlier', id), 0) : key;
+      return history.add(client.id, { f: 'get', key: read }, () => client.call(choice < 12 ? 'peek' : 'get', read));
     }
     if (choice < 21) {
-      const note = { key: client.pick('journal', JOURNALS), id, by: choice < 19 ? 'remind' : 'tell' } as const;
+      const note = { key: client.pick('journal', JOURNALS), id, by: client.pick('note by', NOTE_CALLS) };
       return history.notes.push({ ...note, type: (await client.call(note.by, [note.key, id])).type });
     }
     if (choice === 21) return client.call('addAndThrow', key);
@@ -115,18 +124,35 @@ export const entityWorkload = defineWorkload({
       });
     const saved = [...history.finalCounts].flatMap(([key, count]) => (count > 0 ? [key] : []));
     await client.until('keys', null, (keys) => saved.every((key) => keys.includes(key)));
-    const due = history.notes.filter(
-      ({ by, type }) => type === 'ok' && (by === 'remind' || !isKnownFailure('entity-tells')),
-    );
+    for (const key of SENDERS) history.paid.push(await client.until('paid', key));
+    // A payment whose outcome was unknown must arrive too, if its sender has saved it.
+    const paid = history.paid.flat();
+    const due = history.notes.filter(({ id, type }) => type === 'ok' || paid.includes(id));
     for (const key of JOURNALS) {
-      const hasAll = (ids: readonly number[]) => due.every((note) => note.key !== key || ids.includes(note.id));
-      history.finalIds.push(...(await client.until('ids', key, hasAll)));
+      const isComplete = ({ ids }: { ids: readonly number[] }) =>
+        due.every((note) => note.key !== key || ids.includes(note.id));
+      history.journals.push(await client.until('journal', key, isComplete));
     }
-    if (due.length > 0) client.reach('a reminder fires');
+    if (due.some(({ by }) => by === 'remind')) client.reach('a reminder fires');
+    if (paid.length > 0) client.reach('a transfer arrives');
   },
   promises: {
     'calls with request ids are linearizable': (history) => history.isLinearizable(counter),
-    'a reminder or tell applies at most once, and never after an error without effect': ({ notes, finalIds }) => {
+    'transfers conserve the total': ({ paid, journals }) => {
+      const [debits, credits] = [sumOf(paid.flat()), sumOf(journals.map(({ balance }) => balance))];
+      return debits === credits || `${debits} was paid, but ${credits} was received`;
+    },
+    'the tells of one entity arrive in order': ({ paid, journals }) => {
+      const isInOrder = (sent: readonly number[]) =>
+        journals.every(
+          ({ ids }) => `${ids.filter((id) => sent.includes(id))}` === `${sent.filter((id) => ids.includes(id))}`,
+        );
+      return paid.every(isInOrder) || JSON.stringify({ paid, journals });
+    },
+    'a collection commits with its state': ({ journals }) =>
+      journals.every(({ count, ids }) => count === ids.length) || JSON.stringify(journals),
+    'a reminder or message applies at most once, and never after an error without effect': ({ notes, journals }) => {
+      const finalIds = journals.flatMap(({ ids }) => ids);
       const times = (id: number): number => finalIds.filter((each) => each === id).length;
       const wrong = notes.find(({ id, type }) => times(id) > (type === 'fail' ? 0 : 1));
       return wrong === undefined || `${JSON.stringify(wrong)} was applied ${times(wrong.id)} times`;
@@ -138,5 +164,10 @@ export const entityWorkload = defineWorkload({
       return wrong === undefined || `${JSON.stringify(wrong)}, and the final count is ${finalCounts.get(wrong.key)}`;
     },
   },
-  sometimes: ['a call is retried with its request id', 'a stream reports a change', 'a reminder fires'],
+  sometimes: [
+    'a call is retried with its request id',
+    'a stream reports a change',
+    'a reminder fires',
+    'a transfer arrives',
+  ],
 });

@@ -1,0 +1,123 @@
+/** The entities of the simulation, and the actor that receives the tells of journals. */
+import { type Definition, defineActor, type Ref } from '@troupe/actors';
+import { defineEntity, type EntityContext, type EntityDefinition } from '../index.ts';
+
+export const HANDLER_FAILED = 'The handler failed on request.';
+/** Short enough that entities are passivated between calls. */
+const IDLE = 80;
+
+export interface Append {
+  readonly id: string;
+  /** How long the handler awaits after its changes and its tell, in ticks. */
+  readonly sleep: number;
+  /** Whether the handler throws in the end. */
+  readonly fails: boolean;
+  /** The delay of a reminder to set, in ticks, or 0 for none. */
+  readonly remind: number;
+}
+
+export type WitnessRef = Ref<{ report(id: string): undefined; take(): string[] }>;
+
+/** The most ids that a journal keeps. An append deletes the oldest beyond that. */
+export const IDS_KEPT = 4;
+
+/** Keeps its latest ids in its collection, and their number in its state. */
+export const Journal: EntityDefinition<{
+  /** Replies with the ids. */
+  append(append: Append & { readonly witness: WitnessRef }): Promise<string[]>;
+  peek(): Promise<string[]>;
+  read(): Promise<{ ids: string[]; appended: string[]; reminded: string[] }>;
+  erase(): void;
+  ring(id: string): void;
+}> = defineEntity(import.meta, 'Journal', {
+  init: () => ({ appended: [] as string[], reminded: [] as string[] }),
+  idle: IDLE,
+  readOnly: ['peek'],
+  on: {
+    async append({ appended }, { id, witness, sleep, fails, remind }: Append & { witness: WitnessRef }, ctx) {
+      const count = appended.push(id);
+      ctx.items.put(itemKey(count), id);
+      if (count > IDS_KEPT) ctx.items.delete(itemKey(count - IDS_KEPT));
+      witness.tell.report(id);
+      if (remind > 0) ctx.remind('ring', remind, { name: id, payload: id });
+      if (sleep > 0) await ctx.sleep(sleep);
+      if (fails) throw new Error(HANDLER_FAILED);
+      return await idsOf(ctx);
+    },
+    peek: (_state, _none: undefined, ctx) => idsOf(ctx),
+    read: async (state, _none: undefined, ctx) => ({ ...state, ids: await idsOf(ctx) }),
+    erase: (_state, _none: undefined, ctx) => ctx.erase(),
+    ring: (state, id: string) => void state.reminded.push(id),
+  },
+});
+
+const itemKey = (count: number): string => `${count}`.padStart(4, '0');
+
+async function idsOf({ items }: Pick<EntityContext, 'items'>): Promise<string[]> {
+  return (await items.range<string>({ reverse: true })).map(([, id]) => id).reverse();
+}
+
+export const Witness: Definition<[], { ids: string[] }, { report(id: string): undefined; take(): string[] }> =
+  defineActor(import.meta, 'Witness', {
+    init: () => ({ ids: [] as string[] }),
+    on: { report: (state, id: string) => void state.ids.push(id), take: (state) => state.ids.splice(0) },
+  });
+
+export interface Credit {
+  /** Every payment has another amount, which also identifies it. */
+  readonly amount: number;
+  /** Whether the receiver throws until it has been repaired. */
+  readonly isRejected: boolean;
+}
+
+export interface Transfer {
+  readonly to: string;
+  /** Each is a separate tell. */
+  readonly credits: readonly Credit[];
+  /** Whether the handler throws after its tells. */
+  readonly fails: boolean;
+}
+
+export interface AccountState {
+  balance: number;
+  /** The amounts in the order in which the account sent and received them. */
+  readonly paid: number[];
+  readonly received: number[];
+  isRepaired: boolean;
+}
+
+/** Pays other accounts with tells. Its balance may be negative. */
+export const Account: EntityDefinition<{
+  transfer(transfer: Transfer): void;
+  /** Pays the whole balance to another account, and erases this one. */
+  close(to: string): void;
+  settle(amount: number): void;
+  credit(credit: Credit): void;
+  repair(): void;
+  read(): AccountState;
+}> = defineEntity(import.meta, 'Account', {
+  init: (): AccountState => ({ balance: 0, paid: [], received: [], isRepaired: false }),
+  idle: IDLE,
+  on: {
+    transfer(state, { to, credits, fails }: Transfer, ctx) {
+      for (const credit of credits) {
+        state.balance -= credit.amount;
+        state.paid.push(credit.amount);
+        ctx.entity(Account, to).tell.credit(credit);
+      }
+      if (fails) throw new Error(HANDLER_FAILED);
+    },
+    close(state, to: string, ctx) {
+      ctx.entity(Account, to).tell.settle(state.balance);
+      ctx.erase();
+    },
+    settle: (state, amount: number) => void (state.balance += amount),
+    credit(state, { amount, isRejected }: Credit) {
+      state.balance += amount;
+      state.received.push(amount);
+      if (isRejected && !state.isRepaired) throw new Error(HANDLER_FAILED);
+    },
+    repair: (state) => void (state.isRepaired = true),
+    read: (state) => state,
+  },
+});
