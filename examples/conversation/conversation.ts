@@ -2,7 +2,7 @@
  * One entity for each conversation. The messages are in its collection, so a turn costs the same however long the
  * history is. The model runs as background work, so `cancel` and `page` do not wait for it.
  */
-import { defineEntity, type EntityContext, type EntityDefinition } from 'troupe/entity';
+import { type BackgroundContext, defineEntity, type EntityContext, type EntityDefinition } from 'troupe/entity';
 import { generate, type Message } from './model.ts';
 
 export interface StoredMessage extends Message {
@@ -116,11 +116,7 @@ function append(state: State, message: Omit<StoredMessage, 'index'>, ctx: Entity
   return index;
 }
 
-async function latest(
-  { items }: Pick<EntityContext, 'items'>,
-  before: number,
-  limit: number,
-): Promise<StoredMessage[]> {
+async function latest({ items }: BackgroundContext, before: number, limit: number): Promise<StoredMessage[]> {
   const page = await items.range<StoredMessage>({ before: keyOf(before), reverse: true, limit });
   return page.map(([, message]) => message).reverse();
 }

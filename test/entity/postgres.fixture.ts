@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { freePorts } from 'troupe/nats/testing';
+import { freePorts } from '@troupe/nats/testing';
 
 const DEBIAN = '/usr/lib/postgresql';
 const folders = [

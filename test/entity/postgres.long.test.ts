@@ -14,7 +14,6 @@ describe.skipIf(!hasPostgres)('the PostgreSQL store (needs postgres)', () => {
   const logger: Logger = {
     ...{ trace: ignore, debug: ignore, info: ignore, error: ignore, fatal: ignore },
     warn: (_fields: unknown, message?: string) => void warnings.push(`${message}`),
-    child: () => logger,
   };
   let system: System;
   let postgres: Postgres;

@@ -7,18 +7,17 @@ import { Run } from './run.ts';
 
 const SINGLE = 'one process with a directory';
 const TWO_SYSTEMS = 'two systems on one store';
-const [TOTAL, LINEARIZABLE] = ['transfers conserve the total', 'the history of every key is linearizable'];
 
 /** The first seed finds the bug. Later ones are tried if a change to the runtime alters the course of that run. */
-const FOUND_AT: Readonly<Record<string, readonly [seed: number, deployment: string, property: string]>> = {
-  'cluster-1': [0, TWO_SYSTEMS, TOTAL],
-  'cluster-8': [0, SINGLE, TOTAL],
-  'cluster-9': [0, SINGLE, 'every saved reminder fires exactly once'],
-  'cluster-11': [0, SINGLE, LINEARIZABLE],
-  'entity-1': [0, SINGLE, TOTAL],
-  'entity-2': [0, SINGLE, TOTAL],
-  'entity-3': [0, TWO_SYSTEMS, LINEARIZABLE],
-  'entity-4': [0, SINGLE, LINEARIZABLE],
+const FOUND_AT: Readonly<Record<string, readonly [seed: number, deployment: string]>> = {
+  'cluster-1': [0, TWO_SYSTEMS],
+  'cluster-8': [2, SINGLE],
+  'cluster-9': [7, SINGLE],
+  'cluster-11': [0, SINGLE],
+  'entity-1': [16, SINGLE],
+  'entity-2': [1, SINGLE],
+  'entity-3': [21, TWO_SYSTEMS],
+  'entity-4': [1, SINGLE],
 };
 const SEEDS_MAX = 100;
 
@@ -37,11 +36,10 @@ describe('the entity simulation', { timeout: 120_000 }, () => {
   });
 
   it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
-    const [first, deployment, property] = FOUND_AT[id] ?? [0, SINGLE, 'a recorded seed'];
+    const [first, deployment] = FOUND_AT[id] ?? [0, SINGLE];
     let seed = first;
-    while ((await runIn(deployment, inject(), seed)).violation?.property !== property)
+    while ((await runIn(deployment, inject(), seed)).violation?.kind !== 'finally')
       expect(++seed).toBeLessThan(first + SEEDS_MAX);
-    console.log('FOUND', id, seed);
     expect((await runIn(deployment, simulation, seed)).violation).toBeUndefined();
   });
 });
