@@ -1,4 +1,5 @@
-import { mkdtempDisposable, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdtempDisposable, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
@@ -44,7 +45,7 @@ describe('a Paxos group', () => {
     }, 'all members to catch up');
   });
 
-  it('keeps its state on disk, and rejects a missing store and other quorums', async () => {
+  it('keeps its state on disk, starts without one lost store, and rejects two and other quorums', async () => {
     await using folder = await scratch();
     await using system = await createSystem(quiet);
     const options = { machine: List, nodes, storage: { directory: folder.path, create: true } };
@@ -60,6 +61,19 @@ describe('a Paxos group', () => {
     }
     expect(await codeOf(paxos.start(system, { ...options, phase2Quorum: 1 }))).toBe('TROUPE_PAXOS_FOREIGN_STORE');
     await rm(join(folder.path, 'b'), { recursive: true });
+    for (let run = 0; run < 2; run++) {
+      await using handle = await paxos.start(system, options);
+      expect(await handle.propose('without b', patiently)).toBe(items.push('without b'));
+      expect((await handle.status()).get('b' as never)).toMatchObject({ code: 'TROUPE_PAXOS_NOT_RUNNING' });
+      expect([await system.whereis('List/b'), existsSync(join(folder.path, 'b'))]).toEqual([undefined, false]);
+    }
+    // The marker of an unfinished creation would get the stores deleted by a later start.
+    const marker = join(folder.path, 'a.creating');
+    await writeFile(marker, JSON.stringify({ version: 1, group: 'List', members: ['a', 'b', 'c'], origin: 'x' }));
+    const reopening = { ...options, storage: { directory: folder.path } };
+    expect(await codeOf(paxos.start(system, reopening))).toBe('TROUPE_PAXOS_STORE_MISSING');
+    await rm(marker);
+    await rm(join(folder.path, 'c'), { recursive: true });
     expect(await codeOf(paxos.start(system, options))).toBe('TROUPE_PAXOS_STORE_MISSING');
     expect(await system.whereis('List/a')).toBeUndefined();
   });

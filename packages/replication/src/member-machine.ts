@@ -21,6 +21,8 @@ import { type Block, BlockReader, isBlock } from './block.ts';
 export type MemberQuery<Query> =
   /** A query for the user's machine. With `mayWait`, the caller repeats it if it is deferred. */
   | { readonly kind: 'ask'; readonly query: Query; readonly mayWait?: boolean }
+  /** Requests the index of the last command. */
+  | { readonly kind: 'position' }
   /** Requests the whole state, for a backup. */
   | { readonly kind: 'copy' };
 
@@ -30,6 +32,7 @@ export type MemberAnswer<Answer> =
   | { readonly kind: 'failed'; readonly message: string }
   /** The query was not run, because the reply is large enough already. */
   | { readonly kind: 'put-off' }
+  | { readonly kind: 'position'; readonly index: LogIndex }
   | { readonly kind: 'copy'; readonly index: LogIndex; readonly time: Ticks; readonly data: ArrayBuffer };
 
 interface MemberState<State, Result> {
@@ -88,6 +91,7 @@ export function memberMachine<State, Command, Query, Result, Answer>(
     },
     query(state, query) {
       try {
+        if (query.kind === 'position') return { kind: 'position', index: state.index };
         if (query.kind === 'copy') {
           const { buffer } = snapshots.snapshot(state);
           // Move the buffer, because a full store exceeds the size limit of a message.

@@ -102,6 +102,27 @@ describe('Multi-Paxos', () => {
     expect([...counts.values()]).toEqual([95, 95, 95]);
   });
 
+  it.each([8_192, 1])(
+    "never chooses a former leader's votes after a read has missed them (snapshotSlots %d)",
+    (snapshotSlots) => {
+      const { network, leader, others, propose, ask, counts } = group(3, () => ({ snapshotSlots }));
+      const read = () => ask({ kind: 'read', queries: [null], consistency: 'linearizable' });
+      const [first, rest] = [leader(), others()];
+      network.connected = (from, to) => from === to;
+      for (let n = 0; n < 5; n++) propose();
+      network.crash(first);
+      network.connected = () => true;
+      network.run(1_000);
+      expect(read()).toEqual({ kind: 'read', answers: [0] });
+      network.run(100);
+      network.crash(leader());
+      network.restart(first);
+      network.run(2_000);
+      expect(read()).toEqual({ kind: 'read', answers: [0] });
+      expect([first, ...rest].map((id) => counts.get(id))).toEqual([0, 0, 0]);
+    },
+  );
+
   it('writes a vote once, however often a slow disk makes the leader retransmit it', () => {
     const { network, propose, counts } = group(3, () => ({ phase2Quorum: 3 }));
     network.faults = { ...network.faults, persistDelayMax: 5_000 };

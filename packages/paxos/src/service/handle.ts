@@ -1,8 +1,9 @@
-import { optionInvalid } from '@troupe/actors';
+import { optionInvalid, type Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import {
   answerOf,
   type FollowOptions,
+  type GroupEvents,
   GroupHandle,
   type Proposer,
   type ProposerOptions,
@@ -11,20 +12,20 @@ import {
   KeyValueStore as SharedKeyValueStore,
 } from '@troupe/replication';
 import {
-  askMember,
   type ClientHost,
   checkRequestOptions,
   type Lifetime,
   memberStatuses,
-  type Outcome,
   type RequestOptions,
+  TIMEOUT_DEFAULT,
   watchMembers,
 } from '@troupe/service-kit';
 import type { KeyValueAnswer, KeyValueCommand, KeyValueQuery, KeyValueResult } from '@troupe/state-machine';
-import type { PaxosReply, PaxosRequest, PaxosStatus } from '../index.ts';
-import { clientErrors } from './errors.ts';
+import type { PaxosReply, PaxosRequest, PaxosStatus, Slot } from '../index.ts';
+import { clientErrors, paxosError } from './errors.ts';
+import type { PaxosEvent } from './listener.ts';
 import type { MemberRef } from './member-storage.ts';
-import { PaxosGroup } from './paxos-group.ts';
+import { Members } from './members.ts';
 
 /** The options of `handle.read`. */
 export interface ReadOptions extends RequestOptions {
@@ -33,39 +34,16 @@ export interface ReadOptions extends RequestOptions {
 }
 
 const FOLLOW_MILLISECONDS = 20;
-const NOT_FOUND = { kind: 'unreached', error: { reason: 'no member was found' } } as const;
+const SNAPSHOT_POLL_MILLISECONDS = 10;
 
-class Members extends PaxosGroup {
-  readonly #host: ClientHost;
+/** @internal What `start` and `attach` build a handle from. */
+export interface HandleParts {
+  readonly lifetime: Lifetime;
   readonly refs: Map<NodeId, MemberRef>;
-
-  constructor(host: ClientHost, refs: Map<NodeId, MemberRef>) {
-    super(host);
-    this.#host = host;
-    this.refs = refs;
-  }
-
-  get ids(): readonly NodeId[] {
-    return [...this.refs.keys()];
-  }
-
-  has(id: NodeId): boolean {
-    return this.refs.has(id);
-  }
-
-  ask(id: NodeId, request: PaxosRequest, timeout: number): Promise<Outcome<PaxosReply>> {
-    const ref = this.refs.get(id);
-    return ref === undefined ? Promise.resolve(NOT_FOUND) : askMember(this.#host, ref, request, { timeout });
-  }
-
-  protected transmit(
-    to: NodeId,
-    request: PaxosRequest,
-    timeout: number,
-    done: (outcome: Outcome<PaxosReply>) => void,
-  ): void {
-    void this.ask(to, request, timeout).then(done);
-  }
+  readonly events: GroupEvents<PaxosEvent>;
+  readonly client: ProposerOptions;
+  /** All members. `attach` learns them from a member's status. */
+  readonly nodes: readonly NodeId[] | undefined;
 }
 
 /**
@@ -77,23 +55,34 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
   readonly tickMilliseconds = 1;
   readonly #host: ClientHost;
   readonly #members: Members;
+  readonly #events: GroupEvents<PaxosEvent>;
+  #isClosed = false;
   readonly #proposer: Proposer<PaxosRequest, PaxosReply>;
   readonly #readers: ReadonlyMap<string, Reader<PaxosRequest, PaxosReply>>;
 
   /** @internal */
-  constructor(lifetime: Lifetime, refs: Map<NodeId, MemberRef>, client: ProposerOptions) {
+  constructor({ lifetime, refs, events, client, nodes }: HandleParts) {
     super(lifetime);
     const { host, name: group } = lifetime;
-    const members = new Members(host, refs);
+    const members = new Members(host, refs, nodes);
     this.#host = host;
     this.#members = members;
+    this.#events = events;
     this.#proposer = members.proposer(client);
     this.#readers = new Map((['linearizable', 'stale'] as const).map((level) => [level, members.reader(level)]));
     lifetime.defer(
       watchMembers<MemberRef>(host, { protocol: 'paxos', group }, (found) => {
-        for (const [id, ref] of found) refs.set(id, ref);
+        // A member that restarts has forgotten its subscribers, and registers again.
+        for (const [id, ref] of found) {
+          refs.set(id, ref);
+          events.subscribeTo(ref);
+        }
+        if (members.configured === undefined) members.findLeader();
       }),
     );
+    lifetime.onClose(() => {
+      this.#isClosed = true;
+    });
     lifetime.defer(() => {
       const error = clientErrors.closed();
       for (const reader of this.#readers.values()) reader.close(error);
@@ -123,7 +112,8 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
   }
 
   /**
-   * Queries the machine. By default the read sees every command that completed before the call.
+   * Queries the machine. By default the read sees every command that completed before the call. It also settles this
+   * handle's earlier unknown outcomes: a command that the read does not show is never applied.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_PAXOS_UNAVAILABLE, TROUPE_PAXOS_CANCELLED, TROUPE_PAXOS_OVERLOADED,
    * TROUPE_PAXOS_MACHINE_FAILED, TROUPE_PAXOS_CLOSED
@@ -146,14 +136,69 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
   }
 
   /** Returns each member's status, or the error from asking it. */
-  status(options: RequestOptions = {}): Promise<ReadonlyMap<NodeId, PaxosStatus | Error>> {
-    return memberStatuses(this.#host, this.nodes, options, async (id, timeout) => {
-      const outcome = await this.#members.ask(id, { kind: 'status' }, timeout);
-      if (outcome.kind !== 'replied') throw outcome.error;
-      const { status } = outcome.reply as Extract<PaxosReply, { kind: 'status' }>;
-      if (status.role === 'leader') this.#members.reportLeader(id, status.ballot);
-      return status;
-    });
+  async status(options: RequestOptions = {}): Promise<ReadonlyMap<NodeId, PaxosStatus | Error>> {
+    const members = this.#members;
+    const statuses = await memberStatuses(this.#host, members.ids, options, (id, timeout) =>
+      members.statusOf(id, timeout),
+    );
+    for (const id of members.configured ?? []) if (!statuses.has(id)) statuses.set(id, members.notFound(id));
+    return statuses;
+  }
+
+  /**
+   * Calls a listener whenever a member reports another leader.
+   *
+   * @returns a function that ends the subscription
+   * @throws TROUPE_OPTION_INVALID
+   */
+  watch(listener: (event: PaxosEvent) => void): Subscription {
+    return this.#events.watch(listener);
+  }
+
+  /**
+   * Makes a member write a snapshot that covers every command that completed before the call. It needs a leader.
+   *
+   * @returns the last slot in the snapshot
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_PAXOS_NOT_RUNNING, TROUPE_PAXOS_UNAVAILABLE, TROUPE_PAXOS_CANCELLED,
+   * TROUPE_PAXOS_CLOSED
+   */
+  async takeSnapshot(member: string, options: RequestOptions = {}): Promise<Slot> {
+    checkRequestOptions('handle.takeSnapshot', options);
+    const members = this.#members;
+    const id = member as NodeId;
+    if (members.configured?.includes(id) === false)
+      throw optionInvalid('member', `one of ${members.configured.join(', ')}`, member);
+    const { timeout = TIMEOUT_DEFAULT, signal } = options;
+    const deadline = this.#host.now() + timeout;
+    const left = (): number => Math.max(1, deadline - this.#host.now());
+    const reader = this.#readers.get('linearizable') as Reader<PaxosRequest, PaxosReply>;
+    const position = await reader.read({ kind: 'position' }, options);
+    if (position.kind !== 'position')
+      throw paxosError(
+        'TROUPE_PAXOS_UNAVAILABLE',
+        'The leader runs an older release, which takes no snapshots on request.',
+      );
+    // A group without commands has at least its first barrier.
+    const slot = Math.max(1, position.index);
+    if (!members.has(id)) throw members.notFound(id);
+    for (let last: unknown; ; await this.#host.sleep(SNAPSHOT_POLL_MILLISECONDS).catch(() => {})) {
+      if (this.#isClosed) throw clientErrors.closed();
+      if (signal?.aborted === true) throw clientErrors.cancelled(signal);
+      if (this.#host.now() >= deadline)
+        throw paxosError(
+          'TROUPE_PAXOS_UNAVAILABLE',
+          `${id} wrote no snapshot of slot ${slot} in time. Check handle.status().`,
+          { id, slot },
+          last,
+        );
+      try {
+        const { snapshot, diskFailure } = await members.statusOf(id, left(), { kind: 'take-snapshot', slot });
+        if (snapshot >= slot && diskFailure === null) return snapshot;
+        last = diskFailure ?? undefined;
+      } catch (error) {
+        last = error;
+      }
+    }
   }
 }
 

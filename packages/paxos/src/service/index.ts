@@ -7,5 +7,6 @@ export * from '../index.ts';
 export { definePaxos, type PaxosDefinition, type PaxosDefinitionSettings } from './define-paxos.ts';
 export { PAXOS_ERRORS } from './errors.ts';
 export { type KeyValueHandle, KeyValueStore, type PaxosHandle, type ReadOptions } from './handle.ts';
+export type { PaxosEvent } from './listener.ts';
 export { PaxosGroup } from './paxos-group.ts';
 export { type AttachOptions, attach, type StartOptions, start } from './start.ts';

@@ -7,7 +7,9 @@ import { paxosError } from './errors.ts';
 
 /** The shape of a member's core. `location` is null for a member in memory. */
 export type PaxosMember = Shape<
-  Omit<MultiPaxos, 'Options'> & { Options: PaxosOptions & { readonly location: StoreLocation | null } }
+  Omit<MultiPaxos, 'Options'> & {
+    Options: PaxosOptions & { readonly location: StoreLocation | null; readonly acceptMachine?: boolean };
+  }
 >;
 
 export type MemberRef = Ref<CoreProtocol<PaxosMember>>;
@@ -55,13 +57,20 @@ export function memberStorage(
     const store = volume.open(LOG);
     const expected = identityOf(options, version);
     const got = Buffer.from(store.get('identity') ?? []).toString();
-    if (got !== expected)
-      throw paxosError(
-        foreign,
-        `The store at ${path} was created with [${got}], not with [${expected}]. Start the group with its original settings.`,
-        { path, expected, got },
-      );
+    if (got !== expected) {
+      const isUpgrade = got.startsWith(identityOf(options, ''));
+      if (!isUpgrade || options.acceptMachine !== true) throw mismatch(path, expected, got, isUpgrade);
+      store.write({ values: { identity: Buffer.from(expected) } });
+    }
     const log = new RecordLog(multiPaxos, store, { foreign });
     return { load: () => log.load() as PaxosDurable, writeAll: (records) => void log.append(records) };
   });
+}
+
+function mismatch(path: string, expected: string, got: string, isUpgrade: boolean): Error {
+  const advice = isUpgrade
+    ? ' To switch machines, call handle.takeSnapshot for every member under the original machine, write nothing more, and start with acceptMachine: true.'
+    : '';
+  const message = `The store at ${path} was created with [${got}], not with [${expected}]. Start the group with its original settings.${advice}`;
+  return paxosError(foreign, message, { path, expected, got });
 }

@@ -1,6 +1,7 @@
 /** Starts the members of a group, or opens a handle to a group that is running. */
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
+import { GroupEvents } from '@troupe/replication';
 import {
   attachService,
   type ClientOwner,
@@ -8,6 +9,7 @@ import {
   clientHost,
   findMembers,
   type GroupName,
+  mustBeBoolean,
   mustRunDefinition,
   type NameOptions,
   PLACEMENT_OPTIONS,
@@ -22,6 +24,7 @@ import { type PaxosOptions, paxosSettings } from '../index.ts';
 import type { PaxosDefinition } from './define-paxos.ts';
 import { paxosError } from './errors.ts';
 import { PaxosHandle } from './handle.ts';
+import { type PaxosEvent, PaxosListener } from './listener.ts';
 import { createStores, type MemberRef, volumes } from './member-storage.ts';
 
 /** The options of `attach`. */
@@ -43,13 +46,22 @@ export interface StartOptions<Command, Query, Result, Answer>
   readonly acceptors?: readonly string[];
   /** The members that may lead. @default the acceptors */
   readonly proposers?: readonly string[];
+  /**
+   * Lets a different machine version, or different session limits, take over existing stores. The new machine reapplies
+   * the log from each member's last snapshot. Have every member take a snapshot first, and write nothing after that.
+   *
+   * @default false
+   */
+  readonly acceptMachine?: boolean;
 }
 
 const ROLE_OPTIONS = ['acceptors', 'proposers', 'phase1Quorum', 'phase2Quorum'] as const;
 
 /**
- * Starts a Multi-Paxos group and returns a handle to it. Closing the handle stops the members. If one member cannot
- * start, none is left running. With `processes`, every listed process makes the same call and starts only its own member.
+ * Starts a Multi-Paxos group and returns a handle to it. Closing the handle stops the members. A member whose store is
+ * lost is left out if the others form both quorums. After any other failure, no member is left running.
+ *
+ * With `processes`, every listed process makes the same call and starts only its own member.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_CORE_OPTIONS, TROUPE_PAXOS_STORE_MISSING, TROUPE_PAXOS_FOREIGN_STORE,
  * TROUPE_STORAGE_…, TROUPE_GROUP_…, and the errors of `spawn`
@@ -65,15 +77,17 @@ export async function start<Command, Query, Result, Answer>(
   options: StartOptions<Command, Query, Result, Answer>,
 ): Promise<PaxosHandle<Command, Query, Result, Answer>> {
   const host = clientHost(owner);
-  const name = nameOf('paxos.start', options, [...PLACEMENT_OPTIONS, ...ROLE_OPTIONS, 'storage']);
-  const { machine, storage } = options;
+  const name = nameOf('paxos.start', options, [...PLACEMENT_OPTIONS, ...ROLE_OPTIONS, 'storage', 'acceptMachine']);
+  const { machine, storage, acceptMachine = false } = options;
+  mustBeBoolean('acceptMachine', acceptMachine);
   const placement = placementOf(host, options);
   const nodes = placement.members;
   checkStorage(storage);
   const roles = Object.fromEntries(ROLE_OPTIONS.map((role) => [role, options[role]]));
   const shared = { ...machine.limits, ...roles, nodes };
-  paxosSettings({ ...shared, self: nodes[0] as NodeId });
+  const { acceptors, proposers, phase1Quorum, phase2Quorum } = paxosSettings({ ...shared, self: nodes[0] as NodeId });
   return await startService(owner, name, async (lifetime) => {
+    const events: GroupEvents<PaxosEvent> = await GroupEvents.open(lifetime, PaxosListener, null);
     const refs = await startMembers(lifetime, {
       ...name,
       placement,
@@ -81,10 +95,14 @@ export async function start<Command, Query, Result, Answer>(
       volumes,
       createStores: (locations, origin, onDisk) => createStores(onDisk, locations, origin, shared, machine.version),
       definition: machine.core,
-      optionsOf: (self, location) => ({ ...shared, self, location }),
+      optionsOf: (self, location) => ({ ...shared, self, location, acceptMachine }),
+      subscriber: events.listener,
+      canRunWith: (running) =>
+        running.some((id) => proposers.includes(id)) &&
+        running.filter((id) => acceptors.includes(id)).length >= Math.max(phase1Quorum, phase2Quorum),
       whenLoaded: (member, load) => member.ask.request({ kind: 'status' }, load),
     });
-    return new PaxosHandle<Command, Query, Result, Answer>(lifetime, refs, machine.client);
+    return new PaxosHandle<Command, Query, Result, Answer>({ lifetime, refs, events, client: machine.client, nodes });
   });
 }
 
@@ -108,7 +126,8 @@ export async function attach<Command, Query, Result, Answer>(
         cluster: name.group,
       });
     mustRunDefinition(lifetime.host, refs.values(), 'machine', core);
-    return new PaxosHandle<Command, Query, Result, Answer>(lifetime, refs, client);
+    const events: GroupEvents<PaxosEvent> = await GroupEvents.open(lifetime, PaxosListener, null);
+    return new PaxosHandle<Command, Query, Result, Answer>({ lifetime, refs, events, client, nodes: undefined });
   });
 }
 

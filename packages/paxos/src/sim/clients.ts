@@ -2,7 +2,7 @@
 import type { MicroOperation, Transaction } from '@troupe/check';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { answerOf } from '@troupe/replication';
-import { ask, schedulerOf } from '@troupe/replication/sim';
+import { ask, keepWriting, schedulerOf } from '@troupe/replication/sim';
 import type { Outcome } from '@troupe/service-kit';
 import type { ClientWorld } from '@troupe/sim';
 import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
@@ -17,16 +17,17 @@ export interface FinalRequest {
   readonly history?: readonly Transaction[];
 }
 
-/** A read shows the order of all appends, and any that was lost or applied twice. */
-export const appender: StateMachine<string[], string, null, number, string[]> = {
+/** A read shows the order of all appends, and any that was lost or applied twice. Null appends nothing. */
+export const appender: StateMachine<string[], string | null, null, number, string[]> = {
   create: () => [],
-  apply: (list, element) => list.push(element),
+  apply: (list, element) => (element === null ? list.length : list.push(element)),
   query: (list) => list,
   snapshot: (list) => plainToBytes(list),
   restore: (data) => plainFromBytes(data) as string[],
 };
 
 const CONNECTION_TICKS = 150;
+const LIMITS = { commandBytesMax: 1 << 10, sessionLifetime: 60_000 };
 const WRITE_TICKS = [600, 100];
 
 class Connection extends PaxosGroup {
@@ -68,15 +69,23 @@ export function runClients(world: World, endsAt: number): void {
     if (--running === 0) world.request(world.nodes.find((node) => world.isUp(node)) as NodeId, request);
   };
   for (let client = 0; client < running; client++) runClient(world, client, endsAt, history, finish);
+  keepWriting(
+    world,
+    endsAt,
+    () => new Connection(world).proposer(LIMITS),
+    () => null,
+  );
 }
 
 /** After `endsAt`, a client needs one successful append and then one successful read. */
 function runClient(world: World, client: number, endsAt: number, history: Transaction[], finish: () => void): void {
   const connection = new Connection(world);
-  const proposer = connection.proposer({ commandBytesMax: 1 << 10, sessionLifetime: 60_000 });
+  const proposer = connection.proposer(LIMITS);
   const reader = connection.reader('linearizable');
   const timeout = WRITE_TICKS[world.choose('timeout of writes', WRITE_TICKS.length)] as number;
   const home = world.nodes[client] as NodeId;
+  /** The appends whose outcome is unknown. The next read settles them. */
+  const unknown: Transaction[] = [];
   let finalSteps = 0;
   const next = (): void => {
     if (finalSteps === 2) return finish();
@@ -91,19 +100,24 @@ function runClient(world: World, client: number, endsAt: number, history: Transa
     history.push({ process, outcome: 'info', operations: [operation], invokedAt });
     const end = (outcome: Transaction['outcome'], completed = operation): void => {
       history[process] = { process, outcome, operations: [completed], invokedAt, returnedAt: 2 * world.now + 1 };
+      if (outcome === 'info') unknown.push(history[process]);
       if (outcome === 'ok') world.completed();
       if (isFinal && outcome === 'ok') finalSteps++;
       world.after(1 + world.choose('pause', 80), next);
     };
     const failed = (error: unknown): void =>
       end(isTroupeError(error, 'TROUPE_PAXOS_OUTCOME_UNKNOWN') ? 'info' : 'fail');
-    const read = (list: unknown): void => end('ok', { f: 'read', key: 0, value: list as string[] });
+    const read = (list: string[]): void => {
+      for (const append of unknown.splice(0))
+        if (!list.includes(`${append.process}`)) history[append.process as number] = { ...append, outcome: 'fail' };
+      end('ok', { f: 'read', key: 0, value: list });
+    };
     if (!isFinal && world.choose('stale hint', 3) === 1) connection.prefer(home);
     if (isRead)
       reader.submit(
         { kind: 'ask', query: null },
         { timeout },
-        (answer) => read(answerOf(answer, connection.errors)),
+        (answer) => read(answerOf(answer, connection.errors) as string[]),
         failed,
       );
     else proposer.submit(`${process}`, { timeout }, () => end('ok'), failed);

@@ -57,4 +57,14 @@ export const bugs: readonly PaxosBug[] = [
     }),
   ),
   bug('paxos-8', 'a leader answers reads without confirming its ballot', withRules({ mayRead: () => true })),
+  bug(
+    'paxos-9',
+    'phase 1 uses the quorum size of phase 2',
+    withRules({ promisesNeeded: (roles) => roles.phase2Quorum }),
+  ),
+  bug(
+    'paxos-10',
+    'a node drops the log snapshot that another is fetching, and the slots after it',
+    withRules({ retainsForCatchUp: () => false }),
+  ),
 ];

@@ -6,14 +6,16 @@ const loaded = await loadSimulation('paxos');
 
 /** The first seed that finds each bug, and the property that it violates. */
 const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>> = {
-  'paxos-1': [1034, 'agreement'],
-  'paxos-2': [185, 'agreement'],
-  'paxos-3': [382, 'agreement'],
-  'paxos-4': [11, 'agreement'],
-  'paxos-5': [321, 'all clients finish and all nodes catch up'],
-  'paxos-6': [27, 'agreement'],
-  'paxos-7': [65, 'agreement'],
+  'paxos-1': [905, 'agreement'],
+  'paxos-2': [94, 'agreement'],
+  'paxos-3': [161, 'agreement'],
+  'paxos-4': [14, 'agreement'],
+  'paxos-5': [65, 'all clients finish and all nodes catch up'],
+  'paxos-6': [2, 'agreement'],
+  'paxos-7': [12, 'agreement'],
   'paxos-8': [38, 'the history of clients is linearizable'],
+  'paxos-9': [10, 'agreement'],
+  'paxos-10': [179, 'a lagging member catches up while writes continue'],
 };
 
 describe('Paxos, simulated', () => {

@@ -5,7 +5,7 @@
 
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { memberMachine } from '@troupe/replication';
-import { isStrictlySerializable } from '@troupe/replication/sim';
+import { catchesUp, isStrictlySerializable } from '@troupe/replication/sim';
 import { type DrawOption, defineSimulation, type View } from '@troupe/sim';
 import { machineOf } from '@troupe/state-machine';
 import { type MultiPaxos, multiPaxos, type PaxosOptions, type Slot } from '../index.ts';
@@ -58,8 +58,14 @@ export default defineSimulation<MultiPaxos, PaxosObserved>({
   },
   sometimes: {
     'three nodes lead in turn': ({ observed }) => observed.leaders.size >= 3,
-    'a gap is filled with a no-op': someNode(({ log }) => log.entries.get(log.chosen)?.decree.commands.length === 0),
-    'a log snapshot arrives in several chunks': someNode(({ receiving }) => receiving !== null),
+    'a gap is filled with a no-op': someNode(
+      ({ role }) =>
+        role.kind === 'leading' &&
+        [...role.proposals.values()].some(
+          ({ entry: { decree } }) => decree.commands.length === 0 && decree.barrier === undefined,
+        ),
+    ),
+    'a log snapshot arrives in several chunks': someNode(({ incoming }) => incoming != null),
     'a proposer must catch up before it leads': someNode(
       ({ role, log }) => role.kind === 'preparing' && role.mustLearn > log.chosen,
     ),
@@ -67,7 +73,11 @@ export default defineSimulation<MultiPaxos, PaxosObserved>({
       ({ settings, log }) => 2 * settings.phase2Quorum <= settings.acceptors.length && log.chosen > 0,
     ),
   },
-  eventually: { 'all clients finish and all nodes catch up': (view) => !canProgress(view) || hasSettled(view) },
+  eventually: {
+    'all clients finish and all nodes catch up': (view) => !canProgress(view) || hasSettled(view),
+    'a lagging member catches up while writes continue': (view) =>
+      !canProgress(view) || catchesUp(view.now - SAFETY_TICKS, chosenByNodes(view)),
+  },
 });
 
 function options(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): PaxosOptions {
@@ -85,7 +95,7 @@ function options(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): Paxo
     windowSlots: pick('window', [1_024, 2]),
     windowBytes: pick('window bytes', [1 << 24, 256]),
     snapshotSlots: pick('slots between log snapshots', [8_192, 2, 6]),
-    chunkBytes: pick('chunk', [1 << 16, 100]),
+    chunkBytes: pick('chunk', [1 << 16, 100, 12]),
   };
 }
 
@@ -99,8 +109,12 @@ function canProgress({ nodes }: PaxosView): boolean {
   return nodes.filter(({ id, isUp }) => isUp && acceptors.includes(id)).length >= Math.max(phase1Quorum, phase2Quorum);
 }
 
-function hasSettled({ nodes, observed }: PaxosView): boolean | string {
-  if (observed.history === undefined) return 'some client has not finished';
-  const chosen = nodes.filter(({ isUp }) => isUp).map(({ state }) => state.log.chosen);
+function chosenByNodes({ nodes }: PaxosView): Slot[] {
+  return nodes.filter(({ isUp }) => isUp).map(({ state }) => state.log.chosen);
+}
+
+function hasSettled(view: PaxosView): boolean | string {
+  if (view.observed.history === undefined) return 'some client has not finished';
+  const chosen = chosenByNodes(view);
   return new Set(chosen).size === 1 || `the nodes have applied up to ${chosen.join(', ')}`;
 }

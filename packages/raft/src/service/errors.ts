@@ -6,7 +6,7 @@ export const RAFT_HOST_ERRORS = {
   TROUPE_RAFT_NO_LEADER:
     'No leader accepted the request in time, so it had no effect. A quorum of members must be running and connected: check handle.status(). data.last describes the last attempt.',
   TROUPE_RAFT_OUTCOME_UNKNOWN:
-    'The request was sent, and then it timed out, its signal aborted or its session expired. It may have been applied, or may still be. Read before you repeat it.',
+    'The request was sent, and then it timed out, its signal aborted or its session expired. It may have been applied, or may still be. For a command, a linearizable read on the same handle shows which.',
   TROUPE_RAFT_CANCELLED: 'The request’s signal aborted before it was sent. It had no effect.',
   TROUPE_RAFT_OVERLOADED:
     'The handle’s request queue is full, or the leader stayed at its limit. Wait for pending requests before sending more.',

@@ -36,11 +36,11 @@ const CONSISTENCIES: readonly ReadConsistency[] = ['read-index', 'lease', 'stale
 /** The options of `handle.read`. */
 export interface ReadOptions extends RequestOptions {
   /**
-   * The guarantee of the read.
+   * The guarantee of the read. `'linearizable'` is the name of `'read-index'` that Paxos and PBFT accept too.
    *
    * @default 'read-index'
    */
-  readonly consistency?: ReadConsistency;
+  readonly consistency?: ReadConsistency | 'linearizable';
   /** The member that must answer. By default the handle chooses one. */
   readonly node?: string;
 }
@@ -118,6 +118,7 @@ export class RaftHandle<Command, Query, Result, Answer> extends GroupHandle<Raft
 
   /**
    * Queries the machine. By default the read is linearizable: it sees every command that completed before the call.
+   * It also settles this handle's earlier unknown outcomes: a command that the read does not show is never applied.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED, TROUPE_RAFT_OVERLOADED,
    * TROUPE_RAFT_QUERY_FAILED, TROUPE_RAFT_DISK_FAILED, TROUPE_RAFT_NO_LEASE, TROUPE_RAFT_MEMBER_UNKNOWN,
@@ -126,13 +127,21 @@ export class RaftHandle<Command, Query, Result, Answer> extends GroupHandle<Raft
    */
   async read(query: Query, options: ReadOptions = {}): Promise<Answer> {
     checkRequestOptions('handle.read', options, ['consistency', 'node']);
-    const { consistency = 'read-index', node } = options;
+    const { consistency: level = 'read-index', node } = options;
+    const consistency = level === 'linearizable' ? 'read-index' : level;
     if (!CONSISTENCIES.includes(consistency))
       throw optionInvalid('consistency', `one of ${CONSISTENCIES.join(', ')}`, consistency);
     const question = { kind: 'ask', query, mayWait: node === undefined } as const;
     if (node !== undefined) {
       const request: RaftRequest = { kind: 'read', queries: [question], consistency };
-      const reply = await this.admin.one(nodeId(node), request, options);
+      const { timeout = TIMEOUT_DEFAULT } = options;
+      const { count, settled } = this.members.unknownOutcomes;
+      const begin = this.members.now();
+      // Only a reader waits for unknown outcomes.
+      const mustSettle = consistency !== 'stale' && settled < count;
+      if (mustSettle) await this.reader('read-index').read(question, options);
+      const rest = mustSettle ? { ...options, timeout: Math.max(1, begin + timeout - this.members.now()) } : options;
+      const reply = await this.admin.one(nodeId(node), request, rest);
       return answerOf((reply as Extract<RaftReply, { kind: 'read' }>).answers[0] as never, clientErrors) as Answer;
     }
     return answerOf(await this.reader(consistency).read(question, options), clientErrors) as Answer;
@@ -166,6 +175,9 @@ export class RaftHandle<Command, Query, Result, Answer> extends GroupHandle<Raft
       // It may have rejoined in the meantime.
       if (this.members.find(id) === refs.get(id)) this.roster.forget(id);
     }
+    const missing = this.members.configuredBy(statuses).filter((id) => !statuses.has(id));
+    for (const id of missing) statuses.set(id, this.members.notFound(id));
+    this.roster.discover(missing);
     return statuses;
   }
 

@@ -16,7 +16,6 @@ import {
 import { mostlyIdle } from './mostly-idle.fixture.ts';
 import type { RaftObserved } from './observer.ts';
 import { driftingClocks, figure8, votesInDoubt } from './outside.fixture.ts';
-import { sustainedWrites } from './sustained-writes.fixture.ts';
 
 type RaftBug = InjectedBug<Raft, RaftObserved>;
 
@@ -101,14 +100,9 @@ const rules: readonly RaftBug[] = [
     what: 'a retried command is applied again, because there are no sessions',
     inject: (simulation) => ({ ...simulation, machine: () => machineOf(forgetful) }),
   },
-  {
-    id: 'raft-14',
-    what: 'the leader compacts the entries that follow a log snapshot which it is still sending',
-    inject: (simulation) => ({
-      ...sustainedWrites(simulation),
-      core: raftWith({ ...RULES, retainsEntriesFor: () => false }),
-    }),
-  },
+  bug('raft-14', 'the leader compacts the entries that follow a log snapshot which it is still sending', {
+    retainsEntriesFor: () => false,
+  }),
   inIdleWorld(
     bug('raft-15', 'a vote request does not wake a quiescent follower, so its stickiness blocks every election', {
       wakes: (kind) => kind !== 'pre-vote' && kind !== 'request-vote',

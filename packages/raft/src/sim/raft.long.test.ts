@@ -6,7 +6,6 @@ import { describe, expect, it } from 'vitest';
 import { ofTwo } from './exploration.ts';
 import { mostlyIdle } from './mostly-idle.fixture.ts';
 import { driftingClocks, figure8, votesInDoubt } from './outside.fixture.ts';
-import { sustainedWrites } from './sustained-writes.fixture.ts';
 
 const loaded: LoadedSimulation = await loadSimulation('raft');
 
@@ -71,7 +70,6 @@ describe('Raft, simulated without a bug', () => {
     ['figure 8', figure8],
     ['drifting clocks', driftingClocks],
     ['votes in doubt', votesInDoubt],
-    ['sustained writes', sustainedWrites],
     ['mostly idle groups', mostlyIdle],
   ])('breaks no property in the world of %s', { timeout: 300_000 }, async (_, world) => {
     const simulation = world(loaded.simulation as never) as unknown as AnySimulation;

@@ -6,32 +6,31 @@ import { describe, expect, it } from 'vitest';
 import { mostlyIdle } from './mostly-idle.fixture.ts';
 import type { RaftObserved } from './observer.ts';
 import { bugs } from './raft.bug.ts';
-import { sustainedWrites } from './sustained-writes.fixture.ts';
 
 const loaded: LoadedSimulation = await loadSimulation('raft');
 
 /** For each bug, the first seed that finds it and the property that it breaks. */
 const FOUND_BY: Readonly<Record<string, readonly [seed: number, property: string]>> = {
-  'raft-1': [0, 'commits are of the term of their leader'],
+  'raft-1': [1, 'commits are of the term of their leader'],
   'raft-2': [2, 'what counts is on disk'],
   'raft-3': [2, 'configurations follow one another'],
   'raft-4': [910, 'all that was asked for is done, and all members agree'],
-  'raft-5': [31, 'all that was asked for is done, and all members agree'],
+  'raft-5': [117, 'all that was asked for is done, and all members agree'],
   'raft-6': [0, 'what counts is on disk'],
   'raft-7': [0, 'what counts is on disk'],
   'raft-7-synced-again': [0, 'what counts is on disk'],
-  'raft-8': [0, 'the history of clients is linearizable'],
-  'raft-9': [12, 'a lease keeps others from office'],
+  'raft-8': [69, 'the history of clients is linearizable'],
+  'raft-9': [9, 'a lease keeps others from office'],
   'raft-9-drift': [90, 'a lease keeps others from office'],
   'raft-10': [0, 'what counts is on disk'],
-  'raft-10-rollback': [12, 'configurations follow one another'],
+  'raft-10-rollback': [54, 'configurations follow one another'],
   'raft-11': [4, 'what counts is on disk'],
-  'raft-11-duplicate': [0, 'what counts is on disk'],
-  'raft-12': [33, 'what counts is on disk'],
-  'raft-13': [39, 'nothing goes back'],
+  'raft-11-duplicate': [19, 'what counts is on disk'],
+  'raft-12': [16, 'what counts is on disk'],
+  'raft-13': [223, 'nothing goes back'],
   'raft-13-sessions': [6, 'the history of clients is linearizable'],
-  'raft-14': [0, 'every member catches up while writes continue'],
-  'raft-15': [0, 'all that was asked for is done, and all members agree'],
+  'raft-14': [85, 'a lagging member catches up while writes continue'],
+  'raft-15': [28, 'all that was asked for is done, and all members agree'],
   'raft-16': [18, 'all that was asked for is done, and all members agree'],
   'raft-1-outside': [1718, 'state machine safety'],
   'raft-6-outside': [266, 'election safety'],
@@ -46,11 +45,6 @@ describe('Raft, simulated', () => {
     const [seed = 0, property] = FOUND_BY[id] ?? [];
     const { violation } = await coreRunnable(injectBug(loaded, id)).run(new RandomChooser(seed));
     expect(violation?.property).toBe(property);
-  });
-
-  it('lets a lagging member catch up under sustained writes', { timeout: 60_000 }, async () => {
-    const simulation = sustainedWrites(loaded.simulation as never) as unknown as AnySimulation;
-    expect(await firstViolation(simulation, 10)).toBeUndefined();
   });
 
   it('lets every member catch up although the group is mostly quiescent', { timeout: 60_000 }, async () => {

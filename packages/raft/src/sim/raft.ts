@@ -7,6 +7,7 @@ import { keyValue as keyValueModel } from '@troupe/check';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { jointVoteResult } from '@troupe/quorum';
 import { memberMachine } from '@troupe/replication';
+import { catchesUp, keepWriting } from '@troupe/replication/sim';
 import { type DrawOption, defineSimulation, type NodeView, type View } from '@troupe/sim';
 import { explained } from '@troupe/sim/history';
 import {
@@ -22,9 +23,10 @@ import {
 import { AUDITED_PROPERTIES, type AuditedProperty, LogAudit } from './audit.ts';
 import { SESSION_TICKS, useMembers } from './clients.ts';
 import { configurationInLog, isVoterOf } from './configurations.ts';
+import { Connection } from './connection.ts';
 import { exploration } from './exploration.ts';
 import { Milestones } from './milestones.ts';
-import { historyOf, observer, type RaftObserved } from './observer.ts';
+import { historyOf, type NamedCommand, observer, type RaftObserved } from './observer.ts';
 
 type RaftView = View<Raft, RaftObserved>;
 
@@ -67,12 +69,19 @@ export default defineSimulation<Raft, RaftObserved>({
   },
   safetyTicks: SAFETY_TICKS,
   livenessTicks: LIVENESS_TICKS,
-  clients: (world) =>
+  clients(world) {
     useMembers(world, {
       endsAt: SAFETY_TICKS,
       hasLeases: world.choose('lease reads', 2) === 1,
       witness: world.choose('witness', 3) === 1 ? world.nodes.at(-1) : undefined,
-    }),
+    });
+    keepWriting(
+      world,
+      SAFETY_TICKS,
+      () => new Connection(world).proposer({ commandBytesMax: 1 << 10, sessionLifetime: SESSION_TICKS }),
+      (count): NamedCommand => ({ kind: 'put', key: 'busy', value: count, name: `busy.${count}` }),
+    );
+  },
   observer,
   always: {
     ...audited(),
@@ -111,6 +120,8 @@ export default defineSimulation<Raft, RaftObserved>({
   ),
   eventually: {
     'all that was asked for is done, and all members agree': (view) => isExcused(view) || hasSettled(view),
+    'a lagging member catches up while writes continue': (view) =>
+      isExcused(view) || catchesUp(view.now - SAFETY_TICKS, appliedByMembers(view)),
   },
   exploration,
 });
@@ -268,6 +279,14 @@ function hasSettled({ nodes, observed }: RaftView): boolean | string {
     ({ id, isUp, state }) => isUp && members.includes(id) && state.volatile.lastApplied < commitIndex,
   );
   return late === undefined || `${late.id} has applied ${late.state.volatile.lastApplied} of ${commitIndex}`;
+}
+
+/** Returns the last applied index of each running member, according to the most advanced one. */
+function appliedByMembers({ nodes }: RaftView): number[] {
+  const up = nodes.filter(({ isUp }) => isUp);
+  const [first] = up.toSorted((a, b) => b.state.volatile.lastApplied - a.state.volatile.lastApplied);
+  const members = first === undefined ? [] : membersOf(configurationInLog(first.state));
+  return up.filter(({ id }) => members.includes(id)).map(({ state }) => state.volatile.lastApplied);
 }
 
 function leaderOf(nodes: readonly NodeView<Raft>[]): NodeView<Raft> | undefined {

@@ -64,7 +64,7 @@ export class ClientErrors {
     const why = error instanceof Error ? error.message : `It timed out. ${describeAttempt(last)}`;
     return this.create(
       'outcomeUnknown',
-      `The command was sent but not answered. ${why} It may have been applied, or may still be: read before you repeat it.`,
+      `The command was sent but not answered. ${why} It may have been applied, or may still be: read on this handle before you repeat it.`,
       { last: describeAttempt(last) },
       error,
     );

@@ -1,6 +1,8 @@
 /** The client's side of a session. It numbers commands and tracks which have completed. */
 export class ClientSession {
   readonly id: number;
+  /** The replicas have dropped the session, so they reject all its commands. */
+  isExpired = false;
   private next = 0;
   private below = 0;
   private readonly ended = new Set<number>();

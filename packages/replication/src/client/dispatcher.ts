@@ -29,6 +29,7 @@ const BATCH_BYTES_MAX = 1 << 20;
 const RETRY_MILLISECONDS = 10;
 const SWEEP_MILLISECONDS = 20;
 const UNRESPONSIVE = { reason: 'silence', detail: 'a member that is not the known leader did not answer' };
+const UNSETTLED = { reason: 'unsettled', detail: 'it waited for an earlier command whose outcome is unknown' };
 const QUEUED = { reason: 'too-many-outstanding', detail: 'it was queued at this handle behind earlier requests' };
 
 /** What a `Dispatcher` needs to know about the calls that it carries. */
@@ -49,6 +50,10 @@ export interface Work<Request, Reply, Answer> {
    * @default false
    */
   readonly isForAnyMember?: boolean;
+  /** Whether a call waits until the unknown outcomes before it are settled. @default false */
+  readonly waitsForOutcomes?: boolean;
+  /** Called before a call fails with an unknown outcome. */
+  onUnknownOutcome?(item: PendingCall): void;
 }
 
 interface Batch {
@@ -114,6 +119,7 @@ export class Dispatcher<Request, Reply, Answer> {
     if (this.closedWith !== undefined) return reject(this.closedWith);
     if (this.waiting.length >= WAITING_MAX) return reject(this.overloaded());
     const item = new PendingCall(data, bytes, options?.timeout ?? TIMEOUT_DEFAULT, resolve, reject);
+    if (this.work.waitsForOutcomes === true) item.settledMin = this.group.unknownOutcomes.count;
     this.waiting.push(item);
     this.schedule();
     this.cancelSweep ??= this.scheduler.after(SWEEP_MILLISECONDS, this.sweep);
@@ -159,6 +165,8 @@ export class Dispatcher<Request, Reply, Answer> {
     }
   };
 
+  private readonly onSettleAttempt = (): void => this.schedule();
+
   /** Starts the timeouts of this turn's calls, which are at the end of the queue, with one reading of the clock. */
   private setDeadlines(): void {
     const { waiting } = this;
@@ -173,12 +181,17 @@ export class Dispatcher<Request, Reply, Answer> {
   /** Removes the next batch from the queue. Usually that is the whole queue, and the array is reused. */
   private takeBatch(): PendingCall[] {
     const { waiting } = this;
+    const { unknownOutcomes } = this.group;
     let bytes = 0;
     let count = 0;
     let end = 0;
     for (let isAlone = false; end < waiting.length; end++) {
       const item = waiting[end] as PendingCall;
       if (item.isSettled) continue;
+      if (item.settledMin > unknownOutcomes.settled) {
+        unknownOutcomes.settle(this.onSettleAttempt);
+        break;
+      }
       bytes += item.bytes;
       if (count > 0 && (count === BATCH_MAX || bytes > BATCH_BYTES_MAX || isAlone || item.isAlone)) break;
       ({ isAlone } = item);
@@ -343,12 +356,13 @@ export class Dispatcher<Request, Reply, Answer> {
   /** Fails a call that has no answer. Without `error`, the call has timed out. */
   private abandon(item: PendingCall, error: unknown): void {
     if (item.isSettled) return;
-    const { errors, whyNoLeader, machineFailure } = this.group;
-    if (this.work.hasEffects && item.mayBeDone) item.fail(errors.outcomeUnknown(error ?? machineFailure, item.last));
-    else
-      item.fail(
-        error ?? errors.timedOut(machineFailure ?? whyNoLeader ?? item.last ?? (this.hasCapacity ? undefined : QUEUED)),
-      );
+    const { errors, whyNoLeader, machineFailure, unknownOutcomes } = this.group;
+    if (this.work.hasEffects && item.mayBeDone) {
+      this.work.onUnknownOutcome?.(item);
+      return item.fail(errors.outcomeUnknown(error ?? machineFailure, item.last));
+    }
+    const whyUnsent = item.settledMin > unknownOutcomes.settled ? UNSETTLED : this.hasCapacity ? undefined : QUEUED;
+    item.fail(error ?? errors.timedOut(machineFailure ?? whyNoLeader ?? item.last ?? whyUnsent));
   }
 
   private overloaded(): Error {

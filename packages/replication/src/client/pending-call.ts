@@ -21,6 +21,8 @@ export class PendingCall {
   /** The session that `sequence` belongs to. */
   session: ClientSession | undefined = undefined;
   sequence = 0;
+  /** It is sent only after this many unknown outcomes are settled. */
+  settledMin = 0;
   declare private readonly resolve: (result: unknown) => void;
   declare private readonly reject: (error: unknown) => void;
   private release: (() => void) | undefined = undefined;

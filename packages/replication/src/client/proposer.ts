@@ -10,6 +10,7 @@ import { Dispatcher, unsettled } from './dispatcher.ts';
 import { refusedPart } from './non-plain-part.ts';
 import type { PendingCall } from './pending-call.ts';
 import type { ReplicaGroup } from './replica-group.ts';
+import type { Acknowledge } from './unknown-outcomes.ts';
 
 /** The overhead of a command beyond its data. */
 const ENVELOPE_BYTES = 64;
@@ -73,6 +74,8 @@ export class Proposer<Request, Reply> {
       answersIn: (reply) => receive(protocol.resultsIn(reply)),
       done: (item, result) => this.done(item, result),
       hasEffects: true,
+      onUnknownOutcome: ({ session, sequence }) =>
+        session && group.unknownOutcomes.add(session, sequence, this.acknowledge),
     });
     this.control = new Dispatcher(group, {
       isReady: () => true,
@@ -157,12 +160,22 @@ export class Proposer<Request, Reply> {
       this.scheduleKeepAlive();
       const { session, wasActive } = this;
       this.wasActive = false;
-      if (session === undefined || wasActive) return;
-      const command = { kind: 'keep-session', session: session.id, answeredBelow: session.answeredBelow } as const;
-      this.sendControl(command, { timeout: interval }, (result) => {
-        if (result?.kind === 'session-refused' && this.session === session) this.session = undefined;
-      });
+      if (session !== undefined && !wasActive) this.acknowledge(session, () => {});
     });
+  }
+
+  /** Keeps a session alive, and lets the replicas drop its results and reject its ended commands. */
+  private readonly acknowledge: Acknowledge = (session, done) => {
+    const command = { kind: 'keep-session', session: session.id, answeredBelow: session.answeredBelow } as const;
+    this.sendControl(command, { timeout: this.options.sessionLifetime / 3 }, (result) => {
+      if (result?.kind === 'session-refused') this.onExpired(session);
+      done(result !== undefined);
+    });
+  };
+
+  private onExpired(session: ClientSession): void {
+    session.isExpired = true;
+    if (this.session === session) this.session = undefined;
   }
 
   /** Calls `done` with the result, or with undefined if the command failed. */
@@ -244,11 +257,11 @@ export class Proposer<Request, Reply> {
       return true;
     }
     if (reason === 'session-expired' && !item.isUnsure) {
-      if (this.session === item.session) this.session = undefined;
+      this.onExpired(item.session as ClientSession);
       item.session = undefined;
       return false;
     }
-    const message = `The session cannot tell whether the command was already applied ('${reason}'). Read before you repeat it.`;
+    const message = `The session cannot tell whether the command was already applied ('${reason}'). Read on this handle before you repeat it.`;
     item.fail(errors.create('outcomeUnknown', message, { reason }));
     return true;
   }

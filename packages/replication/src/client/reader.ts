@@ -40,6 +40,7 @@ export class Reader<Request, Reply> {
       },
       hasEffects: false,
       isForAnyMember: protocol.isForAnyMember,
+      waitsForOutcomes: !protocol.isForAnyMember,
     });
   }
 

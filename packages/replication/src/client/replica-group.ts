@@ -2,6 +2,7 @@
 import type { NodeId } from '@troupe/protocol';
 import type { Cancel, Scheduler } from '@troupe/service-kit';
 import type { ClientErrors, FailureReason } from './client-errors.ts';
+import { UnknownOutcomes } from './unknown-outcomes.ts';
 
 /** A healthy replica answers a local request well within this time. @units milliseconds */
 export const UNRESPONSIVE_MILLISECONDS = 250;
@@ -27,6 +28,8 @@ export type Attempt<Reply> =
 export abstract class ReplicaGroup<Request, Reply> {
   readonly scheduler: Scheduler;
   readonly errors: ClientErrors;
+  /** The commands that linearizable reads must wait for. */
+  readonly unknownOutcomes: UnknownOutcomes;
   /** Why the group has no leader, if a replica has reported a reason. */
   whyNoLeader: FailureReason | undefined;
   /** The error with which the state machine crashed a replica, until a request succeeds again. Timeouts name it as their cause. */
@@ -39,6 +42,7 @@ export abstract class ReplicaGroup<Request, Reply> {
   constructor(scheduler: Scheduler, errors: ClientErrors) {
     this.scheduler = scheduler;
     this.errors = errors;
+    this.unknownOutcomes = new UnknownOutcomes(scheduler);
   }
 
   /** The replicas that the client can reach. */

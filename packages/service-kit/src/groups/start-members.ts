@@ -1,8 +1,9 @@
 import type { CoreDefinition, CoreProtocol, CoreStart, GroupShape, OwnedRef } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { unwrapRejection } from '../ask-member.ts';
 import type { Lifetime } from '../lifetime.ts';
 import type { StoreLocation } from '../volumes/location.ts';
+import { readMarker } from './creation-marker.ts';
 import { spawnMember } from './member-actors.ts';
 import { type GroupPlan, prepareGroup } from './prepare-group.ts';
 import { mustLeaveNoStoreUnused } from './unused-stores.ts';
@@ -13,6 +14,11 @@ export interface MembersPlan<S extends GroupShape> extends GroupPlan {
   /** Returns the options of a member's core. `location` is null for a member in memory. */
   readonly optionsOf: (self: NodeId, location: StoreLocation | null) => CoreStart<S>['options'];
   readonly subscriber?: CoreStart<S>['subscriber'];
+  /**
+   * Whether a group on threads may start with only these members, because the stores of the others are missing or damaged.
+   * By default every member must start.
+   */
+  readonly canRunWith?: (running: readonly NodeId[]) => boolean;
   /** Asks a member something that it answers once its store is loaded, without the help of other members. */
   readonly whenLoaded: (member: OwnedRef<CoreProtocol<S>>, options: { readonly timeout: number }) => Promise<unknown>;
 }
@@ -34,22 +40,35 @@ export async function startMembers<S extends GroupShape>(
   const { protocol, group, placement, definition, subscriber } = plan;
   await mustLeaveNoStoreUnused(host, plan);
   const prepared = lifetime.own(await prepareGroup(host, plan));
-  const spawned: AsyncDisposable[] = [];
+  const spawned = new Map<NodeId, AsyncDisposable>();
   // Members stop concurrently. Otherwise the remaining ones would elect a new leader.
   lifetime.own({
-    [Symbol.asyncDispose]: async () => void (await Promise.all(spawned.map((ref) => ref[Symbol.asyncDispose]()))),
+    [Symbol.asyncDispose]: async () =>
+      void (await Promise.all([...spawned.values()].map((ref) => ref[Symbol.asyncDispose]()))),
   });
   const starting = [...placement.local].map(async ([self, node]) => {
     const start = { group, options: plan.optionsOf(self, prepared.locate(self)), ...(subscriber && { subscriber }) };
     const where = { protocol, node, isClustered: placement.isClustered };
     const ref = await spawnMember(host, definition, start, where);
-    spawned.push(ref);
+    spawned.set(self, ref);
     await host
       .detached(() => plan.whenLoaded(ref, LOAD))
       .catch((error: unknown) => Promise.reject(unwrapRejection(error)));
     return [self, ref] as const;
   });
   // A member that is still spawning when another fails would be left running.
-  await Promise.allSettled(starting);
-  return new Map(await Promise.all(starting));
+  const outcomes = await Promise.allSettled(starting);
+  const running = new Map(outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : [])));
+  const errors = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
+  if (errors.length === 0) return running;
+  const first = prepared.locate(placement.members.toSorted()[0] as NodeId);
+  if (first === null || placement.isClustered || plan.canRunWith?.([...running.keys()]) !== true) throw errors[0];
+  const lostCodes = [plan.volumes.errors.missing, 'TROUPE_STORAGE_CORRUPT', 'TROUPE_STORAGE_TRUNCATED'] as const;
+  for (const error of errors) if (!lostCodes.some((code) => isTroupeError(error, code))) throw error;
+  // The stores of an unfinished creation must not run, because a later start would create them again.
+  if ((await readMarker(host.disk, first)) !== undefined) throw errors[0];
+  for (const [member, ref] of spawned) if (!running.has(member)) await ref[Symbol.asyncDispose]();
+  const lost = placement.members.filter((member) => !running.has(member));
+  host.log.error({ group, lost, err: errors[0] }, 'the group starts without the members whose stores are lost');
+  return running;
 }

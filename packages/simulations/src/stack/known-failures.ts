@@ -5,8 +5,6 @@
 const KNOWN_FAILURES = {
   'dht-write-order': 'A later DHT write or delete can lose to an earlier one. A deleted key may keep its value.',
   'dht-deleted-keys': 'The keys() of a DHT lists deleted keys. The list is not checked for them.',
-  'status-omits-member':
-    'status() omits a member that has been down since the handle opened. A short list is accepted.',
 } as const;
 
 /** Returns the faults that a simulation skips. Only `stack` has any. */

@@ -1,15 +1,18 @@
 /** A proposer's campaign: a poll of the acceptors, and then phase 1 for all slots that it does not know to be chosen. */
 import type { NodeId } from '@troupe/protocol';
 import { acceptorsIn, ballotAbove } from '../roles.ts';
+import { catchUp } from './catch-up.ts';
 import { becomeFollower, startElectionTimer } from './follower.ts';
 import { becomeLeader } from './leader.ts';
-import { catchUp, write } from './learner.ts';
+import { write } from './learner.ts';
 import type { MessageOf } from './messages.ts';
 import type { Step } from './state.ts';
 
 export function onElectionTimeout(step: Step): void {
   const { state, out } = step;
-  const { self, proposers, acceptors, configuration } = state.settings;
+  const { self, proposers, acceptors, configuration, electionTimeoutTicks } = state.settings;
+  // Heartbeats may be queued behind large proposals, which show just as well that the leader is alive.
+  if (state.leader !== null && state.now - state.leaderSeenAt < electionTimeoutTicks) return startElectionTimer(step);
   becomeFollower(step, null);
   if (!proposers.includes(self)) return;
   state.role = { kind: 'polling', supporters: new Set() };
@@ -23,7 +26,7 @@ export function onSupport(step: Step, from: NodeId, { promised, chosen }: Messag
   state.highestSeen = Math.max(state.highestSeen, promised);
   catchUp(step, from, chosen);
   role.supporters.add(from);
-  if (acceptorsIn(settings, role.supporters) < settings.phase1Quorum) return;
+  if (acceptorsIn(settings, role.supporters) < step.rules.promisesNeeded(settings)) return;
   const ballot = ballotAbove(settings, Math.max(log.promised, state.highestSeen));
   log.promised = ballot;
   becomeFollower(step, null);
@@ -57,7 +60,7 @@ export function onPromise(step: Step, from: NodeId, message: MessageOf<'promise'
 
 export function leadIfReady(step: Step): void {
   const { role, settings, log } = step.state;
-  if (role.kind !== 'preparing' || acceptorsIn(settings, role.promisers) < settings.phase1Quorum) return;
+  if (role.kind !== 'preparing' || acceptorsIn(settings, role.promisers) < step.rules.promisesNeeded(settings)) return;
   if (step.rules.hasCaughtUp(log.chosen, role.mustLearn)) becomeLeader(step, role);
 }
 

@@ -1,7 +1,8 @@
 /** The acceptor, and the follower's view of its leader. Nodes that are not acceptors answer too, but are not counted. */
 import { type NodeId, ticks } from '@troupe/protocol';
 import type { Ballot } from '../roles.ts';
-import { advance, catchUp, isDiskBehind, SLOT_BYTES, write } from './learner.ts';
+import { catchUp } from './catch-up.ts';
+import { advance, forgetIdleReceivers, isDiskBehind, SLOT_BYTES, write } from './learner.ts';
 import { type Entry, entriesAfter } from './log.ts';
 import type { MessageOf } from './messages.ts';
 import type { Step } from './state.ts';
@@ -85,6 +86,7 @@ export function onHeartbeat(step: Step, from: NodeId, { ballot, chosen, round, s
   out.send(from, { kind: 'heartbeat-ack', ballot, round, sentAt });
   advance(step, { ballot, slot: chosen });
   catchUp(step, from, chosen);
+  forgetIdleReceivers(state);
 }
 
 /** Adopts a ballot, or rejects it if a higher one was promised. */

@@ -1,8 +1,9 @@
 /** The leader runs phase 2 for each slot, and serves linearizable reads. */
 import type { NodeId, RequestId, Ticks } from '@troupe/protocol';
+import { startRetransmission, takeRetransmission } from '@troupe/state-machine';
 import { becomeFollower, setLeader, vote } from './follower.ts';
-import { applyNext } from './learner.ts';
-import type { Decree, Entry } from './log.ts';
+import { applyNext, forgetIdleReceivers } from './learner.ts';
+import type { Decree, Entry, Slot } from './log.ts';
 import type { MessageOf, PaxosRequest } from './messages.ts';
 import type { Leading, Peer, Preparing, Proposal, Step } from './state.ts';
 
@@ -11,9 +12,11 @@ const READS_MAX = 4_096;
 const LAG_TIMEOUTS_MAX = 8;
 const NO_OP: Decree = { time: 0 as Ticks, commands: [], bytes: 0 };
 
-export function becomeLeader(step: Step, { ballot, votes }: Preparing): void {
+export function becomeLeader(step: Step, preparing: Preparing): void {
   const { state, out, rules } = step;
   const { log, now, settings } = state;
+  const { ballot } = preparing;
+  const votes = choosable(step, preparing);
   let recovered = log.chosen;
   let time: number = state.time;
   for (const { slot, decree } of votes.values()) {
@@ -29,14 +32,15 @@ export function becomeLeader(step: Step, { ballot, votes }: Preparing): void {
     proposals: new Map(),
     proposedBytes: 0,
     nextSlot: log.chosen + 1,
-    recovered,
+    recovered: recovered + 1,
     clockOffset: time - now,
     round: 0,
     peers,
     reads: [],
   };
   state.role = role;
-  state.receiving = null;
+  state.incoming = null;
+  state.fetching = null;
   out.cancelTimer('election');
   setLeader(step, settings.self);
   sendHeartbeats(step, role);
@@ -47,6 +51,27 @@ export function becomeLeader(step: Step, { ballot, votes }: Preparing): void {
     if (decree !== undefined || rules.fillsGaps()) propose(step, role, decree ?? NO_OP, null);
     else role.nextSlot++;
   }
+  propose(step, role, { ...NO_OP, barrier: ballot }, null);
+}
+
+/**
+ * Drops the votes that a barrier has ruled out. Otherwise a command could appear long after it was read as missing:
+ *
+ * 1. Leader A votes for it in slot 5, and crashes.
+ * 2. Leader B finds no votes after slot 2, and answers a read.
+ * 3. A leads again, and proposes its own vote in slot 5.
+ *
+ * Reads wait for B's barrier in slot 3, so A finds that barrier among its chosen slots or its votes.
+ */
+function choosable({ state }: Step, { votes }: Preparing): Map<Slot, Entry> {
+  const kept = new Map<Slot, Entry>();
+  let { barrier = 0 } = state;
+  for (const vote of [...votes.values()].sort((one, other) => one.slot - other.slot)) {
+    if (vote.slot <= state.log.chosen || vote.ballot < barrier) continue;
+    kept.set(vote.slot, vote);
+    barrier = Math.max(barrier, vote.decree.barrier ?? 0);
+  }
+  return kept;
 }
 
 export function onPropose(
@@ -69,20 +94,21 @@ export function onPropose(
 
 function propose(step: Step, role: Leading, decree: Decree, request: RequestId | null): void {
   const entry: Entry = { slot: role.nextSlot++, ballot: role.ballot, decree };
-  const proposal: Proposal = { entry, voters: [], request, sentAt: step.state.now };
+  const proposal: Proposal = { entry, voters: [], request, sentAt: step.state.now, round: role.round };
   role.proposals.set(entry.slot, proposal);
   role.proposedBytes += decree.bytes;
   // The leader applies the entry from its log even if its own disk is too slow to vote.
   step.state.log.entries.set(entry.slot, entry);
-  sendAccepts(step, role, proposal);
+  sendAccepts(step, role, proposal, 0);
 }
 
-function sendAccepts(step: Step, role: Leading, { entry, voters }: Proposal): void {
+/** Sends a proposal to the nodes that have not voted for it, and have acknowledged `roundMin`. */
+function sendAccepts(step: Step, role: Leading, { entry, voters }: Proposal, roundMin: number): void {
   const { state, out } = step;
   const { self, configuration, electionTimeoutTicks } = state.settings;
   const message = { kind: 'accept', configuration, entry, chosen: state.log.chosen } as const;
-  for (const [node, { sentAt }] of role.peers)
-    if (!voters.includes(node) && state.now - sentAt <= LAG_TIMEOUTS_MAX * electionTimeoutTicks)
+  for (const [node, { sentAt, round }] of role.peers)
+    if (round >= roundMin && !voters.includes(node) && state.now - sentAt <= LAG_TIMEOUTS_MAX * electionTimeoutTicks)
       out.send(node, message);
   if (!voters.includes(self)) vote(step, self, entry);
 }
@@ -90,6 +116,8 @@ function sendAccepts(step: Step, role: Leading, { entry, voters }: Proposal): vo
 export function onAccepted(step: Step, role: Leading, from: NodeId, { slot }: MessageOf<'accepted'>): void {
   const { state } = step;
   const { log, settings } = state;
+  const peer = role.peers.get(from);
+  if (peer !== undefined) peer.ackedAt = state.now;
   const voters = role.proposals.get(slot)?.voters;
   if (voters === undefined || voters.includes(from) || !settings.acceptors.includes(from)) return;
   voters.push(from);
@@ -107,19 +135,36 @@ export function onAccepted(step: Step, role: Leading, from: NodeId, { slot }: Me
 export function onHeartbeatTimeout(step: Step, role: Leading): void {
   const { state, out } = step;
   const { now, settings } = state;
-  const { electionTimeoutTicks, phase2Quorum, chunkBytes } = settings;
+  const { electionTimeoutTicks, phase2Quorum } = settings;
   // A leader without a quorum steps down. Otherwise the acceptors that it still reaches would support no successor.
   if (countAcceptors(step, role, ({ ackedAt }) => now - ackedAt <= 2 * electionTimeoutTicks) < phase2Quorum)
     return becomeFollower(step, null);
   sendHeartbeats(step, role);
   out.setTimer('heartbeat', settings.heartbeatTicks);
+  forgetIdleReceivers(state);
+  retransmit(step, role);
+}
+
+/**
+ * Resends proposals that lack a quorum. A node gets another copy only after it has acknowledged a later heartbeat.
+ * Until then, the first copy may still be queued on a slow link.
+ */
+function retransmit(step: Step, role: Leading): void {
+  const { now, settings } = step.state;
+  const { self, acceptors, electionTimeoutTicks, phase2Quorum, chunkBytes, commandBytesMax } = settings;
+  const timeout = Math.ceil(electionTimeoutTicks / 2);
   let bytes = 0;
   for (const proposal of role.proposals.values()) {
-    if (proposal.voters.length >= phase2Quorum || 2 * (now - proposal.sentAt) < electionTimeoutTicks) continue;
-    proposal.sentAt = now;
-    sendAccepts(step, role, proposal);
+    const { voters, round = 0 } = proposal;
+    const hasMissed = (node: NodeId): boolean =>
+      !voters.includes(node) && (node === self || (role.peers.get(node) as Peer).round > round);
+    if (voters.length >= phase2Quorum || !acceptors.some(hasMissed)) continue;
+    proposal.retransmission ??= startRetransmission(proposal.sentAt, timeout);
+    if (!takeRetransmission(proposal.retransmission, now, timeout)) continue;
+    sendAccepts(step, role, proposal, round + 1);
+    proposal.round = role.round;
     bytes += proposal.entry.decree.bytes;
-    if (bytes >= chunkBytes + settings.commandBytesMax) return;
+    if (bytes >= chunkBytes + commandBytesMax) return;
   }
 }
 

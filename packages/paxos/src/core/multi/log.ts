@@ -16,6 +16,8 @@ export interface Decree {
   readonly time: Ticks;
   readonly commands: readonly unknown[];
   readonly bytes: number;
+  /** Set in the no-op that a new leader proposes after the recovered slots. No lower ballot can choose a later slot. */
+  readonly barrier?: Ballot;
 }
 
 /** A vote for a decree in a slot. */
@@ -33,6 +35,8 @@ export interface PaxosSnapshot {
   readonly slot: Slot;
   readonly time: Ticks;
   readonly data: Uint8Array;
+  /** The highest barrier up to this slot. Absent in older snapshots. */
+  readonly barrier?: Ballot;
 }
 
 /** A leader's statement that its proposals in `ballot` are chosen up to `slot`. */

@@ -42,6 +42,7 @@ export type PaxosMessage =
       readonly chosen: Slot;
       readonly slot: Slot;
       readonly time: Ticks;
+      readonly barrier?: Ballot;
       readonly size: number;
       readonly offset: number;
       readonly data: Uint8Array;
@@ -54,6 +55,11 @@ export type PaxosRequest =
   | { readonly kind: 'propose'; readonly commands: readonly { readonly data: unknown; readonly bytes: number }[] }
   /** Only the leader answers a linearizable read. Any node answers a stale one. */
   | { readonly kind: 'read'; readonly queries: readonly unknown[]; readonly consistency: 'linearizable' | 'stale' }
+  /**
+   * Asks for a log snapshot that covers `slot`, and is answered with the status. Repeat it until `status.snapshot` has
+   * reached `slot` without a `diskFailure`. That snapshot is then durable.
+   */
+  | { readonly kind: 'take-snapshot'; readonly slot: Slot }
   | { readonly kind: 'status' };
 
 /** The reply to a `PaxosRequest`. */
@@ -73,6 +79,8 @@ export type PaxosReply =
 /** A node's report of its state. */
 export interface PaxosStatus {
   readonly self: NodeId;
+  /** All nodes of the group. */
+  readonly nodes: readonly NodeId[];
   readonly role: 'follower' | 'candidate' | 'leader';
   readonly leader: NodeId | null;
   /** The highest ballot that the node has promised. */
@@ -115,7 +123,7 @@ export type PaxosResult =
   | { readonly kind: 'restored' };
 
 const isDecree = (decree: Decree): boolean =>
-  isCount(decree?.time) && isCount(decree.bytes) && Array.isArray(decree.commands);
+  isCount(decree?.time) && isCount(decree.bytes) && isCount(decree.barrier ?? 0) && Array.isArray(decree.commands);
 const isEntry = (entry: Entry): boolean => isCount(entry?.slot) && isCount(entry.ballot) && isDecree(entry.decree);
 const areEntries = (entries: readonly Entry[]): boolean => Array.isArray(entries) && entries.every(isEntry);
 
@@ -144,8 +152,8 @@ export function isMessage(message: PaxosMessage): boolean {
     case 'learn':
       return isCount(message.chosen) && areEntries(message.entries);
     case 'snapshot': {
-      const { chosen, slot, time, size, offset, data } = message;
-      return [chosen, slot, time, size, offset].every(isCount) && data instanceof Uint8Array;
+      const { chosen, slot, time, barrier = 0, size, offset, data } = message;
+      return [chosen, slot, time, barrier, size, offset].every(isCount) && data instanceof Uint8Array;
     }
     default:
       return false;
@@ -154,6 +162,7 @@ export function isMessage(message: PaxosMessage): boolean {
 
 export function isRequest(request: PaxosRequest): boolean {
   if (request?.kind === 'read') return Array.isArray(request.queries);
+  if (request?.kind === 'take-snapshot') return isCount(request.slot);
   if (request?.kind !== 'propose') return request?.kind === 'status';
   return Array.isArray(request.commands) && request.commands.every((command) => isCount(command?.bytes));
 }

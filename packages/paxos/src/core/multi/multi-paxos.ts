@@ -1,10 +1,11 @@
 /** The Multi-Paxos core: its initial state, and the dispatch of events to the roles. */
 import { type Core, type Event, type NodeId, type RequestId, type Ticks, unreachable } from '@troupe/protocol';
 import { leadIfReady, onElectionTimeout, onNack, onPromise, onSupport } from './candidate.ts';
+import { onFetch, onLearn, onSnapshotChunk } from './catch-up.ts';
 import { onAccept, onHeartbeat, onPoll, onPrepare, startElectionTimer } from './follower.ts';
 import { onAccepted, onHeartbeatAck, onHeartbeatTimeout, onPropose, onRead } from './leader.ts';
-import { applyNext, onFetch, onLearn, onSnapshotChunk, onSnapshotTaken, onWritten, restore } from './learner.ts';
-import { emptyLog, fold } from './log.ts';
+import { applyNext, onSnapshotTaken, onWritten, restore, takeSnapshot, write } from './learner.ts';
+import { emptyLog, fold, type Slot } from './log.ts';
 import { isMessage, isRequest, type PaxosMessage, type PaxosRequest, type PaxosStatus } from './messages.ts';
 import { paxosSettings } from './options.ts';
 import { RULES, type Rules } from './rules.ts';
@@ -24,6 +25,7 @@ export function multiPaxosWith(rules: Rules): Core<MultiPaxos> {
       highestSeen: 0,
       watermark: { ballot: 0, slot: 0 },
       time: 0 as Ticks,
+      barrier: 0,
       writes: [],
       writing: new Map(),
       writingBytes: 0,
@@ -31,8 +33,9 @@ export function multiPaxosWith(rules: Rules): Core<MultiPaxos> {
       diskFailure: null,
       appliedBytes: 0,
       taking: null,
-      fetchedAt: null,
-      receiving: null,
+      fetching: null,
+      incoming: null,
+      receivers: new Map(),
     }),
     step(state, event, out) {
       state.now = event.now;
@@ -70,6 +73,9 @@ function onEvent(step: Step, event: Event<MultiPaxos>): void {
       onWritten(step);
       state.diskFailure = event.kind === 'persisted' ? null : event.reason;
       if (event.kind === 'persist-failed') out.forget(event.token);
+      if (state.snapshotRequests?.has(event.token) !== true) return;
+      out.reply(state.snapshotRequests.get(event.token) ?? null, { kind: 'status', status: statusOf(state) });
+      state.snapshotRequests.delete(event.token);
       return;
     case 'applied': {
       const { token, result } = event;
@@ -135,6 +141,7 @@ function onRequest(step: Step, id: RequestId | null, request: PaxosRequest): voi
   const { role, leader } = state;
   if (!isRequest(request)) return out.reply(id, { kind: 'rejected', reason: 'malformed-request', leader });
   if (request.kind === 'status') return out.reply(id, { kind: 'status', status: statusOf(state) });
+  if (request.kind === 'take-snapshot') return onTakeSnapshot(step, id, request.slot);
   if (request.kind === 'read' && request.consistency === 'stale')
     return out.apply({ kind: 'query', queries: request.queries }, id ?? undefined);
   if (role.kind !== 'leading') return out.reply(id, { kind: 'rejected', reason: 'not-leader', leader });
@@ -142,11 +149,24 @@ function onRequest(step: Step, id: RequestId | null, request: PaxosRequest): voi
   else if (id !== null) onRead(step, role, id, request.queries);
 }
 
+function onTakeSnapshot(step: Step, id: RequestId | null, slot: Slot): void {
+  const { state, out } = step;
+  const { snapshot, chosen } = state.log;
+  // The snapshot is written again, because its first write may have failed.
+  if (snapshot !== null && snapshot.slot >= slot) {
+    state.snapshotRequests ??= new Map();
+    return void state.snapshotRequests.set(write(step, [], snapshot), id);
+  }
+  if (chosen > 0 && chosen >= slot && state.taking === null) takeSnapshot(step);
+  out.reply(id, { kind: 'status', status: statusOf(state) });
+}
+
 const ROLES = { following: 'follower', polling: 'candidate', preparing: 'candidate', leading: 'leader' } as const;
 
 function statusOf({ settings, role, leader, log, diskFailure }: PaxosState): PaxosStatus {
   return {
     self: settings.self,
+    nodes: settings.nodes,
     role: ROLES[role.kind],
     leader,
     ballot: log.promised,

@@ -1,6 +1,7 @@
 import type { Effects, NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
+import type { Assembly, Receivers, Retransmission } from '@troupe/state-machine';
 import type { Ballot } from '../roles.ts';
-import type { Entry, PaxosDurable, PaxosRecord, Slot, Watermark } from './log.ts';
+import type { Entry, PaxosDurable, PaxosRecord, PaxosSnapshot, Slot, Watermark } from './log.ts';
 import type { PaxosCommand, PaxosIndication, PaxosMessage, PaxosReply, PaxosRequest, PaxosResult } from './messages.ts';
 import type { PaxosOptions, PaxosSettings } from './options.ts';
 import type { Rules } from './rules.ts';
@@ -27,12 +28,15 @@ export interface Proposal {
   readonly entry: Entry;
   readonly voters: NodeId[];
   readonly request: RequestId | null;
-  sentAt: Ticks;
+  readonly sentAt: Ticks;
+  /** The heartbeat round in which it was last sent. */
+  round?: number;
+  retransmission?: Retransmission;
 }
 
 /** The leader's knowledge of another node. */
 export interface Peer {
-  /** The latest heartbeat round that it has acknowledged, when that was sent, and when the acknowledgement arrived. */
+  /** The latest heartbeat round that it has acknowledged, when that was sent, and when it last answered. */
   round: number;
   sentAt: Ticks;
   ackedAt: Ticks;
@@ -45,7 +49,7 @@ export interface Leading {
   readonly proposals: Map<Slot, Proposal>;
   proposedBytes: number;
   nextSlot: Slot;
-  /** The last slot in which an earlier leader may have chosen a decree. */
+  /** The slot of this leader's barrier. No earlier leader can have chosen a later one. */
   readonly recovered: Slot;
   /** Log time minus local time. */
   readonly clockOffset: number;
@@ -55,7 +59,7 @@ export interface Leading {
   readonly reads: { readonly id: RequestId; readonly queries: readonly unknown[]; readonly round: number }[];
 }
 
-/** The state of one Multi-Paxos node. */
+/** The state of one Multi-Paxos node. Optional fields are absent in a state restored from an older system snapshot. */
 export interface PaxosState {
   readonly settings: PaxosSettings;
   /** The durable state, including writes that are still in flight. */
@@ -68,6 +72,8 @@ export interface PaxosState {
   watermark: Watermark;
   /** The log time of the last applied slot. */
   time: Ticks;
+  /** The highest barrier among the applied slots. */
+  barrier?: Ballot;
   /** The entries of each write in flight, oldest first. */
   readonly writes: (readonly Entry[])[];
   /** The ballot of the latest write in flight for each slot. */
@@ -78,11 +84,15 @@ export interface PaxosState {
   /** The bytes applied since the last log snapshot was begun. */
   appliedBytes: number;
   /** The log snapshot that the machine is taking. */
-  taking: { readonly slot: Slot; readonly time: Ticks } | null;
-  /** When the unanswered `fetch` was sent. */
-  fetchedAt: Ticks | null;
+  taking: Omit<PaxosSnapshot, 'data'> | null;
+  /** The `take-snapshot` requests, by the write that each one waits for. */
+  snapshotRequests?: Map<RequestId, RequestId | null>;
+  /** The unanswered `fetch`. */
+  fetching?: { readonly from: NodeId; readonly retransmission: Retransmission } | null;
   /** The log snapshot that is being received. */
-  receiving: { readonly from: NodeId; readonly slot: Slot; readonly data: Uint8Array; offset: number } | null;
+  incoming?: { readonly from: NodeId; readonly slot: Slot; readonly assembly: Assembly } | null;
+  /** The nodes that are catching up from this one. */
+  receivers?: Receivers<PaxosSnapshot>;
 }
 
 /** The shape of the `multiPaxos` core. */

@@ -26,6 +26,7 @@ export function sendChunk(step: Step, peer: Progress): void {
   // A witness has no machine to restore.
   const all = peer.gets === 'durable' ? NOTHING : snapshot.data;
   peer.isPaused = true;
+  peer.chunkRound = null;
   out.send(peer.node, {
     kind: 'install-snapshot',
     term: state.durable.term,
@@ -40,6 +41,14 @@ export function sendChunk(step: Step, peer: Progress): void {
   });
 }
 
+/**
+ * Resends the unanswered chunk if the member has answered a later heartbeat. Until then the chunk may still be queued on
+ * a slow link, and copies would only delay the next one.
+ */
+export function resendLostChunk(step: Step, peer: Progress): void {
+  if (peer.state === 'snapshot' && peer.chunkRound != null && peer.round >= peer.chunkRound) sendChunk(step, peer);
+}
+
 export function onInstallSnapshotReply(step: Step, peer: Progress, message: InstallSnapshotReply): void {
   const { out } = step;
   const { snapshot } = peer;
@@ -48,7 +57,7 @@ export function onInstallSnapshotReply(step: Step, peer: Progress, message: Inst
     snapshot?.lastIncludedIndex === message.lastIncludedIndex &&
     snapshot.lastIncludedTerm === message.lastIncludedTerm;
   if (!isWaitedFor || message.offset > snapshot.data.length) return out.ignore('an answer to a chunk of another time');
-  // The same offset again acknowledges a duplicate chunk. A lost chunk is resent with the next heartbeat.
+  // The same offset again acknowledges a duplicate chunk. A later heartbeat reveals a lost chunk.
   if (message.offset === peer.offset) return;
   peer.offset = message.offset;
   sendChunk(step, peer);

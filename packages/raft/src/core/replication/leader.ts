@@ -4,6 +4,7 @@ import { jointVoteResult } from '@troupe/quorum';
 import { handOver, isHeard, onTransferLeadership } from '../election/leadership-transfer.ts';
 import { becomeFollower, becomeLeader } from '../election/roles.ts';
 import { ENTRY_BYTES, type Entry, weightOf } from '../log/entry.ts';
+import { resendLostChunk } from '../log/snapshot-transfer.ts';
 import { forgetDeparting, tellDeparting } from '../membership/configuration-change.ts';
 import { configurationOf } from '../membership/member-roles.ts';
 import type { AppendEntriesReply } from '../messages/messages.ts';
@@ -51,6 +52,7 @@ export function onAppendEntriesReply(
   if (state.leadership !== leadership) return;
   handOver(step, leadership, peer);
   tellDeparting(step, leadership);
+  resendLostChunk(step, peer);
   sendEntries(step, peer);
   peer.isQuiescent = message.isQuiescent === true;
   if (peer.isQuiescent) quiesceLeader(step, leadership);

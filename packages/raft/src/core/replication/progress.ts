@@ -26,7 +26,7 @@ export interface Progress {
   /** The highest index known to be durable at the peer and equal to the leader's log. */
   matchIndex: LogIndex;
   nextIndex: LogIndex;
-  /** A probe or chunk is in flight. It is resent with the next heartbeat. */
+  /** A probe or chunk is in flight. It is resent after the peer has answered a later heartbeat. */
   isPaused: boolean;
   /** The peer is outside the thrifty quorum, so its entries are deferred. */
   isSpare: boolean;
@@ -48,6 +48,8 @@ export interface Progress {
   snapshot: LogSnapshot | null;
   /** How much of that snapshot the peer has. @units bytes */
   offset: number;
+  /** The first heartbeat round after the unanswered chunk, if one has begun. */
+  chunkRound?: number | null;
   /** The peer has been removed, and has yet to learn of it. */
   isDeparting: boolean;
   /** The peer was sent a log snapshot and has not caught up since. Absent in a state restored from an older system snapshot. */

@@ -106,11 +106,10 @@ export function sendHeartbeats(step: Step, leadership: Leadership): void {
 export function repair(step: Step, leadership: Leadership): void {
   const { log } = step.state.durable;
   for (const peer of leadership.peers) {
-    if (peer.state === 'snapshot') {
-      if (peer.isPaused) sendChunk(step, peer);
-    } else if (termAt(log, (peer.nextIndex - 1) as LogIndex) === undefined) {
-      sendSnapshot(step, peer);
-    }
+    // A transfer that has not begun switches to the latest snapshot, if the entries after its own are gone.
+    const isCompacted = termAt(log, (peer.nextIndex - 1) as LogIndex) === undefined;
+    if (isCompacted && peer.offset === 0) sendSnapshot(step, peer);
+    else if (peer.state === 'snapshot') peer.chunkRound ??= leadership.round;
   }
 }
 

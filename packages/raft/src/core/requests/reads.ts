@@ -165,10 +165,15 @@ function mayHoldLease(step: Step, { peers }: Leadership): boolean {
   return jointVoteResult(voters, outgoing, isOpen) === 'won';
 }
 
-/** Starts a round with a regular heartbeat if leases are on or reads are waiting. */
+/** Starts a round with a regular heartbeat if leases are on, reads are waiting or a chunk is unanswered. */
 export function beginHeartbeatRound(step: Step, leadership: Leadership): void {
-  const { reads, round } = leadership;
-  if (step.state.settings.leaseTicks !== null || reads.some((read) => read.round > round)) nextRound(step, leadership);
+  const { reads, round, peers } = leadership;
+  // The answer to a new round shows whether a snapshot chunk was lost.
+  const isNeeded =
+    step.state.settings.leaseTicks !== null ||
+    reads.some((read) => read.round > round) ||
+    peers.some((peer) => peer.state === 'snapshot' && peer.chunkRound == null);
+  if (isNeeded) nextRound(step, leadership);
 }
 
 export function holdsLease({ state, rules, now }: Step, { lease }: Leadership): boolean {

@@ -110,11 +110,22 @@ export class Members extends RaftGroup {
     void this.ask(to, request, timeout).then(done);
   }
 
+  /** Returns the members according to the most advanced of these statuses, or to an earlier one if all are errors. */
+  configuredBy(statuses: ReadonlyMap<NodeId, RaftStatus | Error>): readonly NodeId[] {
+    const [latest] = [...statuses.values()]
+      .filter((status): status is RaftStatus => !(status instanceof Error))
+      .sort((one, other) => other.commitIndex - one.commitIndex || other.term - one.term);
+    if (latest !== undefined) return membersOf(latest.configuration);
+    return this.configured ?? (this.probedConfiguration === undefined ? [] : membersOf(this.probedConfiguration));
+  }
+
+  notFound(id: NodeId): TroupeError {
+    const message = `The member '${id}' has not been found. Check its name, start it, or retry when it is reachable.`;
+    return new TroupeError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { data: { id }, kind: 'unavailable' });
+  }
+
   private unknown(id: NodeId): TroupeError {
-    if (this.configured?.includes(id) ?? this.isClustered) {
-      const message = `The member '${id}' has not been found. Check its name, start it, or retry when it is reachable.`;
-      return new TroupeError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { data: { id }, kind: 'unavailable' });
-    }
+    if (this.configured?.includes(id) ?? this.isClustered) return this.notFound(id);
     const message = `This handle knows no member '${id}'. It knows ${this.ids.join(', ')}. Use handle.join to start and add a new member.`;
     return raftError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { id });
   }

@@ -14,7 +14,7 @@ import {
   UNRESPONSIVE_MILLISECONDS,
 } from '@troupe/replication';
 import { isUnsendable, type Outcome as MemberOutcome, type Scheduler } from '@troupe/service-kit';
-import type { RaftReply, RaftRequest, RaftStatus, ReadConsistency } from '../../index.ts';
+import type { Configuration, RaftReply, RaftRequest, RaftStatus, ReadConsistency } from '../../index.ts';
 import { clientErrors, rejectionError } from './rejections.ts';
 
 /** What the transport knows about one request. */
@@ -32,6 +32,8 @@ export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
    * wakes it, and the report of a new leader may be lost between processes.
    */
   probesSlowLeader = false;
+  /** The configuration in the last answer to `findLeader`. */
+  protected probedConfiguration: Configuration | undefined = undefined;
   /** Members with an unanswered status request from `findLeader`. */
   private readonly probed = new Set<NodeId>();
 
@@ -93,6 +95,7 @@ export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
   }
 
   private onStatus(id: NodeId, { leader, term, diskFailure, configuration, isQuiescent }: RaftStatus): void {
+    this.probedConfiguration = configuration;
     if (isQuiescent === true) this.wake(id);
     this.reportLeader(leader, term);
     if (leader !== null) return;

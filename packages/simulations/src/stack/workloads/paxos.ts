@@ -1,6 +1,6 @@
 /** A Paxos key-value store, with frequent snapshots. */
 import * as paxos from '@troupe/paxos/service';
-import { defineWorkload, THREE } from '../workload.ts';
+import { type Caller, defineWorkload, THREE } from '../workload.ts';
 import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
 
 export const PaxosStore = paxos.definePaxos(import.meta, 'PaxosStore', paxos.keyValue(), {
@@ -8,16 +8,23 @@ export const PaxosStore = paxos.definePaxos(import.meta, 'PaxosStore', paxos.key
 });
 
 const open = (group: paxos.KeyValueHandle) => ({ group, store: new paxos.KeyValueStore(group) });
+type PaxosCaller = Caller<ReturnType<typeof open>>;
 
 export const paxosWorkload = defineWorkload({
   name: 'paxos',
   processes: THREE,
   start: async (system, placement) => open(await paxos.start(system, { machine: PaxosStore, ...placement })),
   attach: async (ctx) => open(await paxos.attach(ctx, { machine: PaxosStore })),
-  operations: storeOperations,
+  operations: {
+    ...storeOperations,
+    snapshot: ({ handle, options }: PaxosCaller, member: string) => handle.group.takeSnapshot(member, options),
+  },
   history: () => new StoreHistory(),
-  operate: operateStore,
-  finish: finishStore,
+  async operate(client, history) {
+    if (client.choose('administration', 50) < 49) return await operateStore(client, history);
+    return await client.call('snapshot', client.pick('member', THREE));
+  },
+  finish: (client, history) => finishStore(client, history),
   promises: storePromises,
   sometimes: ['a history is checked', 'a watch reports changes'],
 });

@@ -2,7 +2,6 @@
 import { keyValue } from '@troupe/check';
 import type { KeyValueStore } from '@troupe/raft/service';
 import { CallHistory } from '../call-history.ts';
-import { isKnownFailure } from '../known-failures.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
 import type { Caller, Client } from '../workload.ts';
 
@@ -119,7 +118,7 @@ export async function finishStore(client: StoreClient, history: StoreHistory): P
 export const storePromises = {
   'the store is linearizable': (history: StoreHistory) => history.isLinearizable(keyValue()),
   'status() reports on each member': ({ omitsMember }: StoreHistory): true | string =>
-    !omitsMember || isKnownFailure('status-omits-member') || 'a member was missing',
+    !omitsMember || 'a member was missing',
   'each revision is one change': ({ changes }: StoreHistory): true | string => {
     const seen = new Map<number, string>();
     for (const [revision, key, id] of changes) {

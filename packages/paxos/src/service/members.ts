@@ -1,0 +1,62 @@
+/** The member actors that a handle knows, and the asks that it sends them. */
+import { type NodeId, TroupeError } from '@troupe/protocol';
+import { askMember, type ClientHost, type Outcome } from '@troupe/service-kit';
+import type { PaxosReply, PaxosRequest, PaxosStatus } from '../index.ts';
+import type { MemberRef } from './member-storage.ts';
+import { PaxosGroup } from './paxos-group.ts';
+
+export class Members extends PaxosGroup {
+  readonly #host: ClientHost;
+  readonly #refs: ReadonlyMap<NodeId, MemberRef>;
+  /** All members, once they are known. One that has been down since the handle opened has no ref. */
+  configured: readonly NodeId[] | undefined;
+
+  constructor(host: ClientHost, refs: ReadonlyMap<NodeId, MemberRef>, configured: readonly NodeId[] | undefined) {
+    super(host);
+    this.#host = host;
+    this.#refs = refs;
+    this.configured = configured;
+  }
+
+  get ids(): readonly NodeId[] {
+    return [...this.#refs.keys()];
+  }
+
+  has(id: NodeId): boolean {
+    return this.#refs.has(id);
+  }
+
+  /** Sends a request that is answered with a status. @throws (rejects) the error of the ask */
+  async statusOf(id: NodeId, timeout: number, request: PaxosRequest = { kind: 'status' }): Promise<PaxosStatus> {
+    const outcome = await this.#ask(id, request, timeout);
+    if (outcome.kind !== 'replied') throw outcome.error;
+    const { reply } = outcome;
+    if (reply.kind !== 'status') throw new Error(`${id} answered a '${request.kind}' request with '${reply.kind}'.`);
+    this.configured ??= reply.status.nodes;
+    if (reply.status.role === 'leader') this.reportLeader(id, reply.status.ballot);
+    return reply.status;
+  }
+
+  notFound(id: NodeId): Error {
+    const message = `The member '${id}' has not been found. Start it, or retry when it is reachable.`;
+    return new TroupeError('TROUPE_PAXOS_NOT_RUNNING', message, { data: { id }, kind: 'unavailable' });
+  }
+
+  protected transmit(
+    to: NodeId,
+    request: PaxosRequest,
+    timeout: number,
+    done: (outcome: Outcome<PaxosReply>) => void,
+  ): void {
+    void this.#ask(to, request, timeout).then((outcome) => {
+      if (outcome.kind === 'replied' && outcome.reply.kind === 'status') this.configured ??= outcome.reply.status.nodes;
+      done(outcome);
+    });
+  }
+
+  #ask(id: NodeId, request: PaxosRequest, timeout: number): Promise<Outcome<PaxosReply>> {
+    const ref = this.#refs.get(id);
+    if (ref === undefined) return Promise.resolve({ kind: 'unreached', error: this.notFound(id) });
+    return askMember(this.#host, ref, request, { timeout });
+  }
+}
