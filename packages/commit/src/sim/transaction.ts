@@ -16,22 +16,15 @@ export type TransactionSimulation = Simulation<AnyShape, TransactionsObserved>;
 
 const SAFETY_TICKS = 800;
 const PROPERTIES = ['atomicity', 'validity', 'prepare is called at most once'] as const;
-const CONDITIONS = [
-  'commit',
-  'unknown',
-  'abort by vote',
-  'abort by timeout',
-  'abort by overloaded',
-  'an early no vote',
-  'recovering',
-  'cancel',
-];
+const CONDITIONS = ['commit', 'unknown', 'abort by vote', 'abort by timeout', 'recovering', 'cancel'];
+const TWO_PHASE_CONDITIONS = [...CONDITIONS, 'abort by overloaded', 'an early no vote'];
 
 /** Creates the simulation of transactions for one commit protocol. */
 export function transactionSimulation(
   parts: Parts,
   { protocol, stores }: Omit<Workload, 'endsAt'> = { protocol: 'two-phase', stores: ['n4', 'n5'] as NodeId[] },
 ): TransactionSimulation {
+  const conditions = protocol === 'two-phase' ? TWO_PHASE_CONDITIONS : CONDITIONS;
   return {
     name: 'transaction',
     core: nodeCore(parts),
@@ -63,7 +56,7 @@ export function transactionSimulation(
       'the history is strictly serializable': ({ observed }) => isStrictlySerializable(observed.history),
     },
     sometimes: Object.fromEntries(
-      CONDITIONS.map((name) => [name, ({ observed }: TransactionView) => observed.reached.has(name)]),
+      conditions.map((name) => [name, ({ observed }: TransactionView) => observed.reached.has(name)]),
     ),
     eventually: { 'every transaction is resolved and forgotten': isResolved },
   };
