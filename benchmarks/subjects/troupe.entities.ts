@@ -58,9 +58,12 @@ async function transfers(tells: boolean): Promise<Bench> {
       };
       const work = async (): Promise<void> => {
         await Promise.all(Array.from({ length: 256 }, client));
+        if (!tells) return;
+        // The reads that find the last credits count against the tells.
         for (const end = performance.now() + 60_000; seen < sent && performance.now() < end; ) seen = await total();
       };
-      return await timed(count, work, () => seen - before);
+      const outcome = await timed(count, work, () => 0);
+      return { ...outcome, handled: (await total()) - before };
     },
     async close() {
       await system[Symbol.asyncDispose]();
