@@ -9,28 +9,35 @@ export const subjects: readonly Subject[] = [
   {
     name: 'redis',
     kind: 'peer',
-    note: `Redis ${redisVersion() ?? ''}: primary-replica, not a quorum store, in three processes behind loopback sockets; ${CLIENTS} ioredis connections to the primary; a put is SET pipelined with WAIT 1, a get reads the primary alone`,
+    note: `Redis ${redisVersion() ?? ''}: primary-replica, not a quorum store, in three processes behind loopback sockets; one ioredis connection to the primary for each client; a put is SET pipelined with WAIT 1, a get reads the primary alone`,
     unavailable: () => (redisVersion() === undefined ? '`redis-server` is not on the PATH' : undefined),
     suites: {
       dht: {
         'put-64': () => bench('put-64', put),
-        'get-64': () => bench('get-64', async (connection, key) => (await connection.get(key)) === VALUE),
+        'get-64': () => bench('get-64', get),
+        'get-1': () => bench('get-1', get, 1),
       },
     },
   },
 ];
+
+const get = async (connection: Redis, key: string): Promise<boolean> => (await connection.get(key)) === VALUE;
 
 async function put(connection: Redis, key: string): Promise<boolean> {
   const replies = await connection.pipeline().set(key, VALUE).wait(1, 0).exec();
   return replies?.[0]?.[1] === 'OK' && Number(replies[1]?.[1]) >= 1;
 }
 
-async function bench(name: string, operation: (connection: Redis, key: string) => Promise<boolean>): Promise<Bench> {
+async function bench(
+  name: string,
+  operation: (connection: Redis, key: string) => Promise<boolean>,
+  clients = CLIENTS,
+): Promise<Bench> {
   const cluster = await startRedis();
-  const connections = await Promise.all(Array.from({ length: CLIENTS }, () => cluster.connect()));
+  const connections = await Promise.all(Array.from({ length: clients }, () => cluster.connect()));
   await Promise.all(KEYS.map((key) => connections[0]?.set(key, VALUE)));
   return {
-    ...clientsBench(name, (key, client) => operation(connections[client] as Redis, key)),
+    ...clientsBench(name, (key, client) => operation(connections[client] as Redis, key), clients),
     close: () => cluster.close(),
   };
 }

@@ -8,6 +8,7 @@ import type { Prepare } from './subject.ts';
 export const dht: Readonly<Record<string, Prepare>> = {
   'put-64': () => steady('put-64', put, {}),
   'get-64': () => steady('get-64', get, {}),
+  'get-1': () => steady('get-1', get, {}, 1),
   'put-strong-64': () => steady('put-strong-64', put, { level: 'strong' }),
   'get-strong-64': () => steady('get-strong-64', get, { level: 'strong' }),
   'put-rebalancing-64': rebalancing,
@@ -33,9 +34,9 @@ async function loaded(settings: Settings, keys: number, spareNodes: readonly str
   return { store, close: () => store.close().then(() => system[Symbol.asyncDispose]()) };
 }
 
-async function steady(name: string, operation: typeof put, settings: Settings): Promise<Bench> {
+async function steady(name: string, operation: typeof put, settings: Settings, clients?: number): Promise<Bench> {
   const { store, close } = await loaded(settings, KEYS.length);
-  return { ...clientsBench(name, (key) => operation(store, key)), close };
+  return { ...clientsBench(name, (key) => operation(store, key), clients), close };
 }
 
 async function rebalancing(): Promise<Bench> {

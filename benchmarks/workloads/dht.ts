@@ -12,21 +12,25 @@ export const CLIENTS = 64;
 /** Keys that the store holds while it rebalances. */
 export const REBALANCED_KEYS = 100_000;
 
-/** Each member's thread compiles the code separately, and coordinates only a fifth of the batches. */
+/** Each member's thread compiles the code separately, and serves only a part of the operations. */
 const WARM_OPERATIONS = 600_000;
 const SETTLING_OPERATIONS = 10_000;
 
 const SETUP = `${VALUE_BYTES}-byte values, ${CLIENTS} clients, five members in memory`;
 
-function workload(name: string, unit: string, about: string): Workload {
+/** With one client, every operation wakes a thread, so far fewer fit in the same time. */
+const SEQUENTIAL_SHARE = 1 / 25;
+
+function workload(name: string, unit: string, about: string, share = 1): Workload {
   const results = [rate(name, unit), cost(`${name}-p50`, 'µs'), cost(`${name}-p99`, 'µs')];
-  return { name, about, results, count: 500_000, warmsAfter: WARM_OPERATIONS };
+  return { name, about, results, count: 500_000 * share, warmsAfter: WARM_OPERATIONS * share };
 }
 
 /** A replicated key-value store. Every workload reports throughput and latency percentiles. */
 export const DHT: readonly Workload[] = [
   workload('put-64', 'puts/s', `Puts acknowledged by two of three replicas: ${SETUP}.`),
   workload('get-64', 'gets/s', `Gets answered by two of three replicas: ${SETUP}.`),
+  workload('get-1', 'gets/s', 'The gets of get-64 from one client, one at a time.', SEQUENTIAL_SHARE),
   workload('put-strong-64', 'puts/s', 'The puts of put-64 at the strong level, which go through Raft.'),
   workload('get-strong-64', 'gets/s', 'The gets of get-64 at the strong level, which are linearizable.'),
   workload(
@@ -41,9 +45,14 @@ export const DHT: readonly Workload[] = [
  *
  * @param operation resolves to whether the store gave the expected answer
  */
-export function clientsBench(name: string, operation: (key: string, client: number) => Promise<boolean>): Bench {
+export function clientsBench(
+  name: string,
+  operation: (key: string, client: number) => Promise<boolean>,
+  clients: number = CLIENTS,
+): Bench {
+  const share = clients === 1 ? SEQUENTIAL_SHARE : 1;
   const bench: Bench = {
-    settle: (milliseconds) => settle(bench, WARM_OPERATIONS, SETTLING_OPERATIONS, milliseconds),
+    settle: (milliseconds) => settle(bench, WARM_OPERATIONS * share, SETTLING_OPERATIONS * share, milliseconds),
     async run(count) {
       const latencies = new Float64Array(count);
       let started = 0;
@@ -58,7 +67,7 @@ export function clientsBench(name: string, operation: (key: string, client: numb
       };
       const outcome = await timed(
         count,
-        () => Promise.all(Array.from({ length: CLIENTS }, runClient)),
+        () => Promise.all(Array.from({ length: clients }, runClient)),
         () => correct,
       );
       return { ...outcome, figures: latencyFigures(name, latencies) };

@@ -7,6 +7,8 @@ export {
   controlMachine,
 } from './core/control-machine.ts';
 export { dht } from './core/dht.ts';
+export type { DirectHost, DirectOutcome } from './core/direct-path.ts';
+export type { DirectReply, DirectRequest } from './core/direct-requests.ts';
 export type { Column, Entry, Register } from './core/entry.ts';
 export { DHT_ERRORS, type DhtErrorCode, errorOf, type Failure } from './core/errors.ts';
 export type { DhtMessage } from './core/messages.ts';
@@ -41,6 +43,8 @@ export type {
   DhtReply,
   DhtRequest,
   DhtStatus,
+  ListReply,
+  ListRequest,
   ScanReply,
   SyncReport,
   TransferProgress,

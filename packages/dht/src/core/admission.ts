@@ -1,12 +1,12 @@
 /** Decides whether a coordinator starts an operation, and creates the version that a write replicates. */
-import { addSibling, type Entry, tombstoneOf, valuesOf } from './entry.ts';
+import { addSibling, type Entry, registerOf, tombstoneOf, valuesOf } from './entry.ts';
 import { type Failure, failure, invalid } from './errors.ts';
 import { mergeKey } from './journal.ts';
 import { getEntry } from './merkle-store.ts';
 import { checkOperation, isStrongKey, type Operation, type Result } from './operations.ts';
 import { majority } from './options.ts';
 import { partitionOf } from './placement.ts';
-import { isReachable, quorumOf } from './quorum.ts';
+import { isReachable, quorumOf, unmetW } from './quorum.ts';
 import { isLeaving } from './ring.ts';
 import type { DhtState, Pending, Step } from './state.ts';
 
@@ -29,13 +29,24 @@ export function admit(step: Step, operation: Operation): Pending | Result {
   if (operation.kind !== 'put' && operation.kind !== 'delete') {
     return { operation, partition, phase: 'read', quorum, entry: null, answered: [], answers: [] };
   }
-  const entry =
-    layout.conflicts === 'siblings' ? newSiblings(step, operation, partition) : newRegister(step, operation);
+  const w = unmetW(step, operation, quorum);
+  if (w !== undefined) {
+    return failure(
+      'TROUPE_DHT_UNAVAILABLE',
+      `Cannot ${operation.kind} ${JSON.stringify(operation.key)} with w = ${w}: the key has only the replicas ${quorum.holders.join(', ')}. Add members or lower w.`,
+    );
+  }
+  if (layout.conflicts === 'last-writer') {
+    const answered = quorum.holders.includes(state.self) ? [state.self] : [];
+    return { operation, partition, phase: 'clock', quorum, entry: null, answered, answers: [] };
+  }
+  const entry = newSiblings(step, operation, partition);
   if ('kind' in entry) return entry;
   return { operation, partition, phase: 'write', quorum, entry, answered: [], answers: [] };
 }
 
-function checkMember({ self, view, suspected, settings }: DhtState, { kind, key }: Operation): Failure | undefined {
+function checkMember(state: DhtState, { kind, key }: Operation): Failure | undefined {
+  const { self, view, settings } = state;
   if (isStrongKey(view.ring.layout, key)) {
     return failure('TROUPE_DHT_WRONG_LEVEL', `Key ${JSON.stringify(key)} is strong. Send it to the control machine.`);
   }
@@ -45,23 +56,31 @@ function checkMember({ self, view, suspected, settings }: DhtState, { kind, key 
       `Member '${self}' is leaving or outside the ring at epoch ${view.ring.epoch}. Use another member.`,
     );
   }
-  const strategy = settings.partitionStrategy;
-  if (suspected.length === 0 || strategy === 'continue' || (strategy === 'read-only' && kind === 'get'))
-    return undefined;
-  const reachable = view.active.filter((id) => !suspected.includes(id)).length;
-  if (reachable >= majority(view.active.length)) return undefined;
+  if (mayServe(state, kind === 'get')) return undefined;
   return failure(
     'TROUPE_DHT_PARTITIONED',
-    `Cannot ${kind} ${JSON.stringify(key)}: member '${self}' reaches only ${reachable} of ${view.active.length} members, and the partition strategy is '${strategy}'. Retry after the partition heals.`,
+    `Cannot ${kind} ${JSON.stringify(key)}: member '${self}' reaches only ${countReachable(state)} of ${view.active.length} members, and the partition strategy is '${settings.partitionStrategy}'. Retry after the partition heals.`,
   );
+}
+
+/** Returns whether the partition strategy lets this member serve a read or a write. */
+export function mayServe(state: DhtState, isRead: boolean): boolean {
+  const strategy = state.settings.partitionStrategy;
+  if (state.suspected.length === 0 || strategy === 'continue' || (strategy === 'read-only' && isRead)) return true;
+  return countReachable(state) >= majority(state.view.active.length);
+}
+
+function countReachable({ view, suspected }: DhtState): number {
+  return view.active.filter((id) => !suspected.includes(id)).length;
 }
 
 type Write = Extract<Operation, { kind: 'put' | 'delete' }>;
 
-function newRegister({ state, now, rules }: Step, write: Write): Entry {
+export function newRegister({ state, now, rules }: Step, write: Operation): Entry {
   const stamp = rules.stamp(state.clock, now);
   if (stamp > state.clock) state.clock = stamp;
-  return [stamp, state.writer, write.kind === 'put' ? write.value : null];
+  if (write.kind !== 'put') return registerOf(stamp, state.writer, null, now);
+  return registerOf(stamp, state.writer, write.value, now, write.ttl);
 }
 
 /**

@@ -2,10 +2,14 @@
  * The client's logic: validation, routing, batching, retries and the session token. It performs no I/O, so the same
  * code runs in a service and in the simulator.
  *
+ * Operations go straight to their replicas where possible (`direct-path.ts`), and otherwise to a coordinating member.
+ *
  * A write is retried only after a failure that certainly had no effect. A second attempt would be a second version, and
  * a delayed first attempt could then overwrite a later write or undo a delete.
  */
 import type { NodeId } from '@troupe/protocol';
+import { BATCH_BYTES_MAX, BATCH_LENGTH_MAX, bytesOf, type Call } from './call.ts';
+import { type DirectHost, DirectPath } from './direct-path.ts';
 import { errorOf, type Failure, failure, invalid } from './errors.ts';
 import { isInteger } from './guards.ts';
 import { checkOperation, isStrongKey, type Operation, type Result } from './operations.ts';
@@ -25,6 +29,8 @@ export interface DhtClientHost {
    * and `'no-reply'` after a timeout or a crash.
    */
   send(member: NodeId, request: BatchRequest, done: (reply: BatchOutcome) => void): void;
+  /** Lets the client contact replicas itself. Without it, a member coordinates every operation. */
+  readonly direct?: DirectHost | undefined;
   /** Runs an operation on a strong key through the control machine, and calls `done` exactly once. */
   strong(operation: Operation, done: (result: Result) => void): void;
 }
@@ -44,21 +50,8 @@ export interface DhtClientOptions {
   readonly retryTicks?: number | undefined;
 }
 
-interface Call {
-  readonly operation: Operation;
-  readonly done: (result: Result) => void;
-  readonly isAbandoned: (() => boolean) | undefined;
-  readonly startedAt: number;
-  /** The members that have failed this call in the current round. */
-  tried: readonly NodeId[];
-  /** The first rejection by a member. It explains a failure better than a later member's silence. */
-  rejection: Failure | undefined;
-}
-
-const BATCH_LENGTH_MAX = 256;
 /** A batch of reads fails if its reply is too large for one message. This many values of the largest size fit. */
 const RETRY_BATCH_LENGTH_MAX = 16;
-const BATCH_BYTES_MAX = 2 ** 18;
 /** The number of members that a call tries in one round. */
 const ATTEMPTS_MAX = 5;
 const NONE: readonly NodeId[] = [];
@@ -75,6 +68,7 @@ export class DhtClient {
   readonly #options: DhtClientOptions;
   readonly #retryTicks: number;
   readonly #avoidedUntil = new Map<NodeId, number>();
+  readonly #direct: DirectPath | undefined;
   #ring: Ring;
   #members: readonly NodeId[];
   #placement: readonly Replicas[] | undefined;
@@ -89,6 +83,18 @@ export class DhtClient {
     this.#retryTicks = options.retryTicks ?? 100;
     this.#ring = ring;
     this.#members = coordinatorsOf(ring);
+    this.#direct =
+      host.direct &&
+      new DirectPath(host, host.direct, {
+        preferred: options.preferred,
+        retryTicks: this.#retryTicks,
+        view: () => ({ ring: this.#ring, placement: this.#replicas }),
+        token: () => this.#token,
+        learn: (token, newer) => this.#learn(token, newer),
+        avoided: () => [...this.#avoidedUntil.keys()],
+        avoid: (member) => this.#avoid(member),
+        coordinate: (call) => this.#requeue(call),
+      });
   }
 
   /** The newest ring that this client has seen. */
@@ -139,8 +145,28 @@ export class DhtClient {
       this.submit({ ...operation, kind: 'get' }, deleteWhatWasRead, isAbandoned);
     } else {
       this.#scheduleFlush();
-      this.#queue.push({ operation, done, isAbandoned, startedAt: this.#queuedAt, tried: NONE, rejection: undefined });
+      const startedAt = this.#queuedAt;
+      this.#queue.push({ operation, done, isAbandoned, startedAt, isNew: true, tried: NONE, rejection: undefined });
     }
+  }
+
+  get #replicas(): readonly Replicas[] {
+    return (this.#placement ??= placementOf(this.#ring));
+  }
+
+  #learn(token: number, ring: Ring | null): void {
+    if (token > this.#token) this.#token = token;
+    if (ring !== null) this.adopt(ring);
+  }
+
+  #avoid(member: NodeId): void {
+    this.#avoidedUntil.set(member, this.#host.now() + 10 * this.#retryTicks);
+  }
+
+  #requeue(call: Call): void {
+    call.isNew = false;
+    this.#scheduleFlush();
+    this.#queue.push(call);
   }
 
   #scheduleFlush(): void {
@@ -150,9 +176,11 @@ export class DhtClient {
   }
 
   #flush(): void {
-    const calls = this.#queue;
+    const queued = this.#queue;
     this.#queue = [];
     for (const [member, until] of this.#avoidedUntil) if (until <= this.#queuedAt) this.#avoidedUntil.delete(member);
+    const calls = this.#direct?.take(queued) ?? queued;
+    if (calls.length === 0) return;
     const { preferred } = this.#options;
     const first = this.#turn++ % this.#members.length;
     const order = [...this.#members.slice(first), ...this.#members.slice(0, first)];
@@ -162,9 +190,8 @@ export class DhtClient {
       const member = this.#route(call, order);
       let batch = batches.get(member);
       if (batch === undefined) batches.set(member, (batch = { calls: [], bytes: 0 }));
-      const { operation } = call;
       batch.calls.push(call);
-      batch.bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0);
+      batch.bytes += bytesOf(call);
       const lengthMax = call.tried.length === 0 ? BATCH_LENGTH_MAX : RETRY_BATCH_LENGTH_MAX;
       if (batch.calls.length < lengthMax && batch.bytes < BATCH_BYTES_MAX) continue;
       batches.delete(member);
@@ -178,8 +205,7 @@ export class DhtClient {
     const { layout } = this.#ring;
     let candidates = order;
     if (layout.conflicts === 'siblings' && operation.kind === 'put') {
-      this.#placement ??= placementOf(this.#ring);
-      const { holders } = this.#placement[partitionOf(layout, operation.key)] as Replicas;
+      const { holders } = this.#replicas[partitionOf(layout, operation.key)] as Replicas;
       candidates = [...holders.filter((id) => order.includes(id)), ...order];
     }
     for (const member of candidates) if (!tried.includes(member) && !this.#avoidedUntil.has(member)) return member;
@@ -190,12 +216,11 @@ export class DhtClient {
     const operations = calls.map((call) => call.operation);
     this.#host.send(member, { kind: 'batch', operations, token: this.#token, epoch: this.#ring.epoch }, (reply) => {
       if (typeof reply === 'string' || reply.kind === 'failed') {
-        this.#avoidedUntil.set(member, this.#host.now() + 10 * this.#retryTicks);
+        this.#avoid(member);
         for (const call of calls) this.#settle(call, member, batchFailure(member, reply, call.operation));
         return;
       }
-      if (reply.token > this.#token) this.#token = reply.token;
-      if (reply.ring !== null) this.adopt(reply.ring);
+      this.#learn(reply.token, reply.ring);
       for (let i = 0; i < calls.length; i++) {
         const call = calls[i] as Call;
         const result = reply.results[i] as Result;
@@ -208,13 +233,13 @@ export class DhtClient {
   #settle(call: Call, member: NodeId, result: Result): void {
     if (result.kind !== 'failed' || !isTransient(result)) return call.done(result);
     const giveUp = (): void => call.done(call.rejection ?? result);
-    const retry = (): void => {
-      if (call.isAbandoned?.()) return giveUp();
-      this.#scheduleFlush();
-      this.#queue.push(call);
-    };
+    const retry = (): void => (call.isAbandoned?.() ? giveUp() : this.#requeue(call));
     call.tried = [...call.tried, member];
-    if (call.tried.length < Math.min(ATTEMPTS_MAX, this.#members.length)) return retry();
+    // Behind a partition, an attempt at an unresponsive member would only turn the rejection into an unknown outcome.
+    const isCutOff =
+      result.code === 'TROUPE_DHT_PARTITIONED' &&
+      this.#members.every((id) => call.tried.includes(id) || this.#avoidedUntil.has(id));
+    if (!isCutOff && call.tried.length < Math.min(ATTEMPTS_MAX, this.#members.length)) return retry();
     const { partitionStrategy, waitTicks = 30_000 } = this.#options;
     if (partitionStrategy !== 'wait' || this.#host.now() - call.startedAt >= waitTicks) return giveUp();
     call.tried = NONE;

@@ -1,12 +1,17 @@
-/** Runs batches of operations: quorum reads and writes, read repair, resends and timeouts (Dynamo §4.5, §4.6, §5). */
+/**
+ * Runs batches of operations: quorum reads and writes, read repair, resends and timeouts (Dynamo §4.5, §4.6, §5).
+ *
+ * A last-writer write is stamped after a majority of the owners have reported their clocks. One of them has stored every
+ * earlier write that a majority acknowledged, so the new stamp is higher (Lynch and Shvartsman, 1997).
+ */
 import type { NodeId, RequestId } from '@troupe/protocol';
-import { admit, WRITTEN } from './admission.ts';
+import { admit, newRegister, WRITTEN } from './admission.ts';
 import { contextOfEntry, covers, type Entry, valuesOf } from './entry.ts';
 import { failure } from './errors.ts';
 import type { BodyOf } from './messages.ts';
-import type { Result } from './operations.ts';
+import type { Operation, Result } from './operations.ts';
 import { Outbox } from './outbox.ts';
-import { isQuorum, quorumOf, readTargets, writeTargets } from './quorum.ts';
+import { includesMajority, isQuorum, quorumOf, readTargets, writeTargets } from './quorum.ts';
 import type { BatchRequest } from './requests.ts';
 import type { Batch, Pending, Step } from './state.ts';
 
@@ -14,25 +19,45 @@ import type { Batch, Pending, Step } from './state.ts';
 const TOKEN_MAX = 2 ** 52;
 
 export function startBatch(step: Step, request: RequestId | null, { operations, token, epoch }: BatchRequest): void {
-  const { state, now } = step;
+  const batch = openBatch(step, token, epoch);
+  runBatch(step, batch, request, operations, (operation) => admit(step, operation));
+}
+
+/** Opens an empty batch. It delays purges until it has run or timed out. */
+export function openBatch({ state, now }: Step, token: number, clientEpoch: number): Batch {
   state.clock = Math.max(state.clock, Math.min(token, TOKEN_MAX));
   const batch: Batch = {
     id: state.nextId++,
-    request,
-    clientEpoch: epoch,
+    request: null,
+    isReserved: true,
+    clientEpoch,
     startedAt: now,
     pending: [],
     results: [],
-    remaining: operations.length,
+    remaining: 0,
     generation: state.generation,
     retries: 0,
     sentAt: now,
   };
   state.batches.set(batch.id, batch);
+  return batch;
+}
+
+/** Fills an open batch with operations, and replies when all have finished. */
+export function runBatch(
+  step: Step,
+  batch: Batch,
+  request: RequestId | null,
+  operations: readonly Operation[],
+  begin: (operation: Operation, index: number) => Pending | Result,
+): void {
+  const { now } = step;
+  Object.assign(batch, { request, isReserved: false, startedAt: now, sentAt: now, retries: 0 });
+  batch.remaining = operations.length;
   const outbox = new Outbox(step, batch);
   for (const operation of operations) {
     const index = batch.results.push(null) - 1;
-    const admitted = admit(step, operation);
+    const admitted = begin(operation, index);
     if ('kind' in admitted) finish(step, batch, index, admitted);
     else dispatch(step, outbox, index, (batch.pending[index] = admitted), 0);
   }
@@ -43,6 +68,7 @@ export function startBatch(step: Step, request: RequestId | null, { operations, 
 export function onWritten(step: Step, from: NodeId, { id, indexes }: BodyOf<'written'>): void {
   const batch = step.state.batches.get(id);
   if (batch === undefined) return;
+  if (indexes.length === 0) return onClock(step, from, batch);
   for (const index of indexes) {
     const pending = batch.pending[index];
     if (pending?.phase !== 'write' || pending.answered.includes(from)) continue;
@@ -50,6 +76,17 @@ export function onWritten(step: Step, from: NodeId, { id, indexes }: BodyOf<'wri
     if (isQuorum(step, pending.quorum, pending.answered)) finish(step, batch, index, resultOf(step, pending));
   }
   replyIfDone(step, batch);
+}
+
+/** The clock itself has arrived in the message's envelope. */
+function onClock(step: Step, from: NodeId, batch: Batch): void {
+  const outbox = new Outbox(step, batch);
+  for (const [index, pending] of batch.pending.entries()) {
+    if (pending?.phase !== 'clock' || pending.answered.includes(from)) continue;
+    pending.answered.push(from);
+    if (mayStamp(step, pending, 0)) dispatch(step, outbox, index, pending, 0);
+  }
+  outbox.send();
 }
 
 export function onValues(step: Step, from: NodeId, { id, indexes, entries }: BodyOf<'values'>): void {
@@ -104,7 +141,16 @@ export function restartBatches(step: Step): void {
 }
 
 function dispatch(step: Step, outbox: Outbox, index: number, pending: Pending, retries: number): void {
+  if (pending.phase === 'clock' && mayStamp(step, pending, retries)) {
+    pending.phase = 'write';
+    pending.entry = newRegister(step, pending.operation);
+    pending.answered = [];
+  }
   const { operation, quorum, answered, entry } = pending;
+  if (pending.phase === 'clock') {
+    for (const to of quorum.holders) if (!answered.includes(to)) outbox.askClock(to);
+    return;
+  }
   if (pending.phase === 'write') {
     for (const to of writeTargets(step, quorum, answered, retries)) {
       if (!answered.includes(to)) outbox.write(to, index, operation.key, entry as Entry);
@@ -114,6 +160,14 @@ function dispatch(step: Step, outbox: Outbox, index: number, pending: Pending, r
   for (const to of retries === 0 ? readTargets(step, quorum) : quorum.holders) {
     if (!answered.includes(to)) outbox.read(to, index, operation.key, quorum.repair === 'before-reply');
   }
+}
+
+/** A sloppy write stays available: it does without the clocks of owners that are suspected or did not answer in time. */
+function mayStamp({ state: { suspected }, rules }: Step, { quorum, answered }: Pending, retries: number): boolean {
+  if (!rules.collectsClocks(quorum) || includesMajority(quorum, answered)) return true;
+  return (
+    quorum.isSloppy && (retries > 0 || quorum.holders.every((id) => answered.includes(id) || suspected.includes(id)))
+  );
 }
 
 /** Sends the merged entry to the replicas that lacked part of it. Returns whether the read can finish now. */
@@ -147,6 +201,7 @@ function resend(step: Step, batch: Batch, retries: number): void {
 }
 
 function expire(step: Step, batch: Batch): void {
+  batch.isReserved = false;
   for (const [index, pending] of batch.pending.entries()) {
     if (pending !== null) finish(step, batch, index, resultOnTimeout(step, pending));
   }
@@ -180,7 +235,7 @@ function finish({ state: { counters } }: Step, batch: Batch, index: number, resu
 }
 
 function replyIfDone({ state, out }: Step, batch: Batch): void {
-  if (batch.remaining > 0) return;
+  if (batch.remaining > 0 || batch.isReserved) return;
   state.batches.delete(batch.id);
   const ring = state.view.ring.epoch > batch.clientEpoch ? state.view.ring : null;
   out.reply(batch.request, { kind: 'batch', results: batch.results as Result[], token: state.clock, ring });

@@ -134,15 +134,16 @@ describe('failures', () => {
     expect([second, third, ...fallbacks].map((id) => cluster.stored(id, 'a'))).toEqual([['1'], ['1'], [], []]);
   });
 
-  it('falls back without a failure detector, and reports an unknown outcome if that is not allowed', () => {
+  it('falls back without a failure detector, and fails without effect if that is not allowed', () => {
     for (const sloppy of [true, false]) {
       const cluster = new Cluster({ settings: { sloppy } });
       const [first, ...others] = cluster.replicasOf('a').owners as [NodeId, ...NodeId[]];
       for (const id of others) cluster.network.crash(id);
       expect(cluster.one(first, put('a', '1'))).toMatchObject(
-        sloppy ? { kind: 'written' } : failed('TROUPE_DHT_OUTCOME_UNKNOWN'),
+        sloppy ? { kind: 'written' } : failed('TROUPE_DHT_UNAVAILABLE'),
       );
       expect(cluster.one(first, get('a'))).toMatchObject(sloppy ? { values: ['1'] } : failed('TROUPE_DHT_UNAVAILABLE'));
+      expect(cluster.stored(first, 'a')).toEqual(sloppy ? ['1'] : []);
     }
   });
 

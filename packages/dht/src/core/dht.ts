@@ -9,16 +9,15 @@
 import { hashKey } from '@troupe/hash-ring';
 import { type Core, type Event, type NodeId, type Ticks, unreachable } from '@troupe/protocol';
 import { retryBatches } from './coordinator.ts';
-import { isRegister } from './entry.ts';
 import { errorOf, failure } from './errors.ts';
+import { sweepExpired } from './expiry.ts';
 import { handOff } from './handoff.ts';
 import { flush, metaChanged, noChanges, onPersisted, onPersistFailed, send } from './journal.ts';
-import { createStore, setEntry } from './merkle-store.ts';
 import { onMessage } from './on-message.ts';
 import { onRequest } from './on-request.ts';
 import { type DhtOptions, settingsOf } from './options.ts';
 import { acknowledgePurge, leadPurge } from './purge.ts';
-import { type DhtDurable, foldRecord } from './records.ts';
+import { type DhtDurable, foldRecord, indexEntries } from './records.ts';
 import { checkSameLayout } from './ring.ts';
 import { adoptRing, advanceTransition, enterEpoch, newTransfer, viewOf } from './ring-change.ts';
 import { RULES, type Rules } from './rules.ts';
@@ -65,12 +64,7 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     const message = `Member '${self}' was given the records of member '${meta.self}'. Give each member its own directory.`;
     throw errorOf(failure('TROUPE_DHT_WRONG_RING', message));
   }
-  const store = createStore(ring.layout);
-  let clock = meta?.clock ?? 0;
-  for (const [key, entry] of durable?.entries ?? []) {
-    setEntry(store, key, entry);
-    if (isRegister(entry)) clock = Math.max(clock, entry[0]);
-  }
+  const { store, clock } = durable?.index ?? completed(indexEntries(ring.layout, durable?.entries ?? []));
   const incarnation = meta?.incarnation ?? 0;
   return {
     self,
@@ -79,10 +73,11 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     incarnation,
     writer: 0,
     nextId: 0,
-    clock,
+    clock: Math.max(clock, meta?.clock ?? 0),
     generation: meta?.generation ?? 0,
     view: viewOf(ring, self, incarnation),
     suspected: [],
+    lostPartitions: [],
     store,
     actors: new Map(),
     journal: { open: noChanges(), writing: null, failure: null },
@@ -106,6 +101,12 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
       tombstonesPurged: 0,
     },
   };
+}
+
+function completed<T>(work: Generator<void, T>): T {
+  let next = work.next();
+  while (!next.done) next = work.next();
+  return next.value;
 }
 
 function dispatch(step: Step, event: Event<Dht>): void {
@@ -154,6 +155,7 @@ function onTick(step: Step): void {
   advanceTransition(step);
   if (now >= state.due.antiEntropy) exchangeWithPeer(step);
   if (state.view.me === null) return;
+  sweepExpired(step);
   handOff(step);
   leadPurge(step);
 }

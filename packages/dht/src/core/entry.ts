@@ -9,8 +9,11 @@ import { isArrayOf, isInteger } from './guards.ts';
 import { type Context, isDot, isValue, type Value } from './operations.ts';
 import type { Layout } from './ring.ts';
 
-/** A key in a last-writer store. `writer` breaks ties between equal stamps. A `null` value is a tombstone. */
-export type Register = readonly [stamp: number, writer: number, value: Value | null];
+/**
+ * A key in a last-writer store. `writer` breaks ties between equal stamps. A `null` value is a tombstone. A value with a
+ * time to live becomes a tombstone of the same version at `expiresAt`.
+ */
+export type Register = readonly [stamp: number, writer: number, value: Value | null, expiresAt?: number];
 
 /** One actor's part of a dotted version vector set: its number of writes, and the surviving values, newest first. */
 export type Column = readonly [actor: string, count: number, values: readonly Value[]];
@@ -28,12 +31,29 @@ export function isRegister(entry: Entry): entry is Register {
   return typeof entry[0] === 'number';
 }
 
+/** Creates the version of a write that is made at the time `now`. */
+export function registerOf(stamp: number, writer: number, value: Value | null, now: number, ttl?: number): Register {
+  return ttl === undefined ? [stamp, writer, value] : [stamp, writer, value, now + ttl];
+}
+
+/** Returns the time at which an entry's value expires, or `undefined` if it has no value that expires. */
+export function expiryOf(entry: Entry): number | undefined {
+  return entry.length === 4 && isRegister(entry) && entry[2] !== null ? entry[3] : undefined;
+}
+
+/** Returns the versions of an entry with empty values. Such entries merge as the full ones do. */
+export function withoutValues(entry: Entry): Entry {
+  if (isRegister(entry)) return [entry[0], entry[1], entry[2] === null ? null : ''];
+  return entry.map(([actor, count, values]) => [actor, count, values.map(() => '')]);
+}
+
 /** Returns `ours` itself if `theirs` adds nothing to it. */
 export function mergeEntries(ours: Entry | null, theirs: Entry): Entry {
   if (ours === null) return theirs;
   if (isRegister(ours)) {
-    const [stamp, writer] = theirs as Register;
-    return stamp > ours[0] || (stamp === ours[0] && writer > ours[1]) ? theirs : ours;
+    const other = theirs as Register;
+    const order = other[0] - ours[0] || other[1] - ours[1];
+    return order > 0 || (order === 0 && other[2] === null && ours[2] !== null) ? theirs : ours;
   }
   const merged = columnsOf(syncVersions(versionsOf(ours), versionsOf(theirs)));
   const isUnchanged = merged.every(([actor, count, values], i) => {
@@ -84,7 +104,10 @@ export function entryBytes(key: string, entry: Entry | null): number {
 
 /** Hashes the versions rather than the values, which they determine. The cost does not grow with the size of a value. */
 export function hashEntry(keyHash: number, entry: Entry): number {
-  if (isRegister(entry)) return hashNumbers(keyHash, entry[0], entry[1]);
+  if (isRegister(entry)) {
+    const hasExpired = entry.length === 4 && entry[2] === null;
+    return hashNumbers(hasExpired ? ~keyHash : keyHash, entry[0], entry[1]);
+  }
   let sum = 0;
   for (const [actor, count, values] of entry) {
     sum = (sum + hashNumbers(keyHash ^ hashKey(actor), count, values.length)) % HASH_MODULUS;
@@ -95,7 +118,8 @@ export function hashEntry(keyHash: number, entry: Entry): number {
 export function isEntry(conflicts: Layout['conflicts'], entry: unknown): entry is Entry {
   if (!Array.isArray(entry)) return false;
   if (conflicts === 'last-writer') {
-    return entry.length === 3 && isInteger(entry[0]) && isInteger(entry[1]) && (entry[2] === null || isValue(entry[2]));
+    const hasLength = entry.length === 3 || (entry.length === 4 && isInteger(entry[3]));
+    return hasLength && isInteger(entry[0]) && isInteger(entry[1]) && (entry[2] === null || isValue(entry[2]));
   }
   if (entry.length === 0 || !isArrayOf(entry, isColumn)) return false;
   return entry.every((column, i) => i === 0 || (entry[i - 1] as Column)[0] < column[0]);

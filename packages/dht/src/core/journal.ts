@@ -5,11 +5,12 @@
  * vouches for all earlier changes, even when its own write changed nothing.
  */
 import { hashKey } from '@troupe/hash-ring';
-import type { NodeId } from '@troupe/protocol';
+import type { NodeId, RequestId } from '@troupe/protocol';
 import { type Entry, mergeEntries } from './entry.ts';
 import { getEntry, setEntry } from './merkle-store.ts';
 import { type Body, type DhtMessage, MESSAGE_VERSION } from './messages.ts';
-import type { Changes, DhtState, Step } from './state.ts';
+import type { DhtReply } from './requests.ts';
+import type { Changes, DhtState, Held, Step } from './state.ts';
 
 /** Further replies are dropped. Their recipients resend their requests. */
 const HELD_MAX = 16_384;
@@ -50,13 +51,26 @@ export function send({ state, out }: Step, to: NodeId, body: Body, generation = 
 }
 
 /** Sends a message once every change so far is durable. */
-export function sendWhenDurable({ state, out }: Step, to: NodeId, body: Body): void {
-  const { open, writing } = state.journal;
+export function sendWhenDurable(step: Step, to: NodeId, body: Body): void {
+  hold(step, { to, message: envelope(step.state, body, step.state.generation) });
+}
+
+/** Replies once every change so far is durable. */
+export function replyWhenDurable(step: Step, request: RequestId | null, reply: DhtReply): void {
+  hold(step, { request, reply });
+}
+
+function hold(step: Step, held: Held): void {
+  const { open, writing } = step.state.journal;
   const changes = isEmpty(open) ? writing : open;
-  const message = envelope(state, body, state.generation);
-  if (changes === null) out.send(to, message);
-  else if (changes.held.length < HELD_MAX) changes.held.push({ to, message });
-  else out.ignore('reply dropped while the disk is stalled');
+  if (changes === null) release(step, held);
+  else if (changes.held.length < HELD_MAX) changes.held.push(held);
+  else step.out.ignore('reply dropped while the disk is stalled');
+}
+
+function release({ out }: Step, held: Held): void {
+  if ('reply' in held) out.reply(held.request, held.reply);
+  else out.send(held.to, held.message);
 }
 
 /** Starts writing the open changes unless a record is in flight. */
@@ -70,17 +84,18 @@ export function flush({ state, out }: Step): void {
   journal.open = noChanges();
 }
 
-export function onPersisted({ state: { journal }, out }: Step): void {
-  for (const { to, message } of journal.writing?.held ?? []) out.send(to, message);
+export function onPersisted(step: Step): void {
+  const { journal } = step.state;
+  for (const held of journal.writing?.held ?? []) release(step, held);
   journal.writing = null;
   journal.failure = null;
 }
 
-/** Drops the held messages, which their recipients request again. The next tick retries the write. */
+/** Drops the held messages, which their recipients request again, and keeps the replies. The next tick retries the write. */
 export function onPersistFailed({ state: { journal } }: Step, reason: string): void {
   for (const key of journal.writing?.keys ?? []) journal.open.keys.add(key);
   journal.open.hasMeta ||= journal.writing?.hasMeta === true;
-  journal.open.held.length = 0;
+  journal.open.held = [...(journal.writing?.held ?? []), ...journal.open.held].filter((held) => 'reply' in held);
   journal.writing = null;
   journal.failure = reason;
 }

@@ -3,7 +3,7 @@
  * leaves. A hash is the sum of the entry hashes below it, so a write updates the tree in constant time.
  */
 import { hashKey } from '@troupe/hash-ring';
-import { type Entry, HASH_MODULUS, hashEntry, isTombstone } from './entry.ts';
+import { type Entry, expiryOf, HASH_MODULUS, hashEntry, isTombstone } from './entry.ts';
 import { rangeOf } from './placement.ts';
 import type { Layout } from './ring.ts';
 
@@ -20,6 +20,8 @@ export interface MerkleStore {
   /** The number of entries in each partition. */
   readonly sizes: number[];
   readonly tombstones: Set<string>;
+  /** For each leaf with values that expire, a lower bound on their expiry times. */
+  readonly expiries: Map<number, number>;
 }
 
 export function createStore({ partitions, leaves }: Layout): MerkleStore {
@@ -29,6 +31,7 @@ export function createStore({ partitions, leaves }: Layout): MerkleStore {
     roots: new Array(partitions).fill(0),
     sizes: new Array(partitions).fill(0),
     tombstones: new Set(),
+    expiries: new Map(),
   };
 }
 
@@ -48,6 +51,8 @@ export function setEntry(store: MerkleStore, key: string, entry: Entry | null, k
   (store.sizes[partition] as number) += Number(entry !== null) - Number(old !== undefined);
   if (entry !== null && isTombstone(entry)) store.tombstones.add(key);
   else if (old !== undefined && isTombstone(old)) store.tombstones.delete(key);
+  const expiresAt = entry === null ? undefined : expiryOf(entry);
+  if (expiresAt !== undefined) store.expiries.set(index, Math.min(expiresAt, store.expiries.get(index) ?? expiresAt));
   if (entry !== null) leaf.entries.set(key, entry);
   else leaf.entries.delete(key);
   if (leaf.entries.size === 0) store.leaves[index] = null;

@@ -34,6 +34,7 @@ export type Body =
   | { readonly kind: 'ring'; readonly ring: Ring }
   /** A member sends this to itself to learn when its transferred partitions are durable. */
   | { readonly kind: 'transferred' }
+  /** An empty write asks only for the recipient's clock. */
   | Exchange<'write', Indexed & Entries>
   | Exchange<'written', Indexed>
   /** The reply to a `durable` read waits until the replica's entries are on disk. */
@@ -104,10 +105,10 @@ function isBody(layout: Layout, body: UncheckedBody): boolean {
 
 type Check = (item: unknown) => boolean;
 
-function areParallel(left: unknown, isLeft: Check, right: unknown, isRight: Check): boolean {
+export function areParallel(left: unknown, isLeft: Check, right: unknown, isRight: Check): boolean {
   return isArrayOf(left, isLeft) && isArrayOf(right, isRight) && left.length === right.length;
 }
 
-function isCursor(cursor: unknown): boolean {
+export function isCursor(cursor: unknown): boolean {
   return Array.isArray(cursor) && isInteger(cursor[0]) && (cursor[1] === null || isString(cursor[1]));
 }

@@ -1,13 +1,16 @@
 /** Validates and dispatches the host's requests. */
 import type { RequestId } from '@troupe/protocol';
 import { startBatch } from './coordinator.ts';
+import { onFetch, onReserve, onStore } from './direct-replica.ts';
+import { checkDirectRequest } from './direct-requests.ts';
 import { type Failure, failure, invalid } from './errors.ts';
 import { isArrayOf, isFields, isInteger, isString } from './guards.ts';
 import { countHints } from './handoff.ts';
-import { scan } from './replica.ts';
+import { isCursor } from './messages.ts';
 import type { DhtRequest, DhtStatus } from './requests.ts';
 import { checkSameLayout, findMember, isLeaving, isRing } from './ring.ts';
 import { adoptRing } from './ring-change.ts';
+import { list, scan } from './scan.ts';
 import type { DhtState, Step } from './state.ts';
 import { coOwners, progressOf, requestTransfer, startJob } from './sync.ts';
 
@@ -24,6 +27,14 @@ export function onRequest(step: Step, id: RequestId | null, request: DhtRequest)
   switch (request.kind) {
     case 'batch':
       return startBatch(step, id, request);
+    case 'fetch':
+      return onFetch(step, id, request);
+    case 'reserve':
+      return onReserve(step, id, request);
+    case 'store':
+      return onStore(step, id, request);
+    case 'list':
+      return out.reply(id, list(step, request));
     case 'ring':
       adoptRing(step, request.ring);
       return out.reply(id, { kind: 'done' });
@@ -36,7 +47,7 @@ export function onRequest(step: Step, id: RequestId | null, request: DhtRequest)
     case 'repair':
       return startJob(step, request.kind, coOwners(state), id);
     case 'scan':
-      return out.reply(id, scan(state, request.cursor, request.limit, request.prefix ?? ''));
+      return out.reply(id, scan(step, request.cursor, request.limit, request.prefix ?? ''));
     case 'status':
       return out.reply(id, statusOf(state));
   }
@@ -49,6 +60,14 @@ function checkRequest(state: DhtState, request: DhtRequest): Failure | undefined
       if (!Array.isArray(request.operations)) return invalid('an array of operations', request.operations);
       if (!isInteger(request.token)) return invalid('a session token', request.token);
       return isInteger(request.epoch) ? undefined : invalid('an integer epoch', request.epoch);
+    case 'fetch':
+    case 'reserve':
+    case 'store':
+      return checkDirectRequest(state.view.ring.layout, request);
+    case 'list':
+      if (!isCursor(request.cursor)) return invalid('a cursor from the previous page', request.cursor);
+      if (!isInteger(request.limit, 1)) return invalid('a positive integer limit', request.limit);
+      return isString(request.prefix) ? undefined : invalid('a string as the prefix', request.prefix);
     case 'ring':
       if (!isRing(request.ring)) return invalid('a ring', request.ring);
       return checkSameLayout(state.view.ring.layout, request.ring.layout);
@@ -85,6 +104,7 @@ function statusOf(state: DhtState): DhtStatus {
     keys: store.sizes.reduce((sum, size) => sum + size, 0) - tombstones,
     tombstones,
     hints: countHints(state),
+    lostPartitions: state.lostPartitions,
     transfer: progressOf(state),
     diskFailure: journal.failure,
     counters: { ...counters },

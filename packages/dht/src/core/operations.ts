@@ -20,6 +20,7 @@ export const KEY_LENGTH_MAX = 4_096;
 /** The maximum length of a value, in bytes or UTF-16 code units. */
 export const VALUE_LENGTH_MAX: number = 2 ** 20;
 const CONTEXT_LENGTH_MAX = 65_536;
+const TTL_MAX = 2 ** 48;
 
 /** Overrides the store's defaults for one operation. */
 export interface OperationOptions {
@@ -33,7 +34,13 @@ export interface OperationOptions {
 /** An operation on one key. */
 export type Operation = OperationOptions & { readonly key: string } & (
     | { readonly kind: 'get' }
-    | { readonly kind: 'put'; readonly value: Value; readonly context?: Context | null | undefined }
+    | {
+        readonly kind: 'put';
+        readonly value: Value;
+        readonly context?: Context | null | undefined;
+        /** The time to live, in ticks. It requires a last-writer key. */
+        readonly ttl?: number | undefined;
+      }
     | { readonly kind: 'delete'; readonly context?: Context | null | undefined }
     /** For `strong` keys. `null` means absent, and a number in `expected` is a version from an earlier result. */
     | { readonly kind: 'compare-and-set'; readonly expected: Value | number | null; readonly value: Value | null }
@@ -65,7 +72,12 @@ export function checkOperation(layout: Layout, operation: Operation): Failure | 
   const { key } = operation;
   if (!isString(key)) return invalid('a string as the key', key);
   if (key.length > KEY_LENGTH_MAX) return tooLarge('key', key.length, KEY_LENGTH_MAX);
-  return checkArguments(operation) ?? checkQuorums(layout, operation) ?? checkLevel(layout, operation);
+  return (
+    checkArguments(operation) ??
+    checkQuorums(layout, operation) ??
+    checkLevel(layout, operation) ??
+    checkTtl(layout, operation)
+  );
 }
 
 export function isValue(value: unknown): value is Value {
@@ -131,6 +143,17 @@ function checkLevel(layout: Layout, { kind, key, level }: Operation): Failure | 
   return failure(
     'TROUPE_DHT_WRONG_LEVEL',
     `Cannot use level 'strong' for ${JSON.stringify(key)}: the store's strong prefixes are ${JSON.stringify(layout.strongPrefixes)}. Use a key with one of them.`,
+  );
+}
+
+function checkTtl(layout: Layout, operation: Operation): Failure | undefined {
+  if (operation.kind !== 'put' || operation.ttl === undefined) return undefined;
+  const { key, ttl } = operation;
+  if (!isInteger(ttl, 1, TTL_MAX)) return invalid(`ttl to be an integer from 1 to ${TTL_MAX}`, ttl);
+  if (layout.conflicts === 'last-writer' && !isStrongKey(layout, key)) return undefined;
+  return failure(
+    'TROUPE_DHT_INVALID',
+    `Cannot put ${JSON.stringify(key)} with a ttl: strong keys and stores that keep siblings do not expire. Omit ttl, or use a last-writer key.`,
   );
 }
 

@@ -19,6 +19,8 @@ export interface DhtSettings {
   readonly r: number;
   /** The number of replicas that must acknowledge a write. @default a majority of N */
   readonly w: number;
+  /** A write fails if the store has fewer members than this. @default `w` if it is specified, and otherwise 1 */
+  readonly wMin?: number;
   /** Whether hints count toward W, and R shrinks to the reachable owners, at the levels that allow it. */
   readonly sloppy: boolean;
   readonly partitionStrategy: PartitionStrategy;
@@ -83,7 +85,7 @@ export function majority(count: number): number {
 export function settingsOf(options: Omit<DhtOptions, 'self' | 'nodes'>): DhtSettings {
   demand(isRing(options.ring), 'a ring from createRing', options.ring);
   const { n } = options.ring.layout;
-  const defaults: DhtSettings = { ...DHT_DEFAULTS, r: majority(n), w: majority(n) };
+  const defaults: DhtSettings = { ...DHT_DEFAULTS, r: majority(n), w: majority(n), wMin: options.w ?? 1 };
   const entries = Object.entries(defaults).map(([name, fallback]) => {
     const value = options[name as keyof DhtSettings] ?? fallback;
     if (typeof fallback === 'boolean') demand(typeof value === 'boolean', `${name} to be a boolean`, value);

@@ -22,10 +22,15 @@ export class Outbox {
   readonly #batch: Batch;
   #reads: Map<NodeId, Reads> | undefined;
   #writes: Map<NodeId, Writes> | undefined;
+  #clocks: Set<NodeId> | undefined;
 
   constructor(step: Step, batch: Batch) {
     this.#step = step;
     this.#batch = batch;
+  }
+
+  askClock(to: NodeId): void {
+    (this.#clocks ??= new Set()).add(to);
   }
 
   read(to: NodeId, index: number, key: string, durable: boolean): void {
@@ -56,6 +61,7 @@ export class Outbox {
     for (const [to, { indexes, keys, durable }] of this.#reads ?? []) {
       send(this.#step, to, { kind: 'read', id, indexes, keys, durable }, generation);
     }
+    for (const to of this.#clocks ?? []) this.#sendWrites(to, { indexes: [], keys: [], entries: [], bytes: 0 });
     for (const [to, writes] of this.#writes ?? []) this.#sendWrites(to, writes);
   }
 

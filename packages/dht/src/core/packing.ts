@@ -3,9 +3,12 @@ import { isPlainMessagePack } from '@troupe/codec';
 import type { TroupeError } from '@troupe/protocol';
 import { Packr } from 'msgpackr';
 import { errorOf, failure } from './errors.ts';
+import { isInteger } from './guards.ts';
 
 /** The version of stored records and control snapshots. */
 export const FORMAT_VERSION = 1;
+/** The version of records in which a key has a time to live. */
+export const EXPIRING_FORMAT_VERSION = 2;
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true, copyBuffers: true });
 
@@ -14,13 +17,13 @@ interface IllFormedString {
   readonly utf16: readonly number[];
 }
 
-export function packVersioned(fields: readonly unknown[]): Uint8Array {
+export function packVersioned(fields: readonly unknown[], version: number = FORMAT_VERSION): Uint8Array {
   // The copy keeps a small record from retaining msgpackr's shared buffer.
-  return new Uint8Array(packr.pack([FORMAT_VERSION, ...fields.map(toPackable)]));
+  return new Uint8Array(packr.pack([version, ...fields.map(toPackable)]));
 }
 
 /** @throws TROUPE_DHT_RECORD_MALFORMED */
-export function unpackVersioned(bytes: Uint8Array): unknown[] {
+export function unpackVersioned(bytes: Uint8Array, newest: number = FORMAT_VERSION): unknown[] {
   if (!isPlainMessagePack(bytes)) throw malformed('it is not plain MessagePack');
   let fields: unknown;
   try {
@@ -30,7 +33,7 @@ export function unpackVersioned(bytes: Uint8Array): unknown[] {
     throw malformed(`it is not valid MessagePack (${String(error).slice(0, 100)})`);
   }
   if (!Array.isArray(fields)) throw malformed('it is not an array');
-  if (fields[0] !== FORMAT_VERSION) throw malformed(`its version is ${String(fields[0])}, not ${FORMAT_VERSION}`);
+  if (!isInteger(fields[0], FORMAT_VERSION, newest)) throw malformed(`its version ${String(fields[0])} is unknown`);
   return fields.slice(1);
 }
 

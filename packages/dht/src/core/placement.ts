@@ -49,6 +49,11 @@ export function placementOf({ layout, members, next, lost }: Ring): Replicas[] {
   });
 }
 
+/** Returns the partitions of which every owner has lost its data. */
+export function lostPartitionsOf(placement: readonly Replicas[]): number[] {
+  return placement.flatMap(({ owners }, partition) => (owners.length === 0 ? [partition] : []));
+}
+
 function hashRingOf(members: readonly RingMember[], { points }: Layout): HashRing {
   const weighted = members.map(({ id, weight, zone }) => (zone === null ? { id, weight } : { id, weight, zone }));
   return new HashRing(weighted, { points });

@@ -1,13 +1,28 @@
 /** Turns an operation's consistency level into the members that must answer it. */
 import type { NodeId } from '@troupe/protocol';
 import type { Operation } from './operations.ts';
-import { majority } from './options.ts';
+import { type DhtSettings, majority } from './options.ts';
 import type { Replicas } from './placement.ts';
-import type { Quorum, Step } from './state.ts';
+import type { Rules } from './rules.ts';
+import type { Quorum, Step, View } from './state.ts';
 
 const NONE: readonly NodeId[] = [];
 
-export function quorumOf({ state, rules }: Step, operation: Operation, partition: number): Quorum {
+/** The settings that determine quorums. */
+export type QuorumSettings = Pick<DhtSettings, 'level' | 'r' | 'w' | 'wMin' | 'sloppy'>;
+
+/** What a coordinator or a client needs to form a quorum. */
+export interface QuorumContext {
+  readonly state: {
+    readonly self: NodeId | undefined;
+    readonly settings: QuorumSettings;
+    readonly view: Pick<View, 'ring' | 'placement'>;
+    readonly suspected: readonly NodeId[];
+  };
+  readonly rules: Rules;
+}
+
+export function quorumOf({ state, rules }: QuorumContext, operation: Operation, partition: number): Quorum {
   const { settings, view, suspected } = state;
   const replicas = view.placement[partition] as Replicas;
   const { layout } = view.ring;
@@ -36,8 +51,25 @@ export function quorumOf({ state, rules }: Step, operation: Operation, partition
   return { owners, needed, next, nextNeeded, holders, fallbacks: isRead ? NONE : replicas.fallbacks, isSloppy, repair };
 }
 
+/** Returns the `w` that a write specifies if the store has too few members for it. A default `w` shrinks instead. */
+export function unmetW({ state }: QuorumContext, write: Operation, { owners, next }: Quorum): number | undefined {
+  const { level, wMin = 1 } = state.settings;
+  const w = write.w ?? ((write.level ?? level) === 'weak' ? 1 : Math.min(wMin, write.n ?? wMin));
+  return w > Math.max(owners.length, next.length) ? w : undefined;
+}
+
+/** Returns whether a quorum is a majority, so that it shares an owner with every other majority. */
+export function isMajority({ owners, needed, next, nextNeeded }: Quorum): boolean {
+  return 2 * needed > owners.length || 2 * nextNeeded > next.length;
+}
+
+/** Returns whether these members include a majority of the old owners and of the new owners. */
+export function includesMajority({ owners, next }: Quorum, members: readonly NodeId[]): boolean {
+  return [owners, next].every((list) => list.length === 0 || 2 * countIn(list, members) > list.length);
+}
+
 /** Returns whether these members make up the quorum. */
-export function isQuorum({ rules }: Step, quorum: Quorum, members: readonly NodeId[]): boolean {
+export function isQuorum({ rules }: QuorumContext, quorum: Quorum, members: readonly NodeId[]): boolean {
   const hints = rules.countsFallbacks(quorum) ? countIn(quorum.fallbacks, members) : 0;
   if (countIn(quorum.owners, members) + hints < quorum.needed) return false;
   return countIn(quorum.next, members) + hints >= quorum.nextNeeded;
@@ -52,8 +84,8 @@ export function isReachable(step: Step, quorum: Quorum): boolean {
 }
 
 /** Returns the members to ask first for a read: just enough for the quorum, starting with this member. */
-export function readTargets({ state: { self, suspected } }: Step, quorum: Quorum): NodeId[] {
-  const targets = quorum.holders.includes(self) ? [self] : [];
+export function readTargets({ state: { self, suspected } }: QuorumContext, quorum: Quorum): NodeId[] {
+  const targets = self !== undefined && quorum.holders.includes(self) ? [self] : [];
   addTargets(targets, quorum.owners, quorum.needed, suspected);
   addTargets(targets, quorum.next, quorum.nextNeeded, suspected);
   return targets;

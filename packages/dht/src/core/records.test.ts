@@ -31,7 +31,7 @@ it('writes standard MessagePack that starts with the format version', () => {
 });
 
 it('rejects a truncated record, a later version and invalid entries', () => {
-  for (const bytes of [encodeRecord(record).subarray(0, 40), pack([2, null, [], []]), pack([1, null, ['a'], [[]]])]) {
+  for (const bytes of [encodeRecord(record).subarray(0, 40), pack([3, null, [], []]), pack([1, null, ['a'], [[]]])]) {
     expect(() => decodeRecord(bytes)).toThrow(expect.objectContaining({ code: 'TROUPE_DHT_RECORD_MALFORMED' }));
   }
 });

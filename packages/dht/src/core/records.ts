@@ -1,9 +1,10 @@
 /** The durable state of a member. Every record sets or removes keys, so a log compacts to the last entry of each key. */
 import type { NodeId } from '@troupe/protocol';
-import { type Entry, entryBytes, isEntry } from './entry.ts';
+import { type Entry, entryBytes, isEntry, isRegister } from './entry.ts';
 import { isArrayOf, isFields, isInteger, isString } from './guards.ts';
-import { malformed, packVersioned, unpackVersioned } from './packing.ts';
-import { isRing, type Ring } from './ring.ts';
+import { createStore, type MerkleStore, setEntry } from './merkle-store.ts';
+import { EXPIRING_FORMAT_VERSION, FORMAT_VERSION, malformed, packVersioned, unpackVersioned } from './packing.ts';
+import { isRing, type Layout, type Ring } from './ring.ts';
 
 /** The durable state apart from the entries. */
 export interface Meta {
@@ -26,6 +27,28 @@ export interface DhtRecord {
 export interface DhtDurable {
   meta: Meta | null;
   readonly entries: Map<string, Entry>;
+  /** The index of `entries`, if the host has built it in advance. The member takes it over. */
+  index?: EntryIndex;
+}
+
+/** A member's entries in their Merkle trees, and the highest stamp among them. */
+export interface EntryIndex {
+  readonly store: MerkleStore;
+  clock: number;
+}
+
+const INDEXED_PER_STEP = 2_048;
+
+/** Indexes entries incrementally. It yields wherever the thread may do other work. */
+export function* indexEntries(layout: Layout, entries: Iterable<[string, Entry]>): Generator<void, EntryIndex> {
+  const index = { store: createStore(layout), clock: 0 };
+  let count = 0;
+  for (const [key, entry] of entries) {
+    setEntry(index.store, key, entry);
+    if (isRegister(entry)) index.clock = Math.max(index.clock, entry[0]);
+    if (++count % INDEXED_PER_STEP === 0) yield;
+  }
+  return index;
 }
 
 export function foldRecord(durable: DhtDurable | undefined, { meta, keys, entries }: DhtRecord): DhtDurable {
@@ -63,7 +86,8 @@ export function* recordsOf(
 
 /** Encodes a record as the MessagePack array `[version, meta, keys, entries]`. */
 export function encodeRecord({ meta, keys, entries }: DhtRecord): Uint8Array {
-  return packVersioned([meta, keys, entries]);
+  const expires = entries.some((entry) => entry !== null && isRegister(entry) && entry.length === 4);
+  return packVersioned([meta, keys, entries], expires ? EXPIRING_FORMAT_VERSION : FORMAT_VERSION);
 }
 
 /**
@@ -72,7 +96,7 @@ export function encodeRecord({ meta, keys, entries }: DhtRecord): Uint8Array {
  * @throws TROUPE_DHT_RECORD_MALFORMED
  */
 export function decodeRecord(bytes: Uint8Array): DhtRecord {
-  const [meta, keys, entries] = unpackVersioned(bytes);
+  const [meta, keys, entries] = unpackVersioned(bytes, EXPIRING_FORMAT_VERSION);
   if (meta !== null && !isMeta(meta)) throw malformed('the record has invalid metadata');
   if (!isArrayOf(keys, isString) || !isArrayOf(entries, isStored) || keys.length !== entries.length) {
     throw malformed('the record has invalid entries');

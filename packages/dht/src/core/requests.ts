@@ -1,6 +1,9 @@
 /** The requests that a member accepts, its replies, and its indications to the host. */
 import type { Answered, NodeId } from '@troupe/protocol';
+import type { DirectReply, FetchRequest, ReserveRequest, StoreRequest } from './direct-requests.ts';
+import type { Entry } from './entry.ts';
 import type { Failure } from './errors.ts';
+import type { Cursor } from './messages.ts';
 import type { Operation, Result, Value } from './operations.ts';
 import type { Ring, RingCommand } from './ring.ts';
 
@@ -55,6 +58,30 @@ export interface ScanReply {
   readonly cursor: number | null;
 }
 
+/** Asks for the next keys of a member in the order that all members share: by leaf, and then by key. */
+export interface ListRequest {
+  readonly kind: 'list';
+  /** The position after which the page starts. The first page starts at `[0, null]`. */
+  readonly cursor: Cursor;
+  readonly limit: number;
+  readonly prefix: string;
+  /** The epoch of the client's ring. */
+  readonly epoch: number;
+}
+
+/** One page of a member's keys, including the deleted ones. */
+export interface ListReply {
+  readonly kind: 'list';
+  readonly keys: readonly string[];
+  /** The versions of each key, with empty values. */
+  readonly entries: readonly Entry[];
+  /** The last position that the page covers, or `null` if it reaches the end. */
+  readonly cursor: Cursor | null;
+  readonly generation: number;
+  /** The member's ring, if it is newer than the client's. */
+  readonly ring: Ring | null;
+}
+
 /** Counts of events since the member started. */
 export interface DhtCounters {
   reads: number;
@@ -80,6 +107,8 @@ export interface DhtStatus {
   readonly tombstones: number;
   /** The entries that this member holds for other members. */
   readonly hints: number;
+  /** The partitions that have lost every replica, and so their keys, since this member started. */
+  readonly lostPartitions: readonly number[];
   readonly transfer: TransferProgress;
   /** The reason for the last failed disk write, or `null` once a write has succeeded. */
   readonly diskFailure: string | null;
@@ -89,6 +118,10 @@ export interface DhtStatus {
 /** A request to a member. A malformed request is answered with a {@link Failure}. */
 export type DhtRequest =
   | Answered<BatchRequest, BatchReply | Failure>
+  | Answered<FetchRequest, DirectReply>
+  | Answered<ReserveRequest, DirectReply>
+  | Answered<StoreRequest, DirectReply>
+  | Answered<ListRequest, ListReply | Failure>
   /** Passes on a ring that consensus has committed. Older rings are ignored. Members forward rings to each other. */
   | Answered<{ readonly kind: 'ring'; readonly ring: Ring }, { readonly kind: 'done' } | Failure>
   /** Replaces the set of members that the failure detector considers unreachable. */
@@ -107,6 +140,8 @@ export type DhtRequest =
 /** A member's reply to a request. */
 export type DhtReply =
   | BatchReply
+  | DirectReply
+  | ListReply
   | TransferProgress
   | SyncReport
   | ScanReply

@@ -4,7 +4,7 @@ import { restartBatches } from './coordinator.ts';
 import { countHints } from './handoff.ts';
 import { metaChanged, removeKey, send, sendWhenDurable } from './journal.ts';
 import { entriesOf } from './merkle-store.ts';
-import { placementOf, type Replicas } from './placement.ts';
+import { lostPartitionsOf, placementOf, type Replicas } from './placement.ts';
 import { activeMembers, findMember, isLeaving, type Ring, type RingCommand } from './ring.ts';
 import type { Step, Transfer, View } from './state.ts';
 import { abortJobs, progressOf, sourcesOf, startJob } from './sync.ts';
@@ -52,6 +52,8 @@ export function enterEpoch(step: Step): void {
   const { me, ring } = state.view;
   const wants = (replicas: Replicas): boolean =>
     step.rules.pullers(replicas, ring.lost.length > 0).includes(state.self);
+  const lost = lostPartitionsOf(state.view.placement);
+  state.lostPartitions = [...new Set([...state.lostPartitions, ...lost])].sort((a, b) => a - b);
   const sources = me === null ? [] : sourcesOf(state, wants);
   state.transfer = newTransfer(sources.reduce((sum, { partitions }) => sum + partitions.length, 0));
   state.due.proposal = now;
@@ -71,7 +73,7 @@ export function advanceTransition(step: Step): void {
   }
   if (view.ring.next === null || transfer.done < transfer.total) return;
   // A leaving member admits no operations, and finishes the ones that it has.
-  if (isLeaving(view.ring, self) && state.batches.size > 0) return;
+  if (isLeaving(view.ring, self) && state.batches.values().some(({ isReserved }) => !isReserved)) return;
   if (transfer.isReady) propose(step, { kind: 'ready', id: self, epoch: view.ring.epoch });
   else if (countHints(state) === 0) sendWhenDurable(step, self, { kind: 'transferred' });
 }

@@ -1,8 +1,9 @@
 /** The decisions on which safety depends. Tests replace one at a time to show that the simulation detects the bug. */
 import type { NodeId } from '@troupe/protocol';
-import { type Entry, mergeEntries, STAMPS_PER_TICK } from './entry.ts';
+import { type Entry, mergeEntries, type Register, STAMPS_PER_TICK } from './entry.ts';
 import type { Context } from './operations.ts';
 import type { Replicas } from './placement.ts';
+import { isMajority } from './quorum.ts';
 import type { Pending, Quorum } from './state.ts';
 
 /** The replaceable decisions of the core. */
@@ -19,6 +20,10 @@ export interface Rules {
   countsFallbacks(quorum: Quorum): boolean;
   /** The stamp of a new write. */
   stamp(clock: number, now: number): number;
+  /** Whether a coordinator collects the owners' clocks before it stamps a write. */
+  collectsClocks(quorum: Quorum): boolean;
+  /** What replaces a value that has expired. `null` removes the key. */
+  expired(entry: Register): Entry | null;
   /** The versions that a put replaces. */
   replacedBy(context: Context): Context;
   /** Whether an operation that timed out may still take effect. */
@@ -43,8 +48,10 @@ export const RULES: Rules = {
   nextOwners: ({ next }) => next,
   countsFallbacks: ({ isSloppy }) => isSloppy,
   stamp: (clock, now) => Math.max(clock + 1, now * STAMPS_PER_TICK),
+  collectsClocks: isMajority,
+  expired: ([stamp, writer, , expiresAt = 0]) => [stamp, writer, null, expiresAt],
   replacedBy: (context) => context,
-  mayHaveEffect: ({ operation }) => operation.kind !== 'get',
+  mayHaveEffect: ({ operation, phase }) => operation.kind !== 'get' && phase === 'write',
   mayDeleteHint: (waiting) => waiting.length === 0,
   acceptsEpoch: (theirs, ours) => theirs === ours,
   newActor: (prefix, id) => `${prefix}/${id.toString(36)}`,

@@ -46,6 +46,8 @@ export interface DhtState {
   generation: number;
   view: View;
   suspected: readonly NodeId[];
+  /** The partitions that have lost every replica since this member started. */
+  lostPartitions: readonly number[];
   readonly store: MerkleStore;
   /** The actor under which this member writes each key. It is forgotten when the key is removed or the member restarts. */
   readonly actors: Map<string, string>;
@@ -82,9 +84,13 @@ export interface View {
 export interface Changes {
   readonly keys: Set<string>;
   hasMeta: boolean;
-  /** The messages to send once these changes are durable. */
-  readonly held: { readonly to: NodeId; readonly message: DhtMessage }[];
+  /** The messages and replies to send once these changes are durable. */
+  held: Held[];
 }
+
+export type Held =
+  | { readonly to: NodeId; readonly message: DhtMessage }
+  | { readonly request: RequestId | null; readonly reply: DhtReply };
 
 export interface Journal {
   /** The changes since the last record. */
@@ -96,9 +102,11 @@ export interface Journal {
 
 export interface Batch {
   readonly id: number;
-  readonly request: RequestId | null;
+  request: RequestId | null;
+  /** Whether the batch is an empty placeholder for writes that a client is about to send directly. */
+  isReserved: boolean;
   readonly clientEpoch: number;
-  readonly startedAt: number;
+  startedAt: number;
   /** An operation is `null` once it has its result. */
   readonly pending: (Pending | null)[];
   readonly results: (Result | null)[];
@@ -112,8 +120,8 @@ export interface Batch {
 export interface Pending {
   readonly operation: Operation;
   readonly partition: number;
-  /** A `get` enters the `write` phase to write back what it has read. */
-  phase: 'read' | 'write';
+  /** A write collects the owners' clocks before it is stamped. A `get` enters the `write` phase to write back. */
+  phase: 'clock' | 'read' | 'write';
   quorum: Quorum;
   /** The entry to write, or the merge of the answers so far. */
   entry: Entry | null;

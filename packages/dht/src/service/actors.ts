@@ -11,6 +11,7 @@ import {
   controlMachine,
   type Dht,
   type DhtIndication,
+  type DirectHost,
   dht,
   type Level,
   type PartitionStrategy,
@@ -23,6 +24,8 @@ export interface StoreDescription {
   readonly ring: Ring;
   readonly level: Level;
   readonly w: number;
+  /** Absent if the store runs a release whose members do not serve clients directly. */
+  readonly quorums?: DirectHost['settings'];
   readonly partitionStrategy: PartitionStrategy;
   readonly timeout: number;
   readonly waitTimeout: number;

@@ -2,19 +2,20 @@
 import type { AskOptions } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
-import type { BatchOutcome, BatchReply, BatchRequest } from '../index.ts';
+import type { BatchOutcome, BatchRequest, DirectOutcome, DirectRequest } from '../index.ts';
 import { type MemberRefs, retryWhileFull } from './member-refs.ts';
 
-type Done = (outcome: BatchOutcome) => void;
+type Request = BatchRequest | DirectRequest;
+type Done = (outcome: DirectOutcome) => void;
 
 interface Channel {
   inFlight: number;
-  readonly waiting: (readonly [BatchRequest, Done])[];
+  readonly waiting: (readonly [Request, Done])[];
   isHanging: boolean;
 }
 
 /** Further batches wait in the client, where no timeout runs. A burst of any size therefore succeeds. */
-const BATCHES_IN_FLIGHT_MAX = 4;
+const BATCHES_IN_FLIGHT_MAX = 8;
 
 export class BatchSender {
   readonly #host: ClientHost;
@@ -29,7 +30,10 @@ export class BatchSender {
   }
 
   /** Calls `done` exactly once, and never synchronously. */
-  send(member: NodeId, request: BatchRequest, done: Done): void {
+  send(member: NodeId, request: BatchRequest, done: (outcome: BatchOutcome) => void): void;
+  send(member: NodeId, request: DirectRequest, done: Done): void;
+  send(member: NodeId, request: Request, callback: (outcome: never) => void): void {
+    const done = callback as Done;
     let channel = this.#channels.get(member);
     if (channel === undefined) this.#channels.set(member, (channel = { inFlight: 0, waiting: [], isHanging: false }));
     channel.waiting.push([request, done]);
@@ -45,12 +49,12 @@ export class BatchSender {
     }
   }
 
-  async #transmit(member: NodeId, channel: Channel, request: BatchRequest, done: Done): Promise<void> {
+  async #transmit(member: NodeId, channel: Channel, request: Request, done: Done): Promise<void> {
     channel.inFlight++;
-    let outcome: BatchOutcome;
+    let outcome: DirectOutcome;
     try {
       const send = () => this.#members.send(member, request, this.#options);
-      outcome = (await retryWhileFull(this.#host, this.#options.timeout, send)) as BatchReply;
+      outcome = (await retryWhileFull(this.#host, this.#options.timeout, send)) as DirectOutcome;
     } catch (error) {
       outcome = this.#members.failed(member, error) ? 'not-sent' : 'no-reply';
       if (indicatesHang(error) && !channel.isHanging) void this.#probeUntilResponsive(member, channel);

@@ -18,6 +18,7 @@ import {
   type StoreDescription,
 } from './actors.ts';
 import { BatchSender } from './batch-sender.ts';
+import { CrdtWriters } from './crdt-writers.ts';
 import { handleClosed, notRunning } from './errors.ts';
 import { MemberRefs } from './member-refs.ts';
 
@@ -60,8 +61,10 @@ export class Connection {
   readonly description: StoreDescription;
   readonly client: DhtClient;
   readonly members: MemberRefs;
-  /** Identifies this session in CRDT states. It changes when a write may or may not have taken effect. */
-  writer: string;
+  /** Identifies this session in updates of strong keys. */
+  readonly writer: string;
+  /** Identifies this session in updates of other keys. */
+  readonly writers: CrdtWriters = new CrdtWriters(() => this.#newWriter());
   readonly #serial: number;
   readonly #askOptions: { readonly timeout: number };
   readonly #cleanups = new Set<() => void>();
@@ -80,14 +83,14 @@ export class Connection {
     preferred: NodeId | undefined,
     forget: () => void,
   ) {
-    const { ring, partitionStrategy, waitTimeout, timeout, serial } = description;
+    const { ring, partitionStrategy, waitTimeout, timeout, serial, quorums } = description;
     this.host = host;
     this.store = ring.layout.store;
     this.description = description;
     this.members = members;
     this.#serial = serial;
     this.#askOptions = { timeout: timeout + REPLY_MARGIN };
-    this.writer = this.newWriter();
+    this.writer = this.#newWriter();
     const sender = new BatchSender(host, members, this.#askOptions.timeout);
     this.client = new DhtClient(
       ring,
@@ -96,6 +99,7 @@ export class Connection {
         // A retry must also run if the host ends first, so that its caller gets an answer.
         after: (ticks, action) => (ticks === 0 ? host.soon(action) : void host.sleep(ticks).then(action, action)),
         send: (member, request, done) => sender.send(member, request, done),
+        direct: quorums && { settings: quorums, send: (member, request, done) => sender.send(member, request, done) },
         strong: (operation, done) => void host.detached(() => this.#strong(operation).then(done)),
       },
       { preferred, partitionStrategy, waitTicks: waitTimeout },
@@ -120,10 +124,7 @@ export class Connection {
       this.#inFlight++;
       const done = (result: Result): void => {
         if (result.kind !== 'failed') resolve(result);
-        else {
-          if (result.code === 'TROUPE_DHT_OUTCOME_UNKNOWN') this.writer = this.newWriter();
-          reject(errorOf(result));
-        }
+        else reject(errorOf(result));
         if (--this.#inFlight === 0 && this.#closed) this.#drained.resolve();
       };
       this.client.submit(operation, done, isAbandoned);
@@ -175,7 +176,7 @@ export class Connection {
     return attaching;
   }
 
-  newWriter(): string {
+  #newWriter(): string {
     const draw = (): string => this.host.choose('dht writer', 2 ** 30).toString(36);
     return `${this.#serial}-${draw()}-${draw()}`;
   }

@@ -12,7 +12,7 @@ import { type DhtDirectory, type MemberEvent, memberTopic, ringTopic } from './a
 import { ControlGroup, type Reconciled, VOTERS_MAX } from './control-group.ts';
 import { dhtError, handleClosed } from './errors.ts';
 import { MemberActors } from './member-actors.ts';
-import { listMismatch, mustHaveReplicas } from './member-list.ts';
+import { listMismatch, mustHaveReplicas, reportLostKeys } from './member-list.ts';
 import { mustBeRunning, type StoreSettings } from './options.ts';
 import { ProcessGroup } from './process-group.ts';
 import { Rebalancer } from './rebalancer.ts';
@@ -261,6 +261,7 @@ export class Controller {
     const former = this.#ring;
     if (ring.epoch <= former.epoch || this.#isClosed) return;
     this.#ring = ring;
+    reportLostKeys(this.#host.log, former, ring);
     // The progress of a finished transition stays readable.
     if (ring.next !== null) this.rebalancer.begin(ring.epoch);
     else {
@@ -319,8 +320,9 @@ export class Controller {
   async #describe(): Promise<void> {
     this.#isDescribed = true;
     const { core, waitTimeout } = this.#settings;
-    const { level, w, partitionStrategy, timeoutTicks: timeout } = core;
-    await this.#directory.ask.set({ ring: this.#ring, level, w, partitionStrategy, timeout, waitTimeout });
+    const { level, r, w, wMin = 1, sloppy, partitionStrategy, timeoutTicks: timeout } = core;
+    const quorums = { level, r, w, wMin, sloppy };
+    await this.#directory.ask.set({ ring: this.#ring, level, w, quorums, partitionStrategy, timeout, waitTimeout });
   }
 
   /** A member that the options do not list runs on the node of the same name. */

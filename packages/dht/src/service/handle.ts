@@ -7,8 +7,9 @@ import { type Context, isStrongKey, type Level, type Operation, type Ring, type 
 import type { Connection, Success } from './connection.ts';
 import { dhtError } from './errors.ts';
 import type { Call, HandleCalls } from './handle-calls.ts';
-import { compareReplicas, listKeys, type ReplicaReport, type StoreStatus, storeStatus } from './inspect.ts';
+import { compareReplicas, type ReplicaReport, type StoreStatus, storeStatus } from './inspect.ts';
 import type { Merge } from './options.ts';
+import { type KeyPage, listKeys, scanKeys } from './scan.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 /** Overrides the store's defaults for one operation. Without `timeout`, the store's own timeouts bound the wait. */
@@ -26,6 +27,22 @@ export interface WriteOptions extends OperationOptions {
   readonly context?: Context | null;
 }
 
+/** The options of `put`. */
+export interface PutOptions extends WriteOptions {
+  /** The time after which the key expires, in milliseconds. It requires a last-writer key. @default no expiry */
+  readonly ttl?: number;
+}
+
+/** The options of `scan`. */
+export interface ScanOptions extends RequestOptions {
+  /** Lists only the keys that start with this string. @default '' */
+  readonly prefix?: string;
+  /** The cursor of the previous page. Omit it for the first page. */
+  readonly cursor?: string | undefined;
+  /** The most keys in the page. @default 1000 */
+  readonly limit?: number;
+}
+
 /** The result of `read`. */
 export interface Siblings<V> {
   /** Empty if the key is absent. There are several values only after concurrent writes in a store that keeps siblings. */
@@ -39,7 +56,8 @@ type Run = (operation: Operation) => Promise<Success>;
 
 const OPERATION_OPTIONS = ['level', 'n', 'r', 'w'];
 const WRITE_OPTIONS = [...OPERATION_OPTIONS, 'context'];
-const SEES_OWN_WRITES: readonly Level[] = ['strong', 'causal', 'read-your-writes'];
+const PUT_OPTIONS = [...WRITE_OPTIONS, 'ttl'];
+const SCAN_LIMIT_DEFAULT = 1_000;
 /** Returned by a change that leaves the key as it is. */
 const UNCHANGED = Symbol('unchanged');
 
@@ -87,6 +105,21 @@ export class DhtHandle<V = unknown> extends ServiceHandle<StoreStatus> {
     return this.#resolve(key, (await this.#run('get', { kind: 'get', key }, options, OPERATION_OPTIONS)) as Read);
   }
 
+  /**
+   * Returns the value of each key, in the same order, with `undefined` for an absent key. Each key is read on its own, so
+   * the values are not a snapshot. It rejects if any read fails.
+   *
+   * @example
+   * const [ann, bob] = await store.getMany(['user:ann', 'user:bob']);
+   */
+  async getMany(keys: readonly string[], options: OperationOptions = {}): Promise<(V | undefined)[]> {
+    if (!Array.isArray(keys)) throw optionInvalid('the keys', 'an array of strings', keys);
+    const read = async (call: Call, key: string) =>
+      this.#resolve(key, (await this.#send(call, { kind: 'get', key }, options)) as Read);
+    const readAll = (call: Call) => Promise.all(Array.from(keys, (key) => read(call, key)));
+    return await this.#calls.limited('store.getMany', options, readAll, OPERATION_OPTIONS);
+  }
+
   /** Returns all concurrent values of a key, and the context that lets a write replace them. */
   async read(key: string, options?: OperationOptions): Promise<Siblings<V>> {
     const { values, context } = (await this.#run('read', { kind: 'get', key }, options, OPERATION_OPTIONS)) as Read;
@@ -98,15 +131,15 @@ export class DhtHandle<V = unknown> extends ServiceHandle<StoreStatus> {
    *
    * @throws (rejects) TROUPE_VALUE_REFUSED if the value could not be read back equal; TROUPE_DHT_TOO_MANY_SIBLINGS
    */
-  async put(key: string, value: V, options?: WriteOptions): Promise<void> {
+  async put(key: string, value: V, options?: PutOptions): Promise<void> {
     const encoded = encodeValue(value);
     const merge = this.#merge;
-    if (merge === undefined || options?.context != null || this.#isStrong(key)) {
-      await this.#run('put', { kind: 'put', key, value: encoded }, options, WRITE_OPTIONS);
+    if (merge === undefined || options?.context != null || options?.ttl !== undefined || this.#isStrong(key)) {
+      await this.#run('put', { kind: 'put', key, value: encoded }, options, PUT_OPTIONS);
       return;
     }
     const copy = decodeValue(encoded) as V;
-    await this.#modify('put', key, options, WRITE_OPTIONS, (old) => (old === undefined ? copy : merge(old, copy)));
+    await this.#modify('put', key, options, PUT_OPTIONS, (old) => (old === undefined ? copy : merge(old, copy)));
   }
 
   /** Deletes a key. Deleting an absent key succeeds. */
@@ -119,7 +152,7 @@ export class DhtHandle<V = unknown> extends ServiceHandle<StoreStatus> {
    * compare-and-set, and a store with a merge function keeps both results and merges them.
    *
    * @param change may be called several times. It returns the new value, or `undefined` to delete the key. `writer`
-   * identifies this session, as CRDTs require.
+   * is an id under which this session can safely change a CRDT.
    * @param options The default level is at least `read-your-writes`.
    * @returns the value that was written
    * @throws (rejects) TROUPE_DHT_INVALID for a last-writer key, where concurrent updates would be lost
@@ -165,7 +198,31 @@ export class DhtHandle<V = unknown> extends ServiceHandle<StoreStatus> {
   /** Lists the keys that start with `prefix`, sorted, by scanning every member. Strong keys are not listed. */
   async keys(prefix = '', options: RequestOptions = {}): Promise<string[]> {
     if (typeof prefix !== 'string') throw optionInvalid('the prefix', 'a string', prefix);
-    return await this.#calls.limited('store.keys', options, () => listKeys(this.#connection, prefix));
+    return await this.#calls.limited('store.keys', options, (call) =>
+      listKeys(this.#connection, prefix, call.isAbandoned),
+    );
+  }
+
+  /**
+   * Returns one page of keys, in no particular order. A key that exists during the whole scan is listed exactly once, also
+   * while members join and leave. Strong keys are not listed.
+   *
+   * @example
+   * let cursor: string | undefined;
+   * do {
+   *   const page = await store.scan({ prefix: 'user:', cursor });
+   *   console.log(await store.getMany(page.keys));
+   *   cursor = page.cursor;
+   * } while (cursor !== undefined);
+   */
+  async scan(options: ScanOptions = {}): Promise<KeyPage> {
+    const readPage = (): Promise<KeyPage> => {
+      const { prefix = '', cursor, limit = SCAN_LIMIT_DEFAULT } = options;
+      if (typeof prefix !== 'string') throw optionInvalid('prefix', 'a string', prefix);
+      if (!Number.isSafeInteger(limit) || limit < 1) throw optionInvalid('limit', 'a positive integer', limit);
+      return scanKeys(this.#connection, prefix, cursor, limit);
+    };
+    return await this.#calls.limited('store.scan', options, readPage, ['prefix', 'cursor', 'limit']);
   }
 
   /** Compares all replicas and reports where they differ. It changes nothing. Writes in flight count as differences. */
@@ -211,16 +268,19 @@ export class DhtHandle<V = unknown> extends ServiceHandle<StoreStatus> {
     const isStrong = this.#isStrong(key);
     const usual = method === 'update' ? sessionLevel(connection.description.level) : connection.description.level;
     const level = options.level ?? (isStrong ? 'strong' : usual);
-    // A CRDT writer that may miss its own earlier updates must not reuse its id.
-    const writer = (): string => (SEES_OWN_WRITES.includes(level) ? connection.writer : connection.newWriter());
+    const writers = method === 'update' && !isStrong ? connection.writers : undefined;
     const cycle = async (call: Call) => {
       const run: Run = (operation) => this.#send(call, operation, { ...options, level });
       while (!call.isAbandoned()) {
         const read = (await run({ kind: 'get', key })) as Read;
         if (call.isAbandoned()) break;
-        const value = change(this.#resolve(key, read), writer());
+        const writer = writers?.writerFor(key, read.values, this.#merge) ?? connection.writer;
+        const value = change(this.#resolve(key, read), writer);
         if (call.isAbandoned()) break;
-        if (value === UNCHANGED || (await writeAfter(read, key, encodeOrNull(value), run))) return value;
+        if (value === UNCHANGED) return value;
+        const encoded = encodeOrNull(value);
+        writers?.record(key, writer, read.values, encoded, this.#merge);
+        if (await writeAfter(read, key, encoded, run)) return value;
       }
       this.#calls.mustBeOpen();
       return UNCHANGED;

@@ -18,10 +18,13 @@ export { DHT_SERVICE_ERRORS } from './errors.ts';
 export type {
   DhtHandle,
   OperationOptions,
+  PutOptions,
+  ScanOptions,
   Siblings,
   WriteOptions,
 } from './handle.ts';
 export type { MemberStatus, ReplicaReport, StoreStatus } from './inspect.ts';
 export type { MemberOptions, Merge, RebalanceOptions, StartOptions } from './options.ts';
 export type { RebalanceProgress } from './rebalancer.ts';
+export type { KeyPage } from './scan.ts';
 export { type ChangeOptions, type DhtStore, start } from './store.ts';

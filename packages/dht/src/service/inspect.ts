@@ -1,10 +1,9 @@
-/** Operations that ask every member: listing keys, comparing replicas and reporting status. */
+/** Operations that ask every member: comparing replicas and reporting status. */
 import type { AskOptions } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { limitedCall } from '@troupe/service-kit';
-import { activeMembers, type DhtStatus, type Ring, type ScanReply, type SyncReport } from '../index.ts';
+import { activeMembers, type DhtStatus, type Ring, type SyncReport } from '../index.ts';
 import type { Connection } from './connection.ts';
-import { dhtError } from './errors.ts';
 
 /** The result of `check` or `repair`. */
 export interface ReplicaReport {
@@ -25,9 +24,10 @@ export interface StoreStatus {
   readonly ring: Ring;
   /** The status of each member, or the error from asking it. */
   readonly members: ReadonlyMap<string, MemberStatus | Error>;
+  /** The partitions that have lost every replica, and so their keys, as far as the running members have seen. */
+  readonly lostPartitions: readonly number[];
 }
 
-const SCAN_PAGE_KEYS = 2_000;
 /** The comparison of a large store takes much longer than an operation on one key. */
 const SYNC_OPTIONS: AskOptions = { timeout: 300_000 };
 
@@ -41,7 +41,10 @@ export async function storeStatus(connection: Connection, callTimeout = Infinity
     connection.client.adopt(ring);
     return { ...status, epoch: ring.epoch };
   });
-  return { ring: connection.client.ring, members };
+  const lost = [...members.values()].flatMap((status) =>
+    status instanceof Error ? [] : (status.lostPartitions ?? []),
+  );
+  return { ring: connection.client.ring, members, lostPartitions: [...new Set(lost)].sort((a, b) => a - b) };
 }
 
 export async function compareReplicas(connection: Connection, kind: 'check' | 'repair'): Promise<ReplicaReport> {
@@ -59,35 +62,11 @@ export async function compareReplicas(connection: Connection, kind: 'check' | 'r
   };
 }
 
-/** Lists the keys of a store by scanning its members. */
-export async function listKeys(connection: Connection, prefix: string): Promise<string[]> {
-  const keys = new Set<string>();
-  await scanMembers(connection, prefix, ({ key }) => keys.add(key));
-  return [...keys].sort();
-}
-
-/** Visits every replica of every key. A write that W members acknowledged is found unless W members fail to answer. */
-export async function scanMembers(
+/** Asks every member. A member that fails has its error as the answer. */
+export async function askAll<T>(
   connection: Connection,
-  prefix: string,
-  visit: (item: ScanReply['items'][number]) => void,
-): Promise<void> {
-  const { timeout, w } = connection.description;
-  const scans = await askAll(connection, async (id) => {
-    for (let cursor: number | null = 0; cursor !== null; ) {
-      const request = { kind: 'scan', cursor, limit: SCAN_PAGE_KEYS, prefix } as const;
-      const page: ScanReply = await connection.members.ask<ScanReply>(id, request, { timeout });
-      for (const item of page.items) visit(item);
-      cursor = page.cursor;
-    }
-  });
-  const failed = [...scans.keys()].filter((id) => scans.get(id) instanceof Error);
-  if (failed.length < Math.min(w, scans.size)) return;
-  const message = `Cannot list the keys: members ${failed.join(', ')} did not answer. Retry later.`;
-  throw dhtError('TROUPE_DHT_UNAVAILABLE', message);
-}
-
-async function askAll<T>(connection: Connection, ask: (id: NodeId) => Promise<T>): Promise<Map<NodeId, T | Error>> {
+  ask: (id: NodeId) => Promise<T>,
+): Promise<Map<NodeId, T | Error>> {
   connection.mustBeOpen();
   const answers = activeMembers(connection.client.ring).map(
     async ({ id }) => [id, await ask(id).catch((error: unknown) => error as Error)] as const,

@@ -1,4 +1,6 @@
 /** Compares the members in the options of `start` with those that a store on disk remembers. */
+import type { ClientHost } from '@troupe/service-kit';
+import { lostPartitionsOf } from '../core/placement.ts';
 import { activeMembers, findMember, placementOf, type Ring } from '../index.ts';
 import { dhtError } from './errors.ts';
 import type { StoreSettings } from './options.ts';
@@ -56,6 +58,16 @@ export function mustHaveReplicas(settings: StoreSettings, ring: Ring, missing: r
   if (!placementOf(ring).some(({ owners }) => isEmptied(owners))) return;
   const message = `The files of ${missing.join(', ')} are missing from ${path}, and some keys have no other replica. Check the mount, or restore the files. To go without those keys, start once with acceptDataLoss: true.`;
   throw dhtError('TROUPE_STORAGE_MISSING', message, { path, missing });
+}
+
+/** Logs an error if a ring change leaves further partitions without any replica. */
+export function reportLostKeys(log: ClientHost['log'], before: Ring, after: Ring): void {
+  if (after.lost.length === 0) return;
+  const known = new Set(before.transitions === after.transitions ? lostPartitionsOf(placementOf(before)) : []);
+  const partitions = lostPartitionsOf(placementOf(after)).filter((partition) => !known.has(partition));
+  if (partitions.length === 0) return;
+  const message = `every replica of ${partitions.length} of ${after.layout.partitions} partitions is lost: their keys now read as absent`;
+  log.error({ store: after.layout.store, members: after.lost, partitions }, message);
 }
 
 function idsOf(ring: Ring): string[] {

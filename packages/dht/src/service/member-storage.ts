@@ -2,6 +2,7 @@
 import type { CoreStorage, Disk } from '@troupe/actors';
 import { assertDefined, isTroupeError } from '@troupe/protocol';
 import { localDisk, type Volume } from '@troupe/storage';
+import { indexEntries } from '../core/records.ts';
 import type { Dht } from '../index.ts';
 import { RecordLog } from './record-log.ts';
 
@@ -32,7 +33,13 @@ export function memberStorage(location: VolumeLocation | undefined, disk: Disk =
       volume = await disk.openVolume({ ...location, create: !(await disk.exists(location.path)) });
       log = new RecordLog(volume.open(LOG_NAME, { create: !volume.stores().includes(LOG_NAME) }));
       // A call to the disk lets the thread do other work, on every host.
-      return await log.load(() => disk.exists(location.path));
+      const pause = () => disk.exists(location.path);
+      const durable = await log.load(pause);
+      if (durable?.meta == null) return durable;
+      for (const indexing = indexEntries(durable.meta.ring.layout, durable.entries); ; await pause()) {
+        const { done, value } = indexing.next();
+        if (done) return { ...durable, index: value };
+      }
     },
     append(records) {
       assertDefined(log, 'a loaded log').append(records);

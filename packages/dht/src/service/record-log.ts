@@ -17,7 +17,7 @@ interface Slot {
 const SLACK_BYTES = 2 ** 22;
 /** Old bytes cleaned for each byte appended. Cleaning must outpace appending. */
 const CLEANING_FACTOR = 4;
-const READ_BYTES = 2 ** 22;
+const READ_BYTES = 2 ** 19;
 
 export class RecordLog {
   readonly #store: LogStore;

@@ -1,0 +1,93 @@
+/**
+ * Serves the requests that clients send straight to a replica. Whatever it declines goes to a coordinator instead.
+ *
+ * A client stamps its own writes, so a delayed one could arrive after a later delete has been purged. A write is
+ * therefore accepted only under a reservation. That is an open batch, for which a purge waits, and it times out.
+ */
+import type { RequestId } from '@troupe/protocol';
+import { mayServe } from './admission.ts';
+import { openBatch, runBatch } from './coordinator.ts';
+import { type FetchRequest, type ReserveRequest, type StoreRequest, writeAt } from './direct-requests.ts';
+import { contextOfEntry, type Entry, entryBytes, hashEntry, type Register, registerOf, valuesOf } from './entry.ts';
+import { currentEntry } from './expiry.ts';
+import { mergeKey, replyWhenDurable } from './journal.ts';
+import type { Result, Value } from './operations.ts';
+import { partitionOf } from './placement.ts';
+import { quorumOf } from './quorum.ts';
+import type { Step } from './state.ts';
+
+/** A reply ends with the value that reaches this size. */
+const REPLY_BYTES_MAX = 2 ** 20;
+/** A member with this many open batches declines reservations. */
+const BATCHES_MAX = 16_384;
+
+export function onFetch(step: Step, id: RequestId | null, request: FetchRequest): void {
+  const { state, out } = step;
+  if (!serves(step, request.epoch, true)) return decline(step, id, request.epoch);
+  const hasSiblings = state.view.ring.layout.conflicts === 'siblings';
+  const values: (Value | Result | null)[] = [];
+  const versions: number[] = [];
+  for (let i = 0, bytes = 0; i < request.keys.length && bytes < REPLY_BYTES_MAX; i++) {
+    const entry = currentEntry(step, request.keys[i] as string);
+    if (hasSiblings) values.push({ kind: 'read', values: valuesOf(entry), context: contextOfEntry(entry) });
+    else values.push(entry === null ? null : (entry as Register)[2]);
+    versions.push(versionOf(entry));
+    bytes += entryBytes('', entry);
+  }
+  const compared = request.compared.map((key) => versionOf(currentEntry(step, key)));
+  state.counters.reads += values.length;
+  const reply = { kind: 'fetched', values, versions, compared, token: state.clock } as const;
+  if (request.durable) replyWhenDurable(step, id, reply);
+  else out.reply(id, reply);
+}
+
+export function onReserve(step: Step, id: RequestId | null, { epoch, token }: ReserveRequest): void {
+  const { state, out, now, rules } = step;
+  const canStore = state.journal.failure === null && state.batches.size < BATCHES_MAX;
+  if (!canStore || !serves(step, epoch, false)) return decline(step, id, epoch);
+  const reservation = openBatch(step, token, epoch).id;
+  out.reply(id, { kind: 'reserved', reservation, stamp: rules.stamp(state.clock, now), now });
+}
+
+export function onStore(step: Step, id: RequestId | null, request: StoreRequest): void {
+  const { state } = step;
+  const { ring } = state.view;
+  const { keys, values, offsets, options, stamp, writer, now } = request;
+  const batch = state.batches.get(request.reservation);
+  if (batch?.isReserved !== true) return decline(step, id, ring.epoch);
+  const entries = offsets.map((offset, i) =>
+    registerOf(
+      stamp + offset,
+      writer,
+      values[i] as Value | null,
+      now,
+      values[i] === null ? undefined : options?.[i]?.ttl,
+    ),
+  );
+  for (const entry of entries) if (entry[0] > state.clock) state.clock = entry[0];
+  if (batch.clientEpoch !== ring.epoch) {
+    // The client's quorums belong to an earlier ring, so this member finishes the writes as their coordinator.
+    const writes = keys.map((_, i) => writeAt(request, i));
+    return runBatch(step, batch, id, writes, (operation, i) => {
+      const partition = partitionOf(ring.layout, operation.key);
+      const quorum = quorumOf(step, operation, partition);
+      return { operation, partition, phase: 'write', quorum, entry: entries[i] as Entry, answered: [], answers: [] };
+    });
+  }
+  state.batches.delete(batch.id);
+  for (let i = 0; i < keys.length; i++) mergeKey(state, keys[i] as string, entries[i] as Entry);
+  state.counters.writes += request.counted;
+  replyWhenDurable(step, id, { kind: 'stored' });
+}
+
+function serves({ state, rules }: Step, epoch: number, isRead: boolean): boolean {
+  return state.view.me !== null && rules.acceptsEpoch(epoch, state.view.ring.epoch) && mayServe(state, isRead);
+}
+
+function decline({ state: { view }, out }: Step, id: RequestId | null, epoch: number): void {
+  out.reply(id, { kind: 'declined', ring: view.ring.epoch > epoch ? view.ring : null });
+}
+
+function versionOf(entry: Entry | null): number {
+  return entry === null ? -1 : hashEntry(0, entry);
+}

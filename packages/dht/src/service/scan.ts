@@ -1,0 +1,110 @@
+/** Lists the keys of a store, page by page, by merging the versions that its members hold. */
+import { optionInvalid } from '@troupe/actors';
+import type { NodeId } from '@troupe/protocol';
+import type { Cursor } from '../core/messages.ts';
+import { type MergedPage, mergePages } from '../core/scan.ts';
+import { activeMembers, type ListReply, type ScanReply } from '../index.ts';
+import type { Connection } from './connection.ts';
+import { dhtError } from './errors.ts';
+import { askAll } from './inspect.ts';
+
+/** One page of `scan`. */
+export interface KeyPage {
+  /** A page can be empty although more pages follow. */
+  readonly keys: readonly string[];
+  /** Pass this to the next `scan`, on any handle. It is `undefined` after the last page. */
+  readonly cursor: string | undefined;
+}
+
+const START: Cursor = [0, null];
+const PAGE_KEYS = 2_000;
+/** A page is requested again if the ring changed or a purge ran while the members answered. */
+const PAGE_ATTEMPTS = 10;
+
+/** Lists the keys of a store, sorted. It stops early once `isAbandoned` returns `true`. */
+export async function listKeys(connection: Connection, prefix: string, isAbandoned?: () => boolean): Promise<string[]> {
+  const pages: string[][] = [];
+  const failed = new Set<NodeId>();
+  for (let cursor: Cursor | null = START; cursor !== null; ) {
+    const page: MergedPage = await readPage(connection, { prefix, cursor, limit: PAGE_KEYS }, Infinity, failed);
+    pages.push(page.keys);
+    cursor = page.cursor;
+    if (cursor !== null && isAbandoned?.()) throw unavailable('the call was abandoned');
+  }
+  return pages.flat().sort();
+}
+
+/** Returns the page that follows a cursor. @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_DHT_UNAVAILABLE */
+export async function scanKeys(connection: Connection, prefix: string, from: unknown, limit: number): Promise<KeyPage> {
+  const { keys, cursor } = await readPage(connection, { prefix, cursor: parseCursor(from), limit }, limit, new Set());
+  // JSON escapes lone surrogates, so the cursor survives any text encoding.
+  return { keys, cursor: cursor === null ? undefined : `1:${cursor[0]}:${JSON.stringify(cursor[1])}` };
+}
+
+/** Visits every replica of every key, with its values. A replica that is behind may show a value that was deleted. */
+export async function scanMembers(
+  connection: Connection,
+  prefix: string,
+  visit: (item: ScanReply['items'][number]) => void,
+): Promise<void> {
+  const { timeout } = connection.description;
+  const scans = await askAll(connection, async (id) => {
+    for (let cursor: number | null = 0; cursor !== null; ) {
+      const request = { kind: 'scan', cursor, limit: PAGE_KEYS, prefix } as const;
+      const page: ScanReply = await connection.members.ask<ScanReply>(id, request, { timeout });
+      for (const item of page.items) visit(item);
+      cursor = page.cursor;
+    }
+  });
+  mustCoverWrites(connection, scans);
+}
+
+/** @param failed the members that are not asked again, because they failed to answer for an earlier page */
+async function readPage(
+  connection: Connection,
+  range: { readonly prefix: string; readonly cursor: Cursor; readonly limit: number },
+  keysMax: number,
+  failed: Set<NodeId>,
+): Promise<MergedPage> {
+  const { client, members, description } = connection;
+  for (let attempt = 0; attempt < PAGE_ATTEMPTS; attempt++) {
+    const { epoch, layout } = client.ring;
+    const replies = await askAll(connection, async (id) => {
+      if (failed.has(id)) throw unavailable(`member ${id} did not answer`);
+      return await members.ask<ListReply>(id, { kind: 'list', ...range, epoch }, { timeout: description.timeout });
+    });
+    const pages = [...replies.values()].filter((reply): reply is ListReply => !(reply instanceof Error));
+    for (const { ring } of pages) if (ring !== null) client.adopt(ring);
+    if (client.ring.epoch !== epoch) continue;
+    for (const [id, reply] of replies) if (reply instanceof Error) failed.add(id);
+    mustCoverWrites(connection, replies);
+    const page = mergePages(layout, pages, keysMax);
+    if (page !== undefined) return page;
+  }
+  throw unavailable(
+    `the members kept changing (${activeMembers(client.ring)
+      .map(({ id }) => id)
+      .join(', ')})`,
+  );
+}
+
+/** A write that W members acknowledged is found unless W members fail to answer. */
+function mustCoverWrites({ description }: Connection, replies: ReadonlyMap<NodeId, unknown>): void {
+  const failed = [...replies.keys()].filter((id) => replies.get(id) instanceof Error);
+  if (failed.length >= Math.min(description.w, replies.size))
+    throw unavailable(`members ${failed.join(', ')} did not answer`);
+}
+
+function parseCursor(text: unknown): Cursor {
+  if (text === undefined) return START;
+  const [, leaf, key] = (typeof text === 'string' && /^1:(\d{1,7}):(".*")$/s.exec(text)) || [];
+  try {
+    return [Number(leaf), JSON.parse(key ?? '')];
+  } catch {
+    throw optionInvalid('cursor', 'the cursor of an earlier page', text);
+  }
+}
+
+function unavailable(reason: string): Error {
+  return dhtError('TROUPE_DHT_UNAVAILABLE', `Cannot list the keys: ${reason}. Retry later.`);
+}
