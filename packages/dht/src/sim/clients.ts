@@ -3,33 +3,56 @@
 import type { NodeId } from '@troupe/protocol';
 import type { ClientWorld } from '@troupe/sim';
 import type { DhtReply, DhtRequest, Ring } from '../index.ts';
-import { AUDITOR } from './history.ts';
+import { orSet } from '../service/crdt.ts';
+import { CrdtWriters } from '../service/crdt-writers.ts';
+import { Evictor } from './evictor.ts';
+import { AUDITOR, expiresSoon, type Logged } from './history.ts';
 import type { Node } from './node.ts';
 import { Operator } from './operator.ts';
-import { Remote } from './remote.ts';
-import { FAMILIES, Session, type Workload } from './session.ts';
+import { isSloppy, Remote } from './remote.ts';
+import { FAMILIES, newClient, Session, type Workload } from './session.ts';
+import { mergedSet, SetSession, type Writers } from './set-session.ts';
 
+export const SAFETY_TICKS = 900;
 const SESSIONS = 3;
 const POLL_TICKS = 40;
 
-export function useStore(world: ClientWorld<Node>, endsAt: number): void {
+/** Creates the source of one session's CRDT writer ids. */
+type NewWriters = (newId: () => string) => Writers;
+
+export function useStore(world: ClientWorld<Node>, newWriters: NewWriters = (newId) => new CrdtWriters(newId)): void {
   const remote = new Remote(world);
   remote.member(remote.pick('first contact', world.nodes), { kind: 'status' }, (status) => {
-    if (typeof status === 'string' || status.kind !== 'status') useStore(world, endsAt);
-    else runWorkload(remote, status.ring, endsAt);
+    if (typeof status === 'string' || status.kind !== 'status') useStore(world, newWriters);
+    else runWorkload(remote, status.ring, newWriters);
   });
 }
 
-function runWorkload(remote: Remote, ring: Ring, endsAt: number): void {
+function runWorkload(remote: Remote, ring: Ring, newWriters: NewWriters): void {
   const { world } = remote;
   const families = [remote.pick('first key family', FAMILIES), remote.pick('second key family', FAMILIES)];
   const losesData = world.choose('data loss', 2) === 1;
-  const workload: Workload = { remote, ring, endsAt, losesData, families, log: [], events: 0 };
-  let running = SESSIONS + 1;
+  const workload: Workload = {
+    remote,
+    ring,
+    endsAt: SAFETY_TICKS,
+    losesData,
+    families,
+    log: [],
+    listings: [],
+    setChanges: [],
+    events: 0,
+  };
+  const usesSets = ring.layout.conflicts === 'siblings' && world.choose('merge function', 3) === 2;
+  const clients: { run(done: () => void): void }[] = Array.from({ length: SESSIONS }, (_, id) =>
+    usesSets ? new SetSession(id, workload, newWriters) : new Session(id, workload),
+  );
+  if (!usesSets && world.choose('eviction', 3) === 2) clients.push(new Evictor(workload));
+  let running = clients.length + 1;
   const done = (): void => {
     if (--running === 0) awaitConvergence(workload);
   };
-  for (let id = 0; id < SESSIONS; id++) new Session(id, workload).run(done);
+  for (const client of clients) client.run(done);
   const operator = new Operator(workload);
   if (world.choose('failure detector', 4) > 0) operator.suspect();
   if (world.choose('ring changes', 4) > 0) operator.run(done);
@@ -58,20 +81,39 @@ function awaitConvergence(workload: Workload): void {
 }
 
 function audit(workload: Workload, again: () => void): void {
-  const { remote, ring, log, losesData } = workload;
+  const { remote, ring, log, listings, setChanges, losesData } = workload;
   const auditor = new Session(AUDITOR, workload);
   const keys = new Set(log.flatMap(({ operation }) => (operation.level === 'strong' ? [] : [operation.key])));
-  let remaining = keys.size + 1;
+  const sets = new Map(setChanges.map(({ key }): [string, readonly string[]] => [key, []]));
+  let remaining = keys.size + sets.size + 1;
   let hasFailed = false;
   const done = (): void => {
     if (--remaining > 0) return;
     if (hasFailed) return again();
-    const report = { log, losesData, hasSiblings: ring.layout.conflicts === 'siblings' };
+    const report = {
+      log,
+      listings,
+      setChanges,
+      sets,
+      losesData,
+      hasSiblings: ring.layout.conflicts === 'siblings',
+      replicas: ring.layout.n,
+      isSloppy: isSloppy(ring.layout),
+    };
     remote.world.request(remote.world.nodes[0] as NodeId, { side: 'observer', report });
   };
   for (const key of keys) {
     auditor.submit({ kind: 'get', key, level: 'eventual', r: ring.layout.n }, (result) => {
-      hasFailed ||= result.kind !== 'read';
+      const isDue = (put: Logged): boolean =>
+        expiresSoon(put) && result.kind === 'read' && result.values.includes(`v${put.began}`);
+      hasFailed ||= result.kind !== 'read' || log.some(isDue);
+      done();
+    });
+  }
+  for (const key of sets.keys()) {
+    newClient(workload).submit({ kind: 'get', key, r: ring.layout.n }, (result) => {
+      if (result.kind === 'read') sets.set(key, orSet.values(mergedSet(result.values)));
+      else hasFailed = true;
       done();
     });
   }

@@ -6,8 +6,10 @@
 import type { InjectedBug } from '@troupe/sim';
 import { dhtWith, RULES, type Rules, STAMPS_PER_TICK } from '../core/testing/index.ts';
 import type { Column } from '../index.ts';
+import { useStore } from './clients.ts';
 import { type Node, nodeOf } from './node.ts';
 import type { DhtObserved } from './observer.ts';
+import type { Writers } from './set-session.ts';
 
 export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
   bug('dht-1', 'tombstones are purged although one member has not acknowledged them', {
@@ -37,7 +39,20 @@ export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
   bug('dht-16', 'a member that has lost its data serves again without being refilled', {
     pullers: ({ next }, hasLostData) => (hasLostData ? [] : (next ?? [])),
   }),
+  bug('dht-17', 'a coordinator stamps a write without the clocks of its owners', { collectsClocks: () => false }),
+  bug('dht-18', 'a replica stores a late write whose reservation has ended', { acceptsStore: () => true }),
+  bug('dht-19', 'an expired value is removed without a tombstone', { expired: () => null }),
+  {
+    id: 'dht-20',
+    what: 'a CRDT writer keeps its id after its key was deleted',
+    inject: (simulation) => ({ ...simulation, clients: (world) => useStore(world, oneWriter) }),
+  },
 ];
+
+function oneWriter(newId: () => string): Writers {
+  const id = newId();
+  return { writerFor: () => id, record: () => {} };
+}
 
 function bug(id: string, what: string, rules: Partial<Rules>): InjectedBug<Node, DhtObserved> {
   return { id, what, inject: (simulation) => ({ ...simulation, core: nodeOf(dhtWith({ ...RULES, ...rules })) }) };

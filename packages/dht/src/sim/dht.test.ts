@@ -10,6 +10,7 @@ const loaded = await loadSimulation('dht');
 
 const LOST = 'no acknowledged write is lost';
 const RETURNS = 'no deleted or overwritten value returns';
+const ORDER = 'a write wins over every write that was acknowledged before it began';
 
 /** To find a new seed, run `troupe sim dht --bug ID --seeds 2000 --strategy random`. */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string]>> = {
@@ -48,6 +49,16 @@ describe('the DHT simulation', { timeout: 60_000 }, () => {
 });
 
 describe('the check of each level', () => {
+  const EMPTY = {
+    listings: [],
+    setChanges: [],
+    sets: new Map(),
+    replicas: 3,
+    isSloppy: true,
+    hasSiblings: false,
+    losesData: false,
+  };
+
   /** Each step is a client, `put` or `get`, a key and a value. The steps do not overlap. */
   function logOf(level: Level, steps: readonly string[]): Logged[] {
     return steps.map((step, i) => {
@@ -66,8 +77,9 @@ describe('the check of each level', () => {
     ['causal operations are causally consistent', 'causal', ['1 put x a', '1 put y b', '2 get y b', '2 get x']],
     ['monotonic reads never go back', 'monotonic-reads', ['1 put x a', '1 put x b', '2 get x b', '2 get x a']],
     ['a session reads its writes', 'read-your-writes', ['1 put x a', '1 get x']],
+    [ORDER, 'causal', ['1 put x a', '2 put x b', '3 get x a']],
   ] as const)('rejects a stale last read: %s', (name, level, steps) => {
-    const check = (log: Logged[]): unknown => CHECKS[name]?.({ log, hasSiblings: false, losesData: false });
+    const check = (log: Logged[]): unknown => CHECKS[name]?.({ ...EMPTY, log });
     expect(check(logOf(level, steps.slice(0, -1)))).toBe(true);
     expect(check(logOf(level, steps))).toBeTypeOf('string');
   });

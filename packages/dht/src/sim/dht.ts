@@ -1,22 +1,21 @@
 /**
- * The DHT under message loss, partitions, crashes, failing disks and skewed clocks, while members join, leave, are removed
- * and lose their data. Raft orders the ring changes and the `strong` operations. Clients use every consistency level.
+ * The DHT under message loss, partitions, crashes, failing disks and clocks that jump, while members join, leave, are removed
+ * and lose their data. Raft orders the ring changes and the `strong` operations. Clients use every consistency level,
+ * write keys that expire, update sets with a merge function, and list and evict keys.
  */
 
 import { fingerprint, type NodeId, ticks } from '@troupe/protocol';
 import { machineOf } from '@troupe/raft';
 import { type DrawOption, defineSimulation, type View } from '@troupe/sim';
 import { controlMachine, createRing, dht, placementOf } from '../index.ts';
-import { useStore } from './clients.ts';
+import { SAFETY_TICKS, useStore } from './clients.ts';
 import { CHECKS } from './history.ts';
 import { memberOf, type Node, nodeOf } from './node.ts';
 import { type DhtObserved, observer, SITUATIONS } from './observer.ts';
-import { VOTERS } from './remote.ts';
+import { isSloppy, VOTERS } from './remote.ts';
 import { STRONG_PREFIX } from './session.ts';
 
 type DhtView = View<Node, DhtObserved>;
-
-const SAFETY_TICKS = 900;
 
 /** The simulation of the DHT that `troupe sim dht` runs. */
 export default defineSimulation<Node, DhtObserved>({
@@ -31,11 +30,11 @@ export default defineSimulation<Node, DhtObserved>({
   faults: {
     processes: { crashes: (nodes) => nodes, staysDown: () => 0, crashesInWrites: true },
     disks: { failurePerMille: 50, full: true },
-    clocks: { jumpMax: ticks(200) },
+    clocks: { jumpMax: ticks(400) },
   },
   safetyTicks: SAFETY_TICKS,
   livenessTicks: 5_000,
-  clients: (world) => useStore(world, SAFETY_TICKS),
+  clients: (world) => useStore(world),
   observer,
   always: Object.fromEntries(
     Object.keys(CHECKS).map((name) => [name, ({ observed }: DhtView) => observed.violations.get(name) ?? true]),
@@ -45,14 +44,16 @@ export default defineSimulation<Node, DhtObserved>({
   ),
   eventually: {
     'replicas converge, and no hint or tombstone remains': (view) =>
-      view.observed.isReported ? haveConverged(view) : 'the members do not report that they have converged',
+      view.observed.isReported
+        ? haveConverged(view)
+        : 'the members do not report that they have converged, or a value does not expire',
   },
 });
 
 function options(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): Node['Options'] {
   const pick = <T>(label: string, values: readonly T[]): T => values[draw(label, values.length)] as T;
   const layout = {
-    store: 'simulated',
+    store: pick('quorums', ['sloppy', 'sloppy', 'strict']),
     n: pick('replicas', [3, 3, 2]),
     partitions: 4,
     leaves: 2,
@@ -68,7 +69,7 @@ function options(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): Node
     heartbeatTicks: ticks(20),
     snapshotEntries: pick('entries between snapshots', [0, 8]),
     ring: createRing(layout, nodes.slice(0, nodes.length - draw('spare nodes', 2))),
-    sloppy: pick('sloppy quorums', [true, true, true, false]),
+    sloppy: isSloppy(layout),
     partitionStrategy: pick('partition strategy', ['continue', 'continue', 'fail-fast', 'read-only'] as const),
     retryTicks: 20,
     timeoutTicks: 80,

@@ -14,8 +14,28 @@ export interface Logged {
   readonly replaces: readonly number[];
 }
 
+/** A complete scan of the store. */
+export interface Listing {
+  readonly keys: readonly string[];
+  readonly began: number;
+  readonly ended: number;
+}
+
+/** An acknowledged addition to a set, or a delete that may have removed these elements. */
+export interface SetChange {
+  readonly key: string;
+  readonly kind: 'add' | 'delete';
+  readonly elements: readonly string[];
+}
+
 export interface Report {
   readonly log: readonly Logged[];
+  readonly listings: readonly Listing[];
+  readonly setChanges: readonly SetChange[];
+  /** The final elements of each set. */
+  readonly sets: ReadonlyMap<string, readonly string[]>;
+  readonly replicas: number;
+  readonly isSloppy: boolean;
   readonly hasSiblings: boolean;
   /** Whether the run destroys the data of members, one at a time. A write with W = 1 may then be lost. */
   readonly losesData: boolean;
@@ -23,8 +43,13 @@ export interface Report {
 
 /** The client that reads every key after the replicas have converged. */
 export const AUDITOR = -1;
+/** The client that deletes keys when there are too many. */
+export const EVICTOR = -2;
 /** Keys with this prefix are never deleted, because the register checkers need a distinct value for every write. */
 export const REGISTER = 'register-';
+
+/** A time to live up to this one ends during the run. A longer one does not. */
+export const SHORT_TTL_MAX = 60;
 
 type Check = (report: Report) => true | string;
 
@@ -43,6 +68,27 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
   'no deleted or overwritten value returns': (report) => checkFreshReads(report, findReplaced),
   'no acknowledged write is lost': (report) => checkFreshReads(report, findLost),
+  'a write wins over every write that was acknowledged before it began': (report) =>
+    checkFreshReads(inRealTimeOrder(report), (read) => findReplaced(read) ?? findLost(read)),
+  'a value that has expired does not return': ({ log }) => {
+    for (const put of log.filter((logged) => expiresSoon(logged) && isAcknowledged(logged))) {
+      const { key, level } = put.operation;
+      const reads = log.filter((it) => it.operation.key === key && it.result.kind === 'read' && it.began > put.ended);
+      const isSeen = ({ result }: Logged): boolean => result.kind === 'read' && result.values.includes(`v${put.began}`);
+      const goneAt = reads.find((read) => read.operation.level === level && !isSeen(read))?.ended ?? Infinity;
+      if (reads.some((read) => read.began > goneAt && isSeen(read))) return `v${put.began} of ${key} returned`;
+    }
+    return true;
+  },
+  'a scan lists every stored key once, and no deleted key': checkListings,
+  'a set keeps every element that no delete has seen': ({ setChanges, sets }) => {
+    const deleted = new Set(setChanges.flatMap(({ kind, elements }) => (kind === 'delete' ? elements : [])));
+    for (const { key, kind, elements } of setChanges) {
+      const lost = elements.find((element) => !deleted.has(element) && !sets.get(key)?.includes(element));
+      if (kind === 'add' && lost !== undefined) return `${key} lacks ${lost}, whose addition was acknowledged`;
+    }
+    return true;
+  },
   'strong keys are linearizable': ({ log }) =>
     explained(historyOf(log.filter(({ operation }) => operation.level === 'strong')), keyValue()),
   'causal operations are causally consistent': (report) =>
@@ -53,6 +99,10 @@ export const CHECKS: Readonly<Record<string, Check>> = {
 
 export function isAcknowledged({ result }: Logged): boolean {
   return result.kind === 'written';
+}
+
+export function expiresSoon({ operation }: Logged): boolean {
+  return operation.kind === 'put' && (operation.ttl ?? Infinity) <= SHORT_TTL_MAX;
 }
 
 function putValue(operation: Operation): unknown {
@@ -92,6 +142,51 @@ function checkFreshReads(
   return true;
 }
 
+/** Makes each write to a majority replace those that were acknowledged before it began, by any client. */
+function inRealTimeOrder(report: Report): Report {
+  if (report.hasSiblings) return report;
+  const isOrdered = ({ operation: { kind, level, n, w } }: Logged): boolean => {
+    if (kind === 'get' || level === 'weak' || level === 'strong' || n !== undefined) return false;
+    if (level === 'causal' || level === 'read-your-writes') return true;
+    // Under faults, a sloppy write may reach only fallbacks.
+    return !report.isSloppy && 2 * (w ?? report.replicas) > report.replicas;
+  };
+  const acknowledged = report.log.filter((write) => isOrdered(write) && isAcknowledged(write));
+  const log = report.log.map((write) => {
+    if (!isOrdered(write)) return write;
+    const earlier = acknowledged.filter((it) => it.operation.key === write.operation.key && it.ended < write.began);
+    return { ...write, replaces: [...write.replaces, ...earlier.map(({ began }) => began)] };
+  });
+  return { ...report, log };
+}
+
+/** Checks the keys at the levels whose writes reach a majority. */
+function checkListings(report: Report): true | string {
+  const { hasSiblings, listings } = report;
+  const isChecked = (it: Logged): boolean =>
+    mayHaveHappened(it) && ['causal', 'read-your-writes'].includes(it.operation.level);
+  const byKey = Map.groupBy(inRealTimeOrder(report).log.filter(isChecked), ({ operation }) => operation.key);
+  for (const { keys, began, ended } of listings) {
+    if (new Set(keys).size < keys.length) return `a scan repeated a key: ${keys.join(', ')}`;
+    for (const [key, all] of byKey) {
+      const writes = new Map(all.filter((write) => write.began < ended).map((write) => [write.began, write]));
+      const settled = all.filter((write) => isAcknowledged(write) && write.ended < began);
+      const mayBeLive = (put: Logged): boolean => put.operation.kind === 'put' && !isReplacedBy(settled, put);
+      if (keys.includes(key)) {
+        if (!writes.values().some(mayBeLive)) return `a scan listed ${key} after its delete`;
+        continue;
+      }
+      const problem = findLost({ values: [], writes, settled, hasSiblings });
+      if (problem !== undefined) return `a scan omitted ${key}, but ${problem}`;
+    }
+  }
+  return true;
+}
+
+function isReplacedBy(others: Iterable<Logged>, write: Logged): boolean {
+  return [...others].some(({ replaces }) => replaces.includes(write.began));
+}
+
 function findReplaced({ values, writes, settled }: FreshRead): string | undefined {
   for (const { operation, replaces } of settled) {
     const olds = replaces.flatMap((began) => writes.get(began) ?? []);
@@ -102,8 +197,6 @@ function findReplaced({ values, writes, settled }: FreshRead): string | undefine
 }
 
 function findLost({ values, writes, settled, hasSiblings }: FreshRead): string | undefined {
-  const isReplacedBy = (others: Iterable<Logged>, write: Logged): boolean =>
-    [...others].some(({ replaces }) => replaces.includes(write.began));
   const puts = settled.filter(({ operation }) => operation.kind === 'put');
   let lost: Logged | undefined;
   if (hasSiblings) {
@@ -111,7 +204,7 @@ function findLost({ values, writes, settled, hasSiblings }: FreshRead): string |
   } else if (values.length === 0) {
     // Any concurrent write can be the last writer, so only an empty read shows a loss here.
     const isDeleted = [...writes.values()].some(
-      (write) => write.operation.kind === 'delete' && !isReplacedBy(settled, write),
+      (write) => (write.operation.kind === 'delete' || expiresSoon(write)) && !isReplacedBy(settled, write),
     );
     lost = isDeleted ? undefined : puts.at(-1);
   }

@@ -3,7 +3,7 @@
 import type { RaftReply } from '@troupe/raft';
 import type { Observer } from '@troupe/sim';
 import type { DhtIndication, DhtReply } from '../index.ts';
-import { CHECKS, type Report } from './history.ts';
+import { CHECKS, EVICTOR, expiresSoon, isAcknowledged, type Report } from './history.ts';
 import type { Node } from './node.ts';
 
 export interface DhtObserved {
@@ -28,6 +28,10 @@ export const SITUATIONS = [
   'a compare-and-set finds another value',
   'a write has an unknown outcome',
   'a minority rejects an operation',
+  'a client writes straight to a replica',
+  'a value expires',
+  'a listed key is evicted',
+  'a set is changed and deleted',
 ] as const;
 
 type Situations = Partial<Record<(typeof SITUATIONS)[number], boolean>>;
@@ -65,6 +69,7 @@ function inIndication(indication: DhtIndication): Situations {
 }
 
 function inReply(reply: DhtReply | RaftReply): Situations {
+  if (reply.kind === 'stored') return { 'a client writes straight to a replica': true };
   if (reply.kind === 'sync') return { 'check finds a diverging replica': reply.behind > 0 };
   if (!('counters' in reply)) return {};
   const { counters } = reply;
@@ -76,10 +81,13 @@ function inReply(reply: DhtReply | RaftReply): Situations {
   };
 }
 
-function inReport({ log }: Report): Situations {
+function inReport({ log, setChanges }: Report): Situations {
   const codes = log.map(({ result }) => (result.kind === 'failed' ? result.code : result.kind));
   return {
     'a read returns siblings': log.some(({ result }) => result.kind === 'read' && result.values.length > 1),
+    'a value expires': log.some((put) => expiresSoon(put) && isAcknowledged(put)),
+    'a listed key is evicted': log.some((write) => write.client === EVICTOR && isAcknowledged(write)),
+    'a set is changed and deleted': setChanges.some(({ kind, elements }) => kind === 'delete' && elements.length > 1),
     'a compare-and-set finds another value': codes.includes('mismatch'),
     'a write has an unknown outcome': codes.includes('TROUPE_DHT_OUTCOME_UNKNOWN'),
     'a minority rejects an operation': codes.includes('TROUPE_DHT_PARTITIONED'),

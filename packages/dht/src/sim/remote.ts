@@ -3,7 +3,17 @@
 import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
 import type { ClientWorld } from '@troupe/sim';
-import type { BatchOutcome, ControlResult, DhtClientHost, DhtReply, Result } from '../index.ts';
+import type {
+  BatchOutcome,
+  ControlResult,
+  DhtClientHost,
+  DhtReply,
+  DirectHost,
+  DirectOutcome,
+  Layout,
+  Result,
+  Ring,
+} from '../index.ts';
 import type { Losable } from './data-loss.ts';
 import { controlResultOf, type Node, proposal } from './node.ts';
 
@@ -11,6 +21,12 @@ import { controlResultOf, type Node, proposal } from './node.ts';
 export const VOTERS = 3;
 const TIMEOUT_TICKS = 150;
 const RAFT_ATTEMPTS = 4;
+const LATE_TICKS_MAX = 400;
+
+/** The clients learn from the store's name whether its quorums are sloppy. */
+export function isSloppy({ store }: Pick<Layout, 'store'>): boolean {
+  return store === 'sloppy';
+}
 
 type Outcome<Reply> = Reply | 'not-sent' | 'no-reply';
 
@@ -44,9 +60,22 @@ export class Remote {
     });
   }
 
-  clientHost(): DhtClientHost {
+  /** @param isDirect whether the client contacts replicas itself */
+  clientHost({ layout }: Ring, isDirect: boolean): DhtClientHost {
     const { world } = this;
+    const quorum = (layout.n >> 1) + 1;
+    const direct: DirectHost = {
+      settings: { level: 'eventual', r: quorum, w: quorum, sloppy: isSloppy(layout) },
+      send: (member, request, done) => {
+        const send = (): void => this.member(member, request, (reply) => done(reply as DirectOutcome));
+        // A late write must not undo a delete that has been purged in the meantime.
+        const isLate = request.kind === 'store' && world.choose('late write', 8) === 7;
+        if (isLate) world.after(world.choose('write delay', LATE_TICKS_MAX), send);
+        else send();
+      },
+    };
     return {
+      direct: isDirect ? direct : undefined,
       now: () => world.now,
       after: (ticks, action) => world.after(ticks, action),
       send: (member, request, done) => this.member(member, request, (reply) => done(reply as BatchOutcome)),

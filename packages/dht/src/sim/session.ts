@@ -1,6 +1,7 @@
 /** A client that runs random operations at every level, one at a time, through the real `DhtClient`. */
+import { STAMPS_PER_TICK } from '../core/testing/index.ts';
 import { type Context, DhtClient, type Level, type Result, type Ring } from '../index.ts';
-import { isAcknowledged, type Logged, REGISTER } from './history.ts';
+import { isAcknowledged, type Listing, type Logged, REGISTER, type SetChange, SHORT_TTL_MAX } from './history.ts';
 import type { Remote } from './remote.ts';
 
 /** The state that the sessions of one run share. */
@@ -12,6 +13,8 @@ export interface Workload {
   /** Each run uses a few of the key families, so that their keys see many operations. */
   readonly families: readonly Family[];
   readonly log: Logged[];
+  readonly listings: Listing[];
+  readonly setChanges: SetChange[];
   events: number;
 }
 
@@ -20,6 +23,8 @@ export type Family = readonly [prefix: string, level: Level];
 
 export const STRONG_PREFIX = 'strong-';
 
+const EXPIRING = 'expiring-';
+
 export const FAMILIES: readonly Family[] = [
   ['eventual-', 'eventual'],
   ['causal-', 'causal'],
@@ -27,6 +32,7 @@ export const FAMILIES: readonly Family[] = [
   [`${REGISTER}causal-`, 'causal'],
   [`${REGISTER}monotonic-`, 'monotonic-reads'],
   [`${REGISTER}own-`, 'read-your-writes'],
+  [EXPIRING, 'causal'],
   ['weak-', 'weak'],
   [STRONG_PREFIX, 'strong'],
 ];
@@ -34,6 +40,16 @@ export const FAMILIES: readonly Family[] = [
 /** New keys come into use at this interval. Old keys are rarely written, so a lost write stays visible. */
 const KEY_TICKS = 80;
 const PAUSE_TICKS_MAX = 20;
+const DAY_TICKS = 86_400_000;
+
+export function newClient({ remote, ring }: Workload): DhtClient {
+  return new DhtClient(ring, remote.clientHost(ring, remote.world.choose('direct client', 3) > 0), {
+    preferred: remote.pick('preferred member', [undefined, ...remote.world.nodes]),
+    partitionStrategy: remote.pick('client strategy', ['continue', 'wait'] as const),
+    waitTicks: 100,
+    retryTicks: 10,
+  });
+}
 
 export class Session {
   readonly #id: number;
@@ -43,21 +59,17 @@ export class Session {
   readonly #known = new Map<string, { context: Context | null; value: string | null; writes: readonly number[] }>();
 
   constructor(id: number, workload: Workload) {
-    const { remote, ring } = workload;
     this.#id = id;
     this.#workload = workload;
-    this.#client = new DhtClient(ring, remote.clientHost(), {
-      preferred: remote.pick('preferred member', [undefined, ...remote.world.nodes]),
-      partitionStrategy: remote.pick('client strategy', ['continue', 'wait'] as const),
-      waitTicks: 100,
-      retryTicks: 10,
-    });
+    this.#client = newClient(workload);
   }
 
   run(done: () => void): void {
     const { world } = this.#workload.remote;
     if (world.now >= this.#workload.endsAt) return done();
     const pause = (): void => world.after(world.choose('pause', PAUSE_TICKS_MAX), () => this.run(done));
+    if (world.choose('token from the future', 40) === 39)
+      this.#client.resume(this.#client.token + DAY_TICKS * STAMPS_PER_TICK);
     this.submit(this.#draw(), pause);
   }
 
@@ -106,6 +118,8 @@ export class Session {
     const quorum = level === 'eventual' && !losesData ? remote.pick('quorum', quorums) : {};
     const mayDelete = !prefix.startsWith(REGISTER) && (ring.layout.conflicts !== 'siblings' || context !== null);
     if (kind === 'delete' && mayDelete) return { kind, key, level, context, ...quorum };
-    return { kind: 'put', key, level, value, context, ...quorum };
+    const expires = prefix === EXPIRING && ring.layout.conflicts === 'last-writer';
+    const ttl = expires ? { ttl: remote.pick('time to live', [DAY_TICKS, 5, SHORT_TTL_MAX]) } : {};
+    return { kind: 'put', key, level, value, context, ...quorum, ...ttl };
   }
 }
