@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import pg from 'pg';
 import type { System } from 'troupe';
 import type { TransactionId } from 'troupe/commit';
+import * as dht from 'troupe/dht';
 import { hasNatsServer, startNats } from 'troupe/nats/testing';
 import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
@@ -178,4 +179,20 @@ describe('release 0565a5db', () => {
     expect(await table.get('key')).toBe('new');
     await expectAccounts(system);
   });
+});
+
+it.each([
+  ['last-writer', ['Final']],
+  ['siblings', ['Draft', 'Final']],
+] as const)('opens a DHT of release 0565a5db with its tombstones and versions (%s)', async (conflicts, titles) => {
+  using sample = unpackSample('0565a5db', 'dht-versions');
+  await using system = await quietSystem();
+  const storage = { directory: join(sample.path, conflicts) };
+  await using store = await dht.start(system, { nodes: services.members, conflicts, storage });
+  expect(await store.keys()).toEqual(['title']);
+  expect(await store.get('deleted', { r: 3 })).toBeUndefined();
+  const { values, context } = await store.read('title');
+  expect(values.toSorted()).toEqual(titles);
+  await store.put('title', 'Printed', { context });
+  expect(await store.get('title')).toBe('Printed');
 });

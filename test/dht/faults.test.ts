@@ -1,3 +1,4 @@
+import { partitionOf } from '@troupe/dht';
 import { type DhtHandle, type PartitionStrategy, type RebalanceProgress, start } from 'troupe/dht';
 import { describe, expect, it } from 'vitest';
 import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
@@ -75,6 +76,33 @@ describe('members', () => {
       await store.rebalanced();
       expect(await readAll(store, { r: 3 })).toEqual(KEYS);
       expect(await codeOf(store.get('!strong'))).toBe('TROUPE_DHT_UNAVAILABLE');
+      expect((await store.status()).lostPartitions).toEqual([]);
+    }));
+
+  it('report the partitions that have lost every replica', () =>
+    simulate(3, async (system, world) => {
+      const store = await start(system, { ...SMALL, n: 1 });
+      await fill(store);
+      world.crash('n2');
+      await world.sleep(5);
+      await store.rebalanced();
+      const values = await readAll(store);
+      const lost = KEYS.filter((_, at) => values[at] === undefined).map((key) => partitionOf(store.ring.layout, key));
+      expect(lost).not.toEqual([]);
+      expect((await store.status()).lostPartitions).toEqual([...new Set(lost)].sort((a, b) => a - b));
+    }));
+
+  it('reject a write whose w was specified until there are enough of them', () =>
+    simulate(2, async (system) => {
+      const lenient = await start(system, { ...SMALL, nodes: ['n1'], name: 'lenient' });
+      expect(await codeOf(lenient.put('key', 1, { w: 2 }))).toBe('TROUPE_DHT_UNAVAILABLE');
+      expect(await lenient.get('key')).toBeUndefined();
+      await lenient.put('key', 1);
+      const store = await start(system, { ...SMALL, nodes: ['n1'], w: 2 });
+      expect(await codeOf(store.delete('key'))).toBe('TROUPE_DHT_UNAVAILABLE');
+      await store.put('key', 1, { w: 1 });
+      await store.join('n2');
+      await store.put('key', 2);
     }));
 
   it('hold hints for a member that hangs, and hand them over when it returns', () =>

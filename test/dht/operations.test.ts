@@ -158,6 +158,19 @@ describe('concurrent writes', () => {
       expect(await store.get('cart')).toBeUndefined();
     }));
 
+  it('keep an addition to a set that was made after a delete', () =>
+    simulate(3, async (system) => {
+      const store = await start<OrSet>(system, { ...SMALL, conflicts: orSet.merge });
+      const add = (item: string) => store.update('cart', (cart, writer) => orSet.add(cart, writer, item));
+      await add('milk');
+      expect((await add('eggs')).seen.size).toBe(1);
+      const { values, context } = await store.read('cart');
+      await store.delete('cart');
+      await add('bread');
+      await store.put('cart', orSet.add(values[0], 'other', 'tea'), { context });
+      expect(orSet.values(await store.get('cart')).sort()).toEqual(['bread', 'eggs', 'milk', 'tea']);
+    }));
+
   it('to a strong key are serialized by update and compareAndSet', () =>
     simulate(3, async (system) => {
       const store = await start(system, { ...SMALL, level: 'strong' });

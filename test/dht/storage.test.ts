@@ -40,6 +40,17 @@ describe('a store on disk', () => {
       expect(count).toBeGreaterThan(15);
     }));
 
+  it('remembers when its keys expire', () =>
+    simulate(1, async (system, world) => {
+      const first = await start(system, ONE);
+      await Promise.all([first.put('short', 1, { ttl: 10_000 }), first.put('long', 2, { ttl: 3_600_000 })]);
+      await first.close();
+      await using store = await start(system, ONE);
+      expect(await store.getMany(['short', 'long'])).toEqual([1, 2]);
+      await world.sleep(10_000);
+      expect(await store.getMany(['short', 'long'])).toEqual([undefined, 2]);
+    }));
+
   it('repeats a join that was interrupted at any time', () =>
     simulate(2, async (system, world) => {
       const outcomes = new Set<string>();

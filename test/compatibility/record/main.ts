@@ -25,6 +25,7 @@ import { encodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
 import { exportedNames } from '../exported-names.ts';
 import { Counter, Store } from '../fixtures/definitions.ts';
 import { packSample } from '../fixtures/samples.ts';
+import { recordDhtVersions } from './dht-versions.ts';
 import { recordSnapshots } from './snapshots.ts';
 
 const [output] = process.argv.slice(2);
@@ -120,6 +121,7 @@ function recordService(service: string, ending: string, directory: string): void
 for (const [ending, services] of Object.entries(SERVICE_SAMPLES))
   for (const service of services)
     await recordSample(`${service}-${ending}`, (directory) => recordService(service, ending, directory));
+await recordSample('dht-versions', recordDhtVersions);
 await recordSample('system-snapshots', recordSnapshots);
 await recordStore();
 await recordSystemSnapshot();

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { Cluster } from './cluster.fixture.ts';
 import { dht } from './dht.ts';
 import type { Context, Operation, Result } from './operations.ts';
-import type { ScanReply, SyncReport, TransferProgress } from './requests.ts';
+import type { ListReply, ScanReply, SyncReport, TransferProgress } from './requests.ts';
 
 const put = (key: string, value: string, more = {}): Operation => ({ kind: 'put', key, value, ...more });
 const get = (key: string, more = {}): Operation => ({ kind: 'get', key, ...more });
@@ -70,6 +70,28 @@ describe('operations', () => {
       cursor = page.cursor;
     }
     expect(found.sort()).toEqual(keys(30).filter((key) => key.startsWith('key-1') && key !== 'key-11'));
+  });
+
+  it('ends a page of a scan by its size in bytes', () => {
+    const cluster = new Cluster({ members: 1, layout: { leaves: 256 } });
+    cluster.batch(
+      'n1',
+      keys(20).map((key) => put(key.padEnd(4_000), 'v'.repeat(100_000))),
+    );
+    cluster.batch(
+      'n1',
+      keys(200).map((key) => put(`long-${key}`.padEnd(4_000), '')),
+    );
+    const scanned = cluster.ask<ScanReply>('n1', { kind: 'scan', cursor: 0, limit: 1_000, prefix: 'key' });
+    const listed = cluster.ask<ListReply>('n1', {
+      kind: 'list',
+      cursor: [0, null],
+      limit: 1_000,
+      prefix: '',
+      epoch: 1,
+    });
+    expect([scanned.items.length, listed.keys.length]).toEqual([3, 66]);
+    expect(listed.entries.map((entry) => entry[2])).toEqual(listed.keys.map(() => ''));
   });
 
   it('keeps the rules of cores', () => {

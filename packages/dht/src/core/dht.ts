@@ -7,11 +7,11 @@
  * @paper DeCandia et al.: Dynamo: Amazon's highly available key-value store (SOSP 2007)
  */
 import { hashKey } from '@troupe/hash-ring';
-import { type Core, type Event, type NodeId, type Ticks, unreachable } from '@troupe/protocol';
+import { type Core, type Event, type NodeId, unreachable } from '@troupe/protocol';
 import { retryBatches } from './coordinator.ts';
 import { errorOf, failure } from './errors.ts';
 import { sweepExpired } from './expiry.ts';
-import { handOff } from './handoff.ts';
+import { countHints, handOff } from './handoff.ts';
 import { flush, metaChanged, noChanges, onPersisted, onPersistFailed, send } from './journal.ts';
 import { onMessage } from './on-message.ts';
 import { onRequest } from './on-request.ts';
@@ -23,6 +23,7 @@ import { adoptRing, advanceTransition, enterEpoch, newTransfer, viewOf } from '.
 import { RULES, type Rules } from './rules.ts';
 import type { Dht, DhtState, Step } from './state.ts';
 import { coOwners, retryJobs, startJob } from './sync.ts';
+import { scheduleTick, wakeIfBusy } from './timer.ts';
 
 const WRITERS = 2 ** 30;
 /** Each start takes its ids from a range of its own, so a reply to an earlier process matches no request. */
@@ -38,6 +39,7 @@ export function dhtWith(rules: Rules): Core<Dht> {
       const step: Step = { state, out, now: event.now, rules };
       dispatch(step, event);
       acknowledgePurge(step);
+      wakeIfBusy(step);
       if (state.journal.failure === null || event.kind === 'timeout') flush(step);
     },
   };
@@ -89,6 +91,7 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     purge: null,
     unacknowledgedPurge: null,
     due: { antiEntropy: 0, purge: 0, proposal: 0 },
+    isIdle: false,
     peerTurn: 0,
     counters: {
       reads: 0,
@@ -144,20 +147,20 @@ function onStart(step: Step, restarted: boolean): void {
   else enterEpoch(step);
   // The ring may have changed while this member was down.
   for (const to of state.view.active) if (to !== self) send(step, to, { kind: 'ping' });
-  out.setTimer('tick', settings.retryTicks as Ticks);
+  scheduleTick(step, true);
 }
 
 function onTick(step: Step): void {
-  const { state, out, now } = step;
-  out.setTimer('tick', state.settings.retryTicks as Ticks);
+  const { state, now } = step;
   retryBatches(step);
   retryJobs(step);
   advanceTransition(step);
   if (now >= state.due.antiEntropy) exchangeWithPeer(step);
-  if (state.view.me === null) return;
-  sweepExpired(step);
+  if (state.view.me === null) return scheduleTick(step, false);
+  const isSwept = sweepExpired(step);
   handOff(step);
   leadPurge(step);
+  scheduleTick(step, !isSwept || countHints(state) > 0);
 }
 
 /** Runs anti-entropy with the next peer. A peer that shares no partition gets a ping, which spreads the ring and clock. */

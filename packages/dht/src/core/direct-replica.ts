@@ -54,7 +54,7 @@ export function onStore(step: Step, id: RequestId | null, request: StoreRequest)
   const { ring } = state.view;
   const { keys, values, offsets, options, stamp, writer, now } = request;
   const batch = state.batches.get(request.reservation);
-  if (!step.rules.acceptsStore(batch?.isReserved === true)) return decline(step, id, ring.epoch);
+  if (batch?.isReserved !== true) return decline(step, id, ring.epoch);
   const entries = offsets.map((offset, i) =>
     registerOf(
       stamp + offset,
@@ -65,7 +65,7 @@ export function onStore(step: Step, id: RequestId | null, request: StoreRequest)
     ),
   );
   for (const entry of entries) if (entry[0] > state.clock) state.clock = entry[0];
-  if (batch !== undefined && batch.clientEpoch !== ring.epoch) {
+  if (batch.clientEpoch !== ring.epoch) {
     // The client's quorums belong to an earlier ring, so this member finishes the writes as their coordinator.
     const writes = keys.map((_, i) => writeAt(request, i));
     return runBatch(step, batch, id, writes, (operation, i) => {

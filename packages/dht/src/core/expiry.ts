@@ -22,8 +22,12 @@ export function currentEntry(step: Step, key: string, keyHash: number = hashKey(
   return expired;
 }
 
-/** Expires the values that are not read. A swept leaf moves to the end of the order, so every leaf gets its turn. */
-export function sweepExpired(step: Step): void {
+/**
+ * Expires the values that are not read. A swept leaf moves to the end of the order, so every leaf gets its turn.
+ *
+ * @returns whether the sweep reached every leaf
+ */
+export function sweepExpired(step: Step): boolean {
   const { leaves, expiries } = step.state.store;
   let swept = 0;
   for (const [index, bound] of expiries) {
@@ -37,6 +41,7 @@ export function sweepExpired(step: Step): void {
     }
     expiries.delete(index);
     if (first !== Infinity) expiries.set(index, first);
-    if (swept >= SWEPT_KEYS_MAX) return;
+    if (swept >= SWEPT_KEYS_MAX) return false;
   }
+  return true;
 }

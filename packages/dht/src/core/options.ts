@@ -28,7 +28,7 @@ export interface DhtSettings {
   readonly durable: boolean;
   /** If `true`, the member pulls one chunk for each `transfer` request. Otherwise it pulls chunks continuously. */
   readonly pacedTransfers: boolean;
-  /** The period of the member's only timer, and so the time after which a message is resent. */
+  /** The period of the member's only timer while it has work, and so the time after which a message is resent. */
   readonly retryTicks: number;
   /** The time after which an operation fails and a peer that does not answer a pull is skipped. */
   readonly timeoutTicks: number;

@@ -1,7 +1,17 @@
 import type { NodeId } from '@troupe/protocol';
 import { pack, unpack } from 'msgpackr';
 import { expect, it } from 'vitest';
-import { type DhtDurable, type DhtRecord, decodeRecord, encodeRecord, foldRecord, recordsOf } from './records.ts';
+import { dht } from './dht.ts';
+import type { Entry } from './entry.ts';
+import {
+  type DhtDurable,
+  type DhtRecord,
+  decodeRecord,
+  encodeRecord,
+  foldRecord,
+  indexEntries,
+  recordsOf,
+} from './records.ts';
 import { createRing } from './ring.ts';
 
 const meta = {
@@ -41,4 +51,30 @@ it('compacts a log into bounded records with the same fold', () => {
   const compacted = [...recordsOf(durable, 50)];
   expect(compacted.map(({ keys }) => keys.length)).toEqual([2, 1]);
   expect(compacted.reduce<DhtDurable | undefined>(foldRecord, undefined)).toEqual(durable);
+});
+
+it('marks a record with a time to live as version 2', () => {
+  const expiring: DhtRecord = {
+    meta: null,
+    keys: ['a', 'b'],
+    entries: [
+      [1, 2, 'value', 3],
+      [1, 2, null, 3],
+    ],
+  };
+  expect(unpack(encodeRecord(expiring))[0]).toBe(2);
+  expect(decodeRecord(encodeRecord(expiring))).toEqual(expiring);
+});
+
+it('indexes entries in bounded steps, and a member takes the index over', () => {
+  const ring = createRing({ store: 'test' }, ['a']);
+  const entries = new Map(Array.from({ length: 10_000 }, (_, i): [string, Entry] => [`key-${i}`, [i, 1, 'value']]));
+  const indexing = indexEntries(ring.layout, entries);
+  let [step, steps] = [indexing.next(), 1];
+  for (; !step.done; steps++) step = indexing.next();
+  expect(steps).toBe(5);
+  const options = { self: 'a' as NodeId, nodes: [], ring };
+  const state = dht.init(options, { meta: null, entries, index: step.value });
+  expect(state.store).toBe(step.value.store);
+  expect([state.clock, state.store.roots]).toEqual([9_999, dht.init(options, { meta: null, entries }).store.roots]);
 });

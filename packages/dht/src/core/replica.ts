@@ -7,6 +7,7 @@ import { mergeKey, send, sendWhenDurable } from './journal.ts';
 import type { BodyOf } from './messages.ts';
 import { rangeOf } from './placement.ts';
 import type { Step } from './state.ts';
+import { wakeIfBusy } from './timer.ts';
 
 export function onWrite(step: Step, from: NodeId, { id, indexes, keys, entries }: BodyOf<'write'>): void {
   const { state } = step;
@@ -15,7 +16,9 @@ export function onWrite(step: Step, from: NodeId, { id, indexes, keys, entries }
     const key = keys[i] as string;
     const hash = hashKey(key);
     const isNew = mergeKey(state, key, entries[i] as Entry, mergeEntries, hash);
-    if (isNew && !holds[rangeOf(hash, holds.length)]) state.counters.hintsStored++;
+    if (!isNew || holds[rangeOf(hash, holds.length)]) continue;
+    state.counters.hintsStored++;
+    wakeIfBusy(step, true);
   }
   (keys.length === 0 ? send : sendWhenDurable)(step, from, { kind: 'written', id, indexes });
 }

@@ -22,8 +22,6 @@ export interface Rules {
   stamp(clock: number, now: number): number;
   /** Whether a coordinator collects the owners' clocks before it stamps a write. */
   collectsClocks(quorum: Quorum): boolean;
-  /** Whether a member stores a client's own writes, given whether their reservation is still open. */
-  acceptsStore(isReserved: boolean): boolean;
   /** What replaces a value that has expired. `null` removes the key. */
   expired(entry: Register): Entry | null;
   /** The versions that a put replaces. */
@@ -51,7 +49,6 @@ export const RULES: Rules = {
   countsFallbacks: ({ isSloppy }) => isSloppy,
   stamp: (clock, now) => Math.max(clock + 1, now * STAMPS_PER_TICK),
   collectsClocks: isMajority,
-  acceptsStore: (isReserved) => isReserved,
   expired: ([stamp, writer, , expiresAt = 0]) => [stamp, writer, null, expiresAt],
   replacedBy: (context) => context,
   mayHaveEffect: ({ operation, phase }) => operation.kind !== 'get' && phase === 'write',

@@ -65,6 +65,8 @@ export interface DhtState {
   unacknowledgedPurge: { readonly leader: NodeId; readonly id: number; readonly phase: PurgePhase } | null;
   /** The times at which periodic work is next due. */
   readonly due: { antiEntropy: number; purge: number; proposal: number };
+  /** Whether the timer is set for longer than `retryTicks`. */
+  isIdle: boolean;
   /** Selects the peer for the next anti-entropy exchange. */
   peerTurn: number;
   readonly counters: DhtCounters;

@@ -1,6 +1,6 @@
 /** The actors of a store, and the names and topics by which clients find them. */
 import { type CoreProtocol, defineActor, defineCore, defineTopic, type Ref, type Topic } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
+import { type NodeId, ticks } from '@troupe/protocol';
 import type { RaftHandle } from '@troupe/raft/service';
 import { defineRaft } from '@troupe/raft/service';
 import type { GroupName } from '@troupe/service-kit';
@@ -46,8 +46,15 @@ export const DhtMember = defineCore(import.meta, 'DhtMember', dht, {
   storage: ({ options }, { disk }) => memberStorage((options as { readonly volume?: VolumeLocation }).volume, disk),
 });
 
-/** The Raft group that orders ring changes and stores the `strong` keys. */
-export const DhtControl = defineRaft(import.meta, 'DhtControl', controlMachine());
+const { fold: _fold, ...withoutRecords } = dht;
+
+/** A member in memory, on a thread. It has no storage of its own, so a system snapshot records and restores its keys. */
+export const DhtMemoryMember = defineCore(import.meta, 'DhtMemoryMember', withoutRecords, { startsAlone: true });
+
+/** The Raft group that orders ring changes and stores the `strong` keys. It stops its heartbeats while it is idle. */
+export const DhtControl = defineRaft(import.meta, 'DhtControl', controlMachine(), {
+  raft: { quiesceTicks: ticks(1_000) },
+});
 
 /** Describes the store to clients that attach. It runs on the main node of each process that has started the store. */
 export const DhtDirectory = defineActor(import.meta, 'DhtDirectory', {

@@ -3,7 +3,7 @@ import type { CoreSubscriber, OwnedRef, Ref, System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { clientHost, listMember, spawnMember } from '@troupe/service-kit';
 import { activeMembers, type Dht, type DhtRequest, type DhtStatus, type Ring } from '../index.ts';
-import { DhtMember, groupName } from './actors.ts';
+import { DhtMember, DhtMemoryMember, groupName } from './actors.ts';
 import { FailureDetector } from './failure-detector.ts';
 import { MemberRefs } from './member-refs.ts';
 import type { StoreSettings } from './options.ts';
@@ -96,7 +96,8 @@ export class MemberActors {
     const options = { ...core, self, nodes: [self], ring, restarted, volume: this.#directory?.volumeOf(id) };
     const start = { group: name, options, subscriber: this.#subscriber };
     const where = { ...groupName(name), node, isClustered: process !== undefined };
-    const spawning = spawnMember(clientHost(this.#system), DhtMember, start, where);
+    const definition = process === undefined && !core.durable ? DhtMemoryMember : DhtMember;
+    const spawning = spawnMember(clientHost(this.#system), definition, start, where);
     this.#running.set(id, spawning);
     await spawning;
     if (process !== undefined) this.#listing = await listMember(clientHost(this.#system), groupName(name), self);

@@ -53,7 +53,7 @@ export interface StartOptions<V = unknown> {
   readonly n?: number;
   /** The number of replicas that must answer a read. @default a majority of `n` */
   readonly r?: number;
-  /** The number of replicas that must acknowledge a write. @default a majority of `n` */
+  /** The number of replicas that must acknowledge a write. @default a majority of `n`, or all members if they are fewer */
   readonly w?: number;
   /** The consistency level of operations that specify none. `'strong'` makes every key strong. @default 'eventual' */
   readonly level?: Level;
@@ -67,7 +67,7 @@ export interface StartOptions<V = unknown> {
   readonly partitionStrategy?: PartitionStrategy;
   /** How long the strategy `'wait'` retries an operation. @default 30000 */
   readonly waitTimeout?: number;
-  /** How long a coordinator waits for a quorum. @default 2000 */
+  /** How long an operation waits for a quorum. @default 2000 */
   readonly quorumTimeout?: number;
   /** A store on disk is created on first use, unless `create` is false. @default 'memory' */
   readonly storage?: StorageOption;

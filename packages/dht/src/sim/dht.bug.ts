@@ -40,10 +40,9 @@ export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
     pullers: ({ next }, hasLostData) => (hasLostData ? [] : (next ?? [])),
   }),
   bug('dht-17', 'a coordinator stamps a write without the clocks of its owners', { collectsClocks: () => false }),
-  bug('dht-18', 'a replica stores a late write whose reservation has ended', { acceptsStore: () => true }),
-  bug('dht-19', 'an expired value is removed without a tombstone', { expired: () => null }),
+  bug('dht-18', 'an expired value is removed without a tombstone', { expired: () => null }),
   {
-    id: 'dht-20',
+    id: 'dht-19',
     what: 'a CRDT writer keeps its id after its key was deleted',
     inject: (simulation) => ({ ...simulation, clients: (world) => useStore(world, oneWriter) }),
   },

@@ -10,23 +10,27 @@ const loaded = await loadSimulation('dht');
 
 const LOST = 'no acknowledged write is lost';
 const RETURNS = 'no deleted or overwritten value returns';
+const SET = 'a set keeps every element that no delete has seen';
 const ORDER = 'a write wins over every write that was acknowledged before it began';
 
 /** To find a new seed, run `troupe sim dht --bug ID --seeds 2000 --strategy random`. */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string]>> = {
-  'dht-1': [165, RETURNS],
-  'dht-2': [0, LOST],
-  'dht-3': [526, LOST],
-  'dht-4': [89, RETURNS],
-  'dht-7': [300, LOST],
-  'dht-8': [17, RETURNS],
-  'dht-9': [0, RETURNS],
-  'dht-10': [10, 'a read returns only values that may have been written'],
-  'dht-11': [268, LOST],
-  'dht-12': [157, 'replicas converge, and no hint or tombstone remains'],
-  'dht-13': [54, LOST],
-  'dht-15': [241, RETURNS],
-  'dht-16': [156, LOST],
+  'dht-1': [242, RETURNS],
+  'dht-2': [1, LOST],
+  'dht-3': [208, LOST],
+  'dht-4': [270, LOST],
+  'dht-7': [58, LOST],
+  'dht-8': [0, RETURNS],
+  'dht-9': [4, RETURNS],
+  'dht-10': [15, 'a read returns only values that may have been written'],
+  'dht-11': [40, LOST],
+  'dht-12': [6, 'replicas converge, and no hint or tombstone remains'],
+  'dht-13': [64, SET],
+  'dht-15': [113, RETURNS],
+  'dht-16': [33, LOST],
+  'dht-17': [51, ORDER],
+  'dht-18': [32, ORDER],
+  'dht-19': [44, SET],
 };
 
 describe('the DHT simulation', { timeout: 60_000 }, () => {

@@ -2,10 +2,7 @@
  * The faults of Troupe that `stack` would find and therefore skips. `troupe sim stack` prints this list. To remove an
  * entry, fix the fault, and delete the entry and the `isKnownFailure` conditions that name it.
  */
-const KNOWN_FAILURES = {
-  'dht-write-order': 'A later DHT write or delete can lose to an earlier one. A deleted key may keep its value.',
-  'dht-deleted-keys': 'The keys() of a DHT lists deleted keys. The list is not checked for them.',
-} as const;
+const KNOWN_FAILURES: Readonly<Record<string, string>> = {};
 
 /** Returns the faults that a simulation skips. Only `stack` has any. */
 export function knownFailuresOf(simulation: string): { readonly id: string; readonly what: string }[] {
@@ -13,6 +10,6 @@ export function knownFailuresOf(simulation: string): { readonly id: string; read
 }
 
 /** Returns whether a fault is still on the list. */
-export function isKnownFailure(id: keyof typeof KNOWN_FAILURES): boolean {
+export function isKnownFailure(id: string): boolean {
   return id in KNOWN_FAILURES;
 }

@@ -2,12 +2,12 @@
 import { keyValue } from '@troupe/check';
 import * as dht from '@troupe/dht/service';
 import { CallHistory } from '../call-history.ts';
-import { isKnownFailure } from '../known-failures.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
 import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
 
 const STRONG = 'strong/';
 const LEVELS = ['eventual', 'read-your-writes', 'monotonic-reads', 'causal'] as const;
+const SLOPPY_LEVELS: readonly dht.Level[] = ['eventual', 'monotonic-reads'];
 const KEYS_PER_READ = 50;
 /** How long a write that only hints hold may take to appear, once the replicas agree. */
 const HINT_TICKS = 20_000;
@@ -17,7 +17,7 @@ type Outcome = Result<unknown>['type'];
 
 class DhtHistory extends CallHistory {
   /** The outcomes of the one put and the optional delete of each ordinary key. */
-  readonly writes = new Map<number, { put: Outcome; delete: Outcome }>();
+  readonly writes = new Map<number, { put: Outcome; delete: Outcome; level: dht.Level; token: number }>();
   readonly reads: { id: number; found: number | null; isFinal: boolean }[] = [];
   listed: readonly string[] = [];
 }
@@ -31,13 +31,18 @@ export const dhtWorkload = defineWorkload({
     dht.start<string>(system, { ...placement, strongPrefixes: [STRONG], partitions: 16, quorumTimeout: 500 }),
   attach: (ctx) => dht.attach<string>(ctx),
   operations: {
-    put: async ({ handle, options, settings }: DhtCaller, [key, id, level]: [string, number, dht.Level]) =>
-      void (await handle.put(key, valueFor(id, settings), { ...options, level })),
+    put: async ({ handle, options, settings }: DhtCaller, [key, id, level]: [string, number, dht.Level]) => {
+      await handle.put(key, valueFor(id, settings), { ...options, level });
+      return handle.sessionToken;
+    },
     get: async ({ handle, options, settings }: DhtCaller, [key, level]: [string, dht.Level]) =>
       idOf(await handle.get(key, { ...options, level }), settings),
     getAll: ({ handle, options, settings }: DhtCaller, ids: readonly number[]) =>
       Promise.all(ids.map(async (id) => idOf(await handle.get(keyOf(id), options), settings))),
-    delete: async ({ handle, options }: DhtCaller, key: string) => void (await handle.delete(key, options)),
+    async delete({ handle, options }: DhtCaller, [key, level, token]: [string, dht.Level, number]) {
+      handle.resume(token);
+      await handle.delete(key, { ...options, level });
+    },
     create: ({ handle, options, settings }: DhtCaller, [key, id]: [string, number]) =>
       handle.compareAndSet(key, undefined, valueFor(id, settings), options),
     keys: ({ handle, options }: DhtCaller, _: null) => handle.keys('key/', options),
@@ -54,14 +59,16 @@ export const dhtWorkload = defineWorkload({
     const level = client.pick('level', LEVELS);
     const choice = client.choose('operation', 40);
     if (choice < 16) {
-      const { type } = await client.call('put', [keyOf(id), id, level]);
-      return history.writes.set(id, { put: type, delete: 'fail' });
+      const result = await client.call('put', [keyOf(id), id, level]);
+      // Under faults, a sloppy write may reach only fallbacks. The session token then orders the delete after it.
+      const token = result.type === 'ok' && SLOPPY_LEVELS.includes(level) ? result.value : 0;
+      return history.writes.set(id, { put: result.type, delete: 'fail', level, token });
     }
     if (choice < 30 && history.writes.size > 0) {
       const [earlier, write] = client.pick('earlier', [...history.writes].slice(-20));
       if (choice < 18 && write.delete === 'fail') {
         write.delete = 'info';
-        write.delete = (await client.call('delete', keyOf(earlier))).type;
+        write.delete = (await client.call('delete', [keyOf(earlier), write.level, write.token])).type;
         return;
       }
       const result = await client.call('get', [keyOf(earlier), level]);
@@ -79,11 +86,13 @@ export const dhtWorkload = defineWorkload({
     const all = [...history.writes.keys()];
     for (let from = 0; from < all.length; from += KEYS_PER_READ) {
       const ids = all.slice(from, from + KEYS_PER_READ);
-      const isStored = (id: number) =>
-        history.writes.get(id)?.put === 'ok' && history.writes.get(id)?.delete === 'fail';
+      const isExpected = (id: number, found: number | null | undefined): boolean => {
+        const write = history.writes.get(id);
+        return write?.put !== 'ok' || write.delete === 'info' || found === (write.delete === 'ok' ? null : id);
+      };
       const deadline = client.now + HINT_TICKS;
       const isSettled = (found: readonly (number | null)[]) =>
-        client.now > deadline || ids.every((id, at) => !isStored(id) || found[at] === id);
+        client.now > deadline || ids.every((id, at) => isExpected(id, found[at]));
       const found = await client.until('getAll', ids, isSettled);
       history.reads.push(...ids.map((id, at) => ({ id, found: found[at] ?? null, isFinal: true })));
     }
@@ -106,8 +115,8 @@ export const dhtWorkload = defineWorkload({
         const isListed = listed.includes(keyOf(id));
         if (write.delete === 'fail' && !isListed) return `keys() omits ${keyOf(id)}`;
         if (write.delete !== 'ok') continue;
-        if (found !== null && !isKnownFailure('dht-write-order')) return `${keyOf(id)} has a value after its delete`;
-        if (found === null && isListed && !isKnownFailure('dht-deleted-keys')) return `keys() lists ${keyOf(id)}`;
+        if (found !== null) return `${keyOf(id)} has a value after its delete`;
+        if (isListed) return `keys() lists ${keyOf(id)}`;
       }
       return true;
     },
