@@ -1,8 +1,4 @@
-/** What a service that is built on the DHT, such as the cache, needs beyond `@troupe/dht/service`. */
-export { type Connection, connectionTo } from './connection.ts';
-export { dhtError, notRunning } from './errors.ts';
-export { type Call, HandleCalls } from './handle-calls.ts';
-export { retryWhileFull } from './member-refs.ts';
+/** The value encoding, option checks and errors that the cache shares with the DHT. */
+export { dhtError } from './errors.ts';
 export { storeSettings } from './options.ts';
-export { listKeys, scanMembers } from './scan.ts';
 export { decodeValue, encodeValue } from './values.ts';

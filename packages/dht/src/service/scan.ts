@@ -3,7 +3,7 @@ import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { Cursor } from '../core/messages.ts';
 import { type MergedPage, mergePages } from '../core/scan.ts';
-import { activeMembers, type ListReply, type ScanReply } from '../index.ts';
+import { activeMembers, type ListReply } from '../index.ts';
 import type { Connection } from './connection.ts';
 import { dhtError } from './errors.ts';
 import { askAll } from './inspect.ts';
@@ -39,24 +39,6 @@ export async function scanKeys(connection: Connection, prefix: string, from: unk
   const { keys, cursor } = await readPage(connection, { prefix, cursor: parseCursor(from), limit }, limit, new Set());
   // JSON escapes lone surrogates, so the cursor survives any text encoding.
   return { keys, cursor: cursor === null ? undefined : `1:${cursor[0]}:${JSON.stringify(cursor[1])}` };
-}
-
-/** Visits every replica of every key, with its values. A replica that is behind may show a value that was deleted. */
-export async function scanMembers(
-  connection: Connection,
-  prefix: string,
-  visit: (item: ScanReply['items'][number]) => void,
-): Promise<void> {
-  const { timeout } = connection.description;
-  const scans = await askAll(connection, async (id) => {
-    for (let cursor: number | null = 0; cursor !== null; ) {
-      const request = { kind: 'scan', cursor, limit: PAGE_KEYS, prefix } as const;
-      const page: ScanReply = await connection.members.ask<ScanReply>(id, request, { timeout });
-      for (const item of page.items) visit(item);
-      cursor = page.cursor;
-    }
-  });
-  mustCoverWrites(connection, scans);
 }
 
 /** @param failed the members that are not asked again, because they failed to answer for an earlier page */
