@@ -1,5 +1,5 @@
-import { partitionOf } from '@troupe/dht';
 import { type DhtHandle, type PartitionStrategy, type RebalanceProgress, start } from 'troupe/dht';
+import { hashKey } from 'troupe/hash-ring';
 import { describe, expect, it } from 'vitest';
 import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
 
@@ -87,7 +87,8 @@ describe('members', () => {
       await world.sleep(5);
       await store.rebalanced();
       const values = await readAll(store);
-      const lost = KEYS.filter((_, at) => values[at] === undefined).map((key) => partitionOf(store.ring.layout, key));
+      const partitionOf = (key: string): number => Math.floor((hashKey(key) * SMALL.partitions) / 2 ** 32);
+      const lost = KEYS.filter((_, at) => values[at] === undefined).map(partitionOf);
       expect(lost).not.toEqual([]);
       expect((await store.status()).lostPartitions).toEqual([...new Set(lost)].sort((a, b) => a - b));
     }));
