@@ -1,7 +1,7 @@
 /**
  * A system snapshot names each definition by its module URL, so moving one of Troupe's modules can break old snapshots.
  * `record/snapshots.ts` shows what each snapshot holds. The release itself cannot read from a restored DHT or cache,
- * and snapshots do not cover entities, so only their modules are checked.
+ * and snapshots do not cover entities, so only their definitions are checked.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,13 +32,14 @@ const restore = (service: string): Promise<System> =>
 
 describe('a system snapshot of release 0565a5db', () => {
   it.each(readdirSync(sample.path).filter((file) => file.includes('.')))(
-    '%s names modules that exist',
+    '%s names definitions that exist, with the same handlers',
     async (file) => {
       const { definitions } = read(file);
       expect(definitions).not.toEqual([]);
-      for (const { key } of definitions) {
+      for (const { key, kinds } of definitions) {
         const [url = '', name] = key.split('#');
-        expect(Object.values(await import(url)), url).toContainEqual(expect.objectContaining({ name }));
+        const exported = Object.values<{ name?: string; interface?: { kinds: unknown } }>(await import(url));
+        expect(exported.find((each) => each?.name === name)?.interface?.kinds, key).toEqual(kinds);
       }
     },
   );
