@@ -79,7 +79,8 @@ export class ControlGroup {
     const known = new Set<string>([...raft.nodes, ...(newest === undefined ? [] : membersOf(newest.configuration))]);
     const isLost = (id: string): boolean => {
       const status = statuses.get(id as never);
-      return status === undefined || isTroupeError(status, 'TROUPE_CORE_STORAGE_LOST');
+      const isMissing = status === undefined || isTroupeError(status, 'TROUPE_RAFT_MEMBER_UNKNOWN');
+      return isMissing || isTroupeError(status, 'TROUPE_CORE_STORAGE_LOST');
     };
     const intact = voters.filter((id) => !isLost(id));
     if (this.#directory === undefined && 2 * intact.length <= voters.length) return await this.#rebuild(latest, nodeOf);
