@@ -21,6 +21,9 @@ import { unpackSample } from './fixtures/samples.ts';
 import { Checkout, PaxosStore, PbftStore } from './fixtures/service-definitions.ts';
 import { members } from './fixtures/services.ts';
 
+/** An actor's definition, or a protocol's with the actor inside. */
+type Exported = { name?: string; core?: Exported; interface?: { kinds: unknown } };
+
 const sample = unpackSample('0565a5db', 'system-snapshots');
 afterAll(() => sample[Symbol.dispose]());
 
@@ -38,8 +41,8 @@ describe('a system snapshot of release 0565a5db', () => {
       expect(definitions).not.toEqual([]);
       for (const { key, kinds } of definitions) {
         const [url = '', name] = key.split('#');
-        const exported = Object.values<{ name?: string; interface?: { kinds: unknown } }>(await import(url));
-        expect(exported.find((each) => each?.name === name)?.interface?.kinds, key).toEqual(kinds);
+        const found = Object.values<Exported | undefined>(await import(url)).find((each) => each?.name === name);
+        expect((found?.core ?? found)?.interface?.kinds, key).toEqual(kinds);
       }
     },
   );
