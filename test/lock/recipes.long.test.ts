@@ -10,7 +10,14 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { until } from '../until.ts';
 import { code, LONG_TTL, openFor } from './conformance.fixture.ts';
 import { IS_FULL } from './faults.fixture.ts';
-import { isInstalled, type Server, type ServerKind, type Servers, startServers } from './servers.fixture.ts';
+import {
+  isInstalled,
+  type Server,
+  type ServerKind,
+  type Servers,
+  startSentinel,
+  startServers,
+} from './servers.fixture.ts';
 
 const open = (backend: ServerKind, servers: readonly string[], options?: lock.LocksOptions) =>
   openFor({ open: (settings) => lock.connect({ backend, servers, onWarning() {}, ...settings }) }, options);
@@ -137,6 +144,33 @@ describe.skipIf(!isInstalled('redis'))('the Redis backend (needs redis)', () => 
     const waiting = locks.lock('k');
     await held.unlock();
     expect([held.token > 3, (await waiting).token > held.token]).toEqual([true, true]);
+  });
+
+  it.runIf(IS_FULL)('failover: skips a Sentinel that hangs, and follows the one that promotes a replica', async () => {
+    await using servers = await startServers('redis', { count: 2 });
+    const [first, second] = servers.all as [Server, Server];
+    const [former, replica] = [inspect(first), inspect(second)];
+    await former.config('SET', 'repl-diskless-sync-delay', 0);
+    await replica.replicaof('127.0.0.1', first.port);
+    await until(async () => (await replica.info('replication')).includes('master_link_status:up'));
+    await using hanging = await startSentinel(first);
+    await inspect(hanging).ping();
+    hanging.pause();
+    await using sentinel = await startSentinel(first);
+    const sentinels = [hanging, sentinel].map(({ port }) => ({ host: '127.0.0.1', port }));
+    const client = new Redis({ sentinels, name: 'locks', lazyConnect: true });
+    await using locks = await lock.connect({ backend: 'redis', client, ttl: LONG_TTL, onWarning() {} });
+    const held = await locks.lock('k');
+    await until(() => replica.exists('troupe:lock:holder:k'));
+    // The Sentinel cannot demote the former primary, which therefore keeps accepting writes.
+    await former.call('ACL', 'SETUSER', 'default', '-slaveof', '-replicaof');
+    const admin = inspect(sentinel);
+    await until(() => admin.call('SENTINEL', 'FAILOVER', 'locks').catch(() => false));
+    await until(async () => (await replica.info('replication')).includes('role:master'));
+    await until(() => locks.withLock('probe', () => replica.exists('troupe:lock:holder:probe')));
+    const waiting = locks.lock('k');
+    await held.unlock();
+    expect((await waiting).token).toBeGreaterThan(held.token);
   });
 
   it.runIf(IS_FULL)('failover: keeps a lock in Redis Cluster through a planned and an unplanned one', async () => {

@@ -129,6 +129,22 @@ export async function startServers(kind: ServerKind, options: ServerOptions = {}
   };
 }
 
+/** Starts a Sentinel that monitors `primary` under the name 'locks'. It never starts a failover by itself. */
+export async function startSentinel(primary: Server): Promise<Server & AsyncDisposable> {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-sentinel-'));
+  const [port] = (await freePorts(1)) as [number];
+  const file = join(directory, 'sentinel.conf');
+  writeFileSync(file, `bind ${HOST}\nport ${port}\nsentinel monitor locks ${HOST} ${primary.port} 9\n`);
+  const sentinel = new Server(port, ['redis-server', file, '--sentinel'], directory);
+  await sentinel.start();
+  return Object.assign(sentinel, {
+    async [Symbol.asyncDispose]() {
+      await sentinel.kill();
+      rmSync(directory, { recursive: true, force: true });
+    },
+  });
+}
+
 type Ports = [client: number, peer: number, election: number];
 
 interface Member {

@@ -19,6 +19,9 @@ const REQUIRED = { enableOfflineQueue: false, lazyConnect: false, scripts: SCRIP
 /** The ready check needs the permission for INFO. A server that is still loading rejects commands anyway. */
 const DEFAULTS = { disconnectTimeout: 0, enableReadyCheck: false };
 
+/** After a failover, the former primary accepts writes for seconds. Only the Sentinels can report the change sooner. */
+const SENTINEL = { role: 'master', failoverDetector: true, sentinelReconnectStrategy: () => 1_000 } as const;
+
 /** A client with the lock scripts. */
 export type RedisClient = (Redis | Cluster) &
   Record<keyof typeof SCRIPTS, (...args: (string | number)[]) => Promise<unknown>>;
@@ -36,7 +39,7 @@ export const isCluster = (client: Redis | Cluster): client is Cluster => client.
 /** @throws (rejects) TROUPE_LOCK_CLIENT_MISSING, TROUPE_OPTION_INVALID */
 export async function redisTargets(settings: ExternalSettings, wantsCluster: boolean): Promise<RedisTarget[]> {
   const { addresses, clients, clientOptions } = settings;
-  if (clients.length > 0) return clients.map((client) => copyOf(client as Redis, clientOptions, wantsCluster));
+  if (clients.length > 0) return clients.map((client) => copyOf(client as Redis, settings, wantsCluster));
   let ioredis: { readonly Redis: typeof Redis; readonly Cluster: typeof Cluster };
   try {
     ioredis = await import('ioredis');
@@ -46,7 +49,7 @@ export async function redisTargets(settings: ExternalSettings, wantsCluster: boo
   if (!wantsCluster)
     return addresses.map((url) => ({
       name: withoutCredentials(url),
-      open: (delay) => new ioredis.Redis(url, serverOptions(delay, clientOptions)),
+      open: (delay) => new ioredis.Redis(url, serverOptions(delay, settings)),
     }));
   // The nodes that the client discovers need the credentials of the URL too.
   const { username, password, tls } = new ioredis.Redis(addresses[0] as string, { lazyConnect: true }).options;
@@ -56,7 +59,8 @@ export async function redisTargets(settings: ExternalSettings, wantsCluster: boo
   return [{ name: addresses.map(withoutCredentials).join(), open }];
 }
 
-function copyOf(client: Redis | Cluster, given: object, wantsCluster: boolean): RedisTarget {
+function copyOf(client: Redis | Cluster, settings: ExternalSettings, wantsCluster: boolean): RedisTarget {
+  const { clientOptions: given } = settings;
   if (typeof client.defineCommand !== 'function' || (wantsCluster && !isCluster(client)))
     throw optionInvalid('client', wantsCluster ? 'a Cluster of ioredis' : 'a client of ioredis', client);
   if (isCluster(client)) {
@@ -65,7 +69,7 @@ function copyOf(client: Redis | Cluster, given: object, wantsCluster: boolean): 
     const inherited = client.options.redisOptions ?? {};
     return { name: names.join(), open: (delay) => client.duplicate([], clusterOptions(delay, inherited, given)) };
   }
-  return { name: nameOf(client.options), open: (delay) => client.duplicate(serverOptions(delay, given)) };
+  return { name: nameOf(client.options), open: (delay) => client.duplicate(serverOptions(delay, settings)) };
 }
 
 function nameOf({ sentinels, name, path, host = 'localhost', port, db }: RedisOptions): string {
@@ -73,8 +77,18 @@ function nameOf({ sentinels, name, path, host = 'localhost', port, db }: RedisOp
   return db ? `${address}/${db}` : address;
 }
 
-function serverOptions(retryStrategy: () => number | null, given: object) {
-  return { retryStrategy, ...DEFAULTS, ...given, ...SEND_ONCE, ...REQUIRED };
+function serverOptions(retryStrategy: () => number | null, { clientOptions, requestTimeout }: ExternalSettings) {
+  // Without a timeout, a Sentinel that hangs would keep the client from asking the next one.
+  const sentinelCommandTimeout = Math.ceil(requestTimeout / 3);
+  return {
+    retryStrategy,
+    ...DEFAULTS,
+    ...SENTINEL,
+    sentinelCommandTimeout,
+    ...clientOptions,
+    ...SEND_ONCE,
+    ...REQUIRED,
+  };
 }
 
 function clusterOptions(clusterRetryStrategy: () => number | null, inherited: object, given: object) {
