@@ -110,6 +110,31 @@ for (const { name, kind, count } of DEPLOYMENTS) {
       expect(onWarning).toHaveBeenCalledWith(expect.stringContaining('has lost data'));
     });
 
+    it.runIf(IS_FULL && !isSharded)('detects an empty restart in a handle that has never held a lock', async () => {
+      const onWarning = vi.fn();
+      const open = (prefix: string) =>
+        openFor({
+          open: (options) => lock.connect({ backend: kind, servers: servers.addresses, prefix, onWarning, ...options }),
+        });
+      const lastFence = async (prefix: string): Promise<lock.Fence> => {
+        const locks = await open(prefix);
+        for (let round = 0; round < 20; round++) await locks.withLock('k', () => {});
+        return (await locks.lock('k', { autoRenew: false })).fence;
+      };
+      const standby = await open('/standby');
+      const formers = [await lastFence('/standby'), await lastFence('/idle')];
+      expect(await standby.tryLock('k')).toBeNull();
+      const idle = await open('/idle');
+      // On a loaded machine, `connect` may return before it has read the tokens.
+      await idle.isLocked('k');
+      await idle.isLocked('k');
+      await Promise.all(servers.all.map((server) => server.wipe()));
+      await startAll();
+      for (const [index, locks] of [standby, idle].entries())
+        expect((await locks.lock('k')).token).toBeGreaterThan((formers[index] as lock.Fence).token);
+      expect(onWarning).toHaveBeenCalledWith(expect.stringContaining('has lost data'));
+    });
+
     it('connects with the settings of an existing client, and leaves that client open', async () => {
       const { client, isOpen } = existingClient(kind, servers.addresses);
       const locks = await lock.connect({ backend: kind, client, requestTimeout: 60_000, onWarning() {} });

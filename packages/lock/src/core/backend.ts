@@ -47,6 +47,8 @@ export interface Granted {
 export interface Busy {
   readonly kind: 'busy';
   readonly retryAfter: number;
+  /** The highest token that the server has issued, if it reports it. */
+  readonly issued?: number;
 }
 
 /** The backend does not have the claim, or there is no holder to describe. */

@@ -53,7 +53,7 @@ export class FencingGuard {
     if (this.accepts(fence)) return;
     const { key, token } = fence;
     const highest = this.highest.get(key);
-    const message = `The fencing token ${token} of the lock '${key}' is stale: the resource has seen ${highest}. Acquire the lock again before writing.`;
+    const message = `The fencing token ${token} of the lock '${key}' is stale: the resource has seen ${highest}. Acquire the lock again before writing. If the new token is stale too, the backend has lost data: open the handle with 'minToken: ${highest}'.`;
     throw lockError('TROUPE_LOCK_STALE_TOKEN', message, { key, token, highest });
   }
 }

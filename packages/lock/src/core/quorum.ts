@@ -38,6 +38,9 @@ interface Round {
 
 const ABSENT: Absent = { kind: 'absent' };
 
+/** Returns the position of a server's token counter, from its answer to `acquire`. */
+const counterOf = (answer: LockResult): number => (answer as Granted).token ?? (answer as Busy).issued ?? 0;
+
 /** Returns a backend that stays available while a majority of the servers answers. */
 export function quorumBackend(options: QuorumOptions): LockBackend {
   const quorum = new Quorum(options);
@@ -154,8 +157,10 @@ class QuorumTicket implements Ticket {
     quorum.round(servers, { kind: 'acquire', key, id, ttl, details, waits: false }, (round) => {
       if (round.answers.size < quorum.majority) return giveUp(quorum.failure(round));
       const grants = [...round.answers].filter(([, answer]) => answer.kind === 'granted');
-      if (grants.length < quorum.majority)
+      if (grants.length < quorum.majority) {
+        quorum.tokens.observeMajority([...round.answers.values()].map(counterOf), servers.length);
         return giveUp({ kind: 'busy', retryAfter: backoff(scheduler, this.#attempts - 1) });
+      }
       const tokens = grants.map(([, answer]) => (answer as Granted).token);
       const isBehind = Math.max(...tokens) <= floor;
       if (isBehind) quorum.tokens.reportLoss(floor);

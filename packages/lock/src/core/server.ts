@@ -24,8 +24,10 @@ export function serverBackend(server: LockServer, tokens: TokenFloor = new Token
         acquire(done) {
           const { highest } = tokens;
           const receive: Done<LockResult> = (result) => {
-            if (result.kind === 'busy') floor = highest;
-            else if (result.kind === 'granted') {
+            if (result.kind === 'busy') {
+              floor = Math.max(highest, result.issued ?? 0);
+              tokens.observe(floor);
+            } else if (result.kind === 'granted') {
               if (result.token <= floor) {
                 tokens.reportLoss(floor);
                 return server.execute({ kind: 'renew', key, id, ttl, token: tokens.next() }, receive);

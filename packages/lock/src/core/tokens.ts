@@ -5,7 +5,7 @@ const MICROSECONDS_PER_MILLISECOND = 1_000;
 const GAP = 2 ** 36;
 
 /**
- * The highest token that one client has been granted. A backend issues the tokens of all keys from one sequence. A new
+ * The highest token that one client knows to be used. A backend issues the tokens of all keys from one sequence. A new
  * claim whose token is not above the floor therefore proves that the sequence has gone back.
  */
 export class TokenFloor {
@@ -26,9 +26,14 @@ export class TokenFloor {
     this.#warn = warn;
   }
 
-  /** Records a grant. */
+  /** Records a grant, or another position that the sequence has reached. */
   observe(token: number): void {
     if (token > this.highest) this.highest = token;
+  }
+
+  /** Records the counters of some of `count` independent servers. Every majority has reached the recorded position. */
+  observeMajority(counters: readonly number[], count: number): void {
+    this.observe(counters.toSorted((a, b) => b - a)[Math.floor(count / 2)] ?? 0);
   }
 
   /** Returns the token with which a sequence that has gone back continues. The clock orders repeated losses. */

@@ -57,7 +57,8 @@ export async function openEtcd(settings: ExternalSettings): Promise<ExternalBack
   return {
     ...backend,
     servers: new Map([[connection.hosts.map(withoutCredentials).join(), backend]]),
-    inspect: () => inspectMembers(connection, settings),
+    inspect: () =>
+      Promise.all([inspectMembers(connection, settings), connection.call((client) => observeTokens(client, settings))]),
     close: () => connection.close(),
   };
 }
@@ -119,6 +120,7 @@ class EtcdTicket {
     // If the reply that created the key was lost, its revision was unknown, and the list may show later claims.
     if (last?.key.equals(key) !== true) return await this.acquire(client);
     if (predecessor === undefined) return await this.#grant(client, stored, succeeded);
+    this.#settings.tokens.observe(Number(header.revision) + decodeOffset('etcd', stored?.value));
     if (waits) return await this.#watch(client, predecessor.key, header.revision);
     await this.release(client);
     return WAITING;
@@ -241,6 +243,12 @@ async function describeHolder(client: Etcd3, settings: ExternalSettings, key: st
   const token = Number(first.create_revision) + offset;
   // etcd rounds the remaining time down to seconds.
   return { kind: 'holder', token, details, age: Date.now() - acquiredAt, remaining: (Number(TTL) + 1) * 1_000 };
+}
+
+/** Records the current revision, which the token of every later claim exceeds. */
+async function observeTokens(client: Etcd3, settings: ExternalSettings): Promise<void> {
+  const { header, kvs } = await client.kv.range({ key: offsetKeyOf(settings) }, callOptions(settings.requestTimeout));
+  settings.tokens.observe(Number(header.revision) + decodeOffset('etcd', kvs[0]?.value));
 }
 
 /** Warns if the addresses belong to several clusters. */

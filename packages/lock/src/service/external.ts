@@ -8,7 +8,10 @@ import { type Done, type LockBackend, type LockScheduler, lockError, type Ticket
 export interface ExternalBackend extends LockBackend {
   /** The entries of `status`, by address: each independent server, or one for a whole cluster. */
   readonly servers: ReadonlyMap<string, LockBackend>;
-  /** Warns about unsafe settings of the servers. It is called after the first answer, and may never settle. */
+  /**
+   * Warns about unsafe settings of the servers, and records the position of their tokens. It is called after the first
+   * answer, and may never settle.
+   */
   inspect(): Promise<unknown>;
   close(): Promise<void> | void;
 }

@@ -25,7 +25,7 @@ local function firstWaiter()
   end
 end`;
 
-/** ARGV: id, ttl, description, waits. Returns the token, or a negated delay after which to ask again. */
+/** ARGV: id, ttl, description, waits. Returns the token, or a delay after which to ask again and the counter. */
 export const ACQUIRE = `
 local id, ttl = ARGV[1], ARGV[2]
 if redis.call('EXISTS', KEYS[1], KEYS[2]) > 0 then ${READ_HOLDER} ${QUEUE}
@@ -42,7 +42,7 @@ if redis.call('EXISTS', KEYS[1], KEYS[2]) > 0 then ${READ_HOLDER} ${QUEUE}
       end
     end
     if holder then remaining = redis.call('PTTL', KEYS[1]) end
-    return -1 - math.max(remaining, 0)
+    return { 1 + math.max(remaining, 0), redis.call('GET', KEYS[4]) or 0 }
   end
   redis.call('LPOP', KEYS[2])
   redis.call('HDEL', KEYS[3], id)

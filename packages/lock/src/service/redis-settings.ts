@@ -3,19 +3,27 @@
 import { once } from 'node:events';
 import type { Redis } from 'ioredis';
 import { isPermanent } from '../index.ts';
+import type { ExternalSettings } from './external.ts';
 import { isCluster } from './redis-clients.ts';
 import type { RedisConnection } from './redis-connection.ts';
 
-/** Warns about each unsafe setting of each server. */
+/** Warns about each unsafe setting of each server, and records the position of the token counters. */
 export async function inspectRedis(
   connections: readonly RedisConnection[],
-  warn: (message: string) => void,
+  { tokens, warn }: ExternalSettings,
 ): Promise<void> {
   const namesByRunId = new Map<string, string>();
+  const counters: number[] = [];
   const inspect = async (connection: RedisConnection): Promise<void> => {
     const { name } = connection;
     try {
-      const settings = await readSettings(await primaryOf(connection));
+      const primary = await primaryOf(connection);
+      const [counter, settings] = await Promise.all([
+        connection.client.get(`${connection.prefix}token`).catch(() => null),
+        readSettings(primary),
+      ]);
+      counters.push(Number(counter) || 0);
+      tokens.observeMajority(counters, connections.length);
       for (const problem of problemsOf(settings)) warn(`Redis at ${name} ${problem}`);
       const runId = settings.get('run_id') ?? name;
       const twin = namesByRunId.get(runId);

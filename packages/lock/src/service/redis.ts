@@ -36,7 +36,7 @@ export async function openRedis(settings: ExternalSettings, isCluster: boolean):
       ? serverBackend((servers[0] as RedisServer).standAlone(), tokens)
       : quorumBackend({ servers, scheduler, serverTimeout, tokens })),
     servers: new Map(servers.map((server, index) => [names[index] as string, serverBackend(server)])),
-    inspect: () => inspectRedis(connections, settings.warn),
+    inspect: () => inspectRedis(connections, settings),
     close() {
       for (const connection of connections) connection.close();
     },
@@ -90,7 +90,7 @@ class RedisServer implements LockServer {
         connection.onAnswer();
         const result = resultOf(command, value);
         const isCapped = this.#mustPoll && result.kind === 'busy' && result.retryAfter > POLL_MILLISECONDS;
-        done(isCapped ? { kind: 'busy', retryAfter: POLL_MILLISECONDS } : result);
+        done(isCapped ? { ...result, retryAfter: POLL_MILLISECONDS } : result);
       },
       (error: Error) => done({ kind: 'failed', error: connection.onFailure(error) }),
     );
@@ -128,7 +128,8 @@ function resultOf(command: LockCommand, reply: unknown): LockResult {
   if (number === 0) return { kind: 'absent' };
   switch (command.kind) {
     case 'acquire':
-      return number > 0 ? { kind: 'granted', token: number, ttl: command.ttl } : { kind: 'busy', retryAfter: -number };
+      if (Array.isArray(reply)) return { kind: 'busy', retryAfter: Number(reply[0]), issued: Number(reply[1]) || 0 };
+      return { kind: 'granted', token: number, ttl: command.ttl };
     case 'renew':
       return { kind: 'granted', token: command.token, ttl: command.ttl };
     case 'release':

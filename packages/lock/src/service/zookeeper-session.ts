@@ -91,6 +91,11 @@ export class Session {
     return this.#client.getSessionTimeout();
   }
 
+  /** The id of the last transaction that a server has reported. */
+  get lastTransaction(): number {
+    return Number(this.#client.connectionManager.zxid.readBigInt64BE());
+  }
+
   /** Makes a call. Resolves with null if the node, or its parent, does not exist. */
   call<T>(send: (client: ZooKeeperClient, callback: Callback<T>) => void): Promise<T | null> {
     return new Promise((resolve, reject) => {

@@ -72,7 +72,11 @@ export function openZooKeeper(settings: ExternalSettings): ExternalBackend {
     async inspect() {
       await session.mustHaveRoot();
       // ZooKeeper accepts any password, and reports a wrong one only as a missing permission.
-      await listQueue(session, settings.prefix);
+      const [, offset] = await Promise.all([
+        listQueue(session, settings.prefix),
+        readNode(session, offsetPathOf(settings)),
+      ]);
+      settings.tokens.observe(session.lastTransaction + decodeOffset('ZooKeeper', offset?.[0]));
       if (leaseOf(session) >= Math.floor(settings.ttl)) return;
       settings.warn(
         `The ZooKeeper session timeout is ${session.timeout} ms, so a lease lasts ${leaseOf(session)} ms instead of the TTL of ${settings.ttl} ms. Raise the server's maxSessionTimeout, or lower the TTL.`,
@@ -115,6 +119,8 @@ class ZooKeeperTicket implements AsyncTicket {
     // The offset is read after the queue, so it is at least that of the previous holder.
     const [queue, offset] = await Promise.all([listQueue(session, this.#parent), readNode(session, this.#offsetPath)]);
     const index = queue.indexOf(node);
+    this.#offset = decodeOffset('ZooKeeper', offset?.[0]);
+    if (index > 0) this.#settings.tokens.observe(session.lastTransaction + this.#offset);
     if (index > 0 && !this.#claim.waits) {
       await this.release();
       return { kind: 'busy', retryAfter: 0 };
@@ -123,7 +129,6 @@ class ZooKeeperTicket implements AsyncTicket {
       const predecessor = await readNode(session, `${this.#parent}/${queue[index - 1]}`, this.#wake);
       return { kind: 'busy', retryAfter: predecessor === null ? 0 : Number.POSITIVE_INFINITY };
     }
-    this.#offset = decodeOffset('ZooKeeper', offset?.[0]);
     const result = index === 0 ? await this.renew() : ABSENT;
     if (result.kind !== 'granted') {
       // The node still exists if the server is behind.
@@ -172,7 +177,7 @@ class ZooKeeperTicket implements AsyncTicket {
   }
 
   get #offsetPath(): string {
-    return `${this.#settings.prefix}/${OFFSET_NAME}`;
+    return offsetPathOf(this.#settings);
   }
 
   /** Replaces the offset, unless another client has changed it, and asks again. */
@@ -237,6 +242,7 @@ class ZooKeeperTicket implements AsyncTicket {
 }
 
 const parentOf = ({ prefix }: ExternalSettings, key: string): string => `${prefix}/${escapeKey(key)}`;
+const offsetPathOf = ({ prefix }: ExternalSettings): string => `${prefix}/${OFFSET_NAME}`;
 const leaseOf = (session: Session): number => Math.floor(session.timeout * SESSION_SHARE);
 
 /** Returns the names of a lock's nodes, oldest first. */
