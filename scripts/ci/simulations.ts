@@ -31,7 +31,7 @@ const SEEDS: Readonly<Record<string, number>> = {
  * A seed of `stack` takes seconds and runs only one or two services. Its range takes about 30 seconds, has every
  * service, and includes seed 50, which is run twice to check determinism.
  */
-const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 29, stack: 43 };
+const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, stack: 43 };
 
 const PACKAGED_SEEDS_DEFAULT = 20;
 const EXAMPLE_SEEDS_DEFAULT = 200;
