@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { DEPLOYMENTS } from './application.ts';
 import { bugs } from './entity.bug.ts';
 import simulation from './entity.ts';
+import { JOURNAL_PROPERTIES, readJournals, useJournal } from './journals.ts';
 import { Run } from './run.ts';
 
 const SINGLE = 'one process with a directory';
@@ -14,9 +15,9 @@ const FOUND_AT: Readonly<Record<string, readonly [seed: number, deployment: stri
   'cluster-8': [2, SINGLE],
   'cluster-9': [7, SINGLE],
   'cluster-11': [0, SINGLE],
-  'entity-1': [16, SINGLE],
+  'entity-1': [0, SINGLE],
   'entity-2': [1, SINGLE],
-  'entity-3': [21, TWO_SYSTEMS],
+  'entity-3': [0, TWO_SYSTEMS],
   'entity-4': [1, SINGLE],
 };
 const SEEDS_MAX = 100;
@@ -28,6 +29,22 @@ function runIn(deployment: string, tested: typeof simulation, seed: number) {
   return runProcesses({ ...tested, observed }, new RandomChooser(seed));
 }
 
+/** A stale read is rare among faults and pauses, so this scenario has neither. */
+function busyJournals(tested: typeof simulation): typeof simulation {
+  const property = 'the history of every key is linearizable';
+  return {
+    ...tested,
+    faults: false,
+    finally: { [property]: JOURNAL_PROPERTIES[property] ?? (() => 'The property is missing.') },
+    async run(world) {
+      world.kill('c');
+      await Promise.all(['a', 'b'].map(world.whenUp));
+      for (let count = 0; count < 40; count++) await useJournal(world);
+      await readJournals(world);
+    },
+  };
+}
+
 describe('the entity simulation', { timeout: 120_000 }, () => {
   it.each([...new Set(DEPLOYMENTS)])('keeps every property in $name', async ({ name }) => {
     const { violation, reached } = await runIn(name, simulation, 1);
@@ -37,9 +54,10 @@ describe('the entity simulation', { timeout: 120_000 }, () => {
 
   it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
     const [first, deployment] = FOUND_AT[id] ?? [0, SINGLE];
+    const scenario = id === 'entity-3' ? busyJournals : (tested: typeof simulation) => tested;
     let seed = first;
-    while ((await runIn(deployment, inject(), seed)).violation?.kind !== 'finally')
+    while ((await runIn(deployment, scenario(inject()), seed)).violation?.kind !== 'finally')
       expect(++seed).toBeLessThan(first + SEEDS_MAX);
-    expect((await runIn(deployment, simulation, seed)).violation).toBeUndefined();
+    expect((await runIn(deployment, scenario(simulation), seed)).violation).toBeUndefined();
   });
 });
