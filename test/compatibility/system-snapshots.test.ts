@@ -22,7 +22,7 @@ import { Checkout, PaxosStore, PbftStore } from './fixtures/service-definitions.
 import { members } from './fixtures/services.ts';
 
 /** An actor's definition, or a protocol's with the actor inside. */
-type Exported = { name?: string; core?: Exported; interface?: { kinds: unknown } };
+type Exported = { name?: string; key?: string; interface?: { kinds: unknown } };
 
 const sample = unpackSample('0565a5db', 'system-snapshots');
 afterAll(() => sample[Symbol.dispose]());
@@ -42,7 +42,8 @@ describe('a system snapshot of release 0565a5db', () => {
       for (const { key, kinds } of definitions) {
         const [url = '', name] = key.split('#');
         const found = Object.values<Exported | undefined>(await import(url)).find((each) => each?.name === name);
-        expect((found?.core ?? found)?.interface?.kinds, key).toEqual(kinds);
+        const actor = [found, ...Object.values<Exported | undefined>(Object(found))].find((each) => each?.key === key);
+        expect(actor?.interface?.kinds, key).toEqual(kinds);
       }
     },
   );
