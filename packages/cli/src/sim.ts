@@ -27,7 +27,6 @@ import {
   failureText,
   inSandbox,
   inShell,
-  knownFailuresOf,
   loadAnySimulation,
   mustBeReplayable,
   progressText,
@@ -124,8 +123,6 @@ interface Arguments extends SimulationName {
 }
 
 async function runSeeds(parsed: Arguments): Promise<number> {
-  const known = knownFailuresOf(parsed.simulation).map(({ id, what }) => `  ${id}: ${what}\n`);
-  if (known.length > 0 && !parsed.json) process.stdout.write(`Known failures, which are skipped:\n${known.join('')}`);
   const begun = performance.now();
   const elapsed = (): number => (performance.now() - begun) / 1_000;
   /** The duration of the search. It excludes shrinking, which would distort the reported rate. */
@@ -244,7 +241,6 @@ async function list(json: boolean): Promise<number> {
 }
 
 function reportJson(parsed: Arguments, { name, tally, found, shrunk }: SimulateReport, seconds: number): object {
-  const knownFailures = knownFailuresOf(parsed.simulation);
   return {
     simulation: name,
     ...(parsed.bug === undefined ? {} : { bug: parsed.bug }),
@@ -255,7 +251,6 @@ function reportJson(parsed: Arguments, { name, tally, found, shrunk }: SimulateR
     seconds,
     coverage: { sometimes: tally.sometimes, faults: tally.faults, neverReached: neverReached(tally) },
     operationsPerSeed: operationsPerSeed(tally) ?? null,
-    ...(knownFailures.length === 0 ? {} : { knownFailures }),
     ...(found === undefined
       ? {}
       : {

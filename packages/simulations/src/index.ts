@@ -5,4 +5,3 @@ export { type AnySimulation, SIMULATION_NAMES } from './registry.ts';
 export type { SimulationName } from './runnable.ts';
 export { mustBeReplayable } from './schedule-check.ts';
 export * from './sim-text.ts';
-export { knownFailuresOf } from './stack/known-failures.ts';
