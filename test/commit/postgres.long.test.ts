@@ -72,6 +72,27 @@ describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { t
     expect(await valuesOf('SELECT n, name FROM counter, names')).toEqual([1, 'ann']);
   });
 
+  it('rejects statements that begin or end the transaction, but allows savepoints', async () => {
+    await using program = await startProgram(directory);
+    const run = (...database: string[]) => program.coordinator.run({ database });
+    for (const statement of ['begin', ' COMMIT', 'END;', 'ROLLBACK AND CHAIN'])
+      await expect(run(ADD, statement)).rejects.toThrow(/already runs in a transaction/);
+    await expect(run('SELECT 1; COMMIT')).rejects.toThrow(/may have committed/);
+    await run(ADD, 'SAVEPOINT s', ADD, 'ROLLBACK TO s', ADD, 'ROLLBACK WORK TO SAVEPOINT s');
+    expect(await valuesOf('SELECT n FROM counter')).toEqual([1]);
+  });
+
+  it('finishes a transaction that has changed its role', async () => {
+    await pool.query('CREATE ROLE tenant; CREATE ROLE shop LOGIN IN ROLE tenant; GRANT ALL ON counter TO tenant');
+    const user = process.env['PGUSER'];
+    vi.stubEnv('PGUSER', 'shop');
+    onTestFinished(() => void vi.stubEnv('PGUSER', user));
+    await using program = await startProgram(directory);
+    for (const statement of ['SET LOCAL ROLE tenant', 'SET ROLE tenant', 'SET LOCAL ROLE tenant'])
+      expect(await program.coordinator.run({ database: [statement, ADD] })).toMatchObject({ pending: [] });
+    expect([await prepared(), await valuesOf('SELECT n FROM counter')]).toEqual([[], [3]]);
+  });
+
   it('finishes transactions while its pool is full of others that wait for their locks', async () => {
     await using program = await startProgram(directory);
     await Promise.all(Array.from({ length: 12 }, () => program.coordinator.run({ database: [ADD] })));

@@ -9,7 +9,7 @@
  */
 import { type Context, mustBeObject, optionInvalid } from '@troupe/actors';
 import { clientHost } from '@troupe/service-kit';
-import type { Pool, PoolClient } from 'pg';
+import type { Pool, PoolClient, QueryResult } from 'pg';
 import { commitError } from './errors.ts';
 import type { ParticipantHooks, TransactionContext } from './hook-runner.ts';
 
@@ -40,11 +40,15 @@ interface Pools {
 /** These connections stay open, so that a server that has reached `max_connections` can still finish transactions. */
 const FINISHING = { max: 2, idleTimeoutMillis: 0, connectionTimeoutMillis: 10_000, query_timeout: 10_000 };
 const UNDEFINED_OBJECT = '42704';
+const IN_FAILED_TRANSACTION = '25P02';
 const LOCK_KEY = 'hashtextextended($1, 0)';
 const END_SESSION = `SELECT pg_terminate_backend(pid) FROM pg_locks
   WHERE locktype = 'advisory' AND objsubid = 1 AND granted AND pid IS NOT NULL
     AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
     AND (classid::bigint << 32 | objid::bigint) = ${LOCK_KEY}`;
+/** The statements that begin or end a transaction. A rollback to a savepoint does neither. */
+const TRANSACTION_CONTROL =
+  /^\s*(?:BEGIN|START|COMMIT|END|ABORT|PREPARE\s+TRANSACTION|ROLLBACK(?!\s+(?:\w+\s+)?TO\b))\b/i;
 const END_SESSION_TRIES = 20;
 const END_SESSION_PAUSE_MILLISECONDS = 25;
 
@@ -138,23 +142,53 @@ async function prepareWith(
     if (client === undefined) throw signal.reason ?? new Error('The transaction has ended.');
     return await client.query(text, values);
   };
-  const ended = (): Promise<never> => Promise.reject(new Error('Await all statements before prepare returns.'));
+  const guardedQuery = async (text: string, values?: unknown[]) => {
+    if (!isWorking) throw new Error('Await all statements before prepare returns.');
+    mustNotControlTransaction(text);
+    return await query(text, values);
+  };
   signal.addEventListener('abort', close);
   try {
     signal.throwIfAborted();
-    await query(`BEGIN; SELECT pg_advisory_xact_lock(${LOCK_KEY.replace('$1', quoted(name))})`);
-    const vote = await work({ query: (text, values) => (isWorking ? query(text, values) : ended()) });
+    const lock = `pg_advisory_xact_lock(${LOCK_KEY.replace('$1', quoted(name))})`;
+    const begun = await query(`BEGIN; SELECT current_setting('role') AS role, ${lock}`);
+    const vote = await work({ query: guardedQuery });
     isWorking = false;
+    if (vote !== false) await restoreRole(query, (begun as unknown as QueryResult[])[1]?.rows[0].role);
     const { command } = await query(vote === false ? 'ROLLBACK' : `PREPARE TRANSACTION ${quoted(name)}`);
     release(false);
-    // PostgreSQL reports no error if it rolls back instead.
+    // PostgreSQL reports no error if there is no transaction to prepare.
     if (vote !== false && command !== 'PREPARE')
-      throw new Error('PostgreSQL rolled back, because a statement had failed or had ended the transaction');
+      throw new Error(
+        'A statement has ended the PostgreSQL transaction, and may have committed it. Remove that statement',
+      );
     return vote !== false;
   } finally {
     isWorking = false;
     signal.removeEventListener('abort', close);
     close();
+  }
+}
+
+/** Query builders send these statements by themselves. A COMMIT would take effect even if the transaction aborts. */
+function mustNotControlTransaction(statement: string | { readonly text?: string }): void {
+  const keyword = TRANSACTION_CONTROL.exec(typeof statement === 'string' ? statement : (statement.text ?? ''))?.[0];
+  if (keyword === undefined) return;
+  throw new Error(`Cannot run ${keyword.trim()}: prepare already runs in a transaction. Use a savepoint instead`);
+}
+
+/**
+ * Undoes a `SET ROLE`, because only the role that prepares a transaction may finish it. Deferred triggers run first,
+ * so that they still have the role that the user chose.
+ */
+async function restoreRole(query: PostgresClient['query'], role: string): Promise<void> {
+  try {
+    const { rows } = await query("SELECT current_setting('role') AS role");
+    if (rows[0].role !== role)
+      await query(`SET CONSTRAINTS ALL IMMEDIATE; SELECT set_config('role', ${quoted(role)}, false)`);
+  } catch (error) {
+    if ((error as { code?: unknown } | undefined)?.code !== IN_FAILED_TRANSACTION) throw error;
+    throw new Error('PostgreSQL rolled back, because a statement had failed');
   }
 }
 
