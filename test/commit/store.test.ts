@@ -54,6 +54,26 @@ describe('a transactional store', () => {
     expect(await store.get('b')).toBeUndefined();
   });
 
+  it('gives up a function that does not finish, which can then no longer write', async () => {
+    await using system = await createSystem(quiet);
+    await using store = await transactions.start(system, inline);
+    const controller = new AbortController();
+    const given: transactions.Transaction[] = [];
+    const hang = (tx: transactions.Transaction): Promise<never> => {
+      given.push(tx);
+      tx.put('a', 1);
+      return new Promise(() => {});
+    };
+    const cancelled = store.transaction(hang, { signal: controller.signal });
+    controller.abort();
+    const code = 'TROUPE_COMMIT_ABORTED';
+    await expect(cancelled).rejects.toMatchObject({ code, kind: 'cancelled' });
+    await expect(store.transaction(hang, { timeout: 1 })).rejects.toMatchObject({ code, kind: 'timeout' });
+    expect(given).toHaveLength(2);
+    for (const tx of given) expect(() => tx.put('a', 2)).toThrow(/has ended/);
+    expect(await store.get('a', patiently)).toBeUndefined();
+  });
+
   it('serves actors, and rejects bad keys, values and late calls', async () => {
     await using system = await createSystem(quiet);
     await using store = await transactions.start(system, inline);

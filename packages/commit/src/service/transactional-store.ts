@@ -8,6 +8,7 @@ import {
   type Lifetime,
   type RequestOptions,
   TIMEOUT_DEFAULT,
+  withinLimits,
 } from '@troupe/service-kit';
 import { KEY_VALUE_DEFAULTS, plainCopy } from '@troupe/state-machine';
 import {
@@ -45,6 +46,8 @@ export interface StoreStatus extends RaftStatus {
 const VOTE_TICKS = ticks(2_000);
 /** A commit that begins just before the timeout still gets this long, so that it rarely ends with an unknown outcome. */
 const COMMIT_MILLISECONDS_MIN = 250;
+/** The function gets this much more than the timeout, so that a read which times out reports its own cause. */
+const WORK_GRACE_MILLISECONDS = 250;
 const BACKOFF_MILLISECONDS_MAX = 256;
 /** Well below the size limit of a Raft command, although a character may take three bytes. */
 const PART_BYTES_MAX = 1 << 21;
@@ -59,7 +62,7 @@ export class TransactionalStore extends CoordinatorClient<StoreStatus> {
   readonly #names: readonly NodeId[];
   readonly #isLegacy: boolean;
 
-  /** @internal With `isLegacy`, an aborted signal rejects with its own reason, and nothing interrupts a commit. */
+  /** @internal With `isLegacy`, an aborted signal rejects with its own reason, and nothing interrupts the function or a commit. */
   constructor(lifetime: Lifetime, log: Log, groups: ReadonlyMap<NodeId, GroupHandle>, isLegacy: boolean) {
     const options = { timeout: CALL_MILLISECONDS };
     super(lifetime, log, (name, request) => (groups.get(name) as GroupHandle).propose(request, options));
@@ -177,13 +180,21 @@ export class TransactionalStore extends CoordinatorClient<StoreStatus> {
         buffer.write(key, undefined);
       },
     };
-    try {
-      return { result: await work(transaction) };
-    } catch (error) {
-      return { error };
-    } finally {
+    const run = async () => {
+      try {
+        return { result: await work(transaction) };
+      } catch (error) {
+        return { error };
+      } finally {
+        isOver = true;
+      }
+    };
+    if (this.#isLegacy) return await run();
+    const { timeout = TIMEOUT_DEFAULT, signal } = options;
+    return await withinLimits(this.#host, timeout + WORK_GRACE_MILLISECONDS, signal, run, (reason) => {
       isOver = true;
-    }
+      return reason === 'timeout' ? timedOut(null, timeout) : (failureOf(CANCELLED) as Error);
+    });
   }
 
   async #validate(buffer: TransactionBuffer, options: RequestOptions): Promise<boolean> {
