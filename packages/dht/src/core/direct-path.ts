@@ -90,10 +90,18 @@ export class DirectPath {
   take(calls: readonly Call[]): Call[] {
     const hasSiblings = this.#session.view().ring.layout.conflicts === 'siblings';
     const others: Call[] = [];
+    const writes: Call[] = [];
     for (const call of calls) {
       const isRead = call.operation.kind === 'get';
-      if (call.isNew && (isRead || !hasSiblings)) enqueue(isRead ? this.#reads : this.#writes, call);
-      else others.push(call);
+      if (!call.isNew || (!isRead && hasSiblings)) others.push(call);
+      else if (isRead) enqueue(this.#reads, call);
+      else writes.push(call);
+    }
+    // Rounds are stamped independently. Only a coordinator keeps the order of a key's writes across several batches.
+    const repeated = fitInOneBatch(this.#writes, writes) ? undefined : repeatedKeys(writes);
+    for (const call of writes) {
+      if (repeated?.has(call.operation.key)) others.push(call);
+      else enqueue(this.#writes, call);
     }
     this.#advance(this.#reads);
     this.#advance(this.#writes);
@@ -180,4 +188,17 @@ function enqueue({ waiting }: Lane, call: Call): void {
   }
   batch.calls.push(call);
   batch.bytes += bytesOf(call);
+}
+
+function fitInOneBatch({ waiting }: Lane, calls: readonly Call[]): boolean {
+  if (calls.length <= 1) return true;
+  const batch = waiting.at(-1);
+  if ((batch?.calls.length ?? 0) + calls.length > BATCH_LENGTH_MAX) return false;
+  return calls.reduce((bytes, call) => bytes + bytesOf(call), batch?.bytes ?? 0) < BATCH_BYTES_MAX;
+}
+
+function repeatedKeys(calls: readonly Call[]): Set<string> {
+  const [seen, repeated] = [new Set<string>(), new Set<string>()];
+  for (const { operation } of calls) (seen.has(operation.key) ? repeated : seen).add(operation.key);
+  return repeated;
 }
