@@ -73,7 +73,7 @@ export class Coordinator implements Coordinating, KernelListener {
     this.store = store;
     this.settings = settings;
     this.peers = peers;
-    this.local = new LocalShards(kernel, settings);
+    this.local = new LocalShards(kernel, settings, () => this.queueRound());
     this.reminders = new ReminderClock(kernel, store, () => [...this.local.owned.keys()]);
   }
 

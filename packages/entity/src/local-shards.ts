@@ -3,6 +3,7 @@
 import type { Context, Ref } from '@troupe/actors';
 import type { BareKernel, Channel } from '@troupe/actors/host';
 import { EntityHost, type HostProtocol } from './actors.ts';
+import { CrashPauses } from './crash-pauses.ts';
 import { ALL_SHARDS, winnerOf } from './placement.ts';
 import type { HostMessage, HostRef, HostSettings, HostShards, Lease, NodeLoad, StuckHandler } from './protocol.ts';
 
@@ -18,13 +19,19 @@ export class LocalShards {
   private readonly draining = new Set<number>();
   /** The nodes that have exited, and have no host again yet. */
   private readonly restarting = new Set<number>();
+  private readonly pauses: CrashPauses;
   /** Caches `nodeOf` by shard, until the nodes change. */
   private placement: number[] = [];
 
-  constructor(kernel: BareKernel, settings: HostSettings) {
+  /** @param onResumed Called when a node that kept crashing can have shards again. */
+  constructor(kernel: BareKernel, settings: HostSettings, onResumed: () => void) {
     this.kernel = kernel;
     this.settings = settings;
     this.channel = kernel.control.channel();
+    this.pauses = new CrashPauses(kernel, () => {
+      this.placement = [];
+      onResumed();
+    });
   }
 
   /** Spawns a node's host as a child of `parent`. @throws (rejects) if the node cannot load the definitions */
@@ -48,6 +55,7 @@ export class LocalShards {
 
   /** Forgets a node that is down, and its shards. @returns whether the placement has changed */
   removeHost(node: number, isFinal: boolean): boolean {
+    if (!this.kernel.nodes.isRemote(node)) this.pauses.onExit(node, isFinal);
     const wasRestarting = isFinal && this.restarting.delete(node);
     if (isFinal) this.draining.delete(node);
     else if (this.hosts.has(node)) this.restarting.add(node);
@@ -58,7 +66,9 @@ export class LocalShards {
 
   /** Whether shards must wait for a worker. On the main node, the handler that ended that worker would end the process. */
   get awaitsWorker(): boolean {
-    return this.nodeOf(0) === 0 && this.restarting.values().some((node) => !this.draining.has(node));
+    return (
+      this.nodeOf(0) === 0 && [...this.restarting, ...this.pauses.nodes()].some((node) => !this.draining.has(node))
+    );
   }
 
   /** Stops placing shards on a node. */
@@ -156,7 +166,9 @@ export class LocalShards {
   private nodeOf(shard: number): number {
     if (this.placement.length === 0) {
       const { nodes } = this.kernel;
-      const workers = [...this.hosts.keys()].filter((node) => node !== 0 && !this.draining.has(node));
+      const workers = [...this.hosts.keys()].filter(
+        (node) => node !== 0 && !this.draining.has(node) && !this.pauses.has(node),
+      );
       const names = workers.map((node) => nodes.nameOf(node));
       this.placement = ALL_SHARDS.map((each) => workers[names.indexOf(winnerOf(each, names) as string)] ?? 0);
     }
