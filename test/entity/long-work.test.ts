@@ -49,6 +49,14 @@ const Agent = defineEntity(import.meta, 'Agent', {
     answers: (state) => state.answers,
     tamper: (state) => void state.answers.push('tampered'),
     leave: (state, _none: undefined, ctx) => void ctx.sleep(10).then(() => state.answers.push('left')),
+    async restart(state, what: 'nothing' | 'state' | 'reminder' | 'item', ctx) {
+      state.answers.push('before');
+      ctx.background('turn', () => seen.push('started'));
+      ctx.erase();
+      if (what === 'state') state.answers.push('after');
+      if (what === 'reminder') ctx.remind('finish', 10);
+      if (what === 'item') ctx.items.put('a', 1);
+    },
     flood(_state, count: number, ctx) {
       for (let event = 0; event < count; event++) ctx.emit(event);
     },
@@ -70,6 +78,7 @@ const Peer = defineEntity(import.meta, 'Peer', {
       await ctx.sleep(next === undefined ? 500 : 10);
       return next && (await ctx.entity(Peer, next).ask.call(rest));
     },
+    child: (_state, key: string, ctx): Promise<string> => ctx.entity(Child, key).ask.ping(),
     hang: () => new Promise(() => {}),
   },
 });
@@ -99,8 +108,15 @@ const Hooked = defineEntity(import.meta, 'Hooked', {
   on: { count: (state) => state.activations },
 });
 
+/** Its key names the peer that its hook asks. */
+const Child = defineEntity(import.meta, 'Child', {
+  init: () => ({}),
+  hooks: { activated: (_state, ctx): Promise<unknown> => ctx.entity(Peer, ctx.key).ask.call([]) },
+  on: { ping: () => 'pong' },
+});
+
 async function setUp() {
-  const kit = await start([Agent, Counter, Peer, Hooked]);
+  const kit = await start([Agent, Counter, Peer, Hooked, Child]);
   return { ...kit, agent: kit.system.entity(Agent, 'a'), logged: () => kit.system.logs.map(({ text }) => text) };
 }
 
@@ -214,7 +230,25 @@ it('reports every change to the state that is not saved', async () => {
   expect(await agent.ask.answers()).toEqual(['a']);
 });
 
+it('reports the changes that follow an erase, and starts no work that precedes it', async () => {
+  const { system, agent, logged } = await setUp();
+  for (const what of ['nothing', 'state', 'reminder'] as const) await agent.ask.restart(what);
+  await expect(agent.ask.restart('item')).rejects.toMatchObject({ code: 'TROUPE_ENTITY_READ_ONLY' });
+  await system.advance(100);
+  expect(logged()).toEqual([expect.stringContaining('state after'), expect.stringContaining('reminder after')]);
+  expect([await agent.ask.answers(), seen]).toEqual([[], []]);
+});
+
 describe('hooks', () => {
+  it('are part of a cycle of asks, and may be slow without one', async () => {
+    const { system, after } = await setUp();
+    const call = (key: string, child: string) => system.entity(Peer, key).ask.child(child).catch(codeOf);
+    expect(await after(1_000, Promise.all([...'abcd'].map((key) => call(key, key))))).toEqual(
+      Array(4).fill('TROUPE_ASK_DEADLOCK'),
+    );
+    expect(await after(1_000, call('e', 'f'))).toBe('pong');
+  });
+
   it('run around each activation, which waits for the resources of the previous one to close', async () => {
     const { system, after, stop } = await setUp();
     const hooked = system.entity(Hooked, 'a');

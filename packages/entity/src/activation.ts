@@ -94,6 +94,8 @@ export class Activation {
   private state: unknown = undefined;
   /** The work that waits for the running handler. */
   private queue: WorkQueue | undefined = undefined;
+  /** The number of calls in `arrived` that are known to wait for the `activated` hook. */
+  private blockedByHook = 0;
   private wakeUps: WakeUps | undefined = undefined;
   /** Set while a counted attempt is being saved or is running. `waiting` is the work that waits for the save. */
   private attempt: { readonly undo: () => void; waiting: Work | undefined } | undefined = undefined;
@@ -177,6 +179,7 @@ export class Activation {
     }
     const begin = (): void => {
       this.isStarted = true;
+      for (const work of this.arrived.slice(0, this.blockedByHook)) this.surroundings.deadlocks.unwatch(this, work);
       contents.outbox?.resend();
       contents.inbox?.schedule();
       // The store's index may have been postponed while the entity could not be activated.
@@ -200,7 +203,8 @@ export class Activation {
 
   /** Starts the calls that can run now. */
   run(): void {
-    if (!this.isStarted || this.isClosed) return;
+    if (this.isClosed) return;
+    if (!this.isStarted) return this.watchHook();
     this.drain();
     for (const work of this.arrived.splice(0)) {
       this.accept(work);
@@ -278,6 +282,15 @@ export class Activation {
     return true;
   }
 
+  /** Returns the encoding of the working state, or no bytes if it has none. */
+  encodeState(): Uint8Array {
+    try {
+      return encodeValue('state', this.state);
+    } catch {
+      return new Uint8Array(0);
+    }
+  }
+
   /** Reports a change that was made to the working state after its handler had finished. */
   checkState(): void {
     this.checksState = false;
@@ -340,6 +353,17 @@ export class Activation {
 
   private get canWrite(): boolean {
     return this.writer === undefined && this.attempt?.waiting === undefined && !this.contents.isCongested;
+  }
+
+  /** Lets the deadlock detection see the asks that wait for the `activated` hook, and answers its probes. */
+  private watchHook(): void {
+    if (this.writer === undefined) return;
+    for (const work of this.arrived.splice(this.blockedByHook)) {
+      const command = work.kind === null ? (work.payload as Command | undefined) : undefined;
+      if (command?.op === 'probe') this.command(work, command);
+      else this.blockedByHook = this.arrived.push(work);
+      if (work.origin?.chain !== undefined) this.surroundings.deadlocks.watch(this, work);
+    }
   }
 
   private accept(work: Work): void {

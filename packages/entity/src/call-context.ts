@@ -41,6 +41,8 @@ export class CallContext implements EntityContext {
   readonly #fired: Reminder | undefined;
   #mode: Mode;
   #reminders: readonly Reminder[] | undefined;
+  /** The encoded state when `erase` was last called. */
+  #erasedState: Uint8Array | undefined = undefined;
   #items: ItemsView | undefined = undefined;
   /** The background work to start, or to cancel if it is undefined. */
   #tasks: Map<string, Task | undefined> | undefined = undefined;
@@ -65,6 +67,8 @@ export class CallContext implements EntityContext {
   /** Applies the changes to items and background work. It cannot fail. */
   commit(): void {
     const activation = this.#activation;
+    if (this.#erasedState !== undefined && Buffer.compare(this.#erasedState, activation.encodeState()) !== 0)
+      this.log.warn({}, 'a handler changed the state after ctx.erase(); the change is erased too');
     if (this.#items !== undefined && !this.isErased && this.#items.changes.size > 0) {
       for (const [key, value] of this.#items.changes) activation.collection().write(key, value);
       activation.contents.onChanged();
@@ -98,7 +102,14 @@ export class CallContext implements EntityContext {
   get items(): ItemsView {
     const activation = this.#activation;
     const isSavedOnly = this.#mode === 'stream' || this.#mode === 'background';
-    const check = (action: string): void => this.#mustBeWritable(action);
+    const check = (action: 'put' | 'delete'): void => {
+      this.#mustBeWritable(`${action} an item`);
+      if (action === 'put' && this.isErased)
+        throw entityError(
+          'TROUPE_ENTITY_READ_ONLY',
+          `Cannot put an item of ${nameOf(activation.type.name, activation.key)} after ctx.erase(), which would delete it. Tell the entity to put it in a later handler.`,
+        );
+    };
     return (this.#items ??= new ItemsView(activation.collection(), activation.surroundings.refs, isSavedOnly, check));
   }
 
@@ -157,6 +168,8 @@ export class CallContext implements EntityContext {
     if (type.handlers.get(kind)?.mode !== 'write')
       throw optionInvalid('the kind of a reminder', 'a handler that is not read-only', kind);
     this.#reminders = withReminder(this.pendingReminders, kind, when, options, this.now());
+    if (this.isErased)
+      this.log.warn({ kind }, 'a handler set a reminder after ctx.erase(); the reminder is erased too');
   }
 
   cancelReminder(name: string): boolean {
@@ -197,7 +210,9 @@ export class CallContext implements EntityContext {
   erase(): void {
     this.#mustBeWritable('erase the state');
     this.isErased = true;
-    for (const name of this.#activation.live?.tasks.keys() ?? []) this.cancelBackground(name);
+    this.#erasedState = this.#activation.encodeState();
+    for (const name of [...(this.#activation.live?.tasks.keys() ?? []), ...(this.#tasks?.keys() ?? [])])
+      this.cancelBackground(name);
   }
 
   changes(): AsyncIterable<unknown> {

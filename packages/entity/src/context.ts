@@ -108,6 +108,7 @@ export interface EntityContext<S = unknown> extends BackgroundContext {
   /**
    * Deletes the entity's state, items, reminders and set-aside messages when the handler returns, and cancels its background
    * work. Its next message starts from `init`. Its tells are still delivered, and repeated calls are still recognized.
+   * The rest of the handler cannot store anything: `items.put` throws, and other changes are discarded with a warning.
    *
    * @throws TROUPE_ENTITY_READ_ONLY
    */

@@ -23,7 +23,7 @@ export const ENTITY_ERRORS = {
   TROUPE_ENTITY_UNREADABLE:
     'The stored record is from a newer version, is malformed, or its `migrate` threw. It was not changed. Deploy the newer version, or fix `migrate`.',
   TROUPE_ENTITY_READ_ONLY:
-    'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity. Do that in an ordinary handler, before it returns.',
+    'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity, or a handler put an item after `ctx.erase()`. Make the change in an ordinary handler, before it returns, and not in one that erases.',
   TROUPE_ENTITY_MOVED:
     'A stream, a handler or background work was aborted because its entity moved to another node, or its node stopped. Open the stream again, or repeat the call.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;

@@ -58,14 +58,14 @@ export class ItemsView implements EntityItems {
   readonly #collection: Collection;
   readonly #refs: RefResolver;
   readonly #isSavedOnly: boolean;
-  readonly #mustBeWritable: (action: string) => void;
+  readonly #mustBeWritable: (action: 'put' | 'delete') => void;
   #bytes = 0;
 
   constructor(
     collection: Collection,
     refs: RefResolver,
     isSavedOnly: boolean,
-    mustBeWritable: (action: string) => void,
+    mustBeWritable: (action: 'put' | 'delete') => void,
   ) {
     this.#collection = collection;
     this.#refs = refs;
@@ -80,12 +80,12 @@ export class ItemsView implements EntityItems {
   }
 
   put(key: string, value: unknown): void {
-    this.#mustBeWritable('put an item');
+    this.#mustBeWritable('put');
     this.#write(key, encodeValue('item', value));
   }
 
   delete(key: string): void {
-    this.#mustBeWritable('delete an item');
+    this.#mustBeWritable('delete');
     this.#write(key, undefined);
   }
 
