@@ -75,6 +75,43 @@ describe('a cache', () => {
       expect(await readAll()).toEqual([undefined, undefined, 'new', undefined, 'old']);
     }));
 
+  it('clears the near caches when a crash loses the entries, so that a later delete is seen', () =>
+    simulate(2, async (system, world) => {
+      const cache = await start(system, { ...ONE, near: { ttl: Infinity } });
+      const client = await system.spawn(CacheClient, undefined, { node: 'n2' });
+      await cache.set('key', 'old');
+      await world.sleep(10);
+      expect(await client.ask.get('key')).toBe('old');
+      world.crash('n1');
+      await world.sleep(3_000);
+      await cache.delete('key');
+      await world.sleep(10);
+      expect(await client.ask.get('key')).toBeUndefined();
+    }));
+
+  it('counts a replica that is still receiving its copy toward w', () =>
+    simulate(3, async (system, world) => {
+      const cache = await start(system, { ...THREE, n: 2, w: 2, quorumTimeout: 100 });
+      await Promise.all(keysOf(60).map((key) => cache.set(key, 'x'.repeat(100_000))));
+      world.pause('n2', 10_000);
+      const count = async (key: string): Promise<void> => {
+        for (let sum = 1; sum <= 5; sum++) expect(await cache.increment(key)).toBe(sum);
+      };
+      await Promise.all(keysOf(20, 'count-').map(count));
+    }));
+
+  it('rejects a second start under the same name, also on other nodes', () =>
+    simulate(2, async (system) => {
+      const [first, second] = [start(system, ONE), start(system, { nodes: ['n2'] })];
+      expect(await codeOf(second)).toBe('TROUPE_NAME_TAKEN');
+      await using cache = await first;
+      await cache.set('key', 1);
+      expect(await codeOf(start(system, { nodes: ['n2'] }))).toBe('TROUPE_NAME_TAKEN');
+      expect(await cache.get('key')).toBe(1);
+      await cache.close();
+      expect(await (await start(system, { nodes: ['n2'] })).get('key')).toBeUndefined();
+    }));
+
   it('tests, reads many, sets if absent, increments and touches', () =>
     simulate(3, async (system, world) => {
       const cache = await start(system, THREE);

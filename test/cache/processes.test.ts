@@ -70,6 +70,22 @@ describe('a cache across processes', { timeout: 60_000 }, () => {
     });
   });
 
+  it('uses the new options when a process starts its member again', () =>
+    simulateCluster(
+      ['a'],
+      async (system) => system,
+      async (world) => {
+        await world.whenUp('a');
+        await world.call('a', async (system) => {
+          await (await start(system, { processes: ['a'] })).close();
+          const cache = await start(system, { processes: ['a'], ttl: 100 });
+          await cache.set('key', 1);
+          await world.sleep(200);
+          expect(await cache.get('key')).toBeUndefined();
+        });
+      },
+    ));
+
   it("leaves a cache on a process's own threads private", () =>
     simulateCluster(
       ['a', 'b'],

@@ -21,7 +21,8 @@ export interface CacheSettings {
 /** Returns how long a client repeats a request that fails. It covers the replacement of a member that hangs. */
 export const retryLimit = ({ quorumTimeout }: CacheSettings): number => Math.max(5_000, 5 * quorumTimeout);
 
-/** Carries the keys that have changed to every near cache of a process. */
-export const invalidationTopic = (cache: string): Topic<readonly string[]> => defineTopic(`troupe/cache/${cache}`);
+/** Carries the keys that have changed to every near cache of a process. `null` means all keys. */
+export const invalidationTopic = (cache: string): Topic<readonly string[] | null> =>
+  defineTopic(`troupe/cache/${cache}`);
 /** Reports that a cache on threads has stopped. */
 export const stopTopic = (cache: string): Topic<null> => defineTopic(`troupe/cache-stop/${cache}`);

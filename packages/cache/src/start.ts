@@ -6,7 +6,10 @@ import {
   attachService,
   type ClientHost,
   type ClientOwner,
+  cachedClient,
   clientHost,
+  createError,
+  type Lifetime,
   mustBeInMemory,
   mustBeInteger,
   type PlacementOptions,
@@ -14,7 +17,7 @@ import {
   serviceName,
   startService,
 } from '@troupe/service-kit';
-import { clientOf, welcomeFrom } from './client/client.ts';
+import { clientOf, clientOfStarted, welcomeFrom } from './client/client.ts';
 import { askWhenFree, type MemberRef, memberName, membersKey } from './directory.ts';
 import { CacheHandle, mustBeTtl } from './handle.ts';
 import { CacheMember } from './member/actor.ts';
@@ -97,7 +100,7 @@ const ENTRIES_MAX = 2 ** 24 - 1;
  * Starts a replicated in-memory cache with one member on each listed node, or this process's member of a cache across
  * processes. It does not wait for other processes to start.
  *
- * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER, TROUPE_GROUP_MISMATCH
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER, TROUPE_GROUP_MISMATCH, TROUPE_NAME_TAKEN
  * @example
  * await using cache = await start<string>(system, { nodes: ['n1', 'n2', 'n3'], ttl: 60_000 });
  * const page = await cache.getOrLoad('/about', render);
@@ -109,6 +112,7 @@ export async function start<V = unknown>(system: System, options: StartOptions):
   const settings = cacheSettings(name, voters, options);
   return await startService(system, { protocol: 'cache', group: name }, async (lifetime) => {
     const { host } = lifetime;
+    await claimName(lifetime);
     const others = settings.isClustered ? ((await host.find(membersKey(settings))) as readonly MemberRef[]) : [];
     await mustMatchOthers(host, settings, others);
     if (settings.isClustered) await host.allow(CacheMember);
@@ -120,7 +124,7 @@ export async function start<V = unknown>(system: System, options: StartOptions):
     if (!settings.isClustered) lifetime.defer(() => host.isEnded || system.publish(stopTopic(name), null));
     if (!settings.isClustered || others.length >= Math.floor(voters.length / 2))
       await whenServing(host, settings, refs[0] as MemberRef);
-    const client = await clientOf(host, name, refs);
+    const client = await clientOfStarted(host, settings, refs);
     lifetime.defer(() => lifetime.untilDone((done) => client.router.whenIdle(done)));
     return new CacheHandle<V>(lifetime, client);
   });
@@ -182,6 +186,16 @@ function membersOf(
     return { id, node, zone: listed.find((member) => member.id === id)?.zone ?? undefined };
   });
   return { voters, nodes };
+}
+
+/** Holds the name until the cache closes. The members' own names would not collide if the lists of nodes differ. */
+async function claimName(lifetime: Lifetime): Promise<void> {
+  const { host, name } = lifetime;
+  const holder = await cachedClient(host, `cache.start\0${name}`, async (forget) => {
+    lifetime.defer(forget);
+    return lifetime;
+  });
+  if (holder !== lifetime) throw createError('TROUPE_NAME_TAKEN', `The cache '${name}' is already running.`, { name });
 }
 
 /** Members that list other processes could form a majority of their own. They also ignore each other. */

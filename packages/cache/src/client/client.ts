@@ -38,6 +38,18 @@ export function clientOf(host: ClientHost, name: string, own?: readonly MemberRe
   });
 }
 
+/** Returns a client for members that the host has just started. It replaces an earlier client with other settings. */
+export async function clientOfStarted(
+  host: ClientHost,
+  settings: CacheSettings,
+  own: readonly MemberRef[],
+): Promise<CacheClient> {
+  const client = await clientOf(host, settings.name, own);
+  if (JSON.stringify(client.settings) === JSON.stringify(settings)) return client;
+  await client.lifetime.close();
+  return await clientOf(host, settings.name, own);
+}
+
 /** Returns the first answer of the members. */
 export async function welcomeFrom(
   host: ClientHost,
@@ -82,7 +94,10 @@ export class CacheClient {
     if (!isClustered) lifetime.onClose(host.subscribe(stopTopic(name), () => void lifetime.close()));
     if (near === undefined) return;
     lifetime.onClose(
-      host.subscribe(invalidationTopic(name), (keys) => keys.forEach((key) => void this.near?.invalidate(key))),
+      host.subscribe(invalidationTopic(name), (keys) => {
+        if (keys === null) this.near?.clear();
+        else for (const key of keys) this.near?.invalidate(key);
+      }),
     );
     if (isClustered) lifetime.onClose(keepRelay(host, name));
   }

@@ -30,6 +30,8 @@ export class Member {
   readonly unsettled = new Map<string, { readonly round: number; readonly names: Names }>();
   view: View | undefined;
   readonly #send: (keys: readonly string[]) => void;
+  /** Deleting a lost entry sends no invalidation, and on threads a copy may never expire. Each view therefore drops all copies. */
+  readonly #clearNearCaches: () => void;
   readonly #partitions = new Map<number, Partition>();
   readonly #uses = { count: 0 };
   /** The member accepts nothing from a view with a lower number. */
@@ -49,6 +51,7 @@ export class Member {
     // On threads, the first view waits for a client or a sweep, so that it has all members.
     this.directory = new Directory(host, settings, () => (isClustered || this.view) && this.#checkIfUnstable());
     this.#send = near && isClustered ? relaySender(host, name) : (keys) => ctx.publish(invalidationTopic(name), keys);
+    this.#clearNearCaches = near && !isClustered ? () => ctx.publish(invalidationTopic(name), null) : () => {};
   }
 
   /** The number of voters that must confirm a view. A thread that is down has certainly stopped, so it does not count. */
@@ -163,8 +166,9 @@ export class Member {
   /** Starts serving, after all members have installed the view. */
   activate(id: string): void {
     const view = this.#currentView(id);
-    if (view !== undefined)
-      this.#primary ??= new Primary(this, view, this.#ownPartitions(), this.#unsettledOf(this.id, 0));
+    if (view === undefined) return;
+    this.#primary ??= new Primary(this, view, this.#ownPartitions(), this.#unsettledOf(this.id, 0));
+    this.#clearNearCaches();
   }
 
   /** Returns this member's time, or undefined if it has left the view. */

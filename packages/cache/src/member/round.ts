@@ -12,7 +12,7 @@ import {
 } from '../messages.ts';
 import { matcherOf, type Pattern } from '../pattern.ts';
 import { type CacheSettings, retryLimit } from '../settings.ts';
-import { addName, type Names, type View } from '../view.ts';
+import { addName, type Names, type Placement, type View } from '../view.ts';
 import {
   entryName,
   isEntryName,
@@ -138,7 +138,8 @@ export class Round {
 
   #writeOnce(partition: Partition, write: Write): Answer {
     const { settings, view } = this.#share;
-    const copies = view.placements[partition.index]?.holders.length ?? 0;
+    const { holders, learners } = view.placements[partition.index] as Placement;
+    const copies = holders.length + learners.length;
     if (copies < settings.w)
       return unavailable(`Only ${copies} replicas of the key are running, and w is ${settings.w}. Retry later.`);
     if (!('requestId' in write) || write.requestId === undefined) return this.#write(partition, write);
