@@ -147,7 +147,7 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
    * It ends when its signal aborts or the loop exits. `timeout` limits how long the group may be unreachable.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID, or the protocol's `compacted` code if changes to the range have been
-   * dropped
+   * dropped, or if the store has returned to an earlier revision
    */
   async *watch(options: WatchOptions = {}): AsyncGenerator<KeyValueChange, void> {
     checkRequestOptions('KeyValueStore.watch', options, [...RANGE, 'after']);
@@ -178,6 +178,11 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
           { after: seen, oldest: answer.oldest },
         );
       if (answer.kind !== 'changes') throw this.rejected(answer);
+      if (answer.revision !== undefined) {
+        // A member that lags gives this answer too, so confirm it. `follow` reports a group that stays unreachable.
+        const latest = await this.query({ kind: 'get', key: '' }, 'entry', ending).catch(() => undefined);
+        if (latest !== undefined && latest.revision < seen) throw this.futureRevision(seen, latest.revision);
+      }
       seen = answer.after;
       for (const change of answer.changes) {
         if (signal?.aborted === true) return;

@@ -102,7 +102,13 @@ export type KeyValueAnswer =
       readonly revision: number;
     }
   /** The changes in order. Pass `after` in the next query. */
-  | { readonly kind: 'changes'; readonly changes: readonly KeyValueChange[]; readonly after: number }
+  | {
+      readonly kind: 'changes';
+      readonly changes: readonly KeyValueChange[];
+      readonly after: number;
+      /** The store's revision, only if it is below `after`. The member lags, or the store was replaced. */
+      readonly revision?: number;
+    }
   /** Changes that the query needs have been dropped. Read the range again, and continue from its revision. */
   | { readonly kind: 'compacted'; readonly oldest: number }
   | { readonly kind: 'lease'; readonly lease: KeyValueLease | null }

@@ -175,6 +175,7 @@ function changes(
 ): KeyValueAnswer {
   const isInRange = (key: string): boolean => key >= from && (to === undefined || key < to);
   if (state.changes.mayHaveDropped(after, isInRange)) return { kind: 'compacted', oldest: state.changes.forgotten };
+  if (after > state.revision) return { kind: 'changes', changes: [], after, revision: state.revision };
   const found: KeyValueChange[] = [];
   const most = Math.min(limit ?? answerMax, answerMax);
   for (const change of changesAfter(state, after)) {
@@ -183,7 +184,7 @@ function changes(
       return { kind: 'changes', changes: found, after: (found.at(-1) as KeyValueChange).revision };
     found.push(change);
   }
-  return { kind: 'changes', changes: found, after: Math.max(after, state.revision) };
+  return { kind: 'changes', changes: found, after: state.revision };
 }
 
 function isAsExpected(

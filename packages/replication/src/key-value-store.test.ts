@@ -1,0 +1,42 @@
+import { type KeyValueCommand, type KeyValueQuery, keyValue } from '@troupe/state-machine';
+import { expect, it } from 'vitest';
+import type { ClientErrors } from './client/client-errors.ts';
+import { type KeyValueReplicas, KeyValueStore } from './key-value-store.ts';
+
+const machine = keyValue();
+const errors = {
+  create: (kind: string, message: string) => new Error(`${kind}: ${message}`),
+} as unknown as ClientErrors;
+
+function answerAt(revision: number, query: KeyValueQuery) {
+  const state = machine.create();
+  for (let index = 1; index <= revision; index++) {
+    const command: KeyValueCommand = { kind: 'put', key: 'key', value: index };
+    machine.apply(state, command, { index, time: 0 } as never);
+  }
+  return machine.query(state, query);
+}
+
+/** Watches members that are at revisions 3, 1 and 4 in turn. A linearizable read finds `latest`, or fails. */
+async function watched(latest: number | 'unavailable'): Promise<number[]> {
+  const handle = {
+    scheduler: { after: () => () => {} },
+    propose() {},
+    read: async (query: KeyValueQuery) =>
+      latest === 'unavailable' ? Promise.reject(new Error(latest)) : answerAt(latest, query),
+    async *follow(query: () => KeyValueQuery) {
+      for (const revision of [3, 1, 4]) yield answerAt(revision, query());
+    },
+  } as unknown as KeyValueReplicas<object>;
+  const revisions: number[] = [];
+  for await (const { revision } of new KeyValueStore(handle, errors, {}).watch({ after: 0 })) revisions.push(revision);
+  return revisions;
+}
+
+it('ends a watch when the store returns to an earlier revision', async () => {
+  await expect(watched(1)).rejects.toThrow('compacted: Cannot watch from revision 3: the store is only at 1.');
+});
+
+it.each([3, 'unavailable'] as const)('continues a watch past a member that lags (latest: %s)', async (latest) => {
+  expect(await watched(latest)).toEqual([1, 2, 3, 4]);
+});
