@@ -4,7 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import * as paxos from 'troupe/paxos';
+import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
+import { RaftList1 } from '../replication/protocols.fixture.ts';
 import { until } from '../until.ts';
 import { Appender, List, Store } from './fixtures/machines.ts';
 
@@ -76,6 +78,28 @@ describe('a Paxos group', () => {
     await rm(join(folder.path, 'c'), { recursive: true });
     expect(await codeOf(paxos.start(system, options))).toBe('TROUPE_PAXOS_STORE_MISSING');
     expect(await system.whereis('List/a')).toBeUndefined();
+  });
+
+  it('starts without a store whose files were overwritten with zeros', async () => {
+    await using folder = await scratch();
+    await using system = await createSystem(quiet);
+    const options = { machine: List, nodes, storage: { directory: folder.path, create: true } };
+    {
+      await using handle = await paxos.start(system, options);
+      await handle.propose('kept', patiently);
+    }
+    await writeFile(join(folder.path, 'a', 'origin'), new Uint8Array(24));
+    await writeFile(join(folder.path, 'a', 'data.mdb'), new Uint8Array(1 << 16));
+    await using handle = await paxos.start(system, options);
+    expect([handle.nodes, await handle.read('all', patiently)]).toEqual([['b', 'c'], ['kept']]);
+  });
+
+  it('has stores that Raft rejects without advising their removal', async () => {
+    await using folder = await scratch();
+    await using system = await createSystem(quiet);
+    const options = { name: 'list', nodes, storage: { directory: folder.path, create: true } };
+    await (await paxos.start(system, { ...options, machine: List })).close();
+    await expect(raft.start(system, { ...options, machine: RaftList1 })).rejects.toThrow('other data (paxos). Keep it');
   });
 
   it('serves actors and a key-value API', async () => {

@@ -23,5 +23,7 @@ export async function writeOrigin(location: StoreLocation, origin: string, disk:
 
 /** Returns a store's origin, or undefined if it has none or cannot be read. The replica reports the latter when it starts. */
 export async function readOrigin(location: StoreLocation, disk: Disk): Promise<string | undefined> {
-  return (await readText(disk, fileOf(location)).catch(() => '')) || undefined;
+  const text = await readText(disk, fileOf(location)).catch(() => '');
+  // An origin is printable ASCII. Other bytes are damage, and do not identify another cluster.
+  return /^[ -~]+\n?$/.test(text ?? '') ? text : undefined;
 }

@@ -287,6 +287,12 @@ export class RaftStore {
 export function memberStore(volume: Volume): LogStore {
   const store = volume.stores().includes(STORE_NAME) ? volume.open(STORE_NAME) : undefined;
   if (store !== undefined && isIdentified(store)) return store;
+  if (store === undefined && volume.stores().length > 0)
+    throw raftError(
+      'TROUPE_RAFT_STORE_DAMAGED',
+      `The store of ${volume.owner} holds no Raft log, but other data (${volume.stores().join(', ')}). Keep it, and give the Raft cluster another directory.`,
+      { owner: volume.owner },
+    );
   throw raftError(
     'TROUPE_RAFT_STORE_DAMAGED',
     `The store of ${volume.owner} was never completely created. If the cluster has never run, remove its directory and bootstrap, restore or recover it again. Otherwise remove the member, clear its store's path, and join it again.`,
