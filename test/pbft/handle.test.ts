@@ -114,7 +114,12 @@ describe('a PBFT handle', () => {
     using store = new pbft.KeyValueStore(handle);
     const after = await store.put('a', 1);
     const watching = store.watch({ prefix: 'b', after });
-    await store.put('b', 2, { lease: await store.grantLease(200) });
+    // On a slow machine, the lease can end before the put.
+    for (let milliseconds = 200; ; milliseconds *= 2) {
+      const outcome = await store.put('b', 2, { lease: await store.grantLease(milliseconds) }).catch((error) => error);
+      if (!(outcome instanceof Error)) break;
+      expect(outcome).toMatchObject(code('TROUPE_PBFT_REFUSED'));
+    }
     expect((await watching.next()).value).toMatchObject({ kind: 'put', key: 'b', value: 2 });
     expect((await watching.next()).value).toMatchObject({ kind: 'delete', key: 'b' });
     await watching.return();
