@@ -13,15 +13,22 @@ interface ServerRecord {
 }
 
 type Server = Shape<{
-  State: { table: LockTable; written: number; unsynced: [RequestId | null, LockResult][] };
+  State: {
+    table: LockTable;
+    written: number;
+    /** The results that wait for a sync. The first `syncing` belong to the write in flight, and the rest to `batch`. */
+    unsynced: [RequestId | null, LockResult][];
+    syncing: number;
+    batch: ServerRecord[];
+  };
   Request: LockCommand;
   Reply: LockResult;
-  Record: ServerRecord;
+  Record: readonly ServerRecord[];
   Durable: LockTable;
   Token: number;
 }>;
 
-/** Models Redis with `appendfsync always`. */
+/** Models Redis with `appendfsync always`: commands that arrive during a sync share the next one. */
 export function server(table: Table): Core<Server> {
   const apply = (state: LockTable, { command, time }: ServerRecord): LockResult =>
     table.apply(state, command, { index: 1 as LogIndex, time });
@@ -31,19 +38,24 @@ export function server(table: Table): Core<Server> {
       table: table.restore(table.snapshot(durable ?? table.create())),
       written: 0,
       unsynced: [],
+      syncing: 0,
+      batch: [],
     }),
     step(state, event, out) {
       if (event.kind === 'request') {
         const record = { command: event.request, time: event.now };
         state.unsynced.push([event.id, apply(state.table, record)]);
-        out.persist(++state.written, record);
+        state.batch.push(record);
       } else if (event.kind === 'persisted') {
-        const synced = state.unsynced.length - (state.written - event.token);
-        for (const [id, result] of state.unsynced.splice(0, synced)) out.reply(id, result);
+        for (const [id, result] of state.unsynced.splice(0, state.syncing)) out.reply(id, result);
+        state.syncing = 0;
       }
+      if (state.syncing > 0 || state.batch.length === 0) return;
+      state.syncing = state.batch.length;
+      out.persist(++state.written, state.batch.splice(0));
     },
-    fold(durable = table.create(), record) {
-      apply(durable, record);
+    fold(durable = table.create(), batch) {
+      for (const record of batch) apply(durable, record);
       return durable;
     },
   };
