@@ -7,7 +7,7 @@ import simulation from './lock.ts';
 /** To find a new seed, run `troupe sim lock --bug ID --seeds 2000 --strategy random`. */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string]>> = {
   'lock-1': [1, PROPERTIES.fencing],
-  'lock-2': [11, PROPERTIES.exclusion],
+  'lock-2': [77, PROPERTIES.exclusion],
   'lock-3': [1, PROPERTIES.exclusion],
   'lock-4': [4, PROPERTIES.loss],
   'lock-5': [1, PROPERTIES.notification],
