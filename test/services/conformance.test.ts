@@ -1,5 +1,5 @@
 /** What every service promises in one process, on a real disk. */
-import { cpSync, globSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { cpSync, existsSync, globSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type CreateOptions, createSystem } from 'troupe';
@@ -223,9 +223,11 @@ describe('starting and stopping', () => {
     cpSync(directory, copy, { recursive: true });
     for (const path of volumes) rmSync(join(copy, path), { recursive: true });
     const starting = start(subject, system, { directory: copy, create: true });
-    if (subject.refills === true) {
+    if (subject.lostMember !== undefined) {
       expect(await subject.holds(await starting, receipt, system)).toBe(true);
-      expect(system.logs.filter(({ level }) => level === 'warn')).not.toEqual([]);
+      const isRefilled = subject.lostMember === 'refilled';
+      expect(system.logs.filter(({ level }) => level === (isRefilled ? 'warn' : 'error'))).not.toEqual([]);
+      if (!isRefilled) expect(volumes.filter((path) => existsSync(join(copy, path)))).toEqual([]);
     } else await expect(starting).rejects.toMatchObject(troupeError);
     await expectToReopen(subject, directory, receipt);
   });
