@@ -160,7 +160,7 @@ describe('in a cluster', () => {
       await world.whenUp('b').then(() => world.stop('b'));
       world.disk('b').wipe();
       await world.start('b');
-      if (subject.refills === true) expect(await holds(world, subject, receipt, 'b')).toBe(true);
+      if (subject.lostMember === 'refilled') expect(await holds(world, subject, receipt, 'b')).toBe(true);
       else expect(await startError(world, 'b')).toMatchObject({ code: expect.stringMatching(/MISSING|LOST|FOREIGN/) });
       expect(await holds(world, subject, receipt)).toBe(true);
     });
