@@ -134,6 +134,8 @@ class QuorumTicket implements Ticket {
   #id = '';
   #token = 0;
   #isReleased = false;
+  /** How often the claim has been put back on a server. */
+  #restores = 0;
 
   constructor(quorum: Quorum, claim: Claim) {
     this.#quorum = quorum;
@@ -182,9 +184,11 @@ class QuorumTicket implements Ticket {
     const quorum = this.#quorum;
     const { key, ttl } = this.#claim;
     const renewal: LockCommand = { kind: 'renew', key, id: this.#id, ttl, token: this.#token };
+    const restores = this.#restores;
     let isLost = false;
     const restore = (server: LockServer, result: LockResult | Failed): void => {
       if (result.kind !== 'absent' || isLost || this.#isReleased) return;
+      this.#restores++;
       server.execute({ ...this.#claim, kind: 'acquire', id: this.#id, waits: false }, ({ kind }) => {
         // The renewal replaces the server's own token with the claim's.
         if (kind === 'granted') server.execute(renewal, () => {});
@@ -193,8 +197,10 @@ class QuorumTicket implements Ticket {
     const finish = (round: Round): void => {
       const agreed = quorum.agreed(round) as Granted | Absent | undefined;
       isLost = agreed?.kind === 'absent';
+      // An overlapping round may have put the claim back on servers after they answered this one. Ask again.
+      const isStale = isLost && this.#restores > restores;
       for (const [server, answer] of round.answers) restore(server, answer);
-      done(agreed ?? quorum.failure(round));
+      done(agreed === undefined || isStale ? quorum.failure(round) : agreed);
     };
     quorum.round(quorum.options.servers, renewal, finish, restore);
   }

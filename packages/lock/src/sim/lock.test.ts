@@ -33,6 +33,10 @@ describe('the lock simulation', () => {
     expect([...reached].sort()).toEqual(SITUATIONS.toSorted());
   });
 
+  it('seed 4626: a slow renewal does not report the loss of a claim that another has restored', async () => {
+    expect((await coreRunnable(simulation).run(new RandomChooser(4_626))).violation).toBeUndefined();
+  });
+
   it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
     const [seed, property] = FOUND_AT[id] ?? [0, 'a recorded seed'];
     const { violation } = await coreRunnable(inject(simulation)).run(new RandomChooser(seed));
