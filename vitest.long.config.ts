@@ -17,6 +17,8 @@ const FULL_RUN_ONLY = [
   'packages/simulations/**',
   'packages/*/src/sim/**',
   'packages/broadcast/**',
+  'packages/cli/src/explore.long.test.ts',
+  'examples/*/simulation.long.test.ts',
   'packages/sim/src/{world,explore}/**',
   'test/cores/broadcast.long.test.ts',
   'test/snapshot/{outcomes,sim}.long.test.ts',
