@@ -6,7 +6,7 @@ import { keysOf } from '../dht/fixtures/simulate.ts';
 import type { Command } from './fixtures/member-process.ts';
 
 const keys = keysOf(100);
-const PATIENCE = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: 60_000 };
 
 async function startProcess(server: string, name: string) {
   const child = fork(new URL('./fixtures/member-process.ts', import.meta.url), [server, name]);
@@ -28,19 +28,19 @@ it.skipIf(!hasNatsServer() || process.env['TROUPE_LONG'] === 'short')(
     const start = (name: string) => startProcess(broker.urls[0] as string, name);
     const [a, b, c] = await Promise.all([start('a'), start('b'), start('c')]);
     await Promise.all([a, b, c].map(({ call }) => call('increment')));
-    await expect.poll(() => c.call('read'), PATIENCE).toEqual(keys.map(() => 3));
-    await expect.poll(() => c.call('leader'), PATIENCE).toBe('a');
+    await expect.poll(() => c.call('read'), POLL_OPTIONS).toEqual(keys.map(() => 3));
+    await expect.poll(() => c.call('leader'), POLL_OPTIONS).toBe('a');
 
     const d = await start('d');
-    await expect.poll(() => d.call('shares'), PATIENCE).toBe(4);
+    await expect.poll(() => d.call('shares'), POLL_OPTIONS).toBe(4);
     for (let round = 0; round < 10; round++) {
       const sums = b.call('increment');
       if (round === 5) a.kill();
       await sums;
     }
     for (const { call } of [c, d]) {
-      await expect.poll(() => call('read'), PATIENCE).toEqual(keys.map(() => 13));
-      await expect.poll(() => call('leader'), PATIENCE).toBe('b');
+      await expect.poll(() => call('read'), POLL_OPTIONS).toEqual(keys.map(() => 13));
+      await expect.poll(() => call('leader'), POLL_OPTIONS).toBe('b');
     }
   },
 );
