@@ -1,8 +1,14 @@
-export type { TimerOptions } from './actor-timers.ts';
 export type { Context } from './api/context.ts';
+export {
+  type ActorSpec,
+  defineActor,
+  type Handler,
+  type Hooks,
+  type ProtocolOf,
+  type Signals,
+} from './api/definition.ts';
 export type { EntitySource } from './api/entity-source.ts';
 export { type Host, Kernel, type KernelSetup } from './api/kernel.ts';
-export { asyncScope } from './async-scope.ts';
 export { Causality, type CausalitySetup } from './causal/causality.ts';
 export type { ClockKind, ClockOption } from './causal/clock-option.ts';
 export {
@@ -11,8 +17,9 @@ export {
   type TraceOptions,
 } from './causal/system-causality.ts';
 export type { SystemTrace, TracedActor, TracedLife, TracedMessage, TraceEvent } from './causal/system-trace.ts';
+export type { TimerOptions } from './cell/actor-timers.ts';
 // For hosts.
-export type { Cell } from './cell.ts';
+export type { Cell } from './cell/cell.ts';
 export type {
   Broker,
   BrokerConnection,
@@ -52,17 +59,13 @@ export { memberName } from './core/peer-table.ts';
 export { type GroupOptions, spawnGroup } from './core/spawn-group.ts';
 export type { DeadLetter, DeadLetterReason } from './dead-letters/dead-letter.ts';
 export type { DeadLetterView } from './dead-letters/dead-letter-view.ts';
-export {
-  type ActorSpec,
-  defineActor,
-  type Handler,
-  type Hooks,
-  type ProtocolOf,
-  type Signals,
-} from './definition.ts';
-export type { AnyDefinition, Definition, ProtocolFrom, RefOf } from './definition-type.ts';
+export type { AnyDefinition, Definition, ProtocolFrom, RefOf } from './definition/definition-type.ts';
+export { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from './diagnostics/option.ts';
+export { clause, plainError, readable } from './diagnostics/plain-error.ts';
 export type { Disk } from './disk/disk.ts';
+export type { Handling, InterceptedMessage, Interceptor } from './dispatch/interceptor.ts';
 export { ACTOR_ERRORS, type ActorErrorCode, actorError, Refusal } from './errors.ts';
+export { asyncScope } from './host/async-scope.ts';
 export type {
   Alarm,
   AsyncScope,
@@ -73,9 +76,20 @@ export type {
   Milliseconds,
   Transport,
   Turns,
-} from './host.ts';
-export type { Handling, InterceptedMessage, Interceptor } from './interceptor.ts';
-export { KERNEL_DEFAULTS, type KernelOptions, kernelOptions } from './kernel-options.ts';
+} from './host/host.ts';
+export { watchSegments } from './host/segments.ts';
+export { uniform } from './host/uniform.ts';
+export { KERNEL_DEFAULTS, type KernelOptions, kernelOptions } from './kernel/kernel-options.ts';
+export type { Counters } from './kernel/stats.ts';
+export {
+  addCounters,
+  messagesLost,
+  readCounters,
+  STAT_COUNT,
+  Stat,
+  type StatsBlock,
+  statsBlock,
+} from './kernel/stats.ts';
 export type { DrainReport } from './lifecycle/drain-report.ts';
 export type { Down, Exit, StopReason } from './lifecycle/reason.ts';
 export { defineResource, type Resource, type ResourceSpec } from './lifecycle/resource.ts';
@@ -112,13 +126,9 @@ export type { ActorLogger, LogFunction } from './observers/actor-logger.ts';
 export type { SystemEvent } from './observers/events.ts';
 export { loggerOf } from './observers/logger.ts';
 export type { Subscription, SubscriptionOptions } from './observers/subscription.ts';
-export { killNone, nowhere } from './one-node.ts';
-export { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from './option.ts';
-export { clause, plainError, readable } from './plain-error.ts';
-export type { AnyRef, Ask, AskOptions, OwnedRef, Ref, SelfRef, StreamOptions, Streams, Tell } from './ref.ts';
-export { isRef } from './ref.ts';
 export type { AddNodeOptions, RemoveNodeOptions } from './scaling/node-settings.ts';
-export { watchSegments } from './segments.ts';
+export type { AnyRef, Ask, AskOptions, OwnedRef, Ref, SelfRef, StreamOptions, Streams, Tell } from './send/ref.ts';
+export { isRef } from './send/ref.ts';
 export { ActorAddress } from './snapshot/actor-address.ts';
 export { mustBeRecorded, mustBeSnapshot } from './snapshot/check-snapshot.ts';
 export type { CoreSubscriber } from './snapshot/core-record.ts';
@@ -141,8 +151,6 @@ export {
   type TimerSnapshot,
 } from './snapshot/system-snapshot.ts';
 export type { SnapshotOptions } from './snapshot/take-snapshot.ts';
-export type { Counters } from './stats.ts';
-export { addCounters, messagesLost, readCounters, STAT_COUNT, Stat, type StatsBlock, statsBlock } from './stats.ts';
 export type {
   AutoShutdown,
   Backoff,
@@ -153,5 +161,5 @@ export type {
   SupervisionOptions,
 } from './supervision/policy.ts';
 export { backoffPolicy } from './supervision/policy.ts';
-export { SYSTEM_DEFAULTS, System, type SystemHost, type SystemOptions } from './system.ts';
-export { uniform } from './uniform.ts';
+export { killNone, nowhere } from './system/one-node.ts';
+export { SYSTEM_DEFAULTS, System, type SystemHost, type SystemOptions } from './system/system.ts';

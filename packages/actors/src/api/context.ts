@@ -1,9 +1,9 @@
 /** The `ctx` argument of handlers, hooks and signal handlers: the kernel's context, plus the extensions' methods. */
 
+import { Context as KernelContext } from '../cell/context.ts';
 import { Compute } from '../compute/compute.ts';
 import type { Task, TaskInput } from '../compute/task.ts';
-import { Context as KernelContext } from '../context.ts';
-import type { Definition } from '../definition-type.ts';
+import type { Definition } from '../definition/definition-type.ts';
 import { offerKey } from '../lifecycle/registry-keys.ts';
 import { Names } from '../naming/names.ts';
 import { Receptionist } from '../naming/receptionist.ts';
@@ -11,8 +11,8 @@ import { openRouter, type Router, type Routing } from '../naming/router.ts';
 import { type Topic, Topics } from '../naming/topics.ts';
 import { unwatchOffers, watchOffers } from '../naming/watches.ts';
 import type { SubscriptionOptions } from '../observers/subscription.ts';
-import type { Ref } from '../ref.ts';
-import { kindIndex, revoked } from '../send.ts';
+import type { Ref } from '../send/ref.ts';
+import { kindIndex, revoked } from '../send/send.ts';
 import type { SystemSnapshot } from '../snapshot/system-snapshot.ts';
 import { type SnapshotOptions, takeSnapshot } from '../snapshot/take-snapshot.ts';
 import { type EntitySource, entityRef } from './entity-source.ts';

@@ -1,7 +1,7 @@
 /** How `system.entity` and `ctx.entity` reach `troupe/entity`, which programs without entities never load. */
 
-import type { Kernel } from '../kernel.ts';
-import { optionInvalid } from '../option.ts';
+import { optionInvalid } from '../diagnostics/option.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 
 /** A definition made by `defineEntity`, whose refs have the type R. */
 export interface EntitySource<R> {

@@ -2,7 +2,7 @@
 
 export { Causality, type CausalitySetup } from '../causal/causality.ts';
 export { SystemCausality } from '../causal/system-causality.ts';
-export type { Cell } from '../cell.ts';
+export type { Cell } from '../cell/cell.ts';
 export {
   currentProcess,
   type HostedNode,
@@ -17,6 +17,7 @@ export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';
 export { GroupCommit } from '../core/group-commit.ts';
 export { membersAmong } from '../core/peer-table.ts';
 export { isTooDeep, REQUEST_DEPTH_MAX } from '../core/request-depth.ts';
+export { mustBeFunction } from '../diagnostics/option.ts';
 export type { Disk } from '../disk/disk.ts';
 export type { Table, TableChange, TableOptions } from '../disk/table.ts';
 export type {
@@ -28,10 +29,11 @@ export type {
   Volume,
   VolumeOptions,
 } from '../disk/volume.ts';
-export type { Extension, KernelListener } from '../extension.ts';
-export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host.ts';
+export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host/host.ts';
+export type { Extension, KernelListener } from '../kernel/extension.ts';
 /** The kernel as an extension sees it, without the types of other extensions. */
-export type { Kernel as BareKernel } from '../kernel.ts';
+export type { Kernel as BareKernel } from '../kernel/kernel.ts';
+export { type Timer, Timers } from '../kernel/timers.ts';
 export { checkResource, ResourceSet } from '../lifecycle/resource.ts';
 export { Shutdown } from '../lifecycle/shutdown.ts';
 export { Held } from '../mailbox/held.ts';
@@ -49,11 +51,9 @@ export type { RemoteNodes } from '../nodes/remote-nodes.ts';
 export { DATA, FrameType, ITEM, type Lane, laneOf, NEWS, REPLY, TIE, Verdict } from '../nodes/wire.ts';
 export { type ActorLogger, actorLogger } from '../observers/actor-logger.ts';
 export { listening, subscription } from '../observers/subscription.ts';
-export { mustBeFunction } from '../option.ts';
-export { type ActorRef, mustBeRef } from '../ref.ts';
 export type { NodeThreads } from '../scaling/scaling.ts';
+export { type ActorRef, mustBeRef } from '../send/ref.ts';
 export { Snapshots } from '../snapshot/snapshots.ts';
 export { Streams } from '../stream/streams.ts';
-export type { SystemHost } from '../system.ts';
-export { type Timer, Timers } from '../timers.ts';
+export type { SystemHost } from '../system/system.ts';
 export { type Host, Kernel, type KernelSetup } from './kernel.ts';

@@ -3,13 +3,13 @@
  * the message to a mailbox or the transport. Hot methods are closures for the same reason as `Dispatcher.call`.
  */
 
-import { ASK, type Cell } from '../cell.ts';
+import { ASK, type Cell } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import { FrameType, withContext } from '../nodes/wire.ts';
-import type { ActorRef, AskOptions } from '../ref.ts';
-import { isPrimitive, laneFull, revoked } from '../send.ts';
-import { Stat } from '../stats.ts';
+import type { ActorRef, AskOptions } from '../send/ref.ts';
+import { isPrimitive, laneFull, revoked } from '../send/send.ts';
 import { cyclePath } from './cycle.ts';
 import { OPENS } from './opens-stream.ts';
 import { checkAskOptions } from './options.ts';

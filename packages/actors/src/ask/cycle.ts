@@ -1,8 +1,8 @@
 /** Detects an ask whose target is already waiting for the caller, by walking the chain of callers. */
 
-import { Cell, Flag } from '../cell.ts';
+import { Cell, Flag } from '../cell/cell.ts';
 import type { Address } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
 /** @returns the cycle, starting and ending at the target, or undefined if this ask does not close one */

@@ -3,9 +3,9 @@
  * timer for its head. An ask that is answered in time needs no timer of its own.
  */
 
-import type { Milliseconds } from '../host.ts';
-import { optionInvalid } from '../option.ts';
-import type { Timer, Timers } from '../timers.ts';
+import { optionInvalid } from '../diagnostics/option.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Timer, Timers } from '../kernel/timers.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
 /**

@@ -1,7 +1,7 @@
 /** Marks an ask as the request of a stream reader, so that a handler may answer it with an async iterable. */
 
 import type { Address } from '../nodes/wire.ts';
-import type { AskOptions } from '../ref.ts';
+import type { AskOptions } from '../send/ref.ts';
 
 /** Sent with such an ask instead of the plain chain of callers. */
 interface OpensStream {

@@ -1,7 +1,7 @@
 /** Validates the options of an ask. Asks are a hot path, so valid options cost only a few comparisons. */
 
-import { mustBeObject, mustHaveOnly } from '../option.ts';
-import type { AskOptions } from '../ref.ts';
+import { mustBeObject, mustHaveOnly } from '../diagnostics/option.ts';
+import type { AskOptions } from '../send/ref.ts';
 
 const NAMES: { readonly [K in keyof Required<AskOptions>]: true } = { timeout: true, signal: true };
 const KNOWN = Object.keys(NAMES);

@@ -4,18 +4,18 @@
  */
 
 import { isTroupeError, TroupeError } from '@troupe/protocol';
-import type { Cell } from '../cell.ts';
-import type { Context } from '../context.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import { mustBeSignal } from '../diagnostics/option.ts';
+import { fromRoot } from '../diagnostics/refused-path.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
+import type { Timer } from '../kernel/timers.ts';
 import type { Run } from '../lifecycle/incarnation.ts';
 import { type Address, FrameType, type MessageContext } from '../nodes/wire.ts';
-import { mustBeSignal } from '../option.ts';
-import type { ActorRef } from '../ref.ts';
-import { fromRoot } from '../refused-path.ts';
-import { Stat } from '../stats.ts';
-import type { Timer } from '../timers.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { withCallerInStack } from './caller-stack.ts';
 import type { DeadlineList } from './deadlines.ts';
 import type { Question } from './question.ts';

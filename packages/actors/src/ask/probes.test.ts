@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { defineActor } from '../definition.ts';
-import type { Ref } from '../ref.ts';
+import { defineActor } from '../api/definition.ts';
+import type { Ref } from '../send/ref.ts';
 import { testSystem } from '../testkit/index.ts';
 
 interface Asker {

@@ -14,17 +14,17 @@
  * is reported and the initiator's asks to the next actor fail.
  */
 
-import type { Cell } from '../cell.ts';
-import { Flag } from '../cell.ts';
-import type { Context } from '../context.ts';
+import type { Cell } from '../cell/cell.ts';
+import { Flag } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import { SetsByKey } from '../collections/sets-by-key.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import type { ControlMessage, MessageOf } from '../nodes/control-messages.ts';
 import type { Address } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
-import { SetsByKey } from '../sets-by-key.ts';
-import { Stat } from '../stats.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { PendingAsk } from './pending-ask.ts';
 import type { Question } from './question.ts';
 

@@ -1,9 +1,9 @@
 /** An ask as the handling actor sees it. The caller may be local or remote. */
 
-import type { Context } from '../context.ts';
-import type { Milliseconds } from '../host.ts';
+import type { Context } from '../cell/context.ts';
+import type { Milliseconds } from '../host/host.ts';
 import type { Address, MessageContext } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
 export interface Question {

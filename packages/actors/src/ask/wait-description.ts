@@ -1,11 +1,11 @@
 /** Describes the status of an ask's target, for the timeout error. */
 
-import type { Cell } from '../cell.ts';
-import { Flag, KIND_MASK } from '../cell.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
-import { clause } from '../plain-error.ts';
-import type { ActorRef } from '../ref.ts';
+import type { Cell } from '../cell/cell.ts';
+import { Flag, KIND_MASK } from '../cell/cell.ts';
+import { clause } from '../diagnostics/plain-error.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { ActorRef } from '../send/ref.ts';
 
 interface WaitDescription {
   readonly text: string;

@@ -3,12 +3,12 @@
  */
 
 import type { Question } from '../ask/question.ts';
-import type { Cell } from '../cell.ts';
+import type { Cell } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
-import type { Transport } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Transport } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { ClockPort } from '../kernel/ports.ts';
 import type { Postmark } from '../mailbox/held.ts';
-import type { ClockPort } from '../ports.ts';
 import { type ClockOption, kindOf } from './clock-option.ts';
 import { ClockReadings, NodeClock } from './node-clock.ts';
 import { MarkedTell } from './postmark.ts';

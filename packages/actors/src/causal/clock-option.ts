@@ -12,8 +12,8 @@ import {
   type PhysicalStamp,
   physicalClock,
 } from '@troupe/clocks';
+import { mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 import { CountTimes, LamportTimes, PhysicalTimes, type Reading, type SystemClock } from './system-clock.ts';
 
 /** The kinds of clock that can timestamp a system's messages. See `@troupe/clocks`. */

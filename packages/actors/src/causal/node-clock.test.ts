@@ -1,7 +1,7 @@
 import { compareHybrid, type HybridStamp } from '@troupe/clocks';
 import type { Ticks } from '@troupe/protocol';
 import { expect, test } from 'vitest';
-import { defineActor, type RefOf } from '../definition.ts';
+import { defineActor, type RefOf } from '../api/definition.ts';
 import type { ActorSnapshot } from '../snapshot/system-snapshot.ts';
 import { testSystem } from '../testkit/index.ts';
 import type { ClockOption } from './clock-option.ts';

@@ -10,7 +10,7 @@
 
 import { isCounter, mergeCounts, nextCount } from '@troupe/clocks';
 import type { Ticks } from '@troupe/protocol';
-import type { Milliseconds } from '../host.ts';
+import type { Milliseconds } from '../host/host.ts';
 import { NODES_MAX } from '../nodes/nodes.ts';
 import { type ClockOption, systemClock } from './clock-option.ts';
 import { MALFORMED, NO_TIMES, type SystemClock, type Times } from './system-clock.ts';

@@ -1,12 +1,12 @@
 /** Records a node's events, each with its time on the node's clock. It exists only if tracing is enabled. */
 
-import { ASK, type Cell, KIND_MASK } from '../cell.ts';
-import type { Kernel } from '../kernel.ts';
+import { ASK, type Cell, KIND_MASK } from '../cell/cell.ts';
+import { plainError } from '../diagnostics/plain-error.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { Postmark } from '../mailbox/held.ts';
 import { FrameType, NO_ACTOR } from '../nodes/wire.ts';
 import type { KernelEvent } from '../observers/events.ts';
-import { plainError } from '../plain-error.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { NodeClock } from './node-clock.ts';
 import type { Times } from './system-clock.ts';
 import { type RecordedKind, type TraceMemory, Word } from './trace-memory.ts';

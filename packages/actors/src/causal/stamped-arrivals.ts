@@ -4,8 +4,8 @@
  */
 
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { Held, Postmark } from '../mailbox/held.ts';
 import { Arrivals } from '../nodes/arrivals.ts';
 import { FrameType, Verdict } from '../nodes/wire.ts';

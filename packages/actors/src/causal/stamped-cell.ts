@@ -1,7 +1,7 @@
 /** The `Cell` of a system with a clock or tracing. It also timestamps messages between local actors. */
 
 import type { Question } from '../ask/question.ts';
-import { ASK, Cell, HELD, type Origin } from '../cell.ts';
+import { ASK, Cell, HELD, type Origin } from '../cell/cell.ts';
 import { Causality } from './causality.ts';
 
 export class StampedCell extends Cell {

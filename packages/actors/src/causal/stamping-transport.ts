@@ -1,6 +1,6 @@
 /** A transport wrapper that adds a logical timestamp to every frame. */
 
-import type { Transport } from '../host.ts';
+import type { Transport } from '../host/host.ts';
 import type { Causality } from './causality.ts';
 import { besidePayload } from './postmark.ts';
 

@@ -1,7 +1,7 @@
 /** Logical clocks and tracing for a whole system. */
 
+import { mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 import { causalOrder, type LifeEvents } from './causal-order.ts';
 import { Causality, type CausalitySetup } from './causality.ts';
 import { type ClockOption, kindOf, systemClock } from './clock-option.ts';

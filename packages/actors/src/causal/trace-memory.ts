@@ -14,7 +14,7 @@
  * overwritten in between.
  */
 
-import { optionInvalid } from '../option.ts';
+import { optionInvalid } from '../diagnostics/option.ts';
 import { textUnits } from './trace-texts.ts';
 
 export const HEAD_BYTES = 32;

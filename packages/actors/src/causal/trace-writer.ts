@@ -4,8 +4,8 @@
  * Large fields are private, because a deep comparison of two refs, as in a test, can reach this object.
  */
 
-import type { Interface } from '../interface.ts';
-import type { ActorRef } from '../ref.ts';
+import type { Interface } from '../definition/interface.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { Times } from './system-clock.ts';
 import {
   HEAD_BYTES,

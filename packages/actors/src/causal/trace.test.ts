@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Interface } from '../interface.ts';
+import { Interface } from '../definition/interface.ts';
 import { causalOrder } from './causal-order.ts';
 import { systemClock } from './clock-option.ts';
 import type { TraceEvent } from './system-trace.ts';

@@ -5,7 +5,7 @@
  * Delivery is at most once. Messages between two connections stay in order until either of them reconnects.
  */
 
-import type { Milliseconds } from '../host.ts';
+import type { Milliseconds } from '../host/host.ts';
 
 /** One thread's access to the broker. For use by hosts. */
 export interface Broker {

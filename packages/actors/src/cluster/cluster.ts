@@ -1,8 +1,8 @@
 /** The application's view of the cluster that a system has joined. `@troupe/nats` implements it. */
 
-import type { AnyDefinition } from '../definition.ts';
+import type { AnyDefinition } from '../api/definition.ts';
 import type { Subscription, SubscriptionOptions } from '../observers/subscription.ts';
-import type { AnyRef } from '../ref.ts';
+import type { AnyRef } from '../send/ref.ts';
 
 /** One process in a cluster. */
 export interface ClusterMember {

@@ -1,6 +1,6 @@
 /** When a connection to the broker gives up and tries again. The NATS client and the simulated broker share these rules. */
 
-import type { Milliseconds } from '../host.ts';
+import type { Milliseconds } from '../host/host.ts';
 import type { BrokerConnectOptions } from './broker.ts';
 
 /** The longest pause between two attempts, as a multiple of the first. */

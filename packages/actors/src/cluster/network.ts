@@ -1,8 +1,8 @@
 /** The interface between the threads of a system and the network that connects it to other processes. */
 
 import type { Host, Kernel } from '../api/kernel.ts';
-import type { Transport } from '../host.ts';
-import type { SystemHost } from '../system.ts';
+import type { Transport } from '../host/host.ts';
+import type { SystemHost } from '../system/system.ts';
 import type { Broker } from './broker.ts';
 
 /** Connects one node to the nodes of other processes. For use by hosts. */

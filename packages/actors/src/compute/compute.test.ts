@@ -1,6 +1,6 @@
 import { move } from '@troupe/codec';
 import { describe, expect, it } from 'vitest';
-import { defineActor } from '../definition.ts';
+import { defineActor } from '../api/definition.ts';
 import { testSystem } from '../testkit/index.ts';
 import { defineTask } from './task.ts';
 

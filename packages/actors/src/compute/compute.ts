@@ -3,14 +3,14 @@
  * run on the main node's thread in a later turn of the event loop.
  */
 
+import { mustBeSignal } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
-import type { KernelListener } from '../extension.ts';
-import type { Host } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Host } from '../host/host.ts';
+import type { KernelListener } from '../kernel/extension.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { Channel } from '../nodes/control.ts';
 import { asked, type Fields, listOf, record, text } from '../nodes/control-check.ts';
 import { HOME, isCount } from '../nodes/wire.ts';
-import { mustBeSignal } from '../option.ts';
 import { type AnyTask, asTask } from './task.ts';
 import { encodeWork, outcomeOf, runWork, type WorkBytes, type WorkOrder } from './work.ts';
 

@@ -3,9 +3,9 @@
  * URL and name.
  */
 
-import { reserveName } from '../definition-names.ts';
+import { reserveName } from '../definition/definition-names.ts';
+import { described } from '../diagnostics/option.ts';
 import { actorError, OF_ANOTHER_COPY } from '../errors.ts';
-import { described } from '../option.ts';
 
 declare const types: unique symbol;
 

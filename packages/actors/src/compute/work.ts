@@ -5,9 +5,9 @@
 
 import { Decoder, Encoder, type ValueInspector } from '@troupe/codec';
 import { isTroupeError } from '@troupe/protocol';
+import { loadAdvice } from '../diagnostics/load-advice.ts';
+import { clause, plainError } from '../diagnostics/plain-error.ts';
 import { actorError } from '../errors.ts';
-import { loadAdvice } from '../load-advice.ts';
-import { clause, plainError } from '../plain-error.ts';
 import { taskOf } from './task.ts';
 
 /** The encoded input or outcome of a task. */

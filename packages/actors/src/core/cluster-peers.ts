@@ -7,7 +7,7 @@
 import type { NodeId } from '@troupe/protocol';
 import type { Context } from '../api/context.ts';
 import { Receptionist } from '../naming/receptionist.ts';
-import type { Ref } from '../ref.ts';
+import type { Ref } from '../send/ref.ts';
 import { membersAmong, type Peers } from './peer-table.ts';
 
 export class ClusterPeers implements Peers {

@@ -5,10 +5,10 @@
 
 import { type Core, isTroupeError, type Ticks } from '@troupe/protocol';
 import type { Context } from '../api/context.ts';
-import type { Cell } from '../cell.ts';
-import type { CellExtras } from '../cell-extras.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { CellExtras } from '../cell/cell-extras.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { CoreRecord, CoreRunner } from '../snapshot/core-record.ts';
 import { CoreMember, type Surviving } from './core-member.ts';
 import { isRevived } from './core-process.ts';

@@ -12,15 +12,15 @@ import {
   type NodeId,
   type Ticks,
 } from '@troupe/protocol';
-import { Signal } from '../actor-type.ts';
 import type { Context } from '../api/context.ts';
 import { InFlight } from '../ask/in-flight.ts';
-import { Flag } from '../cell.ts';
+import { Flag } from '../cell/cell.ts';
+import { Signal } from '../definition/actor-type.ts';
 import { actorError, Refusal } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { ActorRef, Ref } from '../ref.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Timer } from '../kernel/timers.ts';
+import type { ActorRef, Ref } from '../send/ref.ts';
 import type { Committed, CoreSubscriber, ProcessRecord } from '../snapshot/core-record.ts';
-import type { Timer } from '../timers.ts';
 import type { Surviving } from './core-member.ts';
 import type { CoreStep, StepOfLife } from './core-step.ts';
 import type { CoreStorage } from './core-storage.ts';

@@ -12,7 +12,7 @@ import {
   ticks,
 } from '@troupe/protocol';
 import { type Chatter, chatter } from '@troupe/protocol/testing';
-import { defineActor } from '../definition.ts';
+import { defineActor } from '../api/definition.ts';
 import { Refusal } from '../errors.ts';
 import type { CoreStorage } from './core-storage.ts';
 import { defineCore } from './define-core.ts';

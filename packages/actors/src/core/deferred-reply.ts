@@ -3,8 +3,8 @@
  */
 
 import type { Question } from '../ask/question.ts';
-import { Flag } from '../cell.ts';
-import type { Context } from '../context.ts';
+import { Flag } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
 
 /** A handle for replying later. The reply is ignored if the caller is no longer waiting. */
 export type DeferredReply = Pick<Question, 'reply' | 'fail' | 'settled'>;

@@ -1,9 +1,9 @@
 import { type NodeId, nodeId } from '@troupe/protocol';
 import { describe, expect, it, vi } from 'vitest';
 import { InFlight } from '../ask/in-flight.ts';
-import type { Cell } from '../cell.ts';
+import type { Cell } from '../cell/cell.ts';
 import { Refusal } from '../errors.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { runnerOf } from '../snapshot/core-record.ts';
 import { type TestSystem, testSystem } from '../testkit/index.ts';
 import {

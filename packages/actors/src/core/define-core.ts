@@ -4,14 +4,14 @@
  */
 
 import type { Core, CoreShape, IsTied, NodeId, RepliesOf } from '@troupe/protocol';
-import type { ActorType } from '../actor-type.ts';
 import type { Context } from '../api/context.ts';
-import { type Definition, defineActor } from '../definition.ts';
+import { type Definition, defineActor } from '../api/definition.ts';
+import type { ActorType } from '../definition/actor-type.ts';
+import { described, mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import type { Disk } from '../disk/disk.ts';
 import { actorError } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
-import { described, mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
-import type { Ref, TiedKind } from '../ref.ts';
+import type { Ref, TiedKind } from '../send/ref.ts';
 import type { CoreSubscriber } from '../snapshot/core-record.ts';
 import { CoreMembers } from './core-members.ts';
 import type { CoreStorage } from './core-storage.ts';

@@ -6,9 +6,9 @@
 import { share } from '@troupe/codec';
 import { type Answered, beside, type Core, keyed, type NodeId, type Shape, unkeyed } from '@troupe/protocol';
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import { defineActor, type ProtocolFrom, type RefOf } from '../definition.ts';
+import { defineActor, type ProtocolFrom, type RefOf } from '../api/definition.ts';
 import type { Router } from '../naming/router.ts';
-import type { Ref } from '../ref.ts';
+import type { Ref } from '../send/ref.ts';
 import { type CoreProtocol, defineCore } from './define-core.ts';
 import { spawnGroup } from './spawn-group.ts';
 

@@ -1,6 +1,6 @@
 import { type Core, type NodeId, nodeId, type RequestId, type Shape } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
-import { defineActor } from '../definition.ts';
+import { defineActor } from '../api/definition.ts';
 import type { CoreSubscriber } from '../snapshot/core-record.ts';
 import { testSystem } from '../testkit/index.ts';
 import { defineCore } from './define-core.ts';

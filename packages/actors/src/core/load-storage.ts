@@ -5,10 +5,10 @@
  * holder is assumed to be alive. A full disk is retried indefinitely, so that freeing space is enough to recover.
  */
 import { type CoreShape, isTroupeError, TroupeError } from '@troupe/protocol';
-import { Signal } from '../actor-type.ts';
 import type { Context } from '../api/context.ts';
-import { Flag } from '../cell.ts';
-import type { Timer } from '../timers.ts';
+import { Flag } from '../cell/cell.ts';
+import { Signal } from '../definition/actor-type.ts';
+import type { Timer } from '../kernel/timers.ts';
 import type { CoreStorage } from './core-storage.ts';
 
 /** The first delay between attempts. It doubles up to `PAUSE_MAX`. @units milliseconds */

@@ -5,8 +5,9 @@
  * A slow command, or a long run of commands, is applied incrementally so that other actors can run. Later commands
  * queue behind it.
  */
-import type { Milliseconds } from '../host.ts';
-import { Queue } from '../queue.ts';
+
+import { Queue } from '../collections/queue.ts';
+import type { Milliseconds } from '../host/host.ts';
 
 /** The milliseconds of incremental work after which other actors get a turn. */
 const TURN_MS = 1;

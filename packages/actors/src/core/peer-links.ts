@@ -11,7 +11,7 @@
 import type { NodeId } from '@troupe/protocol';
 import type { Context } from '../api/context.ts';
 import { FrameType } from '../nodes/wire.ts';
-import type { ActorRef, Ref } from '../ref.ts';
+import type { ActorRef, Ref } from '../send/ref.ts';
 import { ClusterPeers } from './cluster-peers.ts';
 import { type Peers, PeerTable } from './peer-table.ts';
 

@@ -5,9 +5,9 @@
 
 import type { NodeId } from '@troupe/protocol';
 import type { Context } from '../api/context.ts';
+import type { Timer } from '../kernel/timers.ts';
 import { Names } from '../naming/names.ts';
-import type { Ref } from '../ref.ts';
-import type { Timer } from '../timers.ts';
+import type { Ref } from '../send/ref.ts';
 
 /** The milliseconds until a failed lookup is retried. The delay grows up to `RETRY_MAX`. */
 const RETRY = 10;

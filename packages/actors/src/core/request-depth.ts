@@ -5,7 +5,7 @@
 
 import { DEPTH_MAX } from '@troupe/codec';
 import { partsOf } from '@troupe/protocol';
-import { isRef } from '../ref.ts';
+import { isRef } from '../send/ref.ts';
 
 /** The maximum nesting depth. The 50 spare levels are several times what the tallest protocol stack in Troupe needs. */
 export const REQUEST_DEPTH_MAX: number = DEPTH_MAX - 50;

@@ -4,9 +4,9 @@
  */
 
 import type { Context } from '../api/context.ts';
+import { Queue } from '../collections/queue.ts';
 import { Refusal } from '../errors.ts';
-import { Queue } from '../queue.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { type DeferredReply, deferReply } from './deferred-reply.ts';
 
 /** The most queued requests per member. */

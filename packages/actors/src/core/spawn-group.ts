@@ -1,11 +1,11 @@
 /** Starts a group of actors that run the same core. */
 
 import type { NodeId } from '@troupe/protocol';
-import type { ActorType } from '../actor-type.ts';
+import type { ActorType } from '../definition/actor-type.ts';
+import { mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import type { SpawnOptions } from '../lifecycle/spawn-options.ts';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
-import { isRef, type OwnedRef, type Ref } from '../ref.ts';
-import { kindIndex } from '../send.ts';
+import { isRef, type OwnedRef, type Ref } from '../send/ref.ts';
+import { kindIndex } from '../send/send.ts';
 import { type CoreSubscriber, runnerOf } from '../snapshot/core-record.ts';
 import type { CoreDefinition, CoreProtocol, CoreStart, GroupShape } from './define-core.ts';
 import { memberName } from './peer-table.ts';

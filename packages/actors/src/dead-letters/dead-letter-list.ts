@@ -3,10 +3,10 @@
  * survive its exit.
  */
 
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { payloadSize } from '../mailbox/payload-size.ts';
 import { listening } from '../observers/subscription.ts';
-import { type ActorRef, isRef, mustBeRef, type Ref } from '../ref.ts';
+import { type ActorRef, isRef, mustBeRef, type Ref } from '../send/ref.ts';
 import { type DeadLetter, REASONS, type SentLetter } from './dead-letter.ts';
 import { DeadLetterBox } from './dead-letter-box.ts';
 

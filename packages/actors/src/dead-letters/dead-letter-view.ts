@@ -1,9 +1,9 @@
 /** The public interface to dead letters. */
 
+import { mustBeFunction } from '../diagnostics/option.ts';
+import { type Counters, counterName } from '../kernel/stats.ts';
 import { type Subscription, type SubscriptionOptions, subscription } from '../observers/subscription.ts';
-import { mustBeFunction } from '../option.ts';
-import type { Ref } from '../ref.ts';
-import { type Counters, counterName } from '../stats.ts';
+import type { Ref } from '../send/ref.ts';
 import { type DeadLetter, type DeadLetterReason, REASONS } from './dead-letter.ts';
 import type { DeadLetterList } from './dead-letter-list.ts';
 

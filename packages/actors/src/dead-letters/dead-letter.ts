@@ -1,7 +1,7 @@
 /** The types of dead letters. */
 
-import type { ActorRef, Ref } from '../ref.ts';
-import type { Stat } from '../stats.ts';
+import type { Stat } from '../kernel/stats.ts';
+import type { ActorRef, Ref } from '../send/ref.ts';
 
 /** Why a message was not delivered to a handler. */
 export type DeadLetterReason =

@@ -6,14 +6,14 @@
  * it is still counted, because the counters outlive the node.
  */
 
-import { type Cell, KIND_MASK, type Origin } from '../cell.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import { type Cell, KIND_MASK, type Origin } from '../cell/cell.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import { Held } from '../mailbox/held.ts';
 import { payloadSize } from '../mailbox/payload-size.ts';
 import { HOME } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
-import { Stat } from '../stats.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { type DeadLetterReason, REASONS, type SentLetter } from './dead-letter.ts';
 import { DeadLetterBox } from './dead-letter-box.ts';
 import { DeadLetterList } from './dead-letter-list.ts';

@@ -1,6 +1,6 @@
 /** Switches an actor's handler table between `on` and its behaviours. */
 
-import type { Cell } from '../cell.ts';
+import type { Cell } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
 
 /** The depth of the `unbecome` stack. The oldest entry is dropped, so an actor can call `become` indefinitely. */

@@ -1,6 +1,6 @@
 /** The result of `system.drain()`. */
 
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { type NodeOutcome, Shutdown, type Unfinished } from './shutdown.ts';
 
 /** What a drain could not finish. */

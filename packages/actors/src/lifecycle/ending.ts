@@ -9,18 +9,18 @@
  * 6. Close its resources.
  */
 
-import { cancelTimers } from '../actor-timers.ts';
-import { Cell, Flag, KIND_MASK } from '../cell.ts';
-import type { Chain } from '../chain.ts';
-import type { Context } from '../context.ts';
+import { cancelTimers } from '../cell/actor-timers.ts';
+import { Cell, Flag, KIND_MASK } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import type { Chain } from '../collections/chain.ts';
 import { actorError } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
+import type { Timer } from '../kernel/timers.ts';
 import { Taken } from '../mailbox/message-queue.ts';
-import { Stat } from '../stats.ts';
 import type { Child } from '../supervision/family.ts';
 import { Steps } from '../supervision/steps.ts';
 import { discardAll } from '../supervision/supervisor.ts';
-import type { Timer } from '../timers.ts';
 import type { Suspension } from './incarnation.ts';
 import { KILLED, type StopReason } from './reason.ts';
 import { Shutdown } from './shutdown.ts';

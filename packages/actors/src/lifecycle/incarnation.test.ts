@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Context } from '../api/context.ts';
-import { defineActor } from '../definition.ts';
+import { defineActor } from '../api/definition.ts';
 import { defineTopic } from '../naming/topics.ts';
 import type { SystemEvent } from '../observers/events.ts';
-import type { Ref } from '../ref.ts';
+import type { Ref } from '../send/ref.ts';
 import { testSystem } from '../testkit/index.ts';
 import { Incarnation } from './incarnation.ts';
 

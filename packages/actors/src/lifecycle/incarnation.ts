@@ -5,13 +5,13 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import type { Question } from '../ask/question.ts';
-import { type Cell, Flag, type Origin } from '../cell.ts';
-import type { Link } from '../chain.ts';
+import { type Cell, Flag, type Origin } from '../cell/cell.ts';
+import type { Link } from '../collections/chain.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
+import type { Milliseconds } from '../host/host.ts';
 import type { Held } from '../mailbox/held.ts';
 import { type Subscription, type SubscriptionOptions, subscription } from '../observers/subscription.ts';
-import { revoked } from '../send.ts';
+import { revoked } from '../send/send.ts';
 
 /** An async handler that is suspended at an `await`. */
 export class Suspension implements Link<Suspension> {

@@ -3,18 +3,18 @@
  * restart.
  */
 
-import { type ActorType, Signal } from '../actor-type.ts';
-import { Cell, Flag, type Origin } from '../cell.ts';
-import { Chain } from '../chain.ts';
-import type { Context } from '../context.ts';
+import { Cell, Flag, type Origin } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import { Chain } from '../collections/chain.ts';
+import { type ActorType, Signal } from '../definition/actor-type.ts';
+import { plainError } from '../diagnostics/plain-error.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import type { MailboxPolicy } from '../mailbox/mailbox-policy.ts';
 import { unstashAll } from '../mailbox/stash.ts';
-import { plainError } from '../plain-error.ts';
-import type { ActorRef } from '../ref.ts';
-import { Stat } from '../stats.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { Failure, Parent } from '../supervision/family.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import { RemoteParent } from '../supervision/remote-child.ts';

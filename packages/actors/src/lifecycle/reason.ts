@@ -1,6 +1,6 @@
 /** Stop reasons, modelled on OTP's exit reasons, and the signals that carry them. */
 
-import type { Ref } from '../ref.ts';
+import type { Ref } from '../send/ref.ts';
 
 /** Why an actor stopped or restarted. */
 export interface StopReason {

@@ -1,6 +1,6 @@
 /** Validates the `name` and `offer` options of `spawn`, and the same values in lookups. */
 
-import { optionInvalid } from '../option.ts';
+import { optionInvalid } from '../diagnostics/option.ts';
 
 /** @throws TROUPE_OPTION_INVALID */
 export function checkName(name: unknown): void {

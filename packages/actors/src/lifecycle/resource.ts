@@ -3,8 +3,8 @@
  * they cannot be copied into a snapshot and must be closed.
  */
 
+import { mustBeFunction, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
-import { mustBeFunction, mustHaveOnly, optionInvalid } from '../option.ts';
 
 /** The second argument of `defineResource`. */
 export interface ResourceSpec<R> {

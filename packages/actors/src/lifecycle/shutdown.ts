@@ -3,10 +3,10 @@
  * and records what did not finish, which the main node collects for the report of `drain`.
  */
 
-import type { Cell } from '../cell.ts';
-import type { KernelListener } from '../extension.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { KernelListener } from '../kernel/extension.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { Channel } from '../nodes/control.ts';
 import { asked, flag, listOf, oneOf, record, text } from '../nodes/control-check.ts';
 import { HOME, isCount, isId } from '../nodes/wire.ts';

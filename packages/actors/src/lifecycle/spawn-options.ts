@@ -1,7 +1,7 @@
 /** The options of `spawn` and their validation. */
 
+import { mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import type { MailboxOptions } from '../mailbox/mailbox-policy.ts';
-import { mustHaveOnly, optionInvalid } from '../option.ts';
 import type { ChildOptions } from '../supervision/policy.ts';
 
 /** Options of `spawn`: where the actor runs, how it is found, and how it is supervised. */

@@ -2,14 +2,14 @@
  * Implements `spawn`: validates the options, chooses the node, claims the name, and waits for the supervisor's turn.
  */
 
-import { ActorType } from '../actor-type.ts';
-import { type Cell, Flag } from '../cell.ts';
-import type { Context } from '../context.ts';
-import type { AnyDefinition } from '../definition-type.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import { ActorType } from '../definition/actor-type.ts';
+import type { AnyDefinition } from '../definition/definition-type.ts';
+import { described, optionInvalid } from '../diagnostics/option.ts';
 import { actorError, OF_ANOTHER_COPY } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
-import { described, optionInvalid } from '../option.ts';
-import type { OwnedRef } from '../ref.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { OwnedRef } from '../send/ref.ts';
 import { type ChildPolicy, childPolicy } from '../supervision/policy.ts';
 import type { StartSpec } from './lifecycle.ts';
 import { checkName, offerKey } from './registry-keys.ts';

@@ -5,10 +5,10 @@
  */
 
 import type { Question } from '../ask/question.ts';
-import { ASK, Cell, Flag, KIND_MASK, type Origin } from '../cell.ts';
+import { ASK, Cell, Flag, KIND_MASK, type Origin } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
 import { Taken } from '../mailbox/message-queue.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { Parent } from '../supervision/family.ts';
 import { Shutdown } from './shutdown.ts';
 

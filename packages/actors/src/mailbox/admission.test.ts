@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { defineActor } from '../definition.ts';
-import type { ActorRef, Ref } from '../ref.ts';
+import { defineActor } from '../api/definition.ts';
+import type { ActorRef, Ref } from '../send/ref.ts';
 import { testSystem } from '../testkit/index.ts';
 
 interface Peer {

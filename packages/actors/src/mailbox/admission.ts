@@ -4,13 +4,13 @@
  */
 
 import type { Question } from '../ask/question.ts';
-import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell.ts';
+import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
 import type { DeadLetterReason } from '../dead-letters/dead-letter.ts';
 import { actorError } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import { systemStopped } from '../nodes/nodes.ts';
-import type { ActorRef } from '../ref.ts';
-import { Stat } from '../stats.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { Held } from './held.ts';
 import { LastByKey } from './last-by-key.ts';
 import type { OverflowRule } from './mailbox-policy.ts';

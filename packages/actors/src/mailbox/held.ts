@@ -1,5 +1,5 @@
 /** Extra tracking for a queued message. */
-import type { Cell } from '../cell.ts';
+import type { Cell } from '../cell/cell.ts';
 import type { MessageContext } from '../nodes/wire.ts';
 
 /** The logical timestamp of a message. */

@@ -3,7 +3,7 @@
  * mailbox would need a linear search, just when the actor is overloaded.
  */
 
-import { HELD } from '../cell.ts';
+import { HELD } from '../cell/cell.ts';
 import type { MessageQueue } from './message-queue.ts';
 
 type KeyOf = (payload: never) => unknown;

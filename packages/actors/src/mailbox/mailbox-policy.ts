@@ -3,7 +3,7 @@
  * and replies bypass the mailbox, so a full mailbox does not delay them.
  */
 
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
+import { mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 
 /**
  * What happens when a message is sent to a full mailbox.

@@ -3,7 +3,7 @@
  * for it. The cell enforces the capacity. A large ring shrinks when it becomes empty.
  */
 
-import type { Origin } from '../cell.ts';
+import type { Origin } from '../cell/cell.ts';
 
 /** A reusable holder for a message that is read from a queue. */
 export class Taken {

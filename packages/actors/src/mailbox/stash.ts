@@ -1,6 +1,6 @@
 /** The stash: messages that an actor has set aside to handle later. A restart moves them back to the mailbox. */
 
-import { type Cell, Flag, KIND_MASK } from '../cell.ts';
+import { type Cell, Flag, KIND_MASK } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
 import { MessageQueue } from './message-queue.ts';
 

@@ -4,10 +4,10 @@
  * down.
  */
 
-import type { KernelListener } from '../extension.ts';
-import type { Kernel } from '../kernel.ts';
+import type { KernelListener } from '../kernel/extension.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { NO_ACTOR } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 
 type FollowedKernel = Pick<Kernel, 'departures' | 'isUp' | 'recovery'>;
 

@@ -3,7 +3,7 @@
 import type { MessageSpecs } from '../nodes/control.ts';
 import { asked, flag, optional, ownRef, text } from '../nodes/control-check.ts';
 import { isCount, TIE } from '../nodes/wire.ts';
-import { type ActorRef, isRef } from '../ref.ts';
+import { type ActorRef, isRef } from '../send/ref.ts';
 import type { Names } from './names.ts';
 
 export type NameMessage =

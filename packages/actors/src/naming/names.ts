@@ -2,17 +2,17 @@
  * The registry of actor names, which are unique in a system. The main node keeps the table, and other nodes query it.
  */
 
-import { Cell } from '../cell.ts';
+import { Cell } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
-import type { KernelListener } from '../extension.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { KernelListener } from '../kernel/extension.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { NamePort } from '../kernel/ports.ts';
 import { checkName } from '../lifecycle/registry-keys.ts';
 import type { Channel } from '../nodes/control.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import { HOME } from '../nodes/wire.ts';
-import type { NamePort } from '../ports.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { Child } from '../supervision/family.ts';
 import { type NameMessage, nameMessages } from './name-messages.ts';
 

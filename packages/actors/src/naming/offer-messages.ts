@@ -3,7 +3,7 @@
 import type { MessageSpecs } from '../nodes/control.ts';
 import { listOf, ownRef, record, text } from '../nodes/control-check.ts';
 import { HOME, isCount, TIE } from '../nodes/wire.ts';
-import { type ActorRef, isRef } from '../ref.ts';
+import { type ActorRef, isRef } from '../send/ref.ts';
 import type { Receptionist } from './receptionist.ts';
 
 /** The actors registered for a key. A list with a higher version is newer. */

@@ -3,15 +3,15 @@
  * of changes.
  */
 
-import { type Cell, Flag } from '../cell.ts';
-import type { KernelListener } from '../extension.ts';
-import type { Kernel } from '../kernel.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
+import { SetsByKey } from '../collections/sets-by-key.ts';
+import type { KernelListener } from '../kernel/extension.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { OfferPort } from '../kernel/ports.ts';
 import type { Channel } from '../nodes/control.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import { HOME } from '../nodes/wire.ts';
-import type { OfferPort } from '../ports.ts';
-import type { ActorRef } from '../ref.ts';
-import { SetsByKey } from '../sets-by-key.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { type OfferMessage, type Offers, offerMessages } from './offer-messages.ts';
 
 /** Limits notifications to about this many refs per millisecond for each key. */

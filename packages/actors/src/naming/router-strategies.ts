@@ -3,7 +3,7 @@
  */
 
 import { hashKey, rendezvousScorer } from '@troupe/hash-ring';
-import type { Choose } from '../host.ts';
+import type { Choose } from '../host/host.ts';
 
 /** The properties of a routee that strategies use. */
 export interface Candidate {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
+import { defineActor } from '../api/definition.ts';
 import { Kernel } from '../api/kernel.ts';
-import { defineActor } from '../definition.ts';
-import type { ActorRef, Ref } from '../ref.ts';
+import type { ActorRef, Ref } from '../send/ref.ts';
 import { TestSystem } from '../testkit/test-system.ts';
 import { VirtualHost } from '../testkit/virtual-host.ts';
 

@@ -2,14 +2,14 @@
 
 import { preview } from '@troupe/protocol';
 import { checkAskOptions } from '../ask/options.ts';
-import { Flag } from '../cell.ts';
-import type { AnyDefinition } from '../definition-type.ts';
+import { Flag } from '../cell/cell.ts';
+import type { AnyDefinition } from '../definition/definition-type.ts';
+import { mustBeSignal, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { offerKey } from '../lifecycle/registry-keys.ts';
 import { systemStopped } from '../nodes/nodes.ts';
-import { mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
 import {
   type ActorRef,
   type Ask,
@@ -19,8 +19,8 @@ import {
   type StreamOptions,
   type Streams,
   type Tell,
-} from '../ref.ts';
-import { kindIndex, tell } from '../send.ts';
+} from '../send/ref.ts';
+import { kindIndex, tell } from '../send/send.ts';
 import { Followed } from './followed.ts';
 import { Receptionist } from './receptionist.ts';
 import {

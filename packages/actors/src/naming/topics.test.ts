@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { defineActor } from '../definition.ts';
-import type { ActorRef } from '../ref.ts';
+import { defineActor } from '../api/definition.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { testSystem } from '../testkit/index.ts';
 import { defineTopic, Topics } from './topics.ts';
 

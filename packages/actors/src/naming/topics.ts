@@ -6,15 +6,15 @@
  * becomes a dead letter.
  */
 
-import type { Cell } from '../cell.ts';
-import { Flag } from '../cell.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Cell } from '../cell/cell.ts';
+import { Flag } from '../cell/cell.ts';
+import { SetsByKey } from '../collections/sets-by-key.ts';
+import { optionInvalid } from '../diagnostics/option.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { Channel } from '../nodes/control.ts';
 import { text } from '../nodes/control-check.ts';
 import { NEWS } from '../nodes/wire.ts';
 import { listening } from '../observers/subscription.ts';
-import { optionInvalid } from '../option.ts';
-import { SetsByKey } from '../sets-by-key.ts';
 
 declare const payloadBrand: unique symbol;
 

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
-import { defineActor } from '../definition.ts';
-import type { Ref } from '../ref.ts';
+import { defineActor } from '../api/definition.ts';
+import type { Ref } from '../send/ref.ts';
 import { testSystem } from '../testkit/index.ts';
 
 const Watcher = defineActor(import.meta, 'Watcher', {

@@ -1,9 +1,9 @@
 /** The receptionist watches of one incarnation, each with its key and the message kind that it sends. */
 
-import type { Cell } from '../cell.ts';
-import type { Context } from '../context.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
 import type { SubscriptionOptions } from '../observers/subscription.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { Receptionist } from './receptionist.ts';
 
 export interface Watching {

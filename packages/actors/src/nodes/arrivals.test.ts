@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { ActorType } from '../actor-type.ts';
+import { defineActor } from '../api/definition.ts';
 import { Kernel } from '../api/kernel.ts';
-import { defineActor } from '../definition.ts';
-import type { ActorRef, Ref } from '../ref.ts';
+import type { ActorType } from '../definition/actor-type.ts';
+import type { ActorRef, Ref } from '../send/ref.ts';
 import { TestSystem } from '../testkit/test-system.ts';
 import { VirtualHost } from '../testkit/virtual-host.ts';
 import { FrameType, Verdict } from './wire.ts';

@@ -7,12 +7,12 @@ import { opensStream } from '../ask/opens-stream.ts';
 import { RemoteQuestion } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
 import { Questions } from '../ask/questions.ts';
-import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell.ts';
+import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import { type Held, TellWithContext } from '../mailbox/held.ts';
-import { Stat } from '../stats.ts';
 import { chainFrom } from './control-check.ts';
 import { contextIn, FrameType, innerExtra, NO_ACTOR, packedSender, Verdict } from './wire.ts';
 

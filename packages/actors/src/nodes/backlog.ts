@@ -1,11 +1,11 @@
 /** The queue of outbound frames for a full lane, shared by all hosts. */
 
 import { share } from '@troupe/codec';
+import { plainError } from '../diagnostics/plain-error.ts';
 import { nodeBusy } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
-import { plainError } from '../plain-error.ts';
-import { Stat } from '../stats.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import type { ControlMessage } from './control-messages.ts';
 import { withPlainErrors } from './departures.ts';
 import { FrameType, ITEM, NEWS, TIE } from './wire.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Kernel } from '../api/kernel.ts';
-import { Interface } from '../interface.ts';
+import { Interface } from '../definition/interface.ts';
 import { mailboxPolicy } from '../mailbox/mailbox-policy.ts';
 import { VirtualHost } from '../testkit/virtual-host.ts';
 import { chainFrom } from './control-check.ts';

@@ -3,7 +3,7 @@
  * otherwise end up in this node's tables or cause errors later.
  */
 
-import { isRef } from '../ref.ts';
+import { isRef } from '../send/ref.ts';
 import { isAddress, isCount } from './wire.ts';
 
 /** `from` is the sending node. */

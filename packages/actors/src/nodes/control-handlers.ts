@@ -1,10 +1,10 @@
 /** How each of the kernel's own control messages is validated and handled. */
 
 import { describeCell, NOT_STARTED_AGAIN } from '../ask/wait-description.ts';
-import type { Cell } from '../cell.ts';
+import type { Cell } from '../cell/cell.ts';
+import { findType } from '../definition/find-type.ts';
 import { actorError } from '../errors.ts';
-import { findType } from '../find-type.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { isReportedEvent } from '../observers/event-check.ts';
 import { RemoteParent } from '../supervision/remote-child.ts';
 import type { MessageSpecs } from './control.ts';

@@ -4,7 +4,7 @@ import type { SentLetter } from '../dead-letters/dead-letter.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
 import type { MailboxOptions } from '../mailbox/mailbox-policy.ts';
 import type { KernelEvent } from '../observers/events.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import type { Address } from './wire.ts';
 

@@ -4,10 +4,10 @@
  */
 
 import { assert } from '@troupe/protocol';
+import { plainError } from '../diagnostics/plain-error.ts';
 import { actorError, nodeBusy } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
-import { plainError } from '../plain-error.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { type Check, type Fields, firstWrong } from './control-check.ts';
 import type { ControlMessage, MessageOf } from './control-messages.ts';
 import { REMOVED, systemStopped } from './nodes.ts';

@@ -4,7 +4,7 @@
  */
 
 import { TroupeError } from '@troupe/protocol';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 
 /** What a ref knows about its entity's definition. */
 export interface EntityInterface {

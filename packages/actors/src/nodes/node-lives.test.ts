@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Choose } from '../host.ts';
-import { Stat, statsBlock } from '../stats.ts';
+import type { Choose } from '../host/host.ts';
+import { Stat, statsBlock } from '../kernel/stats.ts';
 import { NodeLives } from './node-lives.ts';
 
 function lives(): NodeLives {

@@ -1,7 +1,7 @@
 /** The restart policy and bookkeeping for nodes. Worker threads and simulated nodes use the same rules. */
 
-import type { Choose, Milliseconds } from '../host.ts';
-import { addCounters, type Counters, readCounters, Stat, type StatsBlock } from '../stats.ts';
+import type { Choose, Milliseconds } from '../host/host.ts';
+import { addCounters, type Counters, readCounters, Stat, type StatsBlock } from '../kernel/stats.ts';
 import type { Backoff } from '../supervision/policy.ts';
 import { backoffDelay } from '../supervision/supervisor-core.ts';
 import { ID_MAX, isCount } from './wire.ts';

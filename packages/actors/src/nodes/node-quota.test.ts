@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { NodeQuota } from './node-quota.ts';
 
 const kernel = { index: 0, name: 'main', nodeName: (node: number) => `n${node}` } as unknown as Kernel;

@@ -4,7 +4,7 @@
  */
 
 import { nodeBusy } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 
 /** The limit for each kind of entry and each other node. */
 const QUOTA = 262_144;

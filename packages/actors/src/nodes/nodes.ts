@@ -1,7 +1,7 @@
 /** One node's view of the status of all nodes, and the placement of new actors. */
 
 import { actorError } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
 import type { Message } from './control.ts';
 import type { ControlMessage } from './control-messages.ts';

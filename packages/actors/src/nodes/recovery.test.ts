@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { Kernel } from '../api/kernel.ts';
 import type { SentLetter } from '../dead-letters/dead-letter.ts';
-import { Interface } from '../interface.ts';
-import type { Ref } from '../ref.ts';
+import { Interface } from '../definition/interface.ts';
+import type { Ref } from '../send/ref.ts';
 import { VirtualHost } from '../testkit/virtual-host.ts';
 import { RECOVERY_MAX } from './recovery.ts';
 import { FrameType } from './wire.ts';

@@ -7,13 +7,13 @@
  */
 
 import type { Question } from '../ask/question.ts';
-import { ASK, type Cell, type Origin } from '../cell.ts';
+import { ASK, type Cell, type Origin } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
-import type { ActorRef } from '../ref.ts';
-import { Stat } from '../stats.ts';
-import type { Timer } from '../timers.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
+import type { Timer } from '../kernel/timers.ts';
+import type { ActorRef } from '../send/ref.ts';
 
 /**
  * How long to wait for supervisors, so that a module that never loads cannot block this node's inbound lanes forever.

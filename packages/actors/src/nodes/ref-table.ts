@@ -5,11 +5,11 @@
 
 import type { ReferenceHook } from '@troupe/codec';
 import { assert, TroupeError } from '@troupe/protocol';
-import { type Cell, Flag } from '../cell.ts';
-import { Interface, isKindName } from '../interface.ts';
-import type { Kernel } from '../kernel.ts';
-import { ActorRef, isRef } from '../ref.ts';
-import { Stat } from '../stats.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
+import { Interface, isKindName } from '../definition/interface.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
+import { ActorRef, isRef } from '../send/ref.ts';
 import { EntityAddress } from './entity-address.ts';
 import { ID_MAX, isCount, isId, KINDS_MAX, type RefData } from './wire.ts';
 

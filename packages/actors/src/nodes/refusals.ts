@@ -3,9 +3,9 @@
  * lines, so that a faulty node cannot flood the log.
  */
 
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
-import { Stat } from '../stats.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 
 const PERIOD: Milliseconds = 1_000;
 

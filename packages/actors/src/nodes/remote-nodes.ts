@@ -1,6 +1,6 @@
 /** What a kernel knows about the nodes of other processes. */
 
-import type { AnyDefinition } from '../definition-type.ts';
+import type { AnyDefinition } from '../definition/definition-type.ts';
 
 /**
  * The nodes of other processes, available as `kernel.nodes.remote` in a cluster. Each has an index from `REMOTE_FIRST`,

@@ -1,7 +1,7 @@
 /** The logger of `ctx.log`. It converts each of pino's call forms to the `(fields, text)` form that hosts accept. */
 
-import type { Logger, LogLevel } from '../host.ts';
-import { plainError } from '../plain-error.ts';
+import { plainError } from '../diagnostics/plain-error.ts';
+import type { Logger, LogLevel } from '../host/host.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -2,7 +2,7 @@
 
 import { type Check, type Fields, listOf, measure, object, reason, record, text } from '../nodes/control-check.ts';
 import { isCount } from '../nodes/wire.ts';
-import { isRef } from '../ref.ts';
+import { isRef } from '../send/ref.ts';
 
 /** The events that a worker node may report to the main node. Node events come only from the main node. */
 const EVENTS: ReadonlyMap<unknown, Fields> = new Map([

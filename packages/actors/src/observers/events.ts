@@ -1,8 +1,8 @@
 /** The events that `system.onEvent` reports. */
 
-import type { Milliseconds } from '../host.ts';
+import type { Milliseconds } from '../host/host.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
-import type { ActorRef, Ref } from '../ref.ts';
+import type { ActorRef, Ref } from '../send/ref.ts';
 
 type Of<R> =
   | { readonly type: 'started'; readonly actor: R }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { defineActor } from '../definition.ts';
+import { defineActor } from '../api/definition.ts';
 import { defineTopic } from '../naming/topics.ts';
-import type { System } from '../system.ts';
+import type { System } from '../system/system.ts';
 import { testSystem } from '../testkit/index.ts';
 import type { Subscription } from './subscription.ts';
 

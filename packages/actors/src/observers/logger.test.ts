@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { LogLevel } from '../host.ts';
+import type { LogLevel } from '../host/host.ts';
 import { loggerOf } from './logger.ts';
 
 it('passes the fields and text of each record to the function for its level', () => {

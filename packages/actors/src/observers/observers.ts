@@ -1,10 +1,10 @@
 /** A node's event listeners, and the loggers of its actors. */
 
-import type { Cell } from '../cell.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import { HOME } from '../nodes/wire.ts';
-import { Stat } from '../stats.ts';
 import { type ActorLogger, actorLogger } from './actor-logger.ts';
 import type { KernelEvent } from './events.ts';
 import { listening } from './subscription.ts';

@@ -1,6 +1,6 @@
 /** Cancellable subscriptions. */
 
-import { mustBeObject, mustBeSignal, mustHaveOnly } from '../option.ts';
+import { mustBeObject, mustBeSignal, mustHaveOnly } from '../diagnostics/option.ts';
 
 /** Cancels a subscription when it is called or disposed with `using`. Cancelling again has no effect. */
 export type Subscription = (() => void) & Disposable;

@@ -1,7 +1,7 @@
 /** Finds out when another node has read all tells and asks that this node sent to it. */
 
-import type { KernelListener } from '../extension.ts';
-import type { Kernel } from '../kernel.ts';
+import type { KernelListener } from '../kernel/extension.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { Channel } from '../nodes/control.ts';
 import { isCount, TIE } from '../nodes/wire.ts';
 

@@ -1,6 +1,6 @@
 /** The options of `system.addNode` and `system.removeNode`. */
 
-import type { Milliseconds } from '../host.ts';
+import type { Milliseconds } from '../host/host.ts';
 import type { Redelivery } from '../nodes/node-lives.ts';
 import type { BackoffOptions } from '../supervision/policy.ts';
 

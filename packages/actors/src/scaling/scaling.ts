@@ -7,15 +7,15 @@
  * 3. All lanes to and from it are read to the end, so that each message is handled or becomes a dead letter.
  */
 
-import type { KernelListener } from '../extension.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import { optionInvalid } from '../diagnostics/option.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { KernelListener } from '../kernel/extension.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { Shutdown } from '../lifecycle/shutdown.ts';
 import type { Channel } from '../nodes/control.ts';
 import { asked, measure, text } from '../nodes/control-check.ts';
 import { NODES_MAX, systemStopped } from '../nodes/nodes.ts';
 import { HOME, isCount } from '../nodes/wire.ts';
-import { optionInvalid } from '../option.ts';
 import { LaneBarriers } from './lane-barriers.ts';
 
 /** Starts and ends the threads of nodes. Implemented by hosts. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { defineActor } from '../definition.ts';
+import { defineActor } from '../api/definition.ts';
 import { testSystem } from '../testkit/index.ts';
 
 interface Other {

@@ -3,19 +3,19 @@
  * thereby copied, before the actor runs again.
  */
 
-import { type ActorTimer, TimerMessage } from '../actor-timers.ts';
-import { type ActorType, Signal } from '../actor-type.ts';
 import type { PendingAsk } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
-import { Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell.ts';
-import type { CellExtras } from '../cell-extras.ts';
-import type { Kernel } from '../kernel.ts';
+import { type ActorTimer, TimerMessage } from '../cell/actor-timers.ts';
+import { Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
+import type { CellExtras } from '../cell/cell-extras.ts';
+import { type ActorType, Signal } from '../definition/actor-type.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { Held } from '../mailbox/held.ts';
 import type { MessageQueue } from '../mailbox/message-queue.ts';
 import { Receptionist } from '../naming/receptionist.ts';
 import { Topics } from '../naming/topics.ts';
 import { watchesOf } from '../naming/watches.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { Opening } from '../stream/opening.ts';
 import { Streams } from '../stream/streams.ts';
 import { CHILD_DEFAULTS, type ChildPolicy } from '../supervision/policy.ts';

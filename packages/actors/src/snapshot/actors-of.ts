@@ -1,5 +1,5 @@
-import { Cell } from '../cell.ts';
-import type { Kernel } from '../kernel.ts';
+import { Cell } from '../cell/cell.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 
 /**
  * Yields the node's actors, except the root. Actors may start and stop during the iteration, and all that remain are

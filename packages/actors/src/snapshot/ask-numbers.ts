@@ -5,7 +5,7 @@
 
 import { type PendingAsk, RemoteQuestion } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 
 /** Local asks have no correlation id, so they are numbered above all correlation ids. */
 const LOCAL = 2 ** 32;

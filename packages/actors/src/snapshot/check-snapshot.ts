@@ -1,8 +1,8 @@
 /** Validates snapshots, which may come from a file or from another program. */
 
+import { described } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
 import { isCount, isId } from '../nodes/wire.ts';
-import { described } from '../option.ts';
 import { ActorAddress } from './actor-address.ts';
 import { isPiece } from './record-writer.ts';
 import type { RecordedSnapshot } from './recorded-snapshot.ts';

@@ -4,10 +4,10 @@
  */
 
 import type { CoreShape, DriverSituation, NodeId, Ticks } from '@troupe/protocol';
-import type { ActorType } from '../actor-type.ts';
-import type { Cell } from '../cell.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Ref } from '../ref.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { ActorType } from '../definition/actor-type.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Ref } from '../send/ref.ts';
 import type { SuspendedActor } from './system-snapshot.ts';
 
 /** The protocol that an actor must implement to receive a core's indications. */

@@ -1,6 +1,6 @@
 /** The argument of a definition's `resume` function. */
 
-import type { AnyRef } from '../ref.ts';
+import type { AnyRef } from '../send/ref.ts';
 import type { Body } from './restore-plan.ts';
 import type { MessageSnapshot, SignalSnapshot } from './system-snapshot.ts';
 

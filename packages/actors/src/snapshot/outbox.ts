@@ -4,8 +4,8 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { SnapshotMessage } from './snapshot-control.ts';
 import type { Snapshots } from './snapshots.ts';
 

@@ -1,9 +1,9 @@
 /** Converts a snapshot back to its encoded form, including one that the application has built or modified. */
 
 import type { ValueInspector } from '@troupe/codec';
+import { optionInvalid } from '../diagnostics/option.ts';
 import { UNKNOWN } from '../nodes/ref-table.ts';
 import { DATA, REPLY } from '../nodes/wire.ts';
-import { optionInvalid } from '../option.ts';
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';
 import { type FlightRecord, sparse } from './actor-record.ts';
 import { mustBeSnapshot } from './check-snapshot.ts';

@@ -5,11 +5,11 @@
  */
 
 import type { ReferenceHook } from '@troupe/codec';
-import type { Interface } from '../interface.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Interface } from '../definition/interface.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { RefTable } from '../nodes/ref-table.ts';
 import { isCount, isId } from '../nodes/wire.ts';
-import { type ActorRef, isRef } from '../ref.ts';
+import { type ActorRef, isRef } from '../send/ref.ts';
 import { ActorAddress } from './actor-address.ts';
 import type { DefinitionSnapshot } from './system-snapshot.ts';
 

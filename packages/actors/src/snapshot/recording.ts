@@ -13,12 +13,12 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import { Causality } from '../causal/causality.ts';
-import { ASK, type Cell, Flag } from '../cell.ts';
-import type { Kernel } from '../kernel.ts';
+import { ASK, type Cell, Flag } from '../cell/cell.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { OfferMessage } from '../naming/offer-messages.ts';
 import type { ControlMessage } from '../nodes/control-messages.ts';
 import { DATA, FrameType, isCount, isId, LANES, laneOf } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { type FlightRecord, messageInFlight, recordOf, whySuspended } from './actor-record.ts';
 import { actorsOf } from './actors-of.ts';
 import { AskNumbers } from './ask-numbers.ts';

@@ -1,8 +1,8 @@
 /** Computes what to send to each node of a fresh system to restore a snapshot. It has no side effects. */
 
-import type { Kernel } from '../kernel.ts';
+import { SetsByKey } from '../collections/sets-by-key.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
-import { SetsByKey } from '../sets-by-key.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import { mustRestart } from '../supervision/supervisor-core.ts';
 import type { ActorAddress } from './actor-address.ts';

@@ -9,10 +9,10 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
+import { Interface } from '../definition/interface.ts';
 import { actorError } from '../errors.ts';
-import { Interface } from '../interface.ts';
-import type { Kernel } from '../kernel.ts';
-import type { ActorRef } from '../ref.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { ActorAddress } from './actor-address.ts';
 import { actorsOf } from './actors-of.ts';
 import { mustBeSnapshot } from './check-snapshot.ts';

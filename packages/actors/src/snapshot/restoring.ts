@@ -4,15 +4,17 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
-import { armTimer } from '../actor-timers.ts';
-import { type ActorType, Signal } from '../actor-type.ts';
 import { Causality } from '../causal/causality.ts';
-import { Cell, Flag } from '../cell.ts';
-import { Chain } from '../chain.ts';
+import { armTimer } from '../cell/actor-timers.ts';
+import { Cell, Flag } from '../cell/cell.ts';
+import { Chain } from '../collections/chain.ts';
+import { type ActorType, Signal } from '../definition/actor-type.ts';
+import { findType } from '../definition/find-type.ts';
+import { Interface } from '../definition/interface.ts';
+import { plainError } from '../diagnostics/plain-error.ts';
 import { actorError } from '../errors.ts';
-import { findType } from '../find-type.ts';
-import { Interface } from '../interface.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import { SHUTDOWN } from '../lifecycle/reason.ts';
 import type { MailboxOptions, MailboxPolicy } from '../mailbox/mailbox-policy.ts';
 import { MessageQueue } from '../mailbox/message-queue.ts';
@@ -21,9 +23,7 @@ import { watchOffers } from '../naming/watches.ts';
 import type { Channel } from '../nodes/control.ts';
 import type { ControlMessage } from '../nodes/control-messages.ts';
 import { FrameType, HOME, ID_MAX } from '../nodes/wire.ts';
-import { plainError } from '../plain-error.ts';
-import type { ActorRef } from '../ref.ts';
-import { Stat } from '../stats.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { Parent } from '../supervision/family.ts';
 import { RemoteParent } from '../supervision/remote-child.ts';
 import { signalOf } from './actor-record.ts';

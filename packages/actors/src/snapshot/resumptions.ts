@@ -6,8 +6,8 @@
  * afterwards. The snapshot attempt is then aborted.
  */
 
-import { type Cell, Flag } from '../cell.ts';
-import type { Kernel } from '../kernel.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { Snapshots } from './snapshots.ts';
 
 /** Whether the handler is waiting for an ask or a sleep, possibly among other things. */

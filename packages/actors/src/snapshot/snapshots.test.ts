@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { type Cell, Flag } from '../cell.ts';
-import { defineActor } from '../definition.ts';
+import { defineActor } from '../api/definition.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
 import type { Ending } from '../lifecycle/ending.ts';
 import { KILLED } from '../lifecycle/reason.ts';
 import { testSystem } from '../testkit/index.ts';

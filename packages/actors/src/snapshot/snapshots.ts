@@ -10,13 +10,13 @@
 
 import { opensStream } from '../ask/opens-stream.ts';
 import { besideMark } from '../causal/postmark.ts';
-import { type Cell, Flag, LATER, MARKS, MARKS_MAX, MARKS_SHIFT } from '../cell.ts';
-import type { KernelListener } from '../extension.ts';
-import type { Kernel } from '../kernel.ts';
+import { type Cell, Flag, LATER, MARKS, MARKS_MAX, MARKS_SHIFT } from '../cell/cell.ts';
+import type { KernelListener } from '../kernel/extension.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { SnapshotPort } from '../kernel/ports.ts';
 import type { Arrivals } from '../nodes/arrivals.ts';
 import type { Channel } from '../nodes/control.ts';
 import { DATA, FrameType, HOME, innerExtra, LANES, type Lane, laneOf, Verdict } from '../nodes/wire.ts';
-import type { SnapshotPort } from '../ports.ts';
 import { Outbox } from './outbox.ts';
 import { Recording, type RecordingEnds, RecordingTools } from './recording.ts';
 import { type AbortReason, channelOf, type Marker, type MessageOf, type SnapshotMessage } from './snapshot-control.ts';

@@ -6,7 +6,7 @@
  */
 
 import type { CoreShape } from '@troupe/protocol';
-import type { Milliseconds } from '../host.ts';
+import type { Milliseconds } from '../host/host.ts';
 import type { OverflowRule } from '../mailbox/mailbox-policy.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import type { ActorAddress } from './actor-address.ts';

@@ -1,10 +1,10 @@
 /** Implements `system.snapshot()` and `ctx.snapshot()`. An attempt that fails for a temporary reason is retried. */
 
 import { isTroupeError } from '@troupe/protocol';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { REPLY } from '../nodes/wire.ts';
-import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
 import type { AbortReason, Marker } from './snapshot-control.ts';
 import { Snapshots } from './snapshots.ts';
 import type { SystemSnapshot } from './system-snapshot.ts';

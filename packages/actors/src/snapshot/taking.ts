@@ -2,7 +2,7 @@
 
 import { Causality } from '../causal/causality.ts';
 import { actorError } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { payloadSize } from '../mailbox/payload-size.ts';
 import { HOME } from '../nodes/wire.ts';
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';

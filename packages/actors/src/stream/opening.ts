@@ -9,12 +9,12 @@
 import { isAsyncIterable } from '../ask/opens-stream.ts';
 import type { PendingAsk } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
-import type { Cell } from '../cell.ts';
-import type { Context } from '../context.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
 import { actorError } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { Address } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { Producer } from './source.ts';
 import type { Streams } from './streams.ts';
 

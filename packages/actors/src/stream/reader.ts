@@ -12,14 +12,14 @@
 
 import { share } from '@troupe/codec';
 import { OPENS } from '../ask/opens-stream.ts';
-import type { Context } from '../context.ts';
+import type { Context } from '../cell/context.ts';
+import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { Timer } from '../kernel/timers.ts';
 import { isCount } from '../nodes/wire.ts';
-import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
-import type { ActorRef, StreamOptions } from '../ref.ts';
-import type { Timer } from '../timers.ts';
+import type { ActorRef, StreamOptions } from '../send/ref.ts';
 import type { StreamSource } from './source.ts';
 import type { Streams } from './streams.ts';
 

@@ -6,17 +6,17 @@
  * During a step, the stream plays the role of the current ask, without a deadline.
  */
 
-import { Signal } from '../actor-type.ts';
 import { RemoteQuestion } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
-import type { Cell } from '../cell.ts';
-import { Flag } from '../cell.ts';
-import type { Context } from '../context.ts';
+import type { Cell } from '../cell/cell.ts';
+import { Flag } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import { Signal } from '../definition/actor-type.ts';
 import { actorError } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { Stat } from '../kernel/stats.ts';
 import type { Stepping } from '../lifecycle/incarnation.ts';
-import type { ActorRef } from '../ref.ts';
-import { Stat } from '../stats.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { Streams } from './streams.ts';
 
 /** The destination of the items: a local reader or another node. */

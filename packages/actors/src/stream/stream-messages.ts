@@ -1,8 +1,8 @@
 /** The control messages between the producer and the reader of a stream. */
 
+import { fromRoot } from '../diagnostics/refused-path.ts';
 import type { MessageSpecs } from '../nodes/control.ts';
 import { ITEM, isCount, TIE } from '../nodes/wire.ts';
-import { fromRoot } from '../refused-path.ts';
 import type { Streams } from './streams.ts';
 
 export type StreamMessage =

@@ -2,16 +2,16 @@
 
 import { RemoteQuestion } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
-import type { Cell } from '../cell.ts';
-import type { Context } from '../context.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import { SetsByKey } from '../collections/sets-by-key.ts';
+import { fromRoot } from '../diagnostics/refused-path.ts';
 import { actorError } from '../errors.ts';
-import type { KernelListener } from '../extension.ts';
-import type { Kernel } from '../kernel.ts';
+import type { KernelListener } from '../kernel/extension.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { StreamPort } from '../kernel/ports.ts';
 import type { Channel } from '../nodes/control.ts';
-import type { StreamPort } from '../ports.ts';
-import type { ActorRef, StreamOptions } from '../ref.ts';
-import { fromRoot } from '../refused-path.ts';
-import { SetsByKey } from '../sets-by-key.ts';
+import type { ActorRef, StreamOptions } from '../send/ref.ts';
 import { Opening, streamAsked } from './opening.ts';
 import { StreamIterator, type StreamReader } from './reader.ts';
 import { type Producer, type StreamSink, StreamSource } from './source.ts';

@@ -1,9 +1,9 @@
 /** The supervision tree. Children are kept in start order and may run on other nodes. */
 
-import type { Cell } from '../cell.ts';
-import type { Link } from '../chain.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { Link } from '../collections/chain.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { RemoteParent } from './remote-child.ts';
 import type { SupervisedChild } from './supervisor-core.ts';
 

@@ -5,14 +5,14 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
-import { Signal } from '../actor-type.ts';
-import { type Cell, Flag } from '../cell.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
+import { SetsByKey } from '../collections/sets-by-key.ts';
+import { Signal } from '../definition/actor-type.ts';
 import { actorError } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { KILLED, SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
-import type { ActorRef } from '../ref.ts';
-import { SetsByKey } from '../sets-by-key.ts';
+import type { ActorRef } from '../send/ref.ts';
 
 export class Links {
   private readonly kernel: Kernel;

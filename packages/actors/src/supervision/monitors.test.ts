@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
+import { defineActor } from '../api/definition.ts';
 import { Kernel } from '../api/kernel.ts';
-import type { Cell } from '../cell.ts';
-import { defineActor } from '../definition.ts';
+import type { Cell } from '../cell/cell.ts';
 import { FrameType } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { TestSystem } from '../testkit/test-system.ts';
 import { VirtualHost } from '../testkit/virtual-host.ts';
 

@@ -4,14 +4,14 @@
  * As in OTP, when a node exits, the monitors on its actors fire immediately, even if the node will be restarted.
  */
 
-import { Signal } from '../actor-type.ts';
-import { type Cell, Flag } from '../cell.ts';
-import type { Kernel } from '../kernel.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
+import { SetsByKey } from '../collections/sets-by-key.ts';
+import { Signal } from '../definition/actor-type.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { NORMAL, type StopReason } from '../lifecycle/reason.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import { NO_ACTOR } from '../nodes/wire.ts';
-import type { ActorRef } from '../ref.ts';
-import { SetsByKey } from '../sets-by-key.ts';
+import type { ActorRef } from '../send/ref.ts';
 
 export class Monitors {
   private readonly kernel: Kernel;

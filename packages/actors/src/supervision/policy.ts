@@ -1,8 +1,8 @@
 /** Supervision options and their defaults, modelled on OTP's `supervisor`. */
 
 import { preview } from '@troupe/protocol';
-import type { Milliseconds } from '../host.ts';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
+import { mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
+import type { Milliseconds } from '../host/host.ts';
 
 /**
  * Which children a supervisor restarts when one of them fails.

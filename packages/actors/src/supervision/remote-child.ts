@@ -5,13 +5,13 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
-import type { Cell } from '../cell.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { Timer } from '../kernel/timers.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
 import type { ControlMessage, MessageOf } from '../nodes/control-messages.ts';
-import type { ActorRef } from '../ref.ts';
-import type { Timer } from '../timers.ts';
+import type { ActorRef } from '../send/ref.ts';
 import type { Child, Failure } from './family.ts';
 import type { ChildPolicy } from './policy.ts';
 

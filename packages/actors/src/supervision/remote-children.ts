@@ -1,20 +1,20 @@
 /** The supervisor's side of remote children: spawning them, and handling their failures and those of their nodes. */
 
-import type { ActorType } from '../actor-type.ts';
-import type { Cell } from '../cell.ts';
-import { Chain } from '../chain.ts';
-import type { Context } from '../context.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import { Chain } from '../collections/chain.ts';
+import { Queue } from '../collections/queue.ts';
+import { SetsByKey } from '../collections/sets-by-key.ts';
+import type { ActorType } from '../definition/actor-type.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
 import { offerKey } from '../lifecycle/registry-keys.ts';
 import type { SpawnOptions } from '../lifecycle/spawn-options.ts';
 import { mustStillRun } from '../lifecycle/spawning.ts';
 import type { MessageOf } from '../nodes/control-messages.ts';
-import { Queue } from '../queue.ts';
-import type { ActorRef, OwnedRef } from '../ref.ts';
-import { SetsByKey } from '../sets-by-key.ts';
+import type { ActorRef, OwnedRef } from '../send/ref.ts';
 import type { ChildPolicy } from './policy.ts';
 import { RemoteChild } from './remote-child.ts';
 

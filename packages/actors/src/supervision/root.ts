@@ -1,8 +1,8 @@
 /** The root of the supervision tree. When it stops, the system stops. */
 
-import type { ActorType } from '../actor-type.ts';
-import { Cell } from '../cell.ts';
-import type { Kernel } from '../kernel.ts';
+import { Cell } from '../cell/cell.ts';
+import type { ActorType } from '../definition/actor-type.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
 import type { ChildPolicy } from './policy.ts';
 

@@ -8,7 +8,7 @@
  * 2. A child outlives every sibling that received its ref in the spawn argument.
  */
 
-import { isRef } from '../ref.ts';
+import { isRef } from '../send/ref.ts';
 
 /** The fields of a child that the order depends on. */
 export interface OrderedChild {

@@ -6,7 +6,7 @@
  * another end of that child.
  */
 
-import type { Choose, Milliseconds } from '../host.ts';
+import type { Choose, Milliseconds } from '../host/host.ts';
 import { isAbnormal, type StopReason } from '../lifecycle/reason.ts';
 import type { Backoff, ChildPolicy, SupervisionPolicy } from './policy.ts';
 

@@ -1,8 +1,8 @@
 /** Wide trees, deep trees and long chains of links. Stopping or starting them must not use a stack frame per actor. */
 
 import { describe, expect, it } from 'vitest';
-import { defineActor } from '../definition.ts';
-import type { Ref } from '../ref.ts';
+import { defineActor } from '../api/definition.ts';
+import type { Ref } from '../send/ref.ts';
 import { testSystem } from '../testkit/index.ts';
 
 /** Enough actors to overflow the stack if they were handled recursively. */

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { defineActor } from '../definition.ts';
+import { defineActor } from '../api/definition.ts';
 import type { SystemEvent } from '../observers/events.ts';
-import type { Ref } from '../ref.ts';
+import type { Ref } from '../send/ref.ts';
 import { type TestSystem, testSystem } from '../testkit/index.ts';
 import type { ChildOptions, SupervisionOptions } from './policy.ts';
 

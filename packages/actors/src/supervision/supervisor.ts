@@ -3,11 +3,11 @@
  * order. They may run on other nodes.
  */
 
-import type { Cell } from '../cell.ts';
-import { Flag } from '../cell.ts';
+import type { Cell } from '../cell/cell.ts';
+import { Flag } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import { isAbnormal, KILLED, SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
 import { Shutdown } from '../lifecycle/shutdown.ts';
 import type { Child } from './family.ts';

@@ -1,18 +1,18 @@
 /** Test probes: actors that record their messages so that a test can assert on them. */
 
 import { inspect, isDeepStrictEqual } from 'node:util';
-import { ActorType } from '../actor-type.ts';
+import type { AnyDefinition } from '../api/definition.ts';
 import type { Question } from '../ask/question.ts';
-import type { Context } from '../context.ts';
-import type { AnyDefinition } from '../definition.ts';
+import type { Context } from '../cell/context.ts';
+import { ActorType } from '../definition/actor-type.ts';
+import type { Interface } from '../definition/interface.ts';
+import { mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import type { Interface } from '../interface.ts';
+import type { Milliseconds } from '../host/host.ts';
 import { asType } from '../lifecycle/spawning.ts';
 import { stash } from '../mailbox/stash.ts';
-import { mustHaveOnly, optionInvalid } from '../option.ts';
-import type { OwnedRef, Ref } from '../ref.ts';
-import type { System } from '../system.ts';
+import type { OwnedRef, Ref } from '../send/ref.ts';
+import type { System } from '../system/system.ts';
 import type { VirtualHost } from './virtual-host.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: any function at all

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { defineActor } from '../definition.ts';
-import type { Ref } from '../ref.ts';
+import { defineActor } from '../api/definition.ts';
+import type { Ref } from '../send/ref.ts';
 import { testSystem } from './index.ts';
 
 interface Listener {

@@ -1,14 +1,14 @@
 /** A single-node system for tests, with virtual time and seeded randomness. */
 
+import type { Definition } from '../api/definition.ts';
 import { Kernel } from '../api/kernel.ts';
 import { type CausalityOptions, SystemCausality } from '../causal/system-causality.ts';
-import type { Definition } from '../definition.ts';
+import { mustHaveOnly } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host.ts';
-import { KERNEL_DEFAULTS, type KernelOptions } from '../kernel-options.ts';
-import { killNone } from '../one-node.ts';
-import { mustHaveOnly } from '../option.ts';
-import { SYSTEM_DEFAULTS, System, type SystemOptions } from '../system.ts';
+import type { Milliseconds } from '../host/host.ts';
+import { KERNEL_DEFAULTS, type KernelOptions } from '../kernel/kernel-options.ts';
+import { killNone } from '../system/one-node.ts';
+import { SYSTEM_DEFAULTS, System, type SystemOptions } from '../system/system.ts';
 import { Probe } from './probe.ts';
 import { type LogEntry, VirtualHost } from './virtual-host.ts';
 

@@ -7,12 +7,12 @@
 
 import * as util from 'node:util';
 import { valueInspector } from '@troupe/codec';
-import { asyncScope } from '../async-scope.ts';
 import { actorError } from '../errors.ts';
-import type { Alarm, AsyncScope, Choose, Clock, Host, Logger, LogLevel, Milliseconds, Turns } from '../host.ts';
+import { asyncScope } from '../host/async-scope.ts';
+import type { Alarm, AsyncScope, Choose, Clock, Host, Logger, LogLevel, Milliseconds, Turns } from '../host/host.ts';
+import { uniform } from '../host/uniform.ts';
 import { loggerOf } from '../observers/logger.ts';
-import { nowhere } from '../one-node.ts';
-import { uniform } from '../uniform.ts';
+import { nowhere } from '../system/one-node.ts';
 
 /** A log record captured by a test system. */
 export interface LogEntry {

@@ -1,0 +1,58 @@
+/** Rarely used actor fields, allocated lazily to keep `Cell` small. */
+
+import type { Chain } from '../collections/chain.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { StopReason } from '../lifecycle/reason.ts';
+import type { LastByKey } from '../mailbox/last-by-key.ts';
+import type { MessageQueue } from '../mailbox/message-queue.ts';
+import type { ActorRef } from '../send/ref.ts';
+import type { Child } from '../supervision/family.ts';
+import type { Supervisor } from '../supervision/supervisor.ts';
+import type { ActorTimer } from './actor-timers.ts';
+import type { Cell } from './cell.ts';
+
+export class CellExtras {
+  children: Chain<Child> | undefined = undefined;
+  supervisor: Supervisor | undefined = undefined;
+  attempts = 0;
+  startedAt: Milliseconds = 0;
+  urgent: MessageQueue | undefined = undefined;
+  stash: MessageQueue | undefined = undefined;
+  behaviour: string[] | undefined = undefined;
+  links: Set<ActorRef> | undefined = undefined;
+  /** Callbacks of the monitors on this actor, called when it stops. */
+  watchers: Map<string, (reason: StopReason) => void> | undefined = undefined;
+  timers: Map<string, ActorTimer> | undefined = undefined;
+  /** Senders that wait for room in this mailbox. */
+  waiters: Set<Cell> | undefined = undefined;
+  blockedOn: Cell | undefined = undefined;
+  /** The node whose outbound buffer this actor is waiting for. */
+  blockedOnNode: number | undefined = undefined;
+  /**
+   * After a backpressure deadlock is broken: how many more handlers may send without being paused, and the value of
+   * `Stat.Begun` when the last such handler was counted.
+   */
+  spared = 0;
+  sparedAt = 0;
+  /** The number and total size of messages from other nodes that were accepted beyond the mailbox capacity. */
+  overdraft = 0;
+  overdraftBytes = 0;
+  /** While the mailbox is full: for each kind, the index used to find the message to coalesce with. */
+  lastByKey: Map<number, LastByKey> | undefined = undefined;
+  /** Called once when the mailbox has free capacity. */
+  room: Set<() => void> | undefined = undefined;
+  /** Called when the running or suspended handler finishes. */
+  idle: (() => void)[] | undefined = undefined;
+  /** Called once when the actor has stopped. */
+  ends: Set<() => void> | undefined = undefined;
+  /** Set while the incarnation is ending. The callbacks run when it has ended. */
+  ending: (() => void)[] | undefined = undefined;
+  /** How much of the `shutdown` time has been used. */
+  endingTook: Milliseconds = 0;
+  /** The actor was told to stop permanently. */
+  isDiscarded = false;
+  /** The message of the last failure, kept until the restart. It appears in ask timeout errors. */
+  failure: string | undefined = undefined;
+  /** The number of `Step` signals in the mailbox. They do not count against its capacity. */
+  steps = 0;
+}

@@ -1,0 +1,432 @@
+/**
+ * Runs a node's actors from a run queue without starving the event loop.
+ *
+ * A turn starts in a microtask. After a slice (a limit on messages and on time), the dispatcher yields with an
+ * immediate so that timers and I/O can run.
+ *
+ * Turns and timers run in an empty async context, because they do work for many callers.
+ *
+ * The clock is read once per batch. Batches grow while messages are fast and shrink to one message when they are slow,
+ * so the slow-message log is precise when it matters and cheap otherwise.
+ */
+
+import type { Question } from '../ask/question.ts';
+import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin, UNEVENTFUL } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import { Queue } from '../collections/queue.ts';
+import type { HandlerFunction } from '../definition/actor-type.ts';
+import type { Host, Milliseconds } from '../host/host.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { HandlerRecorder } from '../kernel/ports.ts';
+import { Stat } from '../kernel/stats.ts';
+import { Suspension } from '../lifecycle/incarnation.ts';
+import type { Held } from '../mailbox/held.ts';
+import { Taken } from '../mailbox/message-queue.ts';
+import { afterHandler, kindName, onThrown, reply } from './handler-outcome.ts';
+import { intercept } from './interceptor.ts';
+import { TurnClose } from './turn-close.ts';
+
+/** The most messages that an actor handles in a row, and between two clock reads. */
+const BATCH_MAX = 64;
+/** A batch ends early once it has queued this many local messages, so that their receivers can run. */
+const SENT_MAX = 512;
+/** The number of messages, and the milliseconds, after which the dispatcher yields to the event loop. */
+const SLICE_MESSAGES = 8_192;
+const SLICE_MS = 1.5;
+/** The batch size doubles while a batch takes less than this many milliseconds. */
+const QUICK_MS = 0.1;
+
+type Handle = (cell: Cell, kind: number, payload: unknown, origin: Origin) => void;
+
+export class Dispatcher {
+  declare private readonly kernel: Kernel;
+  /** The run queue: actors that have messages or signals. */
+  private readonly queue = new Queue<Cell>();
+  declare readonly close: TurnClose;
+  /** `call`, wrapped by the host's witness and the trace recorder if they exist. */
+  declare private readonly handle: Handle;
+  /** The kind of the message whose handler is running. Valid until the handler's first `await`. */
+  kind = 0;
+  private isScheduled = false;
+  /** The host is about to call `runNow`, so scheduling an actor needs no microtask. */
+  private isExpected = false;
+  /** Messages handled, and milliseconds spent, since the last yield to the event loop. */
+  private sliceMessages = 0;
+  private sliceSpent: Milliseconds = 0;
+  /** The current batch size, and the messages handled since the last clock read. */
+  private batch = 1;
+  private sinceLook = 0;
+  private lastLook: Milliseconds = 0;
+  /**
+   * How many actors at the head of the queue were promoted by timers, and how much more time promoted actors have had
+   * than the others.
+   */
+  private due = 0;
+  private ahead: Milliseconds = 0;
+  /** A recent clock reading to use as the start time of the next turn, or 0. */
+  private stamp: Milliseconds = 0;
+  /** Set while yielding to the event loop. The callbacks run after the next slice. */
+  private yielding: (() => void)[] | undefined = undefined;
+  private readonly nextSlice = () => {
+    const { yielding } = this;
+    this.yielding = undefined;
+    this.sliceMessages = 0;
+    this.sliceSpent = 0;
+    this.stamp = this.kernel.host.clock.now();
+    this.runNow();
+    if (yielding !== undefined) for (const resume of yielding) resume();
+  };
+
+  constructor(kernel: Kernel) {
+    this.kernel = kernel;
+    this.close = new TurnClose(kernel);
+    const { witness } = kernel.host;
+    const recorder = kernel.causality?.recorder;
+    const handle = witness === undefined ? this.call : this.witnessed(witness, this.call);
+    this.handle = recorder === undefined ? handle : this.recorded(recorder, handle);
+  }
+
+  /** Whether a turn is in progress. Outbound messages are flushed when it ends. */
+  get isServing(): boolean {
+    return this.kernel.stats[Stat.Serving] === 1;
+  }
+
+  get isIdle(): boolean {
+    return this.queue.size === 0;
+  }
+
+  /**
+   * Saves a clock read by reusing `now` as the start time of the turn that a send may schedule. Call `unstamp` after
+   * the send.
+   */
+  stampTurn(now: Milliseconds): Milliseconds {
+    if (!this.isScheduled) this.stamp = now;
+    return now;
+  }
+
+  /** The start time of the current batch. */
+  get batchTime(): Milliseconds {
+    return this.lastLook;
+  }
+
+  /** An approximate current time, read once per batch of messages or of inbound frames. */
+  get recentTime(): Milliseconds {
+    if (this.isServing) return this.lastLook;
+    if (!this.isExpected) return this.kernel.host.clock.now();
+    if (this.stamp === 0) this.stamp = this.kernel.host.clock.now();
+    return this.stamp;
+  }
+
+  unstamp(): void {
+    if (!this.isScheduled) this.stamp = 0;
+  }
+
+  /** Whether the slice is used up, so that scheduled actors wait for the next turn of the event loop. */
+  get isYielding(): boolean {
+    return this.yielding !== undefined;
+  }
+
+  /** Adds an actor to the run queue. The caller sets its `Scheduled` flag. */
+  schedule(cell: Cell): void {
+    this.queue.push(cell);
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    if (this.sliceMessages >= SLICE_MESSAGES || this.sliceSpent >= SLICE_MS) return this.yield();
+    if (this.stamp === 0) this.stamp = this.kernel.host.clock.now();
+    if (!this.isExpected) this.kernel.host.turns.soon(this.runNow);
+  }
+
+  /**
+   * Fires timers and moves the actors that they wake to the front of the run queue, so that timers stay punctual under
+   * load. No further actors are promoted until the others have had an equal amount of time.
+   */
+  readonly whileDue = (fire: () => void): void => {
+    const { queue } = this;
+    const waiting = queue.size;
+    // No actor was waiting, so none is owed time.
+    if (waiting === 0) this.ahead = 0;
+    try {
+      this.kernel.host.scope.outside(fire);
+    } finally {
+      if (waiting > 0 && queue.size > waiting && this.due === 0 && this.ahead === 0) {
+        this.due = queue.size - waiting;
+        this.batch = 1;
+        queue.promote(this.due);
+      }
+    }
+  };
+
+  /** Announces that the host is starting a task that ends with `runNow`. `now` is the current time, or 0 if unknown. */
+  expectRun(now: Milliseconds): void {
+    this.isExpected = true;
+    if (!this.isScheduled) this.stamp = now;
+  }
+
+  /**
+   * Runs a turn: handles a batch of messages for each scheduled actor until the queue is empty or the slice is used up.
+   * Does nothing while yielding. Called from a microtask or by the host.
+   */
+  readonly runNow = (): void => {
+    this.isExpected = false;
+    if (!this.isScheduled || this.yielding !== undefined) return this.unstamp();
+    this.kernel.host.scope.outside(this.turn);
+  };
+
+  /**
+   * This is deliberately one function, and a closure like `call`. Splitting it slowed down single-message turns, such
+   * as those of an awaited ask.
+   */
+  private readonly turn = (): void => {
+    const { kernel, queue } = this;
+    const { stats, host } = kernel;
+    (stats[Stat.Turns] as number)++;
+    // If several actors are queued, sending or decoding their messages took time that must not be charged to them.
+    this.lastLook = queue.size > 1 ? host.clock.now() : this.stamp;
+    this.stamp = 0;
+    this.sinceLook = 0;
+    stats[Stat.Serving] = 1;
+    let isOver = false;
+    let cell: Cell | undefined;
+    while (!isOver && (queue.size > 0 || this.closes())) {
+      cell = queue.shift();
+      // Allocate a new object each time: storing young values in an old one would trigger the GC's write barrier.
+      const taken = new Taken();
+      const enough = (stats[Stat.Enqueued] as number) + SENT_MAX;
+      let done = 0;
+      // Snapshots must record the actor before it runs.
+      cell.record();
+      if (cell.isRunnable) {
+        this.setRunning(cell);
+        try {
+          while (done < this.batch && cell.take(taken)) {
+            done++;
+            this.kind = taken.kind;
+            this.handle(cell, taken.kind, taken.payload, taken.origin);
+            if ((cell.flags & ~UNEVENTFUL) !== 0) break;
+            if ((stats[Stat.Enqueued] as number) > enough) {
+              this.sinceLook = this.batch;
+              break;
+            }
+          }
+        } catch (error) {
+          // This is a runtime error, since `call` catches handler errors. Keep serving the other actors.
+          this.setRunning(undefined);
+          kernel.lifecycle.broken(cell, error);
+        }
+        this.setRunning(undefined);
+        if (cell.more !== undefined) kernel.admission.release(cell);
+      }
+      if (cell.isRunnable && (cell.depth > 0 || (cell.flags & Flag.Urgent) !== 0)) queue.push(cell);
+      else cell.flags &= ~Flag.Scheduled;
+      // A promoted actor was stopped or paused before its turn. Do not count the next actor as promoted.
+      if (done === 0 && this.due > 0) this.due--;
+      this.sliceMessages += done;
+      this.sinceLook += done;
+      if (this.sinceLook >= this.batch) isOver = this.look(cell);
+    }
+    if (isOver) this.closes();
+    stats[Stat.Serving] = 0;
+    // Flush before reading the clock, because other nodes are waiting.
+    host.transport.flush();
+    if (this.sinceLook > 0) this.look(cell as Cell);
+    this.isScheduled = queue.size > 0;
+    if (!this.isScheduled) return;
+    this.stamp = this.lastLook;
+    if (isOver) this.yield();
+    else host.turns.soon(this.runNow);
+  };
+
+  private setRunning(cell: Cell | undefined): void {
+    this.kernel.running = cell;
+    this.kernel.onStack = cell;
+  }
+
+  /** Ends the current actor's batch early. Call it when a message is slow and more like it follow. */
+  takesLong(): void {
+    this.batch = 1;
+  }
+
+  /** Runs the end-of-turn tasks. @returns whether they scheduled any actors */
+  private closes(): boolean {
+    if (this.close.isEmpty) return false;
+    const took = this.close.run();
+    // Charge the time to the slice, but not to any message.
+    this.lastLook += took;
+    this.sliceSpent += took;
+    return this.queue.size > 0;
+  }
+
+  private yield(): void {
+    this.yielding = [];
+    this.kernel.host.turns.later(this.nextSlice);
+  }
+
+  /**
+   * Resolves immediately, or after the next slice if the dispatcher is yielding. A program that creates work in a
+   * microtask loop waits here. Otherwise the event loop, and so the next slice, would not run until its loop ended.
+   */
+  afterYield<T>(value: T): Promise<T> {
+    const { yielding } = this;
+    return yielding === undefined
+      ? Promise.resolve(value)
+      : new Promise((resolve) => yielding.push(() => resolve(value)));
+  }
+
+  /** Reads the clock, reports slow messages and adjusts the batch size. @returns whether the slice is used up */
+  private look(cell: Cell): boolean {
+    const now = this.kernel.host.clock.now();
+    const took = now - this.lastLook;
+    for (let last = this.kernel.suspended.last; last !== undefined && last.since < 0; last = last.previous)
+      last.since = now;
+    if (took > this.kernel.options.slowMessage)
+      this.kernel.observers.slow(cell, took, this.sinceLook, 'busy', kindName(cell, this.kind));
+    if (this.due > 0) {
+      this.due--;
+      this.ahead += took;
+    } else if (this.ahead > 0) this.ahead = Math.max(0, this.ahead - took);
+    if (took >= QUICK_MS || this.due > 0) this.batch = 1;
+    else if (this.sinceLook >= this.batch) this.batch = Math.min(this.batch * 2, BATCH_MAX);
+    this.sliceSpent += took;
+    this.lastLook = now;
+    this.sinceLook = 0;
+    return this.sliceSpent >= SLICE_MS || this.sliceMessages >= SLICE_MESSAGES;
+  }
+
+  private witnessed(witness: NonNullable<Host['witness']>, handle: Handle): Handle {
+    return (cell, kind, payload, origin) => {
+      if (kind < HELD) witness(cell, kind & KIND_MASK);
+      handle(cell, kind, payload, origin);
+    };
+  }
+
+  private recorded(recorder: HandlerRecorder, handle: Handle): Handle {
+    return (cell, kind, payload, origin) => {
+      // A held message passes through here again without its flag, and a settled ask is not handled.
+      if (kind >= HELD || (kind >= ASK && (origin as Question).settled)) return handle(cell, kind, payload, origin);
+      const mark = this.kernel.causality?.markOf(cell, kind >= ASK ? (origin as Question) : undefined);
+      recorder.began(cell, kind, mark);
+      handle(cell, kind, payload, origin);
+      if ((cell.flags & Flag.Suspended) === 0) recorder.ended(cell, kind, mark);
+      else (cell.extra.idle ??= []).push(() => recorder.ended(cell, kind, mark));
+    };
+  }
+
+  /**
+   * Calls a handler. It is a closure so that V8 can treat the kernel and its parts as constants if the thread has only
+   * one kernel.
+   */
+  private readonly call: Handle = (cell, kind, payload, origin) => {
+    const stats = this.kernel.stats;
+    const ctx = cell.ctx ?? (cell.ctx = new this.kernel.assembly.Context(cell));
+    let question: Question | undefined;
+    if (kind >= ASK) {
+      if (kind >= HELD) return this.handleHeld(cell, ctx, kind, payload, origin as Held);
+      question = origin as Question;
+      // The ask timed out or was cancelled while it was queued.
+      if (question.settled) return cell.passOver(kind);
+    }
+    (stats[Stat.Begun] as number)++;
+    ctx.begin(origin, question);
+    let result: unknown;
+    try {
+      const { interceptor } = this.kernel.current;
+      result =
+        interceptor === undefined
+          ? (cell.handlers[kind & KIND_MASK] as HandlerFunction)(cell.state, payload, ctx)
+          : intercept(interceptor, ctx, kind, payload);
+      if (typeof result === 'object' && result !== null) {
+        if (typeof (result as PromiseLike<unknown>).then === 'function') {
+          this.suspend(cell, ctx, kind, payload, origin, question, result as PromiseLike<unknown>);
+          return;
+        }
+        if (cell.type.streams[kind & KIND_MASK] === true)
+          result = this.kernel.ports.streams.open(cell, ctx, question, result as AsyncGenerator<unknown>);
+      }
+    } catch (error) {
+      (stats[Stat.Ended] as number)++;
+      onThrown(cell, kind, error, question);
+      return;
+    }
+    if (question !== undefined) reply(cell, kind, question, result);
+    (stats[Stat.Ended] as number)++;
+    if ((cell.flags & ~UNEVENTFUL) !== 0) afterHandler(cell, kind, payload, origin);
+  };
+
+  /** Handles a held message, and notifies its `Held` when the handler starts and finishes. */
+  private handleHeld(cell: Cell, ctx: Context, kind: number, payload: unknown, held: Held): void {
+    if (held.isTakenBack) return cell.passOver(kind);
+    held.begin();
+    ctx.held = held;
+    this.handle(cell, kind & ~HELD, payload, held.origin);
+    if ((cell.flags & Flag.Suspended) === 0) ctx.letGo();
+    else held.wait();
+  }
+
+  private suspend(
+    cell: Cell,
+    ctx: Context,
+    kind: number,
+    payload: unknown,
+    origin: Origin,
+    question: Question | undefined,
+    result: PromiseLike<unknown>,
+  ): void {
+    cell.flags |= Flag.Suspended;
+    const { run } = ctx;
+    const isCarried = run !== undefined && run.result === result;
+    const suspension = new Suspension(cell, kind, payload, isCarried);
+    ctx.suspended = suspension;
+    if (isCarried) run.result = undefined;
+    // Work left running by earlier handlers does not belong to this one.
+    else ctx.run = undefined;
+    this.kernel.suspended.add(suspension);
+    if (question !== undefined) question.serving = ctx;
+    // A foreign thenable may throw or settle twice.
+    const promise = result instanceof Promise ? result : Promise.resolve(result);
+    promise.then(
+      (value) => this.settle(ctx, origin, question, false, value),
+      (error) => this.settle(ctx, origin, question, true, error),
+    );
+    // The actor was told to stop before the handler's first `await`, when there was nothing to abort yet.
+    if ((cell.flags & Flag.Stopping) !== 0) ctx.abortToStop();
+  }
+
+  /** Finishes the message of a suspended handler whose promise has settled, and lets the actor take its next one. */
+  private readonly settle = (
+    ctx: Context,
+    origin: Origin,
+    question: Question | undefined,
+    hasFailed: boolean,
+    value: unknown,
+  ): void => {
+    const { kernel } = this;
+    if (ctx.revoked) {
+      (kernel.stats[Stat.Revoked] as number)++;
+      return;
+    }
+    const suspension = ctx.suspended as Suspension;
+    const { cell, kind } = suspension;
+    cell.record();
+    cell.ended(kind);
+    const now = kernel.host.clock.now();
+    const took = now - suspension.since;
+    if (took > kernel.options.slowHandler) kernel.observers.slow(cell, took, 1, 'elapsed', kindName(cell, kind));
+    cell.flags &= ~Flag.Suspended;
+    kernel.suspended.remove(suspension);
+    ctx.suspended = undefined;
+    if (question !== undefined) question.serving = undefined;
+    try {
+      if (hasFailed) onThrown(cell, kind, value, question);
+      else if (question !== undefined) reply(cell, kind, question, value);
+      ctx.end();
+      if (!hasFailed) afterHandler(cell, kind, suspension.payload, origin);
+    } catch (error) {
+      kernel.lifecycle.broken(cell, error);
+    }
+    ctx.letGo();
+    // The turn that this schedules starts now, so it needs no clock reading of its own.
+    this.stampTurn(now);
+    cell.wake();
+    this.unstamp();
+  };
+}

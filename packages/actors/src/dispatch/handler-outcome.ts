@@ -1,0 +1,96 @@
+/** What happens after a handler has returned or thrown: the reply, the decision to fail, and deferred requests. */
+
+import { isTroupeError } from '@troupe/protocol';
+import { isAsyncIterable } from '../ask/opens-stream.ts';
+import type { Question } from '../ask/question.ts';
+import { type Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
+import { Signal } from '../definition/actor-type.ts';
+import { readable } from '../diagnostics/plain-error.ts';
+import { Stat } from '../kernel/stats.ts';
+import { MessageQueue } from '../mailbox/message-queue.ts';
+
+/** Flags that suppress the reply when the handler returns. */
+const UNANSWERED = Flag.Stash | Flag.Deferred;
+
+/** Sends a handler's result. If the result cannot be sent, the ask rejects and the actor keeps running. */
+export function reply(cell: Cell, kind: number, question: Question, result: unknown): void {
+  if ((cell.flags & UNANSWERED) !== 0) return;
+  try {
+    question.reply(result);
+  } catch (error) {
+    // The caller may have used `ask` on a stream.
+    question.fail(
+      isAsyncIterable(result)
+        ? cell.kernel.ports.streams.askedInstead(cell, kind & KIND_MASK, result)
+        : readable(error),
+    );
+  }
+}
+
+/** Handles an error that a handler threw or rejected with. */
+export function onThrown(cell: Cell, kind: number, thrown: unknown, question: Question | undefined): void {
+  cell.flags &= ~UNANSWERED;
+  const error = readable(thrown);
+  if (!survives(cell, kind, error, question)) cell.kernel.lifecycle.failed(cell, error, kindName(cell, kind));
+  question?.fail(error);
+  afterIdle(cell);
+}
+
+/** Whether the actor keeps running after its handler threw this error. */
+function survives(cell: Cell, kind: number, error: unknown, question: Question | undefined): boolean {
+  // The handler threw because its ask was cancelled.
+  if ((cell.ctx as Context).endedBy(error)) return true;
+  // An error in a start hook leaves the actor half initialized.
+  if (cell.type.isStart(kind & KIND_MASK)) return false;
+  // This includes a `Refusal` that was passed on from another actor.
+  if (isTroupeError(error, 'TROUPE_REFUSED')) return true;
+  const { log } = cell.kernel.host;
+  try {
+    if (!cell.type.rejects(error)) return false;
+  } catch (err) {
+    log.error({ actor: cell.toString(), in: 'rejects', err }, 'the rejects function of a definition threw');
+    return false;
+  }
+  // A stream step passes the error to its reader.
+  if (question === undefined && (kind & KIND_MASK) !== cell.type.signals + Signal.Step)
+    log.warn({ actor: cell.toString(), in: kindName(cell, kind), err: error }, 'an actor rejected a message');
+  return true;
+}
+
+/** Applies what the finished handler requested, such as stashing its message or stopping the actor. */
+export function afterHandler(cell: Cell, kind: number, payload: unknown, origin: Origin): void {
+  cell.flags &= ~Flag.Deferred;
+  if ((cell.flags & Flag.Stash) !== 0) {
+    cell.flags &= ~Flag.Stash;
+    // The stash is gone if the handler called `unstashAll()` after `stash()`.
+    const stash = (cell.extra.stash ??= new MessageQueue());
+    const held = cell.ctx?.held;
+    if (held === undefined) stash.push(kind, payload, origin);
+    else {
+      stash.push(kind | HELD, payload, held);
+      held.putAside();
+      (cell.ctx as Context).held = undefined;
+    }
+    (cell.kernel.stats[Stat.Stashed] as number)++;
+  }
+  afterIdle(cell);
+}
+
+function afterIdle(cell: Cell): void {
+  const { more } = cell;
+  const idle = more?.idle;
+  if (idle === undefined && (cell.flags & Flag.Leaving) === 0) return;
+  const { running, onStack } = cell.kernel;
+  cell.kernel.running = undefined;
+  cell.kernel.onStack = undefined;
+  if (more !== undefined && idle !== undefined) {
+    more.idle = undefined;
+    for (const run of idle) run();
+  }
+  if ((cell.flags & Flag.Leaving) !== 0) cell.kernel.lifecycle.leave(cell);
+  cell.kernel.running = running;
+  cell.kernel.onStack = onStack;
+}
+
+export const kindName = (cell: Cell, kind: number): string => cell.type.handlerName(kind & KIND_MASK);

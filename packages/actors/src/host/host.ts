@@ -1,0 +1,130 @@
+/**
+ * The interface between a kernel and its environment. Worker threads, the inline system, the test kit and the simulator
+ * each implement it. The kernel reads clocks, generates random numbers, sets timers and reaches other threads only
+ * through its host.
+ */
+
+import type { ValueInspector } from '@troupe/codec';
+import type { Cell } from '../cell/cell.ts';
+import type { Disk } from '../disk/disk.ts';
+import type { FrameType } from '../nodes/wire.ts';
+
+/** A time or duration in milliseconds. It may be fractional. */
+export type Milliseconds = number;
+
+/** A host's source of time. */
+export interface Clock {
+  /** Returns monotonic time in milliseconds, synchronized across the host's nodes as closely as possible. */
+  now(): Milliseconds;
+  /** Returns wall-clock time in milliseconds since the Unix epoch. */
+  wall(): Milliseconds;
+}
+
+/** A single host timer. The kernel keeps its own timer heap and sets the alarm for the earliest entry. */
+export interface Alarm {
+  /** Sets the alarm for the given monotonic time, replacing any earlier setting. */
+  set(at: Milliseconds): void;
+  /** Cancels the alarm. */
+  clear(): void;
+}
+
+/** Schedules callbacks on the host's event loop. */
+export interface Turns {
+  /** Runs the callback before the event loop continues, like `queueMicrotask`. */
+  soon(run: () => void): void;
+  /** Runs the callback after the event loop has handled timers and I/O, like `setImmediate`. */
+  later(run: () => void): void;
+}
+
+/**
+ * Carries the current actor across the `await`s of an async handler, like `AsyncLocalStorage`. It also keeps
+ * callers' async contexts out of actors. Hosts on Node.js use `asyncScope()`.
+ */
+export interface AsyncScope {
+  /** Runs `body`, and the asynchronous work that it starts, in an empty async context with `value` as the scope. */
+  run<R>(value: object, body: () => R): R;
+  /** Returns the current scope's value. */
+  get(): object | undefined;
+  /** Runs `body` in an empty async context: outside any scope and any `AsyncLocalStorage` of the application. */
+  outside<R>(body: () => R): R;
+  /**
+   * Observes asynchronous code until the returned function is called. `begins` is called in the scope of code that is
+   * about to run, if the host can detect that. `ran` is called in the scope of code that has just run, before any other
+   * code runs. Both may also be called spuriously.
+   */
+  watch(begins: () => void, ran: () => void): () => void;
+}
+
+/** A log level, as in pino. */
+export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal';
+
+/** A logger with pino's interface: `log.warn({ actor }, 'text')`. */
+export type Logger = { readonly [L in LogLevel]: (fields: Readonly<Record<string, unknown>>, text?: string) => void };
+
+/** Returns a random integer in [0, n). By convention, 0 is the ordinary, fault-free choice. */
+export type Choose = (label: string, n: number) => number;
+
+/**
+ * Carries frames to other nodes, in order for each pair of nodes and each lane.
+ *
+ * A frame of any type may have an `extra` value, such as a message context or a logical timestamp. It is plain data that
+ * the transport must deliver with the payload.
+ *
+ * `send` validates and encodes (or copies) the payload before it returns, and throws `TROUPE_VALUE_REFUSED` if it
+ * cannot. Sending to a node that is down is not an error. Such frames are returned through
+ * `Kernel.departures.undelivered`, which validates the payload of a tell.
+ */
+export interface Transport {
+  /**
+   * Sends a frame.
+   *
+   * @returns false if the frame was accepted but the lane is full. The sender should then pause until `onRoom`.
+   */
+  send(
+    node: number,
+    type: FrameType,
+    kind: number,
+    target: number,
+    sender: number,
+    correlation: number,
+    deadline: Milliseconds,
+    payload: unknown,
+    extra: unknown,
+  ): boolean;
+  /** Publishes buffered frames. Called at the end of a turn, and before slow work. */
+  flush(): void;
+  /** Returns whether the lane to the node has free capacity. */
+  hasRoom(node: number): boolean;
+  /** Calls `resume` once, when the lane to the node has free capacity or the node is gone. */
+  onRoom(node: number, resume: () => void): void;
+}
+
+/** Everything that a kernel needs from its environment. */
+export interface Host {
+  /** The source of time. */
+  readonly clock: Clock;
+  /** The scheduler for microtasks and immediates. */
+  readonly turns: Turns;
+  /** The source of randomness. */
+  readonly choose: Choose;
+  /** Implements `Context.buggify`. Only the simulator provides it. */
+  buggify?(label: string): boolean;
+  /** Tracks the current actor across `await`s. */
+  readonly scope: AsyncScope;
+  /** Identifies the types of values for the codec. */
+  readonly inspector: ValueInspector;
+  /** Receives the node's log records. */
+  readonly log: Logger;
+  /** Carries frames to other nodes. */
+  readonly transport: Transport;
+  /** The disk of the node's process. If it is absent, services use the machine's real disk. */
+  readonly disk?: Disk;
+  /** Creates an alarm that calls `ring` when it is due. */
+  alarm(ring: () => void): Alarm;
+  /** Called just before each message's handler. */
+  readonly witness?: (actor: Cell, kind: number) => void;
+  /** Calls `drop` some time after a registered object is garbage collected. Deterministic hosts omit it. */
+  readonly dropped?: Pick<FinalizationRegistry<{ drop(): void }>, 'register' | 'unregister'>;
+  /** Imports a user's module, which registers its definitions. */
+  load(url: string): Promise<unknown>;
+}

@@ -1,0 +1,43 @@
+/** Kernel options and their validation. */
+
+import { optionInvalid } from '../diagnostics/option.ts';
+import type { Milliseconds } from '../host/host.ts';
+
+/** Options that apply to every node of a system. */
+export interface KernelOptions {
+  /**
+   * The default timeout of asks, in milliseconds.
+   *
+   * @default 5000
+   */
+  readonly askTimeout: Milliseconds;
+  /**
+   * Logs a warning when a message blocks its node for longer than this many milliseconds. No other actor on the node
+   * can run during that time. Code after an `await` counts towards `slowHandler` instead.
+   *
+   * @default 100
+   */
+  readonly slowMessage: Milliseconds;
+  /**
+   * Logs a warning when an async handler takes longer than this many milliseconds to settle. Its actor handles no other
+   * message during that time, although other actors run.
+   *
+   * @default 1000
+   */
+  readonly slowHandler: Milliseconds;
+}
+
+/** The default values of `KernelOptions`. */
+export const KERNEL_DEFAULTS: KernelOptions = { askTimeout: 5_000, slowMessage: 100, slowHandler: 1_000 };
+
+/** Validates kernel options and fills in the defaults. @throws TROUPE_OPTION_INVALID */
+export function kernelOptions(given: Partial<KernelOptions> | undefined): KernelOptions {
+  const options = { ...KERNEL_DEFAULTS };
+  for (const name of Object.keys(KERNEL_DEFAULTS) as (keyof KernelOptions)[]) {
+    const value = given?.[name];
+    if (value === undefined) continue;
+    if (typeof value !== 'number' || !(value >= 0)) throw optionInvalid(name, '0 ms or more, or Infinity', value);
+    Object.assign(options, { [name]: value });
+  }
+  return options;
+}

@@ -1,0 +1,538 @@
+/** The application's handle to a running actor system. */
+
+import { defineActor } from '../api/definition.ts';
+import { type EntitySource, entityRef } from '../api/entity-source.ts';
+import type { Kernel } from '../api/kernel.ts';
+import { traceOff } from '../causal/system-causality.ts';
+import type { SystemTrace } from '../causal/system-trace.ts';
+import type { Cell } from '../cell/cell.ts';
+import { Flag } from '../cell/cell.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import { Compute } from '../compute/compute.ts';
+import type { Task, TaskArguments } from '../compute/task.ts';
+import { DeadLetterView } from '../dead-letters/dead-letter-view.ts';
+import type { ActorType } from '../definition/actor-type.ts';
+import type { AnyDefinition, Definition } from '../definition/definition-type.ts';
+import { mustBeFunction, mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
+import { actorError } from '../errors.ts';
+import { type Counters, readCounters } from '../kernel/stats.ts';
+import { type DrainReport, finishNodes, type StopOutcome } from '../lifecycle/drain-report.ts';
+import { isAbnormal, type StopReason } from '../lifecycle/reason.ts';
+import { offerKey } from '../lifecycle/registry-keys.ts';
+import type { SpawnArguments } from '../lifecycle/spawn-options.ts';
+import { Names } from '../naming/names.ts';
+import { Receptionist } from '../naming/receptionist.ts';
+import { openRouter, type Router, type Routing } from '../naming/router.ts';
+import { type Topic, Topics } from '../naming/topics.ts';
+import type { KernelEvent, SystemEvent } from '../observers/events.ts';
+import { type Subscription, type SubscriptionOptions, subscription } from '../observers/subscription.ts';
+import type { AddNodeOptions, RemoveNodeOptions } from '../scaling/node-settings.ts';
+import { type NodeThreads, Scaling } from '../scaling/scaling.ts';
+import { type AnyRef, mustBeRef, type OwnedRef, type Ref } from '../send/ref.ts';
+import type { ActorAddress } from '../snapshot/actor-address.ts';
+import { refAt, restoreSystem } from '../snapshot/restore-system.ts';
+import type { ActorSnapshot, SystemSnapshot } from '../snapshot/system-snapshot.ts';
+import { type SnapshotOptions, takeSnapshot } from '../snapshot/take-snapshot.ts';
+import { type SupervisionOptions, supervisionPolicy } from '../supervision/policy.ts';
+import { Supervisor } from '../supervision/supervisor.ts';
+
+/** The operations that a `System` needs from the host that runs its nodes. */
+export interface SystemHost {
+  /** Shuts down all other nodes. Resolves when their threads, handles and timers are gone. */
+  close(): Promise<void>;
+  /** Sets whether the system keeps the process alive. */
+  setRef(isRef: boolean): void;
+  /** Returns the counters of the other nodes, by node name. */
+  counters(): ReadonlyMap<string, Counters>;
+  /** Resolves with true when no messages are queued or in flight, or with false after `timeout` milliseconds. */
+  quiet(timeout: number): Promise<boolean>;
+  /** Terminates a node's thread, as a crash would. */
+  kill(node: string, orderedBy: string): Promise<void>;
+  /** Set if the host can add and remove nodes. */
+  readonly threads?: NodeThreads;
+  /** Set if the process is part of a cluster. */
+  readonly cluster?: Cluster;
+}
+
+/** Options that every kind of system accepts. */
+export interface SystemOptions {
+  /**
+   * How the system supervises top-level actors. If they exceed the restart limit, the system stops, and the process
+   * fails unless the program uses `system.whenEnded`.
+   *
+   * @default 10 restarts in 5,000 ms
+   */
+  readonly supervision?: SupervisionOptions;
+  /**
+   * The default timeout of `drain`, in milliseconds. It applies once to waiting for queued messages, and again to
+   * stopping the actors. Setting it also replaces the shorter default limits that apply on SIGTERM.
+   *
+   * @default 10000
+   */
+  readonly drainTimeout?: number;
+}
+
+/** The default values of `SystemOptions`. */
+export const SYSTEM_DEFAULTS = { supervision: { intensity: 10 }, drainTimeout: 10_000 } as const;
+
+/** The default limits of a drain on SIGTERM, in milliseconds. They fit in a container's grace period of 10 s. */
+const EXIT_DRAIN = { waiting: 3_000, total: 6_000 } as const;
+
+/** The intersection keeps `drain()` assignable to `Promise<void>`, its type in earlier releases. */
+type DrainResult = DrainReport & void;
+
+const Root = defineActor({ url: 'troupe:system' }, 'root', { init: () => ({}), on: {} });
+
+/**
+ * A running actor system. Use it to spawn, find, observe and stop actors. Create one with `createSystem`.
+ *
+ * Disposing the system stops all actors in order and does not process messages that are still queued. To process them
+ * first, call `drain`.
+ *
+ * @example
+ * ```ts
+ * await using system = await createSystem({ nodes: 2 });
+ * const counter = await system.spawn(Counter, 0, { name: 'counter' });
+ * counter.tell.add(1);
+ * console.log(await counter.ask.get());
+ * ```
+ */
+export class System implements AsyncDisposable {
+  /** @internal */ readonly kernel: Kernel;
+  /** Messages that were not delivered to a handler, on any node, with the reason for each. */
+  readonly deadLetters: DeadLetterView;
+  /** @internal Like `whenEnded`, for Troupe's own use. Reading it does not make the program responsible for failures. */
+  readonly ended: Promise<StopReason>;
+  /** @internal Whether the program has read `whenEnded`. */
+  isWatched = false;
+  /** @internal Whether the program has disposed or drained the system. */
+  isReleased = false;
+  /** The cluster that this process has joined, or undefined without the `cluster` option of `createSystem`. */
+  readonly cluster: Cluster | undefined;
+  private readonly host: SystemHost;
+  private readonly root: Cell;
+  private readonly drainTimeout: number;
+  private readonly exitDrain: { readonly waiting: number; readonly total: number };
+  private isDraining = false;
+  /** The wait of a drain ended before all nodes had confirmed that they were idle. */
+  private wasCutShort = false;
+  private timedOut = false;
+  private isClosing = false;
+  private closing: Promise<StopOutcome> | undefined = undefined;
+  private endedWith: StopReason | undefined = undefined;
+
+  /** @internal */
+  constructor(kernel: Kernel, host: SystemHost, options: SystemOptions = {}) {
+    this.kernel = kernel;
+    this.host = host;
+    this.cluster = host.cluster;
+    const { supervision = {}, drainTimeout = SYSTEM_DEFAULTS.drainTimeout } = options;
+    this.drainTimeout = drainTimeout;
+    if (typeof drainTimeout !== 'number' || !(drainTimeout >= 0))
+      throw optionInvalid('drainTimeout', '0 ms or more, or Infinity', drainTimeout);
+    this.exitDrain =
+      options.drainTimeout === undefined ? EXIT_DRAIN : { waiting: drainTimeout, total: 2 * drainTimeout };
+    this.deadLetters = new DeadLetterView(kernel.deadLetters.list, () => this.counters());
+    const ended = Promise.withResolvers<StopReason>();
+    this.ended = ended.promise;
+    this.root = kernel.root.start(Root as unknown as ActorType, (reason) => {
+      this.endedWith = reason;
+      ended.resolve(reason);
+      if (this.isClosing) return;
+      if (isAbnormal(reason))
+        kernel.host.log.fatal({ err: reason.error }, 'stopping the system: the root supervisor gave up');
+      else kernel.host.log.info({}, 'stopping the system: a significant actor has stopped');
+      this.closing = this.shut();
+    });
+    this.root.extra.supervisor = new Supervisor(
+      this.root,
+      supervisionPolicy({ ...supervision, intensity: supervision.intensity ?? SYSTEM_DEFAULTS.supervision.intensity }),
+    );
+  }
+
+  /**
+   * Resolves with the reason when the system's actors have stopped. That happens when the system is disposed or
+   * drained, when top-level actors exceed the restart limit, or on an `autoShutdown`.
+   *
+   * A program that reads this property must handle an exceeded restart limit, whose reason has the kind `error`. In any
+   * other program, Troupe throws `TROUPE_SYSTEM_FAILED` as an uncaught exception, so that the process exits with code 1.
+   */
+  get whenEnded(): Promise<StopReason> {
+    this.isWatched = true;
+    return this.ended;
+  }
+
+  /** The names of the nodes that are up. The first is the main node, on the thread that created the system. */
+  get nodes(): readonly string[] {
+    const { nodes } = this.kernel;
+    return nodes.all.filter((_, index) => nodes.accepts(index));
+  }
+
+  [Symbol.for('nodejs.util.inspect.custom')](): string {
+    return `System<${this.nodes.join(', ')}>`;
+  }
+
+  /**
+   * Starts a top-level actor, which the system supervises, and resolves with its ref.
+   *
+   * @param args The argument of `init`, followed by the spawn options.
+   * @throws (rejects) TROUPE_INIT_FAILED, TROUPE_NAME_TAKEN, TROUPE_NODE_UNKNOWN, TROUPE_NODE_DOWN, TROUPE_MODULE_LOAD,
+   * TROUPE_DEFINITION_MISSING, TROUPE_STOPPED
+   */
+  spawn<A extends readonly [argument?: unknown], S, P>(
+    definition: Definition<A, S, P>,
+    ...args: SpawnArguments<A>
+  ): Promise<OwnedRef<P>> {
+    if (this.isClosing || this.isDraining) return Promise.reject(stopped());
+    return this.kernel.spawning.spawn(this.root, definition as AnyDefinition, args[0], args[1]) as Promise<OwnedRef<P>>;
+  }
+
+  /**
+   * Stops an actor and its children permanently, and resolves when they have stopped. Queued tells become dead letters,
+   * and queued asks reject.
+   */
+  async stop(ref: AnyRef): Promise<void> {
+    await this.kernel.stop(mustBeRef(ref, this.kernel));
+  }
+
+  /**
+   * Returns the ref of the entity with this key. The entity is activated by its first message. See `troupe/entity`.
+   *
+   * @throws TROUPE_OPTION_INVALID if the key is not a string of at most 512 characters.
+   */
+  entity<R>(definition: EntitySource<R>, key: string): R {
+    return entityRef(this.kernel, definition, key);
+  }
+
+  /**
+   * Looks up an actor by the name given to `spawn`, on any node. Resolves with undefined if there is none. Pass the ref
+   * type as a type argument: `system.whereis<RefOf<typeof Counter>>('counter')`.
+   */
+  whereis<R = Ref<unknown>>(name: string): Promise<R | undefined> {
+    return this.kernel.use(Names).find(name) as Promise<R | undefined>;
+  }
+
+  /**
+   * Resolves with the actors registered for a definition or a key by `ctx.offer` or by the `offer` option of `spawn`.
+   */
+  find<P>(what: Definition<never, never, P> | string): Promise<readonly Ref<P>[]> {
+    return this.kernel.use(Receptionist).find(offerKey(what)) as unknown as Promise<readonly Ref<P>[]>;
+  }
+
+  /**
+   * Calls a listener with the actors registered for a definition or a key, once now and again shortly after each
+   * change. Changes that happen together are reported in one call.
+   *
+   * @returns A function that cancels the watch. It also works with `using`.
+   */
+  watch<P>(
+    what: Definition<never, never, P> | string,
+    tell: (refs: readonly Ref<P>[]) => void,
+    options?: SubscriptionOptions,
+  ): Subscription {
+    const key = offerKey(what);
+    mustBeFunction('the listener', tell);
+    return subscription(
+      () => this.kernel.use(Receptionist).watch(key, this.kernel.current.outside(tell as never)),
+      options,
+    );
+  }
+
+  /**
+   * Creates a router, which distributes messages over several actors. Create it once and call `close()` when it is no
+   * longer needed.
+   *
+   * @param routees A list of refs, or a definition or key whose registered actors the router tracks.
+   * @param routing How the router chooses an actor for each message.
+   * @throws TROUPE_OPTION_INVALID
+   * @example
+   * ```ts
+   * await system.spawn(Counter, 0, { offer: true });
+   * await system.spawn(Counter, 0, { offer: true });
+   * const counters = system.router(Counter, 'round-robin');
+   * await counters.ready(2);
+   * counters.tell.add(1);
+   * counters.close();
+   * ```
+   */
+  router<P>(routees: readonly Ref<P>[] | Definition<never, never, P> | string, routing: Routing): Router<P> {
+    return openRouter(this.kernel, routees, routing);
+  }
+
+  /**
+   * Sends a payload to all subscribers of a topic, on all nodes. If a subscriber's mailbox is full, its copy becomes a
+   * dead letter.
+   */
+  publish<T>(topic: Topic<T>, payload: T): void {
+    this.kernel.use(Topics).publish(topic, payload);
+  }
+
+  /**
+   * Calls a listener with each payload published on a topic.
+   *
+   * @returns A function that cancels the subscription.
+   */
+  subscribe<T>(topic: Topic<T>, listener: (payload: T) => void, options?: SubscriptionOptions): Subscription {
+    mustBeFunction('the listener', listener);
+    return subscription(() => this.kernel.use(Topics).listen(topic, this.kernel.current.outside(listener)), options);
+  }
+
+  /**
+   * Runs a CPU-intensive task in the compute pool, which all nodes share. The pool starts its threads on demand.
+   *
+   * @throws (rejects) The task's own error, or TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_CANCELLED, TROUPE_COMPUTE_LOST,
+   * TROUPE_VALUE_REFUSED, TROUPE_MODULE_LOAD or TROUPE_STOPPED.
+   */
+  compute<I, O>(task: Task<I, O>, ...[input, options]: TaskArguments<I>): Promise<O> {
+    if (this.isClosing) return Promise.reject(stopped());
+    try {
+      if (options !== undefined) {
+        mustBeObject('the options argument of a task', options);
+        mustHaveOnly('a task', options, ['signal']);
+      }
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    return this.kernel.use(Compute).run(task, input, options?.signal) as Promise<O>;
+  }
+
+  /**
+   * Calls a listener with each system event, such as an actor failing or a node going down.
+   *
+   * @returns A function that cancels the subscription.
+   */
+  onEvent(listener: (event: SystemEvent) => void, options?: SubscriptionOptions): Subscription {
+    mustBeFunction('the listener', listener);
+    const { name } = this.kernel;
+    const observer = (event: KernelEvent): void => listener({ node: name, ...event } as unknown as SystemEvent);
+    return subscription(() => this.kernel.observers.add(this.kernel.current.outside(observer)), options);
+  }
+
+  /**
+   * Returns the recent events of all nodes, including nodes that have exited. It requires `createSystem({ trace: true
+   * })`.
+   *
+   * Nodes keep running while the trace is read, so it may contain the receipt of a message without its send.
+   *
+   * @throws TROUPE_TRACE_OFF if tracing is disabled.
+   */
+  trace(): SystemTrace {
+    const system = this.kernel.causality?.system;
+    if (system === undefined) throw traceOff();
+    return system.trace();
+  }
+
+  /** Returns the counters of every node, by node name. */
+  counters(): ReadonlyMap<string, Counters> {
+    return new Map([[this.kernel.name, readCounters(this.kernel.stats)], ...this.host.counters()]);
+  }
+
+  /**
+   * Terminates a worker node's thread as a crash would, to test failure handling. The node and its actors are then
+   * restarted as usual. The log records whether an actor or the application requested it.
+   */
+  kill(node: string): Promise<void> {
+    if (typeof node !== 'string') return Promise.reject(optionInvalid('the node', 'a node name', node));
+    return this.host.kill(node, this.kernel.current.cell()?.toString() ?? 'the program');
+  }
+
+  /**
+   * Starts another worker node, and resolves when every node can send to it. New top-level actors are then spread over
+   * it too. Existing actors do not move.
+   *
+   * @param name A name that no running node has. The name of a removed node can be used again.
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_NODE_START, TROUPE_STOPPED
+   * @example
+   * ```ts
+   * await system.addNode('n3');
+   * const counter = await system.spawn(Counter, 0, { node: 'n3' });
+   * await system.removeNode('n3');
+   * ```
+   */
+  async addNode(name: string, options: AddNodeOptions = {}): Promise<void> {
+    mustBeObject('the options of addNode', options);
+    await this.kernel.use(Scaling).add(this.threads, name, options);
+  }
+
+  /**
+   * Drains a worker node and ends its thread. The node handles the messages that were already sent to it. Its actors
+   * then stop permanently, as with `stop`. Later tells to them become dead letters, and later asks reject with
+   * TROUPE_NODE_DOWN.
+   *
+   * @throws (rejects) TROUPE_NODE_UNKNOWN, TROUPE_OPTION_INVALID, TROUPE_STOPPED
+   */
+  async removeNode(name: string, options: RemoveNodeOptions = {}): Promise<void> {
+    mustBeObject('the options of removeNode', options);
+    mustHaveOnly('removeNode', options, ['timeout']);
+    const { timeout = this.drainTimeout } = options;
+    if (typeof timeout !== 'number' || !(timeout >= 0))
+      throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
+    await this.kernel.use(Scaling).remove(this.threads, name, timeout);
+  }
+
+  private get threads(): NodeThreads {
+    if (this.isClosing) throw stopped();
+    if (this.host.threads !== undefined) return this.host.threads;
+    throw actorError(
+      'TROUPE_OPTION_INVALID',
+      'Cannot add or remove a node of an inline system. Create the system with at least one worker node.',
+      { option: 'nodes' },
+    );
+  }
+
+  /**
+   * Resolves when a node is up, either immediately or after its restart. From then on its actors can be asked again.
+   *
+   * @throws (rejects) TROUPE_NODE_UNKNOWN if there is no such node.
+   * @throws (rejects) TROUPE_NODE_DOWN if the node will not be restarted.
+   */
+  async whenUp(node: string): Promise<void> {
+    if (typeof node !== 'string') throw optionInvalid('the node', 'a node name', node);
+    await this.kernel.nodes.whenUp(this.kernel.nodes.place(node));
+  }
+
+  /**
+   * Takes a consistent snapshot of all actors and all messages in flight, without pausing the system. To restore it,
+   * pass it to `createSystem` as `restore`.
+   *
+   * @paper Chandy, Lamport: Distributed snapshots (TOCS 1985)
+   * @throws (rejects) TROUPE_SNAPSHOT_ABORTED, TROUPE_OPTION_INVALID, TROUPE_STOPPED
+   */
+  async snapshot(options: SnapshotOptions = {}): Promise<SystemSnapshot> {
+    if (this.isClosing) throw stopped();
+    return await takeSnapshot(this.kernel, options);
+  }
+
+  /**
+   * @internal Restores a snapshot into a fresh system.
+   * @throws (rejects) TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED
+   */
+  async restore(snapshot: SystemSnapshot, ready?: () => void): Promise<void> {
+    await restoreSystem(this.kernel, snapshot, ready);
+  }
+
+  /**
+   * Returns the ref for an address or an actor in a snapshot. Call it on a system restored from the snapshot, or on the
+   * original system. In the original system, an actor on another node appears stopped if its ref has never left that
+   * node.
+   */
+  actorAt<R = Ref<unknown>>(actor: ActorAddress | ActorSnapshot): R {
+    return refAt(this.kernel, actor) as unknown as R;
+  }
+
+  /** Allows the process to exit while the system is running. */
+  unref(): void {
+    this.host.setRef(false);
+  }
+
+  /** Makes the system keep the process alive. This is the default, and undoes `unref()`. */
+  ref(): void {
+    this.host.setRef(true);
+  }
+
+  /**
+   * Shuts the system down gracefully. It rejects new top-level actors, waits until all mailboxes are empty and all
+   * handlers have finished, and then stops everything. A stream that is waiting for its reader does not delay this, and
+   * ends with `TROUPE_STREAM_CLOSED`.
+   *
+   * @param timeout The limit in milliseconds for waiting, and again for stopping. Actors that have not stopped by then
+   * are killed, regardless of their `shutdown` option. Each node gets one more second to confirm that. Defaults to
+   * `drainTimeout`.
+   * @returns A report of what did not finish.
+   * @example
+   * ```ts
+   * const report = await system.drain(3_000);
+   * if (!report.isComplete) console.error(report.unfinished);
+   * ```
+   */
+  async drain(timeout: number = this.drainTimeout): Promise<DrainResult> {
+    if (typeof timeout !== 'number' || !(timeout >= 0))
+      throw optionInvalid('the timeout', '0 ms or more, or Infinity', timeout);
+    return (await this.drainWithin(timeout, () => timeout)) as DrainResult;
+  }
+
+  /** @internal Drains the system because the process must exit. `limit` is the total time in milliseconds. */
+  drainToExit(): { readonly drained: Promise<DrainReport>; readonly limit: number } {
+    const { waiting, total } = this.exitDrain;
+    const { timers } = this.kernel;
+    const until = timers.now() + total;
+    return { drained: this.drainWithin(waiting, () => Math.max(0, until - timers.now())), limit: total };
+  }
+
+  private async drainWithin(waiting: number, stopping: () => number): Promise<DrainReport> {
+    this.isReleased = true;
+    if (!this.isClosing) {
+      this.isDraining = true;
+      // Keep the process alive until the drain completes, even after `unref()`.
+      this.host.setRef(true);
+      const { events, timers } = this.kernel;
+      const until = timers.now() + waiting;
+      let left = waiting;
+      for (const listener of events.of('beforeShutdown')) await listener.beforeShutdown('draining');
+      for (const listener of events.of('beforeStop')) {
+        await listener.beforeStop(this.kernel.index, left);
+        left = Math.max(0, until - timers.now());
+      }
+      if (!(await this.host.quiet(left)) && !this.isClosing) this.onTimeout(waiting);
+    }
+    // A shorter timeout also applies if the system is already stopping.
+    this.kernel.lifecycle.endWithin(stopping());
+    const before = this.undelivered();
+    // A test system overrides this method to advance its clock.
+    await this[Symbol.asyncDispose]();
+    const outcome = await this.shutDown();
+    // Messages that were still between two nodes were in no mailbox when the wait ended.
+    const timedOut = this.timedOut || (this.wasCutShort && this.undelivered() > before);
+    const isComplete = !timedOut && outcome.unfinishedCount === 0 && outcome.lostNodes.length === 0;
+    return { isComplete, timedOut, ...outcome };
+  }
+
+  /** A short wait can end before idle nodes have replied, so their counters decide whether work is left. */
+  private onTimeout(timeout: number): void {
+    this.wasCutShort = true;
+    if (![...this.counters().values()].some(({ enqueued, ended, waiting }) => enqueued > ended || waiting > 0)) return;
+    this.timedOut = true;
+    this.kernel.host.log.warn(
+      { timeout },
+      'stopping the system after the drain timed out: messages are still queued, or a handler or stream is still running',
+    );
+  }
+
+  private undelivered(): number {
+    return [...this.counters().values()].reduce((sum, { deadLetters }) => sum + deadLetters, 0);
+  }
+
+  /** Stops all actors, closes their resources, and then stops all nodes. Queued messages are not processed. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.isReleased = true;
+    await this.shutDown();
+  }
+
+  /** @internal Starts the shutdown unless it has started, and resolves when it is complete. */
+  async shutDown(): Promise<StopOutcome> {
+    if (!this.isClosing) this.closing = this.shut();
+    // A `stopped` hook can get here while `shut` is still on the stack.
+    else if (this.closing === undefined) await undefined;
+    return await (this.closing as Promise<StopOutcome>);
+  }
+
+  private async shut(): Promise<StopOutcome> {
+    const { kernel } = this;
+    this.isClosing = true;
+    // Keep the process alive until the shutdown completes, even after `unref()`.
+    this.host.setRef(true);
+    for (const listener of kernel.events.of('beforeShutdown')) await listener.beforeShutdown('stopping');
+    for (const listener of kernel.events.of('beforeStop')) await listener.beforeStop(kernel.index, this.drainTimeout);
+    const nodes = kernel.nodes.othersUp();
+    if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined) await kernel.lifecycle.stop(this.root);
+    await kernel.lifecycle.stopGuests();
+    const outcome = await finishNodes(kernel, nodes);
+    await this.host.close();
+    kernel.close();
+    return outcome;
+  }
+}
+
+function stopped(): Error {
+  return actorError('TROUPE_STOPPED', 'The system is stopping or has stopped.');
+}
