@@ -162,4 +162,6 @@ export type {
 } from './supervision/policy.ts';
 export { backoffPolicy } from './supervision/policy.ts';
 export { killNone, nowhere } from './system/one-node.ts';
-export { SYSTEM_DEFAULTS, System, type SystemHost, type SystemOptions } from './system/system.ts';
+export { System } from './system/system.ts';
+export type { SystemHost } from './system/system-host.ts';
+export { SYSTEM_DEFAULTS, type SystemOptions } from './system/system-options.ts';

@@ -55,5 +55,5 @@ export type { NodeThreads } from '../scaling/scaling.ts';
 export { type ActorRef, mustBeRef } from '../send/ref.ts';
 export { Snapshots } from '../snapshot/snapshots.ts';
 export { Streams } from '../stream/streams.ts';
-export type { SystemHost } from '../system/system.ts';
+export type { SystemHost } from '../system/system-host.ts';
 export { type Host, Kernel, type KernelSetup } from './kernel.ts';

@@ -7,7 +7,8 @@ import type { Host } from '../api/kernel.ts';
 import type { CausalityOptions } from '../causal/system-causality.ts';
 import type { KernelOptions } from '../kernel/kernel-options.ts';
 import type { NodeRestarts, Redelivery } from '../nodes/node-lives.ts';
-import type { System, SystemOptions } from '../system/system.ts';
+import type { System } from '../system/system.ts';
+import type { SystemOptions } from '../system/system-options.ts';
 import type { SystemNetwork } from './network.ts';
 
 /** The validated options of a worker node in a hosted process. */

@@ -2,7 +2,7 @@
 
 import type { Host, Kernel } from '../api/kernel.ts';
 import type { Transport } from '../host/host.ts';
-import type { SystemHost } from '../system/system.ts';
+import type { SystemHost } from '../system/system-host.ts';
 import type { Broker } from './broker.ts';
 
 /** Connects one node to the nodes of other processes. For use by hosts. */

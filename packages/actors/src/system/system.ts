@@ -1,23 +1,19 @@
 /** The application's handle to a running actor system. */
 
-import { defineActor } from '../api/definition.ts';
 import { type EntitySource, entityRef } from '../api/entity-source.ts';
 import type { Kernel } from '../api/kernel.ts';
 import { traceOff } from '../causal/system-causality.ts';
 import type { SystemTrace } from '../causal/system-trace.ts';
-import type { Cell } from '../cell/cell.ts';
-import { Flag } from '../cell/cell.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Compute } from '../compute/compute.ts';
 import type { Task, TaskArguments } from '../compute/task.ts';
 import { DeadLetterView } from '../dead-letters/dead-letter-view.ts';
-import type { ActorType } from '../definition/actor-type.ts';
 import type { AnyDefinition, Definition } from '../definition/definition-type.ts';
 import { mustBeFunction, mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
 import { type Counters, readCounters } from '../kernel/stats.ts';
-import { type DrainReport, finishNodes, type StopOutcome } from '../lifecycle/drain-report.ts';
-import { isAbnormal, type StopReason } from '../lifecycle/reason.ts';
+import type { DrainReport, StopOutcome } from '../lifecycle/drain-report.ts';
+import type { StopReason } from '../lifecycle/reason.ts';
 import { offerKey } from '../lifecycle/registry-keys.ts';
 import type { SpawnArguments } from '../lifecycle/spawn-options.ts';
 import { Names } from '../naming/names.ts';
@@ -33,55 +29,12 @@ import type { ActorAddress } from '../snapshot/actor-address.ts';
 import { refAt, restoreSystem } from '../snapshot/restore-system.ts';
 import type { ActorSnapshot, SystemSnapshot } from '../snapshot/system-snapshot.ts';
 import { type SnapshotOptions, takeSnapshot } from '../snapshot/take-snapshot.ts';
-import { type SupervisionOptions, supervisionPolicy } from '../supervision/policy.ts';
-import { Supervisor } from '../supervision/supervisor.ts';
-
-/** The operations that a `System` needs from the host that runs its nodes. */
-export interface SystemHost {
-  /** Shuts down all other nodes. Resolves when their threads, handles and timers are gone. */
-  close(): Promise<void>;
-  /** Sets whether the system keeps the process alive. */
-  setRef(isRef: boolean): void;
-  /** Returns the counters of the other nodes, by node name. */
-  counters(): ReadonlyMap<string, Counters>;
-  /** Resolves with true when no messages are queued or in flight, or with false after `timeout` milliseconds. */
-  quiet(timeout: number): Promise<boolean>;
-  /** Terminates a node's thread, as a crash would. */
-  kill(node: string, orderedBy: string): Promise<void>;
-  /** Set if the host can add and remove nodes. */
-  readonly threads?: NodeThreads;
-  /** Set if the process is part of a cluster. */
-  readonly cluster?: Cluster;
-}
-
-/** Options that every kind of system accepts. */
-export interface SystemOptions {
-  /**
-   * How the system supervises top-level actors. If they exceed the restart limit, the system stops, and the process
-   * fails unless the program uses `system.whenEnded`.
-   *
-   * @default 10 restarts in 5,000 ms
-   */
-  readonly supervision?: SupervisionOptions;
-  /**
-   * The default timeout of `drain`, in milliseconds. It applies once to waiting for queued messages, and again to
-   * stopping the actors. Setting it also replaces the shorter default limits that apply on SIGTERM.
-   *
-   * @default 10000
-   */
-  readonly drainTimeout?: number;
-}
-
-/** The default values of `SystemOptions`. */
-export const SYSTEM_DEFAULTS = { supervision: { intensity: 10 }, drainTimeout: 10_000 } as const;
-
-/** The default limits of a drain on SIGTERM, in milliseconds. They fit in a container's grace period of 10 s. */
-const EXIT_DRAIN = { waiting: 3_000, total: 6_000 } as const;
+import type { SystemHost } from './system-host.ts';
+import { SystemLifecycle } from './system-lifecycle.ts';
+import { mustBeTimeout, type SystemOptions } from './system-options.ts';
 
 /** The intersection keeps `drain()` assignable to `Promise<void>`, its type in earlier releases. */
 type DrainResult = DrainReport & void;
-
-const Root = defineActor({ url: 'troupe:system' }, 'root', { init: () => ({}), on: {} });
 
 /**
  * A running actor system. Use it to spawn, find, observe and stop actors. Create one with `createSystem`.
@@ -110,44 +63,16 @@ export class System implements AsyncDisposable {
   /** The cluster that this process has joined, or undefined without the `cluster` option of `createSystem`. */
   readonly cluster: Cluster | undefined;
   private readonly host: SystemHost;
-  private readonly root: Cell;
-  private readonly drainTimeout: number;
-  private readonly exitDrain: { readonly waiting: number; readonly total: number };
-  private isDraining = false;
-  /** The wait of a drain ended before all nodes had confirmed that they were idle. */
-  private wasCutShort = false;
-  private timedOut = false;
-  private isClosing = false;
-  private closing: Promise<StopOutcome> | undefined = undefined;
-  private endedWith: StopReason | undefined = undefined;
+  private readonly life: SystemLifecycle;
 
   /** @internal */
   constructor(kernel: Kernel, host: SystemHost, options: SystemOptions = {}) {
     this.kernel = kernel;
     this.host = host;
     this.cluster = host.cluster;
-    const { supervision = {}, drainTimeout = SYSTEM_DEFAULTS.drainTimeout } = options;
-    this.drainTimeout = drainTimeout;
-    if (typeof drainTimeout !== 'number' || !(drainTimeout >= 0))
-      throw optionInvalid('drainTimeout', '0 ms or more, or Infinity', drainTimeout);
-    this.exitDrain =
-      options.drainTimeout === undefined ? EXIT_DRAIN : { waiting: drainTimeout, total: 2 * drainTimeout };
     this.deadLetters = new DeadLetterView(kernel.deadLetters.list, () => this.counters());
-    const ended = Promise.withResolvers<StopReason>();
-    this.ended = ended.promise;
-    this.root = kernel.root.start(Root as unknown as ActorType, (reason) => {
-      this.endedWith = reason;
-      ended.resolve(reason);
-      if (this.isClosing) return;
-      if (isAbnormal(reason))
-        kernel.host.log.fatal({ err: reason.error }, 'stopping the system: the root supervisor gave up');
-      else kernel.host.log.info({}, 'stopping the system: a significant actor has stopped');
-      this.closing = this.shut();
-    });
-    this.root.extra.supervisor = new Supervisor(
-      this.root,
-      supervisionPolicy({ ...supervision, intensity: supervision.intensity ?? SYSTEM_DEFAULTS.supervision.intensity }),
-    );
+    this.life = new SystemLifecycle(this, host, options);
+    this.ended = this.life.ended;
   }
 
   /**
@@ -183,8 +108,10 @@ export class System implements AsyncDisposable {
     definition: Definition<A, S, P>,
     ...args: SpawnArguments<A>
   ): Promise<OwnedRef<P>> {
-    if (this.isClosing || this.isDraining) return Promise.reject(stopped());
-    return this.kernel.spawning.spawn(this.root, definition as AnyDefinition, args[0], args[1]) as Promise<OwnedRef<P>>;
+    if (this.life.isClosing || this.life.isDraining) return Promise.reject(stopped());
+    return this.kernel.spawning.spawn(this.life.root, definition as AnyDefinition, args[0], args[1]) as Promise<
+      OwnedRef<P>
+    >;
   }
 
   /**
@@ -284,7 +211,7 @@ export class System implements AsyncDisposable {
    * TROUPE_VALUE_REFUSED, TROUPE_MODULE_LOAD or TROUPE_STOPPED.
    */
   compute<I, O>(task: Task<I, O>, ...[input, options]: TaskArguments<I>): Promise<O> {
-    if (this.isClosing) return Promise.reject(stopped());
+    if (this.life.isClosing) return Promise.reject(stopped());
     try {
       if (options !== undefined) {
         mustBeObject('the options argument of a task', options);
@@ -364,14 +291,13 @@ export class System implements AsyncDisposable {
   async removeNode(name: string, options: RemoveNodeOptions = {}): Promise<void> {
     mustBeObject('the options of removeNode', options);
     mustHaveOnly('removeNode', options, ['timeout']);
-    const { timeout = this.drainTimeout } = options;
-    if (typeof timeout !== 'number' || !(timeout >= 0))
-      throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
+    const { timeout = this.life.drainTimeout } = options;
+    mustBeTimeout('timeout', timeout);
     await this.kernel.use(Scaling).remove(this.threads, name, timeout);
   }
 
   private get threads(): NodeThreads {
-    if (this.isClosing) throw stopped();
+    if (this.life.isClosing) throw stopped();
     if (this.host.threads !== undefined) return this.host.threads;
     throw actorError(
       'TROUPE_OPTION_INVALID',
@@ -399,7 +325,7 @@ export class System implements AsyncDisposable {
    * @throws (rejects) TROUPE_SNAPSHOT_ABORTED, TROUPE_OPTION_INVALID, TROUPE_STOPPED
    */
   async snapshot(options: SnapshotOptions = {}): Promise<SystemSnapshot> {
-    if (this.isClosing) throw stopped();
+    if (this.life.isClosing) throw stopped();
     return await takeSnapshot(this.kernel, options);
   }
 
@@ -445,61 +371,16 @@ export class System implements AsyncDisposable {
    * if (!report.isComplete) console.error(report.unfinished);
    * ```
    */
-  async drain(timeout: number = this.drainTimeout): Promise<DrainResult> {
-    if (typeof timeout !== 'number' || !(timeout >= 0))
-      throw optionInvalid('the timeout', '0 ms or more, or Infinity', timeout);
-    return (await this.drainWithin(timeout, () => timeout)) as DrainResult;
+  async drain(timeout: number = this.life.drainTimeout): Promise<DrainResult> {
+    mustBeTimeout('the timeout', timeout);
+    this.isReleased = true;
+    return (await this.life.drainWithin(timeout, () => timeout)) as DrainResult;
   }
 
   /** @internal Drains the system because the process must exit. `limit` is the total time in milliseconds. */
   drainToExit(): { readonly drained: Promise<DrainReport>; readonly limit: number } {
-    const { waiting, total } = this.exitDrain;
-    const { timers } = this.kernel;
-    const until = timers.now() + total;
-    return { drained: this.drainWithin(waiting, () => Math.max(0, until - timers.now())), limit: total };
-  }
-
-  private async drainWithin(waiting: number, stopping: () => number): Promise<DrainReport> {
     this.isReleased = true;
-    if (!this.isClosing) {
-      this.isDraining = true;
-      // Keep the process alive until the drain completes, even after `unref()`.
-      this.host.setRef(true);
-      const { events, timers } = this.kernel;
-      const until = timers.now() + waiting;
-      let left = waiting;
-      for (const listener of events.of('beforeShutdown')) await listener.beforeShutdown('draining');
-      for (const listener of events.of('beforeStop')) {
-        await listener.beforeStop(this.kernel.index, left);
-        left = Math.max(0, until - timers.now());
-      }
-      if (!(await this.host.quiet(left)) && !this.isClosing) this.onTimeout(waiting);
-    }
-    // A shorter timeout also applies if the system is already stopping.
-    this.kernel.lifecycle.endWithin(stopping());
-    const before = this.undelivered();
-    // A test system overrides this method to advance its clock.
-    await this[Symbol.asyncDispose]();
-    const outcome = await this.shutDown();
-    // Messages that were still between two nodes were in no mailbox when the wait ended.
-    const timedOut = this.timedOut || (this.wasCutShort && this.undelivered() > before);
-    const isComplete = !timedOut && outcome.unfinishedCount === 0 && outcome.lostNodes.length === 0;
-    return { isComplete, timedOut, ...outcome };
-  }
-
-  /** A short wait can end before idle nodes have replied, so their counters decide whether work is left. */
-  private onTimeout(timeout: number): void {
-    this.wasCutShort = true;
-    if (![...this.counters().values()].some(({ enqueued, ended, waiting }) => enqueued > ended || waiting > 0)) return;
-    this.timedOut = true;
-    this.kernel.host.log.warn(
-      { timeout },
-      'stopping the system after the drain timed out: messages are still queued, or a handler or stream is still running',
-    );
-  }
-
-  private undelivered(): number {
-    return [...this.counters().values()].reduce((sum, { deadLetters }) => sum + deadLetters, 0);
+    return this.life.drainToExit();
   }
 
   /** Stops all actors, closes their resources, and then stops all nodes. Queued messages are not processed. */
@@ -509,27 +390,8 @@ export class System implements AsyncDisposable {
   }
 
   /** @internal Starts the shutdown unless it has started, and resolves when it is complete. */
-  async shutDown(): Promise<StopOutcome> {
-    if (!this.isClosing) this.closing = this.shut();
-    // A `stopped` hook can get here while `shut` is still on the stack.
-    else if (this.closing === undefined) await undefined;
-    return await (this.closing as Promise<StopOutcome>);
-  }
-
-  private async shut(): Promise<StopOutcome> {
-    const { kernel } = this;
-    this.isClosing = true;
-    // Keep the process alive until the shutdown completes, even after `unref()`.
-    this.host.setRef(true);
-    for (const listener of kernel.events.of('beforeShutdown')) await listener.beforeShutdown('stopping');
-    for (const listener of kernel.events.of('beforeStop')) await listener.beforeStop(kernel.index, this.drainTimeout);
-    const nodes = kernel.nodes.othersUp();
-    if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined) await kernel.lifecycle.stop(this.root);
-    await kernel.lifecycle.stopGuests();
-    const outcome = await finishNodes(kernel, nodes);
-    await this.host.close();
-    kernel.close();
-    return outcome;
+  shutDown(): Promise<StopOutcome> {
+    return this.life.shutDown();
   }
 }
 

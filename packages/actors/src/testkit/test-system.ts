@@ -8,7 +8,8 @@ import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host/host.ts';
 import { KERNEL_DEFAULTS, type KernelOptions } from '../kernel/kernel-options.ts';
 import { killNone } from '../system/one-node.ts';
-import { SYSTEM_DEFAULTS, System, type SystemOptions } from '../system/system.ts';
+import { System } from '../system/system.ts';
+import { SYSTEM_DEFAULTS, type SystemOptions } from '../system/system-options.ts';
 import { Probe } from './probe.ts';
 import { type LogEntry, VirtualHost } from './virtual-host.ts';
 

@@ -1,0 +1,21 @@
+import type { Cluster } from '../cluster/cluster.ts';
+import type { Counters } from '../kernel/stats.ts';
+import type { NodeThreads } from '../scaling/scaling.ts';
+
+/** The operations that a `System` needs from the host that runs its nodes. */
+export interface SystemHost {
+  /** Shuts down all other nodes. Resolves when their threads, handles and timers are gone. */
+  close(): Promise<void>;
+  /** Sets whether the system keeps the process alive. */
+  setRef(isRef: boolean): void;
+  /** Returns the counters of the other nodes, by node name. */
+  counters(): ReadonlyMap<string, Counters>;
+  /** Resolves with true when no messages are queued or in flight, or with false after `timeout` milliseconds. */
+  quiet(timeout: number): Promise<boolean>;
+  /** Terminates a node's thread, as a crash would. */
+  kill(node: string, orderedBy: string): Promise<void>;
+  /** Set if the host can add and remove nodes. */
+  readonly threads?: NodeThreads;
+  /** Set if the process is part of a cluster. */
+  readonly cluster?: Cluster;
+}

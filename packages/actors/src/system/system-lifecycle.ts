@@ -1,0 +1,147 @@
+/** Starts the root supervisor of a system, and drains and shuts down the system. */
+
+import { defineActor } from '../api/definition.ts';
+import type { Kernel } from '../api/kernel.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
+import type { ActorType } from '../definition/actor-type.ts';
+import type { Counters } from '../kernel/stats.ts';
+import { type DrainReport, finishNodes, type StopOutcome } from '../lifecycle/drain-report.ts';
+import { isAbnormal, type StopReason } from '../lifecycle/reason.ts';
+import { supervisionPolicy } from '../supervision/policy.ts';
+import { Supervisor } from '../supervision/supervisor.ts';
+import type { SystemHost } from './system-host.ts';
+import { mustBeTimeout, SYSTEM_DEFAULTS, type SystemOptions } from './system-options.ts';
+
+/** The default limits of a drain on SIGTERM, in milliseconds. They fit in a container's grace period of 10 s. */
+const EXIT_DRAIN = { waiting: 3_000, total: 6_000 } as const;
+
+const Root = defineActor({ url: 'troupe:system' }, 'root', { init: () => ({}), on: {} });
+
+/** The members of `System` that its life cycle uses. */
+interface Owner extends AsyncDisposable {
+  readonly kernel: Kernel;
+  counters(): ReadonlyMap<string, Counters>;
+}
+
+/** The state of a system from its start to the end of its shutdown. */
+export class SystemLifecycle {
+  /** Resolves with the reason when the root supervisor has stopped. */
+  readonly ended: Promise<StopReason>;
+  private readonly system: Owner;
+  private readonly kernel: Kernel;
+  private readonly host: SystemHost;
+  /** The supervisor of the top-level actors. */
+  readonly root: Cell;
+  readonly drainTimeout: number;
+  private readonly exitDrain: { readonly waiting: number; readonly total: number };
+  isDraining = false;
+  /** The wait of a drain ended before all nodes had confirmed that they were idle. */
+  private wasCutShort = false;
+  private timedOut = false;
+  isClosing = false;
+  private closing: Promise<StopOutcome> | undefined = undefined;
+  private endedWith: StopReason | undefined = undefined;
+
+  constructor(system: Owner, host: SystemHost, options: SystemOptions) {
+    const { kernel } = system;
+    this.system = system;
+    this.kernel = kernel;
+    this.host = host;
+    const { supervision = {}, drainTimeout = SYSTEM_DEFAULTS.drainTimeout } = options;
+    this.drainTimeout = drainTimeout;
+    mustBeTimeout('drainTimeout', drainTimeout);
+    this.exitDrain =
+      options.drainTimeout === undefined ? EXIT_DRAIN : { waiting: drainTimeout, total: 2 * drainTimeout };
+    const ended = Promise.withResolvers<StopReason>();
+    this.ended = ended.promise;
+    this.root = kernel.root.start(Root as unknown as ActorType, (reason) => {
+      this.endedWith = reason;
+      ended.resolve(reason);
+      if (this.isClosing) return;
+      if (isAbnormal(reason))
+        kernel.host.log.fatal({ err: reason.error }, 'stopping the system: the root supervisor gave up');
+      else kernel.host.log.info({}, 'stopping the system: a significant actor has stopped');
+      this.closing = this.shut();
+    });
+    this.root.extra.supervisor = new Supervisor(
+      this.root,
+      supervisionPolicy({ ...supervision, intensity: supervision.intensity ?? SYSTEM_DEFAULTS.supervision.intensity }),
+    );
+  }
+
+  /** Drains the system because the process must exit. `limit` is the total time in milliseconds. */
+  drainToExit(): { readonly drained: Promise<DrainReport>; readonly limit: number } {
+    const { waiting, total } = this.exitDrain;
+    const { timers } = this.kernel;
+    const until = timers.now() + total;
+    return { drained: this.drainWithin(waiting, () => Math.max(0, until - timers.now())), limit: total };
+  }
+
+  /** Waits up to `waiting` ms for queued messages, and then stops the actors within `stopping()` ms. */
+  async drainWithin(waiting: number, stopping: () => number): Promise<DrainReport> {
+    if (!this.isClosing) {
+      this.isDraining = true;
+      // Keep the process alive until the drain completes, even after `unref()`.
+      this.host.setRef(true);
+      const { events, timers } = this.kernel;
+      const until = timers.now() + waiting;
+      let left = waiting;
+      for (const listener of events.of('beforeShutdown')) await listener.beforeShutdown('draining');
+      for (const listener of events.of('beforeStop')) {
+        await listener.beforeStop(this.kernel.index, left);
+        left = Math.max(0, until - timers.now());
+      }
+      if (!(await this.host.quiet(left)) && !this.isClosing) this.onTimeout(waiting);
+    }
+    // A shorter timeout also applies if the system is already stopping.
+    this.kernel.lifecycle.endWithin(stopping());
+    const before = this.undelivered();
+    // A test system overrides this method to advance its clock.
+    await this.system[Symbol.asyncDispose]();
+    const outcome = await this.shutDown();
+    // Messages that were still between two nodes were in no mailbox when the wait ended.
+    const timedOut = this.timedOut || (this.wasCutShort && this.undelivered() > before);
+    const isComplete = !timedOut && outcome.unfinishedCount === 0 && outcome.lostNodes.length === 0;
+    return { isComplete, timedOut, ...outcome };
+  }
+
+  /** A short wait can end before idle nodes have replied, so their counters decide whether work is left. */
+  private onTimeout(timeout: number): void {
+    this.wasCutShort = true;
+    if (![...this.system.counters().values()].some(({ enqueued, ended, waiting }) => enqueued > ended || waiting > 0))
+      return;
+    this.timedOut = true;
+    this.kernel.host.log.warn(
+      { timeout },
+      'stopping the system after the drain timed out: messages are still queued, or a handler or stream is still running',
+    );
+  }
+
+  private undelivered(): number {
+    return [...this.system.counters().values()].reduce((sum, { deadLetters }) => sum + deadLetters, 0);
+  }
+
+  /** Starts the shutdown unless it has started, and resolves when it is complete. */
+  async shutDown(): Promise<StopOutcome> {
+    if (!this.isClosing) this.closing = this.shut();
+    // A `stopped` hook can get here while `shut` is still on the stack.
+    else if (this.closing === undefined) await undefined;
+    return await (this.closing as Promise<StopOutcome>);
+  }
+
+  private async shut(): Promise<StopOutcome> {
+    const { kernel } = this;
+    this.isClosing = true;
+    // Keep the process alive until the shutdown completes, even after `unref()`.
+    this.host.setRef(true);
+    for (const listener of kernel.events.of('beforeShutdown')) await listener.beforeShutdown('stopping');
+    for (const listener of kernel.events.of('beforeStop')) await listener.beforeStop(kernel.index, this.drainTimeout);
+    const nodes = kernel.nodes.othersUp();
+    if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined) await kernel.lifecycle.stop(this.root);
+    await kernel.lifecycle.stopGuests();
+    const outcome = await finishNodes(kernel, nodes);
+    await this.host.close();
+    kernel.close();
+    return outcome;
+  }
+}
