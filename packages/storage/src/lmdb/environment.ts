@@ -96,15 +96,7 @@ export class Environment {
     return guarded(this.guard, () => this.database.getBinary(key as never));
   }
 
-  /** Returns up to `limit` records with keys from `start` (inclusive) to `end` (exclusive). */
-  range(start: Buffer, end: Buffer, limit: number): (readonly [key: Buffer, record: Buffer])[] {
-    const { database } = this;
-    return guarded(this.guard, () =>
-      Array.from(database.getRange({ start, end, limit } as never), ({ key, value }) => [Buffer.from(key), value]),
-    );
-  }
-
-  /** Like `range`, but without reading the records. With `reverse`, the keys within the same bounds descend. */
+  /** Returns up to `limit` keys from `start` (inclusive) to `end` (exclusive). With `reverse`, they descend. */
   keys(start: Buffer, end: Buffer, limit: number, reverse = false): Buffer[] {
     const { database } = this;
     const options = reverse

@@ -9,6 +9,7 @@
  * 4. The batches are committed, and the volume stops referring to that journal. A later append has no effect.
  */
 
+import type { JournalBatch } from '../journal/batch-codec.ts';
 import { lastJournal } from '../journal/journal.ts';
 import { JournalDamage, takeJournal } from '../journal/read-journal.ts';
 import type { Commits } from './commits.ts';
@@ -54,7 +55,8 @@ export function assertNotStale(path: string, epoch: number): void {
   if (last > epoch) throw corrupt(path, `a data file of epoch ${epoch} next to the journal of epoch ${last}`);
 }
 
-function takenFrom(path: string, mark: NonNullable<VolumeContent['journal']>) {
+/** Takes over a journal, and returns its batches after the checkpoint. @throws TROUPE_STORAGE_CORRUPT */
+export function takenFrom(path: string, mark: NonNullable<VolumeContent['journal']>): JournalBatch[] {
   try {
     return takeJournal(path, mark);
   } catch (error) {

@@ -2,8 +2,8 @@
  * An ordered table of binary keys and values in LMDB. Unlike the values of a volume, its contents stay on disk, so
  * memory use does not grow with them.
  *
- * Key 0 has the epoch of the current opening, as in a volume. Key 1 has the format and the owner as JSON. Every other
- * key is the byte 2 followed by the user's key. Each value starts with a checksum.
+ * Key 0 has the epoch of the current opening, as in a volume. Key 1 has the format, the owner and the journal as JSON.
+ * Every other key is the byte 2 followed by the user's key. Each value starts with a checksum.
  */
 
 import { existsSync } from 'node:fs';
@@ -11,23 +11,22 @@ import { resolve } from 'node:path';
 import type { Table as HostTable, TableChange, TableOptions } from '@troupe/actors/host';
 import { checkTableKey } from '../batch.ts';
 import { storageError } from '../errors.ts';
+import { removeJournals } from '../journal/journal.ts';
 import { syncAncestors } from '../sync-path.ts';
-import { diskFailed, diskFull, foreignOwner, volumeEnded } from '../volume-errors.ts';
-import { misplaced, reasonOf } from './commits.ts';
+import { foreignOwner, volumeEnded } from '../volume-errors.ts';
 import { committed } from './copy-volume.ts';
-import { diskError, wasOutOfSpace } from './disk-errors.ts';
+import { diskError } from './disk-errors.ts';
 import { Environment } from './environment.ts';
 import { runIncrementally } from './incremental.ts';
 import { corrupt, damaged } from './load-stores.ts';
 import { assertNoOtherProcess, locked } from './open-volume.ts';
 import { place } from './place.ts';
 import { dataFile, newestTransaction, openPages, rewriteMetaPages } from './read-volume.ts';
-import { FENCE_KEY, fenceRecord, readFence, SEAL_BYTES, seal, sealInto, unseal } from './record.ts';
-import { VolumeFiles } from './volume-files.ts';
+import { FENCE_KEY, fenceRecord, type JournalMark, readFence, unseal } from './record.ts';
+import { assertNotStale } from './recover.ts';
+import { HEADER_KEY, headerRecord, TableCommits, TableFormat } from './table-commits.ts';
+import { encodeRows, ROW_TAG } from './table-rows.ts';
 
-const TABLE_FORMAT = 1;
-const HEADER_KEY = Buffer.from([1]);
-const ROW = Buffer.from([2]);
 /** Validation yields after this many records. */
 const STRIDE = 1_024;
 
@@ -53,7 +52,7 @@ export async function openTable({ path: given, owner }: TableOptions): Promise<T
     await place(path, (directory) =>
       committed(directory, (put) => {
         put(FENCE_KEY, fenceRecord(0));
-        put(HEADER_KEY, seal(HEADER_KEY, Buffer.from(JSON.stringify({ table: TABLE_FORMAT, owner }))));
+        put(HEADER_KEY, headerRecord(owner));
       }),
     );
   // Validate the file before LMDB opens it, because LMDB would initialize an empty file as a new database.
@@ -62,30 +61,42 @@ export async function openTable({ path: given, owner }: TableOptions): Promise<T
   try {
     await syncAncestors(path);
     environment = await Environment.open(path);
-    return new LmdbTable(path, environment, await claim(environment, path, owner));
+    const { epoch, journal } = await claim(environment, path, owner);
+    const commits = new TableCommits({ path, owner, environment, epoch });
+    if (journal !== undefined) await commits.recover(journal);
+    removeJournals(path, epoch);
+    return new LmdbTable(path, environment, commits);
   } catch (error) {
     await environment?.close();
     throw await diskError(error, path);
   }
 }
 
-/** Validates the table, and stores and returns a new epoch. */
-async function claim(environment: Environment, path: string, owner: string): Promise<number> {
+/** Validates the table, and stores a new epoch. Returns it with the journal of the earlier opening. */
+async function claim(
+  environment: Environment,
+  path: string,
+  owner: string,
+): Promise<{ readonly epoch: number; readonly journal: JournalMark | undefined }> {
   if (!environment.lockProcessId()) throw locked(path, process.pid, 'another container');
   assertNoOtherProcess(environment, path);
   await environment.pinned(() => runIncrementally(validate(path, owner)));
   environment.takeReaderSlot();
   let epoch = 0;
+  let journal: JournalMark | undefined;
   environment.transact((put) => {
     assertNoOtherProcess(environment, path);
     const stored = readFence(environment.get(FENCE_KEY) ?? Buffer.alloc(0));
     if (stored === undefined) throw corrupt(path, 'no valid epoch');
+    assertNotStale(path, stored);
+    // An earlier opening may have written a checkpoint since the validation.
+    journal = checkHeader(path, owner, HEADER_KEY, contentOf(path, HEADER_KEY, environment.get(HEADER_KEY) as Buffer));
     epoch = stored + 1;
     rewriteMetaPages(path);
     put(FENCE_KEY, fenceRecord(epoch));
   });
   await environment.flushCommits();
-  return epoch;
+  return { epoch, journal };
 }
 
 function* validate(path: string, owner: string): Generator<void, void> {
@@ -108,16 +119,22 @@ function* validate(path: string, owner: string): Generator<void, void> {
   }
 }
 
-function checkHeader(path: string, expected: string, key: Buffer, content: Buffer): void {
+/** Returns the journal that the header refers to. */
+function checkHeader(path: string, expected: string, key: Buffer, content: Buffer): JournalMark | undefined {
   if (!key.equals(HEADER_KEY)) throw corrupt(path, 'no header');
-  const { table, owner } = JSON.parse(content.toString()) as { table?: number; owner: string };
+  const { table, owner, journal } = JSON.parse(content.toString()) as {
+    table?: number;
+    owner: string;
+    journal?: JournalMark;
+  };
   if (owner !== expected || table === undefined) throw foreignOwner(path, expected, owner);
-  if (table !== TABLE_FORMAT)
+  if (table !== TableFormat.Complete && table !== TableFormat.Journaled)
     throw storageError(
       'TROUPE_STORAGE_VERSION',
-      `The table at ${path} has format ${table}, but this version reads format ${TABLE_FORMAT}. Open it with the version that wrote it.`,
-      { path, expected: TABLE_FORMAT, format: table },
+      `The table at ${path} has format ${table}, but this version reads formats up to ${TableFormat.Journaled}. Open it with the version that wrote it.`,
+      { path, expected: TableFormat.Journaled, format: table },
     );
+  return journal;
 }
 
 function contentOf(path: string, key: Buffer, record: Buffer): Buffer {
@@ -130,35 +147,27 @@ function contentOf(path: string, key: Buffer, record: Buffer): Buffer {
 class LmdbTable implements Table {
   private readonly path: string;
   private readonly environment: Environment;
-  private readonly epoch: number;
-  private readonly files: VolumeFiles;
+  private readonly commits: TableCommits;
   private committing: Promise<unknown> = Promise.resolve();
   private closing: Promise<void> | undefined = undefined;
-  private failure: unknown = undefined;
 
-  constructor(path: string, environment: Environment, epoch: number) {
+  constructor(path: string, environment: Environment, commits: TableCommits) {
     this.path = path;
     this.environment = environment;
-    this.epoch = epoch;
-    this.files = new VolumeFiles(path, epoch);
+    this.commits = commits;
   }
 
   get(key: Uint8Array): Buffer | undefined {
-    const stored = this.storedKey(key);
-    const record = this.environment.get(stored);
-    return record && contentOf(this.path, stored, record);
+    this.mustBeUsable();
+    return this.valueOf(storedKey(key));
   }
 
   range(start: Uint8Array, end: Uint8Array, limit: number): (readonly [key: Buffer, value: Buffer])[] {
-    return this.environment
-      .range(this.storedKey(start), this.storedKey(end), limit)
-      .map(([key, record]) => [key.subarray(ROW.length), contentOf(this.path, key, record)]);
+    return this.storedKeys(start, end, limit, false).map((key) => [key.subarray(1), this.valueOf(key) as Buffer]);
   }
 
   keys(start: Uint8Array, end: Uint8Array, limit: number, reverse = false): Buffer[] {
-    return this.environment
-      .keys(this.storedKey(start), this.storedKey(end), limit, reverse)
-      .map((key) => key.subarray(ROW.length));
+    return this.storedKeys(start, end, limit, reverse).map((key) => key.subarray(1));
   }
 
   commit(changes: readonly TableChange[]): Promise<void> {
@@ -168,44 +177,38 @@ class LmdbTable implements Table {
   }
 
   close(): Promise<void> {
-    this.failure ??= volumeEnded(this.path, 'TROUPE_STORAGE_CLOSED');
-    return (this.closing ??= this.committing.then(() => this.environment.close()));
+    return (this.closing ??= this.committing.then(() => this.commits.finish()).then(() => this.environment.close()));
   }
 
   private async write(changes: readonly TableChange[]): Promise<void> {
-    const { path, environment } = this;
-    const rows = changes.map(([key, value]) => [this.storedKey(key), value] as const);
-    const slab = Buffer.allocUnsafeSlow(rows.reduce((sum, [, value]) => sum + SEAL_BYTES + (value?.length ?? 0), 0));
-    let isOurs: boolean;
-    try {
-      isOurs = await environment.commitIf(FENCE_KEY, this.epoch, (out) => {
-        let offset = 0;
-        for (const [key, value] of rows) {
-          if (value === undefined) out.remove(key);
-          else out.put(key, sealInto(slab, offset, key, value));
-          offset += SEAL_BYTES + (value?.length ?? 0);
-        }
-      });
-    } catch (error) {
-      const cause = await reasonOf(error);
-      const bytes = rows.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0);
-      if (await wasOutOfSpace(cause, path, bytes)) throw diskFull(path, cause);
-      throw (this.failure ??= diskFailed(path, cause));
-    }
-    if (!isOurs) throw (this.failure ??= volumeEnded(path, 'TROUPE_STORAGE_REVOKED'));
-    await environment.flushCommits().catch((error: unknown) => {
-      throw (this.failure ??= diskFailed(path, error));
-    });
-    if (this.files.missing(false) !== 'nothing') throw (this.failure ??= misplaced(path));
+    this.mustBeUsable();
+    await this.commits.commit(encodeRows(changes));
   }
 
-  /** Every operation passes through here, so this also checks that the table is usable. */
-  private storedKey(key: Uint8Array): Buffer {
-    if (this.failure !== undefined) throw this.failure;
-    checkTableKey(key);
-    const stored = Buffer.allocUnsafe(ROW.length + key.length);
-    stored.set(ROW);
-    stored.set(key, ROW.length);
-    return stored;
+  private valueOf(key: Buffer): Buffer | undefined {
+    const changed = this.commits.rows.get(key);
+    if (changed !== undefined) return changed ?? undefined;
+    const record = this.environment.get(key);
+    return record && contentOf(this.path, key, record);
   }
+
+  private storedKeys(start: Uint8Array, end: Uint8Array, limit: number, reverse: boolean): Buffer[] {
+    this.mustBeUsable();
+    return this.commits.rows.keys(storedKey(start), storedKey(end), limit, reverse, (from, to, count) =>
+      this.environment.keys(from, to, count, reverse),
+    );
+  }
+
+  private mustBeUsable(): void {
+    if (this.commits.failure !== undefined) throw this.commits.failure;
+    if (this.closing !== undefined) throw volumeEnded(this.path, 'TROUPE_STORAGE_CLOSED');
+  }
+}
+
+function storedKey(key: Uint8Array): Buffer {
+  checkTableKey(key);
+  const stored = Buffer.allocUnsafe(1 + key.length);
+  stored[0] = ROW_TAG;
+  stored.set(key, 1);
+  return stored;
 }
