@@ -116,6 +116,31 @@ describe.each([
     expect(world.sentBytes).toBeLessThan(1.1 * 4 * 2 * 8 * MB);
   });
 
+  it.each([
+    [8 * MB, 12_500],
+    [MB, 1_000],
+    [100_000, 250],
+  ])('commits commands of %d bytes at %d bytes a tick, which outlast the election timeout', (bytes, rate) => {
+    const { world, commit } = group(core, options, rate);
+    const sending = (2 * bytes) / rate;
+    expect(commit(1, bytes, 12 * sending)).toBe(true);
+    expect(commit(4, bytes, 20 * sending)).toBe(true);
+    // The timeouts have adapted, and stay so for as long as they are needed.
+    world.sentBytes = 0;
+    const count = Math.ceil(100_000 / sending);
+    expect(commit(count, bytes, 120_000)).toBe(true);
+    expect(world.sentBytes).toBeLessThan(1.1 * count * 2 * bytes);
+  });
+
+  it('fails over within the normal timeout again after the large commands have stopped', () => {
+    const { world, status, runUntil, leader, commit } = group(core, options, 12_500);
+    expect(commit(4, 8 * MB, 40_000)).toBe(true);
+    runUntil(() => false, 90_000);
+    world.isolated = leader();
+    const hasSuccessor = () => NODES.some((node) => node !== world.isolated && status(node).role === 'leader');
+    expect(runUntil(hasSuccessor, 400)).toBe(true);
+  });
+
   it('sends a snapshot about once, although a chunk takes several heartbeats', () => {
     const { world, status, runUntil, leader, commit } = group(core, { ...options, ...compacting }, 2_500, 4 * MB);
     expect(commit(1, 10, 2_000)).toBe(true);

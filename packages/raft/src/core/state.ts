@@ -1,6 +1,6 @@
 /** A member's state, and the shape of the core. System snapshots store these field names. */
 import type { Effects, NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
-import type { Assembly } from '@troupe/state-machine';
+import type { Assembly, ElectionBackoff } from '@troupe/state-machine';
 import type { Configuration, LogIndex, LogPosition, LogSnapshot, Term } from './log/entry.ts';
 import type { Log } from './log/log.ts';
 import type { RaftCommand, RaftResult } from './machine/machine.ts';
@@ -54,6 +54,8 @@ export interface VolatileState {
   ledAt?: Ticks;
   /** The member has stopped its timers, because the group is idle. Absent until it first does. */
   isQuiescent?: boolean;
+  /** Absent until a large command first outlasts the election timeout. */
+  backoff?: ElectionBackoff | undefined;
   readonly configurations: Configurations;
   readonly disk: Disk;
   /** The proposals, or parts of them, whose results the machine still owes, oldest first. */

@@ -6,13 +6,15 @@ import { becomeFollower, startElectionTimer } from './follower.ts';
 import { becomeLeader } from './leader.ts';
 import { write } from './learner.ts';
 import type { MessageOf } from './messages.ts';
+import { electionTimeoutOf, noteDelay } from './slow-links.ts';
 import type { Step } from './state.ts';
 
 export function onElectionTimeout(step: Step): void {
   const { state, out } = step;
-  const { self, proposers, acceptors, configuration, electionTimeoutTicks } = state.settings;
+  const { self, proposers, acceptors, configuration } = state.settings;
   // Heartbeats may be queued behind large proposals, which show just as well that the leader is alive.
-  if (state.leader !== null && state.now - state.leaderSeenAt < electionTimeoutTicks) return startElectionTimer(step);
+  if (state.leader !== null && state.now - state.leaderSeenAt < electionTimeoutOf(state))
+    return startElectionTimer(step);
   becomeFollower(step, null);
   if (!proposers.includes(self)) return;
   state.role = { kind: 'polling', supporters: new Set() };
@@ -42,7 +44,12 @@ export function onPromise(step: Step, from: NodeId, message: MessageOf<'promise'
   const { state, out, rules } = step;
   const { role, settings } = state;
   const { ballot, chosen, entries, hasMore } = message;
-  if (role.kind !== 'preparing' || role.ballot !== ballot) return out.ignore('a stale promise');
+  if (role.kind !== 'preparing' || role.ballot !== ballot) {
+    // A leader no longer needs the promises beyond its quorum.
+    const waited = role.kind === 'leading' && role.ballot === ballot ? 0 : Number.POSITIVE_INFINITY;
+    noteDelay(state, { term: ballot, bytes: entries.reduce((sum, { decree }) => sum + decree.bytes, 0), waited });
+    return out.ignore('a stale promise');
+  }
   if (hasMore) {
     out.send(from, {
       kind: 'prepare',

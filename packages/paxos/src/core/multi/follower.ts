@@ -5,6 +5,7 @@ import { catchUp } from './catch-up.ts';
 import { advance, forgetIdleReceivers, isDiskBehind, SLOT_BYTES, write } from './learner.ts';
 import { type Entry, entriesAfter } from './log.ts';
 import type { MessageOf } from './messages.ts';
+import { electionTimeoutOf, noteDelay } from './slow-links.ts';
 import type { Step } from './state.ts';
 
 /** Ends a campaign or the leadership, and restarts the election timer. */
@@ -25,7 +26,7 @@ export function startElectionTimer({ state, out }: Step): void {
   const { electionTimeoutTicks, proposers, self } = state.settings;
   // The rank breaks ties when the random draws are equal.
   const delay = out.choose('election timeout', electionTimeoutTicks) + 5 * Math.max(0, proposers.indexOf(self));
-  out.setTimer('election', ticks(electionTimeoutTicks + (delay % electionTimeoutTicks)));
+  out.setTimer('election', ticks(electionTimeoutOf(state) + (delay % electionTimeoutTicks)));
 }
 
 export function setLeader({ state, out }: Step, leader: NodeId | null): void {
@@ -36,8 +37,8 @@ export function setLeader({ state, out }: Step, leader: NodeId | null): void {
 
 /** An acceptor with a live leader supports no rival, so a node that was partitioned cannot depose a working leader. */
 export function onPoll({ state, out }: Step, from: NodeId): void {
-  const { role, leader, leaderSeenAt, now, settings, log } = state;
-  const hasLeader = leader !== null && leader !== from && now - leaderSeenAt < settings.electionTimeoutTicks;
+  const { role, leader, leaderSeenAt, now, log } = state;
+  const hasLeader = leader !== null && leader !== from && now - leaderSeenAt < electionTimeoutOf(state);
   if (role.kind === 'leading' || hasLeader) return out.ignore('a poll while the leader is alive');
   out.send(from, { kind: 'support', promised: log.promised, chosen: log.chosen });
 }
@@ -59,6 +60,7 @@ export function onPrepare(step: Step, from: NodeId, { ballot, after }: MessageOf
 
 export function onAccept(step: Step, from: NodeId, { entry, chosen }: MessageOf<'accept'>): void {
   const { state } = step;
+  noteIfLate(step, entry.ballot, entry.decree.bytes);
   if (!admit(step, from, entry.ballot)) return;
   // Heartbeats restart the election timer. Doing so for every slot would cost more than the vote.
   if (state.leader !== from || state.role.kind !== 'following') becomeFollower(step, from);
@@ -80,6 +82,7 @@ export function vote(step: Step, leader: NodeId, entry: Entry): void {
 
 export function onHeartbeat(step: Step, from: NodeId, { ballot, chosen, round, sentAt }: MessageOf<'heartbeat'>): void {
   const { state, out } = step;
+  noteIfLate(step, ballot, 0);
   if (!admit(step, from, ballot)) return;
   becomeFollower(step, from);
   state.leaderSeenAt = state.now;
@@ -87,6 +90,14 @@ export function onHeartbeat(step: Step, from: NodeId, { ballot, chosen, round, s
   advance(step, { ballot, slot: chosen });
   catchUp(step, from, chosen);
   forgetIdleReceivers(state);
+}
+
+/** Checks whether a leader's message arrived after the normal election timeout, or after a higher ballot. */
+function noteIfLate({ state }: Step, ballot: Ballot, bytes: number): void {
+  const { log, now, leaderSeenAt, settings } = state;
+  // A node that has just started has not waited for any leader.
+  const waited = ballot < log.promised ? Number.POSITIVE_INFINITY : now - (leaderSeenAt || now);
+  if (waited > settings.electionTimeoutTicks) noteDelay(state, { term: ballot, bytes, waited });
 }
 
 /** Adopts a ballot, or rejects it if a higher one was promised. */

@@ -5,6 +5,7 @@ import { becomeFollower, setLeader, vote } from './follower.ts';
 import { applyNext, forgetIdleReceivers } from './learner.ts';
 import type { Decree, Entry, Slot } from './log.ts';
 import type { MessageOf, PaxosRequest } from './messages.ts';
+import { electionTimeoutOf, noteDelay } from './slow-links.ts';
 import type { Leading, Peer, Preparing, Proposal, Step } from './state.ts';
 
 const READS_MAX = 4_096;
@@ -105,11 +106,11 @@ function propose(step: Step, role: Leading, decree: Decree, request: RequestId |
 /** Sends a proposal to the nodes that have not voted for it, and have acknowledged `roundMin`. */
 function sendAccepts(step: Step, role: Leading, { entry, voters }: Proposal, roundMin: number): void {
   const { state, out } = step;
-  const { self, configuration, electionTimeoutTicks } = state.settings;
+  const { self, configuration } = state.settings;
+  const lagMax = LAG_TIMEOUTS_MAX * electionTimeoutOf(state);
   const message = { kind: 'accept', configuration, entry, chosen: state.log.chosen } as const;
   for (const [node, { sentAt, round }] of role.peers)
-    if (round >= roundMin && !voters.includes(node) && state.now - sentAt <= LAG_TIMEOUTS_MAX * electionTimeoutTicks)
-      out.send(node, message);
+    if (round >= roundMin && !voters.includes(node) && state.now - sentAt <= lagMax) out.send(node, message);
   if (!voters.includes(self)) vote(step, self, entry);
 }
 
@@ -137,8 +138,18 @@ export function onHeartbeatTimeout(step: Step, role: Leading): void {
   const { now, settings } = state;
   const { electionTimeoutTicks, phase2Quorum } = settings;
   // A leader without a quorum steps down. Otherwise the acceptors that it still reaches would support no successor.
-  if (countAcceptors(step, role, ({ ackedAt }) => now - ackedAt <= 2 * electionTimeoutTicks) < phase2Quorum)
-    return becomeFollower(step, null);
+  const hasQuorumWithin = (timeout: number): boolean =>
+    countAcceptors(step, role, ({ ackedAt }) => now - ackedAt <= 2 * timeout) >= phase2Quorum;
+  if (!hasQuorumWithin(electionTimeoutTicks)) {
+    const stepsDown = !hasQuorumWithin(electionTimeoutOf(state));
+    // Any delay beyond the normal timeout prolongs a backoff. Only a failed ballot doubles it.
+    noteDelay(state, {
+      term: role.ballot,
+      bytes: stepsDown ? role.proposedBytes : 0,
+      waited: Number.POSITIVE_INFINITY,
+    });
+    if (stepsDown) return becomeFollower(step, null);
+  }
   sendHeartbeats(step, role);
   out.setTimer('heartbeat', settings.heartbeatTicks);
   forgetIdleReceivers(state);

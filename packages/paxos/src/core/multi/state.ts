@@ -1,5 +1,5 @@
 import type { Effects, NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
-import type { Assembly, Receivers, Retransmission } from '@troupe/state-machine';
+import type { Assembly, ElectionBackoff, Receivers, Retransmission } from '@troupe/state-machine';
 import type { Ballot } from '../roles.ts';
 import type { Entry, PaxosDurable, PaxosRecord, PaxosSnapshot, Slot, Watermark } from './log.ts';
 import type { PaxosCommand, PaxosIndication, PaxosMessage, PaxosReply, PaxosRequest, PaxosResult } from './messages.ts';
@@ -68,6 +68,8 @@ export interface PaxosState {
   now: Ticks;
   leader: NodeId | null;
   leaderSeenAt: Ticks;
+  /** Absent until a large command first outlasts the election timeout. */
+  backoff?: ElectionBackoff | undefined;
   highestSeen: Ballot;
   watermark: Watermark;
   /** The log time of the last applied slot. */

@@ -10,6 +10,7 @@ import { createProgress } from '../replication/progress.ts';
 import { endFollowerReads, endLeadership, tellTransfer } from '../requests/pending.ts';
 import type { Step } from '../state.ts';
 import { writeHardState } from '../storage/persistence.ts';
+import { silenceTicksMax } from './slow-links.ts';
 
 /** The largest factor by which the election timeout backs off. */
 const BACKOFF_MAX = 4;
@@ -159,9 +160,9 @@ export function hurryElection(step: Step, turn: number): void {
 }
 
 /** Restarts the election timeout because the leader has been heard. */
-export function putOffElection({ state, out }: Step): void {
-  state.volatile.isLeaderRecent = true;
-  out.setTimer('election', state.settings.electionTimeoutTicks);
+export function putOffElection(step: Step): void {
+  step.state.volatile.isLeaderRecent = true;
+  step.out.setTimer('election', silenceTicksMax(step));
 }
 
 /** The first half of the election timeout has passed without a message from the leader. */

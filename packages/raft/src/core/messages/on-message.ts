@@ -7,6 +7,7 @@
 import { type NodeId, unreachable } from '@troupe/protocol';
 import { onPreVote, onPreVoteReply, onRequestVote, onRequestVoteReply, onTimeoutNow } from '../election/election.ts';
 import { becomeFollower } from '../election/roles.ts';
+import { noteIfLate } from '../election/slow-links.ts';
 import { overtakeSnapshot } from '../log/compaction.ts';
 import type { Term } from '../log/entry.ts';
 import { onInstallSnapshot, onInstallSnapshotReply } from '../log/snapshot-transfer.ts';
@@ -41,6 +42,7 @@ export function onMessage(step: Step, from: NodeId, message: RaftMessage): void 
   if (message.kind === 'wake' && !isAsked(step, from)) return out.ignore('a wake-up by a stranger');
   if (settings.quiesceTicks) wakeForMessage(step, from, message);
   if (message.term > durable.term + TERM_STEP_MAX) return onDistantTerm(step, message);
+  if (message.kind === 'append-entries') noteIfLate(step, message);
   if (message.term > durable.term) {
     if (!enterLaterTerm(step, from, message)) return;
   } else if (message.kind !== 'pre-vote-reply' && rules.isStale(message.term, durable.term)) {

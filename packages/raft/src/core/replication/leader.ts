@@ -3,6 +3,7 @@ import type { NodeId } from '@troupe/protocol';
 import { jointVoteResult } from '@troupe/quorum';
 import { handOver, isHeard, onTransferLeadership } from '../election/leadership-transfer.ts';
 import { becomeFollower, becomeLeader } from '../election/roles.ts';
+import { noteDelay, silenceTicksMax } from '../election/slow-links.ts';
 import { ENTRY_BYTES, type Entry, weightOf } from '../log/entry.ts';
 import { resendLostChunk } from '../log/snapshot-transfer.ts';
 import { forgetDeparting, tellDeparting } from '../membership/configuration-change.ts';
@@ -105,9 +106,16 @@ export function onCheckQuorum(step: Step, leadership: Leadership): void {
   const { peers } = leadership;
   const isHeard = (node: string): boolean =>
     node === settings.self || peers.some((peer) => peer.node === node && peer.isActive);
-  if (jointVoteResult(voters, outgoing, isHeard) !== 'won') return becomeFollower(step, durable.term, null);
+  const hasQuorum = jointVoteResult(voters, outgoing, isHeard) === 'won';
+  const waited = Math.max(settings.electionTimeoutTicks, step.now - leadership.listensSince);
+  if (!hasQuorum && waited >= silenceTicksMax(step)) {
+    const bytes = Math.max(leadership.uncommittedBytes, ...peers.map(({ inFlightBytes }) => inFlightBytes));
+    noteDelay(step, { term: durable.term, bytes, waited: Number.POSITIVE_INFINITY });
+    return becomeFollower(step, durable.term, null);
+  }
   out.setTimer('check-quorum', settings.electionTimeoutTicks);
-  listenAnew(step, leadership);
+  if (hasQuorum) listenAnew(step, leadership);
+  else noteDelay(step, { term: durable.term, bytes: 0, waited });
 }
 
 function listenAnew(step: Step, leadership: Leadership): void {
