@@ -41,6 +41,37 @@ describe('PbftClient', () => {
     expect([first.write(3), first.write(4), cluster.client().write(5)]).toEqual([['session-expired'], [3], [4]]);
   });
 
+  it('reports once that the group was created again, and continues in a new session', () => {
+    const cluster = new Cluster();
+    const { client, write } = cluster.client();
+    write(1, 2);
+    for (const [position, { records }] of cluster.nodes.entries()) {
+      records.length = 0;
+      cluster.restart(position);
+    }
+    const outcomes: unknown[] = [];
+    client.submit(cluster.now, encodeNumber(3), (outcome) => outcomes.push(outcome));
+    cluster.tick(10);
+    expect(outcomes).toEqual([{ kind: 'session-expired', isGroupReplaced: true }]);
+    expect(write(4)).toEqual([1]);
+  });
+
+  it('keeps its session if one replica has lost it and another lags', () => {
+    const cluster = new Cluster();
+    const { write } = cluster.client();
+    cluster.delivers = ({ to }) => to !== 3;
+    write(1);
+    cluster.delivers = () => false;
+    cluster.node(2).records.length = 0;
+    cluster.restart(2);
+    const second = write(2);
+    cluster.tick(10);
+    expect([second, cluster.each('index')]).toEqual([[], [1, 1, 0, 0]]);
+    cluster.delivers = () => true;
+    cluster.tick(60);
+    expect(second).toEqual([2]);
+  });
+
   it('repeats an ordered query only once when two instances evict each other', () => {
     const cluster = new Cluster({ sessionsMax: 1 });
     const outcomes: string[] = [];

@@ -30,8 +30,12 @@ export interface PbftClientOptions extends GroupOptions {
 /** How a call ended. */
 export type PbftOutcome =
   | { readonly kind: 'result'; readonly result: Uint8Array }
-  /** The replicas evicted this client's session. The operation ran once or not at all, and will not run later. */
-  | { readonly kind: 'session-expired' };
+  /** The replicas no longer have this client's session. The operation ran once or not at all, and will not run later. */
+  | {
+      readonly kind: 'session-expired';
+      /** The session was not evicted: the group was created again, or restored from a backup. */
+      readonly isGroupReplaced?: true;
+    };
 
 interface Call {
   readonly id: number;
@@ -47,6 +51,8 @@ interface Sent {
   readonly timestamp: number;
   readonly frame: Uint8Array;
   readonly replies: Map<string, MessageOf<'reply'>>;
+  /** The replicas that report the session as lost. */
+  lostAt?: Set<string>;
   attempts: number;
   deadline: number;
 }
@@ -169,17 +175,22 @@ export class PbftClient {
   /** Handles a reply frame from any replica. It may run callbacks. */
   receive(now: Ticks, bytes: Uint8Array): void {
     const frame = decode(bytes, this.#settings.group);
-    if (frame?.message.kind !== 'reply' || !this.#settings.nodes.includes(frame.sender as NodeId)) {
+    const reply = frame?.message;
+    if (
+      frame === undefined ||
+      (reply?.kind !== 'reply' && reply?.kind !== 'session-lost') ||
+      !this.#settings.nodes.includes(frame.sender as NodeId)
+    ) {
       this.rejected++;
       return;
     }
-    const reply = frame.message;
     const sent = this.#ordered.get(reply.request) ?? this.#reads.get(reply.request);
     if (sent === undefined) return;
     if (!isAuthentic(frame, this.#cryptography)) {
       this.rejected++;
       return;
     }
+    if (reply.kind === 'session-lost') return this.#onSessionLost(now, sent, frame.sender);
     sent.replies.set(frame.sender, reply);
     let matching = 0;
     for (const other of sent.replies.values()) {
@@ -263,6 +274,13 @@ export class PbftClient {
     }
   }
 
+  /** Fewer reports than a quorum may come from replicas that lag or lie. */
+  #onSessionLost(now: Ticks, sent: Sent, replica: string): void {
+    sent.lostAt ??= new Set();
+    if (sent.lostAt.add(replica).size >= this.#settings.quorum)
+      this.#expire(now, this.#epoch + 1, { kind: 'session-expired', isGroupReplaced: true });
+  }
+
   #orderRead(now: Ticks, digest: string, call: Call): void {
     this.#reads.delete(digest);
     this.#queue.set(call.id, { ...call, mode: 'query' });
@@ -270,7 +288,7 @@ export class PbftClient {
   }
 
   #complete(now: Ticks, { call }: Sent, reply: MessageOf<'reply'>): void {
-    if (reply.nextEpoch > 0) return this.#expire(now, reply.nextEpoch);
+    if (reply.nextEpoch > 0) return this.#expire(now, reply.nextEpoch, { kind: 'session-expired' });
     this.#ordered.delete(reply.request);
     this.#isOpen = true;
     this.#sendQueued(now);
@@ -281,14 +299,14 @@ export class PbftClient {
    * Starts a new session. Writes are not safe to repeat in it. A query is repeated only once, because instances that
    * outnumber `sessionsMax` could otherwise evict each other forever.
    */
-  #expire(now: Ticks, nextEpoch: number): void {
+  #expire(now: Ticks, nextEpoch: number, outcome: PbftOutcome): void {
     const calls = [...this.#ordered.values()].map(({ call }) => call);
     const isRepeatable = ({ mode, isRepeated }: Call): boolean => mode === 'query' && isRepeated !== true;
     const queries = calls.filter(isRepeatable).map((call): Call => ({ ...call, isRepeated: true }));
     this.#queue = new Map([...queries, ...this.#queue.values()].map((call) => [call.id, call]));
     this.#reset(nextEpoch);
     this.#sendQueued(now);
-    for (const call of calls) if (!isRepeatable(call)) call.done?.({ kind: 'session-expired' });
+    for (const call of calls) if (!isRepeatable(call)) call.done?.(outcome);
   }
 
   #sendQueued(now: Ticks): void {

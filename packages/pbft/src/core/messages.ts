@@ -44,6 +44,8 @@ export const SCHEMAS = {
   },
   /** `request` is the request's digest. A `nextEpoch` above 0 reports an evicted session and the epoch for a new one. */
   reply: { request: isName, nextEpoch: isCount, result: isBytes },
+  /** The replica is up to date, but has not executed the requests that this request acknowledges. */
+  'session-lost': { request: isName },
   /** The batch travels as the frame's attachment, so the signed part stays small enough to serve as evidence. */
   'pre-prepare': VOTE,
   prepare: VOTE,

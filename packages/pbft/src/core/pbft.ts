@@ -13,6 +13,7 @@ import { onConflict } from './equivocation.ts';
 import { execute, onExecuted, resultsOf } from './execution.ts';
 import { decode, isAuthentic } from './frames.ts';
 import { startLogClock } from './log-clock.ts';
+import { reportLostSessions } from './lost-sessions.ts';
 import { viewChangeBytesMax } from './new-view.ts';
 import { type PbftSettings, pbftSettings } from './options.ts';
 import { hasPrePrepareMac, onPrePrepare, onVote, propose, revalidate } from './ordering.ts';
@@ -146,6 +147,7 @@ function onPeriod(replica: Replica): void {
   revalidate(replica);
   ageReads(replica);
   runViewTimer(replica, agePending(replica));
+  reportLostSessions(replica);
   replica.out.setTimer('retransmit', replica.settings.retransmitTicks);
 }
 
@@ -183,9 +185,10 @@ function onMessage(replica: Replica, bytes: Uint8Array): void {
   // A committed batch may exceed a limit that has been lowered since.
   const fits = bytes?.length <= frameBytesMax(settings) || missingBatches(state).length > 0;
   const frame = fits ? decode(bytes, settings.group) : undefined;
-  if (frame === undefined || frame.message.kind === 'request' || frame.message.kind === 'reply')
-    return ignore('malformed message');
+  if (frame === undefined) return ignore('malformed message');
   const { message } = frame;
+  if (message.kind === 'request' || message.kind === 'reply' || message.kind === 'session-lost')
+    return ignore('malformed message');
   const sender = frame.sender as NodeId;
   const isPeer = sender !== settings.self && settings.nodes.includes(sender);
   // The last COMMIT of each batch arrives after the quorum, and is not worth authenticating.

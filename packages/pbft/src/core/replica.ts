@@ -140,13 +140,17 @@ export function reply(
   result: Uint8Array,
   nextEpoch = 0,
 ): void {
-  if (waiter === null) return;
-  const { cryptography, settings, out } = replica;
-  const message = { kind: 'reply', request: request.digest, nextEpoch, result } as const;
-  out.reply(waiter, {
-    kind: 'reply',
-    frame: seal(cryptography, settings.group, settings.self, message, request.client),
-  });
+  if (waiter !== null)
+    sendToClient(replica, waiter, request.client, { kind: 'reply', request: request.digest, nextEpoch, result });
+}
+
+export function sendToClient(
+  { cryptography, settings, out }: Replica,
+  waiter: RequestId,
+  client: string,
+  message: Message,
+): void {
+  out.reply(waiter, { kind: 'reply', frame: seal(cryptography, settings.group, settings.self, message, client) });
 }
 
 export function drop({ out, ignore }: Replica, waiter: RequestId | null, reason: DropReason): void {

@@ -113,6 +113,8 @@ export interface Pending {
   isProposed: boolean;
   /** The timeout for forwarding a large request. */
   forward?: Retransmission;
+  /** The sequence number that must execute before the replica may report the request's session as lost. */
+  barrier?: number;
 }
 
 export interface Read {

@@ -167,7 +167,7 @@ export class Batcher {
       const result = results[at];
       if (call.isSettled) continue;
       if (outcome.kind === 'session-expired' && this.options.kind === 'query') repeated.push(call);
-      else if (at >= results.length) call.fail(outcomeUnknown('the replicas evicted the session of this handle'));
+      else if (at >= results.length) call.fail(sessionEnded(outcome));
       else if (!(result instanceof Failure)) call.succeed(result);
       else if (result.isCrowdedOut && this.options.kind === 'query') repeated.push(call);
       else call.fail(machineFailed(this.options.kind, result));
@@ -233,6 +233,12 @@ function unavailable(timeout: number): Error {
 function outcomeUnknown(why: string, cause?: Error): Error {
   const message = `The command may or may not be applied: ${why}. Before you repeat it, read the state through the same handle.`;
   return serviceError('TROUPE_PBFT_OUTCOME_UNKNOWN', message, {}, cause);
+}
+
+function sessionEnded(outcome: PbftOutcome): Error {
+  if (outcome.kind !== 'session-expired' || outcome.isGroupReplaced !== true)
+    return outcomeUnknown('the replicas evicted the session of this handle');
+  return outcomeUnknown('the group has been created again or restored, and no longer has the session of this handle');
 }
 
 function machineFailed(kind: string, { message }: Failure): Error {
