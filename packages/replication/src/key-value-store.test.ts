@@ -8,24 +8,24 @@ const errors = {
   create: (kind: string, message: string) => new Error(`${kind}: ${message}`),
 } as unknown as ClientErrors;
 
-function answerAt(revision: number, query: KeyValueQuery) {
+function answerAt(revision: number, query: KeyValueQuery, first = 1) {
   const state = machine.create();
   for (let index = 1; index <= revision; index++) {
-    const command: KeyValueCommand = { kind: 'put', key: 'key', value: index };
+    const command: KeyValueCommand = { kind: 'put', key: 'key', value: index === 1 ? first : index };
     machine.apply(state, command, { index, time: 0 } as never);
   }
   return machine.query(state, query);
 }
 
-/** Watches members that are at revisions 3, 1 and 4 in turn. A linearizable read finds `latest`, or fails. */
-async function watched(latest: number | 'unavailable'): Promise<number[]> {
+/** Watches members that are at revisions 3, 1 and 4 in turn. A linearizable read finds `latest`, or fails. The last member has `first` as its first value. */
+async function watched(latest: number | 'unavailable', first = 1): Promise<number[]> {
   const handle = {
     scheduler: { after: () => () => {} },
     propose() {},
     read: async (query: KeyValueQuery) =>
       latest === 'unavailable' ? Promise.reject(new Error(latest)) : answerAt(latest, query),
     async *follow(query: () => KeyValueQuery) {
-      for (const revision of [3, 1, 4]) yield answerAt(revision, query());
+      for (const revision of [3, 1, 4]) yield answerAt(revision, query(), revision === 4 ? first : 1);
     },
   } as unknown as KeyValueReplicas<object>;
   const revisions: number[] = [];
@@ -35,6 +35,10 @@ async function watched(latest: number | 'unavailable'): Promise<number[]> {
 
 it('ends a watch when the store returns to an earlier revision', async () => {
   await expect(watched(1)).rejects.toThrow('compacted: Cannot watch from revision 3: the store is only at 1.');
+});
+
+it('ends a watch when a store with other changes has passed its revision', async () => {
+  await expect(watched(3, -1)).rejects.toThrow('compacted: Cannot watch from revision 3: the store has other changes');
 });
 
 it.each([3, 'unavailable'] as const)('continues a watch past a member that lags (latest: %s)', async (latest) => {

@@ -63,6 +63,8 @@ export interface WatchOptions extends KeyRange, RequestOptions {
 }
 
 const RANGE = ['prefix', 'from', 'to'];
+const REPLACED_ADVICE =
+  'It is a different store, or was restored from an older backup. Read the range again, and watch from the revision of its first page.';
 
 /** How often to check whether leases may need to expire. @units milliseconds */
 const LEASES_MILLISECONDS = 1_000;
@@ -147,7 +149,7 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
    * It ends when its signal aborts or the loop exits. `timeout` limits how long the group may be unreachable.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID, or the protocol's `compacted` code if changes to the range have been
-   * dropped, or if the store has returned to an earlier revision
+   * dropped, or if the store has been created again or restored
    */
   async *watch(options: WatchOptions = {}): AsyncGenerator<KeyValueChange, void> {
     checkRequestOptions('KeyValueStore.watch', options, [...RANGE, 'after']);
@@ -166,11 +168,18 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
         throw error;
       }
     }
-    const answers = this.handle.follow(() => ({ kind: 'changes', after: seen, from, to }), {
+    let fingerprints: readonly number[] = [];
+    const answers = this.handle.follow(() => ({ kind: 'changes', after: seen, from, to, fingerprints }), {
       hasMore: (answer) => answer.kind === 'changes' && answer.changes.length > 0,
       ...ending,
     });
     for await (const answer of answers) {
+      if (answer.kind === 'compacted' && answer.isReplaced === true)
+        throw this.errors.create(
+          'compacted',
+          `Cannot watch from revision ${seen}: the store has other changes up to that revision. ${REPLACED_ADVICE}`,
+          { after: seen },
+        );
       if (answer.kind === 'compacted')
         throw this.errors.create(
           'compacted',
@@ -183,6 +192,7 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
         const latest = await this.query({ kind: 'get', key: '' }, 'entry', ending).catch(() => undefined);
         if (latest !== undefined && latest.revision < seen) throw this.futureRevision(seen, latest.revision);
       }
+      if (answer.after !== seen || answer.fingerprints !== undefined) fingerprints = answer.fingerprints ?? [];
       seen = answer.after;
       for (const change of answer.changes) {
         if (signal?.aborted === true) return;
@@ -258,7 +268,7 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
   private futureRevision(after: number, revision: number): Error {
     return this.errors.create(
       'compacted',
-      `Cannot watch from revision ${after}: the store is only at ${revision}. It is a different store, or was restored from an older backup. Read the range again, and watch from the revision of its first page.`,
+      `Cannot watch from revision ${after}: the store is only at ${revision}. ${REPLACED_ADVICE}`,
       { after, revision },
     );
   }

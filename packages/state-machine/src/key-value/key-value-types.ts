@@ -85,6 +85,8 @@ export type KeyValueQuery =
       readonly from?: string | undefined;
       readonly to?: string | undefined;
       readonly limit?: number | undefined;
+      /** The `fingerprints` of the previous answer, or an empty array at first. They reveal a store that was replaced. */
+      readonly fingerprints?: readonly number[] | undefined;
     }
   | { readonly kind: 'lease'; readonly lease: number }
   /** The number of leases. */
@@ -108,9 +110,16 @@ export type KeyValueAnswer =
       readonly after: number;
       /** The store's revision, only if it is below `after`. The member lags, or the store was replaced. */
       readonly revision?: number;
+      /** Identifies the changes up to `after`, if the query had `fingerprints`. */
+      readonly fingerprints?: readonly number[];
     }
   /** Changes that the query needs have been dropped. Read the range again, and continue from its revision. */
-  | { readonly kind: 'compacted'; readonly oldest: number }
+  | {
+      readonly kind: 'compacted';
+      readonly oldest: number;
+      /** The store's changes do not match the query's `fingerprints`. */
+      readonly isReplaced?: true;
+    }
   | { readonly kind: 'lease'; readonly lease: KeyValueLease | null }
   | { readonly kind: 'leases'; readonly count: number }
   | { readonly kind: 'refused'; readonly reason: 'malformed-query'; readonly detail: string };

@@ -10,6 +10,7 @@ import { assertOption, compareIds, type Ticks } from '@troupe/protocol';
 import { snapshotsBy } from '../incremental-snapshots.ts';
 import { isSamePlain, plainSize } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
+import { fingerprintsAt, hasOtherHistory } from './fingerprints.ts';
 import { restored, snapshotOf } from './key-value-snapshot.ts';
 import {
   changesAfter,
@@ -135,6 +136,8 @@ function answerQuery(state: KeyValueState, query: KeyValueQuery, limits: KeyValu
       return checkRange(query) ?? range(state, query, limits);
     case 'changes':
       if (!isNatural(query.after)) return malformedQuery('a revision to go on after', query.after);
+      if (query.fingerprints !== undefined && !Array.isArray(query.fingerprints))
+        return malformedQuery('an array of fingerprints', query.fingerprints);
       return checkRange(query) ?? changes(state, query, limits);
     case 'lease': {
       const lease = state.leases.get(query.lease);
@@ -170,21 +173,28 @@ function range(
 
 function changes(
   state: KeyValueState,
-  { after, from = '', to, limit }: Extract<KeyValueQuery, { kind: 'changes' }>,
+  { after, from = '', to, limit, fingerprints }: Extract<KeyValueQuery, { kind: 'changes' }>,
   { answerMax }: KeyValueLimits,
 ): KeyValueAnswer {
   const isInRange = (key: string): boolean => key >= from && (to === undefined || key < to);
   if (state.changes.mayHaveDropped(after, isInRange)) return { kind: 'compacted', oldest: state.changes.forgotten };
   if (after > state.revision) return { kind: 'changes', changes: [], after, revision: state.revision };
+  if (fingerprints !== undefined && hasOtherHistory(state, after, fingerprints))
+    return { kind: 'compacted', oldest: state.changes.forgotten, isReplaced: true };
   const found: KeyValueChange[] = [];
+  const upTo = (last: number): KeyValueAnswer => ({
+    kind: 'changes',
+    changes: found,
+    after: last,
+    ...(fingerprints && { fingerprints: fingerprintsAt(state, last) }),
+  });
   const most = Math.min(limit ?? answerMax, answerMax);
   for (const change of changesAfter(state, after)) {
     if (!isInRange(change.key)) continue;
-    if (found.length === most)
-      return { kind: 'changes', changes: found, after: (found.at(-1) as KeyValueChange).revision };
+    if (found.length === most) return upTo((found.at(-1) as KeyValueChange).revision);
     found.push(change);
   }
-  return { kind: 'changes', changes: found, after: state.revision };
+  return upTo(state.revision);
 }
 
 function isAsExpected(
