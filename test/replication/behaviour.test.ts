@@ -14,16 +14,16 @@ const kindOf = (call: () => Promise<unknown>): Promise<unknown> =>
     (error) => error.kind,
   );
 
-/** Starts a process with other start-up code, returns the code of its error, and leaves the process down. */
+/** Starts a process with other start-up code, returns its error, and leaves the process down. */
 async function failureOf(
   world: World,
   member: string,
   main: (process: { readonly name: string }) => Promise<Handle>,
-): Promise<unknown> {
-  let code: unknown;
-  await world.upgrade(member, (process) => main(process).catch((error) => (code = error.code)));
+): Promise<{ readonly code?: string; readonly message?: string }> {
+  let failure = {};
+  await world.upgrade(member, (process) => main(process).catch((error) => (failure = error)));
   world.kill(member);
-  return code;
+  return failure;
 }
 
 describe.each(Object.entries(protocols))('%s', (name, { members, position, leaderEvent, start }) => {
@@ -154,14 +154,16 @@ describe.each(Object.entries(protocols))('%s', (name, { members, position, leade
   test('continues without a member that has lost its store, and does not start that member', async (world, leader, lost) => {
     world.kill(lost);
     world.disk(lost).wipe();
-    expect(await failureOf(world, lost, main(1))).toMatch(/_STORE_MISSING$/);
+    const { code, message } = await failureOf(world, lost, main(1));
+    expect(code).toMatch(/_STORE_MISSING$/);
+    expect(message).toContain({ raft: 'replace the member', paxos: 'runs without it', pbft: 'run bootstrap' }[name]);
     expect(await append(world, leader, 'second')).toBe(2);
   });
 
   test('starts another machine version only with acceptMachine', async (world) => {
     for (const member of members) await world.call('a', (handle) => handle.takeSnapshot?.(member));
     await Promise.all(members.map((member) => world.stop(member)));
-    expect(await failureOf(world, 'a', main(2))).toMatch(/_(OTHER_MACHINE|FOREIGN_STORE)$/);
+    expect((await failureOf(world, 'a', main(2))).code).toMatch(/_(OTHER_MACHINE|FOREIGN_STORE)$/);
     await Promise.all(members.map((member) => world.upgrade(member, main(2, true))));
     await append(world, 'a', 'second');
     await world.upgrade('a', main(2));

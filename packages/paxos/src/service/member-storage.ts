@@ -19,7 +19,9 @@ const foreign = 'TROUPE_PAXOS_FOREIGN_STORE';
 
 export const volumes: Volumes = new Volumes({
   missing: 'TROUPE_PAXOS_STORE_MISSING',
-  missingAdvice: 'To create a new group, pass storage: { directory, create: true }.',
+  missingAdvice: 'A new group needs storage: { directory, create: true } and a directory without stores.',
+  lostAdvice:
+    'If the store is lost, its member can never vote again. The group runs without it while the other stores form both quorums.',
   exists: foreign,
   foreign,
   closed: 'TROUPE_PAXOS_CLOSED',

@@ -36,6 +36,7 @@ const LOG = 'pbft';
 export const volumes = new Volumes({
   missing: 'TROUPE_PBFT_STORE_MISSING',
   missingAdvice: 'Create the stores of a new group with: npx troupe pbft bootstrap.',
+  lostAdvice: "If one store is lost, run bootstrap with that replica's name alone.",
   exists: 'TROUPE_PBFT_STORE_EXISTS',
   foreign: 'TROUPE_PBFT_FOREIGN_STORE',
   closed: 'TROUPE_PBFT_CLOSED',

@@ -269,7 +269,8 @@ class Preparation implements PreparedGroup {
     const cause = `The group '${group}' already runs in ${running.join(', ')}, so ${self} has lost its data and cannot start empty.`;
     if (location === null)
       return actorError('TROUPE_CORE_STORAGE_LOST', `${cause} Keep the group on disk to survive restarts.`, data);
-    const message = `There is no store at ${location.path}. ${cause} Check the path and the mount, or replace the member.`;
+    const { lostAdvice = 'If the store is lost, replace the member.' } = volumes.errors;
+    const message = `There is no store at ${location.path}. ${cause} Check the path and the mount. ${lostAdvice}`;
     return new TroupeError(volumes.errors.missing, message, { data: { ...data, path: location.path } });
   }
 

@@ -11,6 +11,8 @@ export interface VolumeErrors {
   readonly missing: ErrorCode;
   /** How to create a store, as full sentences. */
   readonly missingAdvice: string;
+  /** What to do if a member's store is permanently lost, as full sentences. By default, the member is replaced. */
+  readonly lostAdvice?: string;
   readonly exists: ErrorCode;
   /** The store belongs to another replica or cluster. */
   readonly foreign: ErrorCode;
@@ -58,7 +60,7 @@ export class Volumes {
       if (isTroupeError(cause, 'TROUPE_STORAGE_MISSING'))
         throw new TroupeError(
           errors.missing,
-          `There is no store of ${self} at ${path}. ${errors.missingAdvice} If the store existed before, check the path and the mount: it is never replaced by an empty one.`,
+          `There is no store of ${self} at ${path}. ${errors.missingAdvice} If the store existed before, check the path and the mount: it is never replaced by an empty one.${errors.lostAdvice === undefined ? '' : ` ${errors.lostAdvice}`}`,
           { data: { path, cluster, self }, cause },
         );
       if (isTroupeError(cause, 'TROUPE_STORAGE_EXISTS'))
