@@ -47,6 +47,8 @@ const GROUPS_KEY = 'troupe/groups';
 const GROUP_TIMEOUT = 1_000;
 /** How long the client waits for reports, in milliseconds. */
 const REPORT_TIMEOUT = 1_500;
+/** The earliest wire version whose reports are read, so that an operator can inspect a cluster before an upgrade. */
+const OLDEST_REPORT = 1;
 
 /**
  * Reads the membership view and asks every process for its protocol groups, without joining the cluster. This is what
@@ -111,7 +113,7 @@ export async function groupsOf(kernel: Kernel, announced: Iterable<GroupAnnounce
 
 function readReport(cluster: string, bytes: Uint8Array): ProcessStatus | undefined {
   try {
-    const record = decodeRecord(cluster, bytes);
+    const record = decodeRecord(cluster, bytes, OLDEST_REPORT);
     return { ...memberOf(record), state: 'joining', groups: groupReports(record['groups']) };
   } catch {
     return undefined;

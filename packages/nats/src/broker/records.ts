@@ -10,7 +10,9 @@ import { clusterError } from '../errors.ts';
 import { isName } from '../options.ts';
 
 /** The version of records, packets and frames. Processes with different versions cannot form a cluster. */
-export const WIRE_VERSION = 1;
+export const WIRE_VERSION = 2;
+/** The version of stored views. It is separate, so that a cluster can be upgraded and rolled back with its stream. */
+export const VIEW_VERSION = 1;
 
 /** A parsed record whose fields have not been validated. */
 export type Fields = Readonly<Record<string, unknown>>;
@@ -20,12 +22,15 @@ export const isFields = (value: unknown): value is Fields => typeof value === 'o
 export const isIncarnation = (value: unknown): value is string =>
   typeof value === 'string' && /^[0-9a-f]{16}$/.test(value);
 
-export function encodeRecord(cluster: string, fields: object): Buffer {
-  return Buffer.from(JSON.stringify({ wire: WIRE_VERSION, cluster, ...fields }));
+export function encodeRecord(cluster: string, fields: object, version = WIRE_VERSION): Buffer {
+  return Buffer.from(JSON.stringify({ wire: version, cluster, ...fields }));
 }
 
-/** @throws TROUPE_CLUSTER_VERSION, TROUPE_CLUSTER_MISMATCH, TROUPE_FRAME_MALFORMED */
-export function decodeRecord(cluster: string, bytes: Uint8Array): Fields {
+/**
+ * @param oldest The earliest version to accept.
+ * @throws TROUPE_CLUSTER_VERSION, TROUPE_CLUSTER_MISMATCH, TROUPE_FRAME_MALFORMED
+ */
+export function decodeRecord(cluster: string, bytes: Uint8Array, oldest = WIRE_VERSION): Fields {
   let record: unknown;
   try {
     record = JSON.parse(new TextDecoder().decode(bytes));
@@ -35,7 +40,7 @@ export function decodeRecord(cluster: string, bytes: Uint8Array): Fields {
   if (!isFields(record)) throw malformed('record');
   const { wire, cluster: theirs } = record;
   if (!isCount(wire)) throw malformed('record');
-  if (wire !== WIRE_VERSION) throw wrongVersion(cluster, wire);
+  if (wire < oldest || wire > WIRE_VERSION) throw wrongVersion(cluster, wire);
   if (!isName(theirs)) throw malformed('record');
   if (theirs === cluster) return record;
   throw clusterError(
@@ -69,7 +74,7 @@ export function memberOf(value: unknown): Member {
 export function wrongVersion(cluster: string, wire: number): TroupeError {
   return clusterError(
     'TROUPE_CLUSTER_VERSION',
-    `A process of cluster '${cluster}' uses wire version ${wire}, but this one uses version ${WIRE_VERSION}. Run compatible versions of Troupe, or choose another cluster name.`,
+    `A process of cluster '${cluster}' uses wire version ${wire}, but this one uses version ${WIRE_VERSION}. These releases of Troupe cannot share a cluster. Stop all processes of one release before you start the other, or choose another cluster name.`,
     { cluster, version: WIRE_VERSION, other: wire },
   );
 }

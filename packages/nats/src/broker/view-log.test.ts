@@ -56,9 +56,31 @@ describe.skipIf(!hasNatsServer())('the view log (needs nats-server)', { timeout:
     expect(a.cluster.view.number).toBeGreaterThan(1);
   });
 
+  it('continues the views of wire version 1, but only after its processes have stopped', async () => {
+    const { connection, start, subjects, log } = await open('upgrade');
+    const old = { process: 'a', incarnation: '0123456789abcdef', version: '', nodes: ['main'] };
+    await log.append({ position: 0, view: { number: 6, members: [] } });
+    await connection.request(
+      subjects.views,
+      JSON.stringify({ wire: 1, cluster: 'upgrade', number: 7, members: [old] }),
+    );
+    // The old process answers only after the new one has had time to read the view.
+    const answer = (): void => connection.publish(subjects.heartbeats, '{"wire":1,"cluster":"upgrade"}');
+    connection.subscribe(subjects.heartbeats, { max: 1, callback: () => void setTimeout(answer, 300) });
+    await connection.flush();
+    await expect(start('b')).rejects.toMatchObject({ code: 'TROUPE_CLUSTER_VERSION', data: { version: 2, other: 1 } });
+    expect((await log.read()).view).toEqual({ number: 7, members: [old] });
+
+    await using a = await start('a');
+    expect(a.cluster.view).toMatchObject({ number: 8, members: [{ process: 'a' }] });
+    const { streams } = await jetstreamManager(connection as never);
+    const stored = await streams.getMessage(subjects.stream, { last_by_subj: subjects.views });
+    expect(stored?.json()).toMatchObject({ wire: 1, number: 8 });
+  });
+
   it.each([
-    ['TROUPE_CLUSTER_VERSION', { wire: 2, cluster: 'TROUPE_CLUSTER_VERSION' }],
-    ['TROUPE_CLUSTER_MISMATCH', { wire: 1, cluster: 'another' }],
+    ['TROUPE_CLUSTER_VERSION', { wire: 1, cluster: 'TROUPE_CLUSTER_VERSION' }],
+    ['TROUPE_CLUSTER_MISMATCH', { wire: 2, cluster: 'another' }],
   ])('makes a new process fail with %s if the running ones are incompatible', async (code, record) => {
     const { connection, start, subjects } = await open(code);
     connection.subscribe(subjects.heartbeats, {

@@ -3,7 +3,7 @@
 import type { BrokerConnection, BrokerStream } from '@troupe/actors';
 import type { LogEntry } from '@troupe/cluster';
 import type { Settings } from '../options.ts';
-import { decodeRecord, encodeRecord, viewOf } from './records.ts';
+import { decodeRecord, encodeRecord, VIEW_VERSION, viewOf, WIRE_VERSION } from './records.ts';
 import { subjectsOf } from './subjects.ts';
 
 /** The number of views that the stream keeps, for operators to inspect. Processes read only the last. */
@@ -11,6 +11,8 @@ const VIEWS_KEPT = 100;
 const EMPTY: LogEntry = { position: 0, view: { number: 0, members: [] } };
 
 export class ViewLog {
+  /** Whether the view that was last read has members, and a process of another wire version wrote it. */
+  hasForeignMembers = false;
   private readonly cluster: string;
   private readonly stream: BrokerStream;
 
@@ -29,12 +31,16 @@ export class ViewLog {
   async read(): Promise<LogEntry> {
     const last = await this.stream.last();
     if (last === undefined) return EMPTY;
-    return { position: last.position, view: viewOf(decodeRecord(this.cluster, last.data)) };
+    const record = decodeRecord(this.cluster, last.data, VIEW_VERSION);
+    const view = viewOf(record);
+    this.hasForeignMembers = view.members.length > 0 && record['writer'] !== WIRE_VERSION;
+    return { position: last.position, view };
   }
 
   /** Appends a view if the log ends at `position`, and returns the last entry. */
   async append({ position, view }: LogEntry): Promise<LogEntry> {
-    const appended = await this.stream.append(position, encodeRecord(this.cluster, view));
+    const record = encodeRecord(this.cluster, { writer: WIRE_VERSION, ...view }, VIEW_VERSION);
+    const appended = await this.stream.append(position, record);
     if (appended !== undefined) return { position: appended, view: viewOf({ ...view }) };
     const last = await this.read();
     // Without this check, the caller would repeat the same append without a pause.

@@ -15,6 +15,10 @@ export type MembershipEvents = Pick<core.MembershipEffects, 'view' | 'peerUp' | 
 const EVICT_TICKS = 10;
 /** How long a new process waits for the first heartbeats of the others, in milliseconds. */
 const GREETING_TIMEOUT = 250;
+/** The same, if the view has members of another release. They answer only once per heartbeat interval. */
+const FOREIGN_GREETING_TIMEOUT = 1_250;
+/** The least time between two answers to incompatible heartbeats, in milliseconds. */
+const ANSWER_INTERVAL = 100;
 /** How long a process that stops waits for the view without it, in milliseconds. */
 const LEAVE_TIMEOUT = 2_000;
 
@@ -31,6 +35,7 @@ export class MembershipDriver {
   private incompatibility: Error | undefined = undefined;
   /** When this process last answered the heartbeat of such a process. */
   private answeredAt = Number.NEGATIVE_INFINITY;
+  private readonly startedAt: number;
   /** The error of the last request to the log, if it failed. */
   private logError: unknown = undefined;
 
@@ -43,6 +48,7 @@ export class MembershipDriver {
   ) {
     this.kernel = kernel;
     this.timers = kernel.use(ClusterTimers);
+    this.startedAt = this.timers.now();
     this.connection = connection;
     this.settings = settings;
     this.subjects = subjectsOf(settings.name);
@@ -107,7 +113,7 @@ export class MembershipDriver {
     } catch (error) {
       this.kernel.refusals.add('a heartbeat', { err: error });
       const now = this.timers.now();
-      if (!this.isIncompatible(error) || now - this.answeredAt < this.interval) return;
+      if (!this.isIncompatible(error) || now - this.answeredAt < ANSWER_INTERVAL) return;
       // Answer, so that the other process fails to start instead of running alone.
       this.answeredAt = now;
       const { process, incarnation } = state.self;
@@ -122,6 +128,12 @@ export class MembershipDriver {
     return true;
   }
 
+  /** Waits for a heartbeat of another release, so that a process that fails to start does not change its view. */
+  private async findsForeignProcess(): Promise<boolean> {
+    const left = this.startedAt + FOREIGN_GREETING_TIMEOUT - this.timers.now();
+    return left > 0 && (await this.timers.pollUntil(() => this.incompatibility !== undefined, left));
+  }
+
   private publish(heartbeat: core.Heartbeat, to: string | undefined): void {
     const { connection, subjects } = this;
     const subject = to === undefined ? subjects.heartbeats : subjects.heartbeatsFor(to);
@@ -132,6 +144,7 @@ export class MembershipDriver {
     let last: core.LogEntry | undefined;
     try {
       last = await (proposal === undefined ? this.log.read() : this.log.append(proposal));
+      if (this.log.hasForeignMembers && (await this.findsForeignProcess())) last = undefined;
       // A process that cannot join may still be able to read, and must keep the reason.
       if (proposal !== undefined || this.state.phase !== 'joining') this.logError = undefined;
     } catch (error) {

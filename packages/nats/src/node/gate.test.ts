@@ -125,7 +125,7 @@ describe('a peer that sends arbitrary frames', () => {
 
   it('is rejected if it uses another wire version', async () => {
     const { node, peer, errors } = await victim();
-    node.receive(peer.packetOf(true, batchOf({})).fill(2, 0, 1));
-    expect(errors).toMatchObject([{ code: 'TROUPE_CLUSTER_VERSION', data: { other: 2 } }]);
+    node.receive(peer.packetOf(true, batchOf({})).fill(1, 0, 1));
+    expect(errors).toMatchObject([{ code: 'TROUPE_CLUSTER_VERSION', data: { other: 1 } }]);
   });
 });
