@@ -1,6 +1,7 @@
 /** The vitest configuration that `npm test` and `npm run test:long` share. `--project codec` selects one package. */
 import { randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
+import { matchesGlob } from 'node:path';
 import type { TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
 import { COMPILE_CACHE } from './run-tool.ts';
 
@@ -25,6 +26,19 @@ const STATELESS = new Set([
 ]);
 /** Packages whose tests start no threads and never wait for real time. */
 const SINGLE_THREADED = new Set([...STATELESS, 'actors', 'codec', 'simulations']);
+
+/**
+ * These files replace or reload modules, which needs Vite's module runner. Node.js loads all other files itself. That
+ * is faster, and runs the code as worker threads do.
+ */
+const MOCK_MODULES = [
+  'packages/sim/src/run/interruptible-loops.test.ts',
+  'packages/storage/src/journal/journal-file.test.ts',
+  'packages/storage/src/platforms.test.ts',
+  'test/actors/mistakes.test.ts',
+  'test/entity/stores.test.ts',
+  'test/lock/connect.test.ts',
+];
 
 /** How many files run concurrently. The groups run one after another. */
 const GROUPS = {
@@ -52,6 +66,16 @@ export function testConfig(files: string, exclude: readonly string[]): ViteUserC
   }
   // The test processes inherit it, and so do the programs that they start.
   Object.assign(process.env, COMPILE_CACHE);
+  const common = {
+    environment: 'node',
+    // Tests that start worker threads need a process of their own.
+    pool: 'forks',
+    setupFiles: ['test/properties.setup.ts'],
+    execArgv: [GENERIC_WRAPPERS],
+    testTimeout: TIMEOUT_MILLISECONDS,
+    hookTimeout: TIMEOUT_MILLISECONDS,
+  };
+  const excluded = ['**/node_modules/**', '**/dist/**', ...exclude, ...MOCK_MODULES];
   const project = (
     name: string,
     folder: string,
@@ -59,18 +83,13 @@ export function testConfig(files: string, exclude: readonly string[]): ViteUserC
     others: readonly string[] = [],
   ): TestProjectInlineConfiguration => ({
     test: {
+      ...common,
+      ...GROUPS[group],
       name,
       include: [`${folder}/**/${files}`],
-      exclude: ['**/node_modules/**', '**/dist/**', ...exclude, ...others.map((other) => `${folder}/${other}/**`)],
-      environment: 'node',
-      // Tests that start worker threads need a process of their own.
-      pool: 'forks',
+      exclude: [...excluded, ...others.map((other) => `${folder}/${other}/**`)],
       isolate: !STATELESS.has(name),
-      setupFiles: ['test/properties.setup.ts'],
-      execArgv: [GENERIC_WRAPPERS],
-      testTimeout: TIMEOUT_MILLISECONDS,
-      hookTimeout: TIMEOUT_MILLISECONDS,
-      ...GROUPS[group],
+      experimental: { viteModuleRunner: false, nodeLoader: false },
     },
   });
   const packages = readdirSync(new URL('../packages/', import.meta.url), { withFileTypes: true })
@@ -88,5 +107,7 @@ export function testConfig(files: string, exclude: readonly string[]): ViteUserC
   const folders = ['scripts', 'benchmarks', 'examples', 'test'].map((name) =>
     project(name, name, 'threaded', ['soak']),
   );
-  return { test: { watch: false, projects: [...packages, ...folders, project('soak', 'test/soak', 'alone')] } };
+  const include = MOCK_MODULES.filter((file) => matchesGlob(file, `**/${files}`));
+  const mocks = { test: { ...common, ...GROUPS.threaded, name: 'mocks', include } };
+  return { test: { watch: false, projects: [...packages, ...folders, mocks, project('soak', 'test/soak', 'alone')] } };
 }
