@@ -1,6 +1,6 @@
 /**
  * `npm run test:long`: the `*.long.test.ts` files. With `TROUPE_LONG=short`, as in CI, the tests that have a size run a
- * small one, and exhaustive searches and long seed runs are left out.
+ * small one. The files listed below and the tests tagged `full` are left out.
  */
 import { testConfig } from './scripts/test-config.ts';
 
@@ -13,7 +13,7 @@ const SHORT_SIZES = {
 };
 
 /** CI runs `troupe sim` on every protocol instead, and `npm test` has one seed for each injected bug. */
-const FULL_RUN_ONLY = [
+const SEED_RUNS = [
   'packages/simulations/**',
   'packages/*/src/sim/**',
   'packages/broadcast/**',
@@ -24,7 +24,22 @@ const FULL_RUN_ONLY = [
   'test/snapshot/{outcomes,sim}.long.test.ts',
 ];
 
+/** Stress tests. Faster tests, or other steps of CI, cover the same features. */
+const STRESS = [
+  'benchmarks/harness/bench.long.test.ts',
+  'examples/*/main.long.test.ts',
+  'packages/codec/src/decoder.long.test.ts',
+  'packages/sim/src/actors/guarantees/**',
+  'packages/threads/src/hostile-bounds.long.test.ts',
+  'test/actors/simulated.long.test.ts',
+  'test/cores/{backpressure,snapshots}.long.test.ts',
+  'test/raft/{groups,restored}.long.test.ts',
+  'test/sim/explore-actors.long.test.ts',
+  'test/snapshot/{groups,initiators,pauses,together}.long.test.ts',
+  'test/threads/{compute,ends,ids}.long.test.ts',
+];
+
 const isShort = process.env['TROUPE_LONG'] === 'short';
 if (isShort) for (const [name, size] of Object.entries(SHORT_SIZES)) process.env[name] ??= size;
 
-export default testConfig('*.long.test.ts', isShort ? FULL_RUN_ONLY : []);
+export default testConfig('*.long.test.ts', isShort ? [...SEED_RUNS, ...STRESS] : []);

@@ -40,17 +40,15 @@ it('the simulator finds the bug in the lock, and none in the counter', () => {
   run([TROUPE, 'sim', './counting.ts', '--workers', '1', '--seeds', '30']);
 });
 
-/** These take half a minute each. CI simulates the shop and the register in `examples/` instead. */
-const inFullRun = it.skipIf(process.env['TROUPE_LONG'] === 'short');
-
-inFullRun('the simulator finds the invoice number that is issued twice', () => {
+// CI simulates the shop and the register in `examples/` instead of these two.
+it('the simulator finds the invoice number that is issued twice', { tags: 'full' }, () => {
   const run = programsOf('docs/guides/simulate-your-application.md');
   expect(run([TROUPE, 'sim', './invoices-simulation.ts', '--workers', '1'], 1).join('\n')).toContain(
     'was issued twice',
   );
 });
 
-inFullRun('the register passes its simulation, and keeps its data between runs', () => {
+it('the register passes its simulation, and keeps its data between runs', { tags: 'full' }, () => {
   const run = programsOf('docs/guides/writing-a-protocol.md');
   run([TROUPE, 'sim', './abd-simulation.ts', '--workers', '1', '--seeds', '20']);
   expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['1'], ['2']]);

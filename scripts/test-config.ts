@@ -74,6 +74,7 @@ export function testConfig(files: string, exclude: readonly string[]): ViteUserC
     execArgv: [GENERIC_WRAPPERS],
     testTimeout: TIMEOUT_MILLISECONDS,
     hookTimeout: TIMEOUT_MILLISECONDS,
+    tags: [{ name: 'full', description: 'Too slow for the short form.', skip: process.env['TROUPE_LONG'] === 'short' }],
   };
   const excluded = ['**/node_modules/**', '**/dist/**', ...exclude, ...MOCK_MODULES];
   const project = (

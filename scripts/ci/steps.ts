@@ -20,12 +20,12 @@ export type Phase = readonly (readonly Step[])[];
 
 /**
  * Returns the phases in order. The checks, the packaging and the simulations do not depend on real time, and mostly
- * use one CPU core each, so they share a phase. Every other step has the machine to itself.
+ * use one CPU core each, so they share a phase. So do the examples and the benchmarks, whose figures CI ignores.
  */
 export function listPhases(): Phase[] {
   const packaging = [...checkSteps(), buildStep(), toolchainStep()];
   const tests = [testStep('tests', ['test']), testStep('long tests', ['run', 'test:long'], SHORT)];
-  return [[packaging, simulationSteps()], [[...tests, ...exampleSteps(), ...benchmarkSteps()]]];
+  return [[packaging, simulationSteps()], [[...tests, MAIN_JOB]], [exampleSteps(), benchmarkSteps()]];
 }
 
 function checkSteps(): Step[] {
@@ -65,8 +65,8 @@ function toolchainStep(): Step {
   return testStep('toolchains', ['run', 'test:toolchains'], { ...SHORT, TROUPE_TARBALL: tarball });
 }
 
-/** The time limit of `npm start` on two CPU cores. */
-const MAIN_JOB_SECONDS = 60;
+/** Runs through the README's command. Its time limit holds on two CPU cores. */
+const MAIN_JOB: Step = { name: 'example: index-words', command: ['npm', 'start'], timeoutSeconds: 60 };
 
 /** Options that shorten an example. */
 const EXAMPLE_OPTIONS: Readonly<Record<string, readonly string[]>> = { shop: ['--orders', '2000'] };
@@ -74,13 +74,16 @@ const EXAMPLE_OPTIONS: Readonly<Record<string, readonly string[]>> = { shop: ['-
 function exampleSteps(): Step[] {
   const folder = join(ROOT, 'examples');
   const examples = readdirSync(folder).filter((name) => existsSync(join(folder, name, 'main.ts')));
-  return examples.sort().map((name) => ({
-    name: `example: ${name}`,
-    // Run through `npm start`, so that the README's command is tested too.
-    ...(name === 'index-words'
-      ? { command: ['npm', 'start'], timeoutSeconds: MAIN_JOB_SECONDS }
-      : { command: ['node', `examples/${name}/main.ts`, ...(EXAMPLE_OPTIONS[name] ?? [])], timeoutSeconds: 240 }),
-  }));
+  return examples
+    .sort()
+    .map(
+      (name): Step => ({
+        name: `example: ${name}`,
+        command: ['node', `examples/${name}/main.ts`, ...(EXAMPLE_OPTIONS[name] ?? [])],
+        timeoutSeconds: 480,
+      }),
+    )
+    .filter(({ name }) => name !== MAIN_JOB.name);
 }
 
 /** Runs seeds of every packaged protocol and every example's simulation, and explores the packaged protocols. */

@@ -55,7 +55,9 @@ onEveryHost('adversity', { supervision: { intensity: 1_000 } }, (stage) => {
       return all;
     };
 
-    it('on one node fails as a whole, however long it is, with the first error as the cause', async () => {
+    it('on one node fails as a whole, however long it is, with the first error as the cause', {
+      tags: 'full',
+    }, async () => {
       const all = await ring([stage.there], 5_000);
       const stopped = stage.count('stopped');
       all[0]?.tell.throwOdd('a frozen error');

@@ -20,9 +20,9 @@ async function startProcess(server: string, name: string) {
   return { call, kill: () => child.kill('SIGKILL') };
 }
 
-it.skipIf(!hasNatsServer() || process.env['TROUPE_LONG'] === 'short')(
+it.skipIf(!hasNatsServer())(
   'counts exactly, invalidates near caches and fails over a role while real processes join and are killed',
-  { timeout: 300_000 },
+  { tags: 'full' },
   async () => {
     await using broker = await startNats();
     const start = (name: string) => startProcess(broker.urls[0] as string, name);

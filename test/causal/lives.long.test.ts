@@ -88,7 +88,7 @@ describe('the incarnations of a node', () => {
     },
   );
 
-  it('are drawn with every known arrow end, although only the last few are kept', async () => {
+  it('are drawn with every known arrow end, although only the last few are kept', { tags: 'full' }, async () => {
     await using system = await createSystem({
       nodes: [{ name: 'n1', restarts: 10 }, { name: 'n2' }],
       trace: { limit: 100 },

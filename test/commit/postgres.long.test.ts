@@ -11,7 +11,6 @@ import { errors, gate, startProgram } from './fixtures/postgres.ts';
 
 const PROGRAM = join(import.meta.dirname, 'fixtures/postgres.ts');
 const ADD = 'UPDATE counter SET n = n + 1';
-const isShort = process.env['TROUPE_LONG'] === 'short';
 
 describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { timeout: 120_000 }, () => {
   let server: Postgres;
@@ -111,7 +110,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { t
     expect([await running, await valuesOf('SELECT n FROM counter')]).toEqual([{ id: 1, pending: [] }, [1]]);
   });
 
-  it.skipIf(isShort)('rolls back after a kill between the prepare and the vote', async () => {
+  it('rolls back after a kill between the prepare and the vote', { tags: 'full' }, async () => {
     const child = spawn(process.execPath, [PROGRAM, directory, ADD], { stdio: 'inherit' });
     expect([await once(child, 'close'), (await prepared()).length]).toEqual([[null, 'SIGKILL'], 1]);
     await using program = await startProgram(directory);
@@ -137,7 +136,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { t
     expect([await prepared(), await valuesOf('SELECT name FROM names')]).toEqual([[], []]);
   });
 
-  it.skipIf(isShort)('commits after the server restarts, and reports a server that cannot prepare', async () => {
+  it('commits after the server restarts, and reports a server that cannot prepare', { tags: 'full' }, async () => {
     {
       await using program = await startProgram(directory);
       const open = closeGate();

@@ -39,7 +39,9 @@ const fill = (store: DhtHandle) => Promise.all(KEYS.map((key) => store.put(key, 
 const readAll = (store: DhtHandle) => Promise.all(KEYS.map((key) => store.get(key)));
 const VALUES = KEYS.map((key) => ({ key }));
 
-it('reopens with its keys, deletions and changed members, and refills a member whose files are gone', async () => {
+it('reopens with its keys, deletions and changed members, and refills a member whose files are gone', {
+  tags: 'full',
+}, async () => {
   const options = optionsIn('reopened');
   const { directory } = options.storage;
   {
@@ -96,7 +98,7 @@ it("rejects another store's files and changes nothing", async () => {
   expect(await store.get('owner')).toBe(ours.storage.directory);
 });
 
-it('serves an older actor until that actor has stopped in a drain', async () => {
+it('serves an older actor until that actor has stopped in a drain', { tags: 'full' }, async () => {
   const options = optionsIn('drained');
   await using draining = await createSystem({ nodes: 1, logLevel: 'fatal' });
   const writer = await draining.spawn(LateWriter, undefined, { node: 'n1' });

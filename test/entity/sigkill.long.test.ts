@@ -78,35 +78,40 @@ describe.skipIf(!hasNatsServer())('three processes (needs nats-server)', { timeo
     expect([writers.violations, writers.errors]).toEqual([[], []]);
   }
 
-  it.skipIf(!hasPostgres)('upgrades with SIGTERM and with SIGKILL on PostgreSQL (needs postgres)', async () => {
-    await using postgres = await startPostgres();
-    await using writers = cluster('postgres', () => ({ postgres: { connectionString: postgres.connectionString } }));
-    await upgradeInvisibly(writers, IS_SHORT ? ['a'] : NAMES);
+  it.skipIf(!hasPostgres)(
+    'upgrades with SIGTERM and with SIGKILL on PostgreSQL (needs postgres)',
+    { tags: 'full' },
+    async () => {
+      await using postgres = await startPostgres();
+      await using writers = cluster('postgres', () => ({ postgres: { connectionString: postgres.connectionString } }));
+      await upgradeInvisibly(writers, IS_SHORT ? ['a'] : NAMES);
 
-    // Each step upgrades one process. Meanwhile that process or another is killed, often during the handoff.
-    for (let step = 0; step < KILLS / 2; step++) {
-      const [name, victim] = [NAMES[step % 3], NAMES[Math.floor(Math.random() * 3)]] as [string, string];
-      const versionOf = (process: string) => Math.floor(step / 3) + (NAMES.indexOf(process) <= step % 3 ? 3 : 2);
-      const upgrade = writers.stop(name, victim === name ? 'SIGKILL' : 'SIGTERM');
-      await sleep(Math.random() * 100);
-      if (victim !== name) await writers.stop(victim, 'SIGKILL').then(() => writers.launch(victim, versionOf(victim)));
-      await upgrade;
-      writers.launch(name, versionOf(name));
-      // This kill interrupts the rebalancing.
-      await writers.until(() => writers.shards(name) > 0);
-      await writers.stop(name, 'SIGKILL');
-      writers.launch(name, versionOf(name));
-      await writers.progress();
-    }
-    if (!IS_SHORT) {
-      // This process does not come back, so the others must evict it.
-      await writers.stop('b', 'SIGKILL');
-      await writers.until(() => writers.shards('a') + writers.shards('c') === 256);
-      writers.launch('b', 1_000);
-      await writers.progress();
-    }
-    expect([writers.violations, writers.errors.filter((error) => !RETRIABLE.test(error))]).toEqual([[], []]);
-  });
+      // Each step upgrades one process. Meanwhile that process or another is killed, often during the handoff.
+      for (let step = 0; step < KILLS / 2; step++) {
+        const [name, victim] = [NAMES[step % 3], NAMES[Math.floor(Math.random() * 3)]] as [string, string];
+        const versionOf = (process: string) => Math.floor(step / 3) + (NAMES.indexOf(process) <= step % 3 ? 3 : 2);
+        const upgrade = writers.stop(name, victim === name ? 'SIGKILL' : 'SIGTERM');
+        await sleep(Math.random() * 100);
+        if (victim !== name)
+          await writers.stop(victim, 'SIGKILL').then(() => writers.launch(victim, versionOf(victim)));
+        await upgrade;
+        writers.launch(name, versionOf(name));
+        // This kill interrupts the rebalancing.
+        await writers.until(() => writers.shards(name) > 0);
+        await writers.stop(name, 'SIGKILL');
+        writers.launch(name, versionOf(name));
+        await writers.progress();
+      }
+      if (!IS_SHORT) {
+        // This process does not come back, so the others must evict it.
+        await writers.stop('b', 'SIGKILL');
+        await writers.until(() => writers.shards('a') + writers.shards('c') === 256);
+        writers.launch('b', 1_000);
+        await writers.progress();
+      }
+      expect([writers.violations, writers.errors.filter((error) => !RETRIABLE.test(error))]).toEqual([[], []]);
+    },
+  );
 
   it.skipIf(IS_SHORT)('upgrades with SIGTERM, and survives SIGKILL, on the Raft store', async () => {
     await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-entities-'));

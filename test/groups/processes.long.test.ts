@@ -23,7 +23,9 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
   const servers = sharedBroker();
   const settings = (name: string, process: string) => ({ servers, name, process, peerTimeout: 2_000 });
 
-  it('a Raft member on a worker thread survives its restart, and an actor on a worker thread attaches', async () => {
+  it('a Raft member on a worker thread survives its restart, and an actor on a worker thread attaches', {
+    tags: 'full',
+  }, async () => {
     await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-raft-'));
     const joinCluster = newCluster(servers);
     const [a, b] = await Promise.all([joinCluster('a', { nodes: 1 }), joinCluster('b', { nodes: 1 })]);

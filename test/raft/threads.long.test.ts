@@ -93,7 +93,7 @@ describe('a cluster on threads', () => {
     expect(handle.nodes).not.toContain(leader);
   });
 
-  it('exchanges one voter for another through a joint configuration, under load', async () => {
+  it('exchanges one voter for another through a joint configuration, under load', { tags: 'full' }, async () => {
     const clients = load();
     await handle.join('n4', { as: 'learner' });
     const changes = [
@@ -106,7 +106,7 @@ describe('a cluster on threads', () => {
     await clients.stop();
   });
 
-  it('reads by lease all that was acknowledged, also after its leader has ended', async () => {
+  it('reads by lease all that was acknowledged, also after its leader has ended', { tags: 'full' }, async () => {
     await using leased = await start(system, { machine: LeasedLedger, nodes: FIRST, storage: 'memory' });
     const options = { consistency: 'lease', timeout: 60_000 } as const;
     await leased.propose(1, { timeout: 60_000 });
@@ -116,7 +116,9 @@ describe('a cluster on threads', () => {
     expect(await leased.read('all', options)).toEqual([1, 2]);
   });
 
-  it('stores many strings of one turn once each, although its leader stops while they are in flight', async () => {
+  it('stores many strings of one turn once each, although its leader stops while they are in flight', {
+    tags: 'full',
+  }, async () => {
     const storage = { directory: join(directory, 'journal') };
     await bootstrap({ cluster: 'Journal', nodes: FIRST, ...storage });
     const options = { machine: Journal, nodes: FIRST, storage };
@@ -149,7 +151,9 @@ describe('a cluster on threads', () => {
     await clients.stop();
   });
 
-  it('continues within an election timeout while its leader hangs, and readmits it after the watchdog restarts it', async () => {
+  it('continues within an election timeout while its leader hangs, and readmits it after the watchdog restarts it', {
+    tags: 'full',
+  }, async () => {
     const clients = load();
     await clients.more(100);
     const leader = await leading();
@@ -166,7 +170,7 @@ describe('a cluster on threads', () => {
     await clients.stop();
   });
 
-  it('moves a follow to another member if one is killed or hangs', async () => {
+  it('moves a follow to another member if one is killed or hangs', { tags: 'full' }, async () => {
     const clients = load();
     const lengths: number[] = [];
     const following = (async () => {
@@ -189,7 +193,7 @@ describe('a cluster on threads', () => {
     expect(lengths.at(-1)).toBe(clients.acknowledged.length + 1);
   });
 
-  it('adds a member under load, which can then lead', async () => {
+  it('adds a member under load, which can then lead', { tags: 'full' }, async () => {
     const clients = load();
     await clients.more(100);
     expect((await handle.join('n4')).voters).toEqual(['n1', 'n2', 'n3', 'n4']);
@@ -201,7 +205,7 @@ describe('a cluster on threads', () => {
     await clients.stop();
   });
 
-  it('sends a log snapshot to a member that was away for too long', async () => {
+  it('sends a log snapshot to a member that was away for too long', { tags: 'full' }, async () => {
     const indications: { node: string; kind: RaftIndication['kind'] }[] = [];
     using _watching = handle.watch(({ node, indication }) => indications.push({ node, kind: indication.kind }));
     const clients = load();
@@ -221,7 +225,7 @@ describe('a cluster on threads', () => {
     expect(await handle.read('all', { node: lagging, consistency: 'stale' })).toHaveLength(clients.acknowledged.length);
   });
 
-  it('readmits a member whose store was still locked when its thread restarted', async () => {
+  it('readmits a member whose store was still locked when its thread restarted', { tags: 'full' }, async () => {
     await handle.propose(1);
     // Holds the store's lock, as a thread that is slow to exit would.
     const { promise: isOver, resolve: letGo } = Promise.withResolvers<void>();
@@ -241,7 +245,9 @@ describe('a cluster on threads', () => {
     await until(async () => !((await status()) instanceof Error));
   });
 
-  it('locks its disks against a second system in the same process, whose threads survive', async () => {
+  it('locks its disks against a second system in the same process, whose threads survive', {
+    tags: 'full',
+  }, async () => {
     const ended: unknown[] = [];
     await using second = await createSystem({ nodes: FIRST.length, logLevel: 'fatal' });
     second.onEvent((event) => event.type === 'node-down' && ended.push(event));
@@ -253,7 +259,7 @@ describe('a cluster on threads', () => {
 });
 
 describe('a cluster in memory', () => {
-  it('keeps reading although a follower hangs and its lane is full', async () => {
+  it('keeps reading although a follower hangs and its lane is full', { tags: 'full' }, async () => {
     // Longer than a read may take.
     const nodes = FIRST.map((name) => ({ name, hangTimeout: 60_000 }));
     await using patient = await createSystem({ nodes, ringBytes: 1 << 16, logLevel: 'fatal' });
@@ -265,7 +271,7 @@ describe('a cluster in memory', () => {
     await patient.kill(node);
   });
 
-  it('does not readmit a member that has lost its state, and accepts a replacement', async () => {
+  it('does not readmit a member that has lost its state, and accepts a replacement', { tags: 'full' }, async () => {
     await using kept = await start(system, { machine: Ledger, nodes: FIRST, storage: 'memory', cluster: 'in-memory' });
     await kept.propose(1);
     const lost = FIRST.find((id) => id !== kept.leader) as string;

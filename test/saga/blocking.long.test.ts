@@ -7,15 +7,11 @@ import { start } from 'troupe/saga';
 import { expect, it } from 'vitest';
 import { Blocking } from './fixtures/recorded.ts';
 
-it.skipIf(process.env['TROUPE_LONG'] === 'short')(
-  'runs a step once that blocks its thread for longer than the lease',
-  { timeout: 120_000 },
-  async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-saga-'));
-    const [env, nodes] = [join(folder.path, 'calls'), ['n1', 'n2', 'n3']];
-    await using system = await createSystem({ nodes: nodes.map((name) => ({ name, hangTimeout: false as const })) });
-    await using sagas = await start(system, { saga: Blocking, env, nodes, storage: 'memory', lease: 1_500 });
-    expect((await sagas.run(5_000)).status).toBe('completed');
-    expect(readFileSync(env, 'utf8')).toBe('x');
-  },
-);
+it('runs a step once that blocks its thread for longer than the lease', { tags: 'full' }, async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-saga-'));
+  const [env, nodes] = [join(folder.path, 'calls'), ['n1', 'n2', 'n3']];
+  await using system = await createSystem({ nodes: nodes.map((name) => ({ name, hangTimeout: false as const })) });
+  await using sagas = await start(system, { saga: Blocking, env, nodes, storage: 'memory', lease: 1_500 });
+  expect((await sagas.run(5_000)).status).toBe('completed');
+  expect(readFileSync(env, 'utf8')).toBe('x');
+});

@@ -135,7 +135,7 @@ describe('a restored system', () => {
     expect((await a.ask.items()).slice(0, 3)).toEqual(heard);
   });
 
-  it('keeps supervising across nodes and node restarts', async () => {
+  it('keeps supervising across nodes and node restarts', { tags: 'full' }, async () => {
     const snapshot = await snapshotAfter(2, async (system) => {
       const a = await system.spawn(Keeper, 'a parent', { node: 'n1', name: 'a' });
       await Promise.all([a.ask.child('n1'), a.ask.child('n2')]);

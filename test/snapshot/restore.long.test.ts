@@ -67,7 +67,7 @@ for (const [host, nodes] of [
   ['on threads', 2],
 ] as const) {
   describe(`a system restored from a snapshot, ${host}`, () => {
-    it('keeps running and conserves its money', async () => {
+    it('keeps running and conserves its money', { tags: 'full' }, async () => {
       const taken = await (async () => {
         await using system = await createSystem({ nodes });
         return await busy(system);

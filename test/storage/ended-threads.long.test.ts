@@ -59,7 +59,7 @@ describe('terminating a thread with a gate', () => {
 
 describe('terminating a thread without a gate', () => {
   // This proves that the tests above can fail.
-  it('during a backup crashes or hangs the process', async () => {
+  it('during a backup crashes or hangs the process', { tags: 'full' }, async () => {
     // About one termination in three does. The test stops at the first.
     const { signal } = await end({ way: 'copies', ends: 200, isGuarded: false });
     expect(['SIGABRT', 'SIGKILL']).toContain(signal);

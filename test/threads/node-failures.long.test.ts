@@ -75,7 +75,9 @@ describe('when a thread cannot be created', () => {
     await until(async () => (await settled(victim.ask.get())) === 0);
   });
 
-  it('supervisors keep starting other children, and restart a whole group once the node is up', async () => {
+  it('supervisors keep starting other children, and restart a whole group once the node is up', {
+    tags: 'full',
+  }, async () => {
     const backoff = { min: 1_500, jitter: 0 };
     await using run = await running({ nodes: [{ name: 'n1', backoff }] });
     const { system } = run;

@@ -179,7 +179,9 @@ describe('stopping an actor whose node is restarting', () => {
     expect(await settled(avenger.ask.get())).toBe('TROUPE_DEAD_REF');
   });
 
-  it('has no effect if the node rejected the request as busy, so the actor is restarted', async () => {
+  it('has no effect if the node rejected the request as busy, so the actor is restarted', {
+    tags: 'full',
+  }, async () => {
     await using run = await running({ nodes: 1 });
     const { system } = run;
     const [full, late] = await Promise.all([

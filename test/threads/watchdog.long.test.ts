@@ -17,7 +17,7 @@ describe('the watchdog', () => {
     await until(async () => (await settled(victim.ask.get())) === 0);
   });
 
-  it('emits an event and logs a warning when a native call delays termination', async () => {
+  it('emits an event and logs a warning when a native call delays termination', { tags: 'full' }, async () => {
     await using run = await running({ nodes: [{ name: 'n1', hangTimeout: 1_000 }] });
     const victim = await run.system.spawn(Victim, undefined, { node: 'n1', restart: 'permanent' });
     const [lingers, down] = [run.event('node-lingers'), run.event('node-down')];

@@ -65,7 +65,7 @@ test('recovers only with --accept-loss, and warns of the data loss', async () =>
   expect(done).toMatchObject({ code: 0, stdout: expect.stringContaining('RECOVERED d from member a of c') });
 });
 
-test('shows every group, and recovers groups by name', async () => {
+test('shows every group, and recovers groups by name', { tags: 'full' }, async () => {
   const [many, anew] = [join(folder, 'many'), join(folder, 'many-anew')];
   await raft('bootstrap', many, '--cluster', 'c', '--nodes', 'a');
   const self = nodeId('a');

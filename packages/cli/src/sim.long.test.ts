@@ -134,7 +134,7 @@ describe('troupe sim', () => {
     expect(found).toContain(small);
   });
 
-  test('injects a bug by id and reproduces it with one seed', async () => {
+  test('injects a bug by id and reproduces it with one seed', { tags: 'full' }, async () => {
     const path = await module(
       'bug.mjs',
       `export default { ...simulation, always: {} };
@@ -158,7 +158,7 @@ describe('troupe sim', () => {
     });
   });
 
-  test('lists the protocols', async () => {
+  test('lists the protocols', { tags: 'full' }, async () => {
     expect(await sim('--list')).toMatchObject({ code: 0, stdout: expect.stringContaining(protocol) as unknown });
     const { protocols } = JSON.parse((await sim('--list', '--json')).stdout) as { protocols: { name: string }[] };
     expect(protocols.map(({ name }) => name)).toContain(protocol);
@@ -194,7 +194,7 @@ describe('troupe sim', () => {
     await expect(refused).rejects.toThrow(text);
   });
 
-  test('rejects invalid modules and schedules', async () => {
+  test('rejects invalid modules and schedules', { tags: 'full' }, async () => {
     const file = join(folder, 'old.json');
     await writeFile(file, JSON.stringify({ version: 0 }));
     const { stderr } = await sim('--fast');
@@ -232,7 +232,7 @@ describe('troupe sim', () => {
     expect(code).toBe(1);
   });
 
-  test('reports a mutated message as a violation, shrinks it and replays it', async () => {
+  test('reports a mutated message as a violation, shrinks it and replays it', { tags: 'full' }, async () => {
     const file = join(folder, 'mutated.json');
     const { code, stdout } = await sim('snapshot', '--bug', 'snapshot-10', '--workers', '1', '--schedule', file);
     expect(stdout).toMatch(/Seed \d+ fails with 'TROUPE_SIM_MUTATED'.*Shrunk to.*--bug snapshot-10 --seed \d+/s);

@@ -55,7 +55,7 @@ describe('a value', () => {
     );
   });
 
-  test('round-trips when generated code handles its shapes', () => {
+  test('round-trips when generated code handles its shapes', { tags: 'full' }, () => {
     const send = stream();
     const copier = new Copier({ inspector });
     fc.assert(

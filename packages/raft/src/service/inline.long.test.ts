@@ -382,7 +382,7 @@ describe('a handle rejects', () => {
     expect(codes).toContain('TROUPE_RAFT_OVERLOADED');
   });
 
-  it('calls without a quorum, and reports whether each may have been applied', async () => {
+  it('calls without a quorum, and reports whether each may have been applied', { tags: 'full' }, async () => {
     await using handle = await inMemory();
     await handle.propose(put('a', 1));
     const leader = handle.leader as string;
@@ -751,7 +751,9 @@ describe('a cluster on disk', () => {
     }
   });
 
-  it('waits while its disks are full, reports that on timeout, and continues once there is space', async () => {
+  it('waits while its disks are full, reports that on timeout, and continues once there is space', {
+    tags: 'full',
+  }, async () => {
     const openVolume = Restless.settings.openVolume;
     if (openVolume === undefined) throw new Error('unreachable');
     await bootstrap({ cluster: 'Restless', nodes, directory, openVolume });

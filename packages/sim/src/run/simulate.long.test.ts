@@ -22,7 +22,7 @@ describe('seeds in worker threads', () => {
     expect(report.tally.faults['slow']).toBeGreaterThan(0);
   });
 
-  it('reports the lowest failing seed, regardless of the number of threads', async () => {
+  it('reports the lowest failing seed, regardless of the number of threads', { tags: 'full' }, async () => {
     const one = await simulate(options('wrong', { workers: 1 }));
     const two = await simulate(options('wrong', { workers: 2 }));
     expect(one.found).toBeDefined();
@@ -62,7 +62,7 @@ describe('seeds in worker threads', () => {
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_MEMORY' });
   });
 
-  it('terminates the worker, not the process, if the parent is too busy to monitor it', async () => {
+  it('terminates the worker, not the process, if the parent is too busy to monitor it', { tags: 'full' }, async () => {
     const busy = setInterval(() => {
       for (const begun = performance.now(); performance.now() - begun < 1_000; );
     }, 5);

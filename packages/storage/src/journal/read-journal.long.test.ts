@@ -74,7 +74,7 @@ describe('a journal', () => {
       expect(found(directory, sequence)).toEqual(upTo(6).slice(sequence));
   });
 
-  it('returns only complete appends, wherever the last one was torn', async () => {
+  it('returns only complete appends, wherever the last one was torn', { tags: 'full' }, async () => {
     const directory = freshPath();
     const [, , before, end] = (await journalOf(directory, [1, 3, 2, 3])) as [number, number, number, number];
     const start = Math.ceil(before / RECORD_ALIGNMENT) * RECORD_ALIGNMENT;
@@ -93,7 +93,7 @@ describe('a journal', () => {
     }
   });
 
-  it('reports a change to any byte of an append that is not the last', async () => {
+  it('reports a change to any byte of an append that is not the last', { tags: 'full' }, async () => {
     const directory = freshPath();
     const ends = await journalOf(directory, [1, 3, 2]);
     const file = journalPath(directory, 1, 0);

@@ -268,7 +268,7 @@ describe('an LMDB volume', () => {
     });
   });
 
-  it('either detects changed bytes or returns the data as written', async () => {
+  it('either detects changed bytes or returns the data as written', { tags: 'full' }, async () => {
     const source = await written(3_000);
     const whole = await contentOf(source);
     const found = { TROUPE_STORAGE_CORRUPT: 0, TROUPE_STORAGE_TRUNCATED: 0, TROUPE_STORAGE_VERSION: 0, unharmed: 0 };
