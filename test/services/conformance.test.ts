@@ -18,7 +18,17 @@ import {
   recordingLogger,
   replicatedOnDisk,
 } from './fixtures/scenarios.ts';
-import { type Any, Caller, Holding, NAME, SUBJECTS, type Subject, Writer } from './fixtures/subjects.ts';
+import {
+  Abandoned,
+  type Any,
+  abandoned,
+  Caller,
+  Holding,
+  NAME,
+  SUBJECTS,
+  type Subject,
+  Writer,
+} from './fixtures/subjects.ts';
 
 function newDirectory(): string {
   const root = mkdtempSync(join(tmpdir(), 'troupe-services-'));
@@ -119,6 +129,40 @@ describe('the common form', () => {
 });
 
 describe('shared handles', () => {
+  /** Runs `early` in an entity's handler, and then `late` in a handler that has timed out. */
+  async function afterTimeout(system: Any, early: (ctx: Any) => Promise<Any>, late: (value: Any) => Promise<unknown>) {
+    await entity.start(system, { entities: [Abandoned, Caller], storage: 'memory' });
+    const ref = system.entity(Abandoned, 'x');
+    const [before, after] = [Promise.withResolvers(), Promise.withResolvers()];
+    abandoned.early = (ctx) => before.resolve(early(ctx));
+    await ref.ask.attach();
+    const value = await before.promise;
+    abandoned.late = () => after.resolve(late(value).catch((error) => error.code));
+    await expect(ref.ask.wait()).rejects.toMatchObject({ code: 'TROUPE_ENTITY_HANDLER_TIMEOUT' });
+    return await after.promise;
+  }
+
+  forEachService(
+    'rejects the write of an abandoned handler, and serves other entities',
+    (subject) => subject.start !== SUBJECTS['entity']?.start,
+    async (subject, id) => {
+      const system = await newSystem();
+      await using service = await start(subject, system);
+      const attach = (ctx: Any) => subject.attach(ctx, { name: NAME });
+      expect(await afterTimeout(system, attach, async (handle) => subject.write(handle, 1))).toBe('TROUPE_REVOKED');
+      const receipt = await system.entity(Caller, 'y').ask.write([id, 2]);
+      expect(await subject.holds(service, receipt, system)).toBe(true);
+    },
+  );
+
+  it('an abandoned handler can release its lock', async () => {
+    const system = await newSystem();
+    await using locks = await lock.start(system);
+    const take = async (ctx: Any) => (await lock.attach(ctx)).lock('k');
+    expect(await afterTimeout(system, take, (held) => held.unlock({ timeout: 60_000 }))).toBeUndefined();
+    expect(await locks.isLocked('k')).toBe(false);
+  });
+
   it('a saga step cannot close the handle of a concurrent step', async () => {
     const system = await newSystem();
     await using _locks = await lock.start(system);

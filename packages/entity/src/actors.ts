@@ -2,9 +2,10 @@
 
 import { actorError, type Context, type Definition, defineActor, type Ref } from '@troupe/actors';
 import { type BareKernel, type DeferredReply, deferReply } from '@troupe/actors/host';
-import { clientHost } from '@troupe/service-kit';
+import { addCallerCheck, clientHost } from '@troupe/service-kit';
 import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
 import { type EntityType, findEntityType } from './define-entity.ts';
+import { mustNotBeAbandoned } from './output-gate.ts';
 import type { Member } from './placement.ts';
 import type { Answer, Call, HostSettings, HostShards, Lease } from './protocol.ts';
 import { ShardHost } from './shard-host.ts';
@@ -56,6 +57,7 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
         const [{ kernel }, host] = [ctx.cell, hostOf(ctx)];
         host.context = ctx;
         clientHost(ctx).sharesHandles = true;
+        addCallerCheck(mustNotBeAbandoned);
         return replyLater(ctx, async () =>
           host.configure(
             await Promise.all(settings.definitions.map(({ url, name }) => loadType(kernel, url, name))),

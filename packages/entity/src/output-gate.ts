@@ -1,6 +1,7 @@
 /** Holds back the sends of an entity's handler until its changes are saved, and blocks them once it has been abandoned. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { actorError } from '@troupe/actors';
 import type { Activation } from './activation.ts';
 import { nameOf } from './errors.ts';
 import type { Outgoing } from './outbox.ts';
@@ -72,6 +73,14 @@ export class OutputGate {
     if (!this.hasWarned) this.activation.log.warn({}, 'dropped a message from an abandoned handler; check ctx.signal');
     this.hasWarned = true;
   }
+}
+
+/** @throws TROUPE_REVOKED if the calling code has been abandoned */
+export function mustNotBeAbandoned(gate: OutputGate | undefined = gates.getStore()): void {
+  if (!gate?.isRevoked) return;
+  const { type, key } = gate.activation;
+  const message = `This code of ${nameOf(type.name, key)} was abandoned after a timeout, a move or a stop, so it can no longer send or call a service. Check ctx.signal.`;
+  throw actorError('TROUPE_REVOKED', message);
 }
 
 /** Returns a function that takes over a send, if the calling code belongs to a handler that is running or abandoned. */

@@ -13,7 +13,7 @@ import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/ac
 import type { Handler } from './define-entity.ts';
 import { nameOf } from './errors.ts';
 import { HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, messageSize, type Outgoing } from './outbox.ts';
-import { gates, type OutputGate } from './output-gate.ts';
+import { gates, mustNotBeAbandoned, type OutputGate } from './output-gate.ts';
 import type { DurableSend } from './protocol.ts';
 import { type Request, Router } from './router.ts';
 import { KEY_LENGTH_MAX } from './store/entity-store.ts';
@@ -232,11 +232,7 @@ function warnOnce({ activation }: OutputGate, to: string, err: unknown): void {
 
 /** Validates the options of a call, and returns its timeout. @throws TROUPE_OPTION_INVALID, TROUPE_REVOKED */
 export function timeoutOf(kernel: BareKernel, options: EntityAskOptions | undefined, gate = gates.getStore()): number {
-  if (gate?.isRevoked) {
-    const { type, key } = gate.activation;
-    const message = `This code of ${nameOf(type.name, key)} was abandoned after a timeout, a move or a stop, so it can no longer send. Check ctx.signal.`;
-    throw actorError('TROUPE_REVOKED', message);
-  }
+  mustNotBeAbandoned(gate);
   if (options === undefined) return kernel.options.askTimeout;
   mustBeObject('the options of an ask', options);
   mustHaveOnly('an ask to an entity', options, ['timeout', 'signal', 'requestId']);

@@ -1,4 +1,5 @@
 export { askMember, isUndelivered, isUnsendable, type Outcome, unwrapRejection } from './ask-member.ts';
+export { addCallerCheck, checkCaller } from './caller-checks.ts';
 export { cachedClient } from './client-cache.ts';
 export {
   type Cancel,
@@ -54,7 +55,7 @@ export {
   type NameOptions,
   serviceName,
 } from './options.ts';
-export { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
+export { checkReleaseOptions, checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 export { randomSecret } from './secret.ts';
 export { attachService, closeWhenReplaced, mustRunDefinition, ServiceHandle, startService } from './service-handle.ts';
 export type { ShutdownPhase } from './shutdown-hooks.ts';

@@ -1,5 +1,6 @@
 /** The options of every request. They are validated per call, because many callers' requests share a batch. */
 import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { checkCaller } from './caller-checks.ts';
 
 /** The options that every request of a handle accepts. */
 export interface RequestOptions {
@@ -17,12 +18,18 @@ export interface RequestOptions {
 export const TIMEOUT_DEFAULT = 10_000;
 
 /**
- * Validates the options of the request named `what`.
+ * Validates the options of the request named `what`, and rejects it if the calling code was abandoned.
  *
  * @param others the names of further options that this request accepts
- * @throws TROUPE_OPTION_INVALID
+ * @throws TROUPE_OPTION_INVALID, TROUPE_REVOKED
  */
 export function checkRequestOptions(what: string, options: RequestOptions, others: readonly string[] = []): void {
+  checkCaller();
+  checkReleaseOptions(what, options, others);
+}
+
+/** Like `checkRequestOptions`, for a request that releases something. Abandoned code may still make it. */
+export function checkReleaseOptions(what: string, options: RequestOptions, others: readonly string[] = []): void {
   if (typeof options !== 'object' || options === null) mustBeObject(`the options of ${what}`, options);
   for (const name in options) {
     if (name === 'timeout' || name === 'signal') continue;

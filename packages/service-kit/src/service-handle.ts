@@ -81,7 +81,8 @@ export async function attachService<H>(
   return await cachedClient(host, JSON.stringify([protocol, group, variant]), (forget) => {
     const lifetime = new Lifetime(host, group, host.sharesHandles);
     lifetime.onClose(forget);
-    return opened(lifetime, open);
+    // The handle outlives the handler that attaches first, and must keep working if that handler is abandoned.
+    return isEntityOwner(owner) ? host.detached(() => opened(lifetime, open)) : opened(lifetime, open);
   });
 }
 

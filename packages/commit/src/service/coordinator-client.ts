@@ -3,7 +3,7 @@
 import { optionInvalid } from '@troupe/actors';
 import { type ErrorKind, type NodeId, nodeId, type RequestId, TroupeError, ticks } from '@troupe/protocol';
 import type { RaftHandle } from '@troupe/raft/service';
-import { type ClientHost, type Lifetime, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
+import { type ClientHost, checkCaller, type Lifetime, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
 import { repliesOnClose } from '../core/transactions/coordinator.ts';
 import {
   type AbortCause,
@@ -127,6 +127,7 @@ export abstract class CoordinatorClient<Status> extends ServiceHandle<ReadonlyMa
    */
   protected submit(request: RunRequest, { signal, timeout = Infinity }: RequestOptions): Promise<RunReply> {
     this.mustBeOpen();
+    checkCaller();
     if (signal?.aborted === true) return Promise.resolve(CANCELLED);
     const id = this.#nextRequest++;
     return new Promise((resolve) => {
@@ -153,7 +154,9 @@ export abstract class CoordinatorClient<Status> extends ServiceHandle<ReadonlyMa
     const key = `${to} ${call.kind} ${'id' in call ? call.id : 'token' in call ? call.token : ''}`;
     if (this.#calls.has(key)) return;
     this.#calls.add(key);
-    this.#call(to, call).then(
+    // A transaction that has begun must finish, even if its caller is abandoned.
+    const called = this.#host.detached(() => this.#call(to, call));
+    called.then(
       (reply) => {
         this.#calls.delete(key);
         this.#driver.step((driver, now) => driver.message(now, to, reply));

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { optionInvalid } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { checkRequestOptions, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
+import { checkCaller, checkRequestOptions, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
 import { type Context, isStrongKey, type Level, type Operation, type Ring, type Value } from '../index.ts';
 import type { Connection, Success } from './connection.ts';
 import { dhtError } from './errors.ts';
@@ -243,6 +243,7 @@ export class DhtHandle<V = unknown> extends ServiceHandle<StoreStatus> {
   #run(method: string, operation: Operation, options: WriteOptions | undefined, known: string[]): Promise<Success> {
     const calls = this.#calls;
     if (options === undefined) {
+      checkCaller();
       calls.mustBeOpen();
       return this.#connection.run(operation, calls.isClosed);
     }

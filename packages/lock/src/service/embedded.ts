@@ -118,7 +118,7 @@ function open(lifetime: Lifetime, group: LockGroup, settings: Required<LocksOpti
   const tokens = new TokenFloor(settings.minToken, wallClock, warn);
   const connection: Connection<RaftStatus> = {
     // A proposal times out first, so that its error becomes the cause of TROUPE_LOCK_UNAVAILABLE.
-    backend: serverBackend(new RaftServer(group, settings.requestTimeout / 2), tokens),
+    backend: serverBackend(new RaftServer(host, group, settings.requestTimeout / 2), tokens),
     scheduler: host,
     wallClock,
     warn,

@@ -1,7 +1,7 @@
 /** A granted lock, as the caller sees it. */
 
 import type { TroupeError } from '@troupe/protocol';
-import { checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
+import { checkReleaseOptions, checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
 import type { Fence, Lease } from '../index.ts';
 import type { Calls } from './calls.ts';
 
@@ -88,7 +88,7 @@ export class HeldLock implements Fence, AsyncDisposable {
   }
 
   async #unlockWithin(options: RequestOptions): Promise<void> {
-    checkRequestOptions('unlock', options);
+    checkReleaseOptions('unlock', options);
     await this.#calls.limit('release', this.key, options, () => this.unlock());
   }
 }

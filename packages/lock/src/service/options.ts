@@ -1,6 +1,6 @@
 /** The options of locks, and the description of an owner that backends store. */
 import { mustBeSignal, mustHaveOnly, optionInvalid } from '@troupe/actors';
-import { mustBeBoolean } from '@troupe/service-kit';
+import { checkCaller, mustBeBoolean } from '@troupe/service-kit';
 
 /** Describes the work that a lock protects. `info` returns it to any client. */
 export type LockMetadata = Readonly<Record<string, string | number | boolean | null>>;
@@ -96,6 +96,7 @@ export function settingsOf(options: LocksOptions, defaultOwner: string): Require
 
 /** @throws TROUPE_OPTION_INVALID */
 export function checkLockOptions(method: string, options: LockOptions): void {
+  checkCaller();
   mustHaveOnly(method, options, LOCK_OPTIONS);
   const { ttl, owner, metadata, autoRenew, signal, timeout } = options;
   if (ttl !== undefined) checkDuration('ttl', ttl, TTL_MIN);

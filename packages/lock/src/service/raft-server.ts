@@ -1,13 +1,14 @@
 /** Sends lock commands to a Raft group, and follows the keys that claims wait for. */
 
 import type { RaftHandle } from '@troupe/raft/service';
-import type { RequestOptions } from '@troupe/service-kit';
+import type { ClientHost, RequestOptions } from '@troupe/service-kit';
 import type { Cancel, Claim, Done, LockCommand, LockResult, LockServer } from '../index.ts';
 
 /** A handle to the Raft group of embedded locks. */
 export type LockGroup = RaftHandle<LockCommand, readonly string[], LockResult, readonly string[]>;
 
 export class RaftServer implements LockServer {
+  readonly #host: ClientHost;
   readonly #group: LockGroup;
   readonly #options: RequestOptions;
   readonly #wakers = new Map<string, () => void>();
@@ -16,13 +17,16 @@ export class RaftServer implements LockServer {
   #following: AbortController | undefined;
   #isRestartDue = false;
 
-  constructor(group: LockGroup, timeout: number) {
+  constructor(host: ClientHost, group: LockGroup, timeout: number) {
+    this.#host = host;
     this.#group = group;
     this.#options = { timeout };
   }
 
   execute(command: LockCommand, done: Done<LockResult>): void {
-    this.#group.propose(command, this.#options).then(
+    // Detached, so that an abandoned handler can still release its lock.
+    const proposed = this.#host.detached(() => this.#group.propose(command, this.#options));
+    proposed.then(
       (result) => {
         if (command.kind === 'acquire') {
           if (result.kind === 'busy') this.#enqueue(command);

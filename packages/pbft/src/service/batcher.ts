@@ -1,7 +1,7 @@
 /** Packs the commands, or the queries, of one turn into operations, and settles each call with its result or its timeout. */
 
 import { BlockWriter, PendingCall, refusedPart } from '@troupe/replication';
-import { type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { checkCaller, type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import { plainCopy, plainSize } from '@troupe/state-machine';
 import type { PbftOutcome } from '../index.ts';
 import { Alarm } from './alarm.ts';
@@ -52,7 +52,8 @@ export class Batcher {
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (this.closedWith !== undefined) throw this.closedWith;
-      if (options !== undefined) check(options);
+      if (options === undefined) checkCaller();
+      else check(options);
       const signal = options?.signal;
       if (signal?.aborted === true) throw CLIENT_ERRORS.cancelled(signal);
       const bytes = plainSize(data, this.options.requestBytesMax) ?? 0;

@@ -1,7 +1,7 @@
 /** Proposes commands within a client session, so that each is applied once however often it is resent. */
 
 import type { Cancel } from '@troupe/service-kit';
-import { checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
+import { checkCaller, checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
 import { plainCopy, plainSize, type SessionCommand, type SessionResult } from '@troupe/state-machine';
 import { BlockWriter, sizeOfBlock } from '../block.ts';
 import { type ReceivedResult, resultReceiver, type SentResult } from '../result-blocks.ts';
@@ -117,7 +117,8 @@ export class Proposer<Request, Reply> {
     const copied = plainCopy(command);
     if (copied === null) return reject(this.malformed(`it contains ${refusedPart(command)}`));
     try {
-      if (options !== undefined) checkRequestOptions('a proposal', options);
+      if (options === undefined) checkCaller();
+      else checkRequestOptions('a proposal', options);
     } catch (error) {
       return reject(error);
     }
