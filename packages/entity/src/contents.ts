@@ -131,13 +131,14 @@ export class Contents {
     let dueAt = nextDue(reminders);
     let extras: Extras | undefined;
     let isEmpty = false;
+    const marks = inbox?.marks?.encoded;
     if (!isPlain) {
       extras = {};
       if (collection?.hasItems) extras.hasItems = true;
       if (inbox !== undefined) dueAt = Math.min(dueAt, inbox.writeTo(extras, now));
       if (outbox?.isEmpty === false) extras.outbox = outbox.rows(now);
       const hasMessages = extras.inbox !== undefined || extras.outbox !== undefined || extras.setAside !== undefined;
-      isEmpty = isBlank && !hasMessages && requests.length === 0 && extras.marks === undefined;
+      isEmpty = isBlank && !hasMessages && requests.length === 0 && marks === undefined;
       if (isBlank) extras.expiresAt = this.expiresAt ||= now + RETENTION;
       else if (Object.keys(extras).length === 0) extras = undefined;
       if (isBlank && !hasMessages && !isEmpty) dueAt = this.expiresAt;
@@ -150,7 +151,7 @@ export class Contents {
     const state = isBlank ? EMPTY : this.state;
     const record = isEmpty
       ? undefined
-      : encodeRecord(type.name, { version: type.version, state, reminders, requests, extras });
+      : encodeRecord(type.name, { version: type.version, state, reminders, requests, extras }, marks);
     const change = { type: type.name, key, shard, epoch, record, dueAt: Number.isFinite(dueAt) ? dueAt : undefined };
     const items = collection?.take();
     return items === undefined ? change : { ...change, ...items };

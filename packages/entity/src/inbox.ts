@@ -89,9 +89,9 @@ export class Inbox {
     activation.read(work, 'setAside', run);
   }
 
-  /** Adds the stored form, and returns when the entity must be woken if it is lost. */
+  /** Adds the stored form except for the marks, and returns when the entity must be woken if it is lost. */
   writeTo(extras: Extras, now: number): number {
-    this.marks?.writeTo(extras);
+    this.marks?.writeFloorsTo(extras);
     this.setAside?.writeTo(extras);
     const [first] = this.messages;
     if (first === undefined) return Number.POSITIVE_INFINITY;

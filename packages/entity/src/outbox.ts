@@ -8,6 +8,7 @@
  */
 
 import { actorError, type MessageContext } from '@troupe/actors';
+import { share } from '@troupe/codec';
 import type { Activation } from './activation.ts';
 import { nameOf } from './errors.ts';
 import { splitId } from './placement.ts';
@@ -110,7 +111,16 @@ export class Outbox {
     const { to, kind, payload, context, sequence, previous } = message;
     const { kernel, id } = this.activation;
     const { type, key } = splitId(to);
-    const delivery: Delivery = { op: 'deliver', from: id, kind, payload, context, sequence, previous, isRepeated };
+    const delivery: Delivery = {
+      op: 'deliver',
+      from: id,
+      kind,
+      payload: share(payload),
+      context,
+      sequence,
+      previous,
+      isRepeated,
+    };
     kernel
       .use(Router)
       .call({ type, key, kind: null, payload: delivery, requestId: undefined, timeout: DELIVERY_TIMEOUT })

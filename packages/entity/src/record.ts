@@ -85,10 +85,19 @@ export function unpack(bytes: Uint8Array): unknown {
   return packr.unpack(bytes.subarray());
 }
 
-export function encodeRecord(type: string, { version, state, reminders, requests, extras }: EntityRecord): Uint8Array {
-  return extras === undefined && !reminders.some((reminder) => reminder[7] !== undefined)
-    ? pack([1, type, version, state, reminders, requests])
-    : pack([FORMAT, type, version, state, reminders, requests, mapIds(extras ?? {}, escapeId)]);
+/** @param marks The value of `extras.marks`, already encoded. */
+export function encodeRecord(type: string, fields: EntityRecord, marks?: Uint8Array): Uint8Array {
+  const { version, state, reminders, requests, extras } = fields;
+  if (extras === undefined && marks === undefined && !reminders.some((reminder) => reminder[7] !== undefined))
+    return pack([1, type, version, state, reminders, requests]);
+  const escaped = mapIds(extras ?? {}, escapeId);
+  if (marks === undefined) return pack([FORMAT, type, version, state, reminders, requests, escaped]);
+  // The placeholder is the last byte.
+  const head = packr.pack([FORMAT, type, version, state, reminders, requests, { ...escaped, marks: 0 }]);
+  const record = new Uint8Array(head.length - 1 + marks.length);
+  record.set(head);
+  record.set(marks, head.length - 1);
+  return record;
 }
 
 /** @throws Error if the record is malformed, of another type, or has a newer format. */

@@ -9,6 +9,7 @@
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
 import type { Activation } from './activation.ts';
+import { RECOVERY_DELAY } from './outbox.ts';
 import type { Lease } from './protocol.ts';
 import { Router } from './router.ts';
 import { RULES } from './rules.ts';
@@ -17,8 +18,11 @@ import type { Output } from './work.ts';
 
 const BATCH_BYTES = 2 ** 22;
 const BATCH_ENTITIES = 1_024;
-/** How long a change that nothing waits for may wait for another one, in milliseconds. */
-const LAZY_DELAY = 100;
+/**
+ * How long a change that nothing waits for may wait for another one, in milliseconds. An outbox that has been
+ * delivered is thus saved before it is due to be resent, and a busy sender rarely needs a save for that alone.
+ */
+const LAZY_DELAY = RECOVERY_DELAY / 4;
 
 /** An entity's part in a batch. */
 interface Entry {
