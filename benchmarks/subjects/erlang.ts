@@ -4,7 +4,7 @@ import { SUITES } from '../workloads/suites.ts';
 import type { SuiteName } from '../workloads/workload.ts';
 import type { Prepare, Subject } from './subject.ts';
 
-const NO_COUNTERPART = ['counting-realistic-cold', 'node-start', 'node-start-one', 'timer-under-flood'];
+const NO_COUNTERPART = ['counting-realistic-cold', 'node-start', 'node-start-one', 'first-reply', 'timer-under-flood'];
 
 export const subjects: readonly Subject[] = [
   {

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 const ROOT = join(import.meta.dirname, '../..');
+const INSTALLER = join(ROOT, 'scripts/pack/install-runtime.ts');
 /**
  * Inside the workspace, so that other dependencies resolve. The path is fixed because Node's compile cache is keyed by
  * path.
@@ -26,7 +27,12 @@ let isInstalled = false;
 
 /** A `Subject.preload`. The first call builds the runtime from the current sources. */
 export function installedRuntime(): string {
-  if (!isInstalled) execFileSync(process.execPath, [join(ROOT, 'scripts/pack/install-runtime.ts'), PROJECT]);
+  if (!isInstalled) execFileSync(process.execPath, [INSTALLER, PROJECT]);
   isInstalled = true;
   return PRELOAD;
+}
+
+/** Builds the main entry point of the self-contained `troupe` package, and installs it in a project's folder. */
+export function installStandalone(project: string): void {
+  execFileSync(process.execPath, [INSTALLER, '--standalone', project]);
 }

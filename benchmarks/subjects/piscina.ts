@@ -2,10 +2,20 @@
 import { Piscina } from 'piscina';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { type Message, realistic, small } from '../messages.ts';
+import { firstReply } from '../workloads/first-reply.ts';
 import { type Echo, roundTripWorkloads } from '../workloads/round-trips.ts';
 import type { Subject } from './subject.ts';
 
 const TASKS_IN_FLIGHT = 256;
+
+const PROGRAM = {
+  'echo.js': 'export default (n) => n;',
+  'main.js': `
+    import { Piscina } from 'piscina';
+    const pool = new Piscina({ filename: new URL('./echo.js', import.meta.url).href, minThreads: 1, maxThreads: 1 });
+    replied(await pool.run(7));
+    await pool.destroy();`,
+};
 
 export const subjects: readonly Subject[] = [
   {
@@ -13,7 +23,11 @@ export const subjects: readonly Subject[] = [
     kind: 'peer',
     note: `a pool with one thread; every message is a task with a result, ${TASKS_IN_FLIGHT} in flight when counting`,
     suites: {
-      spawn: { 'node-start': nodeStart('node-start'), 'node-start-one': nodeStart('node-start-one') },
+      spawn: {
+        'node-start': nodeStart('node-start'),
+        'node-start-one': nodeStart('node-start-one'),
+        'first-reply': () => firstReply({ files: PROGRAM }),
+      },
       threads: {
         'counting-small': () => counting(small),
         'counting-realistic': () => counting(realistic),

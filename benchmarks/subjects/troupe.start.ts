@@ -2,6 +2,8 @@
 import { createSystem } from 'troupe';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { SLICE } from '../workloads/burst.ts';
+import { firstReply } from '../workloads/first-reply.ts';
+import { installStandalone } from './installed-runtime.ts';
 import type { Prepare } from './subject.ts';
 import { Echo, Holder } from './troupe.actors.ts';
 
@@ -9,6 +11,21 @@ export const start: Readonly<Record<string, Prepare>> = {
   'node-start': () => nodeStart('node-start'),
   'node-start-one': () => nodeStart('node-start-one'),
 };
+
+const PROGRAM = {
+  'echo.js': `
+    import { defineActor } from 'troupe';
+    export const Echo = defineActor(import.meta, 'Echo', { init: () => ({}), on: { echo: (_state, n) => n } });`,
+  'main.js': `
+    import { createSystem } from 'troupe';
+    import { Echo } from './echo.js';
+    await using system = await createSystem({ nodes: 1 });
+    const echo = await system.spawn(Echo, undefined, { node: 'n1' });
+    replied(await echo.ask.echo(7));`,
+};
+
+/** The program imports the self-contained package, as users do. */
+export const packedFirstReply: Prepare = () => firstReply({ files: PROGRAM, install: installStandalone });
 
 /** The stop time includes ending the threads. The nodes' counters confirm that every actor stopped. */
 export const stopOnThreads: Prepare = () => ({

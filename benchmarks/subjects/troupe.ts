@@ -18,7 +18,7 @@ import { raft } from './troupe.raft.ts';
 import { saga } from './troupe.saga.ts';
 import { sim } from './troupe.sim.ts';
 import { snapshot } from './troupe.snapshot.ts';
-import { start, stopOnThreads } from './troupe.start.ts';
+import { packedFirstReply, start, stopOnThreads } from './troupe.start.ts';
 import { storage } from './troupe.storage.ts';
 import { floods, recorded, threads } from './troupe.threads.ts';
 
@@ -31,7 +31,7 @@ export const subjects: readonly Subject[] = [
     note: 'Troupe with its default options, including value checks, bounded mailboxes and supervision',
     suites: {
       local: local.inc,
-      spawn: { ...spawn, ...start, 'stop-on-threads': stopOnThreads },
+      spawn: { ...spawn, ...start, 'stop-on-threads': stopOnThreads, 'first-reply': packedFirstReply },
       threads,
       codec,
       sim: { ...sim, ...explorer },

@@ -40,4 +40,12 @@ export const SPAWN: readonly Workload[] = [
     count: 1,
     fixed: true,
   },
+  {
+    name: 'first-reply',
+    about: 'The time from the start of a process that imports the package until one worker thread has replied.',
+    results: [cost('first-reply', 'ms')],
+    count: 1,
+    fixed: true,
+    alternates: true,
+  },
 ];
