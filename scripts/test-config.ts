@@ -50,9 +50,6 @@ const GROUPS = {
 /** No test asserts speed. This limit only ends a test that hangs, so it is generous enough for a loaded machine. */
 const TIMEOUT_MILLISECONDS = 300_000;
 
-/** Tests that start threads themselves need the V8 flag that `@troupe/threads` sets for its own threads. */
-const GENERIC_WRAPPERS = '--wasm-wrapper-tiering-budget=2000000000';
-
 /**
  * Returns a configuration with one project per package and per top-level folder.
  *
@@ -71,7 +68,6 @@ export function testConfig(files: string, exclude: readonly string[]): ViteUserC
     // Tests that start worker threads need a process of their own.
     pool: 'forks',
     setupFiles: ['test/properties.setup.ts'],
-    execArgv: [GENERIC_WRAPPERS],
     testTimeout: TIMEOUT_MILLISECONDS,
     hookTimeout: TIMEOUT_MILLISECONDS,
     tags: [{ name: 'full', description: 'Too slow for the short form.', skip: process.env['TROUPE_LONG'] === 'short' }],

@@ -32,6 +32,7 @@ export async function joinModules({ id, manifest, sources }: Package, root: stri
     builtPath(source, '').slice('./dist/'.length),
     join(root, folder, source),
   ]);
+  const main = join(root, folder, 'src/index.ts');
   const bundle = await rolldown({
     cwd: root,
     input: Object.fromEntries(entries),
@@ -45,7 +46,13 @@ export async function joinModules({ id, manifest, sources }: Package, root: stri
     // Error messages contain class names.
     keepNames: true,
     comments: { legal: true, annotation: true, jsdoc: false },
-    codeSplitting: { groups: [{ name: 'shared', minShareCount: 2 }] },
+    codeSplitting: {
+      groups: [
+        // A worker would import the main entry's code later anyway, when source maps are on and each file costs more.
+        ...(entries.length > 1 ? [{ name: 'shared', test: (path: string) => path === main }] : []),
+        { name: 'shared', minShareCount: 2 },
+      ],
+    },
   });
   await bundle.close();
   return output.map((file) => ({

@@ -4,3 +4,8 @@ declare module 'comlink/dist/esm/node-adapter.mjs' {
 
   export default function nodeEndpoint(port: MessagePort | Worker): Endpoint;
 }
+
+/** The ES module build. The package's main file is CommonJS, which takes longer to import. */
+declare module 'comlink/dist/esm/comlink.mjs' {
+  export * from 'comlink';
+}

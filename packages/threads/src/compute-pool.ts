@@ -18,6 +18,7 @@ import {
 import { isTroupeError } from '@troupe/protocol';
 import type PQueue from 'p-queue';
 import type { Piscina } from 'piscina';
+import { keepGenericWrappers } from './generic-wrappers.ts';
 import { isCommonJs } from './import-module.ts';
 import { safeLogger } from './log.ts';
 
@@ -101,6 +102,7 @@ export class PiscinaPool implements ComputePool {
   private async start(): Promise<Threads> {
     try {
       const [{ Piscina: Pool }, { default: Queue }] = await Promise.all([import('piscina'), import('p-queue')]);
+      keepGenericWrappers();
       const pool = new Pool({
         filename: ENTRY.href,
         name: 'work',

@@ -52,7 +52,7 @@ export function nodeHost(transport: Transport, log: Logger, compute?: ComputePoo
     },
     choose: entropy(),
     scope: asyncScope(),
-    inspector: nodeInspector,
+    inspector: nodeInspector(),
     log: safeLogger(log),
     transport,
     alarm: (ring) => {

@@ -8,7 +8,7 @@ import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 import { Copier } from '@troupe/codec';
 import { nodeInspector } from './node-inspector.ts';
 
-const copier = new Copier({ inspector: nodeInspector });
+const copier = new Copier({ inspector: nodeInspector() });
 const message = (n: number) => ({ n, list: [n] });
 
 function send(): void {
@@ -44,7 +44,7 @@ const ORDEALS: Readonly<Record<string, () => unknown>> = {
     session.disconnect();
   },
   overflow() {
-    const classes = nodeInspector.hiddenClasses?.();
+    const classes = nodeInspector().hiddenClasses?.();
     const descend = (): number => Number(classes?.areSame([], [])) + descend();
     try {
       descend();
@@ -67,7 +67,7 @@ if (isMainThread) {
   send();
   const told = {
     refuses: refuses(),
-    compares: nodeInspector.hiddenClasses?.()?.areSame(message(1), message(2)) === true,
+    compares: nodeInspector().hiddenClasses?.()?.areSame(message(1), message(2)) === true,
     flagIsOn: succeeds(() => runInThisContext('%HasFastProperties({})')),
     cachedCodeIsValid: cachedDataVersionTag() === tag,
   };

@@ -4,18 +4,17 @@
  */
 
 import { clearTimeout, setTimeout } from 'node:timers';
-import { setFlagsFromString } from 'node:v8';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import { clause, type Logger, plainError } from '@troupe/actors';
-import * as Comlink from 'comlink';
+import * as Comlink from 'comlink/dist/esm/comlink.mjs';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { threadError } from './errors.ts';
-import { isCommonJs } from './import-module.ts';
 import type { NodePolicy } from './node-options.ts';
 import { readReport } from './node-report.ts';
 import type { NodeAdmin, NodeSetup } from './node-setup.ts';
 import type { RingNotice } from './ring-registry.ts';
 import { ThreadGate } from './thread-gate.ts';
+import { BOOT, bootData } from './worker-boot.ts';
 
 /** Describes why a thread exited. */
 export interface NodeEnd {
@@ -42,17 +41,6 @@ interface NodeLifeHandlers {
 
 type RemoteAdmin = Comlink.Remote<NodeAdmin>;
 
-/**
- * Works around this V8 crash:
- * 1. A thread loads a `.ts` file. Node.js strips its types using WebAssembly, which calls JavaScript.
- * 2. After about a thousand such calls V8 compiles a wrapper. It frees the wrapper when the last thread using it exits.
- * 3. Occasionally the page is missing from V8's code page table, and the process aborts with `Check failed:
- * jit_page.has_value()`.
- *
- * This budget is too large ever to be reached, so the calls keep using V8's generic wrapper.
- */
-const GENERIC_WRAPPERS = '--wasm-wrapper-tiering-budget=2000000000';
-
 /** The timeout for control calls, in milliseconds. */
 export const CALL_TIMEOUT = 10_000;
 /** The timeout for calls during startup, which is slow with a cold compile cache or many threads starting together. */
@@ -61,39 +49,6 @@ const START_TIMEOUT = 60_000;
 const LINGER_NOTICE = 1_000;
 
 const ENTRY = new URL('./node-worker.ts', import.meta.url).href;
-
-/**
- * A bootstrap module that speeds up thread startup, since every thread evaluates all modules again.
- *
- * It enables the Node.js compile cache before the first file loads, which saves compiling and type stripping. It is a
- * data URL because a TypeScript file would itself need the type stripper. The cache is flushed after a second, because
- * terminated threads do not write it.
- *
- * Much of the remaining time goes to module resolution, so a hook resolves relative imports among Troupe's own files
- * without touching the file system. See `import-module.ts` for `isCommonJs`.
- */
-const BOOT = new URL(
-  `data:text/javascript,${encodeURIComponent(`
-    import * as module from 'node:module';
-    import { workerData } from 'node:worker_threads';
-    module.enableCompileCache();
-    const own = new URL('../../', workerData.entry).href;
-    const hooks = workerData.isCommonJs ? undefined : module.registerHooks?.({
-      resolve(specifier, context, next) {
-        const { parentURL } = context;
-        const isOwn = specifier.startsWith('.') && parentURL !== undefined && parentURL.startsWith(own);
-        if (!isOwn || parentURL.includes('/node_modules/', own.length)) return next(specifier, context);
-        const url = new URL(specifier, parentURL).href;
-        if (url.endsWith('.ts')) return { url, format: 'module-typescript', shortCircuit: true };
-        return url.endsWith('.js') ? { url, format: 'module', shortCircuit: true } : next(specifier, context);
-      },
-    });
-    const path = () => process.getBuiltinModule('node:url').fileURLToPath(workerData.entry);
-    await (workerData.isCommonJs ? module.createRequire(workerData.entry)(path()) : import(workerData.entry));
-    hooks?.deregister();
-    setTimeout(module.flushCompileCache, 1_000).unref();
-  `)}`,
-);
 
 export class NodeLife {
   readonly policy: NodePolicy;
@@ -122,7 +77,6 @@ export class NodeLife {
     this.log = log;
     const channel = new MessageChannel();
     this.reports = channel.port1;
-    setFlagsFromString(GENERIC_WRAPPERS);
     try {
       this.worker = new Worker(BOOT, {
         name: policy.name,
@@ -130,12 +84,8 @@ export class NodeLife {
           ...setup,
           gate: this.gate.memory,
           reports: channel.port2,
-          entry: ENTRY,
-          isCommonJs,
-        } satisfies NodeSetup & {
-          readonly entry: string;
-          readonly isCommonJs: boolean;
-        },
+          ...bootData(ENTRY),
+        } satisfies NodeSetup,
         transferList: [...setup.ports.map(({ port }) => port), channel.port2],
         resourceLimits: policy.resourceLimits,
       });

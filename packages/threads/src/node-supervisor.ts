@@ -22,8 +22,7 @@ import {
   statsBlock,
 } from '@troupe/actors';
 import { type NodeThreads, REMOVED } from '@troupe/actors/host';
-import * as Comlink from 'comlink';
-import type PQueue from 'p-queue';
+import * as Comlink from 'comlink/dist/esm/comlink.mjs';
 import { threadError } from './errors.ts';
 import { CALL_TIMEOUT, type NodeEnd, NodeLife } from './node-life.ts';
 import { type NodePolicy, nodePolicy } from './node-options.ts';
@@ -31,6 +30,7 @@ import type { NodeAdmin, NodePort } from './node-setup.ts';
 import { Doorbell, VACANT } from './ring/index.ts';
 import { RingRegistry } from './ring-registry.ts';
 import type { RingTransport } from './ring-transport.ts';
+import { StartQueue } from './start-queue.ts';
 import { Watchdog } from './watchdog.ts';
 
 interface NodeSupervisorSetup {
@@ -71,8 +71,6 @@ const STOPPED = 'the system was stopped';
 const ANSWER_TIMEOUT = 500;
 /** How long a node may take to shut down, in milliseconds. */
 const CLOSE_TIMEOUT = 2_000;
-/** Starting a thread involves waiting for files, so several concurrent starts use a CPU core better than one. */
-const STARTS_PER_CORE = 4;
 
 export class NodeSupervisor implements NodeThreads {
   private readonly setup: NodeSupervisorSetup;
@@ -80,23 +78,23 @@ export class NodeSupervisor implements NodeThreads {
   private readonly watchdog: Watchdog;
   private readonly rings = new RingRegistry();
   /** The queue of running and pending starts. */
-  private starts: Promise<PQueue> | undefined = undefined;
+  private readonly starts: StartQueue;
   private isClosing = false;
   private isRef = true;
 
   constructor(setup: NodeSupervisorSetup) {
     this.setup = setup;
     this.nodes = setup.nodes.map((policy, at) => newNode(at + 1, policy));
+    this.starts = new StartQueue(setup.cores);
     this.watchdog = new Watchdog(setup.kernel.host.log, (name, why) => this.end(name, why));
   }
 
   /** Starts all nodes. @throws (rejects with) TROUPE_NODE_START */
   async start(): Promise<void> {
     this.watchdog.start();
-    const starts = await this.startQueue();
     // If one start fails, the system closes and the queued starts are skipped.
     await Promise.all(
-      this.nodes.map((node) => starts.add(() => (this.isClosing ? undefined : this.startThread(node)))),
+      this.nodes.map((node) => this.starts.add(() => (this.isClosing ? undefined : this.startThread(node)))),
     );
   }
 
@@ -386,15 +384,8 @@ export class NodeSupervisor implements NodeThreads {
     }
   }
 
-  /** Limits concurrent starts, because each one uses a CPU core for a while and has a timeout. */
-  private startQueue(): Promise<PQueue> {
-    const concurrency = STARTS_PER_CORE * Math.max(1, this.setup.cores);
-    return (this.starts ??= import('p-queue').then(({ default: Queue }) => new Queue({ concurrency })));
-  }
-
   private async restart(node: Node): Promise<void> {
-    const starts = await this.startQueue();
-    await starts.add(async () => {
+    await this.starts.add(async () => {
       // The node may have been removed, and even added again, during the backoff.
       if (this.isClosing || node.isLeaving || hasThread(node)) return;
       const start = this.startThread(node);

@@ -8,6 +8,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { TroupeError } from '@troupe/protocol';
+import { flushCompileCacheSoon } from './compile-cache.ts';
 import { threadError } from './errors.ts';
 import { importModule } from './import-module.ts';
 
@@ -90,6 +91,7 @@ export async function loadModule(url: string, limit = LOAD_TIMEOUT): Promise<unk
   const load: Load = { refused: undefined };
   try {
     const module = await node.loading.run(load, () => importInTime(url, limit));
+    flushCompileCacheSoon();
     if (load.refused === undefined) return module;
   } catch (error) {
     // A module that failed earlier throws the same error on every import.

@@ -2,8 +2,9 @@
 
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { Causality, Kernel, loggerOf, type NetworkModule, Stat } from '@troupe/actors';
-import * as Comlink from 'comlink';
+import * as Comlink from 'comlink/dist/esm/comlink.mjs';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
+import { flushCompileCache, flushCompileCacheSoon } from './compile-cache.ts';
 import { importModule } from './import-module.ts';
 import { jsonFields } from './log.ts';
 import { nodeHost } from './node-host.ts';
@@ -88,7 +89,9 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
     close: () => {
       kernel.close();
       transport.close();
+      flushCompileCache();
     },
   };
   Comlink.expose(admin, nodeEndpoint(parentPort as MessagePort));
+  flushCompileCacheSoon();
 }

@@ -1,8 +1,11 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { expect, it } from 'vitest';
+import { keepGenericWrappers } from './generic-wrappers.ts';
 import { Word } from './thread-gate.fixture.ts';
 import { ThreadGate } from './thread-gate.ts';
+
+keepGenericWrappers();
 
 const FIXTURE = new URL('./thread-gate.fixture.ts', import.meta.url);
 

@@ -11,7 +11,6 @@
  * If the watchdog's own timer is late, all timeouts start over. The watchdog is disabled while the inspector is open.
  */
 
-import inspector from 'node:inspector';
 import { performance } from 'node:perf_hooks';
 // Fake timers replace the globals, and advancing them would make every node look hung.
 import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timers';
@@ -92,7 +91,7 @@ export class Watchdog {
 
   private look(): void {
     const now = performance.now();
-    const isOff = now - this.lastCheck > STALL || inspector.url() !== undefined;
+    const isOff = now - this.lastCheck > STALL || process.getBuiltinModule('node:inspector').url() !== undefined;
     this.lastCheck = now;
     for (const [node, watched] of this.watched) {
       const beat = watched.stats[Stat.Heartbeat] ?? 0;

@@ -6,12 +6,16 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { Random } from '@troupe/protocol/testing';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { LogStore } from '../store.ts';
 import type { Load } from './load.fixture.ts';
 import { openVolume } from './open-volume.ts';
+
+// Avoids a V8 crash when a thread exits. See "V8 flags" in docs/concepts/nodes.md.
+setFlagsFromString('--wasm-wrapper-tiering-budget=2000000000');
 
 const OWNER = 'cluster/n1';
 const PROGRAM = join(import.meta.dirname, 'load.fixture.ts');

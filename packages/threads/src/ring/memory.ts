@@ -9,7 +9,9 @@
  * Head and tail count bytes and wrap at 2^32, so their distance is `(tail - head) | 0` and an offset is `tail & (size -
  * 1)`.
  */
-import { types } from 'node:util';
+// Unlike `instanceof`, it works across realms. Test runners load code in a VM context whose ports deliver buffers of
+// the outer realm.
+import { isSharedArrayBuffer } from 'node:util/types';
 import { TroupeError } from '@troupe/protocol';
 import { FRAME_BYTES_MAX, SHORT_HEADER_BYTES } from './frame.ts';
 import { integerOption } from './option.ts';
@@ -129,12 +131,6 @@ export function shareBytes(size: number): number {
 export function roomBytes(size: number): number {
   return (2 * size) / SHARES;
 }
-
-/**
- * Works across realms, unlike `instanceof`. Test runners load code in a VM context whose ports deliver outer-realm
- * buffers.
- */
-const { isSharedArrayBuffer } = types;
 
 /** Validates ring memory that arrived through a message port. */
 export function assertRingMemory(memory: RingMemory): void {

@@ -3,6 +3,7 @@ import * as util from 'node:util';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { Decoder, Encoder, valueInspector } from '@troupe/codec';
 import { afterEach, expect, it } from 'vitest';
+import { keepGenericWrappers } from '../generic-wrappers.ts';
 import { createDoorbellMemory, Doorbell } from './doorbell.ts';
 import { FlushQueue } from './flush-queue.ts';
 import { type FrameSink, SENT, TAKEN } from './frame.ts';
@@ -13,6 +14,8 @@ import { Pump } from './pump.ts';
 import { RingReader } from './reader.ts';
 import { RedeliveringReader } from './redelivering-reader.ts';
 import { RingWriter } from './writer.ts';
+
+keepGenericWrappers();
 
 /** A pair of rings between this thread and a worker. */
 class Bench {

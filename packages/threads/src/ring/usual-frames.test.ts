@@ -15,7 +15,7 @@ type Frame = Omit<SeenFrame, 'position'>;
 function ring(bytes: number) {
   const memory = createRingMemory(bytes);
   const { bell } = sleepingBell();
-  const writer = new RingWriter(memory, new Encoder({ inspector: nodeInspector }), { doorbell: bell });
+  const writer = new RingWriter(memory, new Encoder({ inspector: nodeInspector() }), { doorbell: bell });
   const reader = new RingReader(memory, new Decoder(), { writerDoorbell: bell, typeMax: 5 });
   const put = ({ type, kind, target, sender, correlation, deadline, payload, extra }: Frame): boolean =>
     writer.write(type, kind, target, sender, correlation, deadline, payload, extra) === SENT;
