@@ -15,6 +15,7 @@ export const cluster: Readonly<Record<string, Prepare>> = {
   'ask-1': () => asks(1),
   'ask-256': () => asks(256),
   'raft-put-256': () => putsOnDisk(256),
+  'entity-fail-over': async () => (await import('./troupe.cluster.fail-over.ts')).entityFailOver(),
 };
 
 export const ClusterStore = defineRaft(import.meta, 'ClusterStore', keyValue());

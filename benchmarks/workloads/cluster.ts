@@ -1,5 +1,8 @@
 import { VALUE_BYTES } from './raft.ts';
-import { rate, type Workload } from './workload.ts';
+import { cost, rate, type Workload } from './workload.ts';
+
+/** The default `evictAfter` of `nats`. */
+export const EVICT_AFTER_MILLISECONDS = 10_000;
 
 function ask(inFlight: number, count: number): Workload {
   const name = `ask-${inFlight}`;
@@ -21,5 +24,13 @@ export const CLUSTER: readonly Workload[] = [
     about: `Puts of ${VALUE_BYTES} bytes with 256 in flight, from a fourth process to three members in separate processes. Each is acknowledged once a majority has it on disk.`,
     results: [rate('raft-put-256', 'puts/s')],
     count: 500_000,
+  },
+  {
+    name: 'entity-fail-over',
+    about: `Time from the SIGKILL of one of three processes until all entities answer again, as a share of the default \`evictAfter\` of ${EVICT_AFTER_MILLISECONDS} ms. The store is a Raft group in the same processes, which are killed in turn.`,
+    results: [cost('entity-fail-over', 'evictAfter')],
+    count: 1,
+    fixed: true,
+    isDraw: true,
   },
 ];

@@ -34,7 +34,8 @@ export function serving(): void {
   process.send?.('serving');
 }
 
-function started(child: ChildProcess): Promise<unknown> {
+/** Resolves when a server process has called `serving`. */
+export function started(child: ChildProcess): Promise<unknown> {
   return new Promise((resolve, reject) => {
     child.once('message', resolve);
     child.once('exit', (code) => reject(new Error(`A server process exited with code ${code} while it started`)));

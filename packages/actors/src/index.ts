@@ -31,6 +31,7 @@ export type {
 } from './cluster/broker.ts';
 export type { Cluster, ClusterMember, ClusterView, GroupAnnouncement, GroupStatus } from './cluster/cluster.ts';
 export { ConnectionTiming } from './cluster/connection-timing.ts';
+export type { FailureDetector, ProcessState } from './cluster/failure-detector.ts';
 export type {
   ClusterConnection,
   ClusterDefinitions,

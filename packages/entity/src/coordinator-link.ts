@@ -7,6 +7,7 @@ import { notStarted } from './errors.ts';
 import type {
   CoordinatorMessage,
   Description,
+  HostRef,
   KeysPage,
   KeysQuery,
   Lease,
@@ -27,6 +28,8 @@ export interface Coordinating extends PeerProtocol {
   /** Receives the context of the actor that is the parent of the hosts. */
   adopt(ctx: Context): void;
   routes(): RouteTable;
+  /** Checks the process of a host that is slow to answer. @returns whether it is gone */
+  suspect(host: HostRef): boolean;
   /** Returns undefined once the entities have stopped. */
   describe(): Description | undefined;
   nodeLoads(timeout: number | undefined): Promise<ReadonlyMap<string, NodeLoad | Error>>;
@@ -52,6 +55,7 @@ export class CoordinatorLink {
       'entity-item': { fields: [], handle: async (_from, { id }) => (await this.started.store.loadItems?.([id]))?.[0] },
       'entity-items': { fields: [], handle: (_from, { range }) => this.started.store.listItems?.(range) },
       'entity-routes': { fields: [], handle: () => this.started.routes() },
+      'entity-suspect': { fields: [], handle: (_from, { host }) => this.started.suspect(host) },
       'entity-load': { fields: [['ids', list]], handle: (_from, { ids }) => this.load(ids) },
       'entity-save': { fields: [['changes', list]], handle: (_from, { changes }) => this.started.save(changes) },
       'entity-epochs': { fields: [['shards', list]], handle: (_from, { shards }) => this.started.store.epochs(shards) },

@@ -8,12 +8,13 @@
 import type { Context } from '@troupe/actors';
 import type { BareKernel, KernelListener, Timer } from '@troupe/actors/host';
 import type { PeerProtocol, PeerStatus } from './actors.ts';
+import { Claims } from './claims.ts';
 import type { Coordinating } from './coordinator-link.ts';
 import { stopped } from './errors.ts';
 import { LocalShards } from './local-shards.ts';
 import type { Peers } from './peers.ts';
 import { ALL_SHARDS, type Member, processOf } from './placement.ts';
-import type { Description, HostSettings, Lease, NodeLoad, RouteTable, StuckHandler } from './protocol.ts';
+import type { Description, HostRef, HostSettings, Lease, NodeLoad, RouteTable, StuckHandler } from './protocol.ts';
 import { ReminderClock } from './reminder-clock.ts';
 import { RULES } from './rules.ts';
 import type { EntityChange, EntityStore } from './store/entity-store.ts';
@@ -44,6 +45,7 @@ export class Coordinator implements Coordinating, KernelListener {
   private readonly kernel: BareKernel;
   private readonly settings: HostSettings;
   private readonly peers: Peers | undefined;
+  private readonly claims: Claims;
   private readonly reminders: ReminderClock;
   private readonly parent = Promise.withResolvers<Context>();
   /** Rounds run one at a time. */
@@ -73,7 +75,9 @@ export class Coordinator implements Coordinating, KernelListener {
     this.store = store;
     this.settings = settings;
     this.peers = peers;
-    this.local = new LocalShards(kernel, settings, () => this.queueRound());
+    this.claims = new Claims(kernel, store, peers);
+    const isReachable = (node: number): boolean => peers?.isReachable(node) ?? true;
+    this.local = new LocalShards(kernel, settings, isReachable, () => this.queueRound());
     this.reminders = new ReminderClock(kernel, store, () => [...this.local.owned.keys()]);
   }
 
@@ -92,7 +96,10 @@ export class Coordinator implements Coordinating, KernelListener {
     const parent = await this.parent.promise;
     this.kernel.events.listen(this);
     await Promise.all([0, ...this.kernel.nodes.othersUp()].map((node) => this.local.addHost(parent, node)));
-    await this.peers?.start(() => this.queueRound());
+    await this.peers?.start(() => {
+      this.local.replan();
+      this.queueRound();
+    });
     this.phase = 'running';
     const round = this.inTurn(() => this.round());
     if (needsQuorum) return await within(this.kernel, QUORUM_WAIT, round);
@@ -155,8 +162,14 @@ export class Coordinator implements Coordinating, KernelListener {
     // Answer from what is known, so that an unresponsive peer delays no caller. The caller asks again if necessary.
     void this.peers?.refresh();
     const hosts = [...this.local.served(), ...(this.peers?.all.flatMap(({ status }) => status.hosts) ?? [])];
-    const isOver = this.phase === 'stopped' || this.members.every(({ isLeaving }) => isLeaving);
-    return { hosts, failure: isOver ? stopped() : this.failure };
+    const staying = this.members.filter(({ isLeaving }) => !isLeaving);
+    if (this.phase === 'stopped' || staying.length === 0) return { hosts, failure: stopped() };
+    const hasNoHost = staying.every(({ cannotHost }) => cannotHost);
+    return { hosts, failure: this.failure ?? (hasNoHost ? this.local.failure : undefined) };
+  }
+
+  suspect(host: HostRef): boolean {
+    return this.peers?.suspect(host) ?? false;
   }
 
   async save(changes: readonly EntityChange[]): Promise<readonly number[]> {
@@ -167,6 +180,7 @@ export class Coordinator implements Coordinating, KernelListener {
 
   onLost(leases: readonly Lease[], isFenced: boolean): void {
     this.checksEpochs ||= isFenced && this.peers === undefined;
+    if (isFenced) this.claims.onFenced(leases);
     this.local.forget(leases);
     this.queueRound();
   }
@@ -196,7 +210,8 @@ export class Coordinator implements Coordinating, KernelListener {
 
   private get member(): Member {
     const { process = '', version = '' } = this.peers ?? {};
-    return { process, version, isLeaving: this.phase === 'leaving' || this.phase === 'stopped' };
+    const isLeaving = this.phase === 'leaving' || this.phase === 'stopped';
+    return { process, version, isLeaving, cannotHost: this.local.cannotHost };
   }
 
   private get members(): readonly Member[] {
@@ -288,9 +303,8 @@ export class Coordinator implements Coordinating, KernelListener {
         .flatMap(({ shard, owner }) => (owner === status.process ? [shard] : []))
         .slice(0, MOVES_MAX);
       if (shards.length === 0) continue;
-      const released = await ref.ask
-        .release({ to: this.member.process, shards }, { timeout })
-        .catch((): readonly number[] => []);
+      const answer = ref.ask.release({ to: this.member.process, shards }, { timeout });
+      const released = (await this.peers?.unlessGone(ref, answer).catch(() => undefined)) ?? [];
       if (released.length > 0) return shards.filter((shard) => released.includes(shard));
     }
     return [];
@@ -298,8 +312,9 @@ export class Coordinator implements Coordinating, KernelListener {
 
   private async take(shards: readonly number[]): Promise<void> {
     if (shards.length === 0 || this.phase !== 'running' || this.local.awaitsWorker) return;
-    const epochs = await this.store.claim(shards);
-    if (!(await this.local.assign(shards.map((shard, index) => [shard, epochs[index] as number])))) this.queueRound();
+    const leases = await this.claims.claim(shards);
+    if (leases.length === 0) return;
+    if (!(await this.local.assign(leases))) this.queueRound();
     this.reminders.expect(RULES.scanAfterClaim());
   }
 

@@ -1,20 +1,19 @@
 /**
  * Keeps shards off a worker that has no restart left. Otherwise a handler that ends its thread would stop every worker
- * permanently, and then end the process on the main node.
+ * permanently.
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
 
-/** The default `restarts` and `restartPeriod` of a node. The kernel does not know a node's own settings. */
-const RESTARTS = 5;
-const RESTART_PERIOD = 10_000;
+/** The longest pause, in milliseconds. A worker that would have to wait longer risks its last life instead. */
+const PAUSE_MAX = 60_000;
 /** Covers the difference between this clock and the node supervisor's, in milliseconds. */
 const MARGIN = 100;
 
 export class CrashPauses {
   private readonly kernel: BareKernel;
   private readonly onResumed: () => void;
-  /** The times of each node's last exits, oldest first. */
+  /** The times of each node's exits within its `restartPeriod`, oldest first. */
   private readonly exits = new Map<number, number[]>();
   private readonly paused = new Map<number, Timer>();
 
@@ -36,12 +35,14 @@ export class CrashPauses {
     const { timers, nodes, host } = this.kernel;
     timers.cancel(this.paused.get(node));
     this.paused.delete(node);
-    if (isFinal) return void this.exits.delete(node);
-    const exits = [...(this.exits.get(node) ?? []), timers.now()].slice(-RESTARTS);
+    const policy = nodes.restartPolicies.get(node);
+    if (isFinal || policy === undefined) return void this.exits.delete(node);
+    const { restarts, restartPeriod } = policy;
+    const now = timers.now();
+    const exits = [...(this.exits.get(node) ?? []), now].filter((at) => now - at <= restartPeriod).slice(-restarts);
     this.exits.set(node, exits);
-    const delay = Math.ceil((exits[0] as number) + RESTART_PERIOD + MARGIN - timers.now());
-    // No handler is to blame for `system.kill`.
-    if (exits.length < RESTARTS || delay <= 0 || nodes.reason(node)?.startsWith('it was killed')) return;
+    const delay = Math.ceil((exits[0] as number) + restartPeriod - now) + MARGIN;
+    if (exits.length < restarts || delay > PAUSE_MAX + MARGIN || !hasCrashed(this.kernel, node)) return;
     host.log.warn({ node: nodes.nameOf(node), delay }, 'a node keeps crashing, and hosts no entities during the delay');
     const resume = (): void => {
       this.paused.delete(node);
@@ -49,4 +50,9 @@ export class CrashPauses {
     };
     this.paused.set(node, timers.after(delay, resume));
   }
+}
+
+/** Returns whether a handler may be to blame for a node's last exit. None is for `system.kill` or `system.removeNode`. */
+export function hasCrashed({ nodes }: BareKernel, node: number): boolean {
+  return !/^it was (killed|removed)/.test(nodes.reason(node) ?? '');
 }

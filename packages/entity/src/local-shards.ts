@@ -3,7 +3,7 @@
 import type { Context, Ref } from '@troupe/actors';
 import type { BareKernel, Channel } from '@troupe/actors/host';
 import { EntityHost, type HostProtocol } from './actors.ts';
-import { CrashPauses } from './crash-pauses.ts';
+import { CrashPauses, hasCrashed } from './crash-pauses.ts';
 import { ALL_SHARDS, winnerOf } from './placement.ts';
 import type { HostMessage, HostRef, HostSettings, HostShards, Lease, NodeLoad, StuckHandler } from './protocol.ts';
 
@@ -20,11 +20,23 @@ export class LocalShards {
   /** The nodes that have exited, and have no host again yet. */
   private readonly restarting = new Set<number>();
   private readonly pauses: CrashPauses;
+  private readonly isReachable: (node: number) => boolean;
+  /** The last worker that crashed permanently while it served shards. */
+  private crashed: number | undefined = undefined;
   /** Caches `nodeOf` by shard, until the nodes change. */
   private placement: number[] = [];
 
-  /** @param onResumed Called when a node that kept crashing can have shards again. */
-  constructor(kernel: BareKernel, settings: HostSettings, onResumed: () => void) {
+  /**
+   * @param isReachable Returns whether other processes can reach a worker. Call `replan` when that changes.
+   * @param onResumed Called when a node that kept crashing can have shards again.
+   */
+  constructor(
+    kernel: BareKernel,
+    settings: HostSettings,
+    isReachable: (node: number) => boolean,
+    onResumed: () => void,
+  ) {
+    this.isReachable = isReachable;
     this.kernel = kernel;
     this.settings = settings;
     this.channel = kernel.control.channel();
@@ -44,6 +56,7 @@ export class LocalShards {
       const host = (await parent.spawn(EntityHost, this.settings, options)) as unknown as Host;
       await host.ask.start(undefined, { timeout: Number.POSITIVE_INFINITY });
       if (isAlive()) this.hosts.set(node, host);
+      if (isAlive() && node === this.crashed) this.crashed = undefined;
     } catch (error) {
       // If the node exited, it gets another host when it is up again.
       if (isAlive()) throw error;
@@ -56,6 +69,7 @@ export class LocalShards {
   /** Forgets a node that is down, and its shards. @returns whether the placement has changed */
   removeHost(node: number, isFinal: boolean): boolean {
     if (!this.kernel.nodes.isRemote(node)) this.pauses.onExit(node, isFinal);
+    if (isFinal && this.on(node).length > 0 && hasCrashed(this.kernel, node)) this.crashed = node;
     const wasRestarting = isFinal && this.restarting.delete(node);
     if (isFinal) this.draining.delete(node);
     else if (this.hosts.has(node)) this.restarting.add(node);
@@ -66,9 +80,29 @@ export class LocalShards {
 
   /** Whether shards must wait for a worker. On the main node, the handler that ended that worker would end the process. */
   get awaitsWorker(): boolean {
-    return (
-      this.nodeOf(0) === 0 && [...this.restarting, ...this.pauses.nodes()].some((node) => !this.draining.has(node))
-    );
+    return this.nodeOf(0) === 0 && (this.crashed !== undefined || this.expectsWorker);
+  }
+
+  /** The reason why no node can serve shards until a worker is added, if there is one. */
+  get failure(): Error | undefined {
+    const { crashed } = this;
+    const isOver = crashed !== undefined && this.nodeOf(0) === 0 && !this.expectsWorker;
+    return isOver ? this.kernel.control.nodeDown(crashed) : undefined;
+  }
+
+  /** Whether other processes should have the shards, because they could not call entities here. */
+  get cannotHost(): boolean {
+    const node = this.nodeOf(0);
+    return node === 0 ? this.failure !== undefined : !this.isReachable(node);
+  }
+
+  private get expectsWorker(): boolean {
+    return [...this.restarting, ...this.pauses.nodes()].some((node) => !this.draining.has(node));
+  }
+
+  /** Chooses the node of each shard again. */
+  replan(): void {
+    this.placement = [];
   }
 
   /** Stops placing shards on a node. */
@@ -162,13 +196,14 @@ export class LocalShards {
 
   readonly leaseOf = (shard: number): Lease => [shard, this.owned.get(shard)?.epoch as number];
 
-  /** Entities run on the worker nodes, or on the main node while there is none. */
+  /** Entities run on the worker nodes, or on the main node while there is none. Reachable workers are preferred. */
   private nodeOf(shard: number): number {
     if (this.placement.length === 0) {
       const { nodes } = this.kernel;
-      const workers = [...this.hosts.keys()].filter(
+      const usable = [...this.hosts.keys()].filter(
         (node) => node !== 0 && !this.draining.has(node) && !this.pauses.has(node),
       );
+      const workers = usable.some(this.isReachable) ? usable.filter(this.isReachable) : usable;
       const names = workers.map((node) => nodes.nameOf(node));
       this.placement = ALL_SHARDS.map((each) => workers[names.indexOf(winnerOf(each, names) as string)] ?? 0);
     }

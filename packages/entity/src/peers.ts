@@ -1,11 +1,13 @@
 /**
  * One process's knowledge of the other processes that run entities.
  *
- * A peer counts until it leaves the cluster's view, even while it is unreachable. Two processes that cannot reach each
- * other therefore do not take each other's shards. Without a view, a peer counts while the receptionist lists it.
+ * A peer counts even while it is unreachable, so two processes that cannot reach each other do not take each other's
+ * shards. It stops counting when it is evicted from the view, or when the broker shows that it is gone. The view cannot
+ * change without JetStream, so an unresponsive peer is also given up if at least half of the processes are in contact.
  */
 
-import type { Cluster, System } from '@troupe/actors';
+import type { AnyRef, Cluster, System } from '@troupe/actors';
+import { isTroupeError } from '@troupe/protocol';
 import type { PeerProtocol, PeerRef, PeerStatus } from './actors.ts';
 import type { Lease } from './protocol.ts';
 
@@ -14,16 +16,25 @@ const STATUS_TIMEOUT = 1_000;
 
 interface Peer {
   readonly ref: PeerRef;
+  /** Its incarnation in the view, or undefined if the view did not have it when it last answered. */
   readonly incarnation: string | undefined;
   readonly status: PeerStatus;
+  /** Whether it has answered the last request for its status. */
+  isInContact: boolean;
+  /** Whether it was given up without an eviction. It may be running on the other side of a partition. */
+  isGivenUp: boolean;
 }
 
 export class Peers {
+  /** The highest epoch of each shard that any peer has reported, including peers that no longer count. */
+  readonly epochs = new Map<number, number>();
   private readonly system: System;
   private readonly cluster: Cluster;
-  private listed: readonly PeerRef[] = [];
+  private offered: readonly PeerRef[] = [];
   private readonly known = new Map<string, Peer>();
   private readonly asking = new Map<PeerRef, Promise<void>>();
+  /** The functions that end the waits for a peer, with that peer. */
+  private readonly waits = new Map<() => void, PeerRef>();
   private readonly subscriptions: (() => void)[] = [];
 
   constructor(system: System, cluster: Cluster) {
@@ -40,16 +51,22 @@ export class Peers {
   }
 
   get all(): readonly Peer[] {
-    const isMember = ({ ref, incarnation, status }: Peer): boolean =>
-      this.cluster.view.number === 0
-        ? this.listed.includes(ref)
-        : incarnation !== undefined && this.memberOf(status.process)?.incarnation === incarnation;
-    return [...this.known.values()].filter(isMember);
+    return [...this.known.values()].filter((peer) => !peer.isGivenUp && !this.hasEnded(peer));
   }
 
   /** Whether every process that the receptionist lists has reported its status. */
   get haveAnswered(): boolean {
     return this.listed.every((ref) => this.known.get(this.cluster.processOf(ref))?.ref === ref);
+  }
+
+  /** Whether every peer that counts has answered the last request. If not, this process may be cut off. */
+  get areInContact(): boolean {
+    return this.all.every(({ isInContact }) => isInContact);
+  }
+
+  /** Whether a peer has been given up that the view has not evicted. */
+  get hasGivenUp(): boolean {
+    return this.known.values().some((peer) => peer.isGivenUp && !this.hasEnded(peer));
   }
 
   /**
@@ -70,50 +87,109 @@ export class Peers {
     return owners;
   }
 
-  /** Finds the running peers, and calls `onChange` whenever they may have changed. */
+  /** Finds the running peers, and calls `onChange` whenever they, or the reachable nodes of this process, may have changed. */
   async start(onChange: () => void): Promise<void> {
+    const { system, cluster } = this;
     const list = (refs: readonly PeerRef[]): void => {
-      this.listed = refs.filter((ref) => this.cluster.processOf(ref) !== this.process);
+      this.offered = refs.filter((ref) => cluster.processOf(ref) !== this.process);
     };
-    const watch = this.system.watch<PeerProtocol>(PEER_KEY, (refs) => {
-      list(refs);
-      onChange();
-    });
-    this.subscriptions.push(watch, this.cluster.watch(onChange));
-    list(await this.system.find<PeerProtocol>(PEER_KEY));
+    this.subscriptions.push(
+      system.watch<PeerProtocol>(PEER_KEY, (refs) => {
+        list(refs);
+        onChange();
+      }),
+      cluster.watch(onChange),
+      cluster.detector.watch(() => {
+        for (const [end, ref] of this.waits) if (this.isGone(ref)) end();
+        onChange();
+      }),
+    );
+    list(await system.find<PeerProtocol>(PEER_KEY));
   }
 
   /** Asks every peer for its status. A request that is already in flight is shared. */
   async refresh(): Promise<void> {
-    await Promise.all(this.listed.map((ref) => this.asking.get(ref) ?? this.ask(ref)));
+    await Promise.all(this.refs.map((ref) => this.asking.get(ref) ?? this.ask(ref)));
+    this.dropFailed();
   }
 
   /** Like `refresh`, but the answers reflect everything that happened before this call. */
   async refreshAgain(): Promise<void> {
     await Promise.all(
-      this.listed.map((ref) => Promise.resolve(this.asking.get(ref)).then(() => this.asking.get(ref) ?? this.ask(ref))),
+      this.refs.map((ref) => Promise.resolve(this.asking.get(ref)).then(() => this.asking.get(ref) ?? this.ask(ref))),
     );
+  }
+
+  /** Waits for a peer's answer. Resolves with undefined as soon as the peer is gone, before its nodes are declared down. */
+  unlessGone<T>(ref: PeerRef, answer: Promise<T>): Promise<T | undefined> {
+    const { promise, resolve } = Promise.withResolvers<undefined>();
+    const end = (): void => resolve(undefined);
+    this.waits.set(end, ref);
+    if (this.isGone(ref)) end();
+    return Promise.race([answer, promise]).finally(() => this.waits.delete(end));
+  }
+
+  /** Starts a check of the process of an actor that is slow to answer. @returns whether that process is gone already */
+  suspect(ref: AnyRef): boolean {
+    this.cluster.detector.suspect(ref);
+    return this.isGone(ref);
+  }
+
+  isReachable(node: number): boolean {
+    return this.cluster.detector.isReachable(node);
   }
 
   close(): void {
     for (const cancel of this.subscriptions) cancel();
   }
 
+  private get listed(): readonly PeerRef[] {
+    return this.offered.filter((ref) => !this.isGone(ref));
+  }
+
+  /** A peer that is no longer listed is asked too, because the error shows whether it is unreachable or has stopped. */
+  private get refs(): readonly PeerRef[] {
+    const refs = [...this.all.map(({ ref }) => ref), ...this.listed];
+    return [...new Map(refs.map((ref) => [this.cluster.processOf(ref), ref])).values()];
+  }
+
+  private isGone(ref: AnyRef): boolean {
+    return this.cluster.detector.stateOf(ref) === 'gone';
+  }
+
+  private hasEnded({ ref, incarnation, status }: Peer): boolean {
+    const isEvicted = incarnation !== undefined && this.memberOf(status.process)?.incarnation !== incarnation;
+    return this.isGone(ref) || (isEvicted && !this.offered.includes(ref));
+  }
+
+  private dropFailed(): void {
+    for (const [process, peer] of this.known) if (this.hasEnded(peer)) this.known.delete(process);
+    const { all } = this;
+    const away = all.filter(({ isInContact }) => !isInContact);
+    if (2 * away.length > all.length + 1) return;
+    for (const peer of away) peer.isGivenUp = this.cluster.detector.stateOf(peer.ref) === 'unresponsive';
+  }
+
   private ask(ref: PeerRef): Promise<void> {
-    const asking = ref.ask
-      .status(undefined, { timeout: STATUS_TIMEOUT })
-      .then((status) => {
-        const process = this.cluster.processOf(ref);
-        this.known.set(process, {
-          ref,
-          incarnation: this.memberOf(process)?.incarnation,
-          status: { ...status, process },
-        });
+    const process = this.cluster.processOf(ref);
+    const asking = this.unlessGone(ref, ref.ask.status(undefined, { timeout: STATUS_TIMEOUT }))
+      .then((status) => status && this.record(ref, { ...status, process }))
+      .catch((error: unknown) => {
+        const peer = this.known.get(process);
+        if (peer?.ref !== ref) return;
+        peer.isInContact = false;
+        if (isTroupeError(error, 'TROUPE_DEAD_REF')) this.known.delete(process);
       })
-      .catch(() => {})
       .finally(() => this.asking.delete(ref));
     this.asking.set(ref, asking);
     return asking;
+  }
+
+  private record(ref: PeerRef, status: PeerStatus): void {
+    for (const { leases } of status.hosts)
+      for (const [shard, epoch] of leases) if (epoch > (this.epochs.get(shard) ?? 0)) this.epochs.set(shard, epoch);
+    const incarnation = this.memberOf(status.process)?.incarnation;
+    this.known.set(status.process, { ref, incarnation, status, isInContact: true, isGivenUp: false });
   }
 
   private memberOf(process: string): Cluster['view']['members'][number] | undefined {

@@ -8,6 +8,8 @@ export interface Member {
   readonly process: string;
   readonly version: string;
   readonly isLeaving: boolean;
+  /** Set if it has no worker that other processes can reach, or if its workers have crashed permanently. */
+  readonly cannotHost?: boolean;
 }
 
 export const ALL_SHARDS: readonly number[] = Array.from({ length: SHARDS }, (_, shard) => shard);
@@ -36,10 +38,13 @@ export function winnerOf(shard: number, candidates: readonly string[]): string |
 
 /**
  * Returns the process that should own a shard, given its current owner. Shards move only to processes of the newest
- * version, because during a rolling upgrade the others are about to stop.
+ * version, because during a rolling upgrade the others are about to stop. A process that cannot host gets shards only if
+ * no process can.
  */
 export function processOf(shard: number, owner: string | undefined, members: readonly Member[]): string | undefined {
-  const staying = members.filter(({ isLeaving }) => !isLeaving);
+  const running = members.filter(({ isLeaving }) => !isLeaving);
+  const able = running.filter(({ cannotHost }) => cannotHost !== true);
+  const staying = able.length > 0 ? able : running;
   const newest = staying.filter((member) =>
     staying.every((other) => compareVersions(member.version, other.version) >= 0),
   );

@@ -155,6 +155,8 @@ export type CoordinatorMessage =
   | { readonly op: 'entity-item'; readonly id: ItemId }
   | { readonly op: 'entity-items'; readonly range: ItemRange }
   | { readonly op: 'entity-routes' }
+  /** A host of another process is slow to answer. Answered with whether that process is gone. */
+  | { readonly op: 'entity-suspect'; readonly host: HostRef }
   /** Answered with the records of the first ids, at least one. */
   | { readonly op: 'entity-load'; readonly ids: readonly EntityId[] }
   | { readonly op: 'entity-save'; readonly changes: readonly EntityChange[] }

@@ -19,6 +19,7 @@ import {
   Outcome,
   type RouteTable,
 } from './protocol.ts';
+import { RemoteCalls } from './remote-calls.ts';
 import { sleep, until } from './waiting.ts';
 
 /** The most calls that one node may have pending. `room` waits for a quarter of it. */
@@ -54,6 +55,13 @@ interface Route {
   readonly epoch: number;
 }
 
+/** A call in flight. */
+interface Sent {
+  readonly lane: Lane;
+  readonly route: Route;
+  readonly pending: Pending;
+}
+
 /** The calls for one shard. */
 interface Lane {
   readonly shard: number;
@@ -74,6 +82,7 @@ export class Router implements KernelListener {
   private readonly lanes = new Map<number, Lane>();
   /** The lanes that have calls which could not be sent yet. */
   private readonly waiting = new Set<Lane>();
+  private readonly remote: RemoteCalls<Sent>;
   private fetching: Promise<unknown> | undefined = undefined;
   private isRetrying = false;
   private pending = 0;
@@ -85,6 +94,7 @@ export class Router implements KernelListener {
     this.kernel = kernel;
     // Only the main node registers these messages, and only once entities have been started.
     this.coordinator = kernel.control.channel();
+    this.remote = new RemoteCalls(kernel, this.coordinator, (host, calls) => this.abandon(host, calls));
   }
 
   /** @throws TROUPE_MAILBOX_FULL */
@@ -189,15 +199,31 @@ export class Router implements KernelListener {
     const timeout = Math.min(pending.request.timeout, left);
     const { signal } = pending;
     lane.inFlight++;
+    const isRemote = this.kernel.nodes.isRemote((route.host as unknown as ActorRef).nodeIndex);
+    const sent = isRemote ? { lane, route, pending } : undefined;
+    if (sent !== undefined) this.remote.add(route.host, sent);
     route.host.ask
       .call(
         [route.epoch, type, key, kind, payload, requestId, origin],
         signal === undefined ? { timeout } : { timeout, signal },
       )
       .then(
-        (answer) => this.onAnswer(lane, route, pending, answer),
-        (error: unknown) => this.onAnswer(lane, route, pending, this.answerOf(lane, route, pending.request, error)),
+        (answer) => this.isAwaited(sent) && this.onAnswer(lane, route, pending, answer),
+        (error: unknown) =>
+          this.isAwaited(sent) &&
+          this.onAnswer(lane, route, pending, this.answerOf(lane, route, pending.request, error)),
       );
+  }
+
+  private isAwaited(sent: Sent | undefined): boolean {
+    return sent === undefined || this.remote.delete(sent.route.host, sent);
+  }
+
+  /** Ends the calls to a host whose process is gone. If it does run them later, the next owner's epoch fences them. */
+  private abandon(host: HostRef, calls: readonly Sent[]): void {
+    for (const [shard, route] of this.routes) if (route.host === host) this.routes.delete(shard);
+    for (const { lane, route, pending } of calls)
+      this.onAnswer(lane, route, pending, [Outcome.Error, hostDown(pending.request)]);
   }
 
   /** Interprets a failure to reach the host. */
@@ -212,9 +238,7 @@ export class Router implements KernelListener {
       return [Outcome.Error, uncertain(error)];
     if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) return [Outcome.Error, error];
     this.invalidate(lane, route);
-    const { type, key } = request;
-    const message = `The outcome of '${kindOf(request)}' on ${nameOf(type, key)} is unknown, because its node went down. Read the state, or repeat the call with a requestId.`;
-    return [Outcome.Error, entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type, key }, error)];
+    return [Outcome.Error, hostDown(request, error)];
   }
 
   private onAnswer(lane: Lane, route: Route, pending: Pending, [outcome, value]: Answer): void {
@@ -302,6 +326,12 @@ export class Router implements KernelListener {
 
 const isCrowded = (lane: Lane | undefined): boolean =>
   lane !== undefined && lane.queue.length + lane.inFlight >= LANE_RESERVE;
+
+function hostDown(request: Request, cause?: unknown): Error {
+  const { type, key } = request;
+  const message = `The outcome of '${kindOf(request)}' on ${nameOf(type, key)} is unknown, because its node went down. Read the state, or repeat the call with a requestId.`;
+  return entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type, key }, cause);
+}
 
 function timedOut(request: Request, cause?: unknown): Error {
   const { type, key, timeout } = request;

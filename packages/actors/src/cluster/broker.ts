@@ -51,6 +51,12 @@ export interface BrokerConnection {
   /** The limits and features of the server. */
   readonly info: BrokerInfo;
   /**
+   * Names the servers that the connection can use. If two connections have the same `id` and the server of one fails, that
+   * connection moves to another server immediately, or the other one fails too. The object is replaced when a server
+   * announces a change. It is undefined while the server is about to stop.
+   */
+  readonly topology: { readonly id: string } | undefined;
+  /**
    * Sends a message to the subscribers on other connections. The message may be dropped without an error while the
    * connection is down or closed. The caller must not change `data` afterwards.
    *

@@ -3,6 +3,7 @@
 import type { AnyDefinition } from '../api/definition.ts';
 import type { Subscription, SubscriptionOptions } from '../observers/subscription.ts';
 import type { AnyRef } from '../send/ref.ts';
+import type { FailureDetector } from './failure-detector.ts';
 
 /** One process in a cluster. */
 export interface ClusterMember {
@@ -54,6 +55,8 @@ export interface Cluster {
   readonly process: string;
   /** The latest view that this process has read. */
   readonly view: ClusterView;
+  /** Reports failed processes sooner than the view, and without JetStream. For use by services. */
+  readonly detector: FailureDetector;
   /** Calls a listener with the current view, and again after each change. Views that change quickly may be skipped. */
   watch(listener: (view: ClusterView) => void, options?: SubscriptionOptions): Subscription;
   /** Returns the name of the process that an actor runs in. */

@@ -49,7 +49,8 @@ const IDS_ASSUMED = 1 << 24;
 export class NodeLives {
   /** The first actor id for the next incarnation, above all ids used so far. */
   firstId = 1;
-  private policy: NodeRestarts;
+  /** The limits for restarts. */
+  policy: NodeRestarts;
   /** The summed counters of the incarnations that have exited. */
   private past: Counters | undefined = undefined;
   /** The times of the restarts within the period. */

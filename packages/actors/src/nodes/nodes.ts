@@ -5,6 +5,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
 import type { Message } from './control.ts';
 import type { ControlMessage } from './control-messages.ts';
+import type { NodeRestarts } from './node-lives.ts';
 import type { RemoteNodes } from './remote-nodes.ts';
 import { HOME } from './wire.ts';
 
@@ -30,6 +31,8 @@ export class Nodes {
   private turn = 0;
   /** Set if the process is part of a cluster. */
   remote: RemoteNodes | undefined = undefined;
+  /** On the main node, the restart policy of each worker that has exited. */
+  readonly restartPolicies = new Map<number, NodeRestarts>();
   /** The system has stopped. */
   isClosed = false;
   /** This node is being removed and has begun to stop its actors, so it must not start any. */

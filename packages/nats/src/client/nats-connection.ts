@@ -9,6 +9,7 @@ export class ClientConnection implements BrokerConnection {
   private readonly connection: NatsConnection;
   private readonly permissionError: (error: unknown) => Error | undefined;
   private lastInfo: NatsConnection['info'];
+  private lastTopology: { readonly info: NatsConnection['info']; readonly id: string } | undefined = undefined;
 
   /** @param permissionError Returns the error to throw if the client's error means that a permission is missing. */
   constructor(connection: NatsConnection, permissionError: (error: unknown) => Error | undefined) {
@@ -21,6 +22,17 @@ export class ClientConnection implements BrokerConnection {
     // The client forgets the server's information while it reconnects.
     this.lastInfo = this.connection.info ?? this.lastInfo;
     return { maxPayload: this.lastInfo?.max_payload ?? 0, hasStreams: this.lastInfo?.jetstream === true };
+  }
+
+  /** A server sends its information again when the advertised servers of its cluster change. */
+  get topology(): BrokerConnection['topology'] {
+    const { info } = this.connection;
+    if (info === undefined || info.ldm === true) return undefined;
+    if (this.lastTopology?.info !== info) {
+      const canMove = info.cluster !== undefined && this.connection.getServers().length > 1;
+      this.lastTopology = { info, id: canMove ? `cluster ${info.cluster}` : info.server_id };
+    }
+    return this.lastTopology;
   }
 
   publish(subject: string, data: Uint8Array): void {

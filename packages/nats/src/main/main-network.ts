@@ -19,6 +19,7 @@ import { groupsOf } from '../status.ts';
 import { HEADER_BYTES_MAX } from '../wire/packet.ts';
 import { WORKER_MODULE, workerNetwork } from '../worker-network.ts';
 import { Directory } from './directory.ts';
+import { BrokerFailureDetector } from './failure-detector.ts';
 import { MembershipDriver } from './membership-driver.ts';
 
 /** Twice the size of a batch, so that only large messages are fragmented. */
@@ -86,6 +87,7 @@ class MainNetwork implements actors.ClusterConnection {
   private readonly groups = new Set<actors.GroupAnnouncement>();
   private kernel!: actors.Kernel;
   private directory!: Directory;
+  private detector!: BrokerFailureDetector;
   private timers!: ClusterTimers;
   private membership: MembershipDriver | undefined = undefined;
 
@@ -106,6 +108,9 @@ class MainNetwork implements actors.ClusterConnection {
     this.timers = kernel.use(ClusterTimers);
     this.node.attach(kernel);
     this.directory = new Directory(kernel, this.node, this.topics);
+    this.detector = new BrokerFailureDetector(kernel, this.node, this.connection, this.setup.settings, (absent) =>
+      this.membership?.announce({ absent }),
+    );
     // A worker misses the changes made while it starts.
     kernel.events.listen({
       onNodeUp: (index) => kernel.nodes.isRemote(index) || this.node.channel.send(index, this.syncMessage()),
@@ -155,7 +160,9 @@ class MainNetwork implements actors.ClusterConnection {
           this.tellAll({ op: 'cluster-peer', incarnation, isUp: true });
           this.directory.addPeer(main);
         },
+        peerHeard: (heartbeat, record) => this.detector.onHeartbeat(heartbeat, record),
         peerDown: (incarnation, reason) => {
+          if (reason !== 'unresponsive') this.detector.processes.remove(incarnation);
           this.directory.removePeer(this.node.table.indexOf(`${incarnation}.0`) as number);
           this.tellAll({ op: 'cluster-peer', incarnation, isUp: false, ended: ENDED[reason] });
         },
@@ -192,6 +199,7 @@ class MainNetwork implements actors.ClusterConnection {
     return {
       name: this.setup.settings.name,
       process: node.process,
+      detector: this.detector,
       get view() {
         return currentView();
       },

@@ -3,13 +3,16 @@
 import { type BrokerConnection, type Kernel, plainError } from '@troupe/actors';
 import * as core from '@troupe/cluster';
 import { isTroupeError } from '@troupe/protocol';
-import { decodeRecord, encodeRecord, heartbeatOf } from '../broker/records.ts';
+import { decodeRecord, encodeRecord, type Fields, heartbeatOf } from '../broker/records.ts';
 import { type Subjects, subjectsOf } from '../broker/subjects.ts';
 import { ViewLog } from '../broker/view-log.ts';
 import { ClusterTimers } from '../node/cluster-timers.ts';
 import type { Settings } from '../options.ts';
 
-export type MembershipEvents = Pick<core.MembershipEffects, 'view' | 'peerUp' | 'peerDown' | 'ended'>;
+export interface MembershipEvents extends Pick<core.MembershipEffects, 'view' | 'peerUp' | 'peerDown' | 'ended'> {
+  /** A peer has sent a heartbeat. The record has its further fields. */
+  peerHeard(heartbeat: core.Heartbeat, record: Fields): void;
+}
 
 /** The heartbeats per `evictAfter`. */
 const EVICT_TICKS = 10;
@@ -30,6 +33,7 @@ export class MembershipDriver {
   private readonly subjects: Subjects;
   private readonly log: ViewLog;
   private readonly effects: core.MembershipEffects;
+  private readonly events: MembershipEvents;
   private readonly timers: ClusterTimers;
   /** Set after meeting a process or a view of another cluster or wire version. */
   private incompatibility: Error | undefined = undefined;
@@ -54,6 +58,7 @@ export class MembershipDriver {
     this.subjects = subjectsOf(settings.name);
     this.log = new ViewLog(connection, settings, Math.max(1_000, 2 * this.interval));
     this.state = core.createMembership(self, EVICT_TICKS);
+    this.events = events;
     this.effects = {
       ...events,
       heartbeat: (heartbeat, to) => this.publish(heartbeat, to),
@@ -102,6 +107,13 @@ export class MembershipDriver {
     core.abandon(state, effects);
   }
 
+  /** Sends an extra heartbeat to all processes, with further fields. */
+  announce(fields: Fields): void {
+    const { self, view, phase } = this.state;
+    const { process, incarnation } = self;
+    this.publish({ ...fields, process, incarnation, view: view.number, isLast: phase === 'ended' }, undefined);
+  }
+
   private get hasJetStream(): boolean {
     return this.connection.info.hasStreams || this.settings.jetStreamDomain !== undefined;
   }
@@ -109,15 +121,17 @@ export class MembershipDriver {
   private onHeartbeat(bytes: Uint8Array): void {
     const { state } = this;
     try {
-      core.onHeartbeat(state, heartbeatOf(decodeRecord(this.settings.name, bytes)), this.effects);
+      const record = decodeRecord(this.settings.name, bytes);
+      const heartbeat = heartbeatOf(record);
+      core.onHeartbeat(state, heartbeat, this.effects);
+      if (state.contacts.get(heartbeat.incarnation)?.isPeer) this.events.peerHeard(heartbeat, record);
     } catch (error) {
       this.kernel.refusals.add('a heartbeat', { err: error });
       const now = this.timers.now();
       if (!this.isIncompatible(error) || now - this.answeredAt < ANSWER_INTERVAL) return;
       // Answer, so that the other process fails to start instead of running alone.
       this.answeredAt = now;
-      const { process, incarnation } = state.self;
-      this.publish({ process, incarnation, view: state.view.number, isLast: state.phase === 'ended' }, undefined);
+      this.announce({});
     }
   }
 
@@ -137,7 +151,7 @@ export class MembershipDriver {
   private publish(heartbeat: core.Heartbeat, to: string | undefined): void {
     const { connection, subjects } = this;
     const subject = to === undefined ? subjects.heartbeats : subjects.heartbeatsFor(to);
-    connection.publish(subject, encodeRecord(this.settings.name, heartbeat));
+    connection.publish(subject, encodeRecord(this.settings.name, { ...heartbeat, topology: connection.topology?.id }));
   }
 
   private async request(id: number, proposal: core.LogEntry | undefined): Promise<void> {

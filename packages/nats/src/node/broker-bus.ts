@@ -5,13 +5,14 @@ import { connectOptionsOf } from '../broker/connect-options.ts';
 import { type Subjects, subjectsOf } from '../broker/subjects.ts';
 import { natsBroker } from '../client/nats-broker.ts';
 import type { Settings } from '../options.ts';
-import type { Bus } from './cluster-node.ts';
+import type { Bus, BusState } from './cluster-node.ts';
 import { ClusterTimers } from './cluster-timers.ts';
 
 /** The delay before a worker node tries to connect again, in milliseconds. */
 const RETRY = 500;
 
 export class BrokerBus implements Bus {
+  state: BusState = 'connecting';
   private readonly settings: Settings;
   private readonly subjects: Subjects;
   private connection: BrokerConnection | undefined;
@@ -28,6 +29,10 @@ export class BrokerBus implements Bus {
     this.kernel = kernel;
     const subscribe = (connection: BrokerConnection): void => {
       this.connection = connection;
+      this.state = 'connected';
+      connection.onStatus(({ type }) => {
+        if (type !== 'error') this.state = type === 'reconnect' ? 'connected' : 'connecting';
+      });
       connection.subscribe(this.subjects.node(id), receive);
       logStatus(connection, kernel.host.log);
     };
@@ -52,6 +57,7 @@ export class BrokerBus implements Bus {
       .connect(connectOptionsOf(settings, `${settings.process}/${kernel.name}`))
       .then(onOpen)
       .catch((error) => {
+        this.state = 'failed';
         if (isFirstAttempt) kernel.host.log.warn({ err: error }, 'a node cannot connect to NATS, and will retry');
         kernel.use(ClusterTimers).after(RETRY, () => this.connect(onOpen, false));
       });

@@ -28,8 +28,12 @@ export interface NodeSetup {
   readonly peers: readonly string[];
 }
 
+/** The state of a node's connection to the broker. `failed` means that it could not open its first one, and is retrying. */
+export type BusState = 'connecting' | 'connected' | 'failed';
+
 /** Carries packets between nodes. It may lose, duplicate and reorder them. */
 export interface Bus {
+  readonly state?: BusState;
   /** Starts to receive the packets for a node. */
   listen(kernel: Kernel, id: string, receive: (packet: Uint8Array) => void): void;
   publish(to: string, packet: Uint8Array): void;
@@ -45,6 +49,7 @@ export type LocalMessage =
       readonly ended?: string | undefined;
     }
   | { readonly op: 'cluster-allow'; readonly entry: Allowed }
+  | { readonly op: 'cluster-connection' }
   | { readonly op: 'cluster-flushed' };
 
 const TICK_MAX = 100;
@@ -60,7 +65,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
   /** Lists a definition on all nodes. Workers ask the main node, which replaces this function. */
   onAllow: (entry: Allowed) => Promise<unknown> = (entry) => this.channel.call(0, { op: 'cluster-allow', entry });
   private readonly setup: NodeSetup;
-  private readonly bus: Bus;
+  readonly bus: Bus;
   private kernel!: Kernel;
   private linkSetup!: LinkSetup;
   private readonly links = new Map<number, Link>();
@@ -129,6 +134,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
         handle: (_, { incarnation, isUp, ended }) => this.setPeer(incarnation, isUp, ended),
       },
       'cluster-allow': { fields: [], handle: (_, { entry }) => this.onAllow(entry) },
+      'cluster-connection': { fields: [], handle: () => this.bus.state },
       'cluster-flushed': { fields: [], handle: () => [...this.links.values()].every(({ isFlushed }) => isFlushed) },
     });
     kernel.use(ClusterTimers).every(interval, () => this.tick());

@@ -41,6 +41,7 @@ export class SimConnection implements BrokerConnection {
   private readonly pending = new Set<() => void>();
   /** The current socket, which may still be in its handshake. */
   private socket: Socket | undefined = undefined;
+  private lastTopology: { readonly isolated: ReadonlySet<string>; readonly id: string } | undefined = undefined;
   private isUp = false;
   private isClosed = false;
 
@@ -53,6 +54,13 @@ export class SimConnection implements BrokerConnection {
 
   get info(): BrokerInfo {
     return this.server.info;
+  }
+
+  /** All connections are in one cluster, whose servers announce a split and its end. */
+  get topology(): BrokerConnection['topology'] {
+    const { isolated } = this.server;
+    if (this.lastTopology?.isolated !== isolated) this.lastTopology = { isolated, id: ADDRESS };
+    return this.lastTopology;
   }
 
   /** Opens the first socket. Only an attempt without a response is repeated. */

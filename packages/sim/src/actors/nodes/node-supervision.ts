@@ -344,6 +344,7 @@ export class NodeSupervision implements NodeThreads {
     this.causality?.ended(node.index, reason, kernel.host.clock.now(), reason !== REMOVED);
     node.record.over(stats);
     node.stats = newStats();
+    kernel.nodes.restartPolicies.set(node.index, node.record.policy);
     kernel.nodeDown(node.index, reason, isFinal, lost, delay);
     if (delay === 0) this.restart(node);
     else if (delay !== undefined) this.onMain(`next start of ${node.name}`, () => this.restart(node), delay);
