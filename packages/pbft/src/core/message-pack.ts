@@ -9,6 +9,21 @@ export function pack(value: readonly unknown[]): Uint8Array {
   return packr.pack(value);
 }
 
+const SLAB_BYTES = 8_192;
+let slab: Uint8Array = new Uint8Array(0);
+let used = 0;
+
+/** Returns zeroed bytes for a small frame. They are cut from a slab, because allocating costs more than encoding. */
+export function allocate(length: number): Uint8Array {
+  if (used + length > slab.length) {
+    // msgpackr returns a Buffer in Node.js. A message holds only a Buffer's own bytes, but all memory of another view.
+    slab = pack([new Uint8Array(SLAB_BYTES)]).subarray(-SLAB_BYTES);
+    used = 0;
+  }
+  used += length;
+  return slab.subarray(used - length, used);
+}
+
 /** Decodes an array, or returns undefined for any other input. Binaries in the result share memory with `bytes`. */
 export function unpackArray(bytes: Uint8Array): unknown[] | undefined {
   if (!isPlainMessagePack(bytes, isUsed)) return undefined;

@@ -7,6 +7,7 @@
  * length byte and that many ASCII characters. The MAC fills the rest, and covers everything before it.
  */
 import type { Frame } from './frames.ts';
+import { allocate } from './message-pack.ts';
 import type { MessageOf } from './messages.ts';
 import { NAME_LENGTH_MAX } from './options.ts';
 
@@ -16,11 +17,6 @@ export type VoteMessage = MessageOf<'prepare'> | MessageOf<'commit'>;
 export const VOTE_FRAME_VERSION = 2;
 const NUMBER_BYTES = 7;
 const GROUP_AT = 2 + 2 * NUMBER_BYTES;
-const SLAB_BYTES = 8_192;
-
-/** Frames are cut from a slab, because allocating a buffer costs more than encoding a vote. */
-let slab = new ArrayBuffer(SLAB_BYTES);
-let used = 0;
 
 /** Encodes the part of a vote that the MAC covers. */
 export function voteBody(group: string, sender: string, { kind, view, sequence, digest }: VoteMessage): Uint8Array {
@@ -64,15 +60,6 @@ export function decodeVote(bytes: Uint8Array, group: string): Frame<VoteMessage>
     tags: [readText(bytes, macAt, bytes.length)],
     attachment: null,
   };
-}
-
-function allocate(length: number): Uint8Array {
-  if (used + length > slab.byteLength) {
-    slab = new ArrayBuffer(SLAB_BYTES);
-    used = 0;
-  }
-  used += length;
-  return new Uint8Array(slab, used - length, length);
 }
 
 /** The bytes are still zero, so only the significant ones are written. */
