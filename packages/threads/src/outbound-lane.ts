@@ -1,6 +1,6 @@
 /**
- * One lane to another node. Its ring is created on first use. When the ring is full, frames are validated, copied and
- * kept in a backlog.
+ * One lane to another node. Its ring is created on first use. When the ring is full or the target is paused, frames are
+ * validated, copied and kept in a backlog.
  *
  * A lane into a node with redelivery outlives that node's thread. It keeps accepting frames while the node restarts,
  * and the next incarnation gets the same memory.
@@ -64,7 +64,7 @@ export class OutboundLane {
   declare private port: MessagePort | undefined;
   declare private life: number;
   private id = '';
-  declare private readonly backlog: Backlog;
+  declare readonly backlog: Backlog;
   private isClosed = false;
 
   constructor(setup: LaneSetup, node: number, lane: Lane, redelivers: boolean, port: MessagePort, life: number) {
@@ -74,7 +74,7 @@ export class OutboundLane {
     this.redelivers = redelivers;
     this.port = port;
     this.life = life;
-    this.backlog = new Backlog(setup.kernel, node, lane === DATA);
+    this.backlog = new Backlog(setup.kernel, node, lane === DATA, this.drain);
   }
 
   /**
@@ -91,7 +91,7 @@ export class OutboundLane {
     payload: unknown,
     extra: unknown,
   ): boolean {
-    if (this.backlog.isEmpty) {
+    if (this.backlog.hasRoom(target)) {
       const writer = this.writer ?? this.open();
       if (writer.write(type, kind, target, sender, correlation, deadline, payload, extra) === SENT) return true;
       this.setup.pump.awaitRoom(writer, this.drain);
@@ -100,22 +100,14 @@ export class OutboundLane {
     return false;
   }
 
-  get hasRoom(): boolean {
-    return this.backlog.isEmpty;
-  }
-
   /** Whether the backlog is empty and the ring has no unread frames. */
   get isQuiet(): boolean {
-    return this.hasRoom && (this.memory === undefined || readLedger(this.memory).unread === 0);
+    return this.backlog.isQuiet && (this.memory === undefined || readLedger(this.memory).unread === 0);
   }
 
   /** The number of frames written to the ring, modulo 2^32. */
   get written(): number {
     return this.writer?.counters.frames ?? 0;
-  }
-
-  onRoom(resume: () => void): void {
-    this.backlog.onRoom(resume);
   }
 
   /** Called when the reader's thread exits. The lane waits for the next incarnation. */
@@ -213,9 +205,9 @@ export class OutboundLane {
   }
 
   private readonly drain = (): void => {
-    const { writer, backlog } = this;
-    if (writer === undefined || this.isClosed) return;
-    const hasGone = backlog.drain(
+    if (this.isClosed) return;
+    const writer = this.writer ?? this.open();
+    const hasGone = this.backlog.drain(
       ({ type, kind, target, sender, correlation, deadline, payload, extra }) =>
         writer.write(type, kind, target, sender, correlation, deadline, payload, extra) === SENT,
     );

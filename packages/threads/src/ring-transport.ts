@@ -15,6 +15,7 @@
 import { setImmediate } from 'node:timers';
 import { MessageChannel, MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import {
+  type Backlog,
   DATA,
   FrameType,
   type Kernel,
@@ -162,14 +163,18 @@ export class RingTransport implements Transport {
     if (type === FrameType.Ask && sender === 0) this.flushes.flush();
   }
 
-  hasRoom(node: number): boolean {
-    return this.dataLane(node)?.hasRoom ?? true;
+  hasRoom(node: number, target?: number): boolean {
+    const lane = this.dataLane(node);
+    return lane === undefined || lane.backlog.hasRoom(target);
   }
 
-  onRoom(node: number, resume: () => void): void {
-    const lane = this.dataLane(node);
-    if (lane === undefined || lane.hasRoom) soon(resume);
-    else lane.onRoom(resume);
+  onRoom(node: number, resume: () => void, target?: number): void {
+    if (this.hasRoom(node, target)) soon(resume);
+    else this.backlogOf(node)?.onRoom(resume, target);
+  }
+
+  backlogOf(node: number): Backlog | undefined {
+    return this.dataLane(node)?.backlog;
   }
 
   /** Connects a new incarnation of another node. */

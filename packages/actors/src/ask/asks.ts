@@ -105,7 +105,8 @@ export class Asks {
     // Tells are buffered while a node restarts, but asks fail.
     if (!kernel.nodes.accepts(target.nodeIndex)) throw kernel.control.nodeDown(target.nodeIndex);
     const { transport } = kernel.host;
-    if (asker === undefined && !transport.hasRoom(target.nodeIndex)) throw laneFull(target, pending.kind, payload);
+    if (asker === undefined && !transport.hasRoom(target.nodeIndex, target.id))
+      throw laneFull(target, pending.kind, payload);
     pending.correlation = kernel.departures.nextCorrelation();
     kernel.departures.pending.add(pending);
     const chain = asker === undefined ? undefined : kernel.departures.chainOf(pending);
@@ -120,7 +121,7 @@ export class Asks {
       payload,
       withContext(pending.context, opens ? { opens: chain ?? [] } : chain),
     );
-    if (!hasRoom && asker !== undefined) kernel.admission.blockOnNode(asker, target.nodeIndex);
+    if (!hasRoom && asker !== undefined) kernel.admission.blockOnRemote(asker, target);
   };
 }
 

@@ -296,8 +296,11 @@ export class Probes {
     // The current handler does not wait for this ask.
     if (isLeft) return;
     if (target.cell !== undefined) this.chase(target.cell, probe);
-    else if (target.nodeIndex !== this.kernel.index)
-      this.send(target.nodeIndex, { ...probe, id: target.id, correlation });
+    else if (target.nodeIndex !== this.kernel.index) {
+      // The target's node has not seen an ask that is set aside, but that ask waits for the target too.
+      const isSetAside = this.kernel.host.transport.backlogOf?.(target.nodeIndex)?.isSetAside(target.id, correlation);
+      this.send(target.nodeIndex, { ...probe, id: target.id, correlation: isSetAside ? 0 : correlation });
+    }
   }
 
   private followRoomWait({ asker, target }: RoomWait, probe: Probe): void {
@@ -305,8 +308,12 @@ export class Probes {
     if (!isWaiting(asker)) return;
     const next = { ...probe, blocked: probe.blocked ?? this.addressOf(asker) };
     if (target.cell !== undefined) return this.chase(target.cell, next);
-    const isWayFull = !this.kernel.host.transport.hasRoom(target.nodeIndex);
-    this.send(target.nodeIndex, { ...next, id: isWayFull ? 0 : target.id, correlation: 0 });
+    const isLaneFull = !this.kernel.host.transport.hasRoom(target.nodeIndex) && !this.isPaused(target);
+    this.send(target.nodeIndex, { ...next, id: isLaneFull ? 0 : target.id, correlation: 0 });
+  }
+
+  private isPaused({ nodeIndex, id }: ActorRef): boolean {
+    return this.kernel.host.transport.backlogOf?.(nodeIndex)?.isPaused(id) === true;
   }
 
   private addressOf(cell: Cell): Address {
@@ -314,10 +321,13 @@ export class Probes {
   }
 
   private followBlock(cell: Cell, probe: Probe): void {
-    const { blockedOn, blockedOnNode } = cell.extra;
+    const { blockedOn, blockedOnRemote } = cell.extra;
+    // The actor waits for one target at a time, in this order.
+    const [target] = blockedOnRemote ?? [];
     const blocked = probe.blocked ?? this.addressOf(cell);
     if (blockedOn !== undefined) this.chase(blockedOn, { ...probe, blocked });
-    else if (blockedOnNode !== undefined) this.send(blockedOnNode, { ...probe, blocked, id: 0, correlation: 0 });
+    else if (target !== undefined)
+      this.send(target.nodeIndex, { ...probe, blocked, id: this.isPaused(target) ? target.id : 0, correlation: 0 });
   }
 
   private send(node: number, message: ControlMessage): void {

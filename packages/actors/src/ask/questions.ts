@@ -41,7 +41,14 @@ export class Questions {
 
   /** Like `isCancelled`, but also forgets the cancellation. Called when the ask is delivered. */
   takeCancelled(correlation: number): boolean {
-    return this.cancelled.size > 0 && this.cancelled.delete(correlation);
+    const { cancelled } = this;
+    if (cancelled.size === 0) return false;
+    // An earlier ask will never arrive. Its sender dropped it while its target was paused.
+    for (const earlier of cancelled) {
+      if (((correlation - earlier) | 0) <= 0) break;
+      cancelled.delete(earlier);
+    }
+    return cancelled.delete(correlation);
   }
 
   /** Correlation ids wrap around at 32 bits. */

@@ -1,6 +1,7 @@
 /** A transport wrapper that adds a logical timestamp to every frame. */
 
 import type { Transport } from '../host/host.ts';
+import type { Backlog } from '../nodes/backlog.ts';
 import type { Causality } from './causality.ts';
 import { besidePayload } from './postmark.ts';
 
@@ -29,11 +30,15 @@ export class StampingTransport implements Transport {
     this.inner.flush();
   }
 
-  hasRoom(node: number): boolean {
-    return this.inner.hasRoom(node);
+  hasRoom(node: number, target?: number): boolean {
+    return this.inner.hasRoom(node, target);
   }
 
-  onRoom(node: number, resume: () => void): void {
-    this.inner.onRoom(node, resume);
+  onRoom(node: number, resume: () => void, target?: number): void {
+    this.inner.onRoom(node, resume, target);
+  }
+
+  backlogOf(node: number): Backlog | undefined {
+    return this.inner.backlogOf?.(node);
   }
 }

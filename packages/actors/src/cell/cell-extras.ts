@@ -26,8 +26,8 @@ export class CellExtras {
   /** Senders that wait for room in this mailbox. */
   waiters: Set<Cell> | undefined = undefined;
   blockedOn: Cell | undefined = undefined;
-  /** The node whose outbound buffer this actor is waiting for. */
-  blockedOnNode: number | undefined = undefined;
+  /** The actors on other nodes that this actor is waiting for, because they are paused or their lane is full. */
+  blockedOnRemote: Set<ActorRef> | undefined = undefined;
   /**
    * After a backpressure deadlock is broken: how many more handlers may send without being paused, and the value of
    * `Stat.Begun` when the last such handler was counted.

@@ -149,10 +149,11 @@ export class PeerLinks {
     if (waiting !== undefined) this.waiting.set(nodeIndex, waiting + 1);
     else if (!hasRoom) {
       this.waiting.set(nodeIndex, 1);
-      transport.onRoom(nodeIndex, () => {
+      const resume = (): void => {
         this.waiting.delete(nodeIndex);
         if (this.waiting.size === 0) this.events.hasRoomAgain();
-      });
+      };
+      transport.onRoom(nodeIndex, resume, id);
     }
   }
 }

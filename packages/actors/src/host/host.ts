@@ -7,6 +7,7 @@
 import type { ValueInspector } from '@troupe/codec';
 import type { Cell } from '../cell/cell.ts';
 import type { Disk } from '../disk/disk.ts';
+import type { Backlog } from '../nodes/backlog.ts';
 import type { FrameType } from '../nodes/wire.ts';
 
 /** A time or duration in milliseconds. It may be fractional. */
@@ -78,7 +79,8 @@ export interface Transport {
   /**
    * Sends a frame.
    *
-   * @returns false if the frame was accepted but the lane is full. The sender should then pause until `onRoom`.
+   * @returns false if the frame was accepted but the lane is full or the target is paused. The sender should then wait
+   * for `onRoom`.
    */
   send(
     node: number,
@@ -93,10 +95,12 @@ export interface Transport {
   ): boolean;
   /** Publishes buffered frames. Called at the end of a turn, and before slow work. */
   flush(): void;
-  /** Returns whether the lane to the node has free capacity. */
-  hasRoom(node: number): boolean;
-  /** Calls `resume` once, when the lane to the node has free capacity or the node is gone. */
-  onRoom(node: number, resume: () => void): void;
+  /** Returns whether the lane to the node has free capacity, and the node has not paused the actor `target`. */
+  hasRoom(node: number, target?: number): boolean;
+  /** Calls `resume` once, when `hasRoom` has become true or the node is gone. */
+  onRoom(node: number, resume: () => void, target?: number): void;
+  /** Returns the backlog of the lane for tells and asks. Without it, a full mailbox on that node blocks the whole lane. */
+  backlogOf?(node: number): Backlog | undefined;
 }
 
 /** Everything that a kernel needs from its environment. */

@@ -92,8 +92,8 @@ export class Admission {
     if (this.kernel.nodes.isClosed) throw systemStopped();
     if (ref.cell !== undefined) return await this.roomHere(ref.cell, over);
     const { transport } = this.kernel.host;
-    if (!transport.hasRoom(ref.nodeIndex))
-      await new Promise<void>((resolve) => transport.onRoom(ref.nodeIndex, resolve));
+    if (!transport.hasRoom(ref.nodeIndex, ref.id))
+      await new Promise<void>((resolve) => transport.onRoom(ref.nodeIndex, resolve, ref.id));
     const wait = ++this.waits;
     let isWaiting = true;
     // Cancel the remote wait, or it would count against this node's limit of pending requests.
@@ -104,6 +104,8 @@ export class Admission {
     await this.kernel.control.call(ref.nodeIndex, { op: 'room', id: ref.id, wait }).finally(() => {
       isWaiting = false;
     });
+    // The request may have overtaken messages that have filled the mailbox since.
+    if (transport.backlogOf?.(ref.nodeIndex)?.isPaused(ref.id)) await this.room(ref, over);
   }
 
   /** Handles a `room()` call from another node, until that node cancels it. */
@@ -152,11 +154,29 @@ export class Admission {
     for (const cell of promised.keys()) this.tellRoom(cell);
   };
 
-  /** Pauses a sender until the lane to another node has free capacity. */
-  blockOnNode(sender: Cell, node: number): void {
-    if ((sender.flags & Flag.Blocked) !== 0 || this.isSpared(sender)) return;
-    sender.extra.blockedOnNode = node;
-    this.pause(sender, (resume) => this.kernel.host.transport.onRoom(node, resume));
+  /** Pauses a sender until the transport has capacity for an actor on another node. */
+  blockOnRemote(sender: Cell, target: ActorRef): void {
+    // Wait for every target. Otherwise the messages for a second slow actor could pile up without a bound.
+    if ((sender.flags & Flag.Blocked) !== 0) return void sender.more?.blockedOnRemote?.add(target);
+    if (this.isSpared(sender)) return;
+    const targets = new Set([target]);
+    sender.extra.blockedOnRemote = targets;
+    this.setBlocked(sender);
+    this.awaitRemote(sender, targets, target);
+  }
+
+  private awaitRemote(sender: Cell, targets: Set<ActorRef>, target: ActorRef): void {
+    const { transport } = this.kernel.host;
+    const resume = (): void => {
+      if (sender.more?.blockedOnRemote !== targets) return;
+      targets.delete(target);
+      for (const next of targets) {
+        if (!transport.hasRoom(next.nodeIndex, next.id)) return this.awaitRemote(sender, targets, next);
+        targets.delete(next);
+      }
+      this.unblock(sender);
+    };
+    transport.onRoom(target.nodeIndex, resume, target.id);
   }
 
   /** Pauses a sender until `onRoom` calls back. */
@@ -199,7 +219,7 @@ export class Admission {
   private unblock(sender: Cell): void {
     if (sender.more !== undefined) {
       sender.more.blockedOn = undefined;
-      sender.more.blockedOnNode = undefined;
+      sender.more.blockedOnRemote = undefined;
     }
     sender.flags &= ~Flag.Blocked;
     this.kernel.probes.onUnblock(sender);

@@ -14,12 +14,13 @@ import type { Kernel } from '../kernel/kernel.ts';
 import { Stat } from '../kernel/stats.ts';
 import { type Held, TellWithContext } from '../mailbox/held.ts';
 import { chainFrom } from './control-check.ts';
+import { FlowControl } from './flow-control.ts';
 import { contextIn, FrameType, innerExtra, NO_ACTOR, packedSender, Verdict } from './wire.ts';
 
 /**
  * The overflow allowance (`overdraft`): how many messages, and bytes on the wire, this node accepts beyond the capacity
- * of its `block` mailboxes. It keeps one slow actor from immediately blocking the lane for all others. Beyond either
- * limit, frames stay in the lane and their senders are slowed.
+ * of its `block` mailboxes. It absorbs short bursts. Beyond either limit, `FlowControl` pauses the senders to a full
+ * mailbox.
  */
 const OVERDRAFT_MESSAGES_MAX = 4_096;
 const OVERDRAFT_BYTES_MAX = 1 << 23;
@@ -51,9 +52,14 @@ export class Arrivals {
   private lastOrigin: number | undefined = undefined;
   /** The lanes that are blocked, each with the actor whose mailbox is full. */
   private readonly heldUp = new Set<HeldUp>();
+  declare private readonly flow: FlowControl;
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
+    this.flow = new FlowControl(kernel, (from) => {
+      for (const heldUp of [...this.heldUp]) if (heldUp.from === from) heldUp.goOn();
+    });
+    kernel.events.listen(this.flow);
   }
 
   /**
@@ -95,7 +101,7 @@ export class Arrivals {
     const origin = context === undefined ? address : new TellWithContext(address, true, context);
     const flagged = context === undefined ? kind : kind | HELD;
     if (!mustWait(cell, kind)) kernel.tellUnattended(cell, flagged, payload, origin);
-    else if (!this.overdraw(cell)) return Verdict.Leave;
+    else if (!this.overdraw(from, cell)) return Verdict.Leave;
     else cell.enqueue(flagged, payload, origin);
     return Verdict.Taken;
   };
@@ -129,7 +135,7 @@ export class Arrivals {
     if (cell === undefined || kind >= cell.type.signals || cell.type.streams[kind] === true)
       return this.stray(from, cell, kind, target, sender, payload, undefined);
     const isFull = mustWait(cell, kind);
-    if (isFull && !this.overdraw(cell)) return Verdict.Leave;
+    if (isFull && !this.overdraw(from, cell)) return Verdict.Leave;
     const held = hold(this.originOf(from, sender));
     held.context = contextIn(extra);
     if (isFull) cell.enqueue(kind | HELD, payload, held);
@@ -155,15 +161,17 @@ export class Arrivals {
     const cell = kernel.exported(id);
     if (cell === undefined && kernel.recovery.expects(id)) return kernel.recovery.whenKnown(id, resume);
     if (cell === undefined) return kernel.host.turns.soon(resume);
+    const over = Promise.withResolvers<void>();
     const heldUp: HeldUp = {
       from,
       by: cell,
       goOn: () => {
+        over.resolve();
         if (this.heldUp.delete(heldUp)) resume();
       },
     };
     this.heldUp.add(heldUp);
-    void kernel.admission.roomHere(cell).then(heldUp.goOn);
+    void kernel.admission.roomHere(cell, over.promise).then(heldUp.goOn);
   }
 
   /** Returns the actors that block the lane from a node, through a full mailbox or through held messages. */
@@ -232,8 +240,9 @@ export class Arrivals {
     this.questions[question.node]?.open.delete(question.correlation);
   }
 
-  /** Releases an actor's share of the overflow allowance after its mailbox has drained. */
+  /** Releases an actor's share of the overflow allowance and resumes its senders, after its mailbox has drained. */
   repay(cell: Cell): void {
+    this.flow.release(cell);
     const { more } = cell;
     if (more === undefined || more.overdraft === 0) return;
     this.overdraft -= more.overdraft;
@@ -276,7 +285,7 @@ export class Arrivals {
     if (cell === undefined && kernel.recovery.expects(target))
       return this.early(from, kind, target, correlation, deadline, payload, extra);
     const isFull = cell !== undefined && mustWait(cell, kind);
-    if (isFull && !this.overdraw(cell)) return Verdict.Leave;
+    if (isFull && !this.overdraw(from, cell)) return Verdict.Leave;
     const callers = innerExtra(extra);
     const opens = opensStream(callers);
     const question = new RemoteQuestion(
@@ -316,15 +325,19 @@ export class Arrivals {
     else this.kernel.tellUnattended(cell, kind, payload, origin);
   }
 
-  private overdraw(cell: Cell): boolean {
+  private overdraw(from: number, cell: Cell): boolean {
     const bytes = this.offeredBytes;
-    if (bytes === undefined || this.overdraft >= OVERDRAFT_MESSAGES_MAX + this.allowance) return false;
+    if (bytes === undefined) return false;
+    // The dispatcher calls `repay` only for an actor that has these fields.
+    const { extra } = cell;
     // While a deadlock is being broken, the byte limit does not apply, because nothing else would free those bytes.
-    if (this.allowance === 0 && this.overdraftBytes + bytes > OVERDRAFT_BYTES_MAX) return false;
+    const hasBytes = this.allowance > 0 || this.overdraftBytes + bytes <= OVERDRAFT_BYTES_MAX;
+    if (!hasBytes || this.overdraft >= OVERDRAFT_MESSAGES_MAX + this.allowance)
+      return this.flow.admit(from, cell, bytes);
     this.overdraft++;
     this.overdraftBytes += bytes;
-    cell.extra.overdraft++;
-    cell.extra.overdraftBytes += bytes;
+    extra.overdraft++;
+    extra.overdraftBytes += bytes;
     return true;
   }
 

@@ -1,4 +1,4 @@
-/** The queue of outbound frames for a full lane, shared by all hosts. */
+/** The queue of outbound frames for a full lane or a paused actor (see `flow-control.ts`), shared by all hosts. */
 
 import { share } from '@troupe/codec';
 import { plainError } from '../diagnostics/plain-error.ts';
@@ -8,7 +8,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import { Stat } from '../kernel/stats.ts';
 import type { ControlMessage } from './control-messages.ts';
 import { withPlainErrors } from './departures.ts';
-import { FrameType, ITEM, NEWS, TIE } from './wire.ts';
+import { FrameType, ITEM, NEWS, NO_ACTOR, TIE } from './wire.ts';
 
 /**
  * The most replies and `TIE` frames queued for a node that reads too slowly, for example while a large tree of actors
@@ -27,6 +27,9 @@ const NEWS_WAITING_MAX = SIGNALS_WAITING_MAX / 2;
  * replies.
  */
 const ITEMS_WAITING_MAX = (SIGNALS_WAITING_MAX / 4) * 3;
+
+/** The most actors that one node can pause. Messages to further ones block the lane. */
+const PAUSED_MAX = 262_144;
 
 /** The header fields of a frame. */
 export interface FrameHead {
@@ -54,9 +57,17 @@ export interface WaitingFrame extends FrameHead {
   readonly isBare?: true;
 }
 
+/** The frames for a paused actor, oldest first, and the correlation ids of the asks among them. */
+interface SetAside {
+  frames: WaitingFrame[];
+  readonly asks: Set<number>;
+}
+
 /**
  * The frames that found the lane to another node full, oldest first, and the senders that wait for it. For use by
- * hosts, whose lane may be a ring buffer or simulated.
+ * hosts, whose lane may be a ring buffer, a network connection or simulated.
+ *
+ * Frames for an actor that the other node has paused are set aside, so that frames for other actors can pass them.
  */
 export class Backlog {
   declare private readonly kernel: Kernel;
@@ -66,17 +77,42 @@ export class Backlog {
    * lost if this node exits.
    */
   declare private readonly isData: boolean;
-  /** Stored rather than computed, because every send reads it. */
+  declare private readonly onQueued: () => void;
+  /** Whether no frame waits for the lane. Stored rather than computed, because every send reads it. */
   isEmpty = true;
   private frames: WaitingFrame[] = [];
   /** The number of queued frames that are signals. */
   private signals = 0;
-  private pausing: (() => void)[] = [];
+  /** By the id of a paused actor. Undefined if there is none. */
+  private paused: Map<number, SetAside> | undefined = undefined;
+  private waiters: { readonly target: number; readonly resume: () => void }[] = [];
 
-  constructor(kernel: Kernel, node: number, isData: boolean) {
+  /** @param onQueued Called when frames that were set aside are queued again. The host must then call `drain`. */
+  constructor(kernel: Kernel, node: number, isData: boolean, onQueued = (): void => {}) {
+    this.onQueued = onQueued;
     this.kernel = kernel;
     this.node = node;
     this.isData = isData;
+  }
+
+  /** Whether no frame is queued or set aside. */
+  get isQuiet(): boolean {
+    return this.isEmpty && (this.paused?.values().every(({ frames }) => frames.length === 0) ?? true);
+  }
+
+  /** Returns whether a frame for this actor may go directly into the lane. If not, pass it to `add`. */
+  hasRoom(target: number = NO_ACTOR): boolean {
+    return this.isEmpty && (this.paused === undefined || !this.paused.has(target));
+  }
+
+  /** Returns whether the other node has paused this actor. */
+  isPaused(target: number): boolean {
+    return this.paused?.has(target) === true;
+  }
+
+  /** Returns whether an ask waits for its paused target. */
+  isSetAside(target: number, correlation: number): boolean {
+    return this.paused?.get(target)?.asks.has(correlation) === true;
   }
 
   /** Queues a frame. @throws TROUPE_NODE_BUSY if too many replies or signals are queued; TROUPE_VALUE_REFUSED */
@@ -96,14 +132,48 @@ export class Backlog {
     if (!isData && (isSignal ? this.signals : frames.length - this.signals) >= most)
       throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${isSignal ? 'signals' : 'replies'}`);
     const copy = kernel.copyToSend(payload, isData ? 'payload' : 'value');
-    frames.push({ type, kind, target, sender, correlation, deadline, payload: copy, extra });
+    const frame = { type, kind, target, sender, correlation, deadline, payload: copy, extra };
+    if (!this.setAside(frame)) frames.push(frame);
     if (isSignal) this.signals++;
     this.count(1);
   }
 
-  /** Calls `resume` once, when the backlog is empty. */
-  onRoom(resume: () => void): void {
-    this.pausing.push(resume);
+  /** Calls `resume` once, when `hasRoom(target)` has become true. */
+  onRoom(resume: () => void, target: number = NO_ACTOR): void {
+    this.waiters.push({ target, resume });
+  }
+
+  /** Sets the frames for these actors aside until `resume`. @returns false if too many actors are paused */
+  pause(targets: ReadonlySet<number>): boolean {
+    if ((this.paused?.size ?? 0) + targets.size > PAUSED_MAX) return false;
+    const fresh = new Set(targets.values().filter((target) => !this.isPaused(target)));
+    for (const target of fresh) (this.paused ??= new Map()).set(target, { frames: [], asks: new Set() });
+    // Frames before a snapshot's marker or a barrier must stay ahead of it.
+    const marker = this.frames.findLastIndex(({ target }) => target === NO_ACTOR);
+    this.frames = this.frames.filter((frame, at) => at <= marker || !fresh.has(frame.target) || !this.setAside(frame));
+    this.count(0);
+    this.wake();
+    return true;
+  }
+
+  /** Ends the pause of an actor, and queues its frames. */
+  resume(target: number): void {
+    const aside = this.paused?.get(target);
+    if (aside === undefined) return;
+    this.paused?.delete(target);
+    if (this.paused?.size === 0) this.paused = undefined;
+    this.requeue(aside);
+    this.wake();
+  }
+
+  /** Ends all pauses. */
+  resumeAll(): void {
+    for (const target of this.paused?.keys() ?? []) this.resume(target);
+  }
+
+  /** Queues the frames that were set aside, so that the next frame arrives after all earlier ones. The pauses continue. */
+  requeueAll(): void {
+    for (const aside of this.paused?.values() ?? []) this.requeue(aside);
   }
 
   /**
@@ -132,18 +202,41 @@ export class Backlog {
     frames.splice(0, done);
     this.count(-done);
     if (frames.length > 0) return false;
-    this.resume();
+    this.wake();
     return true;
   }
 
-  /** Reports all queued frames as undelivered. Called when the receiving node has exited. */
+  /** Reports all frames as undelivered. Called when the receiving node has exited. */
   giveBack(): void {
-    const { frames } = this;
+    const frames = this.frames.concat([...(this.paused?.values() ?? [])].flatMap((aside) => aside.frames));
     this.frames = [];
+    this.paused = undefined;
     this.signals = 0;
     this.count(-frames.length);
     for (const frame of frames) this.undelivered(frame);
-    this.resume();
+    this.wake();
+  }
+
+  private setAside(frame: WaitingFrame): boolean {
+    const aside = this.paused?.get(frame.target);
+    aside?.frames.push(frame);
+    if (frame.type === FrameType.Ask) aside?.asks.add(frame.correlation);
+    return aside !== undefined;
+  }
+
+  private requeue(aside: SetAside): void {
+    const { frames } = aside;
+    aside.frames = [];
+    aside.asks.clear();
+    let dropped = 0;
+    for (const frame of frames) {
+      // Later asks have passed this one, and the receiver relies on ascending correlation ids.
+      const correlation = frame.type === FrameType.Ask ? this.kernel.departures.renumber(frame.correlation) : 0;
+      if (correlation === undefined) dropped++;
+      else this.frames.push(correlation === 0 ? frame : { ...frame, correlation });
+    }
+    this.count(-dropped);
+    if (frames.length > dropped) this.onQueued();
   }
 
   /**
@@ -180,10 +273,14 @@ export class Backlog {
     }
   }
 
-  private resume(): void {
-    const { pausing } = this;
-    this.pausing = [];
-    for (const resume of pausing) resume();
+  private wake(): void {
+    if (!this.isEmpty) return;
+    const { waiters } = this;
+    this.waiters = [];
+    for (const waiter of waiters) {
+      if (this.isPaused(waiter.target)) this.waiters.push(waiter);
+      else waiter.resume();
+    }
   }
 
   private count(frames: number): void {

@@ -88,8 +88,11 @@ export class Control {
     const { kernel } = this;
     return {
       send: (node, message) => kernel.departures.control(node, message as never),
-      sendInOrder: (node, message) =>
-        void kernel.host.transport.send(node, FrameType.Tell, 0, NO_ACTOR, 0, 0, 0, message, undefined),
+      sendInOrder: (node, message) => {
+        const { transport } = kernel.host;
+        transport.backlogOf?.(node)?.requeueAll();
+        transport.send(node, FrameType.Tell, 0, NO_ACTOR, 0, 0, 0, message, undefined);
+      },
       call: (node, message) => this.call(node, message as never),
     };
   }

@@ -87,6 +87,16 @@ export class Departures {
     return this.correlation;
   }
 
+  /** Gives a pending ask the next correlation id. Returns undefined if the ask was cancelled or is due. */
+  renumber(correlation: number): number | undefined {
+    const ask = this.pending.get(correlation);
+    if (ask === undefined || (ask.deadline !== 0 && ask.deadline <= this.kernel.timers.now())) return undefined;
+    this.pending.delete(correlation);
+    ask.correlation = this.nextCorrelation();
+    this.pending.add(ask);
+    return ask.correlation;
+  }
+
   /** Returns the addresses of the actors that wait for this ask, starting with its caller. */
   chainOf(ask: PendingAsk): Address[] {
     const chain: Address[] = [];

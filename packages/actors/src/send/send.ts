@@ -75,7 +75,7 @@ function tellRemote(ref: ActorRef, kind: number, payload: unknown): void {
   if (nodeIndex === kernel.nodes.leaving)
     return kernel.deadLetters.add(ref, kind, kernel.copy(payload, 'payload'), 'node-down', sender);
   const { transport } = kernel.host;
-  if (sender === undefined && !transport.hasRoom(nodeIndex)) throw laneFull(ref, kind, payload);
+  if (sender === undefined && !transport.hasRoom(nodeIndex, ref.id)) throw laneFull(ref, kind, payload);
   const hasRoom = transport.send(
     nodeIndex,
     FrameType.Tell,
@@ -87,7 +87,7 @@ function tellRemote(ref: ActorRef, kind: number, payload: unknown): void {
     payload,
     withContext(kernel.current.interceptor?.capture(), undefined),
   );
-  if (!hasRoom && sender !== undefined) kernel.admission.blockOnNode(sender, nodeIndex);
+  if (!hasRoom && sender !== undefined) kernel.admission.blockOnRemote(sender, ref);
 }
 
 /** Sends to an actor from an earlier incarnation of this node, which may be restarted soon. */
@@ -107,9 +107,10 @@ export function kindIndex(ref: ActorRef, verb: 'tell' | 'ask' | 'stream', kind: 
 
 export function laneFull(ref: ActorRef, kind: number, payload: unknown): Error {
   const name = ref.interface.kinds[kind] ?? 'signal';
+  const isPaused = ref.kernel.host.transport.backlogOf?.(ref.nodeIndex)?.isPaused(ref.id);
   return actorError(
     'TROUPE_MAILBOX_FULL',
-    `Cannot send '${name}' to ${ref}: the outbound buffer to node ${ref.node} is full. Await ref.room() before sending again.`,
+    `Cannot send '${name}' to ${ref}: ${isPaused ? 'its mailbox' : `the outbound buffer to node ${ref.node}`} is full. Await ref.room() before sending again.`,
     {
       target: ref.toString(),
       kind: name,

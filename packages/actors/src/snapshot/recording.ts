@@ -136,6 +136,8 @@ export class Recording {
     const awaits = kernel.suspended.first;
     if (marker.onlyIdle && awaits !== undefined)
       return this.ends.refuse(this, 'an actor is suspended', awaits.cell.toString());
+    // Asks that were set aside get new correlation ids, which the records of their callers must have.
+    for (const node of marker.nodes) kernel.host.transport.backlogOf?.(node)?.requeueAll();
     kernel.marks ^= bit;
     this.marked = actorsOf(kernel);
     for (let each = kernel.suspended.first; each !== undefined; each = each.next) {

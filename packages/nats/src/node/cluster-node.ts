@@ -8,6 +8,7 @@ import { type Channel, REMOTE_FIRST, type RemoteNodes } from '@troupe/actors/hos
 import { tick } from '@troupe/cluster';
 import { decodeRecord, encodeRecord, type Fields } from '../broker/records.ts';
 import type { Settings } from '../options.ts';
+import { timeLeftAt } from '../wire/frames.ts';
 import { decodePacket, encodePacket } from '../wire/packet.ts';
 import { Addresses, type Identity } from './addresses.ts';
 import { type Allowed, AllowList, allowedOf } from './allow-list.ts';
@@ -96,13 +97,15 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
         local.flush();
         if (this.unflushed.length > 0) this.flush();
       },
-      hasRoom: (node) => (node < REMOTE_FIRST ? local.hasRoom(node) : (this.findLink(node)?.hasRoom ?? true)),
-      onRoom: (node, resume) => {
+      hasRoom: (node, target) =>
+        node < REMOTE_FIRST ? local.hasRoom(node, target) : (this.findLink(node)?.hasRoom(target) ?? true),
+      onRoom: (node, resume, target) => {
         const link = this.findLink(node);
-        if (node < REMOTE_FIRST) local.onRoom(node, resume);
-        else if (link === undefined || link.hasRoom) this.kernel.host.turns.soon(resume);
-        else link.onRoom(resume);
+        if (node < REMOTE_FIRST) local.onRoom(node, resume, target);
+        else if (link === undefined || link.hasRoom(target)) this.kernel.host.turns.soon(resume);
+        else link.onRoom(resume, target);
       },
+      backlogOf: (node) => (node < REMOTE_FIRST ? local.backlogOf?.(node) : this.findLink(node)?.backlog),
     };
   }
 
@@ -210,11 +213,10 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       kernel.departures.undelivered(kernel.index, node, type, kind, target, sender, correlation, payload);
       return true;
     }
-    // The receiver treats 0 as no deadline.
-    const timeLeft = deadline === 0 ? 0 : Math.max(0.001, deadline - (this.now ||= kernel.host.clock.now()));
+    const timeLeft = deadline === 0 ? 0 : timeLeftAt((this.now ||= kernel.host.clock.now()), deadline);
     const extra = more === undefined ? undefined : linkSetup.addresses.encodeExtra(more);
-    link.write({ type, kind, target, sender, correlation, timeLeft, payload, extra });
-    return link.hasRoom;
+    link.write({ type, kind, target, sender, correlation, timeLeft, payload, extra }, deadline);
+    return link.hasRoom(target);
   };
 
   private flushSoon(link: Link): void {

@@ -19,6 +19,8 @@ const OPERATIONS: ReadonlyMap<unknown, 'actor' | 'any'> = new Map([
     // These refer to a request, monitor, ask or stream between the same two nodes.
     ...['answer', 'demonitor', 'down', 'ask-cancel', 'room-over'],
     ...['stream-item', 'stream-end', 'stream-credit', 'stream-cancel'],
+    // These concern only the messages between the same two nodes.
+    ...['pause-sending', 'sending-paused', 'resume-sending'],
     // These break a backpressure deadlock. They only let messages proceed that were already sent.
     ...['let-go', 'let-through'],
     ...['cluster-find', 'cluster-watch', 'cluster-unwatch', 'cluster-offers', 'cluster-publish'],

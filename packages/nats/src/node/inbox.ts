@@ -1,6 +1,6 @@
 /**
  * Passes the frames from one remote node to the kernel. Control frames are handled on arrival. Tells and asks wait here
- * while their target's mailbox is full, and the peer gets credit only for what has been handed over.
+ * while the kernel cannot take them, and the peer gets credit only for what has been handed over.
  *
  * Tells that arrived in a session are still delivered after it has ended, before those of the next session. The next
  * session gets no credit until then, so repeated reconnects cannot add to the memory used.

@@ -1,14 +1,19 @@
 /** The connection from this node to one node of another process. It drives an association, and reports to the kernel. */
 
 import { actorError, FrameType, plainError } from '@troupe/actors';
-import { ITEM, NEWS } from '@troupe/actors/host';
+import { Backlog, ITEM, NEWS } from '@troupe/actors/host';
 import * as core from '@troupe/cluster';
-import { type Frame, FrameWriter } from '../wire/frames.ts';
+import { type Frame, FrameWriter, timeLeftAt } from '../wire/frames.ts';
 import { Inbox, type InboxSetup } from './inbox.ts';
 
 const MIB = 1024 * 1024;
 /** Senders pause when this many bytes of tells and asks wait for credit. */
 const DATA_QUEUED_MAX = MIB / 4;
+/**
+ * Beyond this many bytes, tells and asks wait in the backlog. Encoded frames cannot be reordered, so the peer must accept
+ * them even if it has paused their target.
+ */
+const DATA_ENCODED_MAX = MIB;
 
 /**
  * Returns the limit for queued control frames and replies, whose senders cannot pause. Published payloads are dropped
@@ -33,6 +38,7 @@ export class Link implements core.AssociationEffects {
   readonly id: string;
   readonly association: core.Association;
   readonly inbox: Inbox;
+  readonly backlog: Backlog;
   /** The ticks for which the link has been down and its process has sent no heartbeats. */
   goneTicks = 0;
   private readonly setup: LinkSetup;
@@ -40,7 +46,8 @@ export class Link implements core.AssociationEffects {
   private data: FrameWriter | undefined = undefined;
   private control: FrameWriter | undefined = undefined;
   private isFlushDue = false;
-  private paused: (() => void)[] = [];
+  /** The senders that wait for `DATA_QUEUED_MAX`. */
+  private waiters: (() => void)[] = [];
 
   constructor(setup: LinkSetup, index: number, id: string, epoch: number) {
     this.setup = setup;
@@ -48,6 +55,7 @@ export class Link implements core.AssociationEffects {
     this.id = id;
     this.association = core.createAssociation(setup.options, epoch);
     if (!setup.kernel.isUp(index)) this.association.status = 'down';
+    this.backlog = new Backlog(setup.kernel, index, true, () => this.drain());
     this.inbox = new Inbox(setup, index, {
       grant: (bytes) => core.grant(this.association, bytes, this),
       failed: (error) => {
@@ -57,23 +65,29 @@ export class Link implements core.AssociationEffects {
     });
   }
 
-  get hasRoom(): boolean {
-    return this.association.session.dataBytes < DATA_QUEUED_MAX;
+  hasRoom(target?: number): boolean {
+    return this.association.session.dataBytes < DATA_QUEUED_MAX && this.backlog.hasRoom(target);
   }
 
   /** Whether the peer has acknowledged every frame. */
   get isFlushed(): boolean {
-    return !this.isFlushDue && core.isFlushed(this.association);
+    return !this.isFlushDue && this.backlog.isQuiet && core.isFlushed(this.association);
   }
 
   /** Adds a frame to its lane's batch. The node must be up. @throws TROUPE_VALUE_REFUSED, TROUPE_NODE_BUSY */
-  write(frame: Frame): void {
-    if (frame.type <= FrameType.Ask) (this.data ??= this.newWriter('payload')).write(frame);
-    else if (this.association.session.controlBytes >= controlQueuedMax(frame)) throw this.busy();
+  write(frame: Frame, deadline: number): void {
+    const { session } = this.association;
+    if (frame.type <= FrameType.Ask) {
+      const writer = (this.data ??= this.newWriter('payload'));
+      if (session.dataBytes < DATA_ENCODED_MAX && this.backlog.hasRoom(frame.target)) writer.write(frame);
+      else {
+        writer.validate(frame);
+        const { type, kind, target, sender, correlation, payload, extra } = frame;
+        this.backlog.add(type as FrameType, kind, target, sender, correlation, deadline, payload, extra);
+      }
+    } else if (session.controlBytes >= controlQueuedMax(frame)) throw this.busy();
     else (this.control ??= this.newWriter('value')).write(frame);
-    if (this.isFlushDue) return;
-    this.isFlushDue = true;
-    this.setup.flushSoon(this);
+    this.flushSoon();
   }
 
   /** Sends the batches. Control goes first, because a tell may stop an actor that an earlier frame monitors. */
@@ -85,13 +99,18 @@ export class Link implements core.AssociationEffects {
     if (data !== undefined && messages > 0) core.write(association, false, data.take(), messages, this);
   }
 
-  onRoom(resume: () => void): void {
-    this.paused.push(resume);
+  onRoom(resume: () => void, target?: number): void {
+    const retry = (): void => this.onRoom(resume, target);
+    if (this.hasRoom(target)) resume();
+    else if (this.backlog.hasRoom(target)) this.waiters.push(retry);
+    else this.backlog.onRoom(retry, target);
   }
 
   receive(packet: core.Packet): void {
     core.receive(this.association, packet, this);
-    if (this.paused.length > 0 && this.hasRoom) this.resume();
+    if (this.association.session.dataBytes >= DATA_QUEUED_MAX) return;
+    if (!this.backlog.isEmpty) this.drain();
+    if (this.waiters.length > 0) this.resume();
   }
 
   reset(reason: string): void {
@@ -130,11 +149,32 @@ export class Link implements core.AssociationEffects {
     const level = reason === LEFT && lost === 0 ? 'debug' : 'warn';
     kernel.host.log[level]({ of: kernel.nodeName(this.index), reason, lost }, 'a node of another process is down');
     kernel.nodeDown(this.index, reason, !this.setup.isPeer(this));
+    this.backlog.giveBack();
     this.resume();
   }
 
+  /** Moves frames from the backlog into batches. */
+  private drain(): void {
+    const { association } = this;
+    if (association.status === 'down') return;
+    const now = this.setup.kernel.host.clock.now();
+    const writer = (this.data ??= this.newWriter('payload'));
+    this.backlog.drain(({ type, kind, target, sender, correlation, deadline, payload, extra }) => {
+      if (association.session.dataBytes >= DATA_ENCODED_MAX) return false;
+      writer.write({ type, kind, target, sender, correlation, timeLeft: timeLeftAt(now, deadline), payload, extra });
+      return true;
+    });
+    this.flushSoon();
+  }
+
+  private flushSoon(): void {
+    if (this.isFlushDue) return;
+    this.isFlushDue = true;
+    this.setup.flushSoon(this);
+  }
+
   private resume(): void {
-    for (const resume of this.paused.splice(0)) resume();
+    for (const resume of this.waiters.splice(0)) resume();
   }
 
   private newWriter(root: string): FrameWriter {

@@ -29,6 +29,10 @@ export interface Frame {
   extra: unknown;
 }
 
+/** Returns the `timeLeft` of a frame. It stays above 0 after the deadline, because 0 means that there is none. */
+export const timeLeftAt = (now: number, deadline: number): number =>
+  deadline === 0 ? 0 : Math.max(0.001, deadline - now);
+
 export interface WriterSetup {
   readonly inspector: ValueInspector;
   readonly references: ReferenceHook;
@@ -57,22 +61,17 @@ export class FrameWriter {
 
   /** Appends a frame to the batch. @throws TROUPE_VALUE_REFUSED, and then appends nothing */
   write(frame: Frame): void {
-    const { encoder } = this;
-    encoder.assertIdle();
-    const { mark } = encoder;
-    try {
-      while (!this.tryWrite(frame)) {
-        encoder.rewind(mark);
-        if (encoder.transfers.length > 0) frame.payload = this.setup.unmove(frame.payload);
-        else if (this.frames > 0 && this.bytes.length >= BATCH_BYTES) this.setup.flush();
-        else this.grow();
-      }
-    } catch (error) {
-      encoder.rewind(mark);
-      if (this.frames === 0) this.shrink();
-      throw error;
-    }
+    this.length = this.encode(frame);
+    this.frames++;
     if (this.length >= BATCH_BYTES) this.setup.flush();
+  }
+
+  /** Checks a frame that is written later, while its sender can still get the error. @throws TROUPE_VALUE_REFUSED */
+  validate(frame: Frame): void {
+    const { mark } = this.encoder;
+    this.encode(frame);
+    this.encoder.rewind(mark);
+    if (this.frames === 0) this.shrink();
   }
 
   /** Returns a copy of the batch, and begins the next. */
@@ -85,14 +84,36 @@ export class FrameWriter {
     return batch;
   }
 
-  private tryWrite(frame: Frame): boolean {
+  /** Encodes a frame after the batch's last. @returns the position of its end */
+  private encode(frame: Frame): number {
+    const { encoder } = this;
+    encoder.assertIdle();
+    const { mark } = encoder;
+    try {
+      for (;;) {
+        const end = this.tryEncode(frame);
+        if (end >= 0) return end;
+        encoder.rewind(mark);
+        if (encoder.transfers.length > 0) frame.payload = this.setup.unmove(frame.payload);
+        else if (this.frames > 0 && this.bytes.length >= BATCH_BYTES) this.setup.flush();
+        else this.grow();
+      }
+    } catch (error) {
+      encoder.rewind(mark);
+      if (this.frames === 0) this.shrink();
+      throw error;
+    }
+  }
+
+  /** @returns the position of the frame's end, or -1 if it does not fit or moves a buffer */
+  private tryEncode(frame: Frame): number {
     const { encoder, bytes, view, length: at } = this;
     const start = at + HEADER_BYTES;
-    if (start >= bytes.length) return false;
+    if (start >= bytes.length) return -1;
     const middle = encoder.encodeInto(frame.payload, bytes, start, bytes.length);
-    if (middle < 0 || encoder.transfers.length > 0) return false;
+    if (middle < 0 || encoder.transfers.length > 0) return -1;
     const end = frame.extra === undefined ? middle : encoder.encodeInto(frame.extra, bytes, middle, bytes.length);
-    if (end < 0) return false;
+    if (end < 0) return -1;
     view.setUint8(at, frame.type);
     view.setUint16(at + 1, frame.kind, true);
     view.setUint32(at + 3, frame.target, true);
@@ -101,9 +122,7 @@ export class FrameWriter {
     view.setFloat32(at + 15, frame.timeLeft, true);
     view.setUint32(at + 19, middle - start, true);
     view.setUint32(at + 23, end - middle, true);
-    this.length = end;
-    this.frames++;
-    return true;
+    return end;
   }
 
   private grow(): void {

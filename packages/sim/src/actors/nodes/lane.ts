@@ -82,7 +82,7 @@ export class Lane {
   /** The bytes in flight in the lane. `largeBytes` counts those out of band. */
   private bytes = 0;
   private largeBytes = 0;
-  protected readonly backlog: Backlog;
+  readonly backlog: Backlog;
   /** The number of frames that the writer had not published when it died. */
   protected unpublished = 0;
   /**
@@ -95,7 +95,7 @@ export class Lane {
     this.from = from;
     this.to = to;
     this.kind = kind;
-    this.backlog = new Backlog(from.kernel, to.index, kind === DATA);
+    this.backlog = new Backlog(from.kernel, to.index, kind === DATA, () => from.cluster.room(this));
     this.arrivalSort = `${kind === DATA ? 'message' : 'answer'} from ${from.label}`;
     this.encoder = new Encoder({
       inspector: from.inspector,
@@ -114,16 +114,8 @@ export class Lane {
     return this.unread - (this.parked === undefined ? 0 : 1) >= count;
   }
 
-  get hasRoom(): boolean {
-    return this.backlog.isEmpty;
-  }
-
   get isQuiet(): boolean {
-    return this.frames.length === 0 && this.backlog.isEmpty;
-  }
-
-  onRoom(resume: () => void): void {
-    this.backlog.onRoom(resume);
+    return this.frames.length === 0 && this.backlog.isQuiet;
   }
 
   /**
@@ -140,7 +132,7 @@ export class Lane {
     payload: unknown,
     extra: unknown,
   ): boolean {
-    if (this.hasRoom && !this.isFull) {
+    if (this.backlog.hasRoom(target) && !this.isFull) {
       this.push({ type, kind, target, sender, correlation, deadline, payload, extra });
       return true;
     }

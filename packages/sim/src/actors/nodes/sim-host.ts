@@ -144,12 +144,13 @@ export class SimHost implements Host {
         if (this.isTurnOver) this.written.clear();
         this.isTurnOver = true;
       },
-      hasRoom: (node) => this.dataLane(node)?.hasRoom ?? true,
-      onRoom: (node, resume) => {
-        const lane = this.dataLane(node);
-        if (lane === undefined || lane.hasRoom) this.turns.soon(resume);
-        else lane.onRoom(resume);
+      hasRoom: (node, target) => this.dataLane(node)?.backlog.hasRoom(target) ?? true,
+      onRoom: (node, resume, target) => {
+        const backlog = this.dataLane(node)?.backlog;
+        if (backlog === undefined || backlog.hasRoom(target)) this.turns.soon(resume);
+        else backlog.onRoom(resume, target);
       },
+      backlogOf: (node) => this.dataLane(node)?.backlog,
     };
   }
 
