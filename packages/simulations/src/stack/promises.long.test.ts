@@ -46,3 +46,18 @@ it.each([
 ] as const)('detects wrong results of %s', { timeout: 120_000 }, async (service, change, property) => {
   expect(await violatedBy(service, change)).toMatch(new RegExp(`^${service}: (${property})$`));
 });
+
+it('detects a service that waits behind a stalled consumer', { timeout: 120_000 }, async () => {
+  const workload = WORKLOADS.find(({ name }) => name === 'stalled consumer') as Workload;
+  const withoutFlowControl: Workload = {
+    ...workload,
+    start(system, placement, settings) {
+      // Without access to its backlog, the main node cannot pause its messages to one actor.
+      Reflect.deleteProperty(Reflect.get(system, 'kernel').host.transport, 'backlogOf');
+      return workload.start(system, { ...placement, node: 'main' }, settings);
+    },
+  };
+  const simulation = { ...stackOf([withoutFlowControl]), faults: false, safetyTicks: 0 } as const;
+  const { violation } = await runProcesses(simulation, new RandomChooser(1));
+  expect(violation?.property).toBe('stalled consumer: every process commits while its producers are paused');
+});

@@ -9,6 +9,7 @@ import { paxosWorkload } from './paxos.ts';
 import { pbftWorkload } from './pbft.ts';
 import { raftWorkload } from './raft.ts';
 import { sagaWorkload } from './saga.ts';
+import { stalledConsumerWorkload } from './stalled-consumer.ts';
 import { transactionWorkload } from './transaction.ts';
 
 /** The services from which each seed chooses. */
@@ -24,4 +25,5 @@ export const WORKLOADS: readonly Workload[] = [
   cacheWorkload,
   membershipWorkload,
   commitWorkload,
+  stalledConsumerWorkload,
 ];
