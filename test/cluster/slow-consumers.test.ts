@@ -36,7 +36,7 @@ const Producer = defineActor(import.meta, 'Producer', {
     },
     bursts: (state) => state.bursts,
     /** Asks once, and gives up after `cancelAfter` milliseconds. */
-    async ask(_state, [to, n, cancelAfter]: [ConsumerRef, number, number], ctx) {
+    async askOnce(_state, [to, n, cancelAfter]: [ConsumerRef, number, number], ctx): Promise<number | string> {
       const controller = new AbortController();
       ctx.sleep(cancelAfter).then(
         () => controller.abort(),
@@ -76,7 +76,7 @@ async function run<T>(process: string, scenario: (stage: Stage) => Promise<T>, k
       const running = world.call(
         'a',
         async ({ system, sleep, now }) => {
-          const consumers = (await system.find(Consumer)).filter((ref) => system.cluster.processOf(ref) === process);
+          const consumers = (await system.find(Consumer)).filter((ref) => system.cluster?.processOf(ref) === process);
           const producer = () => system.spawn(Producer, undefined, { node: 'main' });
           return await scenario({ system, consumers: consumers as never, sleep, now, producer });
         },
@@ -154,8 +154,8 @@ describe.each([
       slow.tell.stall(STALL);
       (await producer()).tell.burst([slow]);
       await sleep(500);
-      const cancelled = (await producer()).ask.ask([slow, -1, 1_000], LONG);
-      const kept = (await producer()).ask.ask([slow, BURST, 20_000], LONG);
+      const cancelled = (await producer()).ask.askOnce([slow, -1, 1_000], LONG);
+      const kept = (await producer()).ask.askOnce([slow, BURST, 20_000], LONG);
       await sleep(100);
       await quick.ask.take([0, ''], QUICK);
       return { replies: [await cancelled, await kept], taken: await takenBy(slow) };
