@@ -1,78 +1,8 @@
 /** What every service promises when processes die and return. The shipped code runs in simulated processes. */
-import { createSystem } from 'troupe';
-import { nats } from 'troupe/nats';
-import { type ProcessWorld, RandomChooser, runProcesses } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { forEachService, membersOf, onDisk, onNodes, replicatedOnDisk } from './fixtures/scenarios.ts';
+import { holds, mainOf, simulate, startError, use, writeTwice } from './fixtures/simulated.ts';
 import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
-
-type World = ProcessWorld<Record<string, Any>, unknown>;
-const storage = { directory: '/data', create: true };
-
-/** The start-up code of a process. It returns the error of a start that fails, so that the process stays down quietly. */
-function mainOf(subject: Subject, placement: Any, processName?: string) {
-  return async ({ name }: { readonly name: string }) => {
-    const cluster = placement.processes && nats({ servers: 'broker:4222', name: 'test', process: processName ?? name });
-    const system = await createSystem({ cluster, logLevel: 'fatal' });
-    return await subject.start(system, { name: NAME, storage, ...placement }).then(
-      (handle) => ({ system, handle }),
-      (error) => ({ system, error }),
-    );
-  };
-}
-
-/** Runs a scenario without random faults, and rethrows its error. */
-async function simulate(
-  names: readonly string[],
-  main: Any,
-  run: (world: World) => Promise<void>,
-  seed = 0,
-): Promise<void> {
-  let outcome: { readonly error?: unknown } | undefined;
-  const { violation } = await runProcesses(
-    {
-      name: 'conformance',
-      processes: Object.fromEntries(names.map((name) => [name, main])),
-      faults: false,
-      livenessTicks: 900_000,
-      async run(world) {
-        outcome = await run(world).then(
-          () => ({}),
-          (error) => ({ error }),
-        );
-      },
-    },
-    new RandomChooser(seed),
-  );
-  if (outcome?.error !== undefined) throw outcome.error;
-  expect(violation).toBeUndefined();
-  expect(outcome).toEqual({});
-}
-
-/** Uses the service of a process, and retries as the manual's loop does. The suite's calls are all safe to repeat. */
-async function use<T>(world: World, name: string, call: (handle: Any, system: Any) => Promise<T>): Promise<T> {
-  await world.whenUp(name);
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await world.call(name, ({ handle, system, error }) =>
-        error ? Promise.reject(error) : call(handle, system),
-      );
-    } catch (error) {
-      if (attempt === 8 || !['unavailable', 'timeout', 'outcome-unknown'].includes((error as Any).kind)) throw error;
-      await world.sleep(1_000);
-    }
-  }
-}
-
-async function writeTwice(world: World, subject: Subject, name = 'a'): Promise<number> {
-  await use(world, name, (handle, system) => subject.write(handle, 1, undefined, system));
-  return await use(world, name, (handle, system) => subject.write(handle, 2, undefined, system));
-}
-
-const holds = (world: World, subject: Subject, receipt: number, name = 'a'): Promise<boolean> =>
-  use(world, name, (handle, system) => subject.holds(handle, receipt, system));
-
-const startError = (world: World, name: string): Promise<Any> => world.call(name, ({ error }) => error);
 
 describe('in one process', () => {
   forEachService('finishes a first start that was killed at any time', onDisk, async (subject) => {

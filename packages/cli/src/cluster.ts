@@ -3,25 +3,14 @@
 import type { ClusterStatus, NatsConnectionOptions } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import { type Command, oneOf, parseWords, UsageError } from './command.ts';
+import { CONNECTION_FLAGS, CONNECTION_HELP, connectionOf } from './connection.ts';
 
 const HELP = `Usage: troupe cluster status --name CLUSTER [--servers HOST:PORT,…] [--json]
 
 Shows the processes of a cluster, their versions and their protocol groups. It does not join the cluster. Exits with
 code 1 if no process is running, a process is unresponsive or not in the view, or the view cannot be read.
 
-  --name CLUSTER   The name of the cluster.
-  --servers LIST   The NATS servers, separated by commas. Default: $NATS_URL, or 127.0.0.1:4222.
-  --domain NAME    The JetStream domain that stores the views.
-  --creds FILE     A NATS credentials file.
-  --tls            Requires TLS.
-  --tls-ca FILE    The certificate authority of the servers.
-  --tls-cert FILE  The client certificate.
-  --tls-key FILE   The private key of the client certificate.
-  --json           Prints one JSON object.
-
-Other credentials come from the environment, so that they do not appear in the process list: NATS_TOKEN, NATS_USER
-with NATS_PASSWORD, or NATS_NKEY_SEED.
-`;
+${CONNECTION_HELP}`;
 
 export const cluster: Command = {
   name: 'cluster',
@@ -47,30 +36,14 @@ export const cluster: Command = {
 };
 
 function parse(args: readonly string[]): { readonly options: NatsConnectionOptions; readonly json: boolean } {
-  const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
-  const tlsOptions = { tls: flag, 'tls-ca': text, 'tls-cert': text, 'tls-key': text };
   const { values, positionals } = parseWords('cluster', {
     args: [...args],
     allowPositionals: true,
-    options: { name: text, servers: text, domain: text, creds: text, json: flag, ...tlsOptions },
+    options: CONNECTION_FLAGS,
   });
   oneOf('cluster', 'the action', positionals.join(' '), ['status']);
-  if (values.name === undefined) throw new UsageError('cluster', 'Give the name of the cluster with --name.');
-  const { NATS_URL, NATS_TOKEN, NATS_USER, NATS_PASSWORD, NATS_NKEY_SEED } = process.env;
-  const tls = defined({ caFile: values['tls-ca'], certFile: values['tls-cert'], keyFile: values['tls-key'] });
-  const credentials = { token: NATS_TOKEN, user: NATS_USER, pass: NATS_PASSWORD, nkey: NATS_NKEY_SEED };
-  const options = {
-    name: values.name,
-    servers: values.servers ?? (NATS_URL || '127.0.0.1:4222'),
-    ...defined({ jetStreamDomain: values.domain }),
-    ...(values.creds === undefined ? defined(credentials) : { credsFile: values.creds }),
-    ...((values.tls || Object.keys(tls).length > 0) && { tls }),
-  };
-  return { options, json: values.json === true };
+  return { options: connectionOf('cluster', values), json: values.json === true };
 }
-
-const defined = (fields: Readonly<Record<string, string | undefined>>): object =>
-  Object.fromEntries(Object.entries(fields).filter(([, value]) => value));
 
 function statusText({ cluster: name, view, processes }: ClusterStatus): string {
   const title = `Cluster ${name}: ${view === null ? 'no view, because JetStream is unavailable' : `view ${view}`}\n`;

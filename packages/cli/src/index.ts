@@ -20,6 +20,8 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   pbft: async () => (await import('./pbft.ts')).pbft,
   bench: async () => (await import('./bench.ts')).bench,
   cluster: async () => (await import('./cluster.ts')).cluster,
+  backup: async () => (await import('./backup.ts')).backup,
+  members: async () => (await import('./members.ts')).members,
 };
 
 async function help(): Promise<string> {

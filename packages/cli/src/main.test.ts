@@ -62,3 +62,13 @@ test('doctor reports a working machine as JSON and exits', async () => {
   expect(code).toBe(0);
   expect(report.findings.map(({ what }) => what)).toContain('n1: killed, restarted, its actor answers again');
 });
+
+test('backup and members check their arguments before they connect', async () => {
+  const wrong = [
+    [['backup', 'locks', '--name', 'shop'], 'Expected a SERVICE and a FILE'],
+    [['members', 'replace', '--name', 'shop'], 'replace takes one PROCESS'],
+    [['members', 'list'], '--name'],
+  ] as const;
+  for (const [args, text] of wrong)
+    expect(await troupe([...args])).toMatchObject({ code: 2, stderr: expect.stringContaining(text) });
+});

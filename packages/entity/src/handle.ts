@@ -1,6 +1,16 @@
 import { mustHaveOnly, optionInvalid, System } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
-import { type ClientHost, type Lifetime, limitedCall, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
+import {
+  type BackupSource,
+  type ClientHost,
+  type Lifetime,
+  limitedCall,
+  type MemberGroup,
+  ReplicatedHandle,
+  type RequestOptions,
+  unsupported,
+} from '@troupe/service-kit';
+import { CoordinatorLink } from './coordinator-link.ts';
 import type { AnyEntityDefinition } from './define-entity.ts';
 import { stopped } from './errors.ts';
 import { STUCK_AFTER } from './invoker.ts';
@@ -16,6 +26,7 @@ import type {
 import { mustBeKey, timeoutOf } from './ref.ts';
 import { Router } from './router.ts';
 import type { SetAsideMessage } from './set-aside.ts';
+import type { OpenEntityStore } from './store/entity-store.ts';
 
 /** Options of `entities.setAside`. The timeout applies to each page. */
 export interface SetAsideOptions extends RequestOptions {
@@ -30,7 +41,7 @@ export interface StuckOptions extends RequestOptions {
 }
 
 /** A handle to the entities of a process, returned by `start` and `attach`. */
-export class Entities extends ServiceHandle<ReadonlyMap<string, NodeLoad | Error>> {
+export class Entities extends ReplicatedHandle<ReadonlyMap<string, NodeLoad | Error>> {
   readonly #lifetime: Lifetime;
 
   /** @internal */
@@ -103,6 +114,28 @@ export class Entities extends ServiceHandle<ReadonlyMap<string, NodeLoad | Error
     }));
     for (const load of loads.values()) if (load instanceof Error) throw load;
     return loads as Map<string, NodeLoad>;
+  }
+
+  /** @internal */
+  protected backupSource(): BackupSource {
+    const { backup } = this.#store('back up');
+    if (backup !== undefined) return backup;
+    throw unsupported(this.name, 'back up', 'only a directory or a Raft store can be. Use pg_dump for PostgreSQL');
+  }
+
+  /** @internal */
+  protected async memberGroups(): Promise<readonly MemberGroup[]> {
+    const { group } = this.#store('change the members of');
+    if (group !== undefined) return [group];
+    throw unsupported(this.name, 'change the members of', 'their store does not run on Raft');
+  }
+
+  #store(action: string): Pick<OpenEntityStore, 'backup' | 'group'> {
+    const { host, isClosed } = this.#lifetime;
+    if (isClosed) throw stopped();
+    if (host.node !== 'main')
+      throw unsupported(this.name, action, 'the store is open on the main thread. Call it there');
+    return kernelOf(host).use(CoordinatorLink).coordinator?.store as OpenEntityStore;
   }
 
   async *#keys(

@@ -95,7 +95,7 @@ export async function start(system: System, options: StartOptions | EntitiesOpti
     lifetime.defer(() => void (link.isUsed = false));
     await cluster?.allow(EntityHost, 'troupe.entity.Host');
     await cluster?.allow(EntityCoordinator, 'troupe.entity.Coordinator');
-    const store = await openStore(system, option);
+    const store = await openStore(system, option, name);
     const settings = {
       name,
       definitions: entities.map(({ url, name }) => ({ url, name })),

@@ -36,6 +36,8 @@ export interface Backup<Name extends string = string> {
 /**
  * A backup file being written. It has a temporary name until it is complete, so a killed process does not block the next backup.
  * Disposing of an incomplete file removes it.
+ *
+ * @deprecated Use `handle.backup`, which writes through the host's disk.
  */
 export class BackupFile implements AsyncDisposable {
   private readonly format: BackupFormat;
@@ -97,6 +99,7 @@ export class BackupFile implements AsyncDisposable {
 /**
  * Reads a backup file and verifies its checksum and format.
  *
+ * @deprecated Use `readBackup` of `troupe/raft`.
  * @throws (rejects) the format's `missing` and `malformed` codes
  */
 export async function readBackupFile<Name extends string>(

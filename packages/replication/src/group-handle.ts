@@ -1,18 +1,22 @@
 /** What the handles of Raft, Paxos and PBFT share. */
 import type { NodeId } from '@troupe/protocol';
 import {
+  type BackupSummary,
   type ClientHost,
   checkRequestOptions,
+  DurableHandle,
   type Lifetime,
   type RequestOptions,
   type Scheduler,
-  ServiceHandle,
 } from '@troupe/service-kit';
 import { plainToBytes } from '@troupe/state-machine';
 import type { FollowOptions } from './key-value-store.ts';
 
 /** The base of a handle to a group that replicates a state machine. */
-export abstract class GroupHandle<Status> extends ServiceHandle<ReadonlyMap<NodeId, Status | Error>> {
+export abstract class GroupHandle<Status, Backup = BackupSummary> extends DurableHandle<
+  ReadonlyMap<NodeId, Status | Error>,
+  Backup
+> {
   /** @deprecated Use `name`. */
   readonly cluster: string;
   /** @internal The clock and timers of the system that the handle runs in. */

@@ -1,3 +1,20 @@
+export {
+  incrementally,
+  type MemberSnapshot,
+  type Replay,
+  restoredSnapshot,
+  rewriteSnapshot,
+} from './backup/restored-state.ts';
+export { type CopyAnswer, type CopyQuery, isCopyQuery, StateCopies } from './backup/state-copies.ts';
+export {
+  type AskMember,
+  type CopySource,
+  copyState,
+  machineBackup,
+  STATE,
+  StateCopy,
+  withCopies,
+} from './backup/state-copy.ts';
 export { type Backup, BackupFile, type BackupFormat, readBackupFile } from './backup-file.ts';
 export { type Block, BlockReader, BlockWriter, isBlock, sizeOfBlock, type TakeValue } from './block.ts';
 export { type ClientErrorCodes, ClientErrors, type FailureReason } from './client/client-errors.ts';

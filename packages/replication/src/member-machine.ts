@@ -15,6 +15,7 @@ import {
   snapshotsAround,
   withSessions,
 } from '@troupe/state-machine';
+import { type CopyAnswer, type CopyQuery, isCopyQuery, StateCopies } from './backup/state-copies.ts';
 import { type Block, BlockReader, isBlock } from './block.ts';
 
 /** A query of `memberMachine`. */
@@ -23,8 +24,9 @@ export type MemberQuery<Query> =
   | { readonly kind: 'ask'; readonly query: Query; readonly mayWait?: boolean }
   /** Requests the index of the last command. */
   | { readonly kind: 'position' }
-  /** Requests the whole state, for a backup. */
-  | { readonly kind: 'copy' };
+  /** Requests the whole state in one answer, as the handles of earlier releases do for a backup. */
+  | { readonly kind: 'copy' }
+  | CopyQuery;
 
 /** The answer to a `MemberQuery`. */
 export type MemberAnswer<Answer> =
@@ -33,13 +35,16 @@ export type MemberAnswer<Answer> =
   /** The query was not run, because the reply is large enough already. */
   | { readonly kind: 'put-off' }
   | { readonly kind: 'position'; readonly index: LogIndex }
-  | { readonly kind: 'copy'; readonly index: LogIndex; readonly time: Ticks; readonly data: ArrayBuffer };
+  | { readonly kind: 'copy'; readonly index: LogIndex; readonly time: Ticks; readonly data: ArrayBuffer }
+  | CopyAnswer;
 
 interface MemberState<State, Result> {
   readonly inner: Sessions<State, Result>;
   /** The index and time of the last command. */
   index: LogIndex;
   time: Ticks;
+  /** The backups that this member is serving. They are not replicated. */
+  copies?: StateCopies;
 }
 
 const FORMAT = 'member 1';
@@ -79,6 +84,7 @@ export function memberMachine<State, Command, Query, Result, Answer>(
     apply(state, command, at) {
       state.index = at.index;
       state.time = at.time;
+      state.copies?.record(command, at);
       if (!isBlock(command)) return inner.apply(state.inner, command, at);
       const results: SessionResult<Result>[] = [];
       const isWhole = blocks.each(command, (session, answeredBelow) => {
@@ -92,6 +98,8 @@ export function memberMachine<State, Command, Query, Result, Answer>(
     query(state, query) {
       try {
         if (query.kind === 'position') return { kind: 'position', index: state.index };
+        if (isCopyQuery(query))
+          return (state.copies ??= new StateCopies()).answer(query, state, () => snapshots.snapshotInTurns(state));
         if (query.kind === 'copy') {
           const { buffer } = snapshots.snapshot(state);
           // Move the buffer, because a full store exceeds the size limit of a message.

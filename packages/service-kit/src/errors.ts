@@ -2,10 +2,21 @@ import { type ErrorCode, type ErrorKind, TroupeError } from '@troupe/protocol';
 
 /** The error codes that all services share, with their meanings and remedies. */
 export const SERVICE_ERRORS = {
+  TROUPE_ADMIN_NOT_ALLOWED:
+    'No running process has allowed this command for this service. Check the names, and call allowAdmin in the application.',
+  TROUPE_BACKUP_FAILED:
+    'The backup file exists or cannot be written, or a member could not copy its state. No partial file was kept. data.reason is the file system’s error code. Free space, or name a new file in an existing directory.',
+  TROUPE_BACKUP_MALFORMED:
+    'The file is not a backup, is damaged, or has a newer format. No store was completed. Use another backup.',
+  TROUPE_BACKUP_MISMATCH:
+    'The backup was taken from another service, definition or name. Nothing was written. Start the service as it was defined then. To rename it, set storage.restore.from.',
+  TROUPE_BACKUP_MISSING: 'The file in storage.restore cannot be read. Check the path.',
   TROUPE_GROUP_INCOMPLETE:
     'A group across processes could not be created, because the processes in data.missing did not start it in time. Start all listed processes. Later starts do not wait for the others.',
   TROUPE_GROUP_MISMATCH:
     'The list of members differs from that of another process, of an interrupted first start, or of the stored group. Nothing was started. Use the same list everywhere, and change the members of a running group through its handle.',
+  TROUPE_RESTORE_MISMATCH:
+    'The directory holds other data or an unfinished restore, or another process restores something else. Nothing was overwritten. Restore into empty directories, with the same storage.restore in every process.',
   TROUPE_SERVICE_CANCELLED: 'The call’s signal aborted. The call had no effect.',
   TROUPE_SERVICE_CLOSED:
     'The handle is closed, and the call had no effect. Start the service again, or attach a new handle.',
@@ -22,6 +33,8 @@ export const SERVICE_ERRORS = {
   TROUPE_SERVICE_STORE_MISSING:
     'A member’s store does not exist, and `storage.create` is false or the service has run before. Check the path and the mount.',
   TROUPE_SERVICE_UNAVAILABLE: 'No member could answer in time. The request had no effect. Check `handle.status()`.',
+  TROUPE_SERVICE_UNSUPPORTED:
+    'The service’s storage allows no backup or no member change through this handle. The message names the alternative.',
   TROUPE_SERVICE_TIMEOUT: 'The call’s timeout expired. The call had no effect.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 

@@ -1,4 +1,21 @@
+export { AdminClient } from './admin/admin-client.ts';
+export { type AdminOptions, allowAdmin } from './admin/admin-server.ts';
 export { askMember, isUndelivered, isUnsendable, type Outcome, unwrapRejection } from './ask-member.ts';
+export { type BackupPage, type BackupSubject, type BackupSummary, encodeBackup } from './backup/backup-format.ts';
+export { type BackupOptions, type BackupProgress, BackupRun, PAGE_BYTES } from './backup/backup-run.ts';
+export { type BackupSource, DurableHandle, unsupported } from './backup/durable-handle.ts';
+export {
+  mustMatchBackup,
+  type OpenBackup,
+  openBackup,
+  placeRestored,
+  type RestoreOptions,
+  RestorePlan,
+  restoreOptionsOf,
+  restoring,
+} from './backup/restore.ts';
+export type { CopyableTable } from './backup/table-backup.ts';
+export { writeBackup } from './backup/write-backup.ts';
 export { addCallerCheck, checkCaller } from './caller-checks.ts';
 export { cachedClient } from './client-cache.ts';
 export {
@@ -45,6 +62,10 @@ export { type MembersPlan, startMembers } from './groups/start-members.ts';
 export { mustLeaveNoStoreUnused } from './groups/unused-stores.ts';
 export { Lifetime, type LifetimeHost } from './lifetime.ts';
 export { type GiveUpReason, limitedCall, memberStatuses, withinLimits } from './limited-call.ts';
+export { acceptInvitations, CHANGE_TIMEOUT, withInvitation } from './members/invitations.ts';
+export { type MemberChanges, memberChanges } from './members/member-changes.ts';
+export type { AddMemberOptions, MemberGroup, MemberRole } from './members/member-group.ts';
+export { ReplicatedHandle } from './members/replicated-handle.ts';
 export {
   createdOnFirstUse,
   type LocalOptions,

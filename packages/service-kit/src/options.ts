@@ -45,9 +45,9 @@ export function serviceName(
  *
  * @throws TROUPE_OPTION_INVALID
  */
-export function createdOnFirstUse(storage: StorageOption): StorageOption {
-  checkStorage(storage);
-  return storage === 'memory' ? storage : { directory: storage.directory, create: storage.create ?? true };
+export function createdOnFirstUse(storage: StorageOption, canJoin = false): StorageOption {
+  checkStorage(storage, canJoin);
+  return storage === 'memory' ? storage : { ...storage, create: storage.create ?? true };
 }
 
 /**

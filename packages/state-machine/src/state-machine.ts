@@ -57,4 +57,9 @@ export interface StateMachine<State, Command, Query, Result, Answer> {
   snapshotInTurns?(state: State): Generator<void, readonly Uint8Array[], void>;
   /** Restores a large state incrementally. No other method is called until it ends. `data` may be a view of a larger buffer. */
   restoreInTurns?(data: Uint8Array): Generator<void, State, void>;
+  /**
+   * Called once when a backup is restored with `storage.restore`. Add `margin` to every counter that must never issue
+   * a value twice, such as a fencing token, because the backup lacks the values that were issued after it.
+   */
+  raiseCounters?(state: State, margin: number): void;
 }

@@ -1,4 +1,4 @@
-import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { constants, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Disk } from '@troupe/actors/host';
 import { isFull } from './lmdb/disk-errors.ts';
@@ -23,8 +23,12 @@ export const localDisk: Disk = {
   resolve: (path) => resolve(path),
   exists: (path) => attempt('read', path, async () => (await unlessMissing(stat(path))) !== undefined),
   list: (path) => attempt('list', path, async () => ((await unlessMissing(readdir(path))) ?? []).sort()),
-  readFile: (path) => attempt('read', path, () => unlessMissing(readFile(path))),
-  writeFile: (path, data) => attempt('write', path, () => writeFile(path, data, { flush: true })),
+  readFile: (path, range) =>
+    attempt('read', path, () => unlessMissing(range ? readRange(path, range.offset, range.length) : readFile(path))),
+  writeFile: (path, data, { exclusive, mode } = {}) =>
+    attempt('write', path, () => writeFile(path, data, { flush: true, flag: exclusive ? 'wx' : 'w', mode })),
+  appendFile: (path, data) =>
+    attempt('write', path, () => writeFile(path, data, { flush: true, flag: constants.O_WRONLY | constants.O_APPEND })),
   makeDirectory: (path) => attempt('create', path, () => makeDirectory(resolve(path))),
   rename: (from, to) => attempt('rename', from, () => rename(from, to)),
   remove: (path) => attempt('remove', path, () => unlessMissing(rm(path, { recursive: true, force: true }))),
@@ -34,6 +38,15 @@ export const localDisk: Disk = {
   openTable,
   lock: lockPath,
 };
+
+async function readRange(path: string, offset: number, length: number): Promise<Uint8Array> {
+  await using file = await open(path);
+  const bytes = Buffer.alloc(length);
+  let filled = 0;
+  for (let count = 1; count > 0 && filled < length; filled += count)
+    count = (await file.read(bytes, filled, length - filled, offset + filled)).bytesRead;
+  return bytes.subarray(0, filled);
+}
 
 async function makeDirectory(path: string): Promise<void> {
   await mkdir(path, { recursive: true });

@@ -1,13 +1,22 @@
-/** Runs your own protocol core as a service: on threads or across processes, in memory or on disk. */
+/** What all services share, and `defineService`, which runs your own protocol core as one. */
 
 export {
+  type AddMemberOptions,
+  type AdminOptions,
+  allowAdmin,
+  type BackupOptions,
+  type BackupProgress,
+  type BackupSummary,
   type ClientOwner,
   type CoreHandle,
   type CoreRequestOptions,
   defineService,
   type IndicationListener,
+  type MemberChanges,
+  type MemberRole,
   type MemberStatus,
   type RequestOptions,
+  type RestoreOptions,
   type Service,
   type ServiceAttachOptions,
   type ServiceSettings,

@@ -19,13 +19,21 @@ export interface Disk {
   exists(path: string): Promise<boolean>;
   /** Returns the names in a directory, sorted, or `[]` if there is no such directory. */
   list(directory: string): Promise<string[]>;
-  /** Returns the contents of a file, or undefined if it does not exist. */
-  readFile(path: string): Promise<Uint8Array | undefined>;
+  /** Returns the contents of a file, or undefined if it does not exist. A range is cut off at the end of the file. */
+  readFile(path: string, range?: { readonly offset: number; readonly length: number }): Promise<Uint8Array | undefined>;
   /**
    * Creates or overwrites a file in an existing directory, and syncs its contents but not its directory. Text is written
    * as UTF-8. A crash or failure during the call can leave the file empty or incomplete.
+   *
+   * @param options `exclusive` fails if the file exists. `mode` sets the permissions of a new file.
    */
-  writeFile(path: string, data: Uint8Array | string): Promise<void>;
+  writeFile(
+    path: string,
+    data: Uint8Array | string,
+    options?: { readonly exclusive?: boolean; readonly mode?: number },
+  ): Promise<void>;
+  /** Appends to an existing file, and syncs its contents. A crash or failure during the call can append only a part. */
+  appendFile(path: string, data: Uint8Array): Promise<void>;
   /** Creates a directory and its missing parents, and makes them durable. The directory may already exist. */
   makeDirectory(path: string): Promise<void>;
   /** Renames a file or directory atomically, replacing a file at `to`. It is durable after `syncDirectory`. */

@@ -3,7 +3,13 @@
 import { optionInvalid } from '@troupe/actors';
 import { type ErrorKind, type NodeId, nodeId, type RequestId, TroupeError, ticks } from '@troupe/protocol';
 import type { RaftHandle } from '@troupe/raft/service';
-import { type ClientHost, checkCaller, type Lifetime, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
+import {
+  type ClientHost,
+  checkCaller,
+  type Lifetime,
+  ReplicatedHandle,
+  type RequestOptions,
+} from '@troupe/service-kit';
 import { repliesOnClose } from '../core/transactions/coordinator.ts';
 import {
   type AbortCause,
@@ -38,7 +44,7 @@ const LOG = nodeId('/log');
 const TIMING = { retryTicks: ticks(50), scanTicks: ticks(500) };
 
 /** The part that `Coordinator` and `TransactionalStore` share. Closing it waits for the commits in progress. */
-export abstract class CoordinatorClient<Status> extends ServiceHandle<ReadonlyMap<NodeId, Status | Error>> {
+export abstract class CoordinatorClient<Status> extends ReplicatedHandle<ReadonlyMap<NodeId, Status | Error>> {
   readonly #lifetime: Lifetime;
   readonly #host: ClientHost;
   readonly #log: LogHandle;

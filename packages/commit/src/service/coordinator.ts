@@ -1,17 +1,22 @@
 import { type AnyDefinition, mustBeObject, optionInvalid } from '@troupe/actors';
-import type { NodeId, Ticks } from '@troupe/protocol';
+import { type NodeId, type Ticks, TroupeError } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
 import { refusedPart } from '@troupe/replication';
 import {
+  type BackupRun,
+  type BackupSource,
   type ClientHost,
   checkRequestOptions,
+  encodeBackup,
   type Lifetime,
+  type MemberGroup,
   mustBeInteger,
   mustRunDefinition,
   type RequestOptions,
 } from '@troupe/service-kit';
 import { plainSize, plainToBytes } from '@troupe/state-machine';
 import type { CommitProtocol, ParticipantReply, ParticipantRequest, TransactionId } from '../index.ts';
+import { COMMIT_SUBJECT, commitPages, type ParticipantPage } from './backup.ts';
 import { CALL_MILLISECONDS, CoordinatorClient, failureOf } from './coordinator-client.ts';
 import type { Log } from './deployment.ts';
 import { commitError } from './errors.ts';
@@ -131,6 +136,40 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
     for (const name of expected?.keys() ?? []) {
       // In a cluster, the participant's process may be down.
       if (refs.has(name as NodeId) || this.#host.process === undefined) this.#known(name);
+    }
+  }
+
+  /** @internal */
+  protected backupSource(): BackupSource {
+    return (run) => {
+      const { listed, refs } = this.#roster;
+      // An attached handle does not know a participant that is down, and the backup needs it if it has work left.
+      const participants = async (): Promise<Set<string>> =>
+        new Set([
+          ...listed,
+          ...refs.keys(),
+          ...(await this.pending(run.limits())).flatMap((open) => open.participants),
+        ]);
+      const readPage = (name: string, after: TransactionId) => this.#copyPage(run, name, after);
+      return encodeBackup(run, COMMIT_SUBJECT, commitPages(run, this.log, participants, readPage));
+    };
+  }
+
+  /** @internal */
+  protected async memberGroups(): Promise<readonly MemberGroup[]> {
+    return [this.log.memberGroup];
+  }
+
+  async #copyPage(run: BackupRun, participant: string, after: TransactionId): Promise<ParticipantPage> {
+    const ref = this.#roster.refs.get(participant as NodeId);
+    try {
+      if (ref === undefined) throw new Error('It is not running.');
+      const request = { kind: 'copy', after } as never;
+      return (await this.#host.detached(() => ref.ask.request(request, run.limits()))) as unknown as ParticipantPage;
+    } catch (cause) {
+      run.mustContinue();
+      const message = `Cannot back up '${this.name}': the participant '${participant}' did not answer. Retry when it is running.`;
+      throw new TroupeError('TROUPE_SERVICE_UNAVAILABLE', message, { data: { name: this.name, participant }, cause });
     }
   }
 

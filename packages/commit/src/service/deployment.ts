@@ -4,19 +4,25 @@ import type { System } from '@troupe/actors';
 import type { ErrorCode } from '@troupe/protocol';
 import { attach, start } from '@troupe/raft/service';
 import {
+  type BackupSubject,
   type ClientOwner,
   checkStorage,
   type Lifetime,
+  type OpenBackup,
+  openBackup,
   type PlacementOptions,
   type PreparedDirectory,
   pickPlacement,
   placementOf,
   prepareDirectory,
   readText,
+  restoring,
   type StorageOption,
+  withInvitation,
   writeDurably,
 } from '@troupe/service-kit';
 import type { TransactionId } from '../index.ts';
+import { LOG } from './backup.ts';
 import type { LogHandle } from './coordinator-client.ts';
 import { DecisionLog } from './definitions.ts';
 import { commitError } from './errors.ts';
@@ -45,13 +51,15 @@ export interface Parts {
   readonly hasLocalPart: boolean;
   /** The error code for a missing directory. */
   readonly missing: ErrorCode;
+  readonly subject: BackupSubject;
+  /** Returns the initial data of a part, from a backup. */
+  restore(backup: OpenBackup, directory: string): Promise<Uint8Array>;
   /** Creates or opens the stores of the parts. `isAddable` allows `create: true` to add one to an initialized directory. */
   open(storageOf: (directory: string, isAddable: boolean) => StorageOption): Promise<void>;
 }
 
 const MANIFEST = 'transactions.json';
 const VERSION = 1;
-const LOG_DIRECTORY = 'log';
 
 /** Opens the parts and starts the decision log, which stops when the lifetime closes. */
 export async function deploy(
@@ -61,23 +69,30 @@ export async function deploy(
   parts: Parts,
 ): Promise<Log> {
   const { host, name } = lifetime;
-  const { storage } = options;
-  checkStorage(storage);
+  checkStorage(options.storage, true);
   const { isClustered, local } = placementOf(host, options);
-  const isStored = storage !== 'memory' && (local.size > 0 || parts.hasLocalPart);
-  const directory = isStored ? await openDirectory(lifetime, storage, parts) : undefined;
+  const storage = isClustered ? await withInvitation(host, logName(name), options.storage) : options.storage;
+  const backup = await openBackup(lifetime, storage, parts.subject);
+  const mayJoin = storage !== 'memory' && storage.join === true;
+  const isStored = storage !== 'memory' && (local.size > 0 || parts.hasLocalPart || mayJoin);
+  // A process that joins needs a directory, even if it may not found a group.
+  const directory = isStored
+    ? await openDirectory(lifetime, { ...storage, ...(mayJoin && { create: true }) }, parts, backup)
+    : undefined;
   const storageOf = (part: string, isAddable: boolean): StorageOption => {
     if (storage === 'memory') return storage;
-    const isNew = part === LOG_DIRECTORY ? directory?.isNew : directory?.mayCreateParts;
-    const create = isNew === true || (isAddable && storage.create === true);
-    return { directory: join(directory?.path ?? storage.directory, part), create };
+    const isNew = part === LOG ? directory?.isNew : directory?.mayCreateParts;
+    const create = isAddable ? isNew === true || storage.create === true : isNew === true && storage.create !== false;
+    const plan = isNew === true ? backup?.plan(part === LOG ? LOG : () => parts.restore(backup, part)) : undefined;
+    return restoring({ directory: join(directory?.path ?? storage.directory, part), create, join: mayJoin }, plan);
   };
   await parts.open(storageOf);
-  const group = { machine: DecisionLog, name: logName(name), storage: storageOf(LOG_DIRECTORY, false) };
+  const group = { machine: DecisionLog, name: logName(name), storage: storageOf(LOG, false) };
   const log = lifetime.own(await start(system, { ...group, ...pickPlacement(options) }));
   await directory?.created();
   // On threads, the coordinators of all earlier transactions have ended with the log that they used.
-  const scanned = isClustered || directory?.isNew !== false ? undefined : await log.read({ kind: 'scan' });
+  const scanned =
+    isClustered || (directory?.isNew !== false && backup === undefined) ? undefined : await log.read({ kind: 'scan' });
   return { log, abandonedBelow: scanned?.kind === 'scanned' ? scanned.next : 0 };
 }
 
@@ -93,10 +108,20 @@ async function openDirectory(
   { host, name }: Lifetime,
   storage: Exclude<StorageOption, 'memory'>,
   { groups, directories, missing }: Parts,
+  restore: OpenBackup | undefined,
 ): Promise<PreparedDirectory & { readonly mayCreateParts: boolean }> {
   const foreign = 'TROUPE_COMMIT_FOREIGN_STORE';
   const isForeign = (entry: string): boolean => /^(group|participant)-/.test(entry) && !directories.includes(entry);
-  const plan = { protocol: 'commit', group: name, storage, lastPart: MANIFEST, isForeign, foreign, missing } as const;
+  const plan = {
+    protocol: 'commit',
+    group: name,
+    storage,
+    restore,
+    lastPart: MANIFEST,
+    isForeign,
+    foreign,
+    missing,
+  } as const;
   const directory = await prepareDirectory(host, plan);
   const path = join(directory.path, MANIFEST);
   const expected = JSON.stringify({ version: VERSION, name, groups });
@@ -106,7 +131,7 @@ async function openDirectory(
       await directory.created();
     };
     // The log is created after all parts. If it exists, a missing part has been lost together with the manifest.
-    const hasLog = (await host.disk.volumesIn(join(directory.path, LOG_DIRECTORY))).length > 0;
+    const hasLog = (await host.disk.volumesIn(join(directory.path, LOG))).length > 0;
     return { path: directory.path, isNew: true, mayCreateParts: !hasLog, created };
   }
   const got = (await readText(host.disk, path)) ?? '';

@@ -2,13 +2,21 @@
 import type { Context, CoreStorage, Ref } from '@troupe/actors';
 import { deferReply, GroupCommit } from '@troupe/actors/host';
 import { type NodeId, type RequestId, ticks } from '@troupe/protocol';
-import { type Cancel, type ClientHost, clientHost, type StoreLocation, watchMembers } from '@troupe/service-kit';
+import {
+  type Cancel,
+  type ClientHost,
+  clientHost,
+  PAGE_BYTES,
+  type StoreLocation,
+  watchMembers,
+} from '@troupe/service-kit';
 import {
   type ParticipantReply,
   type ParticipantRequest,
   type TransactionParticipant,
   transactionParticipant,
 } from '../index.ts';
+import type { ParticipantPage } from './backup.ts';
 import { HookRunner, type ParticipantHooks, type ParticipantSettings } from './hook-runner.ts';
 import { HostDriver } from './host-driver.ts';
 import { logStorage } from './participant-storage.ts';
@@ -37,6 +45,8 @@ export function watchParticipants(host: ClientHost, group: string, known: Map<No
 }
 
 const RETRY_TICKS = ticks(50);
+/** The approximate size of a transaction without its payload. */
+const ENTRY_BYTES = 128;
 
 export class ParticipantRuntime {
   readonly #ctx: Context;
@@ -109,7 +119,8 @@ export class ParticipantRuntime {
   }
 
   /** Handles the current message. Its reply follows when the core has one. */
-  request(request: ParticipantRequest): void {
+  request(request: ParticipantRequest | { readonly kind: 'copy'; readonly after: number }): void {
+    if (request.kind === 'copy') return void deferReply(this.#ctx)?.reply(this.#pageAfter(request.after));
     const id = this.#nextRequest++;
     this.#replies.set(id, deferReply(this.#ctx));
     this.#driver.step((driver, now) => driver.request(now, id, request));
@@ -117,6 +128,18 @@ export class ParticipantRuntime {
 
   message(from: NodeId, message: TransactionParticipant['Message']): void {
     this.#host.detached(() => this.#driver.step((driver, now) => driver.message(now, from, message)));
+  }
+
+  #pageAfter(after: number): ParticipantPage {
+    const { transactions, horizon } = this.#driver.state;
+    const later = [...transactions.values()].flatMap(({ entry }) => (entry.id > after ? [entry] : []));
+    let bytes = 0;
+    const fits = ({ payload }: (typeof later)[number]): boolean => {
+      const isWithin = bytes < PAGE_BYTES;
+      bytes += ENTRY_BYTES + (payload instanceof Uint8Array ? payload.length : 0);
+      return isWithin;
+    };
+    return { entries: later.sort((a, b) => a.id - b.id).filter(fits), horizon };
   }
 
   #written(from: number, to: number, failure: unknown): void {

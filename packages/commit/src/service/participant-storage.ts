@@ -5,11 +5,13 @@ import {
   type ClientHost,
   prepareGroup,
   RecordLog,
+  RestorePlan,
   type StorageOption,
   type StoreLocation,
   Volumes,
   volumeStorage,
 } from '@troupe/service-kit';
+import { plainFromBytes } from '@troupe/state-machine';
 import { type TransactionParticipant, transactionParticipant } from '../index.ts';
 
 const LOG = 'participant';
@@ -31,6 +33,7 @@ export async function prepareLog(
   self: NodeId,
   storage: StorageOption,
 ): Promise<StoreLocation | null> {
+  const restore = storage !== 'memory' && storage.restore instanceof RestorePlan ? storage.restore : undefined;
   await using prepared = await prepareGroup(host, {
     protocol: 'commit',
     group,
@@ -38,8 +41,13 @@ export async function prepareLog(
     storage,
     volumes,
     openVolume: undefined,
+    restore,
     createStores: (locations, origin, onDisk) =>
-      onDisk.createAll(locations, undefined, origin, (volume) => void volume.open(LOG, { create: true })),
+      onDisk.createAll(locations, undefined, origin, async (volume) => {
+        const log = new RecordLog(transactionParticipant, volume.open(LOG, { create: true }), { foreign });
+        const records = await restore?.load();
+        if (records !== undefined) log.append(plainFromBytes(records) as TransactionParticipant['Record'][]);
+      }),
   });
   const location = prepared.locate(self);
   if (location !== null)

@@ -11,6 +11,7 @@ import {
   serviceName,
   startService,
 } from '@troupe/service-kit';
+import { restoredGroup, storeSubject } from './backup.ts';
 import { TransactionalGroup } from './definitions.ts';
 import { attachLog, type DeploymentOptions, deploy } from './deployment.ts';
 import { type GroupHandle, TransactionalStore } from './transactional-store.ts';
@@ -83,6 +84,8 @@ async function startGroups(system: System, options: StartStoreOptions, isLegacy:
       directories: names,
       hasLocalPart: false,
       missing: 'TROUPE_RAFT_STORE_MISSING',
+      subject: storeSubject(names.length),
+      restore: (backup, group) => restoredGroup(lifetime.host, backup, group),
       async open(storageOf) {
         for (const group of names) {
           const own = { machine: TransactionalGroup, name: `${name}.${group}`, storage: storageOf(group, false) };

@@ -13,6 +13,7 @@ import {
   spawnMember,
   startService,
 } from '@troupe/service-kit';
+import { COMMIT_SUBJECT, participantPart, restoredParticipant } from './backup.ts';
 import { Coordinator, RUN_DEFAULTS, type RunDefaults, runOptionsOf } from './coordinator.ts';
 import { type ParticipantDefinition, participantDefinitions } from './define-participant.ts';
 import { attachLog, type DeploymentOptions, deploy } from './deployment.ts';
@@ -78,12 +79,14 @@ export async function start<Payloads>(system: System, options: StartOptions<Payl
   return await startService(system, { protocol: 'commit', group: name }, async (lifetime) => {
     const locations = new Map<NodeId, StoreLocation | null>();
     const log = await deploy(system, lifetime, options, {
-      directories: all.map(({ self }) => directoryOf(self)),
+      directories: all.map(({ self }) => participantPart(self)),
       hasLocalPart: local.length > 0,
       missing: local.length > 0 ? 'TROUPE_COMMIT_STORE_MISSING' : 'TROUPE_RAFT_STORE_MISSING',
+      subject: COMMIT_SUBJECT,
+      restore: (backup, part) => restoredParticipant(host, backup, part),
       async open(storageOf) {
         for (const { self } of local)
-          locations.set(self, await prepareLog(host, group, self, storageOf(directoryOf(self), true)));
+          locations.set(self, await prepareLog(host, group, self, storageOf(participantPart(self), true)));
       },
     });
     // The log has rejected a process that lost its disk, whose participants would have forgotten their votes.
@@ -131,8 +134,6 @@ export async function attach<Payloads = Record<string, unknown>>(
   coordinator.mustRunDefinitions();
   return coordinator;
 }
-
-const directoryOf = (participant: string): string => `participant-${participant}`;
 
 function placed(
   name: string,

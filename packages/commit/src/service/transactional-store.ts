@@ -3,9 +3,12 @@ import { type NodeId, ticks } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
 import type { RaftHandle } from '@troupe/raft/service';
 import {
+  type BackupSource,
   type ClientHost,
   checkRequestOptions,
+  encodeBackup,
   type Lifetime,
+  type MemberGroup,
   type RequestOptions,
   TIMEOUT_DEFAULT,
   withinLimits,
@@ -21,6 +24,7 @@ import {
   type TransactionId,
   type Versioned,
 } from '../index.ts';
+import { storePages, storeSubject } from './backup.ts';
 import { mustBePlain } from './coordinator.ts';
 import { CALL_MILLISECONDS, CANCELLED, CoordinatorClient, failureOf } from './coordinator-client.ts';
 import type { Log } from './deployment.ts';
@@ -146,6 +150,16 @@ export class TransactionalStore extends CoordinatorClient<StoreStatus> {
     return new Map(
       [...members].map(([id, status]) => [id, status instanceof Error ? status : { ...status, groups: groupsOf(id) }]),
     );
+  }
+
+  /** @internal */
+  protected backupSource(): BackupSource {
+    return (run) => encodeBackup(run, storeSubject(this.#groups.size), storePages(run, this.log, this.#groups));
+  }
+
+  /** @internal The log comes last, because a process that starts joins it last. */
+  protected async memberGroups(): Promise<readonly MemberGroup[]> {
+    return [...this.#groups.values(), this.log].map(({ memberGroup }) => memberGroup);
   }
 
   async #attempt<T>(

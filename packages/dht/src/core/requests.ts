@@ -65,6 +65,8 @@ export interface ListRequest {
   readonly cursor: Cursor;
   readonly limit: number;
   readonly prefix: string;
+  /** Includes the values in the entries, for a backup. */
+  readonly withValues?: boolean;
   /** The epoch of the client's ring. */
   readonly epoch: number;
 }

@@ -35,7 +35,7 @@ export function scan(step: Step, cursor: number, limit: number, prefix: string):
 }
 
 /** Lists keys with their versions. It includes tombstones, which override the values of replicas that are behind. */
-export function list(step: Step, { cursor: [first, after], limit, prefix, epoch }: ListRequest): ListReply {
+export function list(step: Step, { cursor: [first, after], limit, prefix, epoch, withValues }: ListRequest): ListReply {
   const { store, generation, view } = step.state;
   const ring = view.ring.epoch > epoch ? view.ring : null;
   const page = { kind: 'list', keys: [] as string[], entries: [] as Entry[], generation, ring } as const;
@@ -47,7 +47,7 @@ export function list(step: Step, { cursor: [first, after], limit, prefix, epoch 
       if (index === first && after !== null && key <= after) continue;
       const entry = key.startsWith(prefix) ? currentEntry(step, key) : null;
       if (entry !== null) {
-        const versions = withoutValues(entry);
+        const versions = withValues === true ? entry : withoutValues(entry);
         page.keys.push(key);
         page.entries.push(versions);
         bytes += entryBytes(key, versions);
@@ -62,6 +62,7 @@ export function list(step: Step, { cursor: [first, after], limit, prefix, epoch 
 /** The live keys in a range of positions, and the position from which to continue, or `null` at the end. */
 export interface MergedPage {
   readonly keys: string[];
+  readonly entries: Entry[];
   readonly cursor: Cursor | null;
 }
 
@@ -85,7 +86,9 @@ export function mergePages(layout: Layout, pages: readonly ListReply[], limit: n
     if (!isTombstone(entry) && (end === null || byPosition(position, end) <= 0)) live.push(position);
   }
   const kept = live.sort(byPosition).slice(0, limit);
-  return { keys: kept.map(([, key]) => key), cursor: live.length > limit ? (kept.at(-1) as Cursor) : end };
+  const keys = kept.map(([, key]) => key);
+  const entries = keys.map((key) => merged.get(key) as Entry);
+  return { keys, entries, cursor: live.length > limit ? (kept.at(-1) as Cursor) : end };
 }
 
 function byPosition(a: Cursor, b: Cursor): number {

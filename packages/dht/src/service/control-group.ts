@@ -45,10 +45,7 @@ export class ControlGroup {
       // Clients never find a rebuilt group, so they cannot mistake a lost strong key for an absent one.
       name: this.#generation === 0 ? name : `${name}-${this.#generation}`,
       nodes: Object.fromEntries(voters),
-      storage:
-        this.#directory === undefined
-          ? 'memory'
-          : { directory: this.#directory.raftPath, create: this.#directory.isNew },
+      storage: this.#directory?.raftStorage(this.#directory.isNew) ?? 'memory',
     });
     try {
       const current = ringOf(await raft.propose({ kind: 'create', ring }));

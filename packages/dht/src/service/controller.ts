@@ -134,6 +134,7 @@ export class Controller {
   async #startMembers(nodes: ReadonlyMap<string, string>, restarted: boolean): Promise<void> {
     const files = this.#files;
     const missing: string[] = [];
+    if (!restarted) await files?.restoreMembers(nodes.keys(), this.#settings.firstRing);
     if (restarted) for (const id of nodes.keys()) if ((await files?.hasMember(id)) === false) missing.push(id);
     if (files?.isNew === false) mustHaveReplicas(this.#settings, this.#ring, missing, files.path);
     for (const id of missing) this.#reportLostFiles(id);

@@ -2,8 +2,15 @@
 import { isDeepStrictEqual } from 'node:util';
 import { optionInvalid } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { checkCaller, checkRequestOptions, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
+import {
+  type BackupSource,
+  checkCaller,
+  checkRequestOptions,
+  DurableHandle,
+  type RequestOptions,
+} from '@troupe/service-kit';
 import { type Context, isStrongKey, type Level, type Operation, type Ring, type Value } from '../index.ts';
+import { dhtBackup } from './backup.ts';
 import type { Connection, Success } from './connection.ts';
 import { dhtError } from './errors.ts';
 import type { Call, HandleCalls } from './handle-calls.ts';
@@ -68,7 +75,7 @@ const UNCHANGED = Symbol('unchanged');
  * TROUPE_DHT_PARTITIONED or TROUPE_DHT_NOT_RUNNING, and has then had no effect. A write that rejects with the kind
  * 'outcome-unknown' (TROUPE_DHT_OUTCOME_UNKNOWN or TROUPE_DHT_ABANDONED) may still take effect.
  */
-export class DhtHandle<V = unknown> extends ServiceHandle<StoreStatus> {
+export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
   readonly #calls: HandleCalls;
   readonly #connection: Connection;
   readonly #merge: Merge<V> | undefined;
@@ -238,6 +245,12 @@ export class DhtHandle<V = unknown> extends ServiceHandle<StoreStatus> {
   /** Returns the ring and the status of each member. A member that does not answer has an error as its status. */
   async status(options: RequestOptions = {}): Promise<StoreStatus> {
     return await this.#calls.limited('store.status', options, () => storeStatus(this.#connection, options.timeout));
+  }
+
+  /** @internal */
+  protected backupSource(): BackupSource {
+    this.#calls.mustBeOpen();
+    return dhtBackup(this.#connection);
   }
 
   #run(method: string, operation: Operation, options: WriteOptions | undefined, known: string[]): Promise<Success> {

@@ -12,7 +12,7 @@ export interface VolumeLocation {
   readonly owner: string;
 }
 
-const LOG_NAME = 'dht';
+export const LOG_NAME = 'dht';
 
 /**
  * An in-memory member persists nothing. With the lifetime 'thread', the runtime would keep it from starting again after

@@ -108,7 +108,7 @@ export class ProcessGroup {
       name: controlName(this.#settings.name),
       processes,
       node: this.#own.node,
-      storage: this.#directory === undefined ? 'memory' : { directory: this.#directory.raftPath, create },
+      storage: this.#directory?.raftStorage(create) ?? 'memory',
     });
   }
 

@@ -34,6 +34,17 @@ export async function listKeys(connection: Connection, prefix: string, isAbandon
   return pages.flat().sort();
 }
 
+/** Yields all live keys with their values. @throws (rejects) TROUPE_DHT_UNAVAILABLE */
+export async function* entryPages(connection: Connection): AsyncGenerator<MergedPage, void> {
+  const failed = new Set<NodeId>();
+  for (let cursor: Cursor | null = START; cursor !== null; ) {
+    const range = { prefix: '', cursor, limit: PAGE_KEYS, withValues: true };
+    const page: MergedPage = await readPage(connection, range, Infinity, failed);
+    yield page;
+    cursor = page.cursor;
+  }
+}
+
 /** Returns the page that follows a cursor. @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_DHT_UNAVAILABLE */
 export async function scanKeys(connection: Connection, prefix: string, from: unknown, limit: number): Promise<KeyPage> {
   const { keys, cursor } = await readPage(connection, { prefix, cursor: parseCursor(from), limit }, limit, new Set());
@@ -44,7 +55,7 @@ export async function scanKeys(connection: Connection, prefix: string, from: unk
 /** @param failed the members that are not asked again, because they failed to answer for an earlier page */
 async function readPage(
   connection: Connection,
-  range: { readonly prefix: string; readonly cursor: Cursor; readonly limit: number },
+  range: { readonly prefix: string; readonly cursor: Cursor; readonly limit: number; readonly withValues?: boolean },
   keysMax: number,
   failed: Set<NodeId>,
 ): Promise<MergedPage> {

@@ -7,18 +7,25 @@
  */
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import type { Disk } from '@troupe/actors';
-import { isTroupeError } from '@troupe/protocol';
+import { type Disk, optionInvalid } from '@troupe/actors';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import {
+  type ClientHost,
   type Lifetime,
+  type OpenBackup,
+  openBackup,
   type PreparedDirectory,
   prepareDirectory,
   readText,
   removeDurably,
+  restoring,
+  type StorageOption,
   writeDurably,
 } from '@troupe/service-kit';
-import type { Layout } from '../index.ts';
+import type { Layout, Ring } from '../index.ts';
 import { groupName } from './actors.ts';
+import { controlPlan, restoreMember, subjectOf } from './backup.ts';
+import { VOTERS_MAX } from './control-group.ts';
 import { dhtError } from './errors.ts';
 import { JoinMarkers, parsed } from './join-markers.ts';
 import { mustListFounders } from './member-list.ts';
@@ -50,6 +57,8 @@ export class StoreDirectory {
   readonly joins: JoinMarkers;
   readonly #disk: Disk;
   readonly #manifest: Manifest;
+  /** The backup from which a new store is being created. */
+  #restore: { readonly host: ClientHost; readonly backup: OpenBackup } | undefined;
   #finishCreation: (() => Promise<void>) | undefined;
 
   private constructor(disk: Disk, path: string, manifest: Manifest, finishCreation?: () => Promise<void>) {
@@ -74,10 +83,20 @@ export class StoreDirectory {
     const { host } = lifetime;
     const { disk } = host;
     const path = disk.resolve(storage.directory);
+    const { firstRing, process } = settings;
+    const restore = await openBackup(lifetime, storage, subjectOf(firstRing.layout));
+    // Further processes would be refilled by the others, which lack the partitions that only they own.
+    if (restore !== undefined && process !== undefined && firstRing.members.length > VOTERS_MAX)
+      throw optionInvalid(
+        'processes',
+        `at most ${VOTERS_MAX} for a restore (others can join later)`,
+        firstRing.members.length,
+      );
     lifetime.defer(await disk.lock(join(path, MANIFEST)));
     const prepared = await prepareDirectory(host, {
       ...groupName(settings.name),
       storage,
+      restore,
       lastPart: MANIFEST,
       isForeign: () => true,
       foreign: 'TROUPE_DHT_FOREIGN_DIRECTORY',
@@ -88,8 +107,11 @@ export class StoreDirectory {
     const unlock = prepared.isNew ? await lockForCreation(lifetime, join(path, LOCK)) : undefined;
     // Another process may have finished the creation just before this one took the lock.
     const text = await readText(disk, join(path, MANIFEST));
-    if (text === undefined && unlock !== undefined)
-      return await StoreDirectory.#begin(lifetime, prepared, settings, unlock);
+    if (text === undefined && unlock !== undefined) {
+      const begun = await StoreDirectory.#begin(lifetime, prepared, settings, unlock);
+      begun.#restore = restore && { host, backup: restore };
+      return begun;
+    }
     const opened = new StoreDirectory(disk, path, checked(path, text, settings.firstRing.layout));
     await unlock?.();
     await disk.remove(join(path, LOCK));
@@ -141,7 +163,20 @@ export class StoreDirectory {
   /** Marks a new store as complete. */
   async created(): Promise<void> {
     await this.#finishCreation?.();
-    this.#finishCreation = undefined;
+    this.#finishCreation = this.#restore = undefined;
+  }
+
+  /** Returns the storage of the store's Raft group. */
+  raftStorage(create: boolean): StorageOption {
+    const plan = create && this.#restore ? controlPlan(this.#restore.host, this.#restore.backup) : undefined;
+    return restoring({ directory: this.raftPath, create }, plan);
+  }
+
+  /** During a restore, creates the volumes of these founders with their keys. */
+  async restoreMembers(ids: Iterable<string>, ring: Ring): Promise<void> {
+    if (this.#restore === undefined) return;
+    const { host, backup } = this.#restore;
+    for (const id of ids) await restoreMember(host, backup, ring, id as NodeId, this.volumeOf(id));
   }
 
   /** Lists the members that have a Raft log. @throws (rejects) TROUPE_STORAGE_MISSING if there is none */

@@ -4,7 +4,15 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
-import { type ClientHost, lockTable } from '@troupe/service-kit';
+import {
+  type BackupSource,
+  type ClientHost,
+  type CopyableTable,
+  encodeBackup,
+  lockTable,
+  openBackup,
+  type StorageOption,
+} from '@troupe/service-kit';
 import type { Table, TableChange } from '@troupe/storage';
 import { RULES } from '../rules.ts';
 import { CollectionWriter, checkCollections, hasDropped, listItems, loadItem } from './embedded-collections.ts';
@@ -28,6 +36,8 @@ const SCAN_ROWS = 256;
 /** The entities whose index rows are remembered between commits, so that saving them again reads nothing. */
 const RECENT_MAX = 4_096;
 
+const SUBJECT = { service: 'entity', definition: 'local store' } as const;
+
 /** A write that waits for the next commit. It adds its rows, and returns its result. */
 interface Queued {
   readonly write: (batch: Batch) => readonly number[];
@@ -48,13 +58,17 @@ interface Batch {
 /** @throws TROUPE_ENTITY_STORE_VERSION, TROUPE_STORAGE_LOCKED, TROUPE_STORAGE_CORRUPT and the other errors of `openTable` */
 export async function embeddedStore(
   host: ClientHost,
-  storage: { readonly directory: string; readonly create?: boolean },
+  storage: Exclude<StorageOption, 'memory'>,
+  name = 'entities',
 ): Promise<OpenEntityStore> {
   const { table, reopen, unlock } = await lockTable(host, {
     protocol: 'entity',
     group: 'entities',
     storage,
     owner: 'entities 1',
+    restore: await openBackup({ host, name }, storage, SUBJECT),
+    raise: (restored, margin) =>
+      restored.commit(epochsIn(restored as Table).map((epoch, shard) => [epochKey(shard), withFloat(epoch + margin)])),
   });
   const store = new EmbeddedStore(table as Table, reopen as () => Promise<Table>, unlock);
   try {
@@ -88,6 +102,13 @@ class EmbeddedStore implements OpenEntityStore {
     this.reopen = reopen;
     this.unlock = unlock;
     this.table = Promise.resolve(table);
+  }
+
+  get backup(): BackupSource {
+    const open = () => available('embedded', () => this.open() as Promise<unknown> as Promise<CopyableTable>);
+    return async function* (run) {
+      return yield* encodeBackup(run, SUBJECT, (await open()).pages(run));
+    };
   }
 
   /** Starts to delete the items of dropped collections, in the background. */
@@ -215,7 +236,7 @@ class EmbeddedStore implements OpenEntityStore {
   }
 
   private async commit(table: Table, queued: readonly Queued[]): Promise<void> {
-    this.committed ??= Array.from({ length: SHARDS }, (_, shard) => table.get(epochKey(shard))?.readDoubleBE() ?? 0);
+    this.committed ??= epochsIn(table);
     const rows: TableChange[] = [];
     if (this.recent.written.size > RECENT_MAX) this.recent = noneRecent();
     const { written, numbers } = this.recent;
@@ -228,6 +249,10 @@ class EmbeddedStore implements OpenEntityStore {
     this.committed = batch.epochs;
     for (const [index, { resolve }] of queued.entries()) resolve(results[index] as readonly number[]);
   }
+}
+
+function epochsIn(table: Table): number[] {
+  return Array.from({ length: SHARDS }, (_, shard) => table.get(epochKey(shard))?.readDoubleBE() ?? 0);
 }
 
 function noneRecent(): { readonly written: Batch['written']; readonly numbers: Map<string, number | undefined> } {

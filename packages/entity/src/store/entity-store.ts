@@ -7,6 +7,8 @@
  * caller must not have two saves of one entity in flight.
  */
 
+import type { BackupSource, MemberGroup } from '@troupe/service-kit';
+
 /** The number of shards. It is part of the stored format. */
 export const SHARDS = 256;
 /** The most UTF-16 code units in an entity's key. The name of its type has at most 128. */
@@ -121,6 +123,10 @@ export interface OpenEntityStore extends EntityStore {
    * until `epochs` has confirmed its shard's epoch.
    */
   readonly isExclusive: boolean;
+  /** @internal Absent if Troupe cannot back the store up. */
+  readonly backup?: BackupSource;
+  /** @internal The Raft group of a replicated store. */
+  readonly group?: MemberGroup;
 }
 
 /** Takes items until they reach the `limit` or the `bytes` of a range. */

@@ -1,7 +1,7 @@
 /** Opens the entity store that an option describes. */
 
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
-import { checkStorage, clientHost, PLACEMENT_OPTIONS } from '@troupe/service-kit';
+import { checkStorage, clientHost, PLACEMENT_OPTIONS, type StorageOption } from '@troupe/service-kit';
 import { embeddedStore } from './embedded-store.ts';
 import type { EntityStore, OpenEntityStore } from './entity-store.ts';
 import { available } from './errors.ts';
@@ -12,7 +12,7 @@ import { type RaftStoreOptions, raftStore } from './raft-store.ts';
 /** Where entities are stored. The processes of a cluster must share a Raft or PostgreSQL store. */
 export type EntityStoreOption =
   | 'memory'
-  | { readonly directory: string; readonly create?: boolean }
+  | Exclude<StorageOption, 'memory'>
   | { readonly raft: RaftStoreOptions }
   | { readonly postgres: PostgresStoreOptions }
   | EntityStore;
@@ -27,18 +27,22 @@ const EXPECTED = "'memory', { directory }, { raft }, { postgres } or an EntitySt
  *
  * @throws TROUPE_OPTION_INVALID, and the errors of the backend
  */
-export async function openStore(system: System, option: EntityStoreOption): Promise<OpenEntityStore> {
+export async function openStore(
+  system: System,
+  option: EntityStoreOption,
+  name: string = NAME_DEFAULT,
+): Promise<OpenEntityStore> {
   if (option === 'memory') return memoryStore();
   if (typeof option === 'object' && option !== null && 'claim' in option) return customStore(option);
   if (typeof option !== 'object' || option === null) throw optionInvalid('the entity store', EXPECTED, option);
   if ('directory' in option) {
     checkStorage(option);
-    return await embeddedStore(clientHost(system), option);
+    return await embeddedStore(clientHost(system), option, name);
   }
   if (Object.keys(option).length !== 1) throw optionInvalid('the entity store', EXPECTED, option);
   if ('raft' in option) {
     mustHaveOnly('the Raft store', option.raft, [...PLACEMENT_OPTIONS, 'storage', 'cluster']);
-    return await raftStore(system, { cluster: NAME_DEFAULT, ...option.raft });
+    return await raftStore(system, { cluster: NAME_DEFAULT, ...option.raft }, name);
   }
   if (!('postgres' in option)) throw optionInvalid('the entity store', EXPECTED, option);
   mustBeObject('the options of the PostgreSQL store', option.postgres);

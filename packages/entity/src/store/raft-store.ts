@@ -2,7 +2,16 @@
 
 import type { System } from '@troupe/actors';
 import { defineRaft, type RaftDefinition, start } from '@troupe/raft/service';
-import { createdOnFirstUse, type PlacementOptions, pickPlacement, type StorageOption } from '@troupe/service-kit';
+import { machineBackup, STATE } from '@troupe/replication';
+import {
+  clientHost,
+  createdOnFirstUse,
+  openBackup,
+  type PlacementOptions,
+  pickPlacement,
+  restoring,
+  type StorageOption,
+} from '@troupe/service-kit';
 import { atOnce, join, type StateMachine } from '@troupe/state-machine';
 import {
   type DueEntity,
@@ -47,6 +56,8 @@ const COMMAND_BYTES_MAX = 15 * 2 ** 20;
 /** An upper estimate of a change's size without its record. */
 const CHANGE_BYTES = 1_500;
 
+const SUBJECT = { service: 'entity', definition: 'Raft store' } as const;
+
 /** Indexes are rebuilt from the plain state, which is what replicas compare and snapshot. */
 const tables = new WeakMap<EntityData, EntityTables>();
 function tablesOf(data: EntityData): EntityTables {
@@ -75,6 +86,9 @@ const machine: StateMachine<EntityData, Command, Query, readonly number[], Answe
   restore: (bytes) => atOnce(restored(bytes)),
   snapshotInTurns: snapshotOf,
   restoreInTurns: restored,
+  raiseCounters({ epochs }, margin) {
+    for (const [shard, epoch] of epochs.entries()) epochs[shard] = epoch + margin;
+  },
 };
 
 export const EntityMachine: RaftDefinition<Command, Query, readonly number[], Answer> = defineRaft(
@@ -88,13 +102,16 @@ export const EntityMachine: RaftDefinition<Command, Query, readonly number[], An
 export async function raftStore(
   system: System,
   options: RaftStoreOptions & { readonly cluster: string },
+  name: string = options.cluster,
 ): Promise<OpenEntityStore> {
-  const { storage, cluster } = options;
+  const { cluster } = options;
+  const storage = createdOnFirstUse(options.storage, true);
+  const backup = await openBackup({ host: clientHost(system), name }, storage, SUBJECT);
   const group = await start(system, {
     machine: EntityMachine,
     cluster,
     ...pickPlacement(options),
-    storage: createdOnFirstUse(storage),
+    storage: restoring(storage, backup?.plan(STATE)),
   });
   const read = <T extends Answer>(query: Query): Promise<T> => available('Raft', () => group.read(query) as Promise<T>);
   const propose = (command: Command): Promise<readonly number[]> => available('Raft', () => group.propose(command));
@@ -105,6 +122,8 @@ export async function raftStore(
   }
   return {
     isExclusive: system.cluster === undefined,
+    backup: machineBackup(SUBJECT, group.copySource),
+    group: group.memberGroup,
     claim: (shards) => propose({ kind: 'claim', shards }),
     epochs: (shards) => read<readonly number[]>({ kind: 'epochs', shards }),
     load: (ids) => readAll(ids, (rest) => ({ kind: 'load', ids: rest })),

@@ -84,6 +84,11 @@ export const lockTable: StateMachine<LockTable, LockCommand, readonly string[], 
     const message = `Cannot restore the lock table: the snapshot has the format '${format}', not '${FORMAT}'. Use the version of Troupe that wrote it.`;
     throw new TroupeError('TROUPE_RAFT_SNAPSHOT_MALFORMED', message);
   },
+  /** A holder may still be working, so it keeps its lock until that expires. Waiting claims have lost their callers. */
+  raiseCounters(table, margin) {
+    table.lastToken += margin;
+    for (const queue of table.queues.values()) queue.splice(1);
+  },
 };
 
 function acquire(table: LockTable, queue: Entry[], claim: Claim, time: number): Granted | Busy {

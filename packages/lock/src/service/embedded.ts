@@ -2,6 +2,7 @@
 import { System } from '@troupe/actors';
 import type { RaftStatus } from '@troupe/raft';
 import { attach as attachGroup, start as startGroup } from '@troupe/raft/service';
+import { machineBackup, STATE } from '@troupe/replication';
 import {
   attachService,
   type ClientHost,
@@ -11,9 +12,11 @@ import {
   type Lifetime,
   type LocalOptions,
   mustSpanCluster,
+  openBackup,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   pickPlacement,
+  restoring,
   type StorageOption,
   serviceName,
   startService,
@@ -46,6 +49,7 @@ export interface StartOptions extends AttachOptions, PlacementOptions, LocalOpti
 }
 
 const DEFAULT_MEMBERS = 3;
+const SUBJECT = { service: 'lock', definition: 'locks 1' } as const;
 
 /** The number of handles that each owner has opened. */
 const handleCounts = new WeakMap<ClientHost, number>();
@@ -66,13 +70,14 @@ export async function start(system: System, options: StartOptions = {}): Promise
   const host = clientHost(system);
   const { name, settings } = planOf(host, 'lock.start', options, [...PLACEMENT_OPTIONS, 'storage', 'local']);
   mustSpanCluster(host, options, 'two processes could otherwise hold the same lock');
-  const { storage = 'memory' } = options;
+  const storage = createdOnFirstUse(options.storage === undefined ? 'memory' : options.storage, true);
   const isPlaced = options.nodes !== undefined || options.processes !== undefined;
   const placement = { ...(!isPlaced && { nodes: defaultNodes(system) }), ...pickPlacement(options) };
-  const group = { machine: LockTable, name, ...placement, storage: createdOnFirstUse(storage) };
-  return await startService(system, { protocol: 'lock', group: name }, async (lifetime) =>
-    open(lifetime, lifetime.own(await startGroup(system, group)), settings),
-  );
+  return await startService(system, { protocol: 'lock', group: name }, async (lifetime) => {
+    const backup = await openBackup(lifetime, storage, SUBJECT);
+    const group = { machine: LockTable, name, ...placement, storage: restoring(storage, backup?.plan(STATE)) };
+    return open(lifetime, lifetime.own(await startGroup(system, group)), settings);
+  });
 }
 
 /**
@@ -123,6 +128,7 @@ function open(lifetime: Lifetime, group: LockGroup, settings: Required<LocksOpti
     wallClock,
     warn,
     status: (options) => group.status(options),
+    embedded: { backup: machineBackup(SUBJECT, group.copySource), group: group.memberGroup },
   };
   return new Locks(lifetime, connection, settings, handleId(host));
 }

@@ -2,11 +2,14 @@
 import { mustBeObject, optionInvalid } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import {
+  type BackupSource,
   checkRequestOptions,
   type Lifetime,
   type LifetimeHost,
+  type MemberGroup,
+  ReplicatedHandle,
   type RequestOptions,
-  ServiceHandle,
+  unsupported,
 } from '@troupe/service-kit';
 import {
   type Absent,
@@ -56,6 +59,8 @@ export interface Connection<Status> {
   readonly wallClock: () => number;
   readonly warn: (message: string) => void;
   readonly status: (options: RequestOptions) => Promise<ReadonlyMap<string, Status | Error>>;
+  /** Absent for an external server. */
+  readonly embedded?: { readonly backup: BackupSource; readonly group: MemberGroup };
 }
 
 /**
@@ -65,7 +70,7 @@ export interface Connection<Status> {
  * TROUPE_LOCK_CANCELLED, TROUPE_LOCK_UNAVAILABLE, TROUPE_LOCK_ACCESS_DENIED, TROUPE_LOCK_BACKEND_MISMATCH and
  * TROUPE_LOCK_CLOSED.
  */
-export class Locks<Status = unknown> extends ServiceHandle<ReadonlyMap<string, Status | Error>> {
+export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string, Status | Error>> {
   readonly #lifetime: Lifetime<LifetimeHost>;
   readonly #connection: Connection<Status>;
   readonly #settings: Required<LocksOptions>;
@@ -201,6 +206,22 @@ export class Locks<Status = unknown> extends ServiceHandle<ReadonlyMap<string, S
     const statuses = this.#connection.status(options);
     await this.#calls.track('read', (done) => void statuses.then(() => done(null), done));
     return await statuses;
+  }
+
+  /** @internal */
+  protected backupSource(): BackupSource {
+    return this.#embedded('back up').backup;
+  }
+
+  /** @internal */
+  protected async memberGroups(): Promise<readonly MemberGroup[]> {
+    return [this.#embedded('change the members of').group];
+  }
+
+  #embedded(action: string): NonNullable<Connection<Status>['embedded']> {
+    const { embedded } = this.#connection;
+    if (embedded !== undefined) return embedded;
+    throw unsupported(this.name, action, "an external server holds these locks. Use that server's tools");
   }
 
   #acquire(key: string, options: TryLockOptions, waits: boolean): Promise<HeldLock | null> {

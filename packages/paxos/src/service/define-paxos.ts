@@ -24,6 +24,8 @@ export interface PaxosDefinition<Command, Query, Result, Answer> {
   readonly core: CoreDefinition<PaxosMember>;
   /** Identifies the machine and every setting that its results depend on. */
   readonly version: string;
+  /** The machine given to `definePaxos`. */
+  readonly stateMachine: StateMachine<unknown, never, never, unknown, unknown>;
   readonly limits: PaxosLimits;
   readonly client: ProposerOptions;
   readonly [types]?: (command: Command, query: Query, result: Result) => Answer;
@@ -59,5 +61,5 @@ export function definePaxos<State, Command, Query, Result, Answer>(
     ),
   });
   const client = { commandBytesMax: limits.commandBytesMax, sessionLifetime: sessions.lifetimeTicks };
-  return { name, core, version, limits, client };
+  return { name, core, version, stateMachine: machine, limits, client };
 }

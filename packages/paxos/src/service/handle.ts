@@ -5,6 +5,7 @@ import {
   type FollowOptions,
   type GroupEvents,
   GroupHandle,
+  machineBackup,
   type Proposer,
   type ProposerOptions,
   pollAnswers,
@@ -12,6 +13,7 @@ import {
   KeyValueStore as SharedKeyValueStore,
 } from '@troupe/replication';
 import {
+  type BackupSource,
   type ClientHost,
   checkRequestOptions,
   type Lifetime,
@@ -42,6 +44,8 @@ export interface HandleParts {
   readonly refs: Map<NodeId, MemberRef>;
   readonly events: GroupEvents<PaxosEvent>;
   readonly client: ProposerOptions;
+  /** The version of the machine. */
+  readonly version: string;
   /** All members. `attach` learns them from a member's status. */
   readonly nodes: readonly NodeId[] | undefined;
 }
@@ -56,16 +60,18 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
   readonly #host: ClientHost;
   readonly #members: Members;
   readonly #events: GroupEvents<PaxosEvent>;
+  readonly #version: string;
   #isClosed = false;
   readonly #proposer: Proposer<PaxosRequest, PaxosReply>;
   readonly #readers: ReadonlyMap<string, Reader<PaxosRequest, PaxosReply>>;
 
   /** @internal */
-  constructor({ lifetime, refs, events, client, nodes }: HandleParts) {
+  constructor({ lifetime, refs, events, client, version, nodes }: HandleParts) {
     super(lifetime);
     const { host, name: group } = lifetime;
     const members = new Members(host, refs, nodes);
     this.#host = host;
+    this.#version = version;
     this.#members = members;
     this.#events = events;
     this.#proposer = members.proposer(client);
@@ -199,6 +205,13 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
         last = error;
       }
     }
+  }
+
+  /** @internal The leader makes the copy. */
+  protected backupSource(): BackupSource {
+    const reader = this.#readers.get('linearizable') as Reader<PaxosRequest, PaxosReply>;
+    const subject = { service: 'paxos', definition: this.#version };
+    return machineBackup(subject, () => (query, options) => reader.read(query, options));
   }
 }
 

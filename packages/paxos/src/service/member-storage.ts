@@ -1,6 +1,7 @@
 /** A member's records on disk: one volume with one `RecordLog`. */
 import type { CoreProtocol, CoreStorage, Disk, Ref } from '@troupe/actors';
 import type { Shape } from '@troupe/protocol';
+import type { MemberSnapshot } from '@troupe/replication';
 import { RecordLog, type StoreLocation, Volumes, volumeStorage } from '@troupe/service-kit';
 import { type MultiPaxos, multiPaxos, type PaxosDurable, type PaxosOptions, paxosSettings } from '../index.ts';
 import { paxosError } from './errors.ts';
@@ -38,10 +39,16 @@ export function createStores(
   origin: string | undefined,
   options: Omit<PaxosOptions, 'self'>,
   version: string,
+  restored: MemberSnapshot | undefined,
 ): Promise<void> {
   return volumes.createAll(locations, undefined, origin, (volume, { self }) => {
     const identity = Buffer.from(identityOf({ ...options, self }, version));
-    volume.open(LOG, { create: true }).write({ values: { identity } });
+    const store = volume.open(LOG, { create: true });
+    store.write({ values: { identity } });
+    if (restored === undefined) return;
+    const snapshot = { slot: Math.max(1, restored.index), time: restored.time, data: restored.data };
+    const record = { promised: 0, watermark: { ballot: 0, slot: 0 }, entries: [], snapshot };
+    new RecordLog(multiPaxos, store, { foreign }).append([record]);
   });
 }
 

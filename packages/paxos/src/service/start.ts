@@ -1,7 +1,7 @@
 /** Starts the members of a group, or opens a handle to a group that is running. */
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { GroupEvents } from '@troupe/replication';
+import { GroupEvents, restoredSnapshot, STATE } from '@troupe/replication';
 import {
   attachService,
   type ClientOwner,
@@ -12,6 +12,7 @@ import {
   mustBeBoolean,
   mustRunDefinition,
   type NameOptions,
+  openBackup,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   placementOf,
@@ -87,13 +88,19 @@ export async function start<Command, Query, Result, Answer>(
   const shared = { ...machine.limits, ...roles, nodes };
   const { acceptors, proposers, phase1Quorum, phase2Quorum } = paxosSettings({ ...shared, self: nodes[0] as NodeId });
   return await startService(owner, name, async (lifetime) => {
+    const definition = acceptMachine ? undefined : machine.version;
+    const restore = (await openBackup(lifetime, storage, { service: 'paxos', definition }))?.plan(STATE);
     const events: GroupEvents<PaxosEvent> = await GroupEvents.open(lifetime, PaxosListener, null);
     const refs = await startMembers(lifetime, {
       ...name,
       placement,
       storage,
       volumes,
-      createStores: (locations, origin, onDisk) => createStores(onDisk, locations, origin, shared, machine.version),
+      restore,
+      async createStores(locations, origin, onDisk) {
+        const restored = await restoredSnapshot(host, machine.stateMachine, restore);
+        await createStores(onDisk, locations, origin, shared, machine.version, restored);
+      },
       definition: machine.core,
       optionsOf: (self, location) => ({ ...shared, self, location, acceptMachine }),
       subscriber: events.listener,
@@ -102,7 +109,14 @@ export async function start<Command, Query, Result, Answer>(
         running.filter((id) => acceptors.includes(id)).length >= Math.max(phase1Quorum, phase2Quorum),
       whenLoaded: (member, load) => member.ask.request({ kind: 'status' }, load),
     });
-    return new PaxosHandle<Command, Query, Result, Answer>({ lifetime, refs, events, client: machine.client, nodes });
+    return new PaxosHandle<Command, Query, Result, Answer>({
+      lifetime,
+      refs,
+      events,
+      client: machine.client,
+      version: machine.version,
+      nodes,
+    });
   });
 }
 
@@ -118,7 +132,7 @@ export async function attach<Command, Query, Result, Answer>(
   options: AttachOptions<Command, Query, Result, Answer>,
 ): Promise<PaxosHandle<Command, Query, Result, Answer>> {
   const name = nameOf('paxos.attach', options, []);
-  const { core, client } = options.machine;
+  const { core, client, version } = options.machine;
   return await attachService(owner, { ...name, variant: core.key }, async (lifetime) => {
     const refs = await findMembers<MemberRef>(lifetime.host, name);
     if (refs.size === 0)
@@ -127,7 +141,14 @@ export async function attach<Command, Query, Result, Answer>(
       });
     mustRunDefinition(lifetime.host, refs.values(), 'machine', core);
     const events: GroupEvents<PaxosEvent> = await GroupEvents.open(lifetime, PaxosListener, null);
-    return new PaxosHandle<Command, Query, Result, Answer>({ lifetime, refs, events, client, nodes: undefined });
+    return new PaxosHandle<Command, Query, Result, Answer>({
+      lifetime,
+      refs,
+      events,
+      client,
+      version,
+      nodes: undefined,
+    });
   });
 }
 

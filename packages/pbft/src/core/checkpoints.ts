@@ -31,7 +31,14 @@ export function onSnapshot(replica: Replica, result: PbftResult): void {
   voteFor(replica, snapshot);
 }
 
-function snapshotOf({ settings, cryptography }: Replica, sequence: number, contents: Contents): Snapshot {
+/** Returns the first checkpoint of a group that is restored from a backup. Replicas vote for it when they start. */
+export function firstSnapshot(hasher: Hasher, index: number, time: number, machine: Uint8Array): Snapshot {
+  return snapshotOf(hasher, hasher.settings.checkpointInterval, [SNAPSHOT_VERSION, index, time, [], machine]);
+}
+
+type Hasher = Pick<Replica, 'settings'> & { readonly cryptography: Verifier };
+
+function snapshotOf({ settings, cryptography }: Hasher, sequence: number, contents: Contents): Snapshot {
   const data = pack(contents);
   const manifest = manifestOf(data, settings.chunkBytes, (chunk) => cryptography.digest(chunk));
   return { sequence, digest: manifestDigest(manifest, cryptography), manifest, data };

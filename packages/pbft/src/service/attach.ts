@@ -79,6 +79,7 @@ export async function attach<Command, Query, Result, Answer>(
       keys: clientKeys,
       replicas,
       events,
+      version: machine.version,
       ownsGroup: false,
     });
   });

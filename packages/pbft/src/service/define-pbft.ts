@@ -56,6 +56,8 @@ export interface PbftDefinition<Command, Query, Result, Answer> {
   readonly settings: PbftDefinitionSettings;
   /** The machine's name and version, as recorded in each store. */
   readonly version: string;
+  /** The machine given to `definePbft`. */
+  readonly stateMachine: StateMachine<unknown, never, never, unknown, unknown>;
   readonly [types]?: (command: Command, query: Query, result: Result) => Answer;
 }
 
@@ -90,5 +92,5 @@ export function definePbft<State, Command, Query, Result, Answer>(
     storage: ({ options: { store, ...options } }, { disk }) =>
       store && replicaStorage(inner, options, store, settings.openVolume, disk),
   });
-  return { name, core, settings, version: `${name}: ${machine.version ?? 'no version'}` };
+  return { name, core, settings, stateMachine: machine, version: `${name}: ${machine.version ?? 'no version'}` };
 }

@@ -2,6 +2,7 @@ import { optionInvalid, type Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
 import {
+  type BackupSource,
   checkRequestOptions,
   type Lifetime,
   memberStatuses,
@@ -9,6 +10,7 @@ import {
   watchMembers,
 } from '@troupe/service-kit';
 import type { EquivocationProof, PbftSettings, PbftStatus, Verifier } from '../index.ts';
+import { pbftBackup } from './backup.ts';
 import { Batcher } from './batcher.ts';
 import { Connection } from './connection.ts';
 import { cryptographyOf } from './cryptography.ts';
@@ -16,6 +18,7 @@ import { CLIENT_ERRORS, serviceError } from './errors.ts';
 import type { KeySet } from './keys.ts';
 import type { PbftEvent } from './listener.ts';
 import type { ReplicaRef } from './replica.ts';
+import { COPY } from './replica-machine.ts';
 import { isEvent, proofsIn, statusIn } from './reports.ts';
 
 const FOLLOW_MILLISECONDS = 50;
@@ -46,6 +49,8 @@ export interface HandleParts {
   /** The handle keeps the refs of replicas in other processes current. */
   readonly replicas: Map<NodeId, ReplicaRef>;
   readonly events: GroupEvents<PbftEvent>;
+  /** The version of the machine. */
+  readonly version: string;
   /** Whether the whole group stops when the handle closes. */
   readonly ownsGroup: boolean;
 }
@@ -64,6 +69,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   readonly #verifier: Verifier;
   readonly #commands: Batcher;
   readonly #queries: Batcher;
+  readonly #copies: Batcher;
   /** The latest view that each replica has reported. */
   readonly #views = new Map<NodeId, number>();
 
@@ -83,15 +89,16 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     });
     // A read must not overtake a command whose outcome the caller wants to learn.
     const readMethod = () => (this.#commands.hasUnknownOutcome ? 'readInOrder' : 'read');
-    const batcher = (kind: 'command' | 'query'): Batcher =>
+    const batcher = (kind: 'command' | 'query', method: () => 'submit' | 'read' | 'readInOrder'): Batcher =>
       new Batcher(host, {
         kind,
         requestBytesMax: group.requestBytesMax,
-        send: (operation, done) => connection.request(kind === 'query' ? readMethod() : 'submit', operation, done),
+        send: (operation, done) => connection.request(method(), operation, done),
       });
     this.#connection = connection;
-    this.#commands = batcher('command');
-    this.#queries = batcher('query');
+    this.#commands = batcher('command', () => 'submit');
+    this.#queries = batcher('query', readMethod);
+    this.#copies = batcher('query', () => 'readInOrder');
     this.watch(({ node, indication }) => {
       if (indication.kind === 'view-changed') this.#views.set(node, indication.view);
     });
@@ -173,10 +180,19 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     });
   }
 
+  /** @internal Every page is an ordered query, so it is confirmed like any other result. */
+  protected backupSource(): BackupSource {
+    return pbftBackup(
+      this.#parts.version,
+      (query, options) => this.#copies.call({ [COPY]: query }, options, checkReadOptions) as Promise<never>,
+    );
+  }
+
   #fail(error: Error, isUnapplied: boolean): void {
     this.#connection.close(!isUnapplied && !this.#parts.ownsGroup);
     this.#commands.close(error, isUnapplied);
     this.#queries.close(error, isUnapplied);
+    this.#copies.close(error, isUnapplied);
   }
 
   #askAll(kind: 'status' | 'proofs', options: RequestOptions): Promise<Map<NodeId, { reply: unknown } | Error>> {

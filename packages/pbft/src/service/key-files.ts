@@ -1,6 +1,6 @@
 /** A key set on disk: `public.json`, and one `NAME.private.json` per replica and client. */
-import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { currentDisk, readText } from '@troupe/service-kit';
 import { serviceError } from './errors.ts';
 import { checkKeySet, type KeySet, type NamedKeys } from './keys.ts';
 
@@ -18,22 +18,26 @@ const PRIVATE_SUFFIX = '.private.json';
 export async function writeKeys(directory: string, keys: KeySet): Promise<string[]> {
   checkKeySet(keys);
   const { replicas, clients, privateKeys } = keys;
+  const disk = currentDisk();
   const written: string[] = [];
   const write = async (name: string, mode: number, content: object): Promise<void> => {
     const path = join(directory, name);
-    await using file = await open(path, 'wx', mode);
+    const text = `${JSON.stringify({ version: VERSION, ...content }, null, 2)}\n`;
+    await disk.writeFile(path, text, { exclusive: true, mode }).catch((error: Error) => {
+      if (causeOf(error).code !== 'EEXIST') written.push(path);
+      throw error;
+    });
     written.push(path);
-    await file.writeFile(`${JSON.stringify({ version: VERSION, ...content }, null, 2)}\n`);
-    await file.sync();
   };
   try {
-    await mkdir(directory, { recursive: true });
+    await disk.makeDirectory(directory);
     await write(PUBLIC_FILE, 0o644, { replicas, clients });
     for (const own of privateKeys) await write(own.name + PRIVATE_SUFFIX, 0o600, own);
+    await disk.syncDirectory(directory);
     return written;
   } catch (error) {
-    await Promise.all(written.map((path) => rm(path, { force: true })));
-    const message = `Cannot write keys to ${directory}: ${(error as Error).message}. Choose a new or empty directory.`;
+    await Promise.allSettled(written.map((path) => disk.remove(path)));
+    const message = `Cannot write keys to ${directory}: ${causeOf(error as Error).message}. Choose a new or empty directory.`;
     throw serviceError('TROUPE_PBFT_KEYS_NOT_WRITTEN', message, { directory }, error);
   }
 }
@@ -46,7 +50,9 @@ export async function writeKeys(directory: string, keys: KeySet): Promise<string
 export async function readKeys(directory: string): Promise<KeySet> {
   const { replicas, clients } = await readKeyFile<KeySet>(join(directory, PUBLIC_FILE));
   // Hidden files are skipped: archives made on macOS add one beside each file.
-  const files = (await readdir(directory)).filter((file) => file.endsWith(PRIVATE_SUFFIX) && !file.startsWith('.'));
+  const files = (await currentDisk().list(directory)).filter(
+    (file) => file.endsWith(PRIVATE_SUFFIX) && !file.startsWith('.'),
+  );
   const privateKeys: NamedKeys[] = [];
   for (const file of files.sort()) {
     const { name, signing, agreement } = await readKeyFile<NamedKeys>(join(directory, file));
@@ -57,11 +63,18 @@ export async function readKeys(directory: string): Promise<KeySet> {
   return keys;
 }
 
+/** Returns the file system's own error. */
+const causeOf = (error: Error): NodeJS.ErrnoException => (error.cause ?? error) as Error;
+
 async function readKeyFile<T>(path: string): Promise<T> {
-  const text = await readFile(path, 'utf8').catch((error: Error) => {
-    const message = `Cannot read the key file ${path}: ${error.message}. Create keys with: npx troupe pbft keygen`;
-    throw serviceError('TROUPE_PBFT_KEYS_MISSING', message, { path }, error);
+  const missing = (why: string, cause?: Error): Error => {
+    const message = `Cannot read the key file ${path}: ${why}. Create keys with: npx troupe pbft keygen`;
+    return serviceError('TROUPE_PBFT_KEYS_MISSING', message, { path }, cause);
+  };
+  const text = await readText(currentDisk(), path).catch((error: Error) => {
+    throw missing(causeOf(error).message, error);
   });
+  if (text === undefined) throw missing('it does not exist (ENOENT)');
   try {
     // trim() also removes a byte order mark.
     const content = JSON.parse(text.trim()) as T & { readonly version?: unknown };

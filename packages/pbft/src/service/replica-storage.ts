@@ -14,7 +14,8 @@ import {
   volumeStorage,
 } from '@troupe/service-kit';
 import type { LogStore, Volume } from '@troupe/storage';
-import type { Pbft, PbftDurable, PbftOptions } from '../index.ts';
+import { fold } from '../core/durable.ts';
+import type { Pbft, PbftDurable, PbftOptions, PbftRecord } from '../index.ts';
 import { serviceError } from './errors.ts';
 import { isName } from './keys.ts';
 import type { Replica, StoreOptions } from './replica.ts';
@@ -72,8 +73,12 @@ export async function createStores(
   origin: string | undefined,
   volumes: Volumes,
   openVolume?: OpenVolume,
+  first?: PbftRecord,
 ): Promise<void> {
-  await volumes.createAll(locations, openVolume, origin, (volume) => void volume.open(LOG, { create: true }));
+  await volumes.createAll(locations, openVolume, origin, (volume) => {
+    const store = volume.open(LOG, { create: true });
+    if (first !== undefined) new RecordLog({ fold } as Core<Pbft>, store, volumes.errors).append([first]);
+  });
 }
 
 export function replicaStorage(

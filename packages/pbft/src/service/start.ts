@@ -6,6 +6,7 @@ import {
   checkStorage,
   clientHost,
   mustBeBoolean,
+  openBackup,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   placementOf,
@@ -14,6 +15,7 @@ import {
   startService,
 } from '@troupe/service-kit';
 import { type AttachOptions, nameOf, prepare } from './attach.ts';
+import { restoredRecord } from './backup.ts';
 import { serviceError } from './errors.ts';
 import { PbftHandle } from './handle.ts';
 import { deriveKeys, type KeySet, keysFor } from './keys.ts';
@@ -80,6 +82,8 @@ export async function start<Command, Query, Result, Answer>(
     );
   const keysHash = hash('sha256', keys.replicas.map(({ signing }) => signing).join(), 'base64url');
   return await startService(owner, name, async (lifetime) => {
+    const definition = acceptMachine ? undefined : machine.version;
+    const restore = await openBackup(lifetime, storage, { service: 'pbft', definition });
     const events: GroupEvents<PbftEvent> = await GroupEvents.open(lifetime, PbftListener, '');
     const replicas = await startMembers(lifetime, {
       ...name,
@@ -87,7 +91,11 @@ export async function start<Command, Query, Result, Answer>(
       storage,
       volumes,
       openVolume: machine.settings.openVolume,
-      createStores,
+      restore,
+      async createStores(locations, origin, onDisk) {
+        const first = restore && (await restoredRecord(restore, machine.stateMachine, shared, clientKeys));
+        await createStores(locations, origin, onDisk, undefined, first);
+      },
       definition: machine.core,
       optionsOf: (self, location) => ({
         ...shared,
@@ -104,6 +112,7 @@ export async function start<Command, Query, Result, Answer>(
       keys: clientKeys,
       replicas,
       events,
+      version: machine.version,
       ownsGroup: !isClustered,
     });
   });

@@ -54,7 +54,7 @@ export async function attach<Command, Query, Result, Answer>(
   const host = clientHost(owner);
   const name = checkedName('raft.attach', options);
   const { machine, storage, acceptMachine = false } = options;
-  if (storage !== undefined) checkStorage(storage);
+  if (storage !== undefined) checkStorage(storage, true);
   // A joining member's store is checked against those of the listed members.
   const isPlaced = storage !== undefined || PLACEMENT_OPTIONS.some((option) => options[option] !== undefined);
   const placement = isPlaced ? placementOf(host, options) : undefined;
@@ -64,7 +64,7 @@ export async function attach<Command, Query, Result, Answer>(
       : findAll(host, name));
     mustRunDefinition(host, members.values(), 'machine', machine.core);
     closeWhenReplaced(lifetime, groupName(name), members.values());
-    const plan = placement && storage && { machine, placement, storage, acceptMachine };
+    const plan = placement && storage && { machine, placement, storage, acceptMachine, node: options.node };
     const handle = await createHandle(lifetime, machine, plan && (await Launcher.prepare(lifetime, plan, false)));
     for (const [id, ref] of members) handle.roster.adopt(id, ref);
     return handle;

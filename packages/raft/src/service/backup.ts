@@ -1,21 +1,63 @@
-/** Reads Raft backups and restores clusters from them. `handle.backup` writes them. */
-import { type BackupFormat, type Backup as BackupOf, readBackupFile } from '@troupe/replication';
+/** Raft's own backup file: a SHA-256 checksum, followed by the whole state of the machine at one log index. */
+import { createHash } from 'node:crypto';
+import type { Disk } from '@troupe/actors';
+import { type CopySource, copyState } from '@troupe/replication';
+import {
+  type BackupSource,
+  currentDisk,
+  type Lifetime,
+  mustMatchBackup,
+  RestorePlan,
+  restoreOptionsOf,
+  type StorageOption,
+} from '@troupe/service-kit';
+import { type LogIndex, plainFromBytes, plainToBytes } from '../index.ts';
 import { type BootstrapOptions, bootstrapFrom } from './bootstrap.ts';
+import { raftError } from './errors.ts';
 import { mustBeAnother } from './member-options.ts';
 
-export const BACKUP_FORMAT: BackupFormat<'troupe raft backup 1'> = {
-  name: 'troupe raft backup 1',
-  missing: 'TROUPE_RAFT_BACKUP_MISSING',
-  malformed: 'TROUPE_RAFT_BACKUP_MALFORMED',
-  failed: 'TROUPE_RAFT_BACKUP_FAILED',
-};
+const FORMAT = 'troupe raft backup 1';
+const CHECKSUM_BYTES = 32;
+/** How much is hashed or written in one turn. */
+const CHUNK_BYTES = 2 ** 22;
 
 /** The contents of a Raft backup file. */
-export type Backup = BackupOf<typeof BACKUP_FORMAT.name>;
+export interface Backup {
+  readonly format: typeof FORMAT;
+  /** The cluster that it was taken from. */
+  readonly cluster: string;
+  /** The version of the machine. Early backups have none. */
+  readonly machine?: string;
+  /** The log index of the last command that it includes. */
+  readonly index: number;
+  /** The log time of that command. */
+  readonly time: number;
+  readonly data: Uint8Array;
+}
+
+/** Returns the source of `handle.backup`. */
+export function raftBackup(machine: string, source: CopySource): BackupSource<LogIndex> {
+  return async function* (run) {
+    const { host, name: cluster } = run.lifetime;
+    const { index, time, pages } = await copyState(run, source);
+    const data = new Uint8Array(Buffer.concat(pages));
+    const bytes = plainToBytes({ format: FORMAT, cluster, machine, index, time, data } satisfies Backup);
+    const hash = createHash('sha256');
+    const chunks: Uint8Array[] = [];
+    for (let at = 0; at < bytes.length; at += CHUNK_BYTES) chunks.push(bytes.subarray(at, at + CHUNK_BYTES));
+    for (const chunk of chunks) {
+      hash.update(chunk);
+      await host.nextTurn();
+    }
+    yield* [hash.digest(), ...chunks];
+    return index as LogIndex;
+  };
+}
 
 /**
- * Bootstraps a new cluster from a backup. The new cluster must have a different name. Start it with the same machine, or with
- * `acceptMachine`.
+ * Bootstraps a new cluster from a backup, without running the machine. The new cluster must have a different name. Start
+ * it with the same machine, or with `acceptMachine`. Prefer the option `storage.restore` of `start`, which also raises the
+ * machine's counters and can be repeated after a kill.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_BACKUP_MISSING, TROUPE_RAFT_BACKUP_MALFORMED, TROUPE_RAFT_STORE_EXISTS
  */
@@ -30,6 +72,66 @@ export async function restore(file: string, options: BootstrapOptions): Promise<
  *
  * @throws (rejects) TROUPE_RAFT_BACKUP_MISSING, TROUPE_RAFT_BACKUP_MALFORMED
  */
-export function readBackup(file: string): Promise<Backup> {
-  return readBackupFile(BACKUP_FORMAT, file);
+export async function readBackup(file: string): Promise<Backup> {
+  return (await readVerified(currentDisk(), file)).backup;
+}
+
+/**
+ * Verifies the file in `storage.restore`. A service on Raft passes the plan for its group there instead.
+ *
+ * @param machine the version that must have written the backup, or undefined to accept any
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_BACKUP_MISMATCH, and the errors of `readBackup`
+ */
+export async function restorePlanOf(
+  { host, name }: Lifetime,
+  storage: StorageOption,
+  machine: string | undefined,
+): Promise<RestorePlan | undefined> {
+  if (storage !== 'memory' && storage.restore instanceof RestorePlan) return storage.restore;
+  const options = restoreOptionsOf(storage, name);
+  if (options === undefined) return undefined;
+  const { backup, checksum } = await readVerified(host.disk, options.file);
+  const got = { service: 'raft', name: backup.cluster, definition: backup.machine ?? machine ?? '' };
+  mustMatchBackup(options, got, { service: 'raft', definition: machine });
+  // The plan outlives the start, so it reads the file again instead of keeping the state in memory.
+  return new RestorePlan(options, checksum, loader(host.disk, options.file, checksum));
+}
+
+function loader(disk: Disk, file: string, expected: string): RestorePlan['load'] {
+  return async () => {
+    const { backup, checksum } = await readVerified(disk, file);
+    if (checksum === expected) return backup.data;
+    throw raftError('TROUPE_RAFT_BACKUP_MALFORMED', `The backup ${file} changed while it was being restored.`, {
+      file,
+    });
+  };
+}
+
+async function readVerified(disk: Disk, file: string): Promise<{ backup: Backup; checksum: string }> {
+  const missing = (why: string, cause?: unknown): Error =>
+    raftError(
+      'TROUPE_RAFT_BACKUP_MISSING',
+      `Cannot read the backup ${file}: ${why}. Nothing was written.`,
+      { file },
+      cause,
+    );
+  const malformed = (why: string): Error =>
+    raftError(
+      'TROUPE_RAFT_BACKUP_MALFORMED',
+      `Cannot use the backup ${file}: ${why}. Nothing was written. Use another backup.`,
+      { file },
+    );
+  const bytes = await disk.readFile(file).catch((error: Error) => {
+    throw missing(((error.cause ?? error) as Error).message, error);
+  });
+  if (bytes === undefined) throw missing('it does not exist (ENOENT)');
+  const content = bytes.subarray(CHECKSUM_BYTES);
+  const hash = createHash('sha256');
+  for (let at = 0; at < content.length; at += CHUNK_BYTES) hash.update(content.subarray(at, at + CHUNK_BYTES));
+  const checksum = hash.digest();
+  if (!checksum.equals(bytes.subarray(0, CHECKSUM_BYTES)))
+    throw malformed('its checksum does not match its content, or it is the backup of another service');
+  const backup = plainFromBytes(content) as Backup;
+  if (backup.format !== FORMAT) throw malformed(`its format is '${String(backup.format)}', not '${FORMAT}'`);
+  return { backup, checksum: checksum.toString('hex') };
 }

@@ -5,7 +5,7 @@
 import { dirname } from 'node:path';
 import { type Disk, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
-import { repeatableBootstrap } from '@troupe/replication';
+import { type MemberSnapshot, repeatableBootstrap } from '@troupe/replication';
 import {
   currentDisk,
   locationOf,
@@ -70,20 +70,24 @@ export async function bootstrap(options: MemberBootstrapOptions): Promise<void> 
 /** Creates the stores of a new cluster from a backup. */
 export async function bootstrapFrom(backup: Backup, options: BootstrapOptions): Promise<void> {
   const { voters, places } = checked('restore', options);
-  const { index, time, data, machine } = backup;
+  const records = firstRecords({ ...backup, time: backup.time as Ticks }, voters);
+  await makeStores(places, voters, options.openVolume, records, backup.machine);
+}
+
+/** Returns the records with which a store begins at a snapshot from a backup. */
+export function firstRecords({ index, time, data }: MemberSnapshot, voters: readonly NodeId[]): RaftRecord[] {
   const snapshot: LogSnapshot = {
     lastIncludedIndex: Math.max(index, 1) as LogIndex,
     lastIncludedTerm: FIRST_TERM,
-    time: time as Ticks,
+    time,
     phase: 0,
     configuration: configurationOf(voters),
     data,
   };
-  const records: RaftRecord[] = [
+  return [
     { kind: 'hard-state', term: FIRST_TERM, vote: null },
     { kind: 'log-snapshot', snapshot },
   ];
-  await makeStores(places, voters, options.openVolume, records, machine);
 }
 
 const FIRST_TERM = 1 as Term;
@@ -190,7 +194,7 @@ async function mustBeFirst(directory: string): Promise<void> {
   if (found.length === 0) return;
   throw raftError(
     'TROUPE_RAFT_STORE_EXISTS',
-    `Cannot create a cluster in ${directory}: it already has the stores of ${found.join(', ')}. Start that cluster, or use another directory. If a crash interrupted a restore or a recovery and the cluster never ran, remove the directory and repeat it. If one member has lost its store, start the others, then call handle.remove and handle.join for it. If a majority has, recover the cluster from a survivor.`,
+    `Cannot create a cluster in ${directory}: it already has the stores of ${found.join(', ')}. Start that cluster, or use another directory. If a crash interrupted a restore or a recovery and the cluster never ran, remove the directory and repeat it. If one member has lost its store, start the others and call handle.replaceMember for it. If a majority has, recover the cluster from a survivor.`,
     { directory, found },
   );
 }

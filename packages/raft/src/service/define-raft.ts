@@ -52,6 +52,8 @@ declare const types: unique symbol;
 export interface RaftDefinition<Command, Query, Result, Answer> {
   readonly name: string;
   readonly core: CoreDefinition<RaftMember>;
+  /** The machine given to `defineRaft`. */
+  readonly stateMachine: StateMachine<unknown, never, never, unknown, unknown>;
   readonly settings: Pick<RaftSettings, 'tickMilliseconds'> & Partial<RaftSettings>;
   /** Identifies the machine and every setting that its results depend on. */
   readonly version: string;
@@ -102,6 +104,7 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   return {
     name,
     core,
+    stateMachine: machine,
     version: `${name}: ${machine.version ?? 'of no version'}, sessions ${JSON.stringify(all)}`,
     settings: { ...settings, tickMilliseconds },
     commandBytesMax,

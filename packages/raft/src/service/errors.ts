@@ -43,7 +43,7 @@ export const RAFT_HOST_ERRORS = {
   TROUPE_RAFT_MEMBER_UNKNOWN:
     'The handle knows no member of that name, or the cluster to attach to is not running. Use raft.start to start a cluster, and handle.join to add a member.',
   TROUPE_RAFT_STORE_MISSING:
-    'A member’s store does not exist. It is never created implicitly, so that a lost disk does not look like a fresh start. Use bootstrap or storage.create for a new cluster, or handle.join for a new member. Otherwise check the path and the mount.',
+    'A member’s store does not exist. It is never created implicitly, so that a lost disk does not look like a fresh start. Use bootstrap or storage.create for a new cluster, or storage.join or handle.replaceMember for a new member or a lost disk. Otherwise check the path and the mount.',
   TROUPE_RAFT_STORE_EXISTS:
     'A store already exists where a new one was to be created. Start the existing cluster, or choose another directory.',
   TROUPE_RAFT_OTHER_MACHINE:
@@ -51,7 +51,7 @@ export const RAFT_HOST_ERRORS = {
   TROUPE_RAFT_GROUP_UNKNOWN:
     'The volume does not hold the named group, or holds several and none was named. data.groups lists their names.',
   TROUPE_RAFT_STORE_DAMAGED:
-    'A store lacks its identity record, or has an unreadable record. Keep the files. Restore a backup, or remove the member and join it again with an empty path.',
+    'A store lacks its identity record, or has an unreadable record. Keep the files. Start with storage.join, call handle.replaceMember, or restore a backup.',
   TROUPE_RAFT_BACKUP_MISSING:
     'The backup file cannot be read. The message includes the file system’s error. Nothing was written. Check the path.',
   TROUPE_RAFT_BACKUP_FAILED:

@@ -1,13 +1,21 @@
 /** The client of a running cluster. */
 import { optionInvalid, type Subscription } from '@troupe/actors';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
-import { answerOf, BackupFile, type FollowOptions, GroupHandle } from '@troupe/replication';
+import { answerOf, type CopySource, type FollowOptions, GroupHandle } from '@troupe/replication';
 import {
+  type AddMemberOptions,
+  type BackupOptions,
+  type BackupSource,
   checkRequestOptions,
+  type MemberChanges,
+  type MemberGroup,
+  type MemberRole,
+  memberChanges,
   memberStatuses,
   mustBeBoolean,
   type RequestOptions,
   TIMEOUT_DEFAULT,
+  writeBackup,
 } from '@troupe/service-kit';
 import {
   type Configuration,
@@ -20,14 +28,15 @@ import {
   type ReadConsistency,
   type Term,
 } from '../index.ts';
-import { BACKUP_FORMAT } from './backup.ts';
+import { raftBackup } from './backup.ts';
 import { AdminRequests } from './client/admin-requests.ts';
-import { copyFrom } from './client/backup-source.ts';
+import { backupSource } from './client/backup-source.ts';
 import { follow } from './client/follow-query.ts';
 import type { RaftEvent } from './client/listener.ts';
 import { Members } from './client/members.ts';
 import type { RaftProposer, RaftReader } from './client/raft-group.ts';
 import { clientErrors } from './client/rejections.ts';
+import { RaftMemberGroup } from './member-group.ts';
 import { type ChangeOptions, type JoinOptions, Membership } from './membership.ts';
 import { type HandleParts, Roster } from './roster.ts';
 
@@ -50,12 +59,18 @@ export interface ReadOptions extends RequestOptions {
  * are answered or time out. Each command is applied once, however often it is resent. Closing the handle stops the
  * members that it started.
  */
-export class RaftHandle<Command, Query, Result, Answer> extends GroupHandle<RaftStatus> {
+export class RaftHandle<Command, Query, Result, Answer>
+  extends GroupHandle<RaftStatus, LogIndex>
+  implements MemberChanges
+{
   private readonly parts: HandleParts;
   private readonly members: Members;
   /** @internal */
   readonly roster: Roster;
+  /** @internal */
+  readonly memberGroup: MemberGroup;
   private readonly membership: Membership;
+  private readonly changes: MemberChanges;
   private readonly proposer: RaftProposer;
   private readonly admin: AdminRequests;
   private readonly readers = new Map<ReadConsistency, RaftReader>();
@@ -73,6 +88,8 @@ export class RaftHandle<Command, Query, Result, Answer> extends GroupHandle<Raft
     this.proposer = this.members.proposer(parts);
     this.roster = new Roster(parts, this.members);
     this.membership = new Membership(this.roster, this.members, this.admin);
+    this.memberGroup = new RaftMemberGroup(lifetime, this.roster, this.membership);
+    this.changes = memberChanges(lifetime, async () => [this.memberGroup]);
     events.watch(({ indication }) => {
       if (indication.kind === 'leader-changed') this.members.reportLeader(indication.leader, indication.term as Term);
       if (indication.kind === 'configuration-changed') this.roster.discover(membersOf(indication.configuration));
@@ -279,27 +296,43 @@ export class RaftHandle<Command, Query, Result, Answer> extends GroupHandle<Raft
   }
 
   /**
-   * Writes the machine's whole state, including sessions, to a new file for `restore`. It contains every command that
+   * Writes the machine's whole state, including sessions, to a new file for `storage.restore`. It contains every command that
    * completed before the call. A follower makes the copy if there is one, so that the leader is not blocked.
    *
    * @returns the index of the last command in the backup
    * @throws (rejects) the errors of `read`, TROUPE_ASK_TIMEOUT if the follower takes longer than `timeout`, or
    * TROUPE_RAFT_BACKUP_FAILED if the file cannot be written, in which case none is left
    */
-  async backup(file: string, options: RequestOptions = {}): Promise<LogIndex> {
-    checkRequestOptions('handle.backup', options);
+  override async backup(file: string, options: BackupOptions = {}): Promise<LogIndex> {
+    checkRequestOptions('handle.backup', options, ['onProgress']);
     this.members.mustBeOpen();
-    await using written = await BackupFile.create(BACKUP_FORMAT, file);
-    const statuses = await this.status();
-    const { index, time, data } = await copyFrom(this.members, this.reader('read-index'), statuses, options);
-    await written.write({
-      cluster: this.name,
-      machine: this.parts.machineVersion,
-      index,
-      time,
-      data: new Uint8Array(data),
-    });
-    return index;
+    if (options.signal?.aborted === true) throw clientErrors.cancelled(options.signal);
+    return await writeBackup(this.parts.lifetime.host, file, this.backupChunks(options), 'TROUPE_RAFT_BACKUP_FAILED');
+  }
+
+  listMembers(options?: RequestOptions): Promise<Map<string, MemberRole>> {
+    return this.changes.listMembers(options);
+  }
+
+  addMember(member: string, options?: AddMemberOptions): Promise<void> {
+    return this.changes.addMember(member, options);
+  }
+
+  removeMember(member: string, options?: RequestOptions): Promise<void> {
+    return this.changes.removeMember(member, options);
+  }
+
+  replaceMember(member: string, options?: AddMemberOptions): Promise<void> {
+    return this.changes.replaceMember(member, options);
+  }
+
+  /** @internal Chooses the member that a backup copies. Later attempts ask the leader. */
+  readonly copySource: CopySource = async (attempt) =>
+    backupSource(this.members, this.reader('read-index'), attempt < 2 ? await this.status() : new Map());
+
+  /** @internal */
+  protected backupSource(): BackupSource<LogIndex> {
+    return raftBackup(this.parts.machineVersion, this.copySource);
   }
 
   /** @internal Passes an event to the watchers, as if a member had reported it. */

@@ -466,7 +466,7 @@ describe('a cluster on disk', () => {
     // Bootstrapping only that member would create a second cluster.
     await expect(bootstrap({ cluster: 'Store', nodes: ['a'], directory })).rejects.toMatchObject({
       ...exists,
-      message: expect.stringMatching(/use another directory.*remove the directory.*handle.join/),
+      message: expect.stringMatching(/use another directory.*remove the directory.*handle.replaceMember/),
     });
     await expect(onDisk()).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_MISSING', data: { self: 'a' } });
     await rename(join(directory, 'away'), join(directory, 'a'));
@@ -628,7 +628,7 @@ describe('a cluster on disk', () => {
       await using handle = await onDisk(directory, 'Store', { a: 'main', c: 'main' });
       await expect(handle.join('b', { node: 'main' })).rejects.toMatchObject({
         code: 'TROUPE_RAFT_INVALID_CHANGE',
-        message: expect.stringMatching(/in the next start.*handle.remove first/),
+        message: expect.stringMatching(/in the next start.*handle.replaceMember/),
       });
       await handle.remove('b');
       await handle.join('b', { node: 'main' });
@@ -650,7 +650,7 @@ describe('a cluster on disk', () => {
     const copying = asked.mock.calls.filter(([, { kind }]) => kind === 'read').map(([id]) => id);
     asked.mockRestore();
     // The backup is copied from a follower, to keep load off the leader.
-    expect(copying).toEqual([expect.not.stringMatching(`^${leader}$`)]);
+    expect([...new Set(copying)]).toEqual([expect.not.stringMatching(`^${leader}$`)]);
     await handle.propose(put('k1', 'later'));
     const nowhere = join(directory, 'nowhere', 'backup');
     for (const [to, reason] of [[file, 'EEXIST'] as const, [nowhere, 'ENOENT'] as const])

@@ -1,7 +1,8 @@
 /** Creates the stores of members and spawns their actors. Only a handle that knows the group's storage has a launcher. */
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { memberName, type OwnedRef, optionInvalid, type Ref } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
+import { restoredSnapshot } from '@troupe/replication';
 import {
   type ClientHost,
   type GroupName,
@@ -11,6 +12,7 @@ import {
   type Placement,
   type PreparedGroup,
   prepareGroup,
+  type RestorePlan,
   removeDurably,
   type StorageOption,
   type StoreLocation,
@@ -19,10 +21,10 @@ import {
   writeOrigin,
 } from '@troupe/service-kit';
 import { type LogPosition, RAFT_DEFAULTS } from '../index.ts';
-import { createStores, makeJoining } from './bootstrap.ts';
+import { createStores, firstRecords, makeJoining } from './bootstrap.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { isLost, volumes } from './store/locations.ts';
-import { memberStore, RaftStore } from './store/raft-store.ts';
+import { isUnused, memberStore, RaftStore } from './store/raft-store.ts';
 
 export const groupName = (group: string): GroupName => ({ protocol: 'raft', group });
 
@@ -32,10 +34,16 @@ export interface LaunchPlan {
   readonly placement: Placement;
   readonly storage: StorageOption;
   readonly acceptMachine: boolean;
+  readonly restore?: RestorePlan | undefined;
+  /** With `processes`, the option `node`. */
+  readonly node?: string | undefined;
 }
 
 /** A file in the store of a member whose join is not finished. */
 const JOINING = { name: 'joining', text: '{"version":1}\n' } as const;
+
+/** The subdirectory that keeps the stores of replaced members. */
+const REPLACED = '.replaced';
 
 export class Launcher {
   /** How far a follower outside the thrifty quorum may lag. */
@@ -67,14 +75,19 @@ export class Launcher {
    * @param isStarting whether the caller will start this process's members
    */
   static async prepare(lifetime: Lifetime, plan: LaunchPlan, isStarting: boolean): Promise<Launcher> {
-    const { machine, placement, storage } = plan;
+    const { machine, placement, storage, restore } = plan;
     const prepared = await prepareGroup(lifetime.host, {
       ...groupName(lifetime.name),
       placement: isStarting ? placement : { ...placement, local: new Map() },
       storage: isStarting || storage === 'memory' ? storage : { directory: storage.directory },
       volumes,
       openVolume: machine.settings.openVolume,
-      createStores: (locations, origin, { disk }) => createStores(locations, placement.members, { disk, origin }),
+      restore,
+      async createStores(locations, origin, { disk }) {
+        const snapshot = await restoredSnapshot(lifetime.host, machine.stateMachine, restore);
+        const first = snapshot && { records: firstRecords(snapshot, placement.members), machine: machine.version };
+        await createStores(locations, placement.members, { disk, origin, ...first });
+      },
     });
     return new Launcher(lifetime, plan, lifetime.own(prepared));
   }
@@ -83,6 +96,51 @@ export class Launcher {
   nodeOf(self: NodeId): string {
     const { isClustered, local } = this.plan.placement;
     return isClustered ? (local.get(self) ?? this.host.node) : self;
+  }
+
+  get isClustered(): boolean {
+    return this.plan.placement.isClustered;
+  }
+
+  /** Like `nodeOf`, but a member keeps the node that the options give it. */
+  placedNodeOf(self: NodeId): string {
+    return this.plan.placement.local.get(self) ?? this.plan.node ?? this.nodeOf(self);
+  }
+
+  /** @throws TROUPE_OPTION_INVALID, TROUPE_NODE_UNKNOWN */
+  mustBeStartable(self: NodeId, node: string = this.placedNodeOf(self)): void {
+    this.prepared.locate(self);
+    this.host.isUp(node);
+  }
+
+  /** Returns why a stopped member must join the group before it can run, or undefined if it need not. */
+  async reasonToJoin(self: NodeId): Promise<'lost' | 'interrupted' | undefined> {
+    const location = this.inspectable(self);
+    if (location === undefined) return undefined;
+    // A join that was killed before it wrote its marker leaves an unused store that knows no founders.
+    const isEmpty = await volumes
+      .on(this.host.disk)
+      .use(
+        location,
+        undefined,
+        (volume) => isUnused(volume) && new RaftStore(memberStore(volume)).everMembers === undefined,
+      )
+      .catch((error: unknown) => (isLost(error) ? 'lost' : Promise.reject(error)));
+    if (isEmpty !== 'lost' && (await this.isJoining(self, false))) return 'interrupted';
+    return isEmpty === false ? undefined : 'lost';
+  }
+
+  /** Moves the store of a former member out of the way. It is never deleted. */
+  async moveStoreAway(self: NodeId): Promise<void> {
+    const { disk, log } = this.host;
+    const location = this.inspectable(self);
+    if (location === undefined || !(await disk.exists(location.path))) return;
+    const directory = join(dirname(location.path), REPLACED);
+    const to = join(directory, `${self}-${Math.floor(this.host.wall())}`);
+    await disk.makeDirectory(directory);
+    await disk.rename(location.path, to);
+    for (const path of [directory, dirname(directory)]) await disk.syncDirectory(path);
+    log.warn({ name: this.name, member: self, path: to }, 'moved the store of a former member away');
   }
 
   /** @throws TROUPE_OPTION_INVALID if the member belongs in another process */
@@ -177,17 +235,19 @@ export async function withJoinedMember(
   const isClient = placement.isClustered && placement.local.size === 0;
   if (!isClient || storage === 'memory' || machine.settings.openVolume !== undefined) return placement;
   const location = locationOf(host.disk.resolve(storage.directory), name, self);
+  const withSelf = { ...placement, local: new Map([[self, node]]) };
   if (!(await host.disk.exists(location.path))) {
     await mustLeaveNoStoreUnused(host, { ...groupName(name), placement, storage });
-    return placement;
+    return storage.join === true ? withSelf : placement;
   }
   if ((await host.whereis(memberName(name, self))) !== undefined) return placement;
   try {
     await readEverMembers(host, location);
-    return { ...placement, local: new Map([[self, node]]) };
+    return withSelf;
   } catch (err) {
     // This is how a process starts in order to replace its member, or to repeat a join.
     if (!isLost(err)) throw err;
+    if (storage.join === true) return withSelf;
     host.log.warn({ name, err }, 'the store of an unlisted process is unusable, so it starts no member');
     return placement;
   }

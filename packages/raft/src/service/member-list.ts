@@ -56,7 +56,7 @@ export async function mustListOnlyMembers(
   const theirs = membersOf(own.configuration);
   throw new TroupeError(
     'TROUPE_GROUP_MISMATCH',
-    `Cannot start '${name}' with the processes ${listed.join(', ')}: the stored group has the members ${theirs.join(', ')}, and listing ${unknown.join(', ')} does not add a member. Start every process with the group's members in 'processes', and call handle.join in each new process.`,
+    `Cannot start '${name}' with the processes ${listed.join(', ')}: the stored group has the members ${theirs.join(', ')}, and listing ${unknown.join(', ')} does not add a member. Start every process with the group's members in 'processes', and call handle.addMember for each new process.`,
     { data: { group: name, members: listed, theirs } },
   );
 }

@@ -26,6 +26,8 @@ export class Roster {
   private readonly owned = new Map<NodeId, OwnedRef<never>>();
   /** The members that are registered with the receptionist now. */
   private listed: ReadonlyMap<NodeId, MemberRef> = new Map();
+  /** Called after this handle has started a member. */
+  readonly startListeners = new Set<(id: NodeId, node: string) => void>();
   private readonly subscriptions: readonly Cancel[];
 
   constructor(parts: HandleParts, members: Members) {
@@ -73,6 +75,12 @@ export class Roster {
     );
     this.owned.set(id, ref);
     this.members.add(id, ref as unknown as MemberRef);
+    for (const listener of this.startListeners) listener(id, systemNode);
+  }
+
+  /** The node of each member that this handle has started. */
+  get started(): Map<NodeId, string> {
+    return new Map([...this.owned].map(([id, ref]) => [id, ref.node]));
   }
 
   /** Adds a member that is already running. It keeps running when this handle closes. */

@@ -4,20 +4,26 @@ import { optionInvalid, System } from '@troupe/actors';
 import { type NodeId, TroupeError } from '@troupe/protocol';
 import { GroupEvents } from '@troupe/replication';
 import {
+  acceptInvitations,
+  CHANGE_TIMEOUT,
   type ClientOwner,
   checkStorage,
   clientHost,
   type Lifetime,
+  type MemberGroup,
   mustBeBoolean,
   type NameOptions,
   PLACEMENT_OPTIONS,
+  type Placement,
   type PlacementOptions,
   placementOf,
   type StorageOption,
   serviceName,
   startService,
+  withInvitation,
 } from '@troupe/service-kit';
 import type { RaftStatus } from '../index.ts';
+import { restorePlanOf } from './backup.ts';
 import { type RaftEvent, RaftListener } from './client/listener.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { RaftHandle } from './handle.ts';
@@ -54,7 +60,8 @@ const LOAD_MILLISECONDS = 60_000;
  * on disk resumes from the stores that `bootstrap` or `storage.create` created. If one member cannot start, none is left running.
  *
  * With `processes`, every listed process makes the same call, and starts and stops only its own member. A process that has
- * joined since the list was written starts its member too.
+ * joined since the list was written starts its member too. `storage.restore` creates the stores from a backup, and
+ * `storage.join` adds a member that has no usable store to the running cluster.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_STORE_MISSING, TROUPE_RAFT_FOREIGN_STORE, TROUPE_RAFT_OTHER_MACHINE,
  * TROUPE_RAFT_STORE_DAMAGED, TROUPE_STORAGE_…, and the errors of `spawn`. With `processes`, also
@@ -72,18 +79,27 @@ export async function start<Command, Query, Result, Answer>(
 ): Promise<RaftHandle<Command, Query, Result, Answer>> {
   const host = clientHost(owner);
   const name = checkedName('raft.start', options);
-  const { machine, storage, acceptMachine = false } = options;
+  const { machine, node, acceptMachine = false } = options;
   const listed = placementOf(host, options);
-  checkStorage(storage);
+  checkStorage(options.storage, true);
   return await startService(owner, groupName(name), async (lifetime) => {
-    const placement = await withJoinedMember(lifetime, { machine, placement: listed, storage }, options.node);
-    const launcher = await Launcher.prepare(lifetime, { machine, placement, storage, acceptMachine }, true);
+    const storage = listed.isClustered ? await withInvitation(host, name, options.storage) : options.storage;
+    const restore = await restorePlanOf(lifetime, storage, acceptMachine ? undefined : machine.version);
+    const placement = await withJoinedMember(lifetime, { machine, placement: listed, storage }, node);
+    const launcher = await Launcher.prepare(
+      lifetime,
+      { machine, placement, storage, acceptMachine, restore, node },
+      true,
+    );
+    const joining = storage !== 'memory' && storage.join === true ? await joinersOf(launcher, placement) : new Map();
     const [self] = placement.isClustered ? placement.local.keys() : [];
     const former = self && (await launcher.everMembers(self));
     const handle = await createHandle(lifetime, machine, launcher);
-    const statuses = await startLocalMembers(handle, placement.local);
-    if (!placement.isClustered) warnIfOutdated(lifetime, statuses);
-    else
+    const statuses = await startLocalMembers(handle, new Map([...placement.local].filter(([id]) => !joining.has(id))));
+    for (const [id, reason] of joining) await joinAtStart(lifetime, handle, id, reason);
+    if (placement.isClustered) acceptInvitations(lifetime, handle.memberGroup);
+    if (!placement.isClustered && joining.size === 0) warnIfOutdated(lifetime, statuses);
+    else if (placement.isClustered)
       for (const own of statuses)
         await mustListOnlyMembers(lifetime, handle.roster.members, listed.members, own, former);
     return handle;
@@ -131,6 +147,32 @@ export async function createHandle<Command, Query, Result, Answer>(
   });
 }
 
+type JoinReason = NonNullable<Awaited<ReturnType<Launcher['reasonToJoin']>>>;
+
+/** Returns the members that `storage.join` applies to. Unfinished joins come first, because they may be voters already. */
+async function joinersOf(launcher: Launcher, { local, isClustered }: Placement): Promise<Map<NodeId, JoinReason>> {
+  const joiners: [NodeId, JoinReason][] = [];
+  for (const id of local.keys()) {
+    const reason = await launcher.reasonToJoin(id);
+    if (reason !== undefined) joiners.push([id, reason]);
+  }
+  // Without a group to join, the members report their missing stores.
+  const hasGroup = isClustered || joiners.length < local.size;
+  return new Map(hasGroup ? joiners.sort(([, a], [, b]) => Number(a === 'lost') - Number(b === 'lost')) : []);
+}
+
+async function joinAtStart(
+  { host, name }: Lifetime,
+  { memberGroup }: { readonly memberGroup: MemberGroup },
+  member: NodeId,
+  reason: JoinReason,
+): Promise<void> {
+  const limit = { timeout: CHANGE_TIMEOUT };
+  host.log.warn({ name, member }, 'a member has no usable store, and joins its group');
+  if (reason === 'lost') await memberGroup.remove(member, limit);
+  await memberGroup.add(member, limit);
+}
+
 /** Starts members, and returns their statuses once they have loaded their stores. */
 async function startLocalMembers(
   { roster }: { readonly roster: Roster },
@@ -152,7 +194,7 @@ async function startLocalMembers(
 /** A cluster can run without a minority of its members, but the operator must decide that. */
 function explainLostStore(error: unknown, failed: NodeId, others: readonly NodeId[]): unknown {
   if (others.length === 0 || !isLost(error)) return error;
-  const advice = `Others can start (${others.join(', ')}). If they are a majority, start only them, call handle.remove for ${failed}, clear its store's path, and add it again with handle.join.`;
+  const advice = `Others can start (${others.join(', ')}). If they are a majority, start with storage: { directory, join: true }, which replaces ${failed}.`;
   const data = { ...error.data, failed, others };
   return new TroupeError(error.code, `${error.message} ${advice}`, { data, cause: error });
 }

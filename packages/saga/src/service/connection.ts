@@ -151,7 +151,9 @@ export class Connection {
         id: null,
       });
     const members = this.#members.length > 0 ? this.#members : [...refs.values()].map(({ node }) => node);
-    return new Map(members.map((member) => [member, statuses.get(member) ?? down(member)]));
+    return new Map(
+      [...new Set([...members, ...statuses.keys()])].map((member) => [member, statuses.get(member) ?? down(member)]),
+    );
   }
 
   #ask(ref: OrchestratorRef, call: Call, timeout: number, signal: RequestOptions['signal']): Promise<Answer> {

@@ -7,9 +7,10 @@
  */
 import { join } from 'node:path';
 import { assertDefined } from '@troupe/protocol';
-import type { ClientHost } from '@troupe/service-kit';
+import { type ClientHost, type OpenBackup, placeRestored } from '@troupe/service-kit';
 import type { LogStore, Volume } from '@troupe/storage';
 import { decodeWrite, encodeWrite, type SagaRecord } from '../index.ts';
+import { EPOCH, SAGAS } from './backup.ts';
 import type { Claim, EncodedWrite, SagaLog } from './log.ts';
 
 export const VOLUME_NAME = 'saga-log';
@@ -38,6 +39,30 @@ export class DiskLog implements SagaLog {
   static async create(host: ClientHost, directory: string, name: string): Promise<void> {
     const volume = await host.disk.openVolume({ ...new DiskLog(host, directory, name).#location, create: true });
     await volume.close();
+  }
+
+  /** Creates the volume from a backup, with a raised epoch. */
+  static async restore(host: ClientHost, directory: string, name: string, backup: OpenBackup): Promise<void> {
+    const location = new DiskLog(host, directory, name).#location;
+    await placeRestored(host.disk, location.path, async (path) => {
+      const volume = await host.disk.openVolume({ ...location, path, create: true });
+      try {
+        const store = volume.open(STORE_NAME, { create: true });
+        let unsynced = 0;
+        for await (const saga of backup.pages(SAGAS)) {
+          store.write({ append: { from: store.lastIndex + 1, entries: [saga] } });
+          unsynced += saga.length;
+          if (unsynced < READ_BYTES) continue;
+          await volume.sync();
+          unsynced = 0;
+        }
+        const epoch = Number(new TextDecoder().decode(await backup.read(EPOCH))) + backup.margin;
+        store.write({ values: { [EPOCH_NAME]: new TextEncoder().encode(String(epoch)) } });
+        await volume.sync();
+      } finally {
+        await volume.close();
+      }
+    });
   }
 
   async claim(): Promise<Claim> {

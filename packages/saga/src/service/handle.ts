@@ -2,16 +2,21 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import {
+  type BackupSource,
   checkRequestOptions,
   type Lifetime,
+  type MemberGroup,
+  ReplicatedHandle,
   type RequestOptions,
-  ServiceHandle,
   TIMEOUT_DEFAULT,
+  unsupported,
 } from '@troupe/service-kit';
 import { decodeWrite, SAGA_STATUSES, type SagaEvent, type SagaRecord, type SagaStatus } from '../index.ts';
+import { sagaBackup } from './backup.ts';
 import type { OrchestratorStatus } from './candidate.ts';
 import type { Connection } from './connection.ts';
 import type { SagaMetrics } from './metrics.ts';
+import type { Group } from './replicated-log.ts';
 import type { Call, EventCursor } from './server.ts';
 import { encodeValue } from './values.ts';
 import { infoOf, type SagaInfo } from './view.ts';
@@ -40,18 +45,27 @@ export interface ListOptions extends RequestOptions {
   readonly limit?: number;
 }
 
+interface LogAccess {
+  /** The name of the definition. */
+  readonly saga: string;
+  /** Resolves with undefined for a local log. */
+  findGroup(): Promise<Group | undefined>;
+}
+
 /**
  * A handle to the sagas of one definition, returned by `start` and `attach`. Calls go to the active orchestrator, and
  * are resent if it crashes. Every method can reject with TROUPE_OPTION_INVALID, TROUPE_SAGA_NOT_RUNNING,
  * TROUPE_SAGA_UNAVAILABLE and TROUPE_SAGA_ABANDONED.
  */
-export class SagaHandle<Data, Results> extends ServiceHandle<ReadonlyMap<string, OrchestratorStatus | Error>> {
+export class SagaHandle<Data, Results> extends ReplicatedHandle<ReadonlyMap<string, OrchestratorStatus | Error>> {
   readonly #lifetime: Lifetime;
   readonly #connection: Connection;
+  readonly #log: LogAccess;
 
   /** @internal */
-  constructor(lifetime: Lifetime, connection: Connection) {
+  constructor(lifetime: Lifetime, connection: Connection, log: LogAccess) {
     super(lifetime);
+    this.#log = log;
     this.#lifetime = lifetime;
     this.#connection = connection;
   }
@@ -204,6 +218,22 @@ export class SagaHandle<Data, Results> extends ServiceHandle<ReadonlyMap<string,
   /** @internal @throws TROUPE_OPTION_INVALID */
   mustRunDefinition(): void {
     this.#connection.mustRunDefinition();
+  }
+
+  /** @internal */
+  protected backupSource(): BackupSource {
+    return sagaBackup(this.#log.saga, this.#connection, this.#log.findGroup);
+  }
+
+  /** @internal */
+  protected async memberGroups(): Promise<readonly MemberGroup[]> {
+    const group = await this.#log.findGroup();
+    if (group !== undefined) return [group.memberGroup];
+    throw unsupported(
+      this.name,
+      'change the members of',
+      "their log is local. Only 'nodes' or 'processes' replicate it",
+    );
   }
 
   #notify(listener: (event: SagaEvent) => void, event: SagaEvent): void {

@@ -9,7 +9,7 @@ import type { Claim, EncodedWrite, SagaLog } from './log.ts';
 
 type Command = SharedLogCommand<Uint8Array>;
 /** A query is the number of sagas to skip. Its answer is the next page, which is empty at the end. */
-type Group = RaftHandle<Command, number, number | null, Uint8Array[]>;
+export type Group = RaftHandle<Command, number, number | null, Uint8Array[]>;
 
 const PAGE_BYTES = 2 ** 20;
 /** Enough for a batch that ends with a saga of the maximum size. */
@@ -35,7 +35,14 @@ const machine: StateMachine<SharedLog<Uint8Array>, Command, number, number | nul
   },
   snapshot: (log) => plainToBytes(log),
   restore: (data) => plainFromBytes(data) as SharedLog<Uint8Array>,
+  raiseCounters(log, margin) {
+    log.epoch += margin;
+    log.expiresAt = 0;
+  },
 };
+
+/** Returns the name of the Raft group of a service. */
+export const logName = (service: string): string => `saga:${service}`;
 
 export const SagaLogMachine: RaftDefinition<Command, number, number | null, Uint8Array[]> = defineRaft(
   import.meta,

@@ -9,6 +9,7 @@ import {
   type SagaStatus,
 } from '../index.ts';
 import { AwaitedOutcomes } from './awaited.ts';
+import type { CopyPage } from './backup.ts';
 import { EventHistory } from './metrics.ts';
 import { Session, type SessionSetup } from './session.ts';
 import { isSameValue } from './values.ts';
@@ -32,6 +33,7 @@ export type Call =
   | { readonly kind: 'wait' | 'get'; readonly id: string }
   | { readonly kind: 'retry' | 'resolve'; readonly id: string; readonly step: string | null }
   | { readonly kind: 'list'; readonly status: SagaStatus | null; readonly after: string; readonly limit: number }
+  | { readonly kind: 'copy'; readonly copy: string; readonly from: number }
   | { readonly kind: 'metrics' }
   | { readonly kind: 'events'; readonly cursor: EventCursor | null };
 
@@ -63,6 +65,8 @@ export class Server {
   readonly #waiting = new Map<string, Respond[]>();
   /** The sagas that the shutdown has interrupted. */
   readonly #interrupted = new Set<string>();
+  /** The sagas as they were when the latest backup began. */
+  #copy: { readonly id: string; readonly sagas: readonly SagaRecord[] } | undefined;
   #watching: { readonly seen: number; readonly respond: Respond }[] = [];
 
   /** @throws TROUPE_SAGA_DEFINITION_CHANGED */
@@ -99,6 +103,8 @@ export class Server {
       }
       case 'list':
         return done(this.#list(call));
+      case 'copy':
+        return done(this.#copyPage(call));
       case 'metrics':
         return done(this.#history.metrics(this.session.epoch, this.#setup.host, this.session.state));
       case 'events':
@@ -171,6 +177,22 @@ export class Server {
       bytes += encoded.length;
     }
     return page;
+  }
+
+  /** Returns null if the copy is gone. */
+  #copyPage({ copy: id, from }: Extract<Call, { kind: 'copy' }>): CopyPage | null {
+    const { epoch, state } = this.session;
+    if (from === 0 && this.#copy?.id !== id)
+      this.#copy = { id, sagas: [...state.runs.values()].flatMap(({ stored }) => stored ?? []) };
+    if (this.#copy?.id !== id) return null;
+    const sagas: Uint8Array[] = [];
+    for (let bytes = 0; bytes < PAGE_BYTES && from + sagas.length < this.#copy.sagas.length; ) {
+      const encoded = encode(this.#copy.sagas[from + sagas.length] as SagaRecord);
+      sagas.push(encoded);
+      bytes += encoded.length;
+    }
+    if (sagas.length === 0) this.#copy = undefined;
+    return { epoch, sagas };
   }
 
   /** A new watcher gets the current position. A watcher from an earlier epoch gets this epoch from its beginning. */

@@ -1,6 +1,7 @@
 /** Starts the orchestrators of a saga, and attaches to running ones. */
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
+import { attach as attachGroup } from '@troupe/raft/service';
 import {
   attachService,
   type ClientHost,
@@ -25,7 +26,8 @@ import { Connection, type OrchestratorRef, orchestratorsKey } from './connection
 import type { SagaDefinition } from './define-saga.ts';
 import { sagaError } from './errors.ts';
 import { SagaHandle } from './handle.ts';
-import { prepareLog } from './prepare-log.ts';
+import { type Placed, prepareLog } from './prepare-log.ts';
+import { type Group, logName, SagaLogMachine } from './replicated-log.ts';
 
 /** The options of `attach`. */
 export interface AttachOptions<Data, Env, Results> {
@@ -102,26 +104,38 @@ export async function start<Data, Env, Results>(
   const name = nameOf('saga.start', options, OPTIONS);
   const { saga, env, unfinishedMax = 10_000, finishedMax = 10_000, lease = 5_000 } = options;
   for (const [option, value] of Object.entries({ unfinishedMax, finishedMax, lease })) mustBeInteger(option, value, 1);
-  const storage = createdOnFirstUse(options.storage);
+  const storage = createdOnFirstUse(options.storage, true);
   mustSpanCluster(host, options, 'two processes could otherwise run a saga with the same id');
 
   return await startService(system, { protocol: 'saga', group: name }, async (lifetime) => {
-    const { members, local, hasQuorum } = await prepareLog(system, lifetime, options, storage, lease);
+    const { members, local, group, onJoin, hasQuorum } = await prepareLog(system, lifetime, options, storage, lease);
     const offer = orchestratorsKey(host, name, options.processes !== undefined);
     // Calls in flight end after the orchestrators, which answer those whose writes they can still complete.
     let connection: Connection | undefined;
     lifetime.defer(() => connection?.close());
     const refs: OrchestratorRef[] = [];
-    for (const { member, node, log } of local) {
+    const notify = notifyOfShutdown(lifetime, refs);
+    const spawned = new Set<string>();
+    const spawnOrchestrator = async ({ member, node, log }: Placed): Promise<void> => {
+      if (spawned.has(member)) return;
+      spawned.add(member);
       const setup: CandidateSetup = { name, member, members, offer, log, env, unfinishedMax, finishedMax };
       // A restart would silently forget the sagas in memory.
       const restart = log === 'memory' ? 'temporary' : 'transient';
-      const spawn = { node, offer, restart, name: `${offer}/${refs.length}` } as const;
+      const spawn = { node, offer, restart, name: `${offer}/${spawned.size - 1}` } as const;
       const ref = lifetime.own(await spawnReachable(host, saga.actor, setup, spawn));
       host.runsUserCode(ref);
       refs.push(ref);
-    }
-    notifyOfShutdown(lifetime, refs);
+    };
+    onJoin?.((joined) => {
+      // Resources are released in reverse order, so the new orchestrator is notified again before it stops.
+      spawnOrchestrator(joined).then(
+        () => lifetime.defer(() => host.isEnded || notify('stopping')),
+        (err: unknown) => host.log.error({ err }, 'A new member has no orchestrator.'),
+      );
+    });
+    for (const orchestrator of local) await spawnOrchestrator(orchestrator);
+    lifetime.defer(() => host.isEnded || notify('stopping'));
     const ready = (limit: { readonly timeout: number }) =>
       Promise.all(refs.map((ref) => ref.ask.ready(undefined, limit)));
     await ready(FIRST_CLAIM).catch(async (error: unknown) => {
@@ -130,7 +144,7 @@ export async function start<Data, Env, Results>(
     });
     if (refs.length === 0) mustRunDefinition(host, await host.find(offer), 'saga', saga.actor);
     connection = new Connection(lifetime, saga.actor, offer, refs, members);
-    return new SagaHandle<Data, Results>(lifetime, connection);
+    return new SagaHandle<Data, Results>(lifetime, connection, { saga: saga.name, findGroup: async () => group });
   });
 }
 
@@ -174,11 +188,28 @@ async function open<Data, Env, Results>(
     mustRunDefinition(lifetime.host, refs, 'saga', actor);
     const connection = new Connection(lifetime, actor, key, refs, []);
     lifetime.defer(() => connection.close());
-    return new SagaHandle<Data, Results>(lifetime, connection);
+    return new SagaHandle<Data, Results>(lifetime, connection, {
+      saga: options.saga.name,
+      findGroup: groupFinder(lifetime),
+    });
   });
   // The service may have been replaced since the handle was cached.
   handle.mustRunDefinition();
   return handle;
+}
+
+/** Only backups and member changes need the log's group, so an attached handle opens it on first use. */
+function groupFinder(lifetime: Lifetime): () => Promise<Group | undefined> {
+  let group: Group | undefined;
+  return async () => {
+    try {
+      const options = { machine: SagaLogMachine, name: logName(lifetime.name) };
+      return (group ??= lifetime.ownAttached(await attachGroup(lifetime.host.owner, options)));
+    } catch (error) {
+      if (isTroupeError(error) && error.kind === 'not-running') return undefined;
+      throw error;
+    }
+  };
 }
 
 async function findOrchestrators(
@@ -195,7 +226,10 @@ async function findOrchestrators(
 }
 
 /** The orchestrators must know of a shutdown before it can make a step fail. */
-function notifyOfShutdown(lifetime: Lifetime, refs: readonly OrchestratorRef[]): void {
+function notifyOfShutdown(
+  lifetime: Lifetime,
+  refs: readonly OrchestratorRef[],
+): (phase: ShutdownPhase) => Promise<unknown> {
   const { host } = lifetime;
   const notify = (phase: ShutdownPhase, affected = refs): Promise<unknown> =>
     Promise.allSettled(
@@ -204,7 +238,7 @@ function notifyOfShutdown(lifetime: Lifetime, refs: readonly OrchestratorRef[]):
   lifetime.onClose(host.beforeShutdown(notify));
   const on = (node: string): OrchestratorRef[] => refs.filter((ref) => ref.node === node);
   lifetime.onClose(host.beforeNodeRemoval((node) => notify('stopping', on(node))));
-  lifetime.defer(() => host.isEnded || notify('stopping'));
+  return notify;
 }
 
 function nameOf<Data, Env, Results>(

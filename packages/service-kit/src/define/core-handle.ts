@@ -1,14 +1,15 @@
 import { optionInvalid } from '@troupe/actors';
 import { isTooDeep, mustBeFunction, REQUEST_DEPTH_MAX } from '@troupe/actors/host';
 import type { CoreShape, NodeId, ReplyTo } from '@troupe/protocol';
+import { type BackupSource, DurableHandle } from '../backup/durable-handle.ts';
 import { serviceError } from '../errors.ts';
 import { mustBeName } from '../groups/placement.ts';
 import type { Lifetime } from '../lifetime.ts';
 import { limitedCall, memberStatuses } from '../limited-call.ts';
 import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '../request-options.ts';
-import { ServiceHandle } from '../service-handle.ts';
 import { Call } from './call.ts';
 import type { MemberStatus, Members } from './members.ts';
+import { serviceBackup } from './service-backup.ts';
 import { type IndicationListener, type Subscription, subscribe } from './subscription.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
@@ -30,16 +31,18 @@ export interface RepeatSettings<Request> {
   readonly isIdempotent?: (request: Request) => boolean;
 }
 
+type HandleSettings<Request> = RepeatSettings<Request> & { readonly service: string; readonly version: string };
+
 /** A handle to a service from `defineService`, returned by its `start` and `attach`. */
-export class CoreHandle<S extends CoreShape, Details = undefined> extends ServiceHandle<
+export class CoreHandle<S extends CoreShape, Details = undefined> extends DurableHandle<
   Map<string, MemberStatus<Details> | Error>
 > {
   readonly #lifetime: Lifetime;
   readonly #members: Members;
-  readonly #settings: RepeatSettings<S['Request']>;
+  readonly #settings: HandleSettings<S['Request']>;
 
   /** @internal Use `start` or `attach`. */
-  constructor(lifetime: Lifetime, members: Members, settings: RepeatSettings<S['Request']>) {
+  constructor(lifetime: Lifetime, members: Members, settings: HandleSettings<S['Request']>) {
     super(lifetime);
     this.#lifetime = lifetime;
     this.#members = members;
@@ -108,6 +111,11 @@ export class CoreHandle<S extends CoreShape, Details = undefined> extends Servic
       subscribing?.then((late) => late.close()).catch(() => {});
       throw error;
     }
+  }
+
+  /** @internal */
+  protected backupSource(): BackupSource {
+    return serviceBackup(this.#members, this.#settings);
   }
 
   #mustBeOpen(): void {

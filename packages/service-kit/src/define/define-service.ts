@@ -10,7 +10,8 @@ import {
   optionInvalid,
 } from '@troupe/actors';
 import { mustBeFunction } from '@troupe/actors/host';
-import { type AnyShape, type Core, isTroupeError, type NodeId } from '@troupe/protocol';
+import { type AnyShape, type Core, isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
+import { openBackup } from '../backup/restore.ts';
 import { type ClientOwner, clientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import { findMembers } from '../groups/member-actors.ts';
@@ -25,9 +26,10 @@ import { startMembers } from '../groups/start-members.ts';
 import { createdOnFirstUse, serviceName } from '../options.ts';
 import { attachService, mustRunDefinition, startService } from '../service-handle.ts';
 import { CoreHandle, type RepeatSettings } from './core-handle.ts';
-import { isStatusReply, type Member, type MemberRef, memberCore } from './member-core.ts';
-import { memberStorage, volumes, writeIdentity } from './member-storage.ts';
+import { isOwnReply, type Member, type MemberRef, memberCore } from './member-core.ts';
+import { memberStorage, restoreLog, volumes, writeIdentity } from './member-storage.ts';
 import { Members, PROTOCOL } from './members.ts';
+import { subjectOf } from './service-backup.ts';
 
 /** The settings of `defineService`. */
 export interface ServiceSettings<S extends GroupShape, Details = undefined>
@@ -78,6 +80,9 @@ export interface Service<S extends GroupShape, Details = undefined> {
   attach(owner: ClientOwner, options?: ServiceAttachOptions): Promise<CoreHandle<S, Details>>;
 }
 
+/** How long a backup may pause a member's writes. @units milliseconds */
+const PAUSE_MAX = 2_000;
+
 const FUNCTIONS = ['isReadOnly', 'isIdempotent', 'status', 'memberEnded', 'unheard'] as const;
 
 /**
@@ -106,6 +111,7 @@ export function defineService<S extends GroupShape, Details = undefined>(
   checkDefinition(core as Core<AnyShape>, settings as ServiceSettings<AnyShape, unknown>);
   const { version = '1' } = settings;
   const definition = defineMember(meta, name, core as Core<AnyShape>, { ...(settings as object), version });
+  const handleSettings = { ...settings, service: name, version };
   return {
     name,
     async start(owner, given) {
@@ -124,21 +130,25 @@ export function defineService<S extends GroupShape, Details = undefined>(
         const running = await findMembers(lifetime.host, { protocol: PROTOCOL, group });
         const elsewhere = [...running.values()].filter((ref) => placement.isClustered && lifetime.host.isRemote(ref));
         mustRunDefinition(lifetime.host, elsewhere, 'the service', definition);
+        const identity = { service: name, version, members: nodes };
+        const restore = await openBackup(lifetime, storage, subjectOf(identity));
         const refs = await startMembers<Member>(lifetime, {
           protocol: PROTOCOL,
           group,
           placement,
           storage,
+          restore,
           volumes,
           definition,
           createStores: (locations, origin, onDisk) =>
-            onDisk.createAll(locations, undefined, origin, (volume) =>
-              writeIdentity(volume, { service: name, version, members: nodes }),
-            ),
+            onDisk.createAll(locations, undefined, origin, async (volume, { self }) => {
+              writeIdentity(volume, identity);
+              if (restore !== undefined) await restoreLog(volume, restore, self);
+            }),
           optionsOf: (self: NodeId, storeLocation) => ({ ...options, self, nodes, storeLocation }),
           whenLoaded: (member, limit) => member.ask.request({ kind: 'status' }, limit).catch(throwFailure),
         });
-        return new CoreHandle<S, Details>(lifetime, new Members(lifetime, definition, refs, nodes), settings);
+        return new CoreHandle<S, Details>(lifetime, new Members(lifetime, definition, refs, nodes), handleSettings);
       });
     },
     async attach(owner, given = {}) {
@@ -149,7 +159,7 @@ export function defineService<S extends GroupShape, Details = undefined>(
           const message = `No member of '${group}' is running. Call ${name}.start first, or check the option 'name'.`;
           throw serviceError('TROUPE_SERVICE_NOT_RUNNING', message, { name: group });
         }
-        return new CoreHandle<S, Details>(lifetime, new Members(lifetime, definition, refs), settings);
+        return new CoreHandle<S, Details>(lifetime, new Members(lifetime, definition, refs), handleSettings);
       });
     },
   };
@@ -174,7 +184,7 @@ function defineMember(
   settings: ServiceSettings<AnyShape, unknown> & { readonly version: string },
 ): CoreDefinition<Member> {
   const { version, status, tickMilliseconds = 1, machine, memberEnded, unheard } = settings;
-  const member = memberCore(core, status);
+  const member = memberCore(core, Math.ceil(PAUSE_MAX / tickMilliseconds) as Ticks, status);
   const wrap = (request: unknown): Member['Request'] => ({ kind: 'request', request });
   return defineCore<Member>(meta, name, member, {
     startsAlone: true,
@@ -186,7 +196,7 @@ function defineMember(
     ...(machine && { machine: machine as Machine<Member> }),
     ...(memberEnded && { memberEnded: (id) => wrap(memberEnded(id)) }),
     unheard(reply) {
-      const request = isStatusReply(reply) ? undefined : unheard?.(reply);
+      const request = isOwnReply(reply) ? undefined : unheard?.(reply);
       return request === undefined ? undefined : wrap(request);
     },
   });

@@ -1,20 +1,23 @@
-/** Wraps a user's core as a member of a service. The wrapper answers status requests, which the core never sees. */
+/** Wraps a user's core as a member of a service. The wrapper answers status and backup requests, which the core never sees. */
 import type { CoreProtocol, GroupShape, Ref } from '@troupe/actors';
-import type { AnyShape, Core, Event, NodeId, Shape } from '@troupe/protocol';
+import type { AnyShape, Core, Event, NodeId, Shape, Ticks } from '@troupe/protocol';
 import type { StoreLocation } from '../volumes/location.ts';
+import { type CopyRequest, copiers, serveCopy } from './member-copy.ts';
 
 /** The shape of a wrapped core. `storeLocation` is null for a member in memory. */
 export type Member = Shape<
   Omit<AnyShape, 'Options' | 'State' | 'Request' | `Lower${string}`> & {
     Options: GroupShape['Options'] & { readonly storeLocation: StoreLocation | null };
-    State: { readonly members: readonly NodeId[]; readonly core: unknown };
-    Request: { readonly kind: 'status' } | { readonly kind: 'request'; readonly request: unknown };
+    State: { readonly members: readonly NodeId[]; readonly core: unknown; readonly location?: StoreLocation | null };
+    Request: { readonly kind: 'status' } | CopyRequest | { readonly kind: 'request'; readonly request: unknown };
   }
 >;
 
 export type MemberRef = Ref<CoreProtocol<Member>>;
 
 const STATUS = 'troupe/status';
+/** The kind of a `CopyReply`, and the timer that ends a pause. */
+const COPY = 'troupe/copy';
 
 export interface StatusReply {
   readonly kind: typeof STATUS;
@@ -22,23 +25,37 @@ export interface StatusReply {
   readonly status: unknown;
 }
 
-export const isStatusReply = (reply: unknown): boolean => (reply as StatusReply | undefined)?.kind === STATUS;
+/** Whether a reply is the wrapper's and not the core's. */
+export const isOwnReply = (reply: unknown): boolean =>
+  [STATUS, COPY].includes((reply as StatusReply | undefined)?.kind as string);
 
 /** The durable state of a member that has run and stored no record. Unlike undefined, it makes `restarted` true. */
 export const NO_RECORDS: unique symbol = Symbol('no records');
 
-export function memberCore(core: Core<AnyShape>, statusOf?: (state: never) => unknown): Core<Member> {
+/** @param pauseTicks how long a backup may pause the member's writes */
+export function memberCore(
+  core: Core<AnyShape>,
+  pauseTicks: Ticks,
+  statusOf?: (state: never) => unknown,
+): Core<Member> {
   return {
     name: core.name,
     init: (options, durable) => ({
       members: options.nodes,
+      location: options.storeLocation,
       core: core.init(options, durable === NO_RECORDS ? undefined : durable),
     }),
     step(state, event, out) {
+      const { location = null } = state;
+      if (event.kind === 'timeout' && event.timer === COPY) return void (location && copiers.get(location)?.expire());
       if (event.kind !== 'request') return core.step(state.core, event as Event<AnyShape>, out as never);
       const { now, id, request } = event;
       if (request.kind === 'request')
         return core.step(state.core, { kind: 'request', now, id, request: request.request }, out as never);
+      if (request.kind === 'copy') {
+        if (request.step === 'pause') out.setTimer(COPY, pauseTicks);
+        return out.reply(id, serveCopy(location, request));
+      }
       const reply: StatusReply = { kind: STATUS, members: state.members, status: statusOf?.(state.core as never) };
       out.reply(id, reply);
     },

@@ -2,12 +2,14 @@
 import type { CoreStorage } from '@troupe/actors';
 import type { Core, NodeId } from '@troupe/protocol';
 import type { Volume } from '@troupe/storage';
+import type { OpenBackup } from '../backup/restore.ts';
 import { serviceError } from '../errors.ts';
 import { haveSameMembers } from '../groups/founding.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import { RecordLog } from '../volumes/record-log.ts';
 import { volumeStorage } from '../volumes/volume-storage.ts';
 import { Volumes } from '../volumes/volumes.ts';
+import { Copier, copiers } from './member-copy.ts';
 import { type Member, NO_RECORDS } from './member-core.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
@@ -37,15 +39,29 @@ export function writeIdentity(volume: Volume, identity: Identity): void {
   volume.open(LOG, { create: true }).write({ values: { identity: Buffer.from(text) } });
 }
 
+/** Copies a member's log from a backup into its new store. Its core then starts as after a restart. */
+export async function restoreLog(volume: Volume, backup: OpenBackup, member: NodeId): Promise<void> {
+  const store = volume.open(LOG);
+  for await (const entry of backup.pages(member)) {
+    store.write({ append: { from: store.lastIndex + 1, entries: [entry] } });
+    await volume.sync();
+  }
+  store.write({ values: { started: Uint8Array.of(1) } });
+}
+
 export function memberStorage(
   core: Core<Member>,
   location: StoreLocation,
   identity: Identity,
   onDisk: Volumes,
 ): CoreStorage<Member> {
-  return volumeStorage<Member>(onDisk, location, undefined, (volume) => {
+  const copier = new Copier();
+  copiers.set(location, copier);
+  let opened: Copier['store'];
+  const storage = volumeStorage<Member>(onDisk, location, undefined, (volume) => {
     mustHaveIdentity(volume, location.path, identity);
     const store = volume.open(LOG);
+    copier.store = opened = store;
     const log = new RecordLog(core, store, { foreign, values });
     return {
       async load() {
@@ -60,6 +76,22 @@ export function memberStorage(
       writeAll: (records) => void log.append(records),
     };
   });
+  const append = async (records: Parameters<typeof storage.append>[0]): Promise<void> => {
+    while (copier.paused !== undefined) await copier.paused;
+    try {
+      await storage.append(records);
+    } catch (error) {
+      // The log may hold records that the core takes for lost.
+      copier.store = undefined;
+      throw error;
+    }
+    copier.store = opened;
+  };
+  const close = (): ReturnType<NonNullable<typeof storage.close>> => {
+    copier.expire();
+    return storage.close?.();
+  };
+  return { ...storage, append, close };
 }
 
 function mustHaveIdentity(volume: Volume, path: string, expected: Identity): void {

@@ -1,6 +1,7 @@
 /** The options that say where a group's members run and where they store their data. Raft, PBFT and Paxos share them. */
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
+import type { RestoreOptions } from '../backup/restore.ts';
 import type { ClientHost } from '../client-host.ts';
 
 /** Either node names, each running the member of the same name, or a map from member name to node name. */
@@ -35,6 +36,18 @@ export type StorageOption =
        * @default false
        */
       readonly create?: boolean;
+      /**
+       * Creates the stores from a file that `handle.backup` wrote. The directory must be empty, or hold the result of
+       * the same restore.
+       */
+      readonly restore?: string | RestoreOptions;
+      /**
+       * For a service on Raft: a member without a usable store joins the running group, in place of any former member
+       * with its name.
+       *
+       * @default false
+       */
+      readonly join?: boolean;
     };
 
 /** Validated `PlacementOptions`. */
@@ -83,18 +96,20 @@ export function placementOf(
 }
 
 /**
- * Validates a `StorageOption`.
+ * Validates a `StorageOption`. `openBackup` validates the value of `restore`.
  *
+ * @param canJoin whether the service's members can change
  * @throws TROUPE_OPTION_INVALID
  */
-export function checkStorage(storage: StorageOption): void {
+export function checkStorage(storage: StorageOption, canJoin = false): void {
   if (storage === 'memory') return;
   if (typeof storage !== 'object' || storage === null)
     throw optionInvalid('storage', "'memory' or { directory }", storage);
-  mustHaveOnly('storage', storage, ['directory', 'create']);
+  mustHaveOnly('storage', storage, ['directory', 'create', 'restore', ...(canJoin ? ['join'] : [])]);
   mustBeName('storage.directory', storage.directory);
-  const { create = false } = storage;
-  if (typeof create !== 'boolean') throw optionInvalid('storage.create', 'true or false', create);
+  const { create = false, join = false } = storage;
+  for (const [option, value] of Object.entries({ create, join }))
+    if (typeof value !== 'boolean') throw optionInvalid(`storage.${option}`, 'true or false', value);
 }
 
 /**

@@ -1,10 +1,11 @@
 /** The checks and the creation of stores that come before any member of a group is spawned. */
 import { actorError, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
+import { holdsOtherData, type RestoreId, unfinishedRestore } from '../backup/restore.ts';
 import type { ClientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import { locationOf, type OpenVolume, type StoreLocation } from '../volumes/location.ts';
-import { readOrigin } from '../volumes/origin.ts';
+import { newOrigin, readOrigin, restoreOf } from '../volumes/origin.ts';
 import { logCreated, storesIn } from '../volumes/store-directory.ts';
 import type { Volumes } from '../volumes/volumes.ts';
 import { type Creation, readMarker, removeMarker, writeMarker } from './creation-marker.ts';
@@ -20,6 +21,8 @@ export interface GroupPlan extends GroupName {
   readonly volumes: Volumes;
   /** A custom way to open volumes. It may give paths any meaning, so they are not inspected. */
   readonly openVolume?: OpenVolume | undefined;
+  /** The verified `storage.restore`, from which `createStores` fills the stores. */
+  readonly restore?: RestoreId | undefined;
   /** Creates the stores of a new group with `volumes.createAll`. These `volumes` are on the host's disk. */
   readonly createStores: (
     locations: readonly StoreLocation[],
@@ -67,6 +70,7 @@ class Preparation implements PreparedGroup {
   readonly #plan: GroupPlan;
   readonly #directory: string | null;
   readonly #mayCreate: boolean;
+  readonly #mayJoin: boolean;
   readonly #announcements: AsyncDisposable[] = [];
   #origin: string | undefined;
 
@@ -76,7 +80,10 @@ class Preparation implements PreparedGroup {
     this.#plan = plan;
     if (storage !== 'memory' && storage.create === true && openVolume !== undefined)
       throw optionInvalid('storage.create', 'false with a custom openVolume (call bootstrap instead)', true);
-    this.#mayCreate = storage === 'memory' || storage.create === true;
+    if (storage !== 'memory' && (plan.restore !== undefined || storage.join === true) && openVolume !== undefined)
+      throw optionInvalid('storage', 'without restore and join for a custom openVolume', storage);
+    this.#mayCreate = storage === 'memory' || storage.create === true || plan.restore !== undefined;
+    this.#mayJoin = storage !== 'memory' && storage.join === true;
     // Resolve the path now, because the working directory may change before a member restarts or joins.
     if (storage === 'memory') this.#directory = null;
     else this.#directory = openVolume === undefined ? host.disk.resolve(storage.directory) : storage.directory;
@@ -115,9 +122,10 @@ class Preparation implements PreparedGroup {
         creation = await this.#begin(first);
       }
       if (creation !== undefined) await this.#create(locations, creation.origin);
-      else await this.#mustHoldOwnStore(first);
+      else if (this.#plan.restore === undefined) await this.#mustHoldOwnStore(first);
     } else await this.#keepCreated(locations);
     this.#origin = await volumes.commonOrigin(locations);
+    this.#mustBeRestored(this.#origin);
   }
 
   async inCluster(): Promise<void> {
@@ -127,14 +135,19 @@ class Preparation implements PreparedGroup {
     let own = await this.#stored(self, location);
     if (own.phase === 'empty' && location !== null) await this.#mustHoldNoOtherStore(location);
     // The member reports its missing store when it starts.
-    if (own.phase === 'empty' && !this.#mayCreate) return;
+    if (own.phase === 'empty' && !(this.#mayCreate && own.members.includes(self))) return;
+    if (own.phase === 'running') this.#mustBeRestored(own.origin);
     this.#announcements.push(await announce(this.#host, () => own));
     if (own.phase === 'running') await this.#mustShareOrigin(own);
     const begin = this.#host.now();
     for (let isLogged = false; own.phase !== 'running'; ) {
-      const step = nextFoundingStep(own, await this.#others());
+      const others = await this.#others();
+      const step = nextFoundingStep(own, others);
+      // The caller adds this member to the running group.
+      if (step.kind === 'lost' && this.#mayJoin) return await this[Symbol.asyncDispose]();
       if (step.kind === 'lost') throw this.#lost(self, step.running);
       if (step.kind === 'mismatch') throw this.#mismatch(`process '${step.other.self}'`, step.other.members);
+      if (!others.some(({ phase }) => phase === 'running')) this.#mustRestoreAlike(others);
       if (step.kind === 'become-ready') {
         const origin = location === null ? undefined : (await this.#begin(location)).origin;
         own = this.#presence(self, 'ready', origin);
@@ -154,6 +167,21 @@ class Preparation implements PreparedGroup {
       }
     }
     this.#origin = own.origin;
+  }
+
+  #mustBeRestored(origin: string | undefined): void {
+    const { restore } = this.#plan;
+    if (restore !== undefined && restoreOf(origin) !== restore.id)
+      throw holdsOtherData(restore, this.#directory as string);
+  }
+
+  /** Members that begin with different data would never notice it. */
+  #mustRestoreAlike(others: readonly Presence[]): void {
+    const { group, restore } = this.#plan;
+    const other = others.find((each) => each.restore !== restore?.id);
+    if (other === undefined) return;
+    const message = `Cannot create the group '${group}': this process and '${other.self}' do not restore the same backup with the same margin. Use the same storage.restore everywhere.`;
+    throw serviceError('TROUPE_RESTORE_MISMATCH', message, { group, process: other.self });
   }
 
   /** Reads this member's phase from its disk. */
@@ -196,24 +224,33 @@ class Preparation implements PreparedGroup {
     // store without its marker, or bring the marker back to a store that has run.
     if (creation !== undefined || (await this.#host.disk.exists(location.path)))
       await this.#host.disk.syncDirectory(this.#directory as string);
+    if (creation !== undefined) this.#mustResumeRestore(creation);
     if (creation === undefined || (creation.group === group && haveSameMembers(creation.members, placement.members)))
       return creation;
     throw this.#mismatch(`the unfinished creation of '${creation.group}' in ${this.#directory}`, creation.members);
+  }
+
+  #mustResumeRestore({ origin }: Creation): void {
+    const begun = restoreOf(origin);
+    if (begun !== undefined && begun !== this.#plan.restore?.id) throw unfinishedRestore(this.#directory as string);
+    this.#mustBeRestored(origin);
   }
 
   /** The stores of an interrupted creation may be complete. Once they run, the marker must not get them deleted. */
   async #keepCreated(locations: readonly StoreLocation[]): Promise<void> {
     const { disk } = this.#host;
     const [first] = locations as [StoreLocation];
+    const creation = await readMarker(disk, first);
+    if (creation !== undefined) this.#mustResumeRestore(creation);
     for (const { path } of locations) if (!(await disk.exists(path))) return;
-    if ((await readMarker(disk, first)) !== undefined) await removeMarker(disk, first);
+    if (creation !== undefined) await removeMarker(disk, first);
     else await disk.syncDirectory(this.#directory as string);
   }
 
   async #begin(location: StoreLocation): Promise<Creation> {
     // A mistyped node must fail the start before it becomes a stored member.
     for (const node of this.#plan.placement.local.values()) this.#host.isUp(node);
-    const origin = this.#host.randomId();
+    const origin = newOrigin(this.#host.randomId(), this.#plan.restore?.id);
     const creation = { group: this.#plan.group, members: this.#plan.placement.members, origin };
     await writeMarker(this.#host.disk, location, creation);
     return creation;
@@ -258,8 +295,16 @@ class Preparation implements PreparedGroup {
   }
 
   #presence(self: NodeId, phase: Presence['phase'], origin: string | undefined): Presence {
-    const { protocol, group, placement } = this.#plan;
-    return { protocol, group, self, members: placement.members, phase, origin };
+    const { protocol, group, placement, restore } = this.#plan;
+    return {
+      protocol,
+      group,
+      self,
+      members: placement.members,
+      phase,
+      origin,
+      ...(restore && { restore: restore.id }),
+    };
   }
 
   #lost(self: NodeId, running: readonly NodeId[]): Error {
@@ -269,7 +314,7 @@ class Preparation implements PreparedGroup {
     const cause = `The group '${group}' already runs in ${running.join(', ')}, so ${self} has lost its data and cannot start empty.`;
     if (location === null)
       return actorError('TROUPE_CORE_STORAGE_LOST', `${cause} Keep the group on disk to survive restarts.`, data);
-    const { lostAdvice = 'If the store is lost, replace the member.' } = volumes.errors;
+    const { lostAdvice = 'If the store is lost, restore a backup into a new group.' } = volumes.errors;
     const message = `There is no store at ${location.path}. ${cause} Check the path and the mount. ${lostAdvice}`;
     return new TroupeError(volumes.errors.missing, message, { data: { ...data, path: location.path } });
   }

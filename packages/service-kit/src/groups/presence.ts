@@ -21,6 +21,8 @@ export interface Presence extends GroupName {
   readonly phase: MemberPhase;
   /** The random id of the group's creation. A member that is not running yet reports its own proposal. */
   readonly origin: string | undefined;
+  /** Identifies the backup from which the member is to be created. */
+  readonly restore?: string;
 }
 
 const KEY = 'troupe/groups';

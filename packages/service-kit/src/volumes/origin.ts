@@ -9,6 +9,13 @@ import { currentDisk } from './current-disk.ts';
 import { readText } from './durable-file.ts';
 import type { StoreLocation } from './location.ts';
 
+/** Returns a new origin. That of a restored cluster ends with the id of its restore. */
+export const newOrigin = (random: string, restore: string | undefined): string =>
+  restore === undefined ? random : `${random}@${restore}`;
+
+/** Returns the id of the restore that has created a cluster, if one has. */
+export const restoreOf = (origin: string | undefined): string | undefined => origin?.split('@')[1];
+
 const fileOf = ({ path }: StoreLocation): string => join(path, 'origin');
 
 /**

@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { holdsOtherData, type RestoreId, unfinishedRestore } from '../backup/restore.ts';
 import type { ClientHost } from '../client-host.ts';
 import type { GroupName } from '../groups/member-actors.ts';
 import { readText, removeDurably, writeDurably } from './durable-file.ts';
@@ -12,6 +13,8 @@ import { readText, removeDurably, writeDurably } from './durable-file.ts';
 export interface DirectoryPlan extends GroupName {
   /** `create` defaults to true. */
   readonly storage: { readonly directory: string; readonly create?: boolean };
+  /** The verified `storage.restore`, from which the caller fills a new store. */
+  readonly restore?: RestoreId | undefined;
   /** The file or volume in the directory that is created last, so that its presence shows a complete store. */
   readonly lastPart: string;
   /** Whether another name in the directory forbids a new store. The stores of other services always do. */
@@ -37,6 +40,8 @@ export interface PreparedDirectory {
 /** Exists while a store is being created, so that the next start recognizes the other files as its own. */
 const MARKER = '.troupe-creating';
 const MARKER_VERSION = 1;
+/** Identifies the restore that has created the store. It is written before anything else, and stays. */
+export const RESTORED = '.troupe-restored';
 /** The files that show that the directory itself is a store or a volume. */
 const MANIFESTS: readonly string[] = ['store.json', 'transactions.json', 'data.mdb'];
 
@@ -47,10 +52,11 @@ const MANIFESTS: readonly string[] = ['store.json', 'transactions.json', 'data.m
  */
 export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): Promise<PreparedDirectory> {
   const { disk } = host;
-  const { protocol, group, storage, lastPart, isForeign = () => false } = plan;
+  const { protocol, group, storage, lastPart, restore, isForeign = () => false } = plan;
   const path = disk.resolve(storage.directory);
   const marker = join(path, MARKER);
   const names = await disk.list(path);
+  await checkRestore(disk, path, restore, names.includes(lastPart));
   if (names.includes(lastPart)) {
     if (names.includes(MARKER)) await removeDurably(disk, marker);
     return { path, isNew: false, created: async () => {} };
@@ -58,13 +64,14 @@ export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): P
   const begun = `${JSON.stringify({ version: MARKER_VERSION, protocol })}\n`;
   const isResumed = names.includes(MARKER) && (await readText(disk, marker)) === begun;
   const stores = await storesIn(host, path);
-  const isOwn = (name: string): boolean => name.startsWith(MARKER) || name === 'lost+found';
+  const isOwn = (name: string): boolean =>
+    name.startsWith(MARKER) || name.startsWith(RESTORED) || name === 'lost+found';
   const found = isResumed ? [] : names.filter((name) => stores.includes(name) || (!isOwn(name) && isForeign(name)));
   if (found.length > 0) {
     const message = `Cannot create the store of '${group}' in ${path}: it has no ${lastPart}, but holds other data (${found.slice(0, 5).join(', ')}). Check the path, and give each service an empty directory of its own.${plan.foreignAdvice === undefined ? '' : ` ${plan.foreignAdvice}`}`;
     throw new TroupeError(plan.foreign, message, { data: { path, found }, kind: 'invalid' });
   }
-  if (storage.create === false) throw mayNotCreate(group, path, plan.missing);
+  if (storage.create === false && restore === undefined) throw mayNotCreate(group, path, plan.missing);
   await writeDurably(disk, marker, begun);
   return {
     path,
@@ -74,6 +81,28 @@ export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): P
       logCreated(host, plan, path);
     },
   };
+}
+
+/**
+ * Checks that a directory belongs to this restore, or to none that is unfinished. It claims an empty one for the restore.
+ *
+ * @throws (rejects) TROUPE_RESTORE_MISMATCH, TROUPE_STORAGE_…
+ */
+export async function checkRestore(
+  disk: ClientHost['disk'],
+  path: string,
+  restore: RestoreId | undefined,
+  isComplete: boolean,
+): Promise<void> {
+  if (restore === undefined && isComplete) return;
+  const file = join(path, RESTORED);
+  const expected = restore && `${JSON.stringify({ version: MARKER_VERSION, restore: restore.id })}\n`;
+  const found = await readText(disk, file);
+  if (found === expected) return;
+  if (restore === undefined || (found !== undefined && !isComplete)) throw unfinishedRestore(path);
+  const names = (await disk.list(path)).filter((name) => name !== 'lost+found' && name !== `${RESTORED}.part`);
+  if (names.length > 0) throw holdsOtherData(restore, path);
+  await writeDurably(disk, file, expected as string);
 }
 
 /** Lists the volumes and manifests in a directory. */
@@ -87,6 +116,11 @@ export function mayNotCreate(name: string, path: string, code: ErrorCode = 'TROU
   return new TroupeError(code, message, { data: { path } });
 }
 
-export function logCreated({ log }: Pick<ClientHost, 'log'>, { protocol, group }: GroupName, path: string): void {
-  log.info({ service: protocol, name: group, path }, 'created a new, empty store');
+export function logCreated(
+  { log }: Pick<ClientHost, 'log'>,
+  { protocol, group, restore }: GroupName & Pick<DirectoryPlan, 'restore'>,
+  path: string,
+): void {
+  if (restore === undefined) log.info({ service: protocol, name: group, path }, 'created a new, empty store');
+  else log.info({ service: protocol, name: group, path, backup: restore.file }, 'restored a store from a backup');
 }

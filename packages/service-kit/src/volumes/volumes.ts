@@ -11,7 +11,7 @@ export interface VolumeErrors {
   readonly missing: ErrorCode;
   /** How to create a store, as full sentences. */
   readonly missingAdvice: string;
-  /** What to do if a member's store is permanently lost, as full sentences. By default, the member is replaced. */
+  /** What to do if a member's store is permanently lost, as full sentences. By default, a backup is restored. */
   readonly lostAdvice?: string;
   readonly exists: ErrorCode;
   /** The store belongs to another replica or cluster. */

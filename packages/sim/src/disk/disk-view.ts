@@ -66,20 +66,38 @@ export class DiskView implements SimulatedDisk {
     return this.attempt('list', directory, (at) => this.disk.files.list(at));
   }
 
-  readFile(path: string): Promise<Uint8Array | undefined> {
+  readFile(path: string, { offset, length } = { offset: 0, length: Infinity }): Promise<Uint8Array | undefined> {
     return this.attempt('read', path, (at) => {
       const node = this.disk.files.find(at);
-      if (node === undefined || node instanceof FileNode) return node && Buffer.from(node.bytes);
+      if (node === undefined || node instanceof FileNode)
+        return node && Buffer.from(node.bytes.subarray(offset, offset + length));
       throw systemError(node instanceof DirectoryNode ? 'EISDIR' : 'ENOTSUP');
     });
   }
 
-  async writeFile(path: string, data: Uint8Array | string): Promise<void> {
+  async writeFile(path: string, data: Uint8Array | string, { exclusive = false } = {}): Promise<void> {
     const bytes = Buffer.from(data);
-    const file = await this.attempt('write', path, (at) => this.disk.files.truncate(at));
+    const file = await this.attempt('write', path, (at) => {
+      if (exclusive && this.disk.files.find(at) !== undefined) throw systemError('EEXIST');
+      return this.disk.files.truncate(at);
+    });
+    await this.write(path, file, () => bytes);
+  }
+
+  async appendFile(path: string, data: Uint8Array): Promise<void> {
+    const bytes = Buffer.from(data);
+    const file = await this.attempt('write', path, (at) => {
+      const node = this.disk.files.find(at);
+      if (node instanceof FileNode) return node;
+      throw systemError(node === undefined ? 'ENOENT' : 'EISDIR');
+    });
+    await this.write(path, file, () => Buffer.concat([file.bytes, bytes]));
+  }
+
+  private async write(path: string, file: FileNode, contents: () => Uint8Array): Promise<void> {
     await this.attempt('write', path, () => {
       this.injectFault(true);
-      file.bytes = bytes;
+      file.bytes = contents();
     });
     await this.attempt('write', path, () => {
       this.injectFault(false);

@@ -44,7 +44,11 @@ async function startServices({ name, observed: run, sleep }: SimulatedProcess<Ru
   const system = await createSystem({ nodes: settings.hasWorker ? ['n1'] : 'inline', cluster });
   const services = new Map<string, Application>();
   const start = async (workload: Workload): Promise<void> => {
-    const storage = { directory: `data/${workload.name}`, create: true } as const;
+    const storage = {
+      directory: `data/${workload.name}`,
+      create: true,
+      ...(run.replaced === name && { join: true }),
+    } as const;
     const placement = { processes: workload.processes, node: settings.node, storage };
     const handle = await workload.start(system, placement, settings);
     const agent = await system.spawn(Agent, settings, { node: settings.hasWorker ? 'n1' : 'main' });

@@ -17,6 +17,8 @@ export class Run {
   stalled: string | undefined = undefined;
   /** The errors with which a start has failed. */
   readonly startErrors = new WeakSet<object>();
+  /** The process that has lost its disk, and now starts with `storage.join`. */
+  replaced: string | undefined = undefined;
   readonly #histories = new Map<Workload, unknown>();
 
   /** Chooses one service, or sometimes two. */

@@ -7,11 +7,17 @@ import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, type ProcessExit, type ProcessProperties, type ProcessSimulation } from '@troupe/sim';
 import { type Application, main } from './application.ts';
 import { runClients } from './clients.ts';
+import { loseDisk, REPLACED } from './disk-loss.ts';
 import { Run } from './run.ts';
 import type { Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
 
-const CONDITIONS = ['an actor uses a service', 'an error promises no effect', 'a service reports an unknown outcome'];
+const CONDITIONS = [
+  'an actor uses a service',
+  'an error promises no effect',
+  'a service reports an unknown outcome',
+  REPLACED,
+];
 
 /** Returns the simulation for a choice of services. */
 export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
@@ -26,7 +32,7 @@ export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Recor
     async run(world) {
       const chosen = world.observed.workloads;
       if (!chosen.some(({ processes }) => processes.includes('d'))) world.kill('d');
-      await Promise.all(chosen.map((workload) => runClients(world, workload)));
+      await Promise.all([loseDisk(world), ...chosen.map((workload) => runClients(world, workload))]);
     },
     always: {
       'no process fails by itself': ({ exits, observed }) => {
@@ -48,9 +54,10 @@ export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Recor
 }
 
 /** A start may fail if the broker or other processes are unreachable, or if a thread crashes. It is then repeated. */
-function isExpected({ reason, error }: ProcessExit, { startErrors }: Run): boolean {
+function isExpected({ process, reason, error }: ProcessExit, { startErrors, replaced }: Run): boolean {
   if (reason !== 'failed') return reason !== 'completed';
   if (!isTroupeError(error) || !startErrors.has(error)) return false;
+  if (process === replaced && error.kind === 'outcome-unknown') return true;
   return (
     ['unavailable', 'timeout'].includes(error.kind) || ['TROUPE_NODE_DOWN', 'TROUPE_ASK_LOST'].includes(error.code)
   );

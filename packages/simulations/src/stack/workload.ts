@@ -7,6 +7,8 @@ export interface Workload<Handle = unknown, Operations = AnyOperations, History 
   readonly name: string;
   /** The processes that run the service. */
   readonly processes: readonly string[];
+  /** Whether a process can replace its lost disk with `storage.join`. */
+  readonly canJoin?: boolean;
   /** The start-up code, which every listed process runs. */
   start(system: System, placement: Placement, settings: Settings): Promise<Handle>;
   /** Opens a handle inside an actor. */
@@ -39,7 +41,7 @@ export const THREE = ['a', 'b', 'c'] as const;
 export interface Placement {
   readonly processes: readonly string[];
   readonly node: string;
-  readonly storage: { readonly directory: string; readonly create: true };
+  readonly storage: { readonly directory: string; readonly create: true; readonly join?: boolean };
 }
 
 /** The settings of one run, which all its processes share. */

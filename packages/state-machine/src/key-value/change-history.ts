@@ -58,6 +58,14 @@ export class ChangeHistory<C extends Change> {
     return false;
   }
 
+  /** Forgets all changes up to a revision beyond the last one, so that every earlier watch is told of the gap. */
+  skipTo(revision: number): void {
+    while (this.gone < this.kept.length) this.dropOldest();
+    this.forgotten = revision;
+    this.#droppedKeys = [];
+    this.#keysGone = this.#keysLength = 0;
+  }
+
   private rememberKey(key: string): void {
     const keys = this.#droppedKeys;
     keys.push(key);

@@ -59,6 +59,11 @@ export function keyValue(
     },
     query: (state, query) => answerQuery(state, query, all),
     ...snapshotsBy(snapshotOf, (data) => restored(data, all)),
+    raiseCounters(state, margin) {
+      state.revision += margin;
+      state.leases.granted += margin;
+      state.changes.skipTo(state.revision);
+    },
   };
 }
 

@@ -52,6 +52,20 @@ const FILE_CASES: readonly DiskCase[] = [
     },
   },
   {
+    name: 'appends to an existing file, reads ranges, and creates a file exclusively',
+    async run(disk, root) {
+      const path = `${root}/file`;
+      const failed = { code: 'TROUPE_STORAGE_FAILED' };
+      await rejects(disk.appendFile(path, Buffer.from('x')), failed);
+      await disk.writeFile(path, 'abc', { exclusive: true });
+      await rejects(disk.writeFile(path, 'x', { exclusive: true }), failed);
+      await disk.appendFile(path, Buffer.from('def'));
+      const read = async (offset: number, length: number) => String(await disk.readFile(path, { offset, length }));
+      deepStrictEqual([await read(2, 2), await read(4, 9), await read(9, 1)], ['cd', 'ef', '']);
+      strictEqual(await disk.readFile(`${root}/none`, { offset: 0, length: 1 }), undefined);
+    },
+  },
+  {
     name: 'treats a missing path, or one below a file, as absent',
     async run(disk, root) {
       await disk.writeFile(`${root}/file`, 'x');

@@ -1,41 +1,40 @@
 /**
- * Gets the machine's whole state for a backup. Copying blocks a member's thread, which could cost a leader its
- * leadership, so a follower is asked if possible. Followers that are restoring a log snapshot or have a failing disk
- * are skipped.
+ * Chooses the member that a backup copies. A machine without incremental snapshots blocks its thread while it is copied,
+ * which could cost a leader its leadership, so a follower is asked if possible. Followers that are restoring a log
+ * snapshot or have a failing disk are skipped.
  */
 import { isTroupeError, type NodeId } from '@troupe/protocol';
-import { answerOf, type MemberAnswer } from '@troupe/replication';
-import { isUnsendable, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import type { AskMember, MemberAnswer } from '@troupe/replication';
+import { TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import type { RaftStatus } from '../../index.ts';
 import type { Members } from './members.ts';
 import type { RaftReader } from './raft-group.ts';
-import { clientErrors } from './rejections.ts';
 
-type Copy = Extract<MemberAnswer<unknown>, { kind: 'copy' }>;
-
-/** @throws (rejects) the errors of a read, or TROUPE_ASK_TIMEOUT if the follower uses up the timeout */
-export async function copyFrom(
+/** Returns the function that asks the most up-to-date follower, or the leader if `statuses` has no follower. */
+export function backupSource(
   members: Members,
   leader: RaftReader,
   statuses: ReadonlyMap<NodeId, RaftStatus | Error>,
-  { timeout = TIMEOUT_DEFAULT, ...options }: RequestOptions,
-): Promise<Copy> {
-  const { signal } = options;
-  const deadline = members.now() + timeout;
+): AskMember {
   const follower = furthestFollower(statuses);
-  if (follower !== undefined) {
-    const request = { kind: 'read', queries: [{ kind: 'copy' }], consistency: 'read-index' } as const;
-    const outcome = await members.askWhileOpen(follower, request, timeout, signal);
-    if (outcome.kind === 'replied') {
-      if (outcome.reply.kind === 'read') return copyIn(outcome.reply.answers[0] as MemberAnswer<unknown>);
-    } else {
-      // With no time left, the leader would block its thread for a copy that no caller waits for.
-      const isLate = isTroupeError(outcome.error, 'TROUPE_ASK_TIMEOUT');
-      if (isLate || isUnsendable(outcome.error) || signal?.aborted === true) throw outcome.error;
-    }
-  }
-  const left = Math.max(0, deadline - members.now());
-  return copyIn(await leader.read({ kind: 'copy' }, { ...options, timeout: left }));
+  if (follower === undefined) return (query, options) => leader.read(query, options);
+  return async (query, { timeout = TIMEOUT_DEFAULT, signal }) => {
+    const consistency = query.kind === 'copy-begin' || query.kind === 'copy-seal' ? 'read-index' : 'stale';
+    const outcome = await members.askWhileOpen(
+      follower,
+      { kind: 'read', queries: [query], consistency },
+      timeout,
+      signal,
+    );
+    if (outcome.kind === 'replied')
+      return outcome.reply.kind === 'read'
+        ? (outcome.reply.answers[0] as MemberAnswer<unknown>)
+        : { kind: 'copy-lost' };
+    // With no time left, another member would make a copy that no caller waits for.
+    const isLate = isTroupeError(outcome.error, 'TROUPE_ASK_TIMEOUT');
+    if (isLate || signal?.aborted === true || !members.isOpen) throw outcome.error;
+    return { kind: 'copy-lost' };
+  };
 }
 
 function furthestFollower(statuses: ReadonlyMap<NodeId, RaftStatus | Error>): NodeId | undefined {
@@ -47,10 +46,4 @@ function furthestFollower(statuses: ReadonlyMap<NodeId, RaftStatus | Error>): No
     if (best === undefined || status.lastApplied > best.lastApplied) best = status;
   }
   return best?.self;
-}
-
-function copyIn(answer: MemberAnswer<unknown>): Copy {
-  if (answer.kind === 'copy') return answer;
-  answerOf(answer, clientErrors);
-  throw new TypeError(`A member answered a backup request with '${answer.kind}'.`);
 }

@@ -205,7 +205,7 @@ async function leaderStatus(members: Members): Promise<RaftStatus | undefined> {
 function isMember(node: NodeId): Error {
   return raftError(
     'TROUPE_RAFT_INVALID_CHANGE',
-    `${node} is already a member. If it still has its store, list it in the next start. If it has lost its store, call handle.remove first, because its earlier votes are unknown.`,
+    `${node} is already a member. If it still has its store, list it in the next start. If it has lost its store, call handle.replaceMember, because its earlier votes are unknown.`,
     { node },
   );
 }

@@ -4,8 +4,9 @@ import { Volumes } from '@troupe/service-kit';
 
 export const volumes = new Volumes({
   missing: 'TROUPE_RAFT_STORE_MISSING',
-  missingAdvice:
-    'Bootstrap a new cluster once before starting it (npx troupe raft bootstrap). Add a new member with handle.join.',
+  missingAdvice: 'Bootstrap a new cluster once before starting it (storage.create, or npx troupe raft bootstrap).',
+  lostAdvice:
+    'To replace the member or add a new one, start with storage: { directory, join: true }, or start while another process calls handle.replaceMember.',
   exists: 'TROUPE_RAFT_STORE_EXISTS',
   foreign: 'TROUPE_RAFT_FOREIGN_STORE',
   closed: 'TROUPE_RAFT_CLOSED',

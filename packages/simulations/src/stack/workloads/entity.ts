@@ -90,6 +90,7 @@ const counter = defineModel<number, Call, unknown>({
 export const entityWorkload = defineWorkload({
   name: 'entity',
   processes: THREE,
+  canJoin: true,
   start: (system, { processes, storage }) => entity.start(system, { entities: ENTITIES, processes, storage }),
   attach: (ctx) => entity.attach(ctx, { entities: ENTITIES }),
   operations,

@@ -14,6 +14,7 @@ type RaftCaller = Caller<ReturnType<typeof open>>;
 export const raftWorkload = defineWorkload({
   name: 'raft',
   processes: THREE,
+  canJoin: true,
   start: async (system, placement) => open(await raft.start(system, { machine: RaftStore, ...placement })),
   attach: async (ctx) => open(await raft.attach(ctx, { machine: RaftStore })),
   operations: {

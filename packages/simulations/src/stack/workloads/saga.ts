@@ -49,8 +49,13 @@ const STOP_IN_BACKOFF = 'an orchestrator stops gracefully while a saga waits in 
 export const sagaWorkload = defineWorkload({
   name: 'saga',
   processes: THREE,
+  canJoin: true,
   async start(system, placement): Promise<SagaCaller['handle']> {
-    await raft.start(system, { machine: Ledger, ...placement, storage: { directory: 'data/ledger', create: true } });
+    await raft.start(system, {
+      machine: Ledger,
+      ...placement,
+      storage: { ...placement.storage, directory: 'data/ledger' },
+    });
     await system.spawn(SlowStopper, undefined, { node: 'main' });
     const env = await system.spawn(Courier, undefined, { node: 'main' });
     return await saga.start(system, { saga: Checkout, env, ...placement, lease: 1_000 });

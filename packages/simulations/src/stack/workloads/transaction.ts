@@ -14,6 +14,7 @@ type StoreCaller = Caller<transactions.TransactionalStore>;
 export const transactionWorkload = defineWorkload({
   name: 'transaction',
   processes: THREE,
+  canJoin: true,
   start: (system, placement) => transactions.start(system, { ...placement, groups: GROUPS }),
   attach: (ctx) => transactions.attach(ctx, { groups: GROUPS }),
   operations: {

@@ -2,9 +2,16 @@ import promises from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { BackupFile } from '@troupe/replication';
 import { expect, it, vi } from 'vitest';
-import { BACKUP_FORMAT, readBackup } from './backup.ts';
+import { BackupFile, type BackupFormat, readBackupFile } from './backup-file.ts';
+
+const BACKUP_FORMAT: BackupFormat = {
+  name: 'test 1',
+  missing: 'TROUPE_BACKUP_MISSING',
+  malformed: 'TROUPE_BACKUP_MALFORMED',
+  failed: 'TROUPE_BACKUP_FAILED',
+};
+const readBackup = (file: string) => readBackupFile(BACKUP_FORMAT, file);
 
 it('syncs the directory of a backup, so that its name survives a power loss', async () => {
   const directory = await promises.mkdtemp(join(tmpdir(), 'troupe-backup-'));

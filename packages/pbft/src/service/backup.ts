@@ -1,0 +1,48 @@
+/** The backup of a PBFT group: the machine's snapshot, and the position at which it was taken. */
+import { type NodeId, TroupeError } from '@troupe/protocol';
+import { type AskMember, copyState, STATE } from '@troupe/replication';
+import { type BackupPage, type BackupRun, type BackupSource, encodeBackup, type OpenBackup } from '@troupe/service-kit';
+import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
+import { firstSnapshot } from '../core/checkpoints.ts';
+import { RECORD_VERSION } from '../core/durable.ts';
+import { type PbftOptions, type PbftRecord, pbftSettings } from '../index.ts';
+import { cryptographyOf } from './cryptography.ts';
+import type { KeySet } from './keys.ts';
+
+const POSITION = 'position';
+
+export function pbftBackup(definition: string, ask: AskMember): BackupSource {
+  async function* pagesOf(run: BackupRun): AsyncGenerator<BackupPage, void> {
+    const { index, time, pages } = await copyState(run, () => ask);
+    yield [POSITION, plainToBytes([index, time])];
+    for (const page of pages) yield [STATE, page];
+  }
+  return (run) => encodeBackup(run, { service: 'pbft', definition }, pagesOf(run));
+}
+
+/**
+ * Returns the first record of every replica. It holds no signature, so the new group may have other keys.
+ *
+ * @throws (rejects) TROUPE_BACKUP_MISMATCH if the machine cannot read the state
+ */
+export async function restoredRecord(
+  backup: OpenBackup,
+  machine: StateMachine<unknown, never, never, unknown, unknown>,
+  options: Omit<PbftOptions, 'self'>,
+  keys: KeySet,
+): Promise<PbftRecord> {
+  const { file, margin } = backup;
+  const [index, time] = plainFromBytes(await backup.read(POSITION)) as [number, number];
+  let data = await backup.read(STATE);
+  try {
+    const state = machine.restore(data);
+    machine.raiseCounters?.(state, margin);
+    data = machine.snapshot(state);
+  } catch (cause) {
+    const message = `Cannot restore ${file}: the machine rejected its state: ${(cause as Error).message}`;
+    throw new TroupeError('TROUPE_BACKUP_MISMATCH', message, { data: { file }, cause });
+  }
+  const settings = pbftSettings({ ...options, self: options.nodes[0] as NodeId });
+  const snapshot = firstSnapshot({ settings, cryptography: cryptographyOf(keys) }, index, time, data);
+  return { version: RECORD_VERSION, number: 1, changes: [{ kind: 'snapshot', snapshot }] };
+}

@@ -1,0 +1,105 @@
+/** Implements the member changes that all services on Raft share, with joins and removals. */
+import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
+import type { AddMemberOptions, Lifetime, MemberGroup, MemberRole, RequestOptions } from '@troupe/service-kit';
+import { type Configuration, membersOf } from '../index.ts';
+import { confirmedStatus } from './client/membership-checks.ts';
+import type { Launcher } from './launcher.ts';
+import type { Membership } from './membership.ts';
+import type { Roster } from './roster.ts';
+
+export class RaftMemberGroup implements MemberGroup {
+  readonly name: string;
+  readonly #lifetime: Lifetime;
+  readonly #roster: Roster;
+  readonly #membership: Membership;
+  /** An invitation and a call may add the same member. The second must not move the store of the first away. */
+  #adding: Promise<unknown> = Promise.resolve();
+
+  constructor(lifetime: Lifetime, roster: Roster, membership: Membership) {
+    this.name = lifetime.name;
+    this.#lifetime = lifetime;
+    this.#roster = roster;
+    this.#membership = membership;
+  }
+
+  get spansProcesses(): boolean {
+    const { launcher, members } = this.#roster;
+    return launcher?.isClustered ?? members.ids.some((id) => this.#lifetime.host.isRemote(members.ref(id)));
+  }
+
+  canStart(member: string, node: string | undefined): boolean {
+    const { host } = this.#lifetime;
+    const { launcher } = this.#roster;
+    if (launcher === undefined || (launcher.isClustered && member !== host.process)) return false;
+    // A mistyped thread or name must fail before anything is removed.
+    launcher.mustBeStartable(nodeId(member), node);
+    return true;
+  }
+
+  async list(options: RequestOptions): Promise<Map<string, MemberRole>> {
+    const configuration = await this.#configuration('' as NodeId, options);
+    return new Map(membersOf(configuration).map((id) => [id, roleOf(configuration, id)]));
+  }
+
+  add(member: string, options: AddMemberOptions): Promise<void> {
+    const adding = this.#adding.then(() => this.#add(nodeId(member), options));
+    this.#adding = adding.catch(() => {});
+    return adding;
+  }
+
+  async remove(member: string, options: RequestOptions): Promise<boolean> {
+    const id = nodeId(member);
+    let wasMember = false;
+    for (const left = this.#timeLeft(options); membersOf(await this.#configuration(id, left())).includes(id); ) {
+      wasMember = true;
+      await this.#membership.remove(id, left()).catch((error: unknown) => {
+        // The configuration shows the outcome, also that of a concurrent removal.
+        const mayBeDone =
+          isTroupeError(error, 'TROUPE_RAFT_OUTCOME_UNKNOWN') || isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE');
+        if (!mayBeDone) throw error;
+        return this.#mustBeGoneOrRetryable(id, error, left());
+      });
+    }
+    await this.#roster.stop(id);
+    return wasMember;
+  }
+
+  async #mustBeGoneOrRetryable(id: NodeId, error: unknown, options: RequestOptions): Promise<void> {
+    const configuration = await this.#configuration(id, options).catch(() => Promise.reject(error));
+    if (membersOf(configuration).includes(id) && isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE')) throw error;
+  }
+
+  async #add(id: NodeId, { node: given, ...options }: AddMemberOptions): Promise<void> {
+    const launcher = this.#roster.launcher as Launcher;
+    const left = this.#timeLeft(options);
+    const isRunning = (await this.#roster.running(id)) !== undefined;
+    // An interrupted join keeps its store. It may already be a voter that the majority needs.
+    if (!(await launcher.isJoining(id, isRunning))) {
+      const configuration = await this.#configuration(id, left());
+      if (configuration.learners.includes(id) && isRunning)
+        return void (await this.#membership.change(
+          { kind: 'simple', change: { kind: 'add-voter', node: id } },
+          left(),
+          true,
+        ));
+      if (configuration.voters.includes(id) && !configuration.witnesses.includes(id)) return;
+      await this.remove(id, left());
+      await launcher.moveStoreAway(id);
+    }
+    await this.#membership.join(id, { ...left(), node: given ?? launcher.placedNodeOf(id) });
+  }
+
+  async #configuration(id: NodeId, options: RequestOptions): Promise<Configuration> {
+    return (await confirmedStatus(this.#roster.members, id, options)).configuration;
+  }
+
+  #timeLeft(options: RequestOptions): () => RequestOptions {
+    const { host } = this.#lifetime;
+    const deadline = host.now() + (options.timeout ?? Infinity);
+    return () => ({ ...options, timeout: Math.max(0, deadline - host.now()) });
+  }
+}
+
+function roleOf({ learners, witnesses }: Configuration, id: NodeId): MemberRole {
+  return witnesses.includes(id) ? 'witness' : learners.includes(id) ? 'learner' : 'voter';
+}

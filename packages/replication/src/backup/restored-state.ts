@@ -1,0 +1,74 @@
+/** Turns a member's snapshot from a backup into the first snapshot of a new group. */
+import { type Ticks, TroupeError } from '@troupe/protocol';
+import type { ClientHost, RestorePlan } from '@troupe/service-kit';
+import {
+  type Applying,
+  join,
+  plainFromBytes,
+  restoreInTurns,
+  type StateMachine,
+  snapshotInTurns,
+} from '@troupe/state-machine';
+import { type MemberCommand, memberMachine } from '../member-machine.ts';
+
+/** A snapshot of a member's machine, with the position of its last command. */
+export interface MemberSnapshot {
+  readonly index: number;
+  readonly time: Ticks;
+  readonly data: Uint8Array;
+}
+
+/** Applies the tail of a copy to its state. */
+export type Replay = (tail: Uint8Array) => void;
+
+type Host = Pick<ClientHost, 'nextTurn'>;
+
+const STEPS_PER_TURN = 8;
+
+/** Runs a generator to its end, and lets the thread do other work in between. */
+export async function incrementally<T>(host: Host, work: Generator<void, T, void>): Promise<T> {
+  for (let count = 1; ; count++) {
+    const step = work.next();
+    if (step.done === true) return step.value;
+    if (count % STEPS_PER_TURN === 0) await host.nextTurn();
+  }
+}
+
+/** Decodes a member's snapshot, lets `change` modify the machine's state, and encodes it without client sessions. */
+export async function rewriteSnapshot<State, Command>(
+  host: Host,
+  machine: StateMachine<State, Command, never, unknown, unknown>,
+  data: Uint8Array,
+  change: (state: State, replay: Replay) => void,
+): Promise<MemberSnapshot> {
+  const member = memberMachine(machine, {});
+  const state = await incrementally(host, restoreInTurns(member, data));
+  change(state.inner.inner, (tail) => {
+    for (const [command, at] of plainFromBytes(tail) as [MemberCommand<Command>, Applying][])
+      member.apply(state, command, at);
+  });
+  state.inner.sessions.clear();
+  const parts = await incrementally(host, snapshotInTurns(member, state));
+  return { index: state.index, time: state.time, data: await incrementally(host, join(parts)) };
+}
+
+/**
+ * Loads the snapshot of a restore and raises the machine's counters. Returns undefined if the group starts empty.
+ *
+ * @throws (rejects) TROUPE_BACKUP_MISMATCH if the machine cannot read it, and the errors of reading the backup
+ */
+export async function restoredSnapshot(
+  host: Host,
+  machine: StateMachine<unknown, never, never, unknown, unknown>,
+  plan: RestorePlan | undefined,
+): Promise<MemberSnapshot | undefined> {
+  const data = await plan?.load();
+  if (plan === undefined || data === undefined) return undefined;
+  const { file, margin } = plan;
+  try {
+    return await rewriteSnapshot(host, machine, data, (state) => machine.raiseCounters?.(state, margin));
+  } catch (cause) {
+    const message = `Cannot restore ${file}: the machine rejected its state: ${(cause as Error).message}`;
+    throw new TroupeError('TROUPE_BACKUP_MISMATCH', message, { data: { file }, cause });
+  }
+}

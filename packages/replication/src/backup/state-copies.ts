@@ -1,0 +1,124 @@
+/**
+ * The member's side of a backup. A copy begins with a linearizable query, is serialized a little with each later query,
+ * and is then read in pages. Commands are applied in between, and the member's thread is never blocked for long.
+ */
+import type { Ticks } from '@troupe/protocol';
+import { PAGE_BYTES } from '@troupe/service-kit';
+import { type Applying, plainToBytes } from '@troupe/state-machine';
+
+/** A query about a copy of a member's state. `index` is the position at which the copy began. */
+export type CopyQuery =
+  /** With `hasTail`, the member also records the commands that it applies until `copy-seal`. */
+  | { readonly kind: 'copy-begin'; readonly id: string; readonly hasTail: boolean }
+  | { readonly kind: 'copy-seal'; readonly id: string; readonly index: number }
+  | {
+      readonly kind: 'copy-page';
+      readonly id: string;
+      readonly index: number;
+      readonly part: 'state' | 'tail';
+      readonly offset: number;
+    }
+  | { readonly kind: 'copy-end'; readonly id: string };
+
+/** The answer to a `CopyQuery`. */
+export type CopyAnswer =
+  | { readonly kind: 'copy-position'; readonly index: number; readonly time: Ticks }
+  /** A page is empty, and not the last, while the state is being serialized. */
+  | { readonly kind: 'copy-page'; readonly data: Uint8Array; readonly isLast: boolean }
+  /** The member does not have the copy, for example because it has restarted. */
+  | { readonly kind: 'copy-lost' };
+
+type Serializer = Generator<void, readonly Uint8Array[], void>;
+
+interface Copy {
+  readonly id: string;
+  readonly index: number;
+  readonly serializer: Serializer;
+  step: IteratorResult<void, readonly Uint8Array[]>;
+  /** The commands after the state, while they are being recorded. */
+  recorded: (readonly [command: unknown, at: Applying])[] | undefined;
+  tail: readonly Uint8Array[];
+  usedAt: number;
+}
+
+/** Beginning a further copy drops the oldest. */
+const COPIES_MAX = 4;
+/** A copy whose backup was killed is dropped after this much log time. */
+const IDLE_TICKS_MAX = 120_000;
+const STEPS_PER_QUERY = 8;
+const KINDS: readonly unknown[] = ['copy-begin', 'copy-seal', 'copy-page', 'copy-end'];
+const LOST: CopyAnswer = { kind: 'copy-lost' };
+
+/** Returns whether a query is about a copy. */
+export const isCopyQuery = (query: { readonly kind: string }): query is CopyQuery => KINDS.includes(query.kind);
+
+/** The copies that one member is serving. */
+export class StateCopies {
+  #copies: Copy[] = [];
+
+  /** Call it for every command that the member applies. */
+  record(command: unknown, { index, time }: Applying): void {
+    for (const copy of this.#copies) {
+      copy.recorded?.push([command, { index, time }]);
+      if (time - copy.usedAt > IDLE_TICKS_MAX) this.#drop((each) => each === copy);
+    }
+  }
+
+  /** @param serialize returns a generator whose first step fixes the state that it serializes */
+  answer(
+    query: CopyQuery,
+    at: { readonly index: number; readonly time: Ticks },
+    serialize: () => Serializer,
+  ): CopyAnswer {
+    const { id } = query;
+    const position = { kind: 'copy-position', index: at.index, time: at.time } as const;
+    if (query.kind === 'copy-end') {
+      this.#drop((copy) => copy.id === id);
+      return LOST;
+    }
+    if (query.kind === 'copy-begin') {
+      const serializer = serialize();
+      const recorded = query.hasTail ? [] : undefined;
+      this.#copies.push({
+        id,
+        index: at.index,
+        serializer,
+        step: serializer.next(),
+        recorded,
+        tail: [],
+        usedAt: at.time,
+      });
+      const oldest = this.#copies.at(-1 - COPIES_MAX);
+      this.#drop((copy) => copy === oldest);
+      return position;
+    }
+    const copy = this.#copies.find((each) => each.id === id && each.index === query.index);
+    if (copy === undefined) return LOST;
+    copy.usedAt = at.time;
+    if (query.kind === 'copy-seal') {
+      if (copy.recorded !== undefined) copy.tail = [plainToBytes(copy.recorded)];
+      copy.recorded = undefined;
+      return position;
+    }
+    if (query.part === 'tail') return pageOf(copy.tail, query.offset);
+    for (let count = 0; copy.step.done !== true && count < STEPS_PER_QUERY; count++) copy.step = copy.serializer.next();
+    const { done, value } = copy.step;
+    return done === true ? pageOf(value, query.offset) : { kind: 'copy-page', data: new Uint8Array(), isLast: false };
+  }
+
+  #drop(isDropped: (copy: Copy) => boolean): void {
+    for (const copy of this.#copies.filter(isDropped)) copy.serializer.return([]);
+    this.#copies = this.#copies.filter((copy) => !isDropped(copy));
+  }
+}
+
+function pageOf(parts: readonly Uint8Array[], offset: number): CopyAnswer {
+  const pieces: Uint8Array[] = [];
+  let start = 0;
+  for (const part of parts) {
+    const [from, to] = [Math.max(0, offset - start), offset + PAGE_BYTES - start];
+    if (from < part.length && to > 0) pieces.push(part.subarray(from, to));
+    start += part.length;
+  }
+  return { kind: 'copy-page', data: new Uint8Array(Buffer.concat(pieces)), isLast: offset + PAGE_BYTES >= start };
+}

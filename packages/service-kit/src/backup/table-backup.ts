@@ -1,0 +1,103 @@
+/** Copies a table as it was at one moment, while commits continue, and creates a table from such a copy. */
+import type { Table, TableChange } from '@troupe/actors/host';
+import { pack, unpack } from 'msgpackr';
+import type { BackupPage } from './backup-format.ts';
+import { type BackupRun, PAGE_BYTES } from './backup-run.ts';
+import type { OpenBackup } from './restore.ts';
+
+const PART = 'rows';
+const FIRST = Uint8Array.of(0);
+/** Tables that are backed up have no key that starts with this byte. */
+const END = Uint8Array.of(0xff);
+const KEYS_PER_READ = 256;
+
+type Row = readonly [key: Uint8Array, value: Uint8Array];
+
+interface Copy {
+  /** The keys below this one have been copied. */
+  next: Uint8Array;
+  /** The rows that were changed before they were copied, with their values at the start of the copy. */
+  readonly former: Map<string, TableChange>;
+}
+
+const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
+
+/** A table that keeps the former value of each changed row until the copies in progress have read it. */
+export class CopyableTable implements Table {
+  readonly #table: Table;
+  readonly #copies = new Set<Copy>();
+  #committing: Promise<void> | undefined;
+
+  constructor(table: Table) {
+    this.#table = table;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    return this.#table.get(key);
+  }
+
+  range(start: Uint8Array, end: Uint8Array, limit: number): Row[] {
+    return this.#table.range(start, end, limit);
+  }
+
+  keys(start: Uint8Array, end: Uint8Array, limit: number, reverse?: boolean): Uint8Array[] {
+    return this.#table.keys(start, end, limit, reverse);
+  }
+
+  commit(changes: readonly TableChange[]): Promise<void> {
+    for (const { next, former } of this.#copies)
+      for (const [key] of changes)
+        if (Buffer.compare(key, next) >= 0 && !former.has(nameOf(key))) former.set(nameOf(key), [key, this.get(key)]);
+    return (this.#committing = this.#table.commit(changes));
+  }
+
+  close(): Promise<void> {
+    return this.#table.close();
+  }
+
+  /** Yields the rows as they are after the commit in progress. */
+  async *pages(run: BackupRun): AsyncGenerator<BackupPage, void> {
+    const copy: Copy = { next: FIRST, former: new Map() };
+    this.#copies.add(copy);
+    try {
+      await this.#committing?.catch(() => {});
+      for (const rows = this.#rows(copy); ; await run.lifetime.host.nextTurn()) {
+        run.mustContinue();
+        const page = nextPage(rows);
+        if (page.length === 0) return;
+        const bytes = pack(page);
+        run.copied(bytes.length);
+        yield [PART, bytes];
+      }
+    } finally {
+      this.#copies.delete(copy);
+    }
+  }
+
+  *#rows(copy: Copy): Generator<Row, void> {
+    for (let keys: Uint8Array[]; (keys = this.keys(copy.next, END, KEYS_PER_READ)).length > 0; )
+      for (const key of keys) {
+        const value = copy.former.has(nameOf(key)) ? undefined : this.get(key);
+        copy.next = Buffer.concat([key, FIRST]);
+        if (value !== undefined) yield [key, value];
+      }
+    copy.next = END;
+    for (const [key, value] of copy.former.values()) if (value !== undefined) yield [key, value];
+  }
+}
+
+function nextPage(rows: Iterator<Row, void>): Row[] {
+  const page: Row[] = [];
+  for (let bytes = 0; bytes < PAGE_BYTES; ) {
+    const { done, value: row } = rows.next();
+    if (done === true) break;
+    page.push(row);
+    bytes += row[0].length + row[1].length;
+  }
+  return page;
+}
+
+/** Commits the rows of a backup to a table. */
+export async function fillTable(table: Table, backup: OpenBackup): Promise<void> {
+  for await (const page of backup.pages(PART)) await table.commit(unpack(page) as Row[]);
+}

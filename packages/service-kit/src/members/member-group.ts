@@ -1,0 +1,30 @@
+/** The interface that a replication protocol implements so that the members of its services can change. */
+import type { RequestOptions } from '../request-options.ts';
+
+/** A learner receives the data but does not vote. A witness votes but keeps no data. */
+export type MemberRole = 'voter' | 'learner' | 'witness';
+
+/** The options of `addMember` and `replaceMember`. */
+export interface AddMemberOptions extends RequestOptions {
+  /**
+   * The thread that runs a member of this process.
+   *
+   * @default the member's thread in the options of `start`, or the thread with the member's name
+   */
+  readonly node?: string;
+}
+
+/** One replicated group of a service. Every change can be repeated after a failure. */
+export interface MemberGroup {
+  readonly name: string;
+  /** Whether each member runs in a process of its own. */
+  readonly spansProcesses: boolean;
+  /** Whether this handle can start the member. @throws TROUPE_NODE_UNKNOWN if it lacks the member's thread */
+  canStart(member: string, node: string | undefined): boolean;
+  /** Returns the members that a majority has confirmed. */
+  list(options: RequestOptions): Promise<Map<string, MemberRole>>;
+  /** Starts the member in this process with an empty store, and makes it a voter. It does nothing for a voter. */
+  add(member: string, options: AddMemberOptions): Promise<void>;
+  /** Removes the member, and stops it if this process runs it. Returns whether it was a member. */
+  remove(member: string, options: RequestOptions): Promise<boolean>;
+}
