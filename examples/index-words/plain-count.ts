@@ -1,9 +1,18 @@
-/** Counts the identifiers in a single-threaded loop, as a reference for the index. */
+/**
+ * Counts the identifiers in a single-threaded loop, as a reference for the index and for its speed. It reads
+ * synchronously into one buffer, and reads only the start of a file that it skips.
+ */
 
-import { open } from 'node:fs/promises';
-import { decode, kindOf } from './file-kind.ts';
+import { closeSync, openSync, readSync } from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
+import { decode, HEAD_BYTES, kindOf } from './file-kind.ts';
 import { countIdentifiers } from './identifiers.ts';
-import { walk } from './walk.ts';
+import { type File, walk } from './walk.ts';
+
+/** How often the loop lets signal handlers and the progress line run, in milliseconds. */
+const PAUSE_INTERVAL = 50;
+/** V8 copies a shorter substring by itself. */
+const SLICED_MIN = 13;
 
 export interface PlainCount {
   readonly counts: Map<string, number>;
@@ -29,26 +38,46 @@ export async function plainCount(
   let found = 0;
   let files = 0;
   let changed = 0;
-  for (const { path, size, modified } of walk(folder, { links: 0, unreadable: 0, tooLarge: 0 })) {
-    signal.throwIfAborted();
-    onFile(++found);
-    if (modified >= since) changed++;
-    const bytes = await read(path, size).catch(() => undefined);
-    if (bytes === undefined) continue;
-    const kind = kindOf(path, bytes, isAll);
-    if (kind === 'binary' || kind === 'generated') continue;
+  const read = textReader(isAll);
+  let pauseAt = 0;
+  for (const file of walk(folder, { links: 0, unreadable: 0, tooLarge: 0 })) {
+    found++;
+    if (performance.now() >= pauseAt) {
+      onFile(found);
+      await setImmediate();
+      signal.throwIfAborted();
+      pauseAt = performance.now() + PAUSE_INTERVAL;
+    }
+    if (file.modified >= since) changed++;
+    const text = read(file);
+    if (text === undefined) continue;
     // Copy each new word. A match is a slice of the file's text, and as a key it would keep all that text in memory.
-    countIdentifiers(decode(bytes, kind), counts, (word) => Buffer.from(word).toString());
+    countIdentifiers(text, counts, (word) => (word.length < SLICED_MIN ? word : Buffer.from(word).toString()));
     files++;
   }
   return { counts, found, files, changed };
 }
 
-/** Reads at most the listed size. Files in `/proc` report size 0, and some never end. */
-async function read(path: string, size: number): Promise<Buffer> {
-  await using file = await open(path);
-  const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(size), 0, size, 0);
-  return buffer.subarray(0, bytesRead);
+/** Returns a function that reads the text of a file, or returns undefined if the file is skipped or unreadable. */
+function textReader(isAll: boolean): (file: File) => string | undefined {
+  let buffer = Buffer.allocUnsafe(HEAD_BYTES);
+  // It reads at most the listed size. Files in `/proc` report size 0, and some never end.
+  return ({ path, size }) => {
+    let descriptor: number | undefined;
+    try {
+      descriptor = openSync(path, 'r');
+      const head = readSync(descriptor, buffer, 0, Math.min(size, HEAD_BYTES), 0);
+      const kind = kindOf(path, buffer.subarray(0, head), isAll);
+      if (kind === 'binary' || kind === 'generated') return undefined;
+      if (size > buffer.length) buffer = Buffer.concat([buffer.subarray(0, head)], size);
+      const rest = size > head ? readSync(descriptor, buffer, head, size - head, head) : 0;
+      return decode(buffer.subarray(0, head + rest), kind);
+    } catch {
+      return undefined;
+    } finally {
+      if (descriptor !== undefined) closeSync(descriptor);
+    }
+  };
 }
 
 /** Returns up to `most` words whose counts differ. */

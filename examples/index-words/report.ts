@@ -68,7 +68,7 @@ export function renderReport(report: Report): string {
   const lines = [
     `Indexed ${n(files.indexed)} text files in ${folder}: ${n(identifiers.total)} identifiers, ${n(identifiers.different)} distinct.`,
     `Skipped: ${n(files.binary)} binary, ${n(files.generated)} generated (see --all), ${n(files.links)} symbolic links, ${n(files.tooLarge)} too large, ${n(files.unreadable)} unreadable, ${n(files.changed)} changed during the run.`,
-    `Took ${seconds.index.toFixed(2)} s on ${nodes} ${nodes === 1 ? 'node' : 'nodes'}, including any recovery. The single-threaded count took ${seconds.plain.toFixed(2)} s.`,
+    `Took ${seconds.index.toFixed(2)} s on ${nodes} ${nodes === 1 ? 'node' : 'nodes'}, including any recovery. The single-threaded count took ${seconds.plain.toFixed(2)} s, or ${(seconds.plain / seconds.index).toFixed(1)}× as long.`,
     '',
     ...renderTop(report),
     '',
