@@ -5,6 +5,7 @@
  * rules as messages.
  */
 
+import { setImmediate } from 'node:timers';
 import {
   actorError,
   type ComputePool,
@@ -101,6 +102,8 @@ export class PiscinaPool implements ComputePool {
 
   private async start(): Promise<Threads> {
     try {
+      // Leave the handler that submitted the first task, or the imports would count as a slow message.
+      await new Promise((resolve) => setImmediate(resolve));
       const [{ Piscina: Pool }, { default: Queue }] = await Promise.all([import('piscina'), import('p-queue')]);
       keepGenericWrappers();
       const pool = new Pool({

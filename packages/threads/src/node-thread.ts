@@ -119,8 +119,11 @@ function importInTime(url: string, limit: number): Promise<unknown> {
       );
     const timer = setTimeout(late, limit);
     timer.unref();
-    importModule(url)
-      .then(resolve, reject)
-      .finally(() => clearTimeout(timer));
+    // `import()` reads and compiles modules before it returns. In a handler, that would count as a slow message.
+    setImmediate(() =>
+      importModule(url)
+        .then(resolve, reject)
+        .finally(() => clearTimeout(timer)),
+    );
   });
 }

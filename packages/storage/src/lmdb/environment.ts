@@ -47,6 +47,8 @@ const TAKEN: ReadonlySet<unknown> = new Set([constants.errno.EAGAIN, constants.e
 /** Space for LMDB's mutexes and about 250 readers. */
 const LOCK_BYTES = 16 * 1024;
 
+let firstOpen: Promise<void> | undefined;
+
 export class Environment {
   private readonly path: string;
   private readonly database: Database;
@@ -58,6 +60,8 @@ export class Environment {
   static async open(path: string): Promise<Environment> {
     if (!existsSync(lockFile(path))) makeLockFile(path);
     const guard = threadGuard();
+    // `import()` reads and compiles modules before it returns. In a handler, that would count as a slow message.
+    await (firstOpen ??= new Promise((resolve) => setImmediate(resolve)));
     const lmdb = await guardedAsync(guard, () => import('lmdb')).catch((error: unknown) => {
       throw lmdbUnavailable(path, error);
     });
