@@ -26,6 +26,7 @@ export interface NodeHost extends Host {
   setRef(isRef: boolean): void;
 }
 
+const { nextTick } = process;
 const { timeOrigin, nodeTiming } = performance;
 
 /**
@@ -49,6 +50,7 @@ export function nodeHost(transport: Transport, log: Logger, compute?: ComputePoo
       later: (run) => {
         setImmediate(run);
       },
+      whenDrained: nextTick,
     },
     choose: entropy(),
     scope: asyncScope(),

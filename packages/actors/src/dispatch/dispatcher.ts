@@ -7,7 +7,8 @@
  * Turns and timers run in an empty async context, because they do work for many callers.
  *
  * The clock is read once per batch. Batches grow while messages are fast and shrink to one message when they are slow,
- * so the slow-message log is precise when it matters and cheap otherwise.
+ * so the slow-message log is precise when it matters and cheap otherwise. A batch can span async handlers that
+ * settle immediately: see `streak.ts`.
  */
 
 import type { Question } from '../ask/question.ts';
@@ -24,6 +25,7 @@ import type { Held } from '../mailbox/held.ts';
 import { Taken } from '../mailbox/message-queue.ts';
 import { afterHandler, kindName, onThrown, reply } from './handler-outcome.ts';
 import { intercept } from './interceptor.ts';
+import { Streak } from './streak.ts';
 import { TurnClose } from './turn-close.ts';
 
 /** The most messages that an actor handles in a row, and between two clock reads. */
@@ -65,6 +67,9 @@ export class Dispatcher {
   private ahead: Milliseconds = 0;
   /** A recent clock reading to use as the start time of the next turn, or 0. */
   private stamp: Milliseconds = 0;
+  declare private readonly streak: Streak;
+  /** The last actor of a batch that continues in the next turn, because its async handler is about to settle. */
+  private openBatch: Cell | undefined = undefined;
   /** Set while yielding to the event loop. The callbacks run after the next slice. */
   private yielding: (() => void)[] | undefined = undefined;
   private readonly nextSlice = () => {
@@ -80,6 +85,7 @@ export class Dispatcher {
   constructor(kernel: Kernel) {
     this.kernel = kernel;
     this.close = new TurnClose(kernel);
+    this.streak = new Streak(kernel.host.turns, () => this.endBatch());
     const { witness } = kernel.host;
     const recorder = kernel.causality?.recorder;
     const handle = witness === undefined ? this.call : this.witnessed(witness, this.call);
@@ -131,7 +137,7 @@ export class Dispatcher {
     this.queue.push(cell);
     if (this.isScheduled) return;
     this.isScheduled = true;
-    if (this.sliceMessages >= SLICE_MESSAGES || this.sliceSpent >= SLICE_MS) return this.yield();
+    if (this.isSliceOver) return this.yield();
     if (this.stamp === 0) this.stamp = this.kernel.host.clock.now();
     if (!this.isExpected) this.kernel.host.turns.soon(this.runNow);
   }
@@ -180,10 +186,12 @@ export class Dispatcher {
     const { kernel, queue } = this;
     const { stats, host } = kernel;
     (stats[Stat.Turns] as number)++;
-    // If several actors are queued, sending or decoding their messages took time that must not be charged to them.
-    this.lastLook = queue.size > 1 ? host.clock.now() : this.stamp;
+    if (this.openBatch === undefined) {
+      // If several actors are queued, sending or decoding their messages took time that must not be charged to them.
+      this.lastLook = queue.size > 1 ? host.clock.now() : this.stamp;
+      this.sinceLook = 0;
+    } else this.openBatch = undefined;
     this.stamp = 0;
-    this.sinceLook = 0;
     stats[Stat.Serving] = 1;
     let isOver = false;
     let cell: Cell | undefined;
@@ -228,7 +236,8 @@ export class Dispatcher {
     stats[Stat.Serving] = 0;
     // Flush before reading the clock, because other nodes are waiting.
     host.transport.flush();
-    if (this.sinceLook > 0) this.look(cell as Cell);
+    if (this.streak.isEstablished && !isOver && this.hasMailBehindHandler) this.openBatch = cell;
+    else if (this.sinceLook > 0) this.look(cell as Cell);
     this.isScheduled = queue.size > 0;
     if (!this.isScheduled) return;
     this.stamp = this.lastLook;
@@ -284,12 +293,31 @@ export class Dispatcher {
       this.due--;
       this.ahead += took;
     } else if (this.ahead > 0) this.ahead = Math.max(0, this.ahead - took);
-    if (took >= QUICK_MS || this.due > 0) this.batch = 1;
-    else if (this.sinceLook >= this.batch) this.batch = Math.min(this.batch * 2, BATCH_MAX);
+    if (took >= QUICK_MS || this.due > 0) {
+      this.batch = 1;
+      this.streak.end();
+    } else if (this.sinceLook >= this.batch) this.batch = Math.min(this.batch * 2, BATCH_MAX);
     this.sliceSpent += took;
     this.lastLook = now;
     this.sinceLook = 0;
+    return this.isSliceOver;
+  }
+
+  private get isSliceOver(): boolean {
     return this.sliceSpent >= SLICE_MS || this.sliceMessages >= SLICE_MESSAGES;
+  }
+
+  /** Whether one of the last two handlers that suspended has a message waiting behind it. */
+  private get hasMailBehindHandler(): boolean {
+    const { last } = this.kernel.suspended;
+    return last !== undefined && (last.cell.depth > 0 || (last.previous?.cell.depth ?? 0) > 0);
+  }
+
+  /** Reads the clock for a batch that the last turn left open. */
+  private endBatch(): void {
+    const cell = this.openBatch;
+    this.openBatch = undefined;
+    if (cell !== undefined && this.sinceLook > 0) this.look(cell);
   }
 
   private witnessed(witness: NonNullable<Host['witness']>, handle: Handle): Handle {
@@ -408,8 +436,13 @@ export class Dispatcher {
     const { cell, kind } = suspension;
     cell.record();
     cell.ended(kind);
-    const now = kernel.host.clock.now();
-    const took = now - suspension.since;
+    // The turns of many actors are better shared, and a local caller is about to run code that is not a handler's.
+    const isInStreak = cell.depth > 0 && suspension.next?.next === undefined && question?.local === undefined;
+    if (!isInStreak) this.endBatch();
+    const now = this.openBatch === undefined ? kernel.host.clock.now() : this.lastLook;
+    const took = suspension.since < 0 ? 0 : now - suspension.since;
+    if (isInStreak && took < QUICK_MS) this.streak.extend();
+    else if (cell.depth > 0 || !this.isScheduled) this.streak.end();
     if (took > kernel.options.slowHandler) kernel.observers.slow(cell, took, 1, 'elapsed', kindName(cell, kind));
     cell.flags &= ~Flag.Suspended;
     kernel.suspended.remove(suspension);
@@ -424,9 +457,23 @@ export class Dispatcher {
       kernel.lifecycle.broken(cell, error);
     }
     ctx.letGo();
+    this.resume(cell, now);
+  };
+
+  /** Schedules an actor whose handler has settled. During a streak, it runs the next turn without a microtask. */
+  private resume(cell: Cell, now: Milliseconds): void {
+    const { isEstablished } = this.streak;
+    if (!isEstablished) this.endBatch();
+    const runsNow = isEstablished && !this.isScheduled;
+    if (runsNow) this.isExpected = true;
     // The turn that this schedules starts now, so it needs no clock reading of its own.
-    this.stampTurn(now);
+    this.stampTurn(Math.max(now, this.lastLook));
     cell.wake();
     this.unstamp();
-  };
+    if (!runsNow) return;
+    this.isExpected = false;
+    // The async context is empty already: it is that of the turn that suspended the handler.
+    if (this.isScheduled && this.yielding === undefined) this.turn();
+    else this.endBatch();
+  }
 }

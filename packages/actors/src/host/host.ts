@@ -35,6 +35,11 @@ export interface Turns {
   soon(run: () => void): void;
   /** Runs the callback after the event loop has handled timers and I/O, like `setImmediate`. */
   later(run: () => void): void;
+  /**
+   * Runs the callback when no microtasks are left, like `process.nextTick` in a microtask. It lets the dispatcher run
+   * async handlers in batches, which saves clock reads. Hosts with virtual time omit it.
+   */
+  whenDrained?(run: () => void): void;
 }
 
 /**
