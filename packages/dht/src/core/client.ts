@@ -146,7 +146,16 @@ export class DhtClient {
     } else {
       this.#scheduleFlush();
       const startedAt = this.#queuedAt;
-      this.#queue.push({ operation, done, isAbandoned, startedAt, isNew: true, tried: NONE, rejection: undefined });
+      this.#queue.push({
+        operation,
+        done,
+        isAbandoned,
+        startedAt,
+        isNew: true,
+        isRetry: false,
+        tried: NONE,
+        rejection: undefined,
+      });
     }
   }
 
@@ -161,6 +170,10 @@ export class DhtClient {
 
   #avoid(member: NodeId): void {
     this.#avoidedUntil.set(member, this.#host.now() + 10 * this.#retryTicks);
+  }
+
+  #isAvoided(member: NodeId): boolean {
+    return this.#avoidedUntil.has(member) || this.#direct?.overdue.includes(member) === true;
   }
 
   #requeue(call: Call): void {
@@ -208,7 +221,7 @@ export class DhtClient {
       const { holders } = this.#replicas[partitionOf(layout, operation.key)] as Replicas;
       candidates = [...holders.filter((id) => order.includes(id)), ...order];
     }
-    for (const member of candidates) if (!tried.includes(member) && !this.#avoidedUntil.has(member)) return member;
+    for (const member of candidates) if (!tried.includes(member) && !this.#isAvoided(member)) return member;
     return candidates.find((member) => !tried.includes(member)) ?? (order[0] as NodeId);
   }
 
@@ -238,7 +251,7 @@ export class DhtClient {
     // Behind a partition, an attempt at an unresponsive member would only turn the rejection into an unknown outcome.
     const isCutOff =
       result.code === 'TROUPE_DHT_PARTITIONED' &&
-      this.#members.every((id) => call.tried.includes(id) || this.#avoidedUntil.has(id));
+      this.#members.every((id) => call.tried.includes(id) || this.#isAvoided(id));
     if (!isCutOff && call.tried.length < Math.min(ATTEMPTS_MAX, this.#members.length)) return retry();
     const { partitionStrategy, waitTicks = 30_000 } = this.#options;
     if (partitionStrategy !== 'wait' || this.#host.now() - call.startedAt >= waitTicks) return giveUp();

@@ -6,7 +6,8 @@
  */
 import type { NodeId, RequestId } from '@troupe/protocol';
 import { admit, newRegister, WRITTEN } from './admission.ts';
-import { contextOfEntry, covers, type Entry, valuesOf } from './entry.ts';
+import { transitTicks } from './call.ts';
+import { contextOfEntry, covers, type Entry, entryBytes, valuesOf } from './entry.ts';
 import { failure } from './errors.ts';
 import type { BodyOf } from './messages.ts';
 import type { Operation, Result } from './operations.ts';
@@ -108,14 +109,20 @@ export function onValues(step: Step, from: NodeId, { id, indexes, entries }: Bod
   replyIfDone(step, batch);
 }
 
-/** Resends unanswered operations with a linear backoff, and ends those that have timed out. */
+/** Resends unanswered operations with an exponential backoff, and ends those that have timed out. */
 export function retryBatches(step: Step): void {
   const { state, now } = step;
   const { retryTicks, timeoutTicks } = state.settings;
   for (const batch of state.batches.values()) {
     if (now - batch.startedAt >= timeoutTicks) expire(step, batch);
-    else if (now - batch.sentAt >= retryTicks * (batch.retries + 1)) resend(step, batch, batch.retries + 1);
+    else if (now - batch.sentAt >= retryTicks * 2 ** batch.retries + transitTicks(bytesOf(batch), retryTicks))
+      resend(step, batch, batch.retries + 1);
   }
+}
+
+/** Estimates the size of the values in transit. For a read, the answers so far indicate the size of the others. */
+function bytesOf({ pending }: Batch): number {
+  return pending.reduce((bytes, each) => bytes + (each === null ? 0 : entryBytes('', each.entry)), 0);
 }
 
 /** Starts every operation again after a ring change. Answers from different epochs do not add up to a quorum. */

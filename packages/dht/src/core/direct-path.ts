@@ -2,14 +2,15 @@
  * The client's fast path, which contacts the replicas of a key without a coordinator. A read takes one round trip, and a
  * last-writer write takes two. The quorums are those that a coordinator would use, but hints never count.
  *
- * It handles only the healthy case. If a replica is slow, declines or disagrees, an operation that has had no effect is
- * passed to a coordinator, which repairs, resends and stores hints.
+ * If a replica is slow, a read tries the others. If that fails too, or a replica declines or disagrees, an operation that
+ * has had no effect is passed to a coordinator, which repairs, resends and stores hints.
  */
 import type { NodeId } from '@troupe/protocol';
-import { BATCH_BYTES_MAX, BATCH_LENGTH_MAX, bytesOf, type Call } from './call.ts';
+import { BATCH_BYTES_MAX, BATCH_LENGTH_MAX, bytesOf, type Call, transitTicks } from './call.ts';
 import { readRound } from './direct-read.ts';
-import type { DirectReply, DirectRequest } from './direct-requests.ts';
+import { type DirectReply, type DirectRequest, LARGE_REPLY_BYTES } from './direct-requests.ts';
 import { writeRound } from './direct-write.ts';
+import { Gatherer, type Replies, type Timers } from './gatherer.ts';
 import type { QuorumContext, QuorumSettings } from './quorum.ts';
 import type { Ring, RingMember } from './ring.ts';
 import { RULES } from './rules.ts';
@@ -37,53 +38,67 @@ interface Session {
   coordinate(call: Call): void;
 }
 
-interface Timers {
-  now(): number;
-  after(ticks: number, action: () => void): void;
-}
-
 /** Some reads or some writes that travel together under one ring. */
 export interface Round {
   readonly calls: readonly Call[];
   readonly context: QuorumContext;
   readonly session: Session;
-  /** The members that have recently failed to answer. */
+  /** Whether these are reads of values that did not fit in an ordinary reply. */
+  readonly isLarge: boolean;
+  /** The members that have recently failed to answer, or whose answer is overdue. */
   readonly avoided: readonly NodeId[];
   /** A member that reads leave out if the others suffice. It rotates. Waking one thread fewer saves CPU time. */
   readonly resting: readonly NodeId[];
-  /** Sends requests that change no key, and passes on the replies that arrive within `retryTicks`. */
-  gather(requests: ReadonlyMap<NodeId, DirectRequest>, done: (replies: Map<NodeId, DirectReply>) => void): void;
+  /** Sends requests that change no key. See {@link Gatherer.gather}. */
+  gather(
+    requests: ReadonlyMap<NodeId, DirectRequest>,
+    done: (replies: Replies) => void,
+    onLate?: (replies: Replies) => void,
+  ): void;
+  /** Sends a request that carries the round's values. */
   send: DirectHost['send'];
-  /** Call it once, when every call has its result or has been passed to a coordinator. */
+  /** Queues a read for another round. Call it before `end`. */
+  repeat(call: Call, isLarge: boolean): void;
+  /** Call it once, when every call has its result or has been passed on. */
   end(): void;
 }
 
-/** The reads or the writes. Each kind has a queue of its own, so that reads do not wait for a disk. */
+/** Each kind of call has a queue of its own, so that reads wait neither for a disk nor for large values. */
 interface Lane {
   readonly run: (round: Round) => void;
   /** The calls that wait for a round, in batches. */
   readonly waiting: { readonly calls: Call[]; bytes: number }[];
+  /** The rounds in progress, and the size of their keys and values. */
   running: number;
+  bytes: number;
 }
 
-/** Further calls wait in the client, where no timeout runs. */
+/** The limits of one lane. Further calls wait in the client, where no timeout runs. */
 const ROUNDS_MAX = 4;
+const LANE_BYTES_MAX = 2 * BATCH_BYTES_MAX;
 
 export class DirectPath {
-  readonly #timers: Timers;
   readonly #host: DirectHost;
   readonly #session: Session;
-  readonly #reads: Lane = { run: readRound, waiting: [], running: 0 };
-  readonly #writes: Lane = { run: writeRound, waiting: [], running: 0 };
-  /** The calls of `gather` in progress, oldest first. One timer serves them all. */
-  readonly #gathering = new Set<{ readonly deadline: number; readonly giveUp: () => void }>();
-  #hasTimer = false;
+  readonly #gatherer: Gatherer;
+  readonly #reads: Lane = { run: readRound, waiting: [], running: 0, bytes: 0 };
+  readonly #largeReads: Lane = { run: readRound, waiting: [], running: 0, bytes: 0 };
+  readonly #writes: Lane = { run: writeRound, waiting: [], running: 0, bytes: 0 };
+  /** The size of the writes that replicas have not acknowledged. It includes those of rounds that have their quorum. */
+  #unacknowledgedBytes = 0;
   #turn = 0;
 
   constructor(timers: Timers, host: DirectHost, session: Session) {
-    this.#timers = timers;
     this.#host = host;
     this.#session = session;
+    this.#gatherer = new Gatherer(timers, session.retryTicks, (member, request, done) =>
+      this.#send(member, request, done),
+    );
+  }
+
+  /** The members whose answer is overdue. They get no further requests until it arrives or times out. */
+  get overdue(): readonly NodeId[] {
+    return this.#gatherer.overdue;
   }
 
   /** Takes over the calls that can use the fast path, and returns the others. */
@@ -103,33 +118,50 @@ export class DirectPath {
       if (repeated?.has(call.operation.key)) others.push(call);
       else enqueue(this.#writes, call);
     }
-    this.#advance(this.#reads);
-    this.#advance(this.#writes);
+    this.#advance();
     return others;
   }
 
-  #advance(lane: Lane): void {
-    const session = this.#session;
-    while (lane.running < ROUNDS_MAX) {
-      const calls = lane.waiting.shift()?.calls;
-      if (calls === undefined) return;
-      lane.running++;
-      const state = { self: session.preferred, settings: this.#host.settings, view: session.view(), suspected: [] };
-      const { members } = state.view.ring;
-      lane.run({
-        calls,
-        context: { state, rules: RULES },
-        session,
-        avoided: session.avoided(),
-        resting: [(members[this.#turn++ % members.length] as RingMember).id],
-        gather: (requests, done) => this.#gather(requests, done),
-        send: (member, request, done) => this.#send(member, request, done),
-        end: () => {
-          lane.running--;
-          if (lane.waiting.length > 0) this.#advance(lane);
-        },
-      });
+  #advance(): void {
+    for (const lane of [this.#reads, this.#largeReads, this.#writes]) {
+      while (lane.running < ROUNDS_MAX && lane.bytes < LANE_BYTES_MAX) {
+        const batch = lane.waiting.shift();
+        if (batch === undefined) break;
+        this.#run(lane, batch.calls, lane === this.#largeReads ? LARGE_REPLY_BYTES : batch.bytes);
+      }
     }
+  }
+
+  #run(lane: Lane, calls: readonly Call[], bytes: number): void {
+    const session = this.#session;
+    lane.running++;
+    lane.bytes += bytes;
+    const state = { self: session.preferred, settings: this.#host.settings, view: session.view(), suspected: [] };
+    const { members } = state.view.ring;
+    const inTransit = this.#unacknowledgedBytes + this.#largeReads.bytes;
+    lane.run({
+      calls,
+      context: { state, rules: RULES },
+      session,
+      isLarge: lane === this.#largeReads,
+      avoided: [...session.avoided(), ...this.overdue],
+      resting: [(members[this.#turn++ % members.length] as RingMember).id],
+      gather: (requests, done, onLate) =>
+        this.#gatherer.gather(requests, transitTicks(inTransit, session.retryTicks), done, onLate),
+      send: (member, request, done) => {
+        this.#unacknowledgedBytes += bytes;
+        this.#send(member, request, (outcome) => {
+          this.#unacknowledgedBytes -= bytes;
+          done(outcome);
+        });
+      },
+      repeat: (call, isLarge) => enqueue(isLarge ? this.#largeReads : this.#reads, call),
+      end: () => {
+        lane.running--;
+        lane.bytes -= bytes;
+        this.#advance();
+      },
+    });
   }
 
   #send(member: NodeId, request: DirectRequest, done: (outcome: DirectOutcome) => void): void {
@@ -138,45 +170,6 @@ export class DirectPath {
       else if (outcome.kind === 'declined') this.#session.learn(0, outcome.ring);
       else if ('token' in outcome) this.#session.learn(outcome.token, outcome.kind === 'batch' ? outcome.ring : null);
       done(outcome);
-    });
-  }
-
-  #gather(requests: ReadonlyMap<NodeId, DirectRequest>, done: (replies: Map<NodeId, DirectReply>) => void): void {
-    const replies = new Map<NodeId, DirectReply>();
-    if (requests.size === 0) return this.#timers.after(0, () => done(replies));
-    let remaining = requests.size;
-    const gathering = {
-      deadline: this.#timers.now() + this.#session.retryTicks,
-      giveUp: (): void => {
-        for (const member of requests.keys()) if (!replies.has(member)) this.#session.avoid(member);
-        done(replies);
-      },
-    };
-    this.#gathering.add(gathering);
-    if (!this.#hasTimer) this.#watch(this.#session.retryTicks);
-    for (const [member, request] of requests) {
-      this.#send(member, request, (outcome) => {
-        if (!this.#gathering.has(gathering)) return;
-        if (typeof outcome !== 'string') replies.set(member, outcome);
-        if (--remaining > 0) return;
-        this.#gathering.delete(gathering);
-        done(replies);
-      });
-    }
-  }
-
-  #watch(ticks: number): void {
-    this.#hasTimer = true;
-    const [oldest] = this.#gathering;
-    this.#timers.after(ticks, () => {
-      // The host may end a timer early when it stops, so the oldest call is over whatever the time is.
-      const now = Math.max(this.#timers.now(), oldest?.deadline ?? 0);
-      for (const gathering of this.#gathering) {
-        if (gathering.deadline > now) return this.#watch(Math.min(gathering.deadline - now, this.#session.retryTicks));
-        this.#gathering.delete(gathering);
-        gathering.giveUp();
-      }
-      this.#hasTimer = false;
     });
   }
 }

@@ -2,7 +2,7 @@
 import type { NodeId } from '@troupe/protocol';
 import type { Call } from './call.ts';
 import type { Round } from './direct-path.ts';
-import type { DirectReply } from './direct-requests.ts';
+import type { Replies } from './gatherer.ts';
 import { isValue, type Result } from './operations.ts';
 import { partitionOf } from './placement.ts';
 import { isQuorum, quorumOf, readTargets } from './quorum.ts';
@@ -13,6 +13,7 @@ interface Fetch {
   readonly keys: string[];
   readonly compared: string[];
   durable: boolean;
+  readonly large: boolean;
 }
 
 interface Read {
@@ -43,25 +44,62 @@ export function readRound(round: Round): void {
     for (const member of targets) {
       let request = requests.get(member);
       if (request === undefined) {
-        requests.set(member, (request = { kind: 'fetch', epoch, keys: [], compared: [], durable: false }));
+        requests.set(
+          member,
+          (request = { kind: 'fetch', epoch, keys: [], compared: [], durable: false, large: round.isLarge }),
+        );
       }
       request.durable ||= quorum.repair === 'before-reply';
       positions.push((positions.length === 0 ? request.keys : request.compared).push(key) - 1);
     }
     reads.push({ call, targets, positions });
   }
-  round.gather(requests, (replies) => {
-    round.end();
+  const repeated: Read[] = [];
+  const onReplies = (replies: Replies): void => {
     for (const read of reads) {
+      const { call, targets, positions } = read;
       const result = agreedResult(read, replies);
-      if (result === undefined) session.coordinate(read.call);
-      else read.call.done(result);
+      if (result !== undefined) call.done(result);
+      else if (targets.every((member) => replies.has(member))) {
+        if (didNotFit(read, replies, round.isLarge)) round.repeat(call, true);
+        else session.coordinate(call);
+      } else {
+        const retry = retryOf(call);
+        repeated.push({ call: retry, targets, positions });
+        if (call.isRetry) session.coordinate(retry);
+        else round.repeat(retry, round.isLarge);
+      }
+    }
+    round.end();
+  };
+  round.gather(requests, onReplies, (replies) => {
+    for (const read of repeated) {
+      const result = agreedResult(read, replies);
+      if (result !== undefined) read.call.done(result);
     }
   });
 }
 
+/** Returns a call that takes the first result, whether it comes from the retry or from a late reply. */
+function retryOf(call: Call): Call {
+  let isDone = false;
+  const done = (result: Result): void => {
+    if (isDone) return;
+    isDone = true;
+    call.done(result);
+  };
+  return { ...call, done, isAbandoned: () => isDone || call.isAbandoned?.() === true, isRetry: true };
+}
+
+/** A large reply has at least one value, so repeating the other reads makes progress. */
+function didNotFit({ targets, positions }: Read, replies: Replies, isLarge: boolean): boolean {
+  const first = replies.get(targets[0] as NodeId);
+  if (first?.kind !== 'fetched' || (isLarge && first.values.length === 0)) return false;
+  return first.values.length <= (positions[0] as number);
+}
+
 /** Returns the result if every target has reported the same version. */
-function agreedResult({ targets, positions }: Read, replies: ReadonlyMap<NodeId, DirectReply>): Result | undefined {
+function agreedResult({ targets, positions }: Read, replies: Replies): Result | undefined {
   const first = replies.get(targets[0] as NodeId);
   if (first?.kind !== 'fetched') return undefined;
   const value = first.values[positions[0] as number];

@@ -7,7 +7,14 @@
 import type { RequestId } from '@troupe/protocol';
 import { mayServe } from './admission.ts';
 import { openBatch, runBatch } from './coordinator.ts';
-import { type FetchRequest, type ReserveRequest, type StoreRequest, writeAt } from './direct-requests.ts';
+import {
+  type FetchRequest,
+  LARGE_REPLY_BYTES,
+  REPLY_BYTES_MAX,
+  type ReserveRequest,
+  type StoreRequest,
+  writeAt,
+} from './direct-requests.ts';
 import { contextOfEntry, type Entry, entryBytes, hashEntry, type Register, registerOf, valuesOf } from './entry.ts';
 import { currentEntry } from './expiry.ts';
 import { mergeKey, replyWhenDurable } from './journal.ts';
@@ -16,8 +23,6 @@ import { partitionOf } from './placement.ts';
 import { quorumOf } from './quorum.ts';
 import type { Step } from './state.ts';
 
-/** A reply ends with the value that reaches this size. */
-const REPLY_BYTES_MAX = 2 ** 20;
 /** A member with this many open batches declines reservations. */
 const BATCHES_MAX = 16_384;
 
@@ -27,12 +32,13 @@ export function onFetch(step: Step, id: RequestId | null, request: FetchRequest)
   const hasSiblings = state.view.ring.layout.conflicts === 'siblings';
   const values: (Value | Result | null)[] = [];
   const versions: number[] = [];
-  for (let i = 0, bytes = 0; i < request.keys.length && bytes < REPLY_BYTES_MAX; i++) {
+  for (let i = 0, bytes = 0; i < request.keys.length && bytes < LARGE_REPLY_BYTES; i++) {
     const entry = currentEntry(step, request.keys[i] as string);
+    bytes += entryBytes('', entry);
+    if (bytes > REPLY_BYTES_MAX && !request.large) break;
     if (hasSiblings) values.push({ kind: 'read', values: valuesOf(entry), context: contextOfEntry(entry) });
     else values.push(entry === null ? null : (entry as Register)[2]);
     versions.push(versionOf(entry));
-    bytes += entryBytes('', entry);
   }
   const compared = request.compared.map((key) => versionOf(currentEntry(step, key)));
   state.counters.reads += values.length;

@@ -23,7 +23,14 @@ export interface FetchRequest {
   readonly compared: readonly string[];
   /** Whether the reply waits until these versions are on disk. */
   readonly durable: boolean;
+  /** Whether the client expects a large reply. Otherwise the reply ends before the value that would make it large. */
+  readonly large: boolean;
 }
+
+/** The size limit of an ordinary reply to a {@link FetchRequest}. */
+export const REPLY_BYTES_MAX: number = 2 ** 17;
+/** A large reply ends with the value that reaches this size. */
+export const LARGE_REPLY_BYTES: number = 2 ** 20;
 
 /** Asks for a replica's clock, and for permission to send it one `store` request. */
 export interface ReserveRequest {

@@ -3,6 +3,7 @@
  * recipient: it goes to all current owners, so it follows its key through ring changes.
  */
 import type { NodeId } from '@troupe/protocol';
+import { transitTicks } from './call.ts';
 import { covers, type Entry, entryBytes } from './entry.ts';
 import { mergeKey, removeKey, send, sendWhenDurable } from './journal.ts';
 import { entriesOf, getEntry } from './merkle-store.ts';
@@ -21,7 +22,7 @@ export function countHints({ store, view }: DhtState): number {
 export function handOff(step: Step): void {
   const { state, now } = step;
   const { store, view, settings, suspected } = state;
-  if (state.handoff !== null && now - state.handoff.sentAt < HANDOFF_PERIODS * settings.retryTicks) return;
+  if (state.handoff !== null && now - state.handoff.sentAt < timeoutOf(state.handoff, settings.retryTicks)) return;
   state.handoff = null;
   for (let tried = 0; tried < view.holds.length; tried++) {
     const partition = (state.handoffCursor = (state.handoffCursor + 1) % view.holds.length);
@@ -35,6 +36,11 @@ export function handOff(step: Step): void {
     if (step.rules.mayDeleteHint(holders)) deleteHints(state, state.handoff);
     return;
   }
+}
+
+function timeoutOf({ entries }: Entries, retryTicks: number): number {
+  const bytes = entries.reduce((sum, entry) => sum + entryBytes('', entry), 0);
+  return HANDOFF_PERIODS * retryTicks + transitTicks(bytes, retryTicks);
 }
 
 export function onHandoff(step: Step, from: NodeId, { id, keys, entries }: BodyOf<'handoff'>): void {

@@ -63,14 +63,14 @@ export function progressOf({ view, transfer: { done, total, keys, bytes } }: Dht
   return { kind: 'transfer', epoch: view.ring.epoch, done, total, keys, bytes };
 }
 
-/** Resends unanswered requests. After a timeout, a transfer keeps trying and any other job skips the peer. */
+/** Resends unanswered requests with a backoff. After a timeout, a transfer keeps trying and any other job skips the peer. */
 export function retryJobs(step: Step): void {
   const { state, now } = step;
   const { retryTicks, timeoutTicks } = state.settings;
   for (const job of state.jobs) {
     if (job.id === null) continue;
     if (now - job.askedAt < timeoutTicks) {
-      if (now - job.sentAt >= retryTicks) transmit(step, job, job.id);
+      if (now - job.sentAt >= retryTicks + Math.max(0, job.sentAt - job.askedAt)) transmit(step, job, job.id);
     } else if (job.purpose === 'transfer') {
       job.askedAt = now;
       reportTransfer(step);

@@ -2,20 +2,32 @@
 import type { AskOptions } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
+import { BATCH_LENGTH_MAX, bytesOf } from '../core/call.ts';
 import type { BatchOutcome, BatchRequest, DirectOutcome, DirectRequest } from '../index.ts';
 import { type MemberRefs, retryWhileFull } from './member-refs.ts';
 
 type Request = BatchRequest | DirectRequest;
 type Done = (outcome: DirectOutcome) => void;
 
-interface Channel {
-  inFlight: number;
+/** The requests of one kind to one member. They are sent in order. */
+interface Window {
+  /** The total cost of the requests in flight. */
+  cost: number;
   readonly waiting: (readonly [Request, Done])[];
+}
+
+interface Channel {
+  /** Batches have a window of their own, so that a backlog of them does not delay direct requests. */
+  readonly batches: Window;
+  readonly direct: Window;
   isHanging: boolean;
 }
 
-/** Further batches wait in the client, where no timeout runs. A burst of any size therefore succeeds. */
-const BATCHES_IN_FLIGHT_MAX = 8;
+/** Further requests wait in the client, where no timeout runs. A burst of any size therefore succeeds. */
+const COST_MAX = 2 * BATCH_LENGTH_MAX;
+/** The cost of a direct request. The client itself limits their size. */
+const DIRECT_COST = COST_MAX / 16;
+const BATCH_COST_MIN = COST_MAX / 8;
 
 export class BatchSender {
   readonly #host: ClientHost;
@@ -34,33 +46,54 @@ export class BatchSender {
   send(member: NodeId, request: DirectRequest, done: Done): void;
   send(member: NodeId, request: Request, callback: (outcome: never) => void): void {
     const done = callback as Done;
-    let channel = this.#channels.get(member);
-    if (channel === undefined) this.#channels.set(member, (channel = { inFlight: 0, waiting: [], isHanging: false }));
-    channel.waiting.push([request, done]);
-    this.#sendWaiting(member, channel);
+    const channel = this.#channelOf(member);
+    const window = request.kind === 'batch' ? channel.batches : channel.direct;
+    window.waiting.push([request, done]);
+    this.#sendWaiting(member, channel, window);
   }
 
-  #sendWaiting(member: NodeId, channel: Channel): void {
-    while (channel.isHanging || channel.inFlight < BATCHES_IN_FLIGHT_MAX) {
-      const [request, done] = channel.waiting.shift() ?? [];
+  /** Whether a request to the member has timed out, and the member has not answered since. */
+  isHanging(member: NodeId): boolean {
+    return this.#channelOf(member).isHanging;
+  }
+
+  /** Records the failure of a request to a member. */
+  failed(member: NodeId, error: unknown): void {
+    const channel = this.#channelOf(member);
+    if (indicatesHang(error) && !channel.isHanging) void this.#probeUntilResponsive(member, channel);
+  }
+
+  #channelOf(member: NodeId): Channel {
+    let channel = this.#channels.get(member);
+    if (channel === undefined) {
+      channel = { batches: { cost: 0, waiting: [] }, direct: { cost: 0, waiting: [] }, isHanging: false };
+      this.#channels.set(member, channel);
+    }
+    return channel;
+  }
+
+  #sendWaiting(member: NodeId, channel: Channel, window: Window): void {
+    while (channel.isHanging || window.cost < COST_MAX) {
+      const [request, done] = window.waiting.shift() ?? [];
       if (request === undefined || done === undefined) return;
       if (channel.isHanging) this.#host.soon(() => done('not-sent'));
-      else void this.#transmit(member, channel, request, done);
+      else void this.#transmit(member, channel, window, request, done);
     }
   }
 
-  async #transmit(member: NodeId, channel: Channel, request: Request, done: Done): Promise<void> {
-    channel.inFlight++;
+  async #transmit(member: NodeId, channel: Channel, window: Window, request: Request, done: Done): Promise<void> {
+    const cost = costOf(request);
+    window.cost += cost;
     let outcome: DirectOutcome;
     try {
       const send = () => this.#members.send(member, request, this.#options);
       outcome = (await retryWhileFull(this.#host, this.#options.timeout, send)) as DirectOutcome;
     } catch (error) {
       outcome = this.#members.failed(member, error) ? 'not-sent' : 'no-reply';
-      if (indicatesHang(error) && !channel.isHanging) void this.#probeUntilResponsive(member, channel);
+      this.failed(member, error);
     }
-    channel.inFlight--;
-    this.#sendWaiting(member, channel);
+    window.cost -= cost;
+    this.#sendWaiting(member, channel, window);
     done(outcome);
   }
 
@@ -75,6 +108,13 @@ export class BatchSender {
       );
     }
   }
+}
+
+/** An operation costs 1, and so does each KiB that it carries. */
+function costOf(request: Request): number {
+  if (request.kind !== 'batch') return DIRECT_COST;
+  const cost = request.operations.reduce((sum, operation) => sum + 1 + (bytesOf({ operation }) >> 10), 0);
+  return Math.max(cost, BATCH_COST_MIN);
 }
 
 function indicatesHang(error: unknown): boolean {

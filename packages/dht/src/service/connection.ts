@@ -61,6 +61,7 @@ export class Connection {
   readonly description: StoreDescription;
   readonly client: DhtClient;
   readonly members: MemberRefs;
+  readonly sender: BatchSender;
   /** Identifies this session in updates of strong keys. */
   readonly writer: string;
   /** Identifies this session in updates of other keys. */
@@ -92,6 +93,7 @@ export class Connection {
     this.#askOptions = { timeout: timeout + REPLY_MARGIN };
     this.writer = this.#newWriter();
     const sender = new BatchSender(host, members, this.#askOptions.timeout);
+    this.sender = sender;
     this.client = new DhtClient(
       ring,
       {

@@ -59,17 +59,21 @@ async function readPage(
   keysMax: number,
   failed: Set<NodeId>,
 ): Promise<MergedPage> {
-  const { client, members, description } = connection;
+  const { client, members, sender, description } = connection;
   for (let attempt = 0; attempt < PAGE_ATTEMPTS; attempt++) {
     const { epoch, layout } = client.ring;
     const replies = await askAll(connection, async (id) => {
-      if (failed.has(id)) throw unavailable(`member ${id} did not answer`);
+      if (failed.has(id) || sender.isHanging(id)) throw unavailable(`member ${id} did not answer`);
       return await members.ask<ListReply>(id, { kind: 'list', ...range, epoch }, { timeout: description.timeout });
     });
     const pages = [...replies.values()].filter((reply): reply is ListReply => !(reply instanceof Error));
     for (const { ring } of pages) if (ring !== null) client.adopt(ring);
     if (client.ring.epoch !== epoch) continue;
-    for (const [id, reply] of replies) if (reply instanceof Error) failed.add(id);
+    for (const [id, reply] of replies) {
+      if (!(reply instanceof Error)) continue;
+      failed.add(id);
+      sender.failed(id, reply);
+    }
     mustCoverWrites(connection, replies);
     const page = mergePages(layout, pages, keysMax);
     if (page !== undefined) return page;
