@@ -12,7 +12,8 @@ import { type DirectReply, type DirectRequest, LARGE_REPLY_BYTES } from './direc
 import { writeRound } from './direct-write.ts';
 import { Gatherer, type Replies, type Timers } from './gatherer.ts';
 import type { QuorumContext, QuorumSettings } from './quorum.ts';
-import type { Ring, RingMember } from './ring.ts';
+import type { Ring } from './ring.ts';
+import { Routes } from './routes.ts';
 import { RULES } from './rules.ts';
 
 /** The result of a request to a replica. `'not-sent'` means that the replica certainly did not receive it. */
@@ -41,14 +42,14 @@ interface Session {
 /** Some reads or some writes that travel together under one ring. */
 export interface Round {
   readonly calls: readonly Call[];
-  readonly context: QuorumContext;
+  readonly routes: Routes;
   readonly session: Session;
   /** Whether these are reads of values that did not fit in an ordinary reply. */
   readonly isLarge: boolean;
   /** The members that have recently failed to answer, or whose answer is overdue. */
   readonly avoided: readonly NodeId[];
-  /** A member that reads leave out if the others suffice. It rotates. Waking one thread fewer saves CPU time. */
-  readonly resting: readonly NodeId[];
+  /** Counts the rounds. */
+  readonly turn: number;
   /** Sends requests that change no key. See {@link Gatherer.gather}. */
   gather(
     requests: ReadonlyMap<NodeId, DirectRequest>,
@@ -86,6 +87,7 @@ export class DirectPath {
   readonly #writes: Lane = { run: writeRound, waiting: [], running: 0, bytes: 0 };
   /** The size of the writes that replicas have not acknowledged. It includes those of rounds that have their quorum. */
   #unacknowledgedBytes = 0;
+  #routes: Routes | undefined;
   #turn = 0;
 
   constructor(timers: Timers, host: DirectHost, session: Session) {
@@ -136,16 +138,19 @@ export class DirectPath {
     const session = this.#session;
     lane.running++;
     lane.bytes += bytes;
-    const state = { self: session.preferred, settings: this.#host.settings, view: session.view(), suspected: [] };
-    const { members } = state.view.ring;
+    const view = session.view();
+    if (this.#routes?.context.state.view.ring !== view.ring) {
+      const state = { self: session.preferred, settings: this.#host.settings, view, suspected: [] };
+      this.#routes = new Routes({ state, rules: RULES });
+    }
     const inTransit = this.#unacknowledgedBytes + this.#largeReads.bytes;
     lane.run({
       calls,
-      context: { state, rules: RULES },
+      routes: this.#routes,
       session,
       isLarge: lane === this.#largeReads,
       avoided: [...session.avoided(), ...this.overdue],
-      resting: [(members[this.#turn++ % members.length] as RingMember).id],
+      turn: this.#turn++,
       gather: (requests, done, onLate) =>
         this.#gatherer.gather(requests, transitTicks(inTransit, session.retryTicks), done, onLate),
       send: (member, request, done) => {

@@ -4,8 +4,6 @@ import type { Call } from './call.ts';
 import type { Round } from './direct-path.ts';
 import type { Replies } from './gatherer.ts';
 import { isValue, type Result } from './operations.ts';
-import { partitionOf } from './placement.ts';
-import { isQuorum, quorumOf, readTargets } from './quorum.ts';
 
 interface Fetch {
   readonly kind: 'fetch';
@@ -25,23 +23,20 @@ interface Read {
 }
 
 export function readRound(round: Round): void {
-  const { context, session, avoided } = round;
-  const { epoch, layout } = context.state.view.ring;
-  const skipped = avoided.length > 0 ? avoided : round.resting;
-  const preferring = { ...context, state: { ...context.state, suspected: skipped } };
+  const { routes, session, avoided, turn } = round;
+  const { epoch } = routes.context.state.view.ring;
   const requests = new Map<NodeId, Fetch>();
   const reads: Read[] = [];
   for (const call of round.calls) {
     const { key } = call.operation;
-    const quorum = quorumOf(context, call.operation, partitionOf(layout, key));
-    let targets = readTargets(preferring, quorum);
-    if (!isQuorum(context, quorum, targets)) targets = readTargets(context, quorum);
+    const { targets, isDurable } = routes.read(call.operation, avoided, turn);
     if (avoided.length > 0 && targets.some((member) => avoided.includes(member))) {
       session.coordinate(call);
       continue;
     }
-    const positions: number[] = [];
-    for (const member of targets) {
+    const positions = new Array<number>(targets.length);
+    for (let i = 0; i < targets.length; i++) {
+      const member = targets[i] as NodeId;
       let request = requests.get(member);
       if (request === undefined) {
         requests.set(
@@ -49,8 +44,8 @@ export function readRound(round: Round): void {
           (request = { kind: 'fetch', epoch, keys: [], compared: [], durable: false, large: round.isLarge }),
         );
       }
-      request.durable ||= quorum.repair === 'before-reply';
-      positions.push((positions.length === 0 ? request.keys : request.compared).push(key) - 1);
+      request.durable ||= isDurable;
+      positions[i] = (i === 0 ? request.keys : request.compared).push(key) - 1;
     }
     reads.push({ call, targets, positions });
   }

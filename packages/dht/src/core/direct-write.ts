@@ -11,8 +11,7 @@ import type { DirectOutcome, Round } from './direct-path.ts';
 import type { DirectReply, ReserveRequest, StoreOptions, StoreRequest } from './direct-requests.ts';
 import { failure } from './errors.ts';
 import type { Operation, Value } from './operations.ts';
-import { partitionOf } from './placement.ts';
-import { isQuorum, quorumOf, unmetW } from './quorum.ts';
+import { isQuorum, unmetW } from './quorum.ts';
 import type { Quorum } from './state.ts';
 
 interface Write {
@@ -31,13 +30,14 @@ interface Store extends StoreRequest {
 }
 
 export function writeRound(round: Round): void {
-  const { context, session, avoided } = round;
-  const { epoch, layout } = context.state.view.ring;
+  const { routes, session, avoided } = round;
+  const { context } = routes;
+  const { epoch } = context.state.view.ring;
   const request: ReserveRequest = { kind: 'reserve', epoch, token: session.token() };
   const requests = new Map<NodeId, ReserveRequest>();
   const writes: Write[] = [];
   for (const call of round.calls) {
-    const quorum = quorumOf(context, call.operation, partitionOf(layout, call.operation.key));
+    const quorum = routes.write(call.operation);
     const needsHint = avoided.length > 0 && quorum.holders.some((member) => avoided.includes(member));
     if (needsHint || unmetW(context, call.operation, quorum) !== undefined) {
       session.coordinate(call);
@@ -107,18 +107,23 @@ function add(stores: ReadonlyMap<NodeId, Store>, { call, quorum: { holders } }: 
 
 /** Sends the requests. An empty one only ends its reservation. */
 function store(round: Round, stores: ReadonlyMap<NodeId, Store>, writes: readonly Write[]): void {
-  const { context, session } = round;
+  const { session } = round;
+  const { context } = round.routes;
   const stored: NodeId[] = [];
   const untouched: NodeId[] = [];
   let remaining = stores.size;
   let isOver = false;
+  /** The writes before this index have their quorum. */
+  let written = 0;
   const isWritten = ({ quorum, isCoordinated }: Write): boolean => isCoordinated || isQuorum(context, quorum, stored);
   const endIfDone = (): void => {
-    if (isOver || (remaining > 0 && !writes.every(isWritten))) return;
+    if (isOver) return;
+    while (written < writes.length && isWritten(writes[written] as Write)) written++;
+    if (remaining > 0 && written < writes.length) return;
     isOver = true;
     round.end();
     for (const write of writes) {
-      if (isWritten(write)) write.call.done(WRITTEN);
+      if (written === writes.length || isWritten(write)) write.call.done(WRITTEN);
       else if (write.quorum.holders.every((member) => untouched.includes(member))) session.coordinate(write.call);
       else write.call.done(outcomeUnknown(write, stored));
     }
