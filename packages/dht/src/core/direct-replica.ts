@@ -61,16 +61,15 @@ export function onStore(step: Step, id: RequestId | null, request: StoreRequest)
   const { keys, values, offsets, options, stamp, writer, now } = request;
   const batch = state.batches.get(request.reservation);
   if (batch?.isReserved !== true) return decline(step, id, ring.epoch);
-  const entries = offsets.map((offset, i) =>
-    registerOf(
-      stamp + offset,
-      writer,
-      values[i] as Value | null,
-      now,
-      values[i] === null ? undefined : options?.[i]?.ttl,
-    ),
-  );
-  for (const entry of entries) if (entry[0] > state.clock) state.clock = entry[0];
+  const entries = new Array<Register>(keys.length);
+  let offsetMax = -Infinity;
+  for (let i = 0; i < keys.length; i++) {
+    const value = values[i] as Value | null;
+    const offset = offsets[i] as number;
+    entries[i] = registerOf(stamp + offset, writer, value, now, value === null ? undefined : options?.[i]?.ttl);
+    if (offset > offsetMax) offsetMax = offset;
+  }
+  state.clock = Math.max(state.clock, stamp + offsetMax);
   if (batch.clientEpoch !== ring.epoch) {
     // The client's quorums belong to an earlier ring, so this member finishes the writes as their coordinator.
     const writes = keys.map((_, i) => writeAt(request, i));

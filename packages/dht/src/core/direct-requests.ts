@@ -4,7 +4,10 @@ import { isArrayOf, isFields, isInteger, isString } from './guards.ts';
 import { areParallel } from './messages.ts';
 import {
   checkOperation,
+  isStrongKey,
   isValue,
+  KEY_LENGTH_MAX,
+  VALUE_LENGTH_MAX,
   type Operation,
   type OperationOptions,
   type Result,
@@ -90,10 +93,17 @@ export function checkDirectRequest(layout: Layout, request: DirectRequest): Fail
   if (!isWellFormed(layout, request)) return invalid(`a well-formed ${request.kind} request`, request);
   if (request.kind !== 'store') return undefined;
   for (let i = 0; i < request.keys.length; i++) {
+    if (request.options === null && isPlainWrite(layout, request.keys[i], request.values[i])) continue;
     const problem = checkOperation(layout, writeAt(request, i));
     if (problem !== undefined) return problem;
   }
   return undefined;
+}
+
+/** Accepts the usual write without building an operation. */
+function isPlainWrite(layout: Layout, key: unknown, value: Value | null | undefined): boolean {
+  if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX || isStrongKey(layout, key)) return false;
+  return (value?.length ?? 0) <= VALUE_LENGTH_MAX;
 }
 
 /** Returns one write of a request as an operation. */

@@ -3,7 +3,7 @@ import type { AskOptions } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
 import { BATCH_LENGTH_MAX, bytesOf } from '../core/call.ts';
-import type { BatchOutcome, BatchRequest, DirectOutcome, DirectRequest } from '../index.ts';
+import type { BatchOutcome, BatchRequest, DhtReply, DirectOutcome, DirectRequest } from '../index.ts';
 import { type MemberRefs, retryWhileFull } from './member-refs.ts';
 
 type Request = BatchRequest | DirectRequest;
@@ -77,24 +77,27 @@ export class BatchSender {
       const [request, done] = window.waiting.shift() ?? [];
       if (request === undefined || done === undefined) return;
       if (channel.isHanging) this.#host.soon(() => done('not-sent'));
-      else void this.#transmit(member, channel, window, request, done);
+      else this.#transmit(member, channel, window, request, done);
     }
   }
 
-  async #transmit(member: NodeId, channel: Channel, window: Window, request: Request, done: Done): Promise<void> {
+  #transmit(member: NodeId, channel: Channel, window: Window, request: Request, done: Done): void {
     const cost = costOf(request);
     window.cost += cost;
-    let outcome: DirectOutcome;
-    try {
-      const send = () => this.#members.send(member, request, this.#options);
-      outcome = (await retryWhileFull(this.#host, this.#options.timeout, send)) as DirectOutcome;
-    } catch (error) {
-      outcome = this.#members.failed(member, error) ? 'not-sent' : 'no-reply';
+    const finish = (outcome: DhtReply | DirectOutcome): void => {
+      window.cost -= cost;
+      this.#sendWaiting(member, channel, window);
+      done(outcome as DirectOutcome);
+    };
+    const fail = (error: unknown): void => {
       this.failed(member, error);
-    }
-    window.cost -= cost;
-    this.#sendWaiting(member, channel, window);
-    done(outcome);
+      finish(this.#members.failed(member, error) ? 'not-sent' : 'no-reply');
+    };
+    const send = () => this.#members.send(member, request, this.#options);
+    this.#host.detached(send).then(finish, (error: unknown) => {
+      if (!isTroupeError(error, 'TROUPE_MAILBOX_FULL')) fail(error);
+      else retryWhileFull(this.#host, this.#options.timeout, send).then(finish, fail);
+    });
   }
 
   /** Every write that is sent to a hanging member has an unknown outcome, so only probes are sent to it. */
