@@ -14,15 +14,18 @@ const GET: Operation = { kind: 'get', key: 'a' };
 /** Decides what becomes of a request. `deliver` passes it to the member and returns the reply. */
 type Network = (request: DhtRequest, deliver: () => DirectOutcome, member: NodeId) => DirectOutcome;
 
+/** Returns the time that a request and its reply take. */
+type Latency = (request: DhtRequest, member: NodeId) => number;
+
 /** A client whose requests reach the cluster one at a time. */
-function clientOf(cluster: Cluster, network: Network = (_, deliver) => deliver()) {
+function clientOf(cluster: Cluster, network: Network = (_, deliver) => deliver(), latency: Latency = () => 1) {
   const events: { at: number; action: () => void }[] = [];
   const sent: string[] = [];
   let now = 0;
   const after = (ticks: number, action: () => void): void => void events.push({ at: now + ticks, action });
   const send = (member: NodeId, request: DhtRequest, done: (outcome: DirectOutcome) => void): void => {
     sent.push(request.kind);
-    after(1, () => done(network(request, () => cluster.ask(member, request), member)));
+    after(latency(request, member), () => done(network(request, () => cluster.ask(member, request), member)));
   };
   const client = new DhtClient(cluster.ring, {
     now: () => now,
@@ -41,7 +44,7 @@ function clientOf(cluster: Cluster, network: Network = (_, deliver) => deliver()
     }
     return results;
   };
-  return { client, sent, run };
+  return { client, sent, run, after, now: () => now };
 }
 
 it('uses no coordinator in a healthy store, and keeps the order of the writes of one turn', () => {
@@ -73,6 +76,63 @@ it('has a coordinator repair replicas that disagree', () => {
   expect(sent.at(-1)).toBe('batch');
   cluster.run(5);
   expect(cluster.replicasOf('a').owners.map((id) => cluster.stored(id, 'a'))).toEqual([['1'], ['1'], ['1']]);
+});
+
+describe('with slow replicas', () => {
+  const LARGE = 'x'.repeat(2 ** 20);
+
+  function filled(value: string, keys = ['a']): Cluster {
+    const cluster = new Cluster({ members: 3 });
+    clientOf(cluster).run(...keys.map((key) => put(value, { key })));
+    return cluster;
+  }
+
+  it('does not retry while all are equally slow', () => {
+    const { run, sent } = clientOf(filled('1'), undefined, () => 350);
+    expect(run(GET, put('2', { key: 'b' }))).toMatchObject([{ values: ['1'] }, { kind: 'written' }]);
+    expect(sent.toSorted().join()).toBe('fetch,fetch,reserve,reserve,reserve,store,store,store');
+  });
+
+  it('takes a late reply if it arrives before the result of the retry', () => {
+    const latency: Latency = ({ kind }) => (kind === 'fetch' ? 600 : 5_000);
+    const { client, run, now } = clientOf(filled('1'), undefined, latency);
+    const answeredAt: number[] = [];
+    client.submit(GET, () => answeredAt.push(now()));
+    run();
+    expect(answeredAt).toEqual([600]);
+  });
+
+  it('transfers each large value once, and one at a time', () => {
+    const keys = ['a', 'b', 'c', 'd'];
+    const transfers: number[] = [];
+    const network: Network = (_, deliver) => {
+      const reply = deliver();
+      if (typeof reply !== 'string' && reply.kind === 'fetched') transfers.push(...reply.values.map(() => now()));
+      return reply;
+    };
+    const latency: Latency = (request) => (request.kind === 'fetch' && request.large && request.keys.length ? 800 : 1);
+    const { run, sent, now } = clientOf(filled(LARGE, keys), network, latency);
+    const results = run(...keys.map((key) => ({ ...GET, key })));
+    expect(results.map((result) => result.kind === 'read' && result.values[0] === LARGE)).toEqual(keys.map(() => true));
+    expect(sent).not.toContain('batch');
+    expect(transfers).toHaveLength(keys.length);
+    expect(transfers.at(-1)).toBeGreaterThan(1_600);
+  });
+
+  it.each(['n1', 'n2', 'n3'])('waits only once for %s while it is paused', (paused) => {
+    const latency: Latency = (_, member) => (member === paused ? 10_000 : 1);
+    const { client, run, after, now } = clientOf(filled('1'), undefined, latency);
+    const waits: number[] = [];
+    for (let i = 0; i < 20; i++) {
+      after(200 * i, () => {
+        const start = now();
+        client.submit(i % 2 === 0 ? GET : put('1'), ({ kind }) => waits.push(kind === 'failed' ? NaN : now() - start));
+      });
+    }
+    run();
+    expect(waits.filter((wait) => wait < 5)).toHaveLength(19);
+    expect(Math.max(...waits)).toBeLessThan(110);
+  });
 });
 
 describe('after a write with a stamp from the future that one replica missed', () => {
