@@ -15,9 +15,19 @@ import {
   type StoreRequest,
   writeAt,
 } from './direct-requests.ts';
-import { contextOfEntry, type Entry, entryBytes, hashEntry, type Register, registerOf, valuesOf } from './entry.ts';
+import {
+  contextOfEntry,
+  type Entry,
+  entryBytes,
+  hashEntry,
+  mergeEntries,
+  type Register,
+  registerOf,
+  valuesOf,
+} from './entry.ts';
 import { currentEntry } from './expiry.ts';
 import { mergeKey, replyWhenDurable } from './journal.ts';
+import { prefetch } from './merkle-store.ts';
 import type { Result, Value } from './operations.ts';
 import { partitionOf } from './placement.ts';
 import { quorumOf } from './quorum.ts';
@@ -32,15 +42,17 @@ export function onFetch(step: Step, id: RequestId | null, request: FetchRequest)
   const hasSiblings = state.view.ring.layout.conflicts === 'siblings';
   const values: (Value | Result | null)[] = [];
   const versions: number[] = [];
+  const hashes = prefetch(state.store, request.keys);
+  const comparedHashes = prefetch(state.store, request.compared);
   for (let i = 0, bytes = 0; i < request.keys.length && bytes < LARGE_REPLY_BYTES; i++) {
-    const entry = currentEntry(step, request.keys[i] as string);
+    const entry = currentEntry(step, request.keys[i] as string, hashes[i]);
     bytes += entryBytes('', entry);
     if (bytes > REPLY_BYTES_MAX && !request.large) break;
     if (hasSiblings) values.push({ kind: 'read', values: valuesOf(entry), context: contextOfEntry(entry) });
     else values.push(entry === null ? null : (entry as Register)[2]);
     versions.push(versionOf(entry));
   }
-  const compared = request.compared.map((key) => versionOf(currentEntry(step, key)));
+  const compared = request.compared.map((key, i) => versionOf(currentEntry(step, key, comparedHashes[i])));
   state.counters.reads += values.length;
   const reply = { kind: 'fetched', values, versions, compared, token: state.clock } as const;
   if (request.durable) replyWhenDurable(step, id, reply);
@@ -80,7 +92,9 @@ export function onStore(step: Step, id: RequestId | null, request: StoreRequest)
     });
   }
   state.batches.delete(request.reservation);
-  for (let i = 0; i < keys.length; i++) mergeKey(state, keys[i] as string, entries[i] as Entry);
+  const hashes = prefetch(state.store, keys);
+  for (let i = 0; i < keys.length; i++)
+    mergeKey(state, keys[i] as string, entries[i] as Entry, mergeEntries, hashes[i]);
   state.counters.writes += request.counted;
   replyWhenDurable(step, id, { kind: 'stored' });
 }

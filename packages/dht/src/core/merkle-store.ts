@@ -24,6 +24,9 @@ export interface MerkleStore {
   readonly expiries: Map<number, number>;
 }
 
+/** Written and never read. Without it, the compiler would remove the loads of `prefetch`. */
+const PREFETCHED = [0];
+
 export function createStore({ partitions, leaves }: Layout): MerkleStore {
   return {
     leavesPerPartition: leaves,
@@ -37,6 +40,18 @@ export function createStore({ partitions, leaves }: Layout): MerkleStore {
 
 export function getEntry({ leaves }: MerkleStore, key: string, keyHash = hashKey(key)): Entry | null {
   return leaves[rangeOf(keyHash, leaves.length)]?.entries.get(key) ?? null;
+}
+
+/**
+ * Returns the hashes of keys that are about to be looked up, and loads their leaves into the CPU's cache. These loads do not
+ * depend on each other, so they overlap. The lookups would wait for one cache miss after another.
+ */
+export function prefetch({ leaves }: MerkleStore, keys: readonly string[]): number[] {
+  const hashes = keys.map((key) => hashKey(key));
+  let sum = 0;
+  for (const hash of hashes) sum += leaves[rangeOf(hash, leaves.length)]?.entries.size ?? 0;
+  PREFETCHED[0] = sum;
+  return hashes;
 }
 
 /** Stores an entry, or removes the key if the entry is `null`. */
