@@ -20,6 +20,7 @@ const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readon
   '@sapphire/snowflake': () => import('./sapphire-snowflake.ts'),
   hashring: () => import('./hashring.ts'),
   'consistent-hash': () => import('./consistent-hash.ts'),
+  empty: () => import('./empty.ts'),
   redis: () => import('./redis.ts'),
   raft: () => import('./raft.ts'),
   'limit:ed25519': () => import('./limit-ed25519.ts'),

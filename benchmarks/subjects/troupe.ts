@@ -9,6 +9,7 @@ import { dht } from './troupe.dht.ts';
 import { emptyEntities, entities, noTellEntities } from './troupe.entities.ts';
 import { explorer } from './troupe.explore.ts';
 import { hashRing } from './troupe.hash-ring.ts';
+import { idle } from './troupe.idle.ts';
 import { createOneByOne, local, spawn, threadRing } from './troupe.local.ts';
 import { lock } from './troupe.lock.ts';
 import { membership } from './troupe.membership.ts';
@@ -50,6 +51,7 @@ export const subjects: readonly Subject[] = [
       saga,
       lock,
       paxos,
+      idle,
     },
   },
   {

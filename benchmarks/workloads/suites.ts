@@ -6,6 +6,7 @@ import { COMMIT } from './commit.ts';
 import { DHT } from './dht.ts';
 import { ENTITIES } from './entities.ts';
 import { HASH_RING } from './hash-ring.ts';
+import { IDLE } from './idle.ts';
 import { LOCAL } from './local.ts';
 import { LOCK } from './lock.ts';
 import { MEMBERSHIP } from './membership.ts';
@@ -42,6 +43,7 @@ export const SUITES: Readonly<Record<SuiteName, readonly Workload[]>> = {
   commit: COMMIT,
   cluster: CLUSTER,
   entities: ENTITIES,
+  idle: IDLE,
 };
 
 export const SUITE_NAMES = Object.keys(SUITES) as readonly SuiteName[];

@@ -52,7 +52,8 @@ export type SuiteName =
   | 'saga'
   | 'commit'
   | 'cluster'
-  | 'entities';
+  | 'entities'
+  | 'idle';
 
 export function rate(name: string, unit: string): Result {
   return { name, unit, better: 'higher' };

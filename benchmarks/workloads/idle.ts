@@ -1,0 +1,40 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Bench } from '../harness/outcome.ts';
+import { cost, type Workload } from './workload.ts';
+
+export const IDLE_NODES: readonly string[] = ['n1', 'n2', 'n3'];
+
+/** V8 compiles and collects garbage in the background after a start, and services slow down only once they are idle. */
+const SETTLING_FACTOR = 6;
+/** A sample must include several runs of the work that a service does every few seconds. */
+const SAMPLE_MILLISECONDS = 2_000;
+
+function workload(name: string, service: string): Workload {
+  const about = `The CPU use of a process with three worker nodes and ${service}, while no request arrives.`;
+  return { name, about, results: [cost(name, '% of a core')], count: 1, fixed: true, alternates: true };
+}
+
+/** What a service costs while it does nothing. */
+export const IDLE: readonly Workload[] = [workload('dht', 'a DHT in memory'), workload('lock', 'embedded locks')];
+
+/**
+ * Measures the CPU time of the whole process while it waits.
+ *
+ * @param countRunning returns how many of {@link IDLE_NODES} still run the subject. It must not wake an idle service.
+ */
+export function idleBench(name: string, countRunning: () => Promise<number>, close: () => Promise<void>): Bench {
+  return {
+    settle: (milliseconds) => sleep(SETTLING_FACTOR * milliseconds),
+    // With `warm`, the harness forces no garbage collection, whose background work would count in the next sample.
+    warm: async () => ({ sent: 1, handled: 1, milliseconds: Infinity }),
+    async run() {
+      const [started, usage] = [performance.now(), process.cpuUsage()];
+      await sleep(SAMPLE_MILLISECONDS);
+      const { user, system } = process.cpuUsage(usage);
+      const milliseconds = performance.now() - started;
+      const figures = { [name]: (user + system) / 10 / milliseconds };
+      return { sent: IDLE_NODES.length, handled: await countRunning(), milliseconds, figures };
+    },
+    close,
+  };
+}
