@@ -118,6 +118,34 @@ describe('members', () => {
       expect(await store.check()).toEqual({ differences: 0, samples: [], unreachable: [] });
       expect(sum(await copies(store))).toBe(3 * KEYS.length);
     }));
+
+  it('delay only the first page of a scan while one hangs', () =>
+    simulate(3, async (system, world) => {
+      const store = await start(system, SMALL);
+      await fill(store);
+      world.pause('n2', 60_000);
+      const [startedAt, keys] = [world.now, [] as string[]];
+      let cursor: string | undefined;
+      do {
+        const page = await store.scan({ cursor, limit: 20 });
+        keys.push(...page.keys);
+        cursor = page.cursor;
+      } while (cursor !== undefined);
+      expect(keys.sort()).toEqual(KEYS.toSorted());
+      expect(world.now - startedAt).toBeLessThan(3_000);
+    }));
+
+  it('suspect a member that hangs after an idle period, until it returns', () =>
+    simulate(3, async (system, world) => {
+      const store = await start(system, SMALL);
+      const suspected = async () => (await store.status({ timeout: 100 })).members.get('n1');
+      await world.sleep(10_000);
+      world.pause('n2', 6_000);
+      await world.sleep(4_000);
+      expect(await suspected()).toMatchObject({ suspected: ['n2'] });
+      await world.sleep(3_500);
+      expect(await suspected()).toMatchObject({ suspected: [] });
+    }));
 });
 
 it('reports diverging replicas with check() and fixes them with repair()', () =>

@@ -17,6 +17,7 @@ import { onMessage } from './on-message.ts';
 import { onRequest } from './on-request.ts';
 import { type DhtOptions, settingsOf } from './options.ts';
 import { acknowledgePurge, leadPurge } from './purge.ts';
+import { intervalOf, updateQuiescence } from './quiescence.ts';
 import { type DhtDurable, foldRecord, indexEntries } from './records.ts';
 import { checkSameLayout } from './ring.ts';
 import { adoptRing, advanceTransition, enterEpoch, newTransfer, viewOf } from './ring-change.ts';
@@ -92,6 +93,9 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     unacknowledgedPurge: null,
     due: { antiEntropy: 0, purge: 0, proposal: 0 },
     isIdle: false,
+    hasChanged: true,
+    changedAt: 0,
+    isQuiescent: false,
     peerTurn: 0,
     counters: {
       reads: 0,
@@ -152,6 +156,7 @@ function onStart(step: Step, restarted: boolean): void {
 
 function onTick(step: Step): void {
   const { state, now } = step;
+  updateQuiescence(step);
   retryBatches(step);
   retryJobs(step);
   advanceTransition(step);
@@ -166,7 +171,7 @@ function onTick(step: Step): void {
 /** Runs anti-entropy with the next peer. A peer that shares no partition gets a ping, which spreads the ring and clock. */
 function exchangeWithPeer(step: Step): void {
   const { state, now } = step;
-  state.due.antiEntropy = now + state.settings.antiEntropyTicks;
+  state.due.antiEntropy = now + intervalOf(state, state.settings.antiEntropyTicks);
   const peers = state.view.active.filter((id) => id !== state.self && !state.suspected.includes(id));
   if (peers.length === 0 || state.jobs.some(({ purpose }) => purpose === 'anti-entropy')) return;
   const peer = peers[(state.writer + state.peerTurn++) % peers.length] as NodeId;

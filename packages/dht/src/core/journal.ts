@@ -31,6 +31,7 @@ export function mergeKey(
   const merged = merge(ours, entry);
   if (merged === ours) return false;
   setEntry(state.store, key, merged, hash);
+  state.hasChanged = true;
   if (state.settings.durable) state.journal.open.keys.add(key);
   return true;
 }

@@ -17,6 +17,7 @@ import { mergeKey, metaChanged, removeKey, sendWhenDurable } from './journal.ts'
 import { getEntry } from './merkle-store.ts';
 import { type BodyOf, PURGE_PHASES } from './messages.ts';
 import { partitionOf } from './placement.ts';
+import { intervalOf } from './quiescence.ts';
 import type { DhtState, Purge, Step } from './state.ts';
 
 /** The leader stops collecting tombstones when it has this many chunks. */
@@ -82,7 +83,7 @@ export function onPurged(step: Step, from: NodeId, { id, keys, entries }: BodyOf
 /** `collect` also confirms that all members have reached the leader's generation, which a restarted leader cannot know. */
 function startCycle(step: Step): void {
   const { state, now } = step;
-  state.due.purge = now + state.settings.purgeTicks;
+  state.due.purge = now + intervalOf(state, state.settings.purgeTicks);
   const waiting = state.view.active;
   state.purge = { id: state.nextId++, phase: 'collect', tombstones: new Map(), bytes: 0, waiting, sentAt: now };
   transmit(step, state.purge);

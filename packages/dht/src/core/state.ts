@@ -67,6 +67,10 @@ export interface DhtState {
   readonly due: { antiEntropy: number; purge: number; proposal: number };
   /** Whether the timer is set for longer than `retryTicks`. */
   isIdle: boolean;
+  /** Whether a key has changed, or has differed from a peer's, since the last tick. */
+  hasChanged: boolean;
+  changedAt: number;
+  isQuiescent: boolean;
   /** Selects the peer for the next anti-entropy exchange. */
   peerTurn: number;
   readonly counters: DhtCounters;

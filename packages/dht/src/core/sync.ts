@@ -93,6 +93,7 @@ export function abortJobs(step: Step): void {
 export function onCompare(step: Step, from: NodeId, { id, partitions, roots }: BodyOf<'compare'>): void {
   const ours = step.state.store.roots;
   const differing = partitions.filter((partition, i) => ours[partition] !== roots[i]);
+  if (differing.length > 0) step.state.hasChanged = true;
   // The epoch must be durable first. Otherwise this member could restart in the old epoch and acknowledge a write that
   // the new owner never pulls.
   sendWhenDurable(step, from, { kind: 'compared', id, partitions: differing });

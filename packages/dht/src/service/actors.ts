@@ -70,11 +70,22 @@ export const DhtDirectory = defineActor(import.meta, 'DhtDirectory', {
   },
 });
 
+/** Passes on the id of each SWIM member whose view has changed. */
+export const DhtViewRelay = defineActor(import.meta, 'DhtViewRelay', {
+  init: (store: string) => ({ store }),
+  on: {
+    indication(state, event: { readonly node: NodeId; readonly indication: unknown }, ctx) {
+      ctx.publish(viewTopic(state.store), event.node);
+    },
+  },
+});
+
 export const groupName = (store: string): GroupName => ({ protocol: 'dht', group: store });
 /** The receptionist key of the directories of a store across processes. */
 export const directoryKey = (store: string): string => `troupe/dht/directory/${store}`;
 export const directoryName = (store: string): string => `${store}.directory`;
 export const controlName = (store: string): string => `${store}.raft`;
 export const memberTopic = (store: string): Topic<MemberEvent> => defineTopic(`troupe/dht/members/${store}`);
+export const viewTopic = (store: string): Topic<NodeId> => defineTopic(`troupe/dht/views/${store}`);
 /** Carries every new ring to the clients, and `null` when the store closes. */
 export const ringTopic = (store: string): Topic<Ring | null> => defineTopic(`troupe/dht/ring/${store}`);

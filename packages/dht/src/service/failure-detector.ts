@@ -3,26 +3,48 @@ import type { System } from '@troupe/actors';
 import type { Membership } from '@troupe/membership/service';
 import { attach, start } from '@troupe/membership/service';
 import type { NodeId } from '@troupe/protocol';
+import { type Cancel, clientHost } from '@troupe/service-kit';
+import { DhtViewRelay, viewTopic } from './actors.ts';
+import type { StoreSettings } from './options.ts';
+
+/** Clients avoid a slow member by themselves, so a healthy store needs few probes. */
+const STABLE_MULTIPLIER = 4;
 
 type Report = (observer: NodeId, unreachable: readonly NodeId[]) => void;
 
 export class FailureDetector {
   readonly #system: System;
+  readonly #store: string;
   readonly #name: string;
   readonly #report: Report;
   readonly #views = new Map<string, Membership>();
   readonly #departures = new Map<string, Promise<void>>();
   #cluster: Membership | undefined;
+  #relay: AsyncDisposable | undefined;
+  #unsubscribe: Cancel | undefined;
 
   constructor(system: System, store: string, report: Report) {
     this.#system = system;
+    this.#store = store;
     this.#name = `${store}.members`;
     this.#report = report;
   }
 
   /** @param nodes the node of each member */
-  async start(nodes: ReadonlyMap<string, string>, probeInterval: number): Promise<void> {
-    this.#cluster = await start(this.#system, { name: this.#name, nodes: Object.fromEntries(nodes), probeInterval });
+  async start(nodes: ReadonlyMap<string, string>, { probeInterval, core }: StoreSettings): Promise<void> {
+    const host = clientHost(this.#system);
+    // The handles fetch a view when it changes. Their usual polling would cost more CPU time than the rest of an idle store.
+    this.#unsubscribe = host.subscribe(viewTopic(this.#store), (id) => {
+      this.#views.get(id)?.refresh();
+      this.#cluster?.refresh();
+    });
+    const subscriber = await host.spawn(DhtViewRelay, this.#store, { node: host.node });
+    this.#relay = subscriber;
+    // With any other strategy, a member that notices a partition later would serve in the minority for longer.
+    const stableMultiplier = core.partitionStrategy === 'continue' ? STABLE_MULTIPLIER : 1;
+    const options = { name: this.#name, nodes: Object.fromEntries(nodes), probeInterval, stableMultiplier, subscriber };
+    this.#cluster = await start(this.#system, options);
+    this.#cluster.refresh();
     await Promise.all([...nodes.keys()].map((id) => this.#observe(id)));
   }
 
@@ -57,11 +79,14 @@ export class FailureDetector {
 
   async close(): Promise<void> {
     await Promise.all([...this.#views.values(), this.#cluster].map((handle) => handle?.close()));
+    this.#unsubscribe?.();
+    await this.#relay?.[Symbol.asyncDispose]();
   }
 
   async #observe(id: string): Promise<void> {
     const view = await attach(this.#system, { name: this.#name, member: id });
     this.#views.set(id, view);
+    view.refresh();
     view.watch(() => this.report(id));
     this.report(id);
   }

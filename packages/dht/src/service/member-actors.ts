@@ -60,7 +60,7 @@ export class MemberActors {
    */
   async startAll(nodes: ReadonlyMap<string, string>, ring: Ring, restarted: boolean): Promise<void> {
     const members = [...nodes].map(([id, node]) => this.#spawn(id, node, ring, restarted));
-    const outcomes = await Promise.allSettled([...members, this.detector.start(nodes, this.#settings.probeInterval)]);
+    const outcomes = await Promise.allSettled([...members, this.detector.start(nodes, this.#settings)]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 

@@ -18,9 +18,29 @@ export function startProbe(state: SwimState, out: Out): void {
   out.setTimer('ack', (state.settings.probeTimeout * state.slowdown) as Ticks);
 }
 
+/** Sets the timer of the next probe. It is longer while nothing suggests a change. */
+export function setProbeTimer(state: SwimState, out: Out): void {
+  const { probeInterval, stableMultiplier = 1 } = state.settings;
+  state.isResting = stableMultiplier > 1 && state.leaving === null && isStable(state);
+  out.setTimer('probe', (probeInterval * (state.isResting ? stableMultiplier : state.slowdown)) as Ticks);
+}
+
+/** Returns to the usual probe interval. */
+export function stopResting(state: SwimState, out: Out): void {
+  if (state.isResting !== true) return;
+  state.isResting = false;
+  out.setTimer('probe', state.settings.probeInterval as Ticks);
+}
+
+function isStable({ slowdown, rumors, suspicions, members }: SwimState): boolean {
+  if (slowdown > 1 || rumors.length > 0 || suspicions.size > 0) return false;
+  return [...members.values()].every(({ status }) => status === 'active' || status === 'left');
+}
+
 export function onAckTimeout(state: SwimState, out: Out): void {
   const { probe } = state;
   if (probe === null) return;
+  stopResting(state, out);
   const { sequence, target } = probe;
   const others = state.peers.filter((id) => id !== target.id && !state.suspicions.has(id));
   probe.intermediaries = sample(others, state.settings.indirectProbes, out);

@@ -27,6 +27,11 @@ export interface SwimSettings {
   readonly unconfirmedMultiplier: number;
   /** The largest factor by which a member slows its probes when it appears to be slow itself. */
   readonly slowdownMax: number;
+  /**
+   * The factor by which a member lengthens its probe interval while every member is active. An idle cluster then uses
+   * less CPU time, and the first suspicion comes later. @default 1
+   */
+  readonly stableMultiplier?: number;
   /** The split-brain strategy. With null, every side of a partition keeps serving. */
   readonly resolver: Resolver | null;
 }
@@ -39,7 +44,7 @@ export interface SwimOptions extends Partial<SwimSettings>, Partial<Profile> {
 }
 
 /** The default settings. */
-export const SWIM_DEFAULTS: SwimSettings = {
+export const SWIM_DEFAULTS: Required<SwimSettings> = {
   cluster: 'membership',
   probeInterval: 250,
   probeTimeout: 100,
@@ -47,6 +52,7 @@ export const SWIM_DEFAULTS: SwimSettings = {
   suspicionMultiplier: 4,
   unconfirmedMultiplier: 6,
   slowdownMax: 8,
+  stableMultiplier: 1,
   resolver: null,
 };
 
@@ -85,6 +91,7 @@ export function settingsOf(options: SwimOptions): SwimSettings {
     suspicionMultiplier: integer('suspicionMultiplier', 1, 1_000),
     unconfirmedMultiplier: integer('unconfirmedMultiplier', 1, 100),
     slowdownMax: integer('slowdownMax', 1, 100),
+    stableMultiplier: integer('stableMultiplier', 1, 100),
     resolver,
   };
 }

@@ -68,6 +68,8 @@ export interface SwimState {
   sequence: number;
   /** Lifeguard's local health multiplier, from 1 to `slowdownMax`. */
   slowdown: number;
+  /** Whether the probe timer runs for `stableMultiplier` intervals. */
+  isResting?: boolean;
   readonly suspicions: Map<NodeId, Suspicion>;
   /** At most one for each member. The first ones are sent next. */
   rumors: { readonly rumor: Rumor; sent: number }[];

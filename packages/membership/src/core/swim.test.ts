@@ -46,6 +46,21 @@ describe('failure detection', () => {
     expect(suspicions(0)).toBeGreaterThan(0);
   });
 
+  it('probes less often while stable, and declares a failure at most one long round later', () => {
+    const measure = (stableMultiplier: number) => {
+      const network = cluster(3, { stableMultiplier });
+      const before = network.state(n1).sequence;
+      network.run(400);
+      const probes = network.state(n1).sequence - before;
+      network.crash(n2);
+      network.run(SETTLED);
+      return { probes, failedAt: reports(network, 'failed')[0]?.at as number };
+    };
+    const [usual, resting] = [measure(1), measure(4)];
+    expect([usual.probes, resting.probes]).toEqual([40, 10]);
+    expect(resting.failedAt).toBeLessThanOrEqual(usual.failedAt + 3 * 40);
+  });
+
   it('declares a failure sooner when other members confirm the suspicion (Lifeguard §IV-B)', () => {
     const suspicionLength = (size: number): number => {
       const network = cluster(size);

@@ -11,7 +11,17 @@ import { type Core, compareIds, type NodeId, type Ticks, unreachable } from '@tr
 import { gossip } from './gossip.ts';
 import { isLive, type Member } from './member.ts';
 import { reasonToDrop, type SwimMessage } from './messages.ts';
-import { finishProbe, onAck, onAckTimeout, onNack, onPing, onPingReq, startProbe } from './probe.ts';
+import {
+  finishProbe,
+  onAck,
+  onAckTimeout,
+  onNack,
+  onPing,
+  onPingReq,
+  setProbeTimer,
+  startProbe,
+  stopResting,
+} from './probe.ts';
 import { continueLeaving, finishLeaving, onRequest } from './requests.ts';
 import { survives } from './split-brain.ts';
 import { initialState, type Out, ownRecord, type Swim, type SwimState } from './state.ts';
@@ -64,7 +74,7 @@ function onTimeout(state: SwimState, timer: Swim['Timer'], now: number, out: Out
       startProbe(state, out);
       gossip(state, out);
     }
-    out.setTimer('probe', (state.settings.probeInterval * state.slowdown) as Ticks);
+    setProbeTimer(state, out);
   } else if (status === 'left') return;
   else if (timer === 'ack') onAckTimeout(state, out);
   else if (timer === 'sync') onSyncTimeout(state, out);
@@ -109,6 +119,7 @@ function publishView(state: SwimState, decide: typeof survives, now: number, out
   const members = [...state.members.values()].sort((a, b) => compareIds(a.id, b.id));
   const before = state.view;
   state.changed = false;
+  stopResting(state, out);
   state.version++;
   state.peers = members.filter((member) => member.id !== state.self && isLive(member)).map(({ id }) => id);
   state.view = nextView(before, members, isServing(state, members, decide), now);

@@ -15,7 +15,8 @@ export function sendTable(state: SwimState, to: NodeId, kind: 'sync' | 'sync-rep
 }
 
 export function setSyncTimer(state: SwimState, out: Out): void {
-  out.setTimer('sync', (ROUND_INTERVALS * state.settings.probeInterval) as Ticks);
+  const { probeInterval, stableMultiplier = 1 } = state.settings;
+  out.setTimer('sync', (ROUND_INTERVALS * probeInterval * (state.isResting ? stableMultiplier : 1)) as Ticks);
 }
 
 export function onSyncTimeout(state: SwimState, out: Out): void {

@@ -91,6 +91,11 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
     return this.poller.view;
   }
 
+  /** @internal Fetches the view now, and ends frequent polling. For a service whose subscriber receives every change. */
+  refresh(): void {
+    this.poller.refresh();
+  }
+
   /** Whether the handle was closed, or its owner stopped. */
   get closed(): boolean {
     return this.lifetime.isClosed;

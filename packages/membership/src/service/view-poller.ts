@@ -19,6 +19,9 @@ const POLLS_PER_INTERVAL = 5;
 /** The poller gives up on a member that does not answer within this many probe intervals. */
 const TIMEOUT_INTERVALS = 4;
 
+/** A poller that is notified of changes still polls after this many probe intervals, in case a notification is lost. */
+const NOTIFIED_INTERVALS = 20;
+
 /** The members that a poller can ask. */
 export interface Observers {
   /** In order of preference. */
@@ -39,6 +42,10 @@ export class ViewPoller {
   /** The members that have failed since the last answer. */
   private readonly tried = new Set<string>();
   private isStopped = false;
+  private isNotified = false;
+  /** Whether the view may have changed since the last poll began. */
+  private isStale = false;
+  private endPause: (() => void) | undefined;
 
   constructor(
     host: ClientHost,
@@ -58,8 +65,16 @@ export class ViewPoller {
     host.soon(() => void this.run());
   }
 
+  /** Polls now. After the first call, the poller relies on further calls and rarely polls by itself. */
+  refresh(): void {
+    this.isNotified = true;
+    this.isStale = true;
+    this.endPause?.();
+  }
+
   stop(): void {
     this.isStopped = true;
+    this.endPause?.();
     this.view = nextView(this.view, this.view.members, false, this.host.now());
   }
 
@@ -78,14 +93,22 @@ export class ViewPoller {
 
   /** Never resolves if the owner stops first. */
   private pause(delay: number): Promise<void> {
-    return new Promise((resolve) => this.host.after(delay, resolve));
+    return new Promise((resolve) => {
+      const cancel = this.host.after(delay, resolve);
+      this.endPause = () => {
+        cancel();
+        resolve();
+      };
+    });
   }
 
   /** Returns when the member has left. */
   private async poll(ref: MemberRef): Promise<void> {
     const timeout = TIMEOUT_INTERVALS * this.settings.probeInterval;
     const interval = this.settings.probeInterval / POLLS_PER_INTERVAL;
-    for (let after = -1; !this.isStopped; await this.pause(interval)) {
+    const rest = NOTIFIED_INTERVALS * this.settings.probeInterval;
+    for (let after = -1; !this.isStopped; await this.pause(this.isNotified && !this.isStale ? rest : interval)) {
+      this.isStale = false;
       const reply = await this.host.detached(() => ref.ask.request({ kind: 'view', after }, { timeout }));
       if (reply.kind !== 'view') continue;
       after = reply.version;
