@@ -82,6 +82,8 @@ export class Activation {
   /** Set when the record has been loaded and the `activated` hook has finished. */
   isStarted = false;
   isSaving = false;
+  /** The outputs that wait for the batch in flight, unless the entity was abandoned. */
+  savingOutputs: readonly Output[] | undefined = undefined;
   /** Set when the entity must start no further handler. */
   isClosed = false;
   /** Set when the entity has left memory. It then saves nothing. */

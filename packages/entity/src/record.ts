@@ -74,6 +74,9 @@ export interface EntityRecord {
 
 const FORMAT = 2;
 const packr = new Packr({ useRecords: false, copyBuffers: true, variableMapSize: true });
+const SLAB_BYTES = 2 ** 16;
+let slab = new Uint8Array(0);
+let slabUsed = 0;
 
 // msgpackr returns a view of its shared buffer, which the result must not keep alive.
 export const pack = (value: unknown): Uint8Array => new Uint8Array(packr.pack(value));
@@ -85,19 +88,29 @@ export function unpack(bytes: Uint8Array): unknown {
   return packr.unpack(bytes.subarray());
 }
 
-/** @param marks The value of `extras.marks`, already encoded. */
+/**
+ * Returns a view of a shared buffer. Copy it to keep it for longer than a save.
+ *
+ * @param marks The value of `extras.marks`, already encoded.
+ */
 export function encodeRecord(type: string, fields: EntityRecord, marks?: Uint8Array): Uint8Array {
   const { version, state, reminders, requests, extras } = fields;
-  if (extras === undefined && marks === undefined && !reminders.some((reminder) => reminder[7] !== undefined))
-    return pack([1, type, version, state, reminders, requests]);
-  const escaped = mapIds(extras ?? {}, escapeId);
-  if (marks === undefined) return pack([FORMAT, type, version, state, reminders, requests, escaped]);
-  // The placeholder is the last byte.
-  const head = packr.pack([FORMAT, type, version, state, reminders, requests, { ...escaped, marks: 0 }]);
-  const record = new Uint8Array(head.length - 1 + marks.length);
+  const isPlain = extras === undefined && marks === undefined && !reminders.some((each) => each[7] !== undefined);
+  const row: unknown[] = [isPlain ? 1 : FORMAT, type, version, state, reminders, requests];
+  // The placeholder for the marks is the last byte.
+  if (!isPlain) row.push(Object.assign({}, mapIds(extras ?? {}, escapeId), marks && { marks: 0 }));
+  const head = packr.pack(row);
+  const record = allocate(marks === undefined ? head.length : head.length - 1 + marks.length);
   record.set(head);
-  record.set(marks, head.length - 1);
+  if (marks !== undefined) record.set(marks, head.length - 1);
   return record;
+}
+
+/** Allocating a buffer costs more than encoding a small record, so records share buffers. */
+function allocate(length: number): Uint8Array {
+  if (length > SLAB_BYTES / 8) return new Uint8Array(length);
+  if (slabUsed + length > slab.length) [slab, slabUsed] = [new Uint8Array(SLAB_BYTES), 0];
+  return slab.subarray(slabUsed, (slabUsed += length));
 }
 
 /** @throws Error if the record is malformed, of another type, or has a newer format. */

@@ -1,12 +1,10 @@
 /** The decisions on which the guarantees of entities rest. Each injected bug of the simulation replaces one. */
 
-import { textBytes } from './store/text-bytes.ts';
-
 export interface Rules {
   /** Whether a store accepts a change that was made under `epoch`. */
   acceptsEpoch(epoch: number, latest: number): boolean;
-  /** The bytes under which the embedded store keeps an entity's type and key. Different keys must stay different. */
-  idBytes(typeAndKey: string): Buffer;
+  /** The text under which the embedded store keeps an entity's type and key. Different keys must stay different. */
+  storedId(typeAndKey: string): string;
   /** Whether a store empties an entity's collection before it writes a change. */
   clearsItems(change: { readonly record: unknown; readonly clearItems?: boolean | undefined }): boolean;
   /** Whether the replies and sends of a handler must wait for the store. */
@@ -23,7 +21,7 @@ export interface Rules {
 
 export const RULES: Rules = {
   acceptsEpoch: (epoch, latest) => epoch === latest,
-  idBytes: textBytes,
+  storedId: (typeAndKey) => typeAndKey,
   clearsItems: ({ record, clearItems }) => record === undefined || clearItems === true,
   holdsOutput: (isUnsaved) => isUnsaved,
   confirmsEpoch: (isExclusive) => !isExclusive,

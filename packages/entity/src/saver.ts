@@ -46,8 +46,6 @@ export class Saver {
   private readonly lose: (lease: Lease, error: unknown) => void;
   private readonly writes: Pipeline = { waiting: new Set(), isRunning: false };
   private readonly reads: Pipeline = { waiting: new Set(), isRunning: false };
-  /** The entities in the batches in flight. */
-  private readonly saving = new Map<Activation, readonly Output[]>();
   private readonly lazy = new Set<Activation>();
   private lazyTimer: Timer | undefined = undefined;
 
@@ -94,10 +92,10 @@ export class Saver {
 
   /** Forgets an entity, and returns the calls that were waiting for a save. */
   abandon(activation: Activation): readonly Output[] {
-    const outputs = [...(this.saving.get(activation) ?? []), ...activation.outputs.splice(0)];
+    const outputs = [...(activation.savingOutputs ?? []), ...activation.outputs.splice(0)];
     this.writes.waiting.delete(activation);
     this.reads.waiting.delete(activation);
-    this.saving.delete(activation);
+    activation.savingOutputs = undefined;
     this.lazy.delete(activation);
     return outputs;
   }
@@ -115,7 +113,8 @@ export class Saver {
       }
       for (const { activation, state, outputs } of entries) {
         activation.isSaving = false;
-        if (!this.saving.delete(activation)) continue;
+        if (activation.savingOutputs === undefined) continue;
+        activation.savingOutputs = undefined;
         activation.contents.collection?.onSaved();
         this.release(activation, state, outputs);
         if (activation.outputs.length > 0 || activation.contents.isDirty) this.add(activation);
@@ -138,9 +137,10 @@ export class Saver {
       if (change !== undefined) this.lazy.delete(activation);
       entries.push({ activation, state: contents.state, outputs, change });
       activation.isSaving = true;
-      waiting.delete(activation);
-      this.saving.set(activation, outputs);
+      activation.savingOutputs = outputs;
     }
+    if (entries.length === waiting.size) waiting.clear();
+    else for (const { activation } of entries) waiting.delete(activation);
     return entries;
   }
 

@@ -3,7 +3,6 @@
 import { currentProcess } from '@troupe/actors/host';
 import type { SimulatedProcess } from '@troupe/sim';
 import { RULES, type Rules } from '../rules.ts';
-import { textBytes } from '../store/text-bytes.ts';
 import { main } from './application.ts';
 import simulation from './entity.ts';
 import type { Run } from './run.ts';
@@ -20,7 +19,7 @@ export const bugs: readonly Bug[] = [
   bug('cluster-9', 'the new owner of a shard does not look for its reminders', {
     scanAfterClaim: () => Number.POSITIVE_INFINITY,
   }),
-  bug('cluster-11', 'escaping maps two keys to one record', { idBytes: (id) => textBytes(id.replace(':', '_')) }),
+  bug('cluster-11', 'escaping maps two keys to one record', { storedId: (id) => id.replace(':', '_') }),
   bug('entity-1', 'replies and tells leave before the save has committed', { holdsOutput: () => false }),
   bug('entity-2', 'a message that is sent again is applied again', { isDuplicate: () => false }),
   bug('entity-3', 'a system reads from memory after another has taken the store', { confirmsEpoch: () => false }),

@@ -5,10 +5,10 @@
 
 import type { Table, TableChange } from '@troupe/storage';
 import { RULES } from '../rules.ts';
-import { afterNumber, entityKey, nextKey, numbered, numberOf, Tag } from './embedded-rows.ts';
+import { afterNumber, entityKey, itemKey, nextKey, numbered, numberOf, Tag } from './embedded-rows.ts';
 import { type EntityChange, type Item, type ItemId, type ItemRange, pageOf } from './entity-store.ts';
 import { otherFormat } from './errors.ts';
-import { textBytes, textOf } from './text-bytes.ts';
+import { textOf } from './text-bytes.ts';
 
 const FORMAT = 1;
 const HEADER = Buffer.from([Tag.Collections]);
@@ -104,8 +104,6 @@ export class CollectionWriter {
     return this.latest;
   }
 }
-
-const itemKey = (number: number, key: string): Buffer => numbered(Tag.Item, number, textBytes(key));
 
 const dropped = (table: Table, limit: number): Buffer[] =>
   table.keys(Buffer.from([Tag.Dropped]), Buffer.from([Tag.Dropped + 1]), limit);

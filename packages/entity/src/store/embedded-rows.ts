@@ -15,7 +15,7 @@
 
 import { RULES } from '../rules.ts';
 import type { DueEntity, EntityId } from './entity-store.ts';
-import { textOf } from './text-bytes.ts';
+import { textBytesAfter, textOf } from './text-bytes.ts';
 
 export const Tag = { Epoch: 0, Entity: 1, Due: 2, Collections: 3, Collection: 4, Item: 5, Dropped: 6 } as const;
 const NUMBER_BYTES = 6;
@@ -25,11 +25,16 @@ export const FLOAT_BYTES = 8;
 export const epochKey = (shard: number): Buffer => Buffer.from([Tag.Epoch, shard]);
 
 export function entityKey({ type, key }: EntityId): Buffer {
-  const id = RULES.idBytes(type + key);
-  const bytes = Buffer.allocUnsafe(2 + id.length);
+  const bytes = textBytesAfter(2, RULES.storedId(type + key));
   bytes[0] = Tag.Entity;
   bytes[1] = type.length;
-  bytes.set(id, 2);
+  return bytes;
+}
+
+export function itemKey(collection: number, key: string): Buffer {
+  const bytes = textBytesAfter(1 + NUMBER_BYTES, key);
+  bytes[0] = Tag.Item;
+  bytes.writeUIntBE(collection, 1, NUMBER_BYTES);
   return bytes;
 }
 

@@ -3,7 +3,7 @@
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { checkStorage, clientHost, PLACEMENT_OPTIONS, type StorageOption } from '@troupe/service-kit';
 import { embeddedStore } from './embedded-store.ts';
-import type { EntityStore, OpenEntityStore } from './entity-store.ts';
+import type { EntityChange, EntityStore, OpenEntityStore } from './entity-store.ts';
 import { available } from './errors.ts';
 import { memoryStore } from './memory-store.ts';
 import { type PostgresStoreOptions, postgresStore } from './postgres-store.ts';
@@ -60,5 +60,11 @@ function customStore(store: EntityStore): OpenEntityStore {
       throw optionInvalid(`${name} of the entity store`, 'a function', store[name]);
     return [name, (...args: unknown[]) => available('custom', () => Reflect.apply(store[name] as never, store, args))];
   });
-  return { ...Object.fromEntries(methods), isExclusive: false };
+  const wrapped = Object.fromEntries(methods) as EntityStore;
+  // The store may keep or transfer a record, which is a view of a shared buffer.
+  const owned = (change: EntityChange): EntityChange => ({
+    ...change,
+    record: change.record && new Uint8Array(change.record),
+  });
+  return { ...wrapped, save: (changes) => wrapped.save(changes.map(owned)), isExclusive: false };
 }
