@@ -208,7 +208,9 @@ export class Activation {
     if (this.isClosed) return;
     if (!this.isStarted) return this.watchHook();
     this.drain();
-    for (const work of this.arrived.splice(0)) {
+    const { arrived } = this;
+    this.arrived = [];
+    for (const work of arrived) {
       this.accept(work);
       this.drain();
     }

@@ -140,7 +140,7 @@ export class Contents {
       const hasMessages = extras.inbox !== undefined || extras.outbox !== undefined || extras.setAside !== undefined;
       isEmpty = isBlank && !hasMessages && requests.length === 0 && marks === undefined;
       if (isBlank) extras.expiresAt = this.expiresAt ||= now + RETENTION;
-      else if (Object.keys(extras).length === 0) extras = undefined;
+      else if (!hasMessages && marks === undefined && !extras.hasItems) extras = undefined;
       if (isBlank && !hasMessages && !isEmpty) dueAt = this.expiresAt;
     }
     this.dueAt = dueAt = Math.min(

@@ -35,6 +35,7 @@ export class Inbox {
   private bytes: number;
   /** The number of turns that the inbox has in the activation's queue, including the running one. */
   private turns = 0;
+  private readonly turn = job(() => this.runNext());
   /** The number of messages that wait in that queue because the inbox was full. */
   private held = 0;
   private recoverAt = 0;
@@ -74,7 +75,7 @@ export class Inbox {
   /** Gives each message a turn in the activation's queue. */
   schedule(): void {
     if ((this.messages[0]?.[3] ?? 0) > this.activation.now()) return;
-    for (; this.turns < this.messages.length; this.turns++) this.activation.enqueue(job(() => this.runNext()));
+    for (; this.turns < this.messages.length; this.turns++) this.activation.enqueue(this.turn);
   }
 
   onErased(): void {

@@ -131,7 +131,8 @@ export class Saver {
       if (bytes >= BATCH_BYTES || entries.length >= BATCH_ENTITIES) break;
       const { contents } = activation;
       const change = contents.isDirty ? contents.takeChange() : undefined;
-      const outputs = activation.outputs.splice(0);
+      const { outputs } = activation;
+      activation.outputs = [];
       bytes += change?.record?.length ?? 0;
       if (change?.items !== undefined) for (const [key, value] of change.items) bytes += itemSize(key, value);
       if (change !== undefined) this.lazy.delete(activation);

@@ -57,7 +57,7 @@ export class WorkQueue {
   }
 
   shift(): Work | undefined {
-    if (this.next.length === 0) this.next = this.later.splice(0).reverse();
+    if (this.next.length === 0) [this.next, this.later] = [this.later.reverse(), this.next];
     return this.next.pop();
   }
 
