@@ -13,12 +13,12 @@ const TWO_SYSTEMS = 'two systems on one store';
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, deployment: string]>> = {
   'cluster-1': [0, TWO_SYSTEMS],
   'cluster-8': [2, SINGLE],
-  'cluster-9': [7, SINGLE],
+  'cluster-9': [19, SINGLE],
   'cluster-11': [0, SINGLE],
   'entity-1': [0, SINGLE],
   'entity-2': [1, SINGLE],
-  'entity-3': [0, TWO_SYSTEMS],
-  'entity-4': [1, SINGLE],
+  'entity-3': [2, TWO_SYSTEMS],
+  'entity-4': [6, SINGLE],
 };
 const SEEDS_MAX = 100;
 
