@@ -89,6 +89,19 @@ describe('a cache', () => {
       expect(await client.ask.get('key')).toBeUndefined();
     }));
 
+  it('acknowledges a write only after its replicas have it', () =>
+    simulate(3, async (system, world) => {
+      const cache = await start(system, THREE);
+      await Promise.all(keysOf(30).map((key) => cache.set(key, 'old')));
+      for (const node of ['n2', 'n3']) world.pause(node, 80);
+      const acknowledged: string[] = [];
+      const writes = keysOf(30).map((key) => cache.set(key, 'new').then(() => acknowledged.push(key)));
+      await world.sleep(60);
+      expect(acknowledged).toEqual([]);
+      await Promise.all(writes);
+      expect(acknowledged).toHaveLength(30);
+    }));
+
   it('counts a replica that is still receiving its copy toward w', () =>
     simulate(3, async (system, world) => {
       const cache = await start(system, { ...THREE, n: 2, w: 2, quorumTimeout: 100 });

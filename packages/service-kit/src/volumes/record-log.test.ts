@@ -22,9 +22,11 @@ describe('RecordLog', () => {
   it('stays bounded and loads the same fold after compactions', () => {
     const store = emptyStore();
     const log = new RecordLog(core, store, { foreign, slackBytes: 1_000 });
+    log.append([{ key: 2, bytes: Uint8Array.of(42) } as never]);
     for (let n = 0; n < 200; n++) log.append([{ key: n % 2, bytes: new Uint8Array(100).fill(n) } as never]);
     expect(store.lastIndex - store.firstIndex).toBeLessThan(20);
     expect(lengthsAndFirstBytes(new RecordLog(core, store, { foreign }).load())).toEqual([
+      [1, 42],
       [100, 198],
       [100, 199],
     ]);
