@@ -1,10 +1,12 @@
-/** The core's cryptography: SHA-256 and Ed25519 from `node:crypto`, and HMAC-SHA-256. */
+/** The core's cryptography from `node:crypto`: SHA-256, Ed25519 and HMAC-SHA-256. */
 import { diffieHellman, hash, hkdfSync, sign, verify } from 'node:crypto';
 import type { Cryptography, Verifier } from '../index.ts';
-import { hmacOfDigests } from './hmac.ts';
 import { type KeySet, type NamedKeys, privateKey, publicKey, publicKeysOf } from './keys.ts';
 
+const SHA256_BLOCK_BYTES = 64;
 const SHA256_BYTES = 32;
+/** The length of a SHA-256 digest in base64. */
+const DIGEST_LENGTH = 44;
 
 /** Returns a verifier that needs only the public keys of a key set. */
 export function verifierOf(keys: KeySet): Verifier {
@@ -41,5 +43,24 @@ export function cryptographyOf(keys: KeySet): Cryptography {
       if (mac === undefined) throw new RangeError(`The key set has no key for '${peer}'.`);
       return mac(digest);
     },
+  };
+}
+
+/**
+ * Returns HMAC-SHA-256 (RFC 2104) for base64 digests. Two one-shot hashes over reused buffers are several times faster
+ * than `createHmac`, which allocates a native object per message.
+ */
+export function hmacOfDigests(key: Uint8Array): (digest: string) => string {
+  const inner = Buffer.alloc(SHA256_BLOCK_BYTES + DIGEST_LENGTH);
+  const outer = Buffer.alloc(SHA256_BLOCK_BYTES + SHA256_BYTES);
+  for (let at = 0; at < SHA256_BLOCK_BYTES; at++) {
+    inner[at] = (key[at] ?? 0) ^ 0x36;
+    outer[at] = (key[at] ?? 0) ^ 0x5c;
+  }
+  return (digest) => {
+    if (digest.length !== DIGEST_LENGTH) throw new RangeError(`Cannot authenticate '${digest}': it is not a digest.`);
+    inner.write(digest, SHA256_BLOCK_BYTES, 'latin1');
+    outer.write(hash('sha256', inner, 'binary'), SHA256_BLOCK_BYTES, 'latin1');
+    return hash('sha256', outer, 'base64');
   };
 }

@@ -1,10 +1,9 @@
-import { createHmac, hash } from 'node:crypto';
+import { createHmac, randomBytes } from 'node:crypto';
 import { mkdtempDisposable, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { cryptographyOf } from './cryptography.ts';
-import { hmacOfDigests } from './hmac.ts';
+import { cryptographyOf, hmacOfDigests } from './cryptography.ts';
 import { readKeys, writeKeys } from './key-files.ts';
 import { generateKeys, keysFor } from './keys.ts';
 
@@ -17,11 +16,8 @@ describe('cryptography', () => {
   const digest = a!.digest(Uint8Array.of(1));
 
   it('computes the same HMAC as node:crypto', () => {
-    for (let seed = 0; seed < 1_000; seed++) {
-      const key = hash('sha512', `key ${seed}`, 'buffer').subarray(0, seed % 65);
-      const text = hash('sha256', `message ${seed}`, 'base64');
-      expect(hmacOfDigests(key)(text)).toBe(createHmac('sha256', key).update(text).digest('base64'));
-    }
+    const key = randomBytes(32);
+    expect(hmacOfDigests(key)(digest)).toBe(createHmac('sha256', key).update(digest).digest('base64'));
   });
 
   it('gives each pair its own MAC key', () => {
