@@ -20,12 +20,12 @@ import type { Host, Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { HandlerRecorder } from '../kernel/ports.ts';
 import { Stat } from '../kernel/stats.ts';
-import { Suspension } from '../lifecycle/incarnation.ts';
 import type { Held } from '../mailbox/held.ts';
 import { Taken } from '../mailbox/message-queue.ts';
 import { afterHandler, kindName, onThrown, reply } from './handler-outcome.ts';
 import { intercept } from './interceptor.ts';
 import { Streak } from './streak.ts';
+import { type Suspension, SuspensionPool } from './suspension.ts';
 import { TurnClose } from './turn-close.ts';
 
 /** The most messages that an actor handles in a row, and between two clock reads. */
@@ -67,6 +67,7 @@ export class Dispatcher {
   private ahead: Milliseconds = 0;
   /** A recent clock reading to use as the start time of the next turn, or 0. */
   private stamp: Milliseconds = 0;
+  declare private readonly suspensions: SuspensionPool;
   declare private readonly streak: Streak;
   /** The last actor of a batch that continues in the next turn, because its async handler is about to settle. */
   private openBatch: Cell | undefined = undefined;
@@ -85,6 +86,7 @@ export class Dispatcher {
   constructor(kernel: Kernel) {
     this.kernel = kernel;
     this.close = new TurnClose(kernel);
+    this.suspensions = new SuspensionPool(this.settle);
     this.streak = new Streak(kernel.host.turns, () => this.endBatch());
     const { witness } = kernel.host;
     const recorder = kernel.causality?.recorder;
@@ -402,7 +404,8 @@ export class Dispatcher {
     cell.flags |= Flag.Suspended;
     const { run } = ctx;
     const isCarried = run !== undefined && run.result === result;
-    const suspension = new Suspension(cell, kind, payload, isCarried);
+    const suspension = this.suspensions.take(ctx, kind, payload, origin, question);
+    suspension.isCarried = isCarried;
     ctx.suspended = suspension;
     if (isCarried) run.result = undefined;
     // Work left running by earlier handlers does not belong to this one.
@@ -411,29 +414,19 @@ export class Dispatcher {
     if (question !== undefined) question.serving = ctx;
     // A foreign thenable may throw or settle twice.
     const promise = result instanceof Promise ? result : Promise.resolve(result);
-    promise.then(
-      (value) => this.settle(ctx, origin, question, false, value),
-      (error) => this.settle(ctx, origin, question, true, error),
-    );
+    promise.then(suspension.onValue, suspension.onError);
     // The actor was told to stop before the handler's first `await`, when there was nothing to abort yet.
     if ((cell.flags & Flag.Stopping) !== 0) ctx.abortToStop();
   }
 
   /** Finishes the message of a suspended handler whose promise has settled, and lets the actor take its next one. */
-  private readonly settle = (
-    ctx: Context,
-    origin: Origin,
-    question: Question | undefined,
-    hasFailed: boolean,
-    value: unknown,
-  ): void => {
+  private readonly settle = (suspension: Suspension, hasFailed: boolean, value: unknown): void => {
     const { kernel } = this;
+    const { ctx, cell, kind, payload, origin, question } = suspension;
     if (ctx.revoked) {
       (kernel.stats[Stat.Revoked] as number)++;
       return;
     }
-    const suspension = ctx.suspended as Suspension;
-    const { cell, kind } = suspension;
     cell.record();
     cell.ended(kind);
     // The turns of many actors are better shared, and a local caller is about to run code that is not a handler's.
@@ -447,12 +440,13 @@ export class Dispatcher {
     cell.flags &= ~Flag.Suspended;
     kernel.suspended.remove(suspension);
     ctx.suspended = undefined;
+    this.suspensions.release(suspension);
     if (question !== undefined) question.serving = undefined;
     try {
       if (hasFailed) onThrown(cell, kind, value, question);
       else if (question !== undefined) reply(cell, kind, question, value);
       ctx.end();
-      if (!hasFailed) afterHandler(cell, kind, suspension.payload, origin);
+      if (!hasFailed) afterHandler(cell, kind, payload, origin);
     } catch (error) {
       kernel.lifecycle.broken(cell, error);
     }
@@ -463,17 +457,19 @@ export class Dispatcher {
   /** Schedules an actor whose handler has settled. During a streak, it runs the next turn without a microtask. */
   private resume(cell: Cell, now: Milliseconds): void {
     const { isEstablished } = this.streak;
-    if (!isEstablished) this.endBatch();
-    const runsNow = isEstablished && !this.isScheduled;
-    if (runsNow) this.isExpected = true;
+    const isWaiting = cell.depth > 0 && cell.isRunnable && (cell.flags & Flag.Scheduled) === 0;
+    if (isEstablished && isWaiting && !this.isScheduled && !this.isSliceOver) {
+      cell.flags |= Flag.Scheduled;
+      this.queue.push(cell);
+      this.isScheduled = true;
+      this.stamp = now;
+      // The async context is empty already: it is that of the turn that suspended the handler.
+      return this.turn();
+    }
+    if (!isEstablished || !this.isScheduled) this.endBatch();
     // The turn that this schedules starts now, so it needs no clock reading of its own.
     this.stampTurn(Math.max(now, this.lastLook));
     cell.wake();
     this.unstamp();
-    if (!runsNow) return;
-    this.isExpected = false;
-    // The async context is empty already: it is that of the turn that suspended the handler.
-    if (this.isScheduled && this.yielding === undefined) this.turn();
-    else this.endBatch();
   }
 }

@@ -6,32 +6,11 @@
 import { isTroupeError } from '@troupe/protocol';
 import type { Question } from '../ask/question.ts';
 import { type Cell, Flag, type Origin } from '../cell/cell.ts';
-import type { Link } from '../collections/chain.ts';
+import type { Suspension } from '../dispatch/suspension.ts';
 import { actorError } from '../errors.ts';
-import type { Milliseconds } from '../host/host.ts';
 import type { Held } from '../mailbox/held.ts';
 import { type Subscription, type SubscriptionOptions, subscription } from '../observers/subscription.ts';
 import { revoked } from '../send/send.ts';
-
-/** An async handler that is suspended at an `await`. */
-export class Suspension implements Link<Suspension> {
-  readonly cell: Cell;
-  readonly kind: number;
-  readonly payload: unknown;
-  /** Whether the handler runs in the actor's async scope, which is true of async functions. */
-  readonly isCarried: boolean;
-  /** The dispatcher's first clock reading after the handler suspended, or -1 until then. */
-  since: Milliseconds = -1;
-  previous: Suspension | undefined = undefined;
-  next: Suspension | undefined = undefined;
-
-  constructor(cell: Cell, kind: number, payload: unknown, isCarried: boolean) {
-    this.cell = cell;
-    this.kind = kind;
-    this.payload = payload;
-    this.isCarried = isCarried;
-  }
-}
 
 /** A handler is suspended, or the actor is stopping. */
 const AT_WORK = Flag.Suspended | Flag.Stopping;
