@@ -256,6 +256,18 @@ describe('starting and stopping', () => {
     expect((await expectToReopen(subject, directory, receipt)).some(isCreation)).toBe(false);
   });
 
+  forEachService('restores a backup into a mount point', onDisk, async (subject) => {
+    const [original, directory] = [newDirectory(), newDirectory()];
+    const restore = join(dirname(original), 'backup');
+    mkdirSync(join(directory, 'lost+found'), { recursive: true });
+    const [first, second] = [await newSystem(), await newSystem()];
+    await using service = await start(subject, first, { directory: original, create: true });
+    const receipt = await subject.write(service, 1, undefined, first);
+    await service.backup(restore);
+    await (await start(subject, second, { directory, restore })).close();
+    await expectToReopen(subject, directory, receipt);
+  });
+
   forEachService('does not replace lost volumes with empty ones', replicatedOnDisk, async (subject) => {
     const { directory, receipt } = await stored(subject);
     const system = await newSystem();

@@ -63,6 +63,10 @@ class StackClient implements Client<AnyOperations> {
     return this.#world.now;
   }
 
+  get hasLostDisk(): boolean {
+    return this.#world.observed.replaced !== undefined;
+  }
+
   nextId(): number {
     return ++this.#ids.last;
   }

@@ -80,6 +80,8 @@ export interface Client<Operations> {
   readonly id: number;
   /** The processes that run the service. */
   readonly processes: readonly string[];
+  /** Whether a process has lost its disk. Its member is out of the group while it is being replaced. */
+  readonly hasLostDisk: boolean;
   /** The virtual time. */
   readonly now: number;
   /** Performs an operation in a random process, or with `isSameProcess` in that of the previous call. */

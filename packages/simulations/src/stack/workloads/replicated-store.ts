@@ -93,7 +93,8 @@ export async function operateStore(client: StoreClient, history: StoreHistory): 
   if (choice === 36) return client.call('lease', id);
   if (choice === 37) {
     const result = await client.call('status', null);
-    if (result.type === 'ok' && result.value.length < client.processes.length) history.omitsMember = true;
+    const members = client.processes.length - (client.hasLostDisk ? 1 : 0);
+    if (result.type === 'ok' && result.value.length < members) history.omitsMember = true;
     return;
   }
   const after = Math.max(0, history.revision - WATCHED_CHANGES + 2);
