@@ -66,6 +66,14 @@ export { clause, plainError, readable } from './diagnostics/plain-error.ts';
 export type { Disk } from './disk/disk.ts';
 export type { Handling, InterceptedMessage, Interceptor } from './dispatch/interceptor.ts';
 export { ACTOR_ERRORS, type ActorErrorCode, actorError, Refusal } from './errors.ts';
+export type {
+  GroupHealth,
+  Health,
+  HealthOptions,
+  HealthPart,
+  HealthState,
+  RunningService,
+} from './health/health-report.ts';
 export { asyncScope } from './host/async-scope.ts';
 export type {
   Alarm,

@@ -1,4 +1,5 @@
 /** Starts a cache, or attaches to one that is running. */
+
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { dhtError, storeSettings } from '@troupe/dht/connection';
 import type { StartOptions as StoreOptions } from '@troupe/dht/service';
@@ -21,6 +22,7 @@ import { clientOf, clientOfStarted, welcomeFrom } from './client/client.ts';
 import { askWhenFree, type MemberRef, memberName, membersKey } from './directory.ts';
 import { CacheHandle, mustBeTtl } from './handle.ts';
 import { CacheMember } from './member/actor.ts';
+import { monitorCache } from './monitor.ts';
 import { type CacheSettings, retryLimit, stopTopic } from './settings.ts';
 import { isReplicated } from './view.ts';
 
@@ -126,7 +128,9 @@ export async function start<V = unknown>(system: System, options: StartOptions):
       await whenServing(host, settings, refs[0] as MemberRef);
     const client = await clientOfStarted(host, settings, refs);
     lifetime.defer(() => lifetime.untilDone((done) => client.router.whenIdle(done)));
-    return new CacheHandle<V>(lifetime, client);
+    const handle = new CacheHandle<V>(lifetime, client);
+    monitorCache(lifetime, handle, settings);
+    return handle;
   });
 }
 

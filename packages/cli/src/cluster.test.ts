@@ -1,8 +1,11 @@
 import { hasNatsServer, startNats } from '@troupe/nats/testing';
 import { createSystem } from 'troupe';
 import { nats } from 'troupe/nats';
+import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
 import { troupe } from './troupe.fixture.ts';
+
+const Store = raft.defineRaft(import.meta, 'Store', raft.keyValue());
 
 describe('troupe cluster', { timeout: 60_000 }, () => {
   it('needs the name of the cluster', async () => {
@@ -41,6 +44,30 @@ store  raft      a       a        role=lead?er
         1,
         { ok: false, cluster: 'shop', view: 2, processes: [] },
       ]);
+    },
+  );
+
+  it.skipIf(!hasNatsServer())(
+    'fails on a group without a majority only with --strict (needs nats-server)',
+    async () => {
+      await using broker = await startNats();
+      const args = ['cluster', 'status', '--name', 'shop', '--servers', broker.urls.join()];
+      const join = (process: string) =>
+        createSystem({ cluster: nats({ servers: broker.urls, name: 'shop', process }), logLevel: 'fatal' });
+      await using a = await join('a');
+      await using b = await join('b');
+      const options = { machine: Store, processes: ['a', 'b'], storage: 'memory' } as const;
+      const [, other] = await Promise.all([raft.start(a, options), raft.start(b, options)]);
+      await other.close();
+      const [plain, strict] = await Promise.all([troupe(args), troupe([...args, '--strict', '--json'])]);
+      expect([plain.code, strict.code]).toEqual([0, 1]);
+      expect(plain.stdout).toContain(
+        'NO MAJORITY  PROTOCOL  AVAILABLE  NEEDED  MISSING\nStore        raft      1 of 2     2       b\n',
+      );
+      expect(JSON.parse(strict.stdout)).toMatchObject({
+        ok: false,
+        groupsWithoutMajority: [{ protocol: 'raft', name: 'Store', available: ['a'], quorum: 2 }],
+      });
     },
   );
 });

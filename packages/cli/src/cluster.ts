@@ -5,11 +5,13 @@ import { isTroupeError } from '@troupe/protocol';
 import { type Command, oneOf, parseWords, UsageError } from './command.ts';
 import { CONNECTION_FLAGS, CONNECTION_HELP, connectionOf } from './connection.ts';
 
-const HELP = `Usage: troupe cluster status --name CLUSTER [--servers HOST:PORT,…] [--json]
+const HELP = `Usage: troupe cluster status --name CLUSTER [--servers HOST:PORT,…] [--strict] [--json]
 
-Shows the processes of a cluster, their versions and their protocol groups. It does not join the cluster. Exits with
-code 1 if no process is running, a process is unresponsive or not in the view, or the view cannot be read.
+Shows the processes of a cluster, their versions, their protocol groups, and the groups that have no majority. It does
+not join the cluster. Exits with code 1 if no process is running, a process is unresponsive or not in the view, or the
+view cannot be read.
 
+  --strict         Also exits with code 1 if a group has no majority.
 ${CONNECTION_HELP}`;
 
 export const cluster: Command = {
@@ -17,7 +19,7 @@ export const cluster: Command = {
   summary: 'Shows the members and protocol groups of a cluster.',
   help: HELP,
   async run(args) {
-    const { options, json } = parse(args);
+    const { options, json, isStrict } = parse(args);
     const { clusterStatus } = await import('@troupe/nats');
     let status: ClusterStatus;
     try {
@@ -29,23 +31,24 @@ export const cluster: Command = {
       return 1;
     }
     const { view, processes } = status;
-    const ok = view !== null && processes.length > 0 && processes.every(({ state }) => state === 'up');
+    const areUp = view !== null && processes.length > 0 && processes.every(({ state }) => state === 'up');
+    const ok = areUp && !(isStrict && status.groupsWithoutMajority !== undefined);
     process.stdout.write(json ? `${JSON.stringify({ ok, ...status })}\n` : statusText(status));
     return ok ? 0 : 1;
   },
 };
 
-function parse(args: readonly string[]): { readonly options: NatsConnectionOptions; readonly json: boolean } {
+function parse(args: readonly string[]): { options: NatsConnectionOptions; json: boolean; isStrict: boolean } {
   const { values, positionals } = parseWords('cluster', {
     args: [...args],
     allowPositionals: true,
-    options: CONNECTION_FLAGS,
+    options: { ...CONNECTION_FLAGS, strict: { type: 'boolean' } },
   });
   oneOf('cluster', 'the action', positionals.join(' '), ['status']);
-  return { options: connectionOf('cluster', values), json: values.json === true };
+  return { options: connectionOf('cluster', values), json: values.json === true, isStrict: values.strict === true };
 }
 
-function statusText({ cluster: name, view, processes }: ClusterStatus): string {
+function statusText({ cluster: name, view, processes, groupsWithoutMajority = [] }: ClusterStatus): string {
   const title = `Cluster ${name}: ${view === null ? 'no view, because JetStream is unavailable' : `view ${view}`}\n`;
   if (processes.length === 0) return `${title}No process is running.\n`;
   const members = processes.map((each) => [
@@ -61,10 +64,18 @@ function statusText({ cluster: name, view, processes }: ClusterStatus): string {
       return [name, protocol, member, process, fields.join(' ')];
     }),
   );
+  const lacking = groupsWithoutMajority.map(({ name, protocol, process, members, available, quorum }) => [
+    name,
+    process === undefined ? protocol : `${protocol} in ${process}`,
+    `${available.length} of ${members.length}`,
+    String(quorum),
+    members.filter((member) => !available.includes(member)).join(),
+  ]);
   return [
     title,
     table(['PROCESS', 'STATE', 'VERSION', 'INCARNATION', 'NODES'], members),
     ...(groups.length === 0 ? [] : [table(['GROUP', 'PROTOCOL', 'MEMBER', 'PROCESS', 'STATUS'], groups.sort())]),
+    ...(lacking.length === 0 ? [] : [table(['NO MAJORITY', 'PROTOCOL', 'AVAILABLE', 'NEEDED', 'MISSING'], lacking)]),
   ].join('\n');
 }
 

@@ -34,6 +34,7 @@ export interface Surroundings {
   readonly invoker: Invoker;
   readonly streams: EntityStreams;
   readonly deadlocks: Deadlocks;
+  readonly monitor: { onReminder(definition: string, milliseconds: number): void };
   /** Called when the activation has an output or a change. */
   onOutput(activation: Activation): void;
   /** Saves the activation soon, unless another change saves it first. */

@@ -10,6 +10,7 @@ import { type EntityType, type PassivationReason, unlistedType } from './define-
 import { EntityStreams } from './entity-streams.ts';
 import { entityError, nameOf, uncertain } from './errors.ts';
 import { Invoker } from './invoker.ts';
+import { NodeMonitor } from './monitor.ts';
 import { currentGate } from './output-gate.ts';
 import { shardOfId } from './placement.ts';
 import {
@@ -45,6 +46,7 @@ export class ShardHost implements Surroundings, KernelListener {
   readonly streams: EntityStreams;
   readonly invoker: Invoker;
   readonly deadlocks: Deadlocks;
+  readonly monitor: NodeMonitor;
   /** The context of this node's host actor, which owns the handles that entities attach. */
   context: Context | undefined = undefined;
   readonly refs: RefResolver = (name, key) => this.typeOf(name).refOn(this.kernel as never, key);
@@ -73,6 +75,7 @@ export class ShardHost implements Surroundings, KernelListener {
       passivateIfIdle: (each) => each.isIdle && !this.saver.isPending(each) && this.remove(each, 'idle'),
       onSweep: (now) => this.streams.sweep(now),
     });
+    this.monitor = new NodeMonitor(kernel, this.table.active, this.invoker);
     kernel.outputGate = currentGate;
     enableEntityRefs();
     const router = kernel.use(Router);
@@ -101,10 +104,11 @@ export class ShardHost implements Surroundings, KernelListener {
 
   configure(
     types: readonly EntityType[],
-    { activeMax, handoffTimeout, isExclusive, hasCollections }: HostSettings,
+    { name, activeMax, handoffTimeout, isExclusive, hasCollections }: HostSettings,
   ): void {
     this.types = new Map(types.map((type) => [type.name, type]));
     this.table.configure({ activeMax, idle: Math.min(...types.map(({ idle }) => idle)), hookTimeout: handoffTimeout });
+    this.monitor.configure(name, [...this.types.keys()]);
     this.saver.isExclusive = isExclusive;
     this.hasCollections = hasCollections;
     this.kernel.use(Router).readers ??= new Set();

@@ -20,6 +20,7 @@ import { CoordinatorLink } from './coordinator-link.ts';
 import { type AnyEntityDefinition, findEntityType } from './define-entity.ts';
 import { notStarted } from './errors.ts';
 import { Entities } from './handle.ts';
+import { monitorShards, monitorStore } from './monitor.ts';
 import { PEER_KEY, Peers } from './peers.ts';
 import type { EntityStore } from './store/entity-store.ts';
 import { type EntityStoreOption, NAME_DEFAULT, openStore } from './store/open-store.ts';
@@ -96,6 +97,7 @@ export async function start(system: System, options: StartOptions | EntitiesOpti
     await cluster?.allow(EntityHost, 'troupe.entity.Host');
     await cluster?.allow(EntityCoordinator, 'troupe.entity.Coordinator');
     const store = await openStore(system, option, name);
+    monitorStore(lifetime, store, option);
     const settings = {
       name,
       definitions: entities.map(({ url, name }) => ({ url, name })),
@@ -108,6 +110,7 @@ export async function start(system: System, options: StartOptions | EntitiesOpti
     const pollsEpochs = cluster === undefined && Object.hasOwn(option as object, 'postgres');
     const coordinator = new Coordinator(kernel, store, settings, cluster && new Peers(system, cluster), pollsEpochs);
     await run(lifetime, link, coordinator, raft?.processes !== undefined);
+    monitorShards(lifetime, coordinator);
     return new Entities(lifetime);
   });
 }

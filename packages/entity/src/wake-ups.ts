@@ -64,6 +64,7 @@ export class WakeUps {
       return activation.output(work, [Outcome.Value, nextDue(contents.reminders) > now + 1_000]);
     }
     const [name, kind, dueAt, , failures, payload] = reminder;
+    activation.surroundings.monitor.onReminder(activation.type.name, now - dueAt);
     const run = (): void =>
       activation.write(work, {
         kind,

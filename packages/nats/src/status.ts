@@ -8,6 +8,13 @@ import { decodeRecord, isFields, memberOf } from './broker/records.ts';
 import { subjectsOf } from './broker/subjects.ts';
 import { ViewLog } from './broker/view-log.ts';
 import { natsBroker } from './client/nats-broker.ts';
+import {
+  type GroupWithoutMajority,
+  type Majority,
+  majoritiesOf,
+  readMajorities,
+  withoutMajority,
+} from './majorities.ts';
 import { ClusterTimers } from './node/cluster-timers.ts';
 import { type NatsConnectionOptions, settingsOf } from './options.ts';
 
@@ -39,6 +46,8 @@ export interface ClusterStatus {
   readonly view: number | null;
   /** The processes, sorted by name. */
   readonly processes: readonly ProcessStatus[];
+  /** The groups in which no process that has answered sees a majority, sorted by name. Absent if there are none. */
+  readonly groupsWithoutMajority?: readonly GroupWithoutMajority[];
 }
 
 /** Actors that are registered under this key report groups through their `status` handler. */
@@ -71,11 +80,14 @@ export async function clusterStatus(options: NatsConnectionOptions): Promise<Clu
     (error) => (isTroupeError(error) ? error : undefined),
   );
   const processes = new Map<string, ProcessStatus>();
+  const majorities: Majority[] = [];
   // If the request fails, the members are shown as unresponsive.
   const replies = await connection.request(subjectsOf(settings.name).status, REPORT_TIMEOUT, Infinity).catch(() => []);
   for (const reply of replies) {
     const report = readReport(settings.name, reply);
-    if (report !== undefined) processes.set(report.incarnation, report);
+    if (report === undefined) continue;
+    processes.set(report.process.incarnation, report.process);
+    for (const majority of report.majorities) majorities.push(majority);
   }
   const view = await readView;
   await connection.close();
@@ -88,11 +100,30 @@ export async function clusterStatus(options: NatsConnectionOptions): Promise<Clu
     );
   }
   const sorted = [...processes.values()].sort((a, b) => compareIds(a.process, b.process));
-  return { cluster: settings.name, view: view?.number ?? null, processes: sorted };
+  const lacking = withoutMajority(majorities);
+  return {
+    cluster: settings.name,
+    view: view?.number ?? null,
+    processes: sorted,
+    ...(lacking.length > 0 && { groupsWithoutMajority: lacking }),
+  };
 }
 
-/** Returns the groups of this process, with their current state. */
-export async function groupsOf(kernel: Kernel, announced: Iterable<GroupAnnouncement>): Promise<GroupReport[]> {
+/** Returns what a process reports about its groups. */
+export async function groupsOf(
+  kernel: Kernel,
+  process: string,
+  announced: Iterable<GroupAnnouncement>,
+): Promise<{ readonly groups: GroupReport[]; readonly majorities: Majority[] }> {
+  const [groups, majorities] = await Promise.all([
+    membersOf(kernel, announced),
+    majoritiesOf(kernel, process, GROUP_TIMEOUT),
+  ]);
+  return { groups, majorities };
+}
+
+/** Returns the members in this process, with their current state. */
+async function membersOf(kernel: Kernel, announced: Iterable<GroupAnnouncement>): Promise<GroupReport[]> {
   const late = new Promise<undefined>((resolve) =>
     kernel.use(ClusterTimers).after(GROUP_TIMEOUT, () => resolve(undefined)),
   );
@@ -111,10 +142,14 @@ export async function groupsOf(kernel: Kernel, announced: Iterable<GroupAnnounce
   return groupReports(groups.flat());
 }
 
-function readReport(cluster: string, bytes: Uint8Array): ProcessStatus | undefined {
+function readReport(
+  cluster: string,
+  bytes: Uint8Array,
+): { process: ProcessStatus; majorities: Majority[] } | undefined {
   try {
     const record = decodeRecord(cluster, bytes, OLDEST_REPORT);
-    return { ...memberOf(record), state: 'joining', groups: groupReports(record['groups']) };
+    const process = { ...memberOf(record), state: 'joining', groups: groupReports(record['groups']) } as const;
+    return { process, majorities: readMajorities(record['majorities']) };
   } catch {
     return undefined;
   }

@@ -66,6 +66,8 @@ export { acceptInvitations, CHANGE_TIMEOUT, withInvitation } from './members/inv
 export { type MemberChanges, memberChanges } from './members/member-changes.ts';
 export type { AddMemberOptions, MemberGroup, MemberRole } from './members/member-group.ts';
 export { ReplicatedHandle } from './members/replicated-handle.ts';
+export { catchesUp, type GroupView, groupFindings, type MemberView, membersIn } from './monitoring/group-health.ts';
+export { addCheck, countLeaderChanges, seriesOf, watchStoreSize } from './monitoring/service-monitor.ts';
 export {
   createdOnFirstUse,
   type LocalOptions,

@@ -5,6 +5,7 @@ import { cachedClient } from './client-cache.ts';
 import { type ClientHost, type ClientOwner, clientHost, isEntityOwner } from './client-host.ts';
 import { type GroupName, watchMembers } from './groups/member-actors.ts';
 import { Lifetime, type LifetimeHost } from './lifetime.ts';
+import { registerService } from './monitoring/service-monitor.ts';
 import type { RequestOptions } from './request-options.ts';
 
 /** The base of every handle that `start` and `attach` return. */
@@ -42,11 +43,11 @@ export abstract class ServiceHandle<Status = unknown> implements AsyncDisposable
 }
 
 /**
- * Runs the start of a service. If it fails, everything that `open` has added to the lifetime is released.
+ * Runs the start of a service, and lists it in `system.health` and `system.services`. If the start fails, everything that `open` has added to the lifetime is released.
  *
  * @throws (rejects) the errors of `open`
  */
-export async function startService<H>(
+export async function startService<H extends Pick<ServiceHandle, 'status'>>(
   owner: ClientOwner,
   { protocol, group }: GroupName,
   open: (lifetime: Lifetime) => Promise<H>,
@@ -54,7 +55,11 @@ export async function startService<H>(
   if (isEntityOwner(owner))
     throw optionInvalid(`the owner of ${protocol}.start`, "a system or an actor's ctx", "an entity's ctx");
   try {
-    return await opened(new Lifetime(clientHost(owner), group), open);
+    const lifetime = new Lifetime(clientHost(owner), group);
+    const entry = registerService(lifetime, protocol);
+    const handle = await opened(lifetime, open);
+    entry.status = (options) => handle.status(options);
+    return handle;
   } catch (error) {
     // A service's actors are named after it.
     if (!isTroupeError(error, 'TROUPE_NAME_TAKEN')) throw error;

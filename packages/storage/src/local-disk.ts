@@ -1,5 +1,5 @@
-import { constants, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { constants, lstat, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import type { Disk } from '@troupe/actors/host';
 import { isFull } from './lmdb/disk-errors.ts';
 import { openVolume } from './lmdb/open-volume.ts';
@@ -34,6 +34,7 @@ export const localDisk: Disk = {
   remove: (path) => attempt('remove', path, () => unlessMissing(rm(path, { recursive: true, force: true }))),
   syncDirectory: (path) => attempt('sync', path, () => syncDirectory(path)),
   volumesIn: (path) => attempt('list', path, async () => [...volumesIn(path)].sort()),
+  size: (path) => attempt('read', path, () => sizeOf(path)),
   openVolume,
   openTable,
   lock: lockPath,
@@ -51,6 +52,15 @@ async function readRange(path: string, offset: number, length: number): Promise<
 async function makeDirectory(path: string): Promise<void> {
   await mkdir(path, { recursive: true });
   await syncAncestors(path);
+}
+
+/** A store may remove files meanwhile. Links below the path are not followed, because they may form a cycle. */
+async function sizeOf(path: string, describe: typeof lstat = stat): Promise<number> {
+  const found = await unlessMissing(describe(path));
+  if (found?.isDirectory() !== true) return found?.size ?? 0;
+  let bytes = 0;
+  for (const name of (await unlessMissing(readdir(path))) ?? []) bytes += await sizeOf(join(path, name), lstat);
+  return bytes;
 }
 
 async function attempt<T>(action: string, path: string, operation: () => Promise<T>): Promise<T> {

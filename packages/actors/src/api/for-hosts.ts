@@ -17,6 +17,7 @@ export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';
 export { GroupCommit } from '../core/group-commit.ts';
 export { membersAmong } from '../core/peer-table.ts';
 export { isTooDeep, REQUEST_DEPTH_MAX } from '../core/request-depth.ts';
+export { type FailedWrite, monitorStore } from '../core/store-health.ts';
 export { mustBeFunction } from '../diagnostics/option.ts';
 export type { Disk } from '../disk/disk.ts';
 export type { Table, TableChange, TableOptions } from '../disk/table.ts';
@@ -29,6 +30,10 @@ export type {
   Volume,
   VolumeOptions,
 } from '../disk/volume.ts';
+export { type CheckQuery, type Findings, type HealthCheck, Monitor, type ServiceEntry } from '../health/monitor.ts';
+export { LABEL_SETS_MAX, type Labels, type MetricSample, SERIES_BUCKETS, type Series } from '../health/series.ts';
+export { stuckFindings } from '../health/stuck-handlers.ts';
+export { type Inspection, inspectNodes } from '../health/system-health.ts';
 export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host/host.ts';
 export type { Extension, KernelListener } from '../kernel/extension.ts';
 /** The kernel as an extension sees it, without the types of other extensions. */

@@ -6,6 +6,7 @@ import { StampedCell } from '../causal/stamped-cell.ts';
 import { Cell } from '../cell/cell.ts';
 import type { Broker } from '../cluster/broker.ts';
 import { Compute, type ComputeHost } from '../compute/compute.ts';
+import { Monitor } from '../health/monitor.ts';
 import { Kernel as BareKernel, type KernelSetup as BareSetup } from '../kernel/kernel.ts';
 import type { Assembly, Ports } from '../kernel/ports.ts';
 import { Shutdown } from '../lifecycle/shutdown.ts';
@@ -66,6 +67,7 @@ function install(kernel: BareKernel): Ports {
   kernel.use(Compute);
   kernel.use(Restoring);
   kernel.use(Scaling);
+  kernel.use(Monitor);
   Causality.of(kernel)?.begin(kernel);
   return ports;
 }

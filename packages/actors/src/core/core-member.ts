@@ -20,6 +20,7 @@ import { loadStorage } from './load-storage.ts';
 import { LINK_WAITING_MAX } from './peer-links.ts';
 import { memberName } from './peer-table.ts';
 import { isTooDeep, REQUEST_DEPTH_MAX } from './request-depth.ts';
+import { monitorStore, type StoreCondition } from './store-health.ts';
 
 /**
  * The most messages stashed until all members are found. It equals the link limit, because members that are ready
@@ -71,6 +72,7 @@ export class CoreMember<S extends GroupShape> {
     this.own = own;
     this.storage = settings.storage?.(state.start, { disk: ctx.cell.kernel.host.disk }) ?? own.memory;
     own.records = this.storage === own.memory ? 'memory' : this.storage.lifetime;
+    if (this.storage !== own.memory) monitorStore(ctx, ctx.cell.ref.name ?? ctx.cell.toString(), () => this.condition);
     // A killed actor does not run its `stopped` hook.
     ctx.whenOver(() => void this.stopped().catch(() => {}));
   }
@@ -194,6 +196,11 @@ export class CoreMember<S extends GroupShape> {
     if (this.isClosed) return;
     this.isClosed = true;
     await this.storage.close?.();
+  }
+
+  private get condition(): StoreCondition {
+    if (this.refusal !== undefined) return { problem: `Its member cannot run: ${this.refusal.message}` };
+    return this.process === undefined ? { problem: 'It is being loaded.' } : { failedWrite: this.process.failedWrite };
   }
 
   private begin(durable: S['Durable'] | undefined, wasHere: boolean): void {

@@ -30,6 +30,7 @@ import { GroupCommit } from './group-commit.ts';
 import { MachineWork } from './machine-work.ts';
 import { type LinkEvents, PeerLinks } from './peer-links.ts';
 import { RequestQueue } from './request-queue.ts';
+import type { FailedWrite } from './store-health.ts';
 
 /** The most asks that a core may leave unanswered. Further asks are rejected. */
 export const OPEN_REQUESTS_MAX = 16_384;
@@ -71,7 +72,7 @@ export class CoreProcess<S extends CoreShape> {
   private received = 0;
   private sweptAt = Number.NEGATIVE_INFINITY;
   private isOver = false;
-  private isStorageFailing = false;
+  failedWrite: FailedWrite | undefined = undefined;
 
   constructor(
     ctx: Context,
@@ -390,8 +391,8 @@ export class CoreProcess<S extends CoreShape> {
   }
 
   private written(from: number, to: number, failure: unknown): void {
-    const wasFailing = this.isStorageFailing;
-    this.isStorageFailing = failure !== undefined;
+    const wasFailing = this.failedWrite !== undefined;
+    this.failedWrite = failure === undefined ? undefined : { error: failure, at: this.ctx.now() };
     if (failure === undefined) return this.driver.persisted(this.now(), to - 1);
     if (this.storage.isFinal?.(failure) === true) return this.lostStorage(failure);
     // Cores retry indefinitely, so log only the first failure in a row.

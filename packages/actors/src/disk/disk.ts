@@ -44,6 +44,8 @@ export interface Disk {
   syncDirectory(path: string): Promise<void>;
   /** Returns the names of the volumes and tables in a directory, sorted, or `[]` if there is no such directory. */
   volumesIn(directory: string): Promise<string[]>;
+  /** Returns the total size in bytes of the files at or below a path. Without it, stores have no size metric. */
+  size?(path: string): Promise<number>;
   /** Opens or creates a volume, like `openVolume` in `troupe/storage`. */
   openVolume(options: VolumeOptions): Promise<Volume>;
   /** Opens a table, and creates it if it is missing, like `openTable` in `troupe/storage`. */

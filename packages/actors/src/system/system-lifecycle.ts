@@ -4,6 +4,7 @@ import { defineActor } from '../api/definition.ts';
 import type { Kernel } from '../api/kernel.ts';
 import { type Cell, Flag } from '../cell/cell.ts';
 import type { ActorType } from '../definition/actor-type.ts';
+import type { SystemPhase } from '../health/system-health.ts';
 import type { Counters } from '../kernel/stats.ts';
 import { type DrainReport, finishNodes, type StopOutcome } from '../lifecycle/drain-report.ts';
 import { isAbnormal, type StopReason } from '../lifecycle/reason.ts';
@@ -38,6 +39,7 @@ export class SystemLifecycle {
   /** The wait of a drain ended before all nodes had confirmed that they were idle. */
   private wasCutShort = false;
   private timedOut = false;
+  private hasFailed = false;
   isClosing = false;
   private closing: Promise<StopOutcome> | undefined = undefined;
   private endedWith: StopReason | undefined = undefined;
@@ -58,6 +60,7 @@ export class SystemLifecycle {
       this.endedWith = reason;
       ended.resolve(reason);
       if (this.isClosing) return;
+      this.hasFailed = isAbnormal(reason);
       if (isAbnormal(reason))
         kernel.host.log.fatal({ err: reason.error }, 'stopping the system: the root supervisor gave up');
       else kernel.host.log.info({}, 'stopping the system: a significant actor has stopped');
@@ -67,6 +70,12 @@ export class SystemLifecycle {
       this.root,
       supervisionPolicy({ ...supervision, intensity: supervision.intensity ?? SYSTEM_DEFAULTS.supervision.intensity }),
     );
+  }
+
+  get phase(): SystemPhase {
+    if (this.hasFailed) return 'failed';
+    if (this.kernel.nodes.isClosed) return 'stopped';
+    return this.isClosing ? 'stopping' : this.isDraining ? 'draining' : 'running';
   }
 
   /** Drains the system because the process must exit. `limit` is the total time in milliseconds. */

@@ -11,6 +11,8 @@ import { DeadLetterView } from '../dead-letters/dead-letter-view.ts';
 import type { AnyDefinition, Definition } from '../definition/definition-type.ts';
 import { mustBeFunction, mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
+import type { Health, HealthOptions, RunningService } from '../health/health-report.ts';
+import { type Inspection, inspectSystem, listServices } from '../health/system-health.ts';
 import { type Counters, readCounters } from '../kernel/stats.ts';
 import type { DrainReport, StopOutcome } from '../lifecycle/drain-report.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
@@ -247,6 +249,36 @@ export class System implements AsyncDisposable {
     const system = this.kernel.causality?.system;
     if (system === undefined) throw traceOff();
     return system.trace();
+  }
+
+  /**
+   * Reports whether this process is live and ready, with a reason for each part: the nodes, the broker connection, stuck
+   * handlers, and each service with its group and store. It resolves within `timeout`, even if a part does not answer.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID
+   * @example
+   * ```ts
+   * const { isReady, parts } = await system.health();
+   * if (!isReady) console.warn(parts.filter(({ state }) => state !== 'ok'));
+   * ```
+   */
+  async health(options: HealthOptions = {}): Promise<Health> {
+    return (await this.readHealth(options, false)).health;
+  }
+
+  /** @internal Like `health`, and optionally reads the metrics of the services too. */
+  readHealth(options: HealthOptions, wantsMetrics: boolean): Promise<Inspection> {
+    return inspectSystem(this.kernel, () => this.life.phase, options, wantsMetrics);
+  }
+
+  /**
+   * Lists the services that run in this process, including those that another service has started for itself. It omits
+   * the services of a node that does not answer within `timeout`, which defaults to 1,000 ms.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID
+   */
+  services(options: Pick<HealthOptions, 'timeout'> = {}): Promise<readonly RunningService[]> {
+    return listServices(this.kernel, options);
   }
 
   /** Returns the counters of every node, by node name. */

@@ -1,6 +1,6 @@
 /** One incarnation of a participant actor: its core, its log and the hooks that are running. */
 import type { Context, CoreStorage, Ref } from '@troupe/actors';
-import { deferReply, GroupCommit } from '@troupe/actors/host';
+import { deferReply, type FailedWrite, GroupCommit, monitorStore } from '@troupe/actors/host';
 import { type NodeId, type RequestId, ticks } from '@troupe/protocol';
 import {
   type Cancel,
@@ -54,6 +54,7 @@ export class ParticipantRuntime {
   readonly #driver: HostDriver<TransactionParticipant>;
   readonly #replies = new Map<RequestId, ReturnType<typeof deferReply>>();
   #nextRequest = 1;
+  #failedWrite: FailedWrite | undefined;
 
   static async open(
     ctx: Context,
@@ -87,6 +88,7 @@ export class ParticipantRuntime {
       (from, to, failure) => this.#written(from, to, failure),
     );
     const { self: from } = start.options;
+    if (storage !== undefined) monitorStore(ctx, `${start.group}/${from}`, () => ({ failedWrite: this.#failedWrite }));
     this.#driver = new HostDriver(
       host,
       transactionParticipant,
@@ -143,6 +145,7 @@ export class ParticipantRuntime {
   }
 
   #written(from: number, to: number, failure: unknown): void {
+    this.#failedWrite = failure === undefined ? undefined : { error: failure, at: this.#host.now() };
     if (failure === undefined) return this.#driver.step((driver, now) => driver.persisted(now, to - 1));
     if (!this.#host.isEnded) this.#host.log.error({ err: failure }, 'cannot write the log of a participant');
     for (let sequence = from; sequence < to; sequence++)

@@ -12,6 +12,7 @@ import {
   serviceName,
   spawnMember,
   startService,
+  watchStoreSize,
 } from '@troupe/service-kit';
 import { COMMIT_SUBJECT, participantPart, restoredParticipant } from './backup.ts';
 import { Coordinator, RUN_DEFAULTS, type RunDefaults, runOptionsOf } from './coordinator.ts';
@@ -99,6 +100,7 @@ export async function start<Payloads>(system: System, options: StartOptions<Payl
       host.runsUserCode(ref);
       refs.set(self, ref as unknown as ParticipantRef);
     }
+    watchStoreSize(lifetime, 'commit', options.storage);
     return new Coordinator<Payloads>(lifetime, log, { group, listed: all.map(({ self }) => self), refs }, defaults);
   });
 }

@@ -1,4 +1,5 @@
 /** Starts a store, and changes its members. */
+
 import { join } from 'node:path';
 import { optionInvalid, type System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
@@ -9,6 +10,7 @@ import { connectionTo } from './connection.ts';
 import { Controller } from './controller.ts';
 import { DhtHandle } from './handle.ts';
 import { type Call, HandleCalls } from './handle-calls.ts';
+import { monitorStore } from './monitor.ts';
 import {
   type MemberOptions,
   type Merge,
@@ -62,7 +64,9 @@ export async function start<V = unknown>(system: System, options: StartOptions<V
     await controller.start();
     const connection = await connectionTo(system, name);
     lifetime.defer(() => connection.close());
-    return new DhtStore(new HandleCalls(lifetime, connection), merge, controller);
+    const store = new DhtStore(new HandleCalls(lifetime, connection), merge, controller);
+    monitorStore(lifetime, store, settings);
+    return store;
   });
 }
 

@@ -1,4 +1,5 @@
 /** The default backend: a lock table in a Raft group that runs on the system's own threads or processes. */
+
 import { System } from '@troupe/actors';
 import type { RaftStatus } from '@troupe/raft';
 import { attach as attachGroup, start as startGroup } from '@troupe/raft/service';
@@ -22,6 +23,7 @@ import {
   startService,
 } from '@troupe/service-kit';
 import { serverBackend, TokenFloor } from '../index.ts';
+import { lockMetrics } from './lock-metrics.ts';
 import { type Connection, Locks } from './locks.ts';
 import { LockTable } from './machine.ts';
 import { checkText, HANDLE_OPTIONS, type LocksOptions, settingsOf } from './options.ts';
@@ -127,6 +129,7 @@ function open(lifetime: Lifetime, group: LockGroup, settings: Required<LocksOpti
     scheduler: host,
     wallClock,
     warn,
+    metrics: lockMetrics(lifetime),
     status: (options) => group.status(options),
     embedded: { backup: machineBackup(SUBJECT, group.copySource), group: group.memberGroup },
   };

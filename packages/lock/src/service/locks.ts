@@ -1,4 +1,5 @@
 /** The promise-based interface that all backends share. */
+
 import { mustBeObject, optionInvalid } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import {
@@ -28,6 +29,7 @@ import {
 import { Calls, cancelled, closed } from './calls.ts';
 import { HeldLock } from './held-lock.ts';
 import { type HeldLocks, lockInOrder } from './held-locks.ts';
+import { beginWait, type LockMetrics } from './lock-metrics.ts';
 import {
   checkLockOptions,
   checkText,
@@ -58,6 +60,8 @@ export interface Connection<Status> {
   /** Returns milliseconds since 1970. Only `info` uses it. */
   readonly wallClock: () => number;
   readonly warn: (message: string) => void;
+  /** Absent without a system. */
+  readonly metrics?: LockMetrics;
   readonly status: (options: RequestOptions) => Promise<ReadonlyMap<string, Status | Error>>;
   /** Absent for an external server. */
   readonly embedded?: { readonly backup: BackupSource; readonly group: MemberGroup };
@@ -236,19 +240,26 @@ export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string
     return new Promise((resolve, reject) => {
       const cancel = (): void => lease.abort(cancelled(key, signal));
       let held: HeldLock | undefined;
+      const { metrics, scheduler } = this.#connection;
+      const onWaitEnded = metrics && beginWait(metrics, scheduler);
       const lease: Lease = new Lease(this.#host, claim, autoRenew, {
         granted: () => {
+          onWaitEnded?.('granted');
           signal?.removeEventListener('abort', cancel);
           held = new HeldLock(lease, this.#calls);
           this.#leases.set(lease, held);
           resolve(held);
         },
         denied(error) {
+          onWaitEnded?.('denied');
           signal?.removeEventListener('abort', cancel);
           if (error === null) resolve(null);
           else reject(error);
         },
-        lost: (error) => held?.reportLoss(error),
+        lost: (error) => {
+          if (metrics !== undefined && error.code === 'TROUPE_LOCK_LOST') metrics.lost.value++;
+          held?.reportLoss(error);
+        },
         finished: () => {
           this.#leases.delete(lease);
           if (this.#leases.size === 0) this.#onDrained?.();

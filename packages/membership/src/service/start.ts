@@ -1,4 +1,5 @@
 /** Starts a cluster, or attaches to one that is running. */
+
 import { isRef, optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import {
@@ -36,6 +37,7 @@ import {
   type Subscriber,
   spawnMember,
 } from './member.ts';
+import { monitored } from './monitor.ts';
 import { attachToProcesses, startProcess } from './start-process.ts';
 
 /** The options of {@link start}. `name` defaults to 'membership'. Times are in milliseconds. */
@@ -103,7 +105,7 @@ export async function start(owner: ClientOwner, options: StartOptions): Promise<
     if (processes !== undefined) {
       const { role = '', metadata = {} } = options;
       const member = { self: host.process as string, founders: ids, profile: { role, metadata }, settings, subscriber };
-      return await startProcess(lifetime, member, wait);
+      return monitored(lifetime, await startProcess(lifetime, member, wait), true);
     }
     const spawned = await Promise.allSettled(plans.map((plan) => spawnMember(host, plan, subscriber)));
     const owned = spawned.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
@@ -113,7 +115,7 @@ export async function start(owner: ClientOwner, options: StartOptions): Promise<
     const isComplete = ({ serving }: View): boolean =>
       serving && ids.every((id) => handle.member(id)?.status === 'active');
     await handle.until(isComplete, wait);
-    return handle;
+    return monitored(lifetime, handle, false);
   });
 }
 

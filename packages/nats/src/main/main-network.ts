@@ -10,6 +10,7 @@ import { natsBroker } from '../client/nats-broker.ts';
 import { clusterError } from '../errors.ts';
 import { type Allowed, readDefinitions } from '../node/allow-list.ts';
 import { BrokerBus } from '../node/broker-bus.ts';
+import { monitorView } from '../node/broker-health.ts';
 import { ClusterNode, type LocalMessage, type NodeSetup } from '../node/cluster-node.ts';
 import { ClusterTimers } from '../node/cluster-timers.ts';
 import { LEFT } from '../node/link.ts';
@@ -173,9 +174,14 @@ class MainNetwork implements actors.ClusterConnection {
       },
     );
     this.membership = membership;
+    monitorView(kernel, () => membership.state.phase === 'joined');
     const nodesUp = (): string[] => [kernel.index, ...kernel.nodes.othersUp()].map((index) => kernel.nodeName(index));
     const report = async (): Promise<Uint8Array> =>
-      encodeRecord(settings.name, { ...member, nodes: nodesUp(), groups: await groupsOf(kernel, this.groups) });
+      encodeRecord(settings.name, {
+        ...member,
+        nodes: nodesUp(),
+        ...(await groupsOf(kernel, self.process, this.groups)),
+      });
     // A report that fails is missing from the status, which shows the process as unresponsive.
     connection.serve(subjectsOf(settings.name).status, (reply) => {
       report()

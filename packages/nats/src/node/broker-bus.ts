@@ -5,6 +5,7 @@ import { connectOptionsOf } from '../broker/connect-options.ts';
 import { type Subjects, subjectsOf } from '../broker/subjects.ts';
 import { natsBroker } from '../client/nats-broker.ts';
 import type { Settings } from '../options.ts';
+import { monitorConnection } from './broker-health.ts';
 import type { Bus, BusState } from './cluster-node.ts';
 import { ClusterTimers } from './cluster-timers.ts';
 
@@ -27,6 +28,7 @@ export class BrokerBus implements Bus {
 
   listen(kernel: Kernel, id: string, receive: (packet: Uint8Array) => void): void {
     this.kernel = kernel;
+    monitorConnection(kernel, () => this.state === 'connected');
     const subscribe = (connection: BrokerConnection): void => {
       this.connection = connection;
       this.state = 'connected';

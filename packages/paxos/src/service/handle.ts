@@ -19,6 +19,7 @@ import {
   type Lifetime,
   memberStatuses,
   type RequestOptions,
+  seriesOf,
   TIMEOUT_DEFAULT,
   watchMembers,
 } from '@troupe/service-kit';
@@ -70,6 +71,7 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
     super(lifetime);
     const { host, name: group } = lifetime;
     const members = new Members(host, refs, nodes);
+    members.commitLatency = seriesOf(lifetime, 'paxos', 'troupe.commit.duration');
     this.#host = host;
     this.#version = version;
     this.#members = members;

@@ -1,4 +1,5 @@
 /** Starts the members of a group, or opens a handle to a group that is running. */
+
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { GroupEvents, restoredSnapshot, STATE } from '@troupe/replication';
@@ -27,6 +28,7 @@ import { paxosError } from './errors.ts';
 import { PaxosHandle } from './handle.ts';
 import { type PaxosEvent, PaxosListener } from './listener.ts';
 import { createStores, type MemberRef, volumes } from './member-storage.ts';
+import { monitorGroup } from './monitor.ts';
 
 /** The options of `attach`. */
 export interface AttachOptions<Command, Query, Result, Answer> extends NameOptions {
@@ -109,7 +111,7 @@ export async function start<Command, Query, Result, Answer>(
         running.filter((id) => acceptors.includes(id)).length >= Math.max(phase1Quorum, phase2Quorum),
       whenLoaded: (member, load) => member.ask.request({ kind: 'status' }, load),
     });
-    return new PaxosHandle<Command, Query, Result, Answer>({
+    const handle = new PaxosHandle<Command, Query, Result, Answer>({
       lifetime,
       refs,
       events,
@@ -117,6 +119,9 @@ export async function start<Command, Query, Result, Answer>(
       version: machine.version,
       nodes,
     });
+    const quorum = Math.max(phase1Quorum, phase2Quorum);
+    monitorGroup(lifetime, handle, { isClustered: placement.isClustered, storage, acceptors, quorum });
+    return handle;
   });
 }
 

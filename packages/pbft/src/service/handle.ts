@@ -7,9 +7,10 @@ import {
   type Lifetime,
   memberStatuses,
   type RequestOptions,
+  seriesOf,
   watchMembers,
 } from '@troupe/service-kit';
-import type { EquivocationProof, PbftSettings, PbftStatus, Verifier } from '../index.ts';
+import type { EquivocationProof, PbftOutcome, PbftSettings, PbftStatus, Verifier } from '../index.ts';
 import { pbftBackup } from './backup.ts';
 import { Batcher } from './batcher.ts';
 import { Connection } from './connection.ts';
@@ -89,11 +90,19 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     });
     // A read must not overtake a command whose outcome the caller wants to learn.
     const readMethod = () => (this.#commands.hasUnknownOutcome ? 'readInOrder' : 'read');
+    const latency = seriesOf(lifetime, 'pbft', 'troupe.commit.duration');
+    const timed = (done: (outcome: PbftOutcome) => void): typeof done => {
+      const begin = host.now();
+      return (outcome) => {
+        if (outcome.kind === 'result') latency.observe(host.now() - begin);
+        done(outcome);
+      };
+    };
     const batcher = (kind: 'command' | 'query', method: () => 'submit' | 'read' | 'readInOrder'): Batcher =>
       new Batcher(host, {
         kind,
         requestBytesMax: group.requestBytesMax,
-        send: (operation, done) => connection.request(method(), operation, done),
+        send: (operation, done) => connection.request(method(), operation, kind === 'command' ? timed(done) : done),
       });
     this.#connection = connection;
     this.#commands = batcher('command', () => 'submit');

@@ -20,6 +20,7 @@ import { serviceError } from './errors.ts';
 import { PbftHandle } from './handle.ts';
 import { deriveKeys, type KeySet, keysFor } from './keys.ts';
 import { type PbftEvent, PbftListener } from './listener.ts';
+import { monitorGroup } from './monitor.ts';
 import { createStores, volumes } from './replica-storage.ts';
 
 /** The options of `start`. */
@@ -106,7 +107,7 @@ export async function start<Command, Query, Result, Answer>(
       subscriber: events.listener,
       whenLoaded: (replica, load) => replica.ask.request({ kind: 'status' }, load),
     });
-    return new PbftHandle<Command, Query, Result, Answer>({
+    const handle = new PbftHandle<Command, Query, Result, Answer>({
       lifetime,
       group,
       keys: clientKeys,
@@ -115,5 +116,7 @@ export async function start<Command, Query, Result, Answer>(
       version: machine.version,
       ownsGroup: !isClustered,
     });
+    monitorGroup(lifetime, handle, { isClustered, storage, quorum: group.quorum, faults: group.faults });
+    return handle;
   });
 }

@@ -14,6 +14,7 @@ import {
   memberStatuses,
   mustBeBoolean,
   type RequestOptions,
+  seriesOf,
   TIMEOUT_DEFAULT,
   writeBackup,
 } from '@troupe/service-kit';
@@ -84,6 +85,7 @@ export class RaftHandle<Command, Query, Result, Answer>
     this.members = new Members(lifetime.host, closing.signal);
     this.members.probesSlowLeader = parts.probesSlowLeader;
     this.members.isClustered = lifetime.host.process !== undefined;
+    this.members.commitLatency = seriesOf(lifetime, 'raft', 'troupe.commit.duration');
     this.admin = new AdminRequests(this.members);
     this.proposer = this.members.proposer(parts);
     this.roster = new Roster(parts, this.members);

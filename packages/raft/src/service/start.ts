@@ -29,6 +29,7 @@ import type { RaftDefinition } from './define-raft.ts';
 import { RaftHandle } from './handle.ts';
 import { groupName, Launcher, withJoinedMember } from './launcher.ts';
 import { mustListOnlyMembers, warnIfOutdated } from './member-list.ts';
+import { monitorGroup } from './monitor.ts';
 import type { Roster } from './roster.ts';
 import { isLost } from './store/locations.ts';
 
@@ -96,6 +97,7 @@ export async function start<Command, Query, Result, Answer>(
     const former = self && (await launcher.everMembers(self));
     const handle = await createHandle(lifetime, machine, launcher);
     const statuses = await startLocalMembers(handle, new Map([...placement.local].filter(([id]) => !joining.has(id))));
+    monitorGroup(lifetime, handle, placement.isClustered, storage, statuses);
     for (const [id, reason] of joining) await joinAtStart(lifetime, handle, id, reason);
     if (placement.isClustered) acceptInvitations(lifetime, handle.memberGroup);
     if (!placement.isClustered && joining.size === 0) warnIfOutdated(lifetime, statuses);

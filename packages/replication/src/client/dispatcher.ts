@@ -61,6 +61,8 @@ interface Batch {
   readonly items: readonly PendingCall[];
   bytes: number;
   readonly sentAt: number;
+  /** When its oldest call was made, on the scheduler's clock. */
+  readonly calledAt: number;
   /** It no longer counts as in flight. A late answer is still used. */
   isGivenUp: boolean;
 }
@@ -151,8 +153,8 @@ export class Dispatcher<Request, Reply, Answer> {
   }
 
   /** Small positive integers: V8 would allocate a fraction or an epoch time in each call, and 0 means "no deadline yet". */
-  private now(): number {
-    return Math.ceil(this.scheduler.now() - this.epoch) + 1;
+  private now(time = this.scheduler.now()): number {
+    return Math.ceil(time - this.epoch) + 1;
   }
 
   private readonly flush = (): void => {
@@ -204,8 +206,12 @@ export class Dispatcher<Request, Reply, Answer> {
   private send(taken: readonly PendingCall[]): void {
     const { request, items } = this.work.requestOf(taken);
     if (items.length === 0) return;
-    const now = this.now();
-    const batch: Batch = { to: this.target(), items, bytes: 0, sentAt: now, isGivenUp: false };
+    const time = this.scheduler.now();
+    const now = this.now(time);
+    const { deadline, timeout: allowed } = items[0] as PendingCall;
+    // A call without a timeout has no record of its start, so its earlier attempts are not counted.
+    const calledAt = allowed === Infinity || deadline === 0 ? time : time - (now - (deadline - allowed));
+    const batch: Batch = { to: this.target(), items, bytes: 0, sentAt: now, calledAt, isGivenUp: false };
     // Wait as long as any caller does. A large answer takes time, and a leader change ends the wait early.
     let left = 1;
     for (const item of items) {
@@ -241,6 +247,7 @@ export class Dispatcher<Request, Reply, Answer> {
     const wasGivenUp = batch.isGivenUp;
     if (this.failed.size > 0) this.failed.clear();
     this.giveUp(batch);
+    if (this.work.hasEffects) this.group.commitLatency?.observe(this.scheduler.now() - batch.calledAt);
     const answers = this.work.answersIn(reply);
     const { items } = batch;
     const isComplete = answers.length === items.length;

@@ -34,6 +34,8 @@ export abstract class ReplicaGroup<Request, Reply> {
   whyNoLeader: FailureReason | undefined;
   /** The error with which the state machine crashed a replica, until a request succeeds again. Timeouts name it as their cause. */
   machineFailure: Error | undefined;
+  /** Receives the time from the first call of each batch of commands until its answer, in milliseconds. */
+  commitLatency: { observe(milliseconds: number): void } | undefined;
   private readonly listeners = new Set<(leader: NodeId) => void>();
   private knownLeader: NodeId | null = null;
   private term = 0;

@@ -15,6 +15,7 @@ import {
   prepareDirectory,
   restoring,
   type StorageOption,
+  watchStoreSize,
 } from '@troupe/service-kit';
 import { subjectOf } from './backup.ts';
 import type { CandidateSetup } from './candidate.ts';
@@ -56,6 +57,7 @@ export async function prepareLog(
     const { node = host.node } = options;
     mustBeName('node', node);
     const log = storage === 'memory' ? storage : { directory: await prepareLocalLog(lifetime, storage, backup) };
+    watchStoreSize(lifetime, 'saga', storage);
     return { members: [node], local: [{ member: node, node, log }], hasQuorum: async () => true };
   }
   const { members, local, isClustered } = placementOf(host, options);

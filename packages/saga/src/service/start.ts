@@ -1,4 +1,5 @@
 /** Starts the orchestrators of a saga, and attaches to running ones. */
+
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { attach as attachGroup } from '@troupe/raft/service';
@@ -26,6 +27,7 @@ import { Connection, type OrchestratorRef, orchestratorsKey } from './connection
 import type { SagaDefinition } from './define-saga.ts';
 import { sagaError } from './errors.ts';
 import { SagaHandle } from './handle.ts';
+import { monitorSagas } from './monitor.ts';
 import { type Placed, prepareLog } from './prepare-log.ts';
 import { type Group, logName, SagaLogMachine } from './replicated-log.ts';
 
@@ -144,7 +146,12 @@ export async function start<Data, Env, Results>(
     });
     if (refs.length === 0) mustRunDefinition(host, await host.find(offer), 'saga', saga.actor);
     connection = new Connection(lifetime, saga.actor, offer, refs, members);
-    return new SagaHandle<Data, Results>(lifetime, connection, { saga: saga.name, findGroup: async () => group });
+    const handle = new SagaHandle<Data, Results>(lifetime, connection, {
+      saga: saga.name,
+      findGroup: async () => group,
+    });
+    monitorSagas(lifetime, handle, options.processes !== undefined);
+    return handle;
   });
 }
 

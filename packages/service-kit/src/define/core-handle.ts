@@ -1,11 +1,12 @@
 import { optionInvalid } from '@troupe/actors';
-import { isTooDeep, mustBeFunction, REQUEST_DEPTH_MAX } from '@troupe/actors/host';
+import { isTooDeep, mustBeFunction, REQUEST_DEPTH_MAX, type Series } from '@troupe/actors/host';
 import type { CoreShape, NodeId, ReplyTo } from '@troupe/protocol';
 import { type BackupSource, DurableHandle } from '../backup/durable-handle.ts';
 import { serviceError } from '../errors.ts';
 import { mustBeName } from '../groups/placement.ts';
 import type { Lifetime } from '../lifetime.ts';
 import { limitedCall, memberStatuses } from '../limited-call.ts';
+import { seriesOf } from '../monitoring/service-monitor.ts';
 import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '../request-options.ts';
 import { Call } from './call.ts';
 import type { MemberStatus, Members } from './members.ts';
@@ -39,11 +40,13 @@ export class CoreHandle<S extends CoreShape, Details = undefined> extends Durabl
 > {
   readonly #lifetime: Lifetime;
   readonly #members: Members;
+  readonly #latency: Series;
   readonly #settings: HandleSettings<S['Request']>;
 
   /** @internal Use `start` or `attach`. */
-  constructor(lifetime: Lifetime, members: Members, settings: HandleSettings<S['Request']>) {
+  constructor(lifetime: Lifetime, members: Members, settings: HandleSettings<S['Request']>, kind: string) {
     super(lifetime);
+    this.#latency = seriesOf(lifetime, kind, 'troupe.commit.duration');
     this.#lifetime = lifetime;
     this.#members = members;
     this.#settings = settings;
@@ -73,7 +76,11 @@ export class CoreHandle<S extends CoreShape, Details = undefined> extends Durabl
     const isReadOnly = this.#settings.isReadOnly?.(request) === true;
     const isRepeatable = isReadOnly || this.#settings.isIdempotent?.(request) === true;
     const plan = { request: copy, member: member as NodeId | undefined, timeout, signal, isReadOnly, isRepeatable };
-    return (await new Call(this.#lifetime, this.#members, plan).run()) as never;
+    const { host } = this.#lifetime;
+    const begin = host.now();
+    const reply = await new Call(this.#lifetime, this.#members, plan).run();
+    if (!isReadOnly) this.#latency.observe(host.now() - begin);
+    return reply as never;
   }
 
   /**

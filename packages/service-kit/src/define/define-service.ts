@@ -23,6 +23,8 @@ import {
   type StorageOption,
 } from '../groups/placement.ts';
 import { startMembers } from '../groups/start-members.ts';
+import { groupFindings, membersIn } from '../monitoring/group-health.ts';
+import { addCheck, watchStoreSize } from '../monitoring/service-monitor.ts';
 import { createdOnFirstUse, serviceName } from '../options.ts';
 import { attachService, mustRunDefinition, startService } from '../service-handle.ts';
 import { CoreHandle, type RepeatSettings } from './core-handle.ts';
@@ -148,7 +150,14 @@ export function defineService<S extends GroupShape, Details = undefined>(
           optionsOf: (self: NodeId, storeLocation) => ({ ...options, self, nodes, storeLocation }),
           whenLoaded: (member, limit) => member.ask.request({ kind: 'status' }, limit).catch(throwFailure),
         });
-        return new CoreHandle<S, Details>(lifetime, new Members(lifetime, definition, refs, nodes), handleSettings);
+        const members = new Members(lifetime, definition, refs, nodes);
+        const handle = new CoreHandle<S, Details>(lifetime, members, handleSettings, name);
+        watchStoreSize(lifetime, name, storage);
+        addCheck(lifetime, name, async ({ timeout }) => {
+          const view = { isClustered: placement.isClustered, members: membersIn(await handle.status({ timeout })) };
+          return groupFindings(lifetime, name, view);
+        });
+        return handle;
       });
     },
     async attach(owner, given = {}) {
@@ -159,7 +168,7 @@ export function defineService<S extends GroupShape, Details = undefined>(
           const message = `No member of '${group}' is running. Call ${name}.start first, or check the option 'name'.`;
           throw serviceError('TROUPE_SERVICE_NOT_RUNNING', message, { name: group });
         }
-        return new CoreHandle<S, Details>(lifetime, new Members(lifetime, definition, refs), handleSettings);
+        return new CoreHandle<S, Details>(lifetime, new Members(lifetime, definition, refs), handleSettings, name);
       });
     },
   };

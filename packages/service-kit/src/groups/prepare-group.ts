@@ -4,6 +4,7 @@ import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
 import { holdsOtherData, type RestoreId, unfinishedRestore } from '../backup/restore.ts';
 import type { ClientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
+import { watchFounding } from '../monitoring/service-monitor.ts';
 import { locationOf, type OpenVolume, type StoreLocation } from '../volumes/location.ts';
 import { newOrigin, readOrigin, restoreOf } from '../volumes/origin.ts';
 import { logCreated, storesIn } from '../volumes/store-directory.ts';
@@ -56,12 +57,15 @@ const LOG_AFTER = 2_000;
  */
 export async function prepareGroup(host: ClientHost, plan: GroupPlan): Promise<PreparedGroup> {
   const preparation = new Preparation(host, { ...plan, volumes: plan.volumes.on(host.disk) });
+  const stopReporting = watchFounding(host, plan, () => preparation.missing);
   try {
     await (plan.placement.isClustered ? preparation.inCluster() : preparation.onThreads());
     return preparation;
   } catch (error) {
     await preparation[Symbol.asyncDispose]();
     throw error;
+  } finally {
+    stopReporting();
   }
 }
 
@@ -73,6 +77,8 @@ class Preparation implements PreparedGroup {
   readonly #mayJoin: boolean;
   readonly #announcements: AsyncDisposable[] = [];
   #origin: string | undefined;
+  /** The processes that the creation of the group is waiting for. */
+  missing: readonly NodeId[] = [];
 
   constructor(host: ClientHost, plan: GroupPlan) {
     const { storage, openVolume } = plan;
@@ -143,6 +149,7 @@ class Preparation implements PreparedGroup {
     for (let isLogged = false; own.phase !== 'running'; ) {
       const others = await this.#others();
       const step = nextFoundingStep(own, others);
+      this.missing = [];
       // The caller adds this member to the running group.
       if (step.kind === 'lost' && this.#mayJoin) return await this[Symbol.asyncDispose]();
       if (step.kind === 'lost') throw this.#lost(self, step.running);
@@ -157,6 +164,7 @@ class Preparation implements PreparedGroup {
       } else {
         const { group } = this.#plan;
         const { missing } = step;
+        this.missing = missing;
         const waited = this.#host.now() - begin;
         if (waited >= FOUNDING_TIMEOUT) throw incomplete(group, missing);
         if (waited >= LOG_AFTER && !isLogged) {

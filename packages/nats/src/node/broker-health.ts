@@ -1,0 +1,28 @@
+/** Reports the connection of each node, and the membership view, in `system.health`. */
+
+import type { HealthState, Kernel } from '@troupe/actors';
+import { Monitor } from '@troupe/actors/host';
+
+function addCheck(kernel: Kernel, name: string, assess: () => readonly [HealthState, string]): void {
+  const part = { type: 'broker', name } as const;
+  kernel.use(Monitor).add(part, () => {
+    const [state, reason] = assess();
+    return { parts: [{ ...part, state, reason }] };
+  });
+}
+
+/** Each node has a connection of its own. */
+export function monitorConnection(kernel: Kernel, isConnected: () => boolean): void {
+  addCheck(kernel, 'connection', () =>
+    isConnected() ? ['ok', 'The node is connected to NATS.'] : ['not-ready', 'The node is not connected to NATS.'],
+  );
+}
+
+/** Actors and protocols work without the view, so a process that is not in it stays ready. */
+export function monitorView(kernel: Kernel, isInView: () => boolean): void {
+  addCheck(kernel, 'view', () =>
+    isInView()
+      ? ['ok', 'The process is in the membership view.']
+      : ['degraded', 'The process is not in the membership view. JetStream may be unavailable.'],
+  );
+}
