@@ -1,15 +1,10 @@
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
 import { createSystem, defineActor } from 'troupe';
-import { instrument, type Telemetry } from 'troupe/telemetry';
+import { instrument } from 'troupe/telemetry';
 import { describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
+import { scrape } from './fixtures/scrape.ts';
 import { Service } from './fixtures/service.ts';
-
-/** Parses the Prometheus text into a map from each series to its value. */
-async function scrape(telemetry: Telemetry): Promise<Record<string, number>> {
-  const samples = (await telemetry.prometheus()).split('\n').filter((line) => line !== '' && !line.startsWith('#'));
-  return Object.fromEntries(samples.map((line) => [line.replace(/ \S+$/, ''), Number(line.split(' ').at(-1))]));
-}
 
 const handler = (node: string, name: string): string => `node="${node}",definition="Service",handler="${name}"`;
 

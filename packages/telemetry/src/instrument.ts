@@ -3,8 +3,8 @@
 import type { Meter } from '@opentelemetry/api';
 import { mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
+import { type Collection, collect } from './collection.ts';
 import { observeMetrics } from './meter.ts';
-import type { NodeReading } from './metrics.ts';
 import { NodeProbe } from './node-probe.ts';
 import { loadOpenTelemetry, SCOPE } from './open-telemetry.ts';
 import { prometheusText } from './prometheus.ts';
@@ -29,7 +29,8 @@ export interface TelemetryOptions {
 export interface Telemetry extends AsyncDisposable {
   /**
    * Collects the metrics of all nodes, and resolves with them in the Prometheus text format. A node that does not reply
-   * within a second contributes its current counters and its previous mailbox and handler figures.
+   * within a second contributes its current counters, its previous mailbox and handler figures, and no metrics of
+   * services.
    */
   prometheus(): Promise<string>;
 }
@@ -123,15 +124,24 @@ class SystemTelemetry implements Telemetry {
     instrumented.delete(this.#system);
   }
 
-  async #collect(): Promise<NodeReading[]> {
-    if (this.#disposal === undefined) await Promise.all(this.#nodesUp().map((node) => this.#probe(node).refresh()));
+  async #collect(): Promise<Collection> {
+    const system = this.#system;
+    const probed = this.#disposal === undefined ? this.#nodesUp() : [];
+    const [{ health, samples }] = await Promise.all([
+      system.readHealth({}, true),
+      ...probed.map((node) => this.#probe(node).refresh()),
+    ]);
     const up = this.#nodesUp();
-    return [...this.#system.counters()].map(([node, counters]) => ({
+    const readings = [...system.counters()].map(([node, counters]) => ({
       node,
       isUp: up.includes(node),
       counters,
       ...this.#probe(node).report,
+      health: node === system.kernel.name ? health : undefined,
+      parts: health.parts.filter((part) => part.node === node),
+      services: samples.get(node) ?? [],
     }));
+    return collect(readings);
   }
 
   async #startLater(node: string): Promise<void> {

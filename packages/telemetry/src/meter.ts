@@ -4,14 +4,18 @@
  */
 
 import type { BatchObservableResult, Meter } from '@opentelemetry/api';
-import { HISTOGRAM_PARTS, METRICS, type NodeReading } from './metrics.ts';
+import { type Collection, METRICS } from './collection.ts';
+import { HISTOGRAM_PARTS } from './metric.ts';
+
+const UNITS = { seconds: 's', bytes: 'By' } as const;
 
 /** Registers the instruments. @returns a function that stops observing them */
-export function observeMetrics(meter: Meter, collect: () => Promise<readonly NodeReading[]>): () => void {
+export function observeMetrics(meter: Meter, collect: () => Promise<Collection>): () => void {
   const instruments = METRICS.flatMap((metric) =>
     (metric.type === 'histogram' ? HISTOGRAM_PARTS : [undefined]).map((part) => {
       const name = part === undefined ? metric.name : `${metric.name}.${part}`;
-      const options = { description: metric.help, ...(part === 'sum' && { unit: 's' }) };
+      const unit = part === 'sum' ? 'seconds' : metric.unit;
+      const options = { description: metric.help, ...(unit && { unit: UNITS[unit] }) };
       const observable =
         metric.type === 'gauge'
           ? meter.createObservableGauge(name, options)
@@ -20,10 +24,10 @@ export function observeMetrics(meter: Meter, collect: () => Promise<readonly Nod
     }),
   );
   const observe = async (result: BatchObservableResult): Promise<void> => {
-    for (const reading of await collect())
-      for (const { metric, part, observable } of instruments)
-        for (const sample of metric.samples(reading))
-          if (sample.part === part) result.observe(observable, sample.value, { node: reading.node, ...sample.labels });
+    const collection = await collect();
+    for (const { metric, part, observable } of instruments)
+      for (const point of collection.get(metric) ?? [])
+        if (point.part === part) result.observe(observable, point.value, point.labels);
   };
   const observables = instruments.map(({ observable }) => observable);
   meter.addBatchObservableCallback(observe, observables);

@@ -1,33 +1,8 @@
-/** The table of metrics. Both the OpenTelemetry instruments and the Prometheus text are derived from it. */
+/** The metrics of the actors of a node. */
 
 import type { Counters, DeadLetterReason } from '@troupe/actors';
-import { BUCKETS, type HandlerReport, type MailboxReport, type NodeReport } from './node-report.ts';
-
-/** Everything that is known about one node at a collection. */
-export interface NodeReading extends NodeReport {
-  readonly node: string;
-  readonly isUp: boolean;
-  readonly counters: Counters;
-}
-
-export interface Sample {
-  readonly value: number;
-  /** The labels other than `node`. */
-  readonly labels?: Readonly<Record<string, string>>;
-  /** The series of a histogram that the sample belongs to. */
-  readonly part?: (typeof HISTOGRAM_PARTS)[number];
-}
-
-export interface Metric {
-  /** The OpenTelemetry name. */
-  readonly name: string;
-  /** A histogram measures seconds. */
-  readonly type: 'counter' | 'gauge' | 'histogram';
-  readonly help: string;
-  samples(reading: NodeReading): readonly Sample[];
-}
-
-export const HISTOGRAM_PARTS = ['bucket', 'sum', 'count'] as const;
+import { histogram, type Metric } from './metric.ts';
+import { BUCKETS, type MailboxReport } from './node-report.ts';
 
 const DEAD_LETTERS: Readonly<Record<DeadLetterReason, keyof Counters>> = {
   stopped: 'deadStopped',
@@ -55,17 +30,7 @@ const ofMailboxes = (name: string, field: Exclude<keyof MailboxReport, 'definiti
     mailboxes.map((each) => ({ value: each[field], labels: { definition: each.definition } })),
 });
 
-function histogram({ definition, handler, seconds, buckets }: HandlerReport): Sample[] {
-  const labels = { definition, handler };
-  let count = 0;
-  const cumulative = buckets.map((calls, index): Sample => {
-    count += calls;
-    return { part: 'bucket', value: count, labels: { ...labels, le: String(BUCKETS[index] ?? '+Inf') } };
-  });
-  return [...cumulative, { part: 'sum', value: seconds, labels }, { part: 'count', value: count, labels }];
-}
-
-export const METRICS: readonly Metric[] = [
+export const NODE_METRICS: readonly Metric[] = [
   {
     name: 'troupe.node.up',
     type: 'gauge',
@@ -100,7 +65,10 @@ export const METRICS: readonly Metric[] = [
     name: 'troupe.handler.duration',
     type: 'histogram',
     help: 'The time from the start of a handler until it returns or its promise settles.',
-    samples: ({ handlers }) => handlers.flatMap(histogram),
+    samples: ({ handlers }) =>
+      handlers.flatMap(({ definition, handler, buckets, seconds }) =>
+        histogram({ definition, handler }, BUCKETS, buckets, seconds),
+      ),
   },
   {
     name: 'troupe.handler.errors',

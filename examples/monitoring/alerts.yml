@@ -1,0 +1,133 @@
+# Prometheus alert rules for Troupe. They assume that the processes of one cluster share a `job` label, and that the job
+# is named `troupe`. The thresholds are starting points: adjust them to your load.
+groups:
+  - name: troupe-processes
+    rules:
+      - alert: TroupeProcessDown
+        expr: up{job="troupe"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer."
+      - alert: TroupeProcessNotReady
+        expr: troupe_health_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is not ready. Its health report has the reason."
+      - alert: TroupeBrokerDisconnected
+        expr: min by (job, instance) (troupe_health_part_ok{type="broker"}) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has lost NATS, or is not in the membership view."
+      - alert: TroupeStoreFailing
+        expr: min by (job, instance, name) (troupe_health_part_ok{type="store"}) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The store {{ $labels.name }} of {{ $labels.instance }} is failing."
+      - alert: TroupeHandlersStuck
+        expr: sum by (job, instance, kind) (troupe_handlers_stuck) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has stuck {{ $labels.kind }} handlers."
+      - alert: TroupeHandlerErrors
+        expr: |
+          sum by (job, definition) (rate(troupe_handler_errors_total[5m]))
+            / sum by (job, definition) (rate(troupe_handler_duration_seconds_count[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "More than 5% of the handler calls of {{ $labels.definition }} throw."
+
+  # Each process reports its own view of a group. The best view counts, because one process may be cut off.
+  - name: troupe-groups
+    rules:
+      - alert: TroupeGroupWithoutMajority
+        expr: max by (job, kind, name) (troupe_group_has_majority) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.kind }} group {{ $labels.name }} has no majority."
+      - alert: TroupeGroupWithoutLeader
+        expr: |
+          max by (job, kind, name) (troupe_group_has_leader) == 0
+            unless max by (job, kind, name) (troupe_group_has_majority) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.kind }} group {{ $labels.name }} has no leader."
+      - alert: TroupeMemberUnavailable
+        expr: min by (job, kind, name) (troupe_group_members - troupe_group_members_available) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.kind }} group {{ $labels.name }} has unavailable members."
+      - alert: TroupeFrequentLeaderChanges
+        expr: max by (job, kind, name) (increase(troupe_group_leader_changes_total[15m])) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader of {{ $labels.name }} has changed more than 5 times in 15 minutes."
+      - alert: TroupeSlowCommits
+        expr: histogram_quantile(0.99, sum by (job, kind, name, le) (rate(troupe_commit_duration_seconds_bucket[5m]))) > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "More than 1% of the commits of {{ $labels.name }} take longer than 0.5 s."
+      - alert: TroupeReplicationLag
+        expr: max by (job, kind, name, member) (troupe_replication_lag) > 10000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The member {{ $labels.member }} of {{ $labels.name }} is more than 10,000 entries behind."
+      # Use about 80% of the size of the volume.
+      - alert: TroupeStoresLarge
+        expr: sum by (job, instance) (troupe_store_size_bytes) > 8e9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The stores of {{ $labels.instance }} hold more than 8 GB."
+
+  - name: troupe-services
+    rules:
+      - alert: TroupeShardsWithoutOwner
+        expr: min by (job, name) (troupe_entity_shards_unowned) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Some entities of {{ $labels.name }} cannot be reached."
+      - alert: TroupeRemindersLate
+        expr: |
+          max by (job, name) (troupe_entity_reminder_overdue_seconds) > 60
+            or histogram_quantile(0.99, sum by (job, name, le) (rate(troupe_entity_reminder_delay_seconds_bucket[5m]))) > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Reminders of {{ $labels.name }} are more than a minute late."
+      - alert: TroupeSagasParked
+        expr: sum by (job, name) (troupe_saga_parked) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Sagas of {{ $labels.name }} are parked. Retry or resolve them."
+      - alert: TroupeLongLockWaits
+        expr: histogram_quantile(0.99, sum by (job, name, le) (rate(troupe_lock_wait_duration_seconds_bucket[5m]))) > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "More than 1% of the waits for the locks {{ $labels.name }} take longer than 5 s."
+      - alert: TroupeCacheMisses
+        expr: |
+          sum by (job, name) (rate(troupe_cache_misses_total[5m]))
+            > sum by (job, name) (rate(troupe_cache_hits_total[5m])) + 1
+        for: 10m
+        labels: { severity: info }
+        annotations:
+          summary: "Most reads of the cache {{ $labels.name }} miss."
+      - alert: TroupePartitionsLost
+        expr: max by (job, name) (troupe_dht_lost_partitions) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The DHT {{ $labels.name }} has lost every replica of a partition."
