@@ -1,11 +1,12 @@
 /** Participants whose hooks fail or hang, under virtual time. */
-import { createSystem } from 'troupe';
+import { createSystem, type Ref } from 'troupe';
 import * as commit from 'troupe/commit';
 import { nats } from 'troupe/nats';
 import { defineProcessSimulation, RandomChooser, runProcesses } from 'troupe/sim';
 import { testSystem } from 'troupe/testkit';
 import * as transactions from 'troupe/transactions';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { codeOf, simulate } from '../dht/fixtures/simulate.ts';
 
 /** The calls so far, such as `a prepare`, and the behaviours that replace a successful call. */
 let calls: string[];
@@ -91,6 +92,24 @@ describe('a hook that hangs', () => {
     expect(calls.slice(2)).toEqual(['a prepare', 'a abort']);
   });
 });
+
+it('calls abort only after the prepare of an earlier incarnation has finished', () =>
+  simulate(1, async (system, world) => {
+    const options = { nodes: ['main'], storage: { directory: '/commit' }, participants: { a: Scripted } };
+    const coordinator = await commit.start(system, options);
+    const prepared = Promise.withResolvers<void>();
+    behaviours['a prepare'] = ({ ctx }) => {
+      // A malformed message crashes the participant, which restarts and finds the transaction in its log.
+      (ctx.self as unknown as Ref<{ message(envelope: null): void }>).tell.message(null);
+      return prepared.promise;
+    };
+    expect(await codeOf(coordinator.run({ a: 1 }))).toBe('TROUPE_COMMIT_ABORTED');
+    await world.sleep(5_000);
+    expect(calls).toEqual(['a prepare']);
+    prepared.resolve();
+    await world.sleep(100);
+    expect(calls).toEqual(['a prepare', 'a abort']);
+  }));
 
 it('checks the participants that attach names', async () => {
   const { system, after } = await running();

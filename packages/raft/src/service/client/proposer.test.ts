@@ -101,6 +101,16 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
+  it('keep the value that they had at the call', async () => {
+    const { world, proposer } = cluster();
+    const command = { items: [1] };
+    const proposed = proposer.propose(command);
+    command.items.push(2);
+    await proposed;
+    expect(world.applied).toEqual([{ items: [1] }]);
+    await close(proposer);
+  });
+
   it('that cannot be encoded are rejected with the path, and others of the same turn proceed', async () => {
     const { world, proposer } = cluster();
     await proposer.propose('before');
