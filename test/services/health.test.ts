@@ -92,6 +92,34 @@ describe('in a cluster', () => {
     });
   });
 
+  it('is not ready while a restarted member catches up', async () => {
+    const processes = membersOf(raft);
+    await simulate(processes, mainOf(raft, { processes }), async (world) => {
+      await until(world, 'c', 'isHealthy');
+      world.kill('c');
+      // Commands of different turns get a log entry each.
+      await world.call('a', async ({ starting }) => {
+        const handle = await starting;
+        do {
+          const puts = [];
+          for (let value = 0; value < 100; value++) {
+            puts.push(handle.propose({ kind: 'put', key: 'k', value }));
+            await new Promise((resolve) => handle.scheduler.soon(resolve));
+          }
+          await Promise.all(puts);
+        } while ((await handle.status()).get('a').commitIndex < 1_100);
+      });
+      // The process finds the others while its store loads, and then needs a round trip for the entries.
+      world.disk('c').slow(100);
+      world.broker.slow('c', 20);
+      await world.start('c');
+      const reasons = new Set<string>();
+      for (let health = await healthOf(world, 'c'); !health.isHealthy; health = await healthOf(world, 'c'))
+        for (const { state, reason } of health.parts) if (state === 'not-ready') reasons.add(reason);
+      expect([...reasons]).toContain('The member of this process is catching up with the group.');
+    });
+  });
+
   it('is not ready while any of its threads has lost the broker', async () => {
     await simulate(['a'], mainOf(raft, { processes: ['a'] }, 1), async (world) => {
       await until(world, 'a', 'isHealthy');
