@@ -1,3 +1,4 @@
+import { coreRunnable, RandomChooser } from '@troupe/sim';
 import { firstViolation } from '@troupe/sim/testing';
 import { injectBug, loadSimulation } from '@troupe/simulations';
 import { describe, expect, it } from 'vitest';
@@ -21,6 +22,10 @@ const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>>
 describe('Paxos, simulated', () => {
   it.each(['paxos', 'paxos-single'])('%s violates no property', async (name) => {
     expect(await firstViolation((await loadSimulation(name)).simulation, 30)).toBeUndefined();
+  });
+
+  it('elects a leader although its promises take longer than the election timeout (seed 8275)', async () => {
+    expect((await coreRunnable(loaded.simulation).run(new RandomChooser(8_275))).violation).toBeUndefined();
   });
 
   it.each(loaded.bugs)('finds $id within 2,000 seeds: $what', async ({ id }) => {

@@ -40,6 +40,9 @@ export function onPoll({ state, out }: Step, from: NodeId): void {
   const { role, leader, leaderSeenAt, now, log } = state;
   const hasLeader = leader !== null && leader !== from && now - leaderSeenAt < electionTimeoutOf(state);
   if (role.kind === 'leading' || hasLeader) return out.ignore('a poll while the leader is alive');
+  // A promise of many pages can take longer than the election timeout, so rivals would interrupt each other for ever.
+  if (state.pagedAt !== undefined && now - state.pagedAt < electionTimeoutOf(state))
+    return out.ignore('a poll while a candidate collects votes');
   out.send(from, { kind: 'support', promised: log.promised, chosen: log.chosen });
 }
 
@@ -55,6 +58,7 @@ export function onPrepare(step: Step, from: NodeId, { ballot, after }: MessageOf
   for (let bytes = 0; count < votes.length && 4 * bytes < state.settings.windowBytes; count++)
     bytes += SLOT_BYTES + (votes[count] as Entry).decree.bytes;
   const page = { entries: votes.slice(0, count), hasMore: count < votes.length };
+  if (page.hasMore) state.pagedAt = state.now;
   out.send(from, { kind: 'promise', ballot, chosen: log.chosen, ...page }, write(step, []));
 }
 

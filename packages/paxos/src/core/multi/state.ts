@@ -68,6 +68,8 @@ export interface PaxosState {
   now: Ticks;
   leader: NodeId | null;
   leaderSeenAt: Ticks;
+  /** When this acceptor last sent a page of a promise that was not the final one. */
+  pagedAt?: number;
   /** Absent until a large command first outlasts the election timeout. */
   backoff?: ElectionBackoff | undefined;
   highestSeen: Ballot;
