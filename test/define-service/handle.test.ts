@@ -2,6 +2,7 @@ import { defineActor } from 'troupe';
 import { defineService } from 'troupe/service';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { codeOf, simulate } from '../dht/fixtures/simulate.ts';
 import { Foldless, Prober, probe } from './fixtures/probe.ts';
 
 const nodes = { a: 'main', b: 'main' };
@@ -36,6 +37,16 @@ describe('a request', () => {
     expect(await received()).toEqual([['hang'], []]);
     expect(await handle.request({ kind: 'status' })).toBe('b');
   });
+
+  it('is not repeated at another member if the first one stops before it replies', () =>
+    simulate(2, async (system, world) => {
+      const handle = await Prober.start(system, { nodes: { a: 'n1', b: 'n2' }, storage: 'memory' });
+      const failure = codeOf(handle.request({ kind: 'hang' }, { timeout: 5_000 }));
+      await world.sleep(100);
+      await system.removeNode('n1');
+      expect(await failure).toBe('TROUPE_SERVICE_OUTCOME_UNKNOWN');
+      expect([...(await handle.status())].find(([id]) => id === 'b')?.[1]).toMatchObject({ details: [] });
+    }));
 
   it('is repeated at another member if it is idempotent', async () => {
     const { system, handle } = await started();

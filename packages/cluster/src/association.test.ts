@@ -47,6 +47,13 @@ it('sends lost segments again after one probe', () => {
   expect(run(5, 6)).toEqual({ sent: 10, delivered: 5, downs: 0 });
 });
 
+it('delivers no segment before a lost one', () => {
+  let count = 0;
+  const run = connect(0, (packet) => (packet.segment && ++count === 2 ? undefined : packet));
+  expect(run(5, 2).delivered).toBe(1);
+  expect(run(0, 6).delivered).toBe(5);
+});
+
 it('recovers with a peer that does not echo probes', () => {
   let toLose = 2;
   const run = connect(0, ({ echo: _, ...packet }) => (packet.segment && toLose-- > 0 ? undefined : packet));
