@@ -13,6 +13,7 @@ import {
   type Lifetime,
   mustBeInMemory,
   mustBeInteger,
+  mustBePlaceable,
   type PlacementOptions,
   placementOf,
   serviceName,
@@ -185,8 +186,7 @@ function membersOf(
   const { nodes } = storeSettings(given);
   const listed = Array.isArray(options.nodes) ? options.nodes : [];
   const voters = [...nodes].map(([id, node]) => {
-    if (!system.nodes.includes(node))
-      throw optionInvalid(`the node of member '${id}'`, `a running node (${system.nodes.join(', ')})`, node);
+    mustBePlaceable(host, id, node);
     return { id, node, zone: listed.find((member) => member.id === id)?.zone ?? undefined };
   });
   return { voters, nodes };

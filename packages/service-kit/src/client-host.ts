@@ -240,6 +240,11 @@ export class ClientHost implements Scheduler {
     return node === this.node || this.kernel.isUp(this.kernel.nodes.place(node));
   }
 
+  /** The nodes of this process on which a member can start. Unlike `system.nodes`, it includes restarting nodes. */
+  get placeableNodes(): readonly string[] {
+    return this.kernel.nodes.placeable();
+  }
+
   /** Whether an actor runs in another process. */
   isRemote(ref: Ref<unknown>): boolean {
     return isRef(ref) && this.kernel.nodes.isRemote(ref.nodeIndex);

@@ -48,6 +48,7 @@ export {
   checkStorage,
   mustBeMembers,
   mustBeName,
+  mustBePlaceable,
   type NodesOption,
   PLACEMENT_OPTIONS,
   type Placement,

@@ -195,6 +195,11 @@ export class Nodes {
     return HOME;
   }
 
+  /** Returns the names of the nodes that are up or restarting. A spawn on a restarting node waits for it. */
+  placeable(): string[] {
+    return this.all.filter((_, index) => this.mayPlaceOn(index));
+  }
+
   /** An added node gets actors only once it is up, because its start may fail. */
   private mayPlaceOn(index: number): boolean {
     return this.accepts(index) || this.states[index] === 'restarting';

@@ -7,10 +7,10 @@ import {
   isStrongKey,
   isValue,
   KEY_LENGTH_MAX,
-  VALUE_LENGTH_MAX,
   type Operation,
   type OperationOptions,
   type Result,
+  VALUE_LENGTH_MAX,
   type Value,
 } from './operations.ts';
 import type { BatchReply } from './requests.ts';

@@ -6,14 +6,14 @@
  */
 import type { Cluster, RefOf, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { type ClientHost, clientHost } from '@troupe/service-kit';
+import { type ClientHost, clientHost, mustBePlaceable } from '@troupe/service-kit';
 import { activeMembers, isLeaving, type NewMember, type Ring, type RingCommand } from '../index.ts';
 import { type DhtDirectory, type MemberEvent, memberTopic, ringTopic } from './actors.ts';
 import { ControlGroup, type Reconciled, VOTERS_MAX } from './control-group.ts';
 import { dhtError, handleClosed } from './errors.ts';
 import { MemberActors } from './member-actors.ts';
 import { listMismatch, mustHaveReplicas, reportLostKeys } from './member-list.ts';
-import { mustBeRunning, type StoreSettings } from './options.ts';
+import type { StoreSettings } from './options.ts';
 import { ProcessGroup } from './process-group.ts';
 import { Rebalancer } from './rebalancer.ts';
 import { ReconcileLoop } from './reconcile-loop.ts';
@@ -153,7 +153,7 @@ export class Controller {
       throw dhtError('TROUPE_DHT_INVALID', `Cannot join '${id}' from here: a process joins by calling dht.start.`, {
         id,
       });
-    mustBeRunning(this.#system, id, node);
+    mustBePlaceable(clientHost(this.#system), id, node);
     await this.#retiring.get(id);
     this.#mustBeOpen();
     const isRepeated = this.#unfinishedJoins.delete(id);
@@ -329,7 +329,7 @@ export class Controller {
   /** A member that the options do not list runs on the node of the same name. */
   #placed(ids: readonly string[]): ReadonlyMap<string, string> {
     const placed = new Map(ids.map((id) => [id, this.#nodes.get(id) ?? id]));
-    for (const [id, node] of placed) mustBeRunning(this.#system, id, node);
+    for (const [id, node] of placed) mustBePlaceable(clientHost(this.#system), id, node);
     return placed;
   }
 

@@ -223,12 +223,6 @@ export function placedMember(member: string | MemberOptions, isOnDisk: boolean):
   return { id, node, weight, zone: zone ?? null };
 }
 
-/** @throws TROUPE_OPTION_INVALID */
-export function mustBeRunning(system: System, id: string, node: string): void {
-  if (system.nodes.includes(node)) return;
-  throw optionInvalid(`the node of member '${id}'`, `a running node (${system.nodes.join(', ')})`, node);
-}
-
 /** Checks the options that are present. @throws TROUPE_OPTION_INVALID */
 function mustBePositive(options: Readonly<Record<string, unknown>>, allowsInfinity = false): void {
   for (const [name, value] of Object.entries(options)) {

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { optionInvalid, type System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { type RequestOptions, spawnReachable, startService } from '@troupe/service-kit';
+import { clientHost, mustBePlaceable, type RequestOptions, spawnReachable, startService } from '@troupe/service-kit';
 import { createRing } from '../index.ts';
 import { DhtDirectory, directoryKey, directoryName, groupName } from './actors.ts';
 import { connectionTo } from './connection.ts';
@@ -11,14 +11,7 @@ import { Controller } from './controller.ts';
 import { DhtHandle } from './handle.ts';
 import { type Call, HandleCalls } from './handle-calls.ts';
 import { monitorStore } from './monitor.ts';
-import {
-  type MemberOptions,
-  type Merge,
-  mustBeRunning,
-  placedMember,
-  type StartOptions,
-  storeSettings,
-} from './options.ts';
+import { type MemberOptions, type Merge, placedMember, type StartOptions, storeSettings } from './options.ts';
 import type { RebalanceProgress } from './rebalancer.ts';
 import { MANIFEST, StoreDirectory } from './store-directory.ts';
 
@@ -51,7 +44,8 @@ export async function start<V = unknown>(system: System, options: StartOptions<V
     const { host } = lifetime;
     // A founder that has left a stored ring needs no node.
     const isStored = storage !== 'memory' && (await host.disk.exists(join(storage.directory, MANIFEST)));
-    if (!isStored || process !== undefined) for (const [id, node] of nodes) mustBeRunning(system, id, node);
+    if (!isStored || process !== undefined)
+      for (const [id, node] of nodes) mustBePlaceable(clientHost(system), id, node);
     const spawn = { node: host.node, name: directoryName(name) };
     const directory = lifetime.own(
       await (process === undefined

@@ -74,7 +74,7 @@ export async function start(system: System, options: StartOptions = {}): Promise
   mustSpanCluster(host, options, 'two processes could otherwise hold the same lock');
   const storage = createdOnFirstUse(options.storage === undefined ? 'memory' : options.storage, true);
   const isPlaced = options.nodes !== undefined || options.processes !== undefined;
-  const placement = { ...(!isPlaced && { nodes: defaultNodes(system) }), ...pickPlacement(options) };
+  const placement = { ...(!isPlaced && { nodes: defaultNodes(host.placeableNodes) }), ...pickPlacement(options) };
   return await startService(system, { protocol: 'lock', group: name }, async (lifetime) => {
     const backup = await openBackup(lifetime, storage, SUBJECT);
     const group = { machine: LockTable, name, ...placement, storage: restoring(storage, backup?.plan(STATE)) };
@@ -114,7 +114,7 @@ function planOf(
 }
 
 /** Two members tolerate no more failures than one, so a system with fewer than three workers gets one member. */
-function defaultNodes({ nodes }: System): readonly string[] {
+function defaultNodes(nodes: readonly string[]): readonly string[] {
   return nodes.length > DEFAULT_MEMBERS ? nodes.slice(1, 1 + DEFAULT_MEMBERS) : nodes.slice(0, 1);
 }
 

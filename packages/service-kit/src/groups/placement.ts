@@ -151,3 +151,13 @@ function isName(value: unknown): boolean {
 function shown(ids: unknown): unknown {
   return Array.isArray(ids) ? `[${ids.join(', ')}]` : ids;
 }
+
+/** Checks that a member's node is running or restarting. @throws TROUPE_OPTION_INVALID */
+export function mustBePlaceable(
+  { placeableNodes }: Pick<ClientHost, 'placeableNodes'>,
+  id: string,
+  node: string,
+): void {
+  if (!placeableNodes.includes(node))
+    throw optionInvalid(`the node of member '${id}'`, `a running node (${placeableNodes.join(', ')})`, node);
+}

@@ -1,0 +1,27 @@
+import * as lock from 'troupe/lock';
+import { expect, it } from 'vitest';
+import { simulate } from '../dht/fixtures/simulate.ts';
+import { all, forEachService, onNodes } from './fixtures/scenarios.ts';
+import { NAME } from './fixtures/subjects.ts';
+
+type Program = Parameters<typeof simulate>[1];
+
+/** Runs the program once the system knows that n1 has crashed, and before n1 is up again. */
+const whileRestarting = (program: Program) =>
+  simulate(3, async (system, world) => {
+    world.crash('n1');
+    while (system.nodes.includes('n1')) await world.sleep(1);
+    await program(system, world);
+  });
+
+forEachService('starts on a node that is restarting', all, (subject) =>
+  whileRestarting(async (system) => {
+    const handle = await subject.start(system, { name: NAME, storage: 'memory', ...onNodes(subject, ['n1']) });
+    expect(await subject.holds(handle, await subject.write(handle, 1, undefined, system), system)).toBe(true);
+  }),
+);
+
+it('locks keep their default members while a node is restarting', () =>
+  whileRestarting(async (system) => {
+    expect([...(await (await lock.start(system)).listMembers()).keys()]).toEqual(['n1', 'n2', 'n3']);
+  }));
