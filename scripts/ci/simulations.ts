@@ -17,7 +17,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   raft: 40,
   saga: 400,
   snapshot: 400,
-  stack: 20,
+  stack: 21,
   'three-phase-commit': 1_000,
   transaction: 250,
   'transaction-three-phase': 150,
@@ -29,9 +29,9 @@ const SEEDS: Readonly<Record<string, number>> = {
 
 /**
  * A seed of `stack` takes seconds and runs only one or two services. Its range takes about 40 seconds, has every
- * service, and includes seed 50, which is run twice to check determinism.
+ * service, and includes seed 100, which is run twice to check determinism.
  */
-const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, stack: 40 };
+const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, stack: 85 };
 
 const PACKAGED_SEEDS_DEFAULT = 20;
 const EXAMPLE_SEEDS_DEFAULT = 200;
