@@ -55,6 +55,14 @@ test("import 'troupe' loads no dependency that actors do not need", async () => 
   expect(await installed('lean', { 'main.js': main }).run('node', 'main.js')).toBe('comlink,troupe\n');
 });
 
+test('a workload of troupe bench runs in an installed package', async () => {
+  const bin = join(inject('installed'), 'node_modules/.bin/troupe');
+  const report = JSON.parse(
+    await installed('workload', {}).run(bin, 'bench', 'entities', '--seconds', '0.2', '--json'),
+  );
+  expect(report).toMatchObject({ ok: true, workload: 'entities' });
+});
+
 test('troupe bench runs in an installed package', async () => {
   const bin = join(inject('installed'), 'node_modules/.bin/troupe');
   const report = JSON.parse(await installed('bench', {}).run(bin, 'bench', '--seconds', '0.2', '--json'));

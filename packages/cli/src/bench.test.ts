@@ -12,3 +12,14 @@ test('prints progress to stderr and a table to stdout', async () => {
 test.each(['0', 'soon', '', '601'])('rejects --seconds %j', async (seconds) => {
   await expect(bench.run(['--seconds', seconds])).rejects.toThrow(`at most 600, got '${seconds}'`);
 });
+
+test.each([
+  [['paxos'], "one of raft, pbft, dht, snapshot, entities, got 'paxos'"],
+  [['raft', 'dht'], "got 'raft dht'"],
+  [['raft', '--concurrency', '0'], "from 1 to 1000, got '0'"],
+  [['dht', '--storage', 'tape'], "one of disk, memory, got 'tape'"],
+  [['snapshot', '--storage', 'disk'], '--storage applies only to'],
+  [['--concurrency', '2'], '--concurrency applies only to'],
+])('rejects %j', async (args, text) => {
+  await expect(bench.run(args)).rejects.toMatchObject({ name: 'UsageError', message: expect.stringContaining(text) });
+});

@@ -1,9 +1,10 @@
-/** `troupe bench`: compares messages between threads in Troupe and on a plain MessagePort. */
+/** `troupe bench`: compares messages between threads in Troupe and on a plain MessagePort, or runs a workload. */
 
 import { availableParallelism } from 'node:os';
 import { createLogUpdate } from 'log-update';
 import { type Channel, portChannel, troupeChannel } from './bench-channels.ts';
-import { type Command, parseWords, UsageError } from './command.ts';
+import type { WorkloadOptions } from './bench-service.ts';
+import { type Command, oneOf, parseWords, UsageError, wholeNumber } from './command.ts';
 
 const SECONDS_DEFAULT = 6;
 const SECONDS_MAX = 600;
@@ -11,14 +12,29 @@ const SECONDS_MAX = 600;
 const ROUNDS = 5;
 /** Two batches are in flight, so the sender and the receiver work concurrently. */
 const BATCH = 250;
+const WORKLOAD_NAMES = ['raft', 'pbft', 'dht', 'snapshot', 'entities'] as const;
+const CONCURRENCY_DEFAULT = 64;
+const CONCURRENCY_MAX = 1_000;
 
 const HELP = `Usage: troupe bench [--seconds S] [--json]
+       troupe bench ${WORKLOAD_NAMES.join('|')} [OPTION …]
 
-Sends small objects from the main thread to one worker thread, with Troupe and with a plain MessagePort. Measures
-one-way throughput and round-trip latency. Each result is the median of ${ROUNDS} rounds. Progress goes to standard error.
+Without a workload, sends small objects from the main thread to one worker thread, with Troupe and with a plain
+MessagePort. Measures one-way throughput and round-trip latency. Each result is the median of ${ROUNDS} rounds.
 
-  --seconds S  The total time to measure for. Default: ${SECONDS_DEFAULT}.
-  --json       Prints one JSON object, and no progress.
+With a workload, runs it on worker threads of this process, measures throughput and latency, and checks the result.
+Progress goes to standard error.
+
+  --seconds S      The total time to measure for. Default: ${SECONDS_DEFAULT}.
+  --concurrency N  The number of operations in flight, up to ${CONCURRENCY_MAX}. Default: ${CONCURRENCY_DEFAULT}. Not for snapshot.
+  --storage KIND   disk (the default), which uses a temporary directory, or memory. Not for snapshot.
+  --json           Prints one JSON object, and no progress.
+
+Exit codes:
+  0         The run finished.
+  1         An operation failed, or the result was wrong.
+  2         Usage error.
+  130, 143  A workload was interrupted by SIGINT or SIGTERM. Partial results are printed.
 `;
 
 interface Result {
@@ -29,10 +45,13 @@ interface Result {
 
 export const bench: Command = {
   name: 'bench',
-  summary: 'Measures message throughput and latency beside MessagePort.',
+  summary: 'Measures the throughput and latency of messages or of a service.',
   help: HELP,
   async run(args) {
-    const { seconds, json } = options(args);
+    const parsed = options(args);
+    // Loading the services would slow down `troupe --help`.
+    if ('workload' in parsed) return await (await import('./bench-service.ts')).benchWorkload(parsed);
+    const { seconds, json } = parsed;
     const live = !json && process.stderr.isTTY ? createLogUpdate(process.stderr) : undefined;
     const progress = json ? undefined : (live ?? ((line: string) => void process.stderr.write(`${line}\n`)));
     // Each round measures two things on two channels.
@@ -122,15 +141,32 @@ function table(troupe: Result, port: Result): string {
   ].join('\n');
 }
 
-function options(args: readonly string[]): { readonly seconds: number; readonly json: boolean } {
-  const { values } = parseWords('bench', {
+function options(args: readonly string[]): { readonly seconds: number; readonly json: boolean } | WorkloadOptions {
+  const text = { type: 'string' } as const;
+  const { values, positionals } = parseWords('bench', {
     args,
-    options: { seconds: { type: 'string' }, json: { type: 'boolean', default: false } },
+    allowPositionals: true,
+    options: { seconds: text, concurrency: text, storage: text, json: { type: 'boolean', default: false } },
   });
   const seconds = Number(values.seconds ?? SECONDS_DEFAULT);
-  if (seconds > 0 && seconds <= SECONDS_MAX) return { seconds, json: values.json };
-  throw new UsageError(
-    'bench',
-    `Expected --seconds to be above 0 and at most ${SECONDS_MAX}, got '${values.seconds}'.`,
-  );
+  if (!(seconds > 0 && seconds <= SECONDS_MAX))
+    throw new UsageError(
+      'bench',
+      `Expected --seconds to be above 0 and at most ${SECONDS_MAX}, got '${values.seconds}'.`,
+    );
+  const common = { seconds, json: values.json };
+  const workload =
+    positionals.length === 0 ? undefined : oneOf('bench', 'the workload', positionals.join(' '), WORKLOAD_NAMES);
+  if (workload === undefined || workload === 'snapshot') {
+    const unused = (['concurrency', 'storage'] as const).find((name) => values[name] !== undefined);
+    if (unused !== undefined)
+      throw new UsageError('bench', `--${unused} applies only to the workloads raft, pbft, dht and entities.`);
+    return workload === undefined ? common : { ...common, workload, storage: 'memory', concurrency: 1 };
+  }
+  return {
+    ...common,
+    workload,
+    storage: oneOf('bench', '--storage', values.storage ?? 'disk', ['disk', 'memory']),
+    concurrency: wholeNumber('bench', '--concurrency', values.concurrency, 1, CONCURRENCY_MAX) ?? CONCURRENCY_DEFAULT,
+  };
 }

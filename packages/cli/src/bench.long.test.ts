@@ -1,0 +1,47 @@
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { measureOperations } from './bench-loop.ts';
+import { writes } from './bench-workloads.ts';
+import { troupe } from './troupe.fixture.ts';
+
+for (const workload of ['raft', 'pbft', 'dht', 'snapshot', 'entities'])
+  test(`measures and checks ${workload}`, { tags: 'full' }, async () => {
+    const { code, stdout, stderr } = await troupe(['bench', workload, '--seconds', '0.2', '--json']);
+    const report = JSON.parse(stdout);
+    expect(report).toMatchObject({ version: 1, ok: true, workload });
+    expect(report.operationsPerSecond).toBeGreaterThan(0);
+    expect(report.latencyP99Microseconds).toBeGreaterThanOrEqual(report.latencyP50Microseconds);
+    expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+  });
+
+test('SIGINT prints partial results and removes the temporary files', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'bench-test-'));
+  vi.stubEnv('TMPDIR', directory);
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    rmSync(directory, { recursive: true });
+  });
+  const stores = (): string[] => readdirSync(directory).filter((name) => name.startsWith('troupe-bench-'));
+  let during: string[] = [];
+  const { code, stdout } = await troupe(['bench', 'raft', '--seconds', '600'], (child) =>
+    child.stderr?.on('data', (text) => {
+      if (!String(text).includes('Warming up')) return;
+      during = stores();
+      child.kill('SIGINT');
+    }),
+  );
+  expect(stdout).toContain('Interrupted after');
+  expect([code, during.length, stores()]).toEqual([130, 1, []]);
+});
+
+test('a lost write is reported', async () => {
+  const values = new Map<string, number>();
+  const losing = writes(
+    async (key, count) => values.set(key, count - 1),
+    async (key) => values.get(key),
+  );
+  const options = { seconds: 0.01, concurrency: 2, signal: new AbortController().signal, progress: undefined };
+  expect((await measureOperations(losing, options)).problem).toMatch(/^key-0 holds \d+ after \d+ acknowledged writes/);
+});
