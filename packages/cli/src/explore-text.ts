@@ -6,6 +6,7 @@ import {
   type ExploreWatch,
   type StepWords,
 } from '@troupe/sim';
+import { titleOf } from '@troupe/simulations';
 
 /** Formats the progress line. */
 export function progressText(progress: Parameters<ExploreWatch['onProgress']>[0]): string {
@@ -21,14 +22,14 @@ export function coresText(report: ExplorationReport): string {
   const lines = [
     `${name}: ${count(states)} states, ${count(transitions)} transitions, depth ${depth}, ${count(terminals)} terminal states`,
     `${seconds.toFixed(2)} s, ${count(statesPerSecond)} states/s`,
-    ...Object.entries(report.reached).map(([label, steps]) => `reached after ${steps} steps: ${label}`),
-    ...report.neverHeld.map((label) => `${neverIn(report.verdict)}: ${label}`),
-    ...Object.entries(report.undecided).map(([property, why]) => `not decided: ${property} (${why})`),
+    ...Object.entries(report.reached).map(([label, steps]) => `reached after ${steps} steps: ${titleOf(name, label)}`),
+    ...report.neverHeld.map((label) => `${neverIn(report.verdict)}: ${titleOf(name, label)}`),
+    ...Object.entries(report.undecided).map(([property, why]) => `not decided: ${titleOf(name, property)} (${why})`),
     verdictOf(report),
   ];
   if (violation === undefined) return `${lines.join('\n')}\n`;
   const { kind, property, why, trace, loop } = violation;
-  lines.push('', `${kind} '${property}': ${why}`, '', `     ${trace.start}`);
+  lines.push('', `${kind} '${titleOf(name, property)}': ${why}`, '', `     ${trace.start}`);
   lines.push(...trace.steps.flatMap((step, index) => showStep(step, String(index + 1))));
   if (loop.length > 0)
     lines.push('', '     then this loop repeats forever:', ...loop.flatMap((step) => showStep(step, '·')));

@@ -5,7 +5,7 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import { EXPLORE_SANDBOX_DEFAULTS, type ExploreWatch, exploreInSandbox } from '@troupe/sim';
-import { inSandbox, SIMULATION_NAMES } from '@troupe/simulations';
+import { inSandbox, SIMULATION_NAMES, withTitle } from '@troupe/simulations';
 import { createLogUpdate } from 'log-update';
 import { type Command, parseWords, UsageError, wholeNumber } from './command.ts';
 import { endedBy, endingSignal, exitCodeOf } from './ending-signal.ts';
@@ -73,7 +73,8 @@ export const explore: Command = {
     }
     const ended = report.bound === 'cut' ? endedBy(signal) : undefined;
     const violations = report.violation === undefined ? 0 : 1;
-    if (json) process.stdout.write(`${JSON.stringify({ ...report, violations, endedBy: ended })}\n`);
+    const violation = report.violation && withTitle(report.name, report.violation);
+    if (json) process.stdout.write(`${JSON.stringify({ ...report, violation, violations, endedBy: ended })}\n`);
     else process.stdout.write('runs' in report ? actorsText(report) : coresText(report));
     if (ended !== undefined) return exitCodeOf(ended);
     return report.verdict === 'violated' || report.verdict === 'vacuous' ? 1 : 0;

@@ -34,6 +34,8 @@ import {
   SIMULATION_NAMES,
   simulatedSeconds,
   storyOf,
+  titlesOf,
+  withTitle,
 } from '@troupe/simulations';
 import { createLogUpdate } from 'log-update';
 import { type Command, oneOf, parseWords, UsageError, wholeNumber } from './command.ts';
@@ -178,7 +180,7 @@ async function replay(parsed: Arguments, file: string): Promise<number> {
   mustBeReplayable(schedule);
   const bug = parsed.bug ?? schedule.bug;
   const { outcome, trace } = await replayInSandbox(inSandbox({ ...parsed, bug }), schedule);
-  const { violation } = outcome;
+  const violation = outcome.violation && withTitle(schedule.simulation, outcome.violation);
   const story = {
     title: schedule.simulation,
     events: trace,
@@ -249,14 +251,19 @@ function reportJson(parsed: Arguments, { name, tally, found, shrunk }: SimulateR
     events: tally.events,
     simulatedSeconds: simulatedSeconds(tally),
     seconds,
-    coverage: { sometimes: tally.sometimes, faults: tally.faults, neverReached: neverReached(tally) },
+    coverage: {
+      sometimes: tally.sometimes,
+      faults: tally.faults,
+      neverReached: neverReached(tally),
+      titles: titlesOf(name, Object.keys(tally.sometimes)),
+    },
     operationsPerSeed: operationsPerSeed(tally) ?? null,
     ...(found === undefined
       ? {}
       : {
           found: {
             seed: found.seed,
-            violation: shrunk?.violation ?? found.violation,
+            violation: withTitle(name, shrunk?.violation ?? found.violation),
             steps: shrunk?.violation.events,
             stepsInCalm: shrunk?.calmEvents,
             stepsBefore: found.violation.events,

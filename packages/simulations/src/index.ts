@@ -5,3 +5,4 @@ export { type AnySimulation, SIMULATION_NAMES } from './registry.ts';
 export type { SimulationName } from './runnable.ts';
 export { mustBeReplayable } from './schedule-check.ts';
 export * from './sim-text.ts';
+export { titleOf, titlesOf, withTitle } from './titles.ts';

@@ -13,6 +13,7 @@ import {
   type TracedEvent,
 } from '@troupe/sim';
 import type { Asked } from './in-sandbox.ts';
+import { titleOf, withTitle } from './titles.ts';
 
 /** With more nodes than this, only the states of nodes that appear in the trace are shown. */
 const STATES_MAX = 8;
@@ -30,11 +31,11 @@ export function reportText(
   if (found === undefined && tally.seeds === 0 && !isCut) return `${head}No seed finished, so nothing was tested.\n`;
   if (found === undefined) return `${head}${isCut ? 'Interrupted. No violation was found so far.' : 'No violation.'}\n`;
   if (shrunk === undefined)
-    return `${head}\nSeed ${found.seed} ${failureText(found.violation)}\nReplay: ${commandAgain(asked, `--seed ${found.seed}`)}\n`;
+    return `${head}\nSeed ${found.seed} ${failureText(withTitle(name, found.violation))}\nReplay: ${commandAgain(asked, `--seed ${found.seed}`)}\n`;
   const { violation, tries, isDone } = shrunk;
   const small = `Shrunk to ${eventsText(shrunk)} from ${found.violation.events}, in ${tries} runs${isDone ? '' : ' (shrinking stopped early)'}.`;
   const diagram = diagramText(storyOf(asked, name, found.seed, shrunk), terminal);
-  return `${head}\nSeed ${found.seed} ${failureText(violation, shrunk.trace)}\n${small}\n\n${diagram}`;
+  return `${head}\nSeed ${found.seed} ${failureText(withTitle(name, violation), shrunk.trace)}\n${small}\n\n${diagram}`;
 }
 
 /** Draws a failure below its `failureText`, which has already printed the stack trace. */
@@ -61,7 +62,7 @@ function eventsText({ violation, calmEvents }: ShrunkRun): string {
 /** Returns the diagram data for a shrunk failure. */
 export function storyOf(asked: Asked, name: string, seed: number, { trace, violation }: ShrunkRun): Story {
   const command = commandAgain(asked, `--seed ${seed}`);
-  return { title: `${name}, seed ${seed}`, events: trace, verdict: violation, command };
+  return { title: `${name}, seed ${seed}`, events: trace, verdict: withTitle(name, violation), command };
 }
 
 /** Returns the replay command, with all non-default options. `what` is the `--seed` or `--replay` argument. */
@@ -104,7 +105,7 @@ function tallyText(name: string, tally: Tally, seconds: number | undefined): str
     const what = perSeed.counted === 'operations' ? 'Completed client operations' : 'Replies to clients';
     lines.push(`${what} per seed: median ${perSeed.median}, min ${perSeed.min}, max ${perSeed.max}.`);
   } else if (seeds > 0) lines.push('No client operations were counted.');
-  const reached = Object.entries(sometimes);
+  const reached = Object.entries(sometimes).map(([condition, times]) => [titleOf(name, condition), times] as const);
   if (reached.length > 0) lines.push('Sometimes:', ...reached.map(([what, times]) => `  ${countText(times)} ${what}`));
   const met = Object.entries(faults).sort(([, a], [, b]) => b - a);
   if (met.length > 0) lines.push(`Seeds per fault: ${met.map(([kind, times]) => `${kind} ${times}`).join(', ')}.`);
@@ -116,7 +117,7 @@ function tallyText(name: string, tally: Tally, seconds: number | undefined): str
 
 /** Formats a violation and the node states. With many nodes, shows only those that acted in `trace`. */
 export function failureText(
-  { kind, property, message, at, states }: BrokenPromise,
+  { kind, property, title = property, message, at, states }: BrokenPromise & { readonly title?: string },
   trace: readonly TracedEvent[] = [],
 ): string {
   const what = { always: 'breaks', finally: 'ends without', eventually: 'never satisfies', error: 'fails with' }[kind];
@@ -124,7 +125,7 @@ export function failureText(
   const telling =
     states.length <= STATES_MAX || acted.size === 0 ? states : states.filter(({ node }) => acted.has(node));
   const shown = telling.map(({ node, isUp, state }) => `  ${node}${isUp ? '' : ' (down)'} ${state}\n`).join('');
-  return `${what} '${property}' at tick ${at}: ${message}\n${shown === '' ? '' : `States:\n${shown}`}`;
+  return `${what} '${title}' at tick ${at}: ${message}\n${shown === '' ? '' : `States:\n${shown}`}`;
 }
 
 function countText(times: number): string {

@@ -102,12 +102,12 @@ function plural(count: number, what: string): string {
 
 function verdictOf({ verdict, unit = 'tick' }: Story): string {
   if (verdict === undefined) return '';
-  const { kind, property, message, at } = verdict;
-  return `<p class="verdict"><b>${escapeMarkup(`✗ ${kind} “${property}”`)}</b> at ${unit} ${at}: ${escapeMarkup(message)}</p>`;
+  const { kind, property, title = property, message, at } = verdict;
+  return `<p class="verdict"><b>${escapeMarkup(`✗ ${kind} “${title}”`)}</b> at ${unit} ${at}: ${escapeMarkup(message)}</p>`;
 }
 
 function endOf({ verdict }: Story): string | undefined {
-  return verdict === undefined ? undefined : `✗ ${verdict.kind} “${verdict.property}”`;
+  return verdict === undefined ? undefined : `✗ ${verdict.kind} “${verdict.title ?? verdict.property}”`;
 }
 
 function namesOf(diagram: SpaceTime): string {

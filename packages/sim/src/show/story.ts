@@ -30,6 +30,8 @@ export interface Verdict {
   readonly kind: string;
   /** The name of the property. */
   readonly property: string;
+  /** The text to show instead of the property's name. */
+  readonly title?: string | undefined;
   /** A description of the failure. */
   readonly message: string;
   /** The time of the failure. */

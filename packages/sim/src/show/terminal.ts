@@ -56,8 +56,8 @@ export function drawForTerminal(story: Story, options: TerminalOptions = {}): st
   const drawing = new Drawing(diagram, columns, style);
   const lines = [style(BOLD, cut(sanitize(story.title), columns)), '', ...drawing.lines()];
   if (story.verdict !== undefined) {
-    const { kind, property, message, at } = story.verdict;
-    const verdict = sanitize(`✗ ${diagram.unit} ${at}: ${kind} '${property}': ${message}`);
+    const { kind, property, title = property, message, at } = story.verdict;
+    const verdict = sanitize(`✗ ${diagram.unit} ${at}: ${kind} '${title}': ${message}`);
     lines.push('', ...wrap(verdict, columns).map((line) => style(`${BOLD};${RED}`, line)));
   }
   if (story.command !== undefined) lines.push('', style(DIM, `  ${sanitize(story.command)}`));

@@ -1,0 +1,25 @@
+import { drawAsHtml, drawForTerminal } from '@troupe/sim';
+import { expect, it } from 'vitest';
+import { SIMULATIONS } from './registry.ts';
+import { TITLES, titleOf, withTitle } from './titles.ts';
+
+it.each(['broadcast', 'commit', 'raft', 'snapshot'])('every title of %s belongs to a property', async (name) => {
+  type Parts = Partial<Record<'always' | 'finally' | 'eventually' | 'sometimes', object>>;
+  const simulation = (await SIMULATIONS[name]?.())?.default as Parts & { exploration?: { instead?: Parts } };
+  const names = [simulation, simulation.exploration?.instead].flatMap((parts) =>
+    Object.keys({ ...parts?.always, ...parts?.finally, ...parts?.eventually, ...parts?.sometimes }),
+  );
+  expect(Object.keys(TITLES[name] as object).filter((property) => !names.includes(property))).toEqual([]);
+});
+
+it('diagrams show the title, and the violation keeps the name', () => {
+  const verdict = withTitle('raft', { kind: 'always', property: 'what counts is on disk', message: 'no', at: 1 });
+  expect(verdict.property).toBe('what counts is on disk');
+  for (const draw of [drawForTerminal, drawAsHtml])
+    expect(draw({ title: 'raft', events: [], verdict })).toContain('counted votes and acknowledgements are durable');
+});
+
+it('the properties of other simulations keep their names', () => {
+  expect(titleOf('mine', 'nothing goes back')).toBe('nothing goes back');
+  expect(titleOf('raft', 'constructor')).toBe('constructor');
+});
