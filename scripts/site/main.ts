@@ -12,6 +12,7 @@ import { copyManual, listManual } from '../manual.ts';
 import { runTool } from '../run-tool.ts';
 import { ROOT, readPackages } from '../workspace.ts';
 import { pagePathOf, siteConfig } from './config.ts';
+import { moduleComment } from './introductions.ts';
 
 const USAGE = `Usage: npm run docs [-- --serve]
 
@@ -79,9 +80,8 @@ async function generateApiReference(): Promise<string[]> {
     files: published.map(([, source]) => declarationOf(source)),
   });
   const pages = published.map(([specifier, source]) => {
-    // Gives TypeDoc the name that users import.
     const text = readFileSync(join(SITE, declarationOf(source)), 'utf8');
-    write(declarationOf(source), `/** @module ${specifier} */\n${text}`);
+    write(declarationOf(source), `${moduleComment(specifier)}\n${text}`);
     return specifier;
   });
   writeJson('typedoc.json', {

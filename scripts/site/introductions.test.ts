@@ -1,0 +1,19 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { ExportReader, entriesOf } from '../docstrings.ts';
+import { ROOT, readPackages } from '../workspace.ts';
+import { INTRODUCTIONS } from './introductions.ts';
+
+it('every entry point has an introduction, whose names and page exist', () => {
+  const packages = readPackages();
+  const reader = new ExportReader(packages);
+  const entries = new Map(packages.filter(({ id }) => id === 'troupe').flatMap(entriesOf));
+  expect(Object.keys(INTRODUCTIONS)).toEqual([...entries.keys()]);
+  const missing = Object.entries(INTRODUCTIONS).flatMap(([specifier, [, page, names]]) => {
+    const exported = reader.exportsOf(entries.get(specifier) as string);
+    const unknown = names.filter((name) => !exported.has(name)).map((name) => `${name} of ${specifier}`);
+    return existsSync(join(ROOT, 'docs', `${page}.md`)) ? unknown : [...unknown, page];
+  });
+  expect(missing).toEqual([]);
+});

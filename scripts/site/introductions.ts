@@ -1,0 +1,53 @@
+/** The opening of each page of the API reference: what the entry point is for, and the names to read first. */
+
+type Introduction = readonly [purpose: string, page: string, names: readonly string[]];
+
+/** By import specifier. `page` is the path of the related page below `docs`, without its extension. */
+// biome-ignore format: one entry point per row
+export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
+  troupe: ['Defines actors, and runs them on worker threads.', 'tutorial/first-actor', ['defineActor', 'createSystem', 'System', 'RefOf', 'Refusal', 'isTroupeError']],
+  'troupe/broadcast': ['Links, failure detectors, broadcast and consensus, as composable protocol cores.', 'guides/broadcast', ['reliable', 'fifo', 'causal', 'totalOrder']],
+  'troupe/bundler': ['Lets worker threads find the definitions of a bundled program.', 'guides/bundling', ['troupePlugin']],
+  'troupe/cache': ['A replicated in-memory cache that threads or processes share.', 'guides/cache', ['start', 'attach', 'keyvStore']],
+  'troupe/check': ['Checks recorded histories for linearizability, serializability and weaker consistency.', 'guides/checking-histories', ['HistoryRecorder', 'checkLinearizability', 'defineModel', 'readHistory']],
+  'troupe/clocks': ['Logical and hybrid clocks, and time-based ids.', 'guides/clocks', ['lamportClock', 'vectorClock', 'hybridLogicalClock', 'Snowflake', 'UuidV7']],
+  'troupe/commit': ['Commits a transaction at all of your participants or at none.', 'guides/commit', ['defineParticipant', 'start', 'attach', 'postgresHooks']],
+  'troupe/dht': ['A partitioned, replicated key-value store with tunable consistency.', 'guides/dht', ['start', 'attach']],
+  'troupe/entity': ['Actors that are identified by a key, and whose state is stored.', 'guides/entities', ['defineEntity', 'startEntities', 'attach']],
+  'troupe/hash-ring': ['Assigns keys to nodes by consistent hashing.', 'guides/hash-ring', ['HashRing', 'Rendezvous', 'jumpHash']],
+  'troupe/live': ['Shows the activity of a running system in the terminal.', 'guides/operations', ['LiveView', 'NodeMeter']],
+  'troupe/lock': ['Distributed locks with fencing tokens, on Raft, Redis, ZooKeeper or etcd.', 'guides/locks', ['start', 'attach', 'connect', 'FencingGuard']],
+  'troupe/membership': ['Tracks the members of a group, and detects their failures.', 'guides/membership', ['start', 'attach', 'LoadBalancer']],
+  'troupe/nats': ['Connects processes into a cluster through NATS.', 'guides/cluster', ['nats', 'clusterStatus']],
+  'troupe/nats/testing': ['Starts NATS servers and proxies for tests.', 'guides/cluster', ['startNats', 'hasNatsServer', 'startProxy']],
+  'troupe/paxos': ['Replicates a state machine with Multi-Paxos.', 'guides/paxos', ['definePaxos', 'start', 'attach', 'keyValue', 'KeyValueStore']],
+  'troupe/pbft': ['Replicates a state machine with PBFT, which tolerates Byzantine replicas.', 'guides/pbft', ['definePbft', 'start', 'attach', 'readKeys', 'keyValue', 'KeyValueStore']],
+  'troupe/pbft/testing': ['Byzantine replicas for tests and simulations.', 'guides/pbft', ['byzantine', 'counterMachine']],
+  'troupe/protocol': ['Types and combinators for protocol cores, which are state machines without I/O.', 'guides/writing-a-protocol', ['Core', 'stack', 'beside']],
+  'troupe/protocol/testing': ['Tests protocol cores without a system.', 'guides/writing-a-protocol', ['TestNetwork', 'checkCore']],
+  'troupe/raft': ['Replicates a state machine with Raft.', 'guides/raft', ['defineRaft', 'start', 'attach', 'keyValue', 'KeyValueStore']],
+  'troupe/saga': ['Runs durable sequences of steps, and compensates them after a failure.', 'guides/sagas', ['defineSaga', 'steps', 'start', 'attach', 'StepRejection']],
+  'troupe/service': ['What all services share, and a way to run your own protocol core as a service.', 'guides/services', ['defineService', 'allowAdmin']],
+  'troupe/sim': ['Runs cores, actors and processes under virtual time and faults, and explores their states.', 'guides/simulation', ['defineSimulation', 'defineActorSimulation', 'defineProcessSimulation', 'runActors', 'runProcesses', 'explore']],
+  'troupe/snapshot': ['Stores and inspects the consistent snapshots that `system.snapshot()` takes.', 'guides/snapshots', ['SystemSnapshot', 'encodeSnapshot', 'decodeSnapshot', 'withSnapshots']],
+  'troupe/storage': ['Durable logs and key-value stores on disk.', 'guides/storage', ['openVolume', 'openTable']],
+  'troupe/telemetry': ['Exports metrics and traces, and carries a request context across actors.', 'guides/telemetry', ['instrument', 'withRequestContext', 'requestContext']],
+  'troupe/testkit': ['Tests actors with virtual time and probes.', 'guides/testing', ['testSystem', 'TestSystem', 'Probe']],
+  'troupe/transactions': ['A key-value store with serializable transactions across Raft groups.', 'guides/transactions', ['start', 'attach']],
+  'troupe/vitest': ['Runs simulations as tests.', 'guides/simulation', ['simTest', 'runSeeds']],
+};
+
+/** Returns the comment that gives TypeDoc the name and the introduction of an entry point. */
+export function moduleComment(specifier: string): string {
+  const introduction = INTRODUCTIONS[specifier];
+  if (introduction === undefined)
+    throw new Error(`${specifier} has no introduction. Add one to ${import.meta.filename}.`);
+  const [purpose, page, names] = introduction;
+  return `/**
+ * ${purpose} See [the manual](/docs/${page}).
+ *
+ * Start with ${names.map((name) => `{@link ${name}}`).join(', ')}.
+ *
+ * @module ${specifier}
+ */`;
+}
