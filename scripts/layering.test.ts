@@ -295,7 +295,7 @@ describe('the layers inside the actors package', () => {
     const files = {
       'kernel.ts': 'export class Kernel {}',
       'naming/names.ts': "export { Kernel } from '../kernel.ts';",
-      'system.ts': "export { Kernel } from './naming/names.ts';",
+      'system/system.ts': "export { Kernel } from '../naming/names.ts';",
     };
     expect(problemsOf(files)).toEqual([]);
   });
