@@ -242,7 +242,7 @@ it('asks from a dead node are not handled when the mailbox finally has capacity'
     const { begun = 0, ended = 0 } = system.counters().get('n2') ?? {};
     return begun > ended;
   });
-  // More than the overflow allowance. The rest stay in the ring.
+  // More than the overflow allowance. The node pauses its senders.
   teller.tell.askFlood({ to: held, messages: 8_000 });
   await teller.ask.sent();
   const up = run.event('node-up');
@@ -250,7 +250,6 @@ it('asks from a dead node are not handled when the mailbox finally has capacity'
   await up;
   // This message comes after everything that the previous incarnation sent.
   teller.tell.flood({ to: held, messages: 1 });
-  await teller.ask.sent();
   other.tell.open();
   await until(async () => (await held.ask.get()) > 0);
   expect(await held.ask.get()).toBe(1);
