@@ -18,7 +18,7 @@ const EXIT_DRAIN = { waiting: 3_000, total: 6_000 } as const;
 
 const Root = defineActor({ url: 'troupe:system' }, 'root', { init: () => ({}), on: {} });
 
-/** The members of `System` that its life cycle uses. */
+/** The properties and methods of `System` that the life-cycle code needs. */
 interface Owner extends AsyncDisposable {
   readonly kernel: Kernel;
   counters(): ReadonlyMap<string, Counters>;

@@ -58,7 +58,7 @@ export class ChangeHistory<C extends Change> {
     return false;
   }
 
-  /** Forgets all changes up to a revision beyond the last one, so that every earlier watch is told of the gap. */
+  /** Drops the history and skips ahead to `revision`. A watch from an earlier revision then fails as compacted. */
   skipTo(revision: number): void {
     while (this.gone < this.kept.length) this.dropOldest();
     this.forgotten = revision;
