@@ -21,7 +21,7 @@ export class PropertyChecker<V> {
   readonly reached: string[] = [];
   readonly #view: V;
   readonly #print: (() => string) | undefined;
-  #looks = 0;
+  #checks = 0;
   /** The fingerprint of the view, set only during checks that also test for mutation. */
   #shown: string | undefined;
   readonly #always: Named<V>;
@@ -41,7 +41,7 @@ export class PropertyChecker<V> {
 
   /** Checks `always` and `sometimes` after an event. @throws PropertyViolation */
   checkEvent(): void {
-    this.#looks++;
+    this.#checks++;
     this.#show();
     for (const [name, property] of this.#always) this.#demand('always', name, property);
     const { length } = this.reached;
@@ -89,7 +89,7 @@ export class PropertyChecker<V> {
 
   /** Fingerprints the view only on checks 1, 2, 4, 8 and so on, because states are large and checks are frequent. */
   #show(): void {
-    this.#shown = (this.#looks & (this.#looks - 1)) === 0 ? this.#print?.() : undefined;
+    this.#shown = (this.#checks & (this.#checks - 1)) === 0 ? this.#print?.() : undefined;
   }
 
   #ask(name: string, property: PropertyOf<V>): boolean | string {

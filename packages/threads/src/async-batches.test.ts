@@ -151,3 +151,14 @@ test('advances the heartbeat between the messages of a batch that has become slo
   expect(stage.slow).toMatchObject([{ milliseconds: expect.closeTo(10_000) }]);
   expect(beats.size).toBe(10);
 });
+
+test('reports every message of a batch to the inspector', async () => {
+  await using stage = await setUp();
+  let reported = 0;
+  stage.system.kernel.dispatcher.onBatch = (_cell, messages) => {
+    reported += messages;
+  };
+  act = () => {};
+  await stage.flood();
+  expect(reported).toBe(1_001);
+});

@@ -60,7 +60,7 @@ export class Watchdog {
 
   start(): void {
     this.lastCheck = performance.now();
-    this.timer = setInterval(() => this.look(), POLL_MILLISECONDS);
+    this.timer = setInterval(() => this.poll(), POLL_MILLISECONDS);
     this.timer.unref();
   }
 
@@ -89,7 +89,7 @@ export class Watchdog {
     this.watched.delete(node);
   }
 
-  private look(): void {
+  private poll(): void {
     const now = performance.now();
     const isOff = now - this.lastCheck > STALL || process.getBuiltinModule('node:inspector').url() !== undefined;
     this.lastCheck = now;

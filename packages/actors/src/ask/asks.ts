@@ -10,11 +10,11 @@ import { Stat } from '../kernel/stats.ts';
 import { FrameType, withContext } from '../nodes/wire.ts';
 import type { ActorRef, AskOptions } from '../send/ref.ts';
 import { isPrimitive, laneFull, revoked } from '../send/send.ts';
+import type { AskRequest } from './ask-request.ts';
 import { cyclePath } from './cycle.ts';
 import { OPENS } from './opens-stream.ts';
 import { checkAskOptions } from './options.ts';
 import { PendingAsk } from './pending-ask.ts';
-import type { Question } from './question.ts';
 
 export class Asks {
   declare private readonly kernel: Kernel;
@@ -53,8 +53,8 @@ export class Asks {
     const { kernel } = this;
     const { cell } = ref;
     let caller = kernel.running;
-    let parent: Question | undefined;
-    if (caller !== undefined) parent = kernel.isStandingIn ? undefined : caller.ctx?.question;
+    let parent: AskRequest | undefined;
+    if (caller !== undefined) parent = kernel.isOutsideHandler ? undefined : caller.ctx?.askRequest;
     else if (kernel.outputGate?.()?.isRevoked === true) {
       reject(revoked());
       return false;
@@ -66,7 +66,7 @@ export class Asks {
         return false;
       }
       caller = ctx?.cell;
-      parent = ctx?.question;
+      parent = ctx?.askRequest;
     }
     const pending = new PendingAsk(kernel, ref, kind, caller, parent, resolve, reject);
     (kernel.stats[Stat.Asks] as number)++;
@@ -134,7 +134,7 @@ function askAbsent(pending: PendingAsk, payload: unknown, opens: boolean): void 
 }
 
 /** Wraps an ask that opens a stream on a local actor, or on one that is about to be restarted here. */
-function openingOf(pending: PendingAsk): Question {
+function openingOf(pending: PendingAsk): AskRequest {
   const { kernel, target, kind } = pending;
   return kernel.ports.streams.opening(pending, kind, () => target.cell ?? kernel.exported(target.id));
 }

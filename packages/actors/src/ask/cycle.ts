@@ -10,14 +10,14 @@ export function cyclePath(pending: PendingAsk, caller: Cell): string[] | undefin
   const target = pending.target;
   if (target.cell === caller) return [caller.toString(), target.toString()];
   if (waitsForEndOf(caller, target.cell)) return [target.toString(), caller.toString(), target.toString()];
-  let question = pending.parent;
-  if (question === undefined) return undefined;
+  let askRequest = pending.parent;
+  if (askRequest === undefined) return undefined;
   const path = [caller.toString()];
   // The chain ends at a settled ask, because its caller is no longer waiting.
-  while (question !== undefined && !question.settled) {
-    const local: PendingAsk | undefined = question.local;
+  while (askRequest !== undefined && !askRequest.settled) {
+    const local: PendingAsk | undefined = askRequest.local;
     if (local === undefined) {
-      const round = remotePath(target, question.chain);
+      const round = remotePath(target, askRequest.chain);
       return round === undefined
         ? undefined
         : [target.toString(), ...round.reverse(), ...path.reverse(), target.toString()];
@@ -25,7 +25,7 @@ export function cyclePath(pending: PendingAsk, caller: Cell): string[] | undefin
     if (local.caller === undefined) return undefined;
     if (local.caller.ref === target) return [target.toString(), ...path.reverse(), target.toString()];
     path.push(local.caller.toString());
-    question = local.parent;
+    askRequest = local.parent;
   }
   return undefined;
 }

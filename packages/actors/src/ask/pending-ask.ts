@@ -1,5 +1,5 @@
 /**
- * An ask made on this node. It settles the caller's promise and, if the target is local, is also the `Question` that
+ * An ask made on this node. It settles the caller's promise and, if the target is local, is also the `AskRequest` that
  * the target handles.
  */
 
@@ -16,12 +16,12 @@ import type { Timer } from '../kernel/timers.ts';
 import type { Run } from '../lifecycle/incarnation.ts';
 import { type Address, FrameType, type MessageContext } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
+import type { AskRequest } from './ask-request.ts';
 import { withCallerInStack } from './caller-stack.ts';
 import type { DeadlineList } from './deadlines.ts';
-import type { Question } from './question.ts';
 import { describeWait } from './wait-description.ts';
 
-export class PendingAsk implements Question {
+export class PendingAsk implements AskRequest {
   declare readonly kernel: Kernel;
   declare readonly target: ActorRef;
   declare readonly kind: number;
@@ -31,7 +31,7 @@ export class PendingAsk implements Question {
   /** The incarnation that made the ask. An unhandled rejection is attributed to it, even after it has ended. */
   declare private readonly by: Context | undefined;
   /** The ask that the caller is handling. */
-  declare readonly parent: Question | undefined;
+  declare readonly parent: AskRequest | undefined;
   declare readonly context: MessageContext | undefined;
   declare readonly resolve: (value: unknown) => void;
   declare readonly reject: (error: unknown) => void;
@@ -53,7 +53,7 @@ export class PendingAsk implements Question {
     target: ActorRef,
     kind: number,
     caller: Cell | undefined,
-    parent: Question | undefined,
+    parent: AskRequest | undefined,
     resolve: (value: unknown) => void,
     reject: (error: unknown) => void,
   ) {
@@ -234,7 +234,7 @@ export class PendingAsk implements Question {
 }
 
 /** An ask from another node. */
-export class RemoteQuestion implements Question {
+export class RemoteAskRequest implements AskRequest {
   declare private readonly kernel: Kernel;
   declare readonly node: number;
   /** The id of the target actor. */

@@ -25,8 +25,8 @@ import { Stat } from '../kernel/stats.ts';
 import type { ControlMessage, MessageOf } from '../nodes/control-messages.ts';
 import type { Address } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
+import type { AskRequest } from './ask-request.ts';
 import type { PendingAsk } from './pending-ask.ts';
-import type { Question } from './question.ts';
 
 type Probe = MessageOf<'probe'>;
 
@@ -87,7 +87,7 @@ export class Probes {
   private readonly roomWaits = new SetsByKey<Cell, RoomWait>();
   private readonly bySerial = new Map<number, Wait>();
   private serial = 0;
-  private looks = 0;
+  private scans = 0;
   /** By initiator. */
   private readonly passed = new Map<string, Passed>();
   private isArmed = false;
@@ -106,17 +106,17 @@ export class Probes {
     this.arm();
   }
 
-  /** Cancels the asks that an actor made while handling `question`, which has been cancelled. */
-  cancelBehind(caller: Cell, question: Question): void {
-    for (const ask of this.asksBehind(caller, question)) ask.cancelNested();
+  /** Cancels the asks that an actor made while handling `askRequest`, which has been cancelled. */
+  cancelBehind(caller: Cell, askRequest: AskRequest): void {
+    for (const ask of this.asksBehind(caller, askRequest)) ask.cancelNested();
   }
 
   /**
-   * Cancels the asks of the current handler because its actor was told to stop. Asks made for other questions stay
+   * Cancels the asks of the current handler because its actor was told to stop. Asks made for other requests stay
    * pending.
    */
-  cancelStopping(caller: Cell, question: Question | undefined, reason: Error): void {
-    for (const ask of this.asksBehind(caller, question)) ask.cancelStopping(reason);
+  cancelStopping(caller: Cell, askRequest: AskRequest | undefined, reason: Error): void {
+    for (const ask of this.asksBehind(caller, askRequest)) ask.cancelStopping(reason);
   }
 
   /** Returns the actor's pending asks. */
@@ -134,9 +134,9 @@ export class Probes {
     for (const [serial, wait] of this.bySerial) if (asks.has(wait as PendingAsk)) this.bySerial.delete(serial);
   }
 
-  private asksBehind(caller: Cell, question: Question | undefined): PendingAsk[] {
+  private asksBehind(caller: Cell, askRequest: AskRequest | undefined): PendingAsk[] {
     this.sortFresh();
-    return [...this.waits.of(caller)].filter(({ parent }) => parent === question);
+    return [...this.waits.of(caller)].filter(({ parent }) => parent === askRequest);
   }
 
   /** Records that an actor was paused by backpressure. */
@@ -187,7 +187,7 @@ export class Probes {
     if (probe.hops > HOPS_MAX) return;
     const { arrivals } = this.kernel;
     const cell = this.kernel.exported(probe.id);
-    if (cell !== undefined && (probe.correlation === 0 || arrivals.questionOf(from, probe.correlation) !== undefined))
+    if (cell !== undefined && (probe.correlation === 0 || arrivals.askRequestOf(from, probe.correlation) !== undefined))
       return this.chase(cell, probe);
     // The ask is still in the lane, or the sender waits for the lane itself. Follow the actors that block the lane.
     const way = probe.way ?? ([this.kernel.index, from] as const);
@@ -197,13 +197,13 @@ export class Probes {
   private arm(): void {
     if (this.isArmed) return;
     this.isArmed = true;
-    this.kernel.timers.after(AGE, () => this.look());
+    this.kernel.timers.after(AGE, () => this.scan());
   }
 
   /** The periodic scan: sends a probe for each wait that is still pending. */
-  private look(): void {
+  private scan(): void {
     this.isArmed = false;
-    this.looks++;
+    this.scans++;
     this.passed.clear();
     this.followed.clear();
     this.sortFresh();
@@ -243,7 +243,7 @@ export class Probes {
       op: 'probe',
       initiator: serial,
       node: this.kernel.index,
-      look: this.looks,
+      look: this.scans,
       id: 0,
       correlation: 0,
       path: [caller.toString()],

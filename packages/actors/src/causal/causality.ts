@@ -2,7 +2,7 @@
  * Logical clocks and tracing on one node. A system that uses neither creates none of these objects, and pays nothing.
  */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import type { Cell } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
 import type { Transport } from '../host/host.ts';
@@ -46,7 +46,7 @@ export class Causality implements ClockPort {
   readonly #setup: CausalitySetup;
   /** The names of all nodes. The clock reads this array, which grows when a node is added. */
   private readonly names: string[];
-  private readonly marks = new WeakMap<Question, Postmark>();
+  private readonly marks = new WeakMap<AskRequest, Postmark>();
   private kernel: Kernel | undefined = undefined;
 
   /** @throws TROUPE_OPTION_INVALID */
@@ -124,18 +124,18 @@ export class Causality implements ClockPort {
   }
 
   /** Stores the timestamp of an ask, which has no field for it. */
-  keep(question: Question, mark: Postmark): void {
-    this.marks.set(question, mark);
+  keep(askRequest: AskRequest, mark: Postmark): void {
+    this.marks.set(askRequest, mark);
   }
 
   /** Returns the timestamp of the tell or ask that the actor is handling. */
-  markOf(cell: Cell, question: Question | undefined): Postmark | undefined {
-    return question === undefined ? cell.ctx?.held?.postmark : this.marks.get(question);
+  markOf(cell: Cell, askRequest: AskRequest | undefined): Postmark | undefined {
+    return askRequest === undefined ? cell.ctx?.held?.postmark : this.marks.get(askRequest);
   }
 
   /** Returns when the actor's current message was sent, as a stamp of the system's clock. */
-  timestampOf(cell: Cell, question: Question | undefined): unknown {
-    const mark = this.markOf(cell, question);
+  timestampOf(cell: Cell, askRequest: AskRequest | undefined): unknown {
+    const mark = this.markOf(cell, askRequest);
     return mark === undefined ? undefined : this.clock.stampOf(mark.lamport, mark.times, mark.node);
   }
 

@@ -54,8 +54,8 @@ export class StampedArrivals extends Arrivals {
     const beside = besideMark(extra);
     const verdict = super.receive(from, type, kind, target, sender, correlation, deadline, payload, beside);
     if (mark !== undefined && verdict === Verdict.Taken) {
-      const question = this.questionOf(from, correlation);
-      if (question !== undefined) this.causality.keep(question, mark);
+      const askRequest = this.askRequestOf(from, correlation);
+      if (askRequest !== undefined) this.causality.keep(askRequest, mark);
     }
     return verdict;
   }

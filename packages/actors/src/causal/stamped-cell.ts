@@ -1,6 +1,6 @@
 /** The `Cell` of a system with a clock or tracing. It also timestamps messages between local actors. */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { ASK, Cell, HELD, type Origin } from '../cell/cell.ts';
 import { Causality } from './causality.ts';
 
@@ -14,8 +14,9 @@ export class StampedCell extends Cell {
       const sender = origin instanceof Cell ? origin : undefined;
       return super.deliver(kind | HELD, payload, causality.sendHere(sender, this, kind));
     }
-    const question = origin as Question;
-    if (question.local !== undefined) causality.keep(question, causality.sendHere(question.local.caller, this, kind));
-    super.deliver(kind, payload, question);
+    const askRequest = origin as AskRequest;
+    if (askRequest.local !== undefined)
+      causality.keep(askRequest, causality.sendHere(askRequest.local.caller, this, kind));
+    super.deliver(kind, payload, askRequest);
   }
 }

@@ -5,7 +5,7 @@
  * fields are in `CellExtras`.
  */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import type { ActorType, HandlerFunction } from '../definition/actor-type.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
@@ -24,9 +24,9 @@ import type { Context } from './context.ts';
  * The source of a message: a local actor, an ask, a `Held` wrapper, a remote actor (as a packed address), or undefined
  * if the sender is not an actor.
  */
-export type Origin = Cell | Question | Held | number | undefined;
+export type Origin = Cell | AskRequest | Held | number | undefined;
 
-/** A flag in a message's kind: the message is an ask, and its origin is a `Question`. */
+/** A flag in a message's kind: the message is an ask, and its origin is an `AskRequest`. */
 export const ASK = 0x1_0000;
 /** A flag in a message's kind: the message's origin is a `Held`. Never combined with `ASK`. */
 export const HELD = 0x2_0000;

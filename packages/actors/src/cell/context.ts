@@ -41,7 +41,7 @@ export class Context extends Incarnation {
    * identify, link to or monitor the sender. It is untyped, so to send messages back, put a ref in the payload.
    */
   get sender(): Ref<unknown> | undefined {
-    const sender = this.question?.opener ?? this.cell.kernel.current.senderOf(this.origin, this.question);
+    const sender = this.askRequest?.opener ?? this.cell.kernel.current.senderOf(this.origin, this.askRequest);
     return sender as unknown as Ref<unknown> | undefined;
   }
 
@@ -50,7 +50,7 @@ export class Context extends Incarnation {
    * timeout.
    */
   get deadline(): Milliseconds | undefined {
-    return this.question?.deadline || undefined;
+    return this.askRequest?.deadline || undefined;
   }
 
   /** The name of the node that this actor runs on. */

@@ -122,7 +122,7 @@ export class CoreMember<S extends GroupShape> {
   request(request: S['Request']): void {
     const { process: running, refusal } = this;
     if (refusal !== undefined) {
-      if (this.ctx.question !== undefined) throw asRefusal(refusal);
+      if (this.ctx.askRequest !== undefined) throw asRefusal(refusal);
       if (!this.keepsMessages) return this.giveUp('request', request, 'stopped');
     }
     if (isTooDeep(request))
@@ -251,7 +251,7 @@ export class CoreMember<S extends GroupShape> {
 
   /** Rejects a message that exceeds a limit. A tell becomes a dead letter. @throws TROUPE_REFUSED to an ask */
   private turnAway(kind: 'message' | 'request', payload: unknown, why: string): void {
-    if (this.ctx.question !== undefined) throw new Refusal(why);
+    if (this.ctx.askRequest !== undefined) throw new Refusal(why);
     this.giveUp(kind, payload, 'overflow');
   }
 

@@ -232,7 +232,7 @@ export class CoreProcess<S extends CoreShape> {
       this.waiting.add(request);
       return;
     }
-    if (this.ctx.question !== undefined && !this.makeRoom()) throw tooManyOpen();
+    if (this.ctx.askRequest !== undefined && !this.makeRoom()) throw tooManyOpen();
     this.take(deferReply(this.ctx), request);
   }
 

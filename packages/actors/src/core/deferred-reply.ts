@@ -2,18 +2,18 @@
  * Leaves the current ask pending, so that the actor can take its next message and reply later, like OTP's `noreply`.
  */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { Flag } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 
 /** A handle for replying later. The reply is ignored if the caller is no longer waiting. */
-export type DeferredReply = Pick<Question, 'reply' | 'fail' | 'settled'>;
+export type DeferredReply = Pick<AskRequest, 'reply' | 'fail' | 'settled'>;
 
 /** Returns undefined if the current message is not an ask. */
 export function deferReply(ctx: Context): DeferredReply | undefined {
-  const { question, cell } = ctx;
-  if (question !== undefined) cell.flags |= Flag.Deferred;
-  return question;
+  const { askRequest, cell } = ctx;
+  if (askRequest !== undefined) cell.flags |= Flag.Deferred;
+  return askRequest;
 }
 
 /** If the value cannot be encoded, fails the ask rather than the member, which the rest of the group depends on. */

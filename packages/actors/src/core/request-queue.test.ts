@@ -14,7 +14,7 @@ function start() {
       },
     },
   };
-  const ctx = { cell, question: undefined as unknown };
+  const ctx = { cell, askRequest: undefined as unknown };
   const queue = new RequestQueue<string>(ctx as never);
   const asked = { settled: false, reply: () => {}, fail: () => {} };
   return { queue, ctx, dead, asked };
@@ -24,9 +24,9 @@ describe('queued requests', () => {
   it('are taken in order, skipping those whose callers have given up', () => {
     const { queue, ctx, asked } = start();
     queue.add('told');
-    ctx.question = { ...asked, settled: true };
+    ctx.askRequest = { ...asked, settled: true };
     queue.add('given up');
-    ctx.question = asked;
+    ctx.askRequest = asked;
     queue.add('asked');
     expect([queue.take(), queue.take(), queue.take()]).toEqual([
       { reply: undefined, request: 'told' },
@@ -41,7 +41,7 @@ describe('queued requests', () => {
     for (let i = 0; i < WAITING_REQUESTS_MAX; i++) queue.add('r');
     queue.add('one more');
     expect(dead).toEqual(['1 one more overflow']);
-    ctx.question = asked;
+    ctx.askRequest = asked;
     expect(() => queue.add('asked')).toThrow('16384 requests are already waiting');
     expect(queue.size).toBe(WAITING_REQUESTS_MAX);
   });
@@ -51,7 +51,7 @@ describe('queued requests', () => {
     queue.add('first');
     queue.take();
     queue.add('told');
-    ctx.question = asked;
+    ctx.askRequest = asked;
     queue.add('asked');
     const failed: unknown[] = [];
     queue.end((reply) => failed.push(reply));

@@ -43,7 +43,7 @@ export class RequestQueue<Request> {
     if (this.size < WAITING_REQUESTS_MAX) {
       this.deferred++;
       this.waiting.push({ reply: deferReply(this.ctx), request });
-    } else if (this.ctx.question === undefined) {
+    } else if (this.ctx.askRequest === undefined) {
       this.giveUp(request, 'overflow');
     } else {
       throw new Refusal(

@@ -3,7 +3,7 @@
  * After an `await`, the host's async scope does. Messages sent by an incarnation that has ended are dropped.
  */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { Cell, Flag, type Origin } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import type { Kernel } from '../kernel/kernel.ts';
@@ -148,24 +148,24 @@ export class CurrentActor {
   /** Runs `body` in an empty async context on behalf of an actor, or of no actor if `cell` is undefined. */
   as<R, A>(cell: Cell | undefined, body: (argument: A) => R, argument?: A): R {
     const { kernel } = this;
-    const { running, isStandingIn } = kernel;
+    const { running, isOutsideHandler } = kernel;
     kernel.running = cell;
     // Hooks and timers must not inherit the ask that is currently being handled.
-    kernel.isStandingIn = true;
+    kernel.isOutsideHandler = true;
     try {
       return kernel.host.scope.outside(() => body(argument as A));
     } finally {
       kernel.running = running;
-      kernel.isStandingIn = isStandingIn;
+      kernel.isOutsideHandler = isOutsideHandler;
     }
   }
 
   /** Returns the sender of a message, if it is an actor. */
-  senderOf(origin: Origin, question: Question | undefined): ActorRef | undefined {
+  senderOf(origin: Origin, askRequest: AskRequest | undefined): ActorRef | undefined {
     const { refs } = this.kernel;
-    if (question !== undefined) {
-      const [caller] = question.chain;
-      return question.local?.caller?.ref ?? (caller === undefined ? undefined : refs.stranger(caller[0], caller[1]));
+    if (askRequest !== undefined) {
+      const [caller] = askRequest.chain;
+      return askRequest.local?.caller?.ref ?? (caller === undefined ? undefined : refs.stranger(caller[0], caller[1]));
     }
     if (typeof origin === 'number') return refs.stranger(Math.floor(origin / 2 ** 32), origin % 2 ** 32);
     return origin instanceof Cell ? origin.ref : undefined;

@@ -12,19 +12,19 @@
  * a batch whose messages have become slow for a hang.
  */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin, UNEVENTFUL } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import { Queue } from '../collections/queue.ts';
 import type { HandlerFunction } from '../definition/actor-type.ts';
-import type { Host, Milliseconds } from '../host/host.ts';
+import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
-import type { HandlerRecorder } from '../kernel/ports.ts';
 import { Stat } from '../kernel/stats.ts';
 import type { Held } from '../mailbox/held.ts';
 import { Taken } from '../mailbox/message-queue.ts';
 import { afterHandler, kindName, onThrown, reply } from './handler-outcome.ts';
 import { intercept } from './interceptor.ts';
+import { type Handle, observed } from './observed.ts';
 import { Streak } from './streak.ts';
 import { type Suspension, SuspensionPool } from './suspension.ts';
 import { TurnClose } from './turn-close.ts';
@@ -38,8 +38,6 @@ const SLICE_MESSAGES = 8_192;
 const SLICE_MS = 1.5;
 /** The batch size doubles while a batch takes less than this many milliseconds. */
 const QUICK_MS = 0.1;
-
-type Handle = (cell: Cell, kind: number, payload: unknown, origin: Origin) => void;
 
 export class Dispatcher {
   declare private readonly kernel: Kernel;
@@ -60,8 +58,8 @@ export class Dispatcher {
   private sliceSpent: Milliseconds = 0;
   /** The current batch size, and the messages handled since the last clock read. */
   private batch = 1;
-  private sinceLook = 0;
-  private lastLook: Milliseconds = 0;
+  private sinceClockRead = 0;
+  private lastClockRead: Milliseconds = 0;
   /**
    * How many actors at the head of the queue were promoted by timers, and how much more time promoted actors have had
    * than the others.
@@ -91,10 +89,7 @@ export class Dispatcher {
     this.close = new TurnClose(kernel);
     this.suspensions = new SuspensionPool(this.fulfil, this.settle);
     this.streak = new Streak(kernel.host.turns, () => this.endBatch());
-    const { witness } = kernel.host;
-    const recorder = kernel.causality?.recorder;
-    const handle = witness === undefined ? this.call : this.witnessed(witness, this.call);
-    this.handle = recorder === undefined ? handle : this.recorded(recorder, handle);
+    this.handle = observed(kernel, this.call);
   }
 
   /** Whether a turn is in progress. Outbound messages are flushed when it ends. */
@@ -117,12 +112,12 @@ export class Dispatcher {
 
   /** The start time of the current batch. */
   get batchTime(): Milliseconds {
-    return this.lastLook;
+    return this.lastClockRead;
   }
 
   /** An approximate current time, read once per batch of messages or of inbound frames. */
   get recentTime(): Milliseconds {
-    if (this.isServing) return this.lastLook;
+    if (this.isServing) return this.lastClockRead;
     if (!this.isExpected) return this.kernel.host.clock.now();
     if (this.stamp === 0) this.stamp = this.kernel.host.clock.now();
     return this.stamp;
@@ -195,8 +190,8 @@ export class Dispatcher {
     let isOver = false;
     if (cell === undefined) {
       // If several actors are queued, sending or decoding their messages took time that must not be charged to them.
-      this.lastLook = queue.size > 1 ? host.clock.now() : this.stamp;
-      this.sinceLook = 0;
+      this.lastClockRead = queue.size > 1 ? host.clock.now() : this.stamp;
+      this.sinceClockRead = 0;
     } else {
       this.openBatch = undefined;
       isOver = this.isSliceOver;
@@ -221,7 +216,7 @@ export class Dispatcher {
             this.handle(cell, taken.kind, taken.payload, taken.origin);
             if ((cell.flags & ~UNEVENTFUL) !== 0) break;
             if ((stats[Stat.Enqueued] as number) > enough) {
-              this.sinceLook = this.batch;
+              this.sinceClockRead = this.batch;
               break;
             }
           }
@@ -239,18 +234,18 @@ export class Dispatcher {
       if (done === 0 && this.due > 0) this.due--;
       if (this.onBatch !== undefined) this.onBatch(cell, done);
       this.sliceMessages += done;
-      this.sinceLook += done;
-      if (this.sinceLook >= this.batch) isOver = this.look(cell);
+      this.sinceClockRead += done;
+      if (this.sinceClockRead >= this.batch) isOver = this.readClock(cell);
     }
     if (isOver) this.closes();
     stats[Stat.Serving] = 0;
     // Flush before reading the clock, because other nodes are waiting.
     host.transport.flush();
     if (this.streak.isEstablished && !isOver && this.hasMailBehindHandler) this.openBatch = cell;
-    else if (this.sinceLook > 0) this.look(cell as Cell);
+    else if (this.sinceClockRead > 0) this.readClock(cell as Cell);
     this.isScheduled = queue.size > 0;
     if (!this.isScheduled) return;
-    this.stamp = this.lastLook;
+    this.stamp = this.lastClockRead;
     if (isOver) this.yield();
     else host.turns.soon(this.runNow);
   };
@@ -270,7 +265,7 @@ export class Dispatcher {
     if (this.close.isEmpty) return false;
     const took = this.close.run();
     // Charge the time to the slice, but not to any message.
-    this.lastLook += took;
+    this.lastClockRead += took;
     this.sliceSpent += took;
     return this.queue.size > 0;
   }
@@ -292,13 +287,13 @@ export class Dispatcher {
   }
 
   /** Reads the clock, reports slow messages and adjusts the batch size. @returns whether the slice is used up */
-  private look(cell: Cell): boolean {
+  private readClock(cell: Cell): boolean {
     const now = this.kernel.host.clock.now();
-    const took = now - this.lastLook;
+    const took = now - this.lastClockRead;
     for (let last = this.kernel.suspended.last; last !== undefined && last.since < 0; last = last.previous)
       last.since = now;
     if (took > this.kernel.options.slowMessage)
-      this.kernel.observers.slow(cell, took, this.sinceLook, 'busy', kindName(cell, this.kind));
+      this.kernel.observers.slow(cell, took, this.sinceClockRead, 'busy', kindName(cell, this.kind));
     if (this.due > 0) {
       this.due--;
       this.ahead += took;
@@ -306,10 +301,10 @@ export class Dispatcher {
     if (took >= QUICK_MS || this.due > 0) {
       this.batch = 1;
       this.streak.end();
-    } else if (this.sinceLook >= this.batch) this.batch = Math.min(this.batch * 2, BATCH_MAX);
+    } else if (this.sinceClockRead >= this.batch) this.batch = Math.min(this.batch * 2, BATCH_MAX);
     this.sliceSpent += took;
-    this.lastLook = now;
-    this.sinceLook = 0;
+    this.lastClockRead = now;
+    this.sinceClockRead = 0;
     return this.isSliceOver;
   }
 
@@ -327,26 +322,7 @@ export class Dispatcher {
   private endBatch(): void {
     const cell = this.openBatch;
     this.openBatch = undefined;
-    if (cell !== undefined && this.sinceLook > 0) this.look(cell);
-  }
-
-  private witnessed(witness: NonNullable<Host['witness']>, handle: Handle): Handle {
-    return (cell, kind, payload, origin) => {
-      if (kind < HELD) witness(cell, kind & KIND_MASK);
-      handle(cell, kind, payload, origin);
-    };
-  }
-
-  private recorded(recorder: HandlerRecorder, handle: Handle): Handle {
-    return (cell, kind, payload, origin) => {
-      // A held message passes through here again without its flag, and a settled ask is not handled.
-      if (kind >= HELD || (kind >= ASK && (origin as Question).settled)) return handle(cell, kind, payload, origin);
-      const mark = this.kernel.causality?.markOf(cell, kind >= ASK ? (origin as Question) : undefined);
-      recorder.began(cell, kind, mark);
-      handle(cell, kind, payload, origin);
-      if ((cell.flags & Flag.Suspended) === 0) recorder.ended(cell, kind, mark);
-      else (cell.extra.idle ??= []).push(() => recorder.ended(cell, kind, mark));
-    };
+    if (cell !== undefined && this.sinceClockRead > 0) this.readClock(cell);
   }
 
   /**
@@ -356,15 +332,15 @@ export class Dispatcher {
   private readonly call: Handle = (cell, kind, payload, origin) => {
     const stats = this.kernel.stats;
     const ctx = cell.ctx ?? (cell.ctx = new this.kernel.assembly.Context(cell));
-    let question: Question | undefined;
+    let askRequest: AskRequest | undefined;
     if (kind >= ASK) {
       if (kind >= HELD) return this.handleHeld(cell, ctx, kind, payload, origin as Held);
-      question = origin as Question;
+      askRequest = origin as AskRequest;
       // The ask timed out or was cancelled while it was queued.
-      if (question.settled) return cell.passOver(kind);
+      if (askRequest.settled) return cell.passOver(kind);
     }
     (stats[Stat.Begun] as number)++;
-    ctx.begin(origin, question);
+    ctx.begin(origin, askRequest);
     let result: unknown;
     try {
       const { interceptor } = this.kernel.current;
@@ -374,18 +350,18 @@ export class Dispatcher {
           : intercept(interceptor, ctx, kind, payload);
       if (typeof result === 'object' && result !== null) {
         if (typeof (result as PromiseLike<unknown>).then === 'function') {
-          this.suspend(cell, ctx, kind, payload, origin, question, result as PromiseLike<unknown>);
+          this.suspend(cell, ctx, kind, payload, origin, askRequest, result as PromiseLike<unknown>);
           return;
         }
         if (cell.type.streams[kind & KIND_MASK] === true)
-          result = this.kernel.ports.streams.open(cell, ctx, question, result as AsyncGenerator<unknown>);
+          result = this.kernel.ports.streams.open(cell, ctx, askRequest, result as AsyncGenerator<unknown>);
       }
     } catch (error) {
       (stats[Stat.Ended] as number)++;
-      onThrown(cell, kind, error, question);
+      onThrown(cell, kind, error, askRequest);
       return;
     }
-    if (question !== undefined) reply(cell, kind, question, result);
+    if (askRequest !== undefined) reply(cell, kind, askRequest, result);
     (stats[Stat.Ended] as number)++;
     if ((cell.flags & ~UNEVENTFUL) !== 0) afterHandler(cell, kind, payload, origin);
   };
@@ -406,20 +382,20 @@ export class Dispatcher {
     kind: number,
     payload: unknown,
     origin: Origin,
-    question: Question | undefined,
+    askRequest: AskRequest | undefined,
     result: PromiseLike<unknown>,
   ): void {
     cell.flags |= Flag.Suspended;
     const { run } = ctx;
     const isCarried = run !== undefined && run.result === result;
-    const suspension = this.suspensions.take(ctx, kind, payload, origin, question);
+    const suspension = this.suspensions.take(ctx, kind, payload, origin, askRequest);
     suspension.isCarried = isCarried;
     ctx.suspended = suspension;
     if (isCarried) run.result = undefined;
     // Work left running by earlier handlers does not belong to this one.
     else ctx.run = undefined;
     this.kernel.suspended.add(suspension);
-    if (question !== undefined) question.serving = ctx;
+    if (askRequest !== undefined) askRequest.serving = ctx;
     // A foreign thenable may throw or settle twice.
     const promise = result instanceof Promise ? result : Promise.resolve(result);
     promise.then(suspension.onValue, suspension.onError);
@@ -439,7 +415,7 @@ export class Dispatcher {
       !this.isScheduled &&
       !this.isSliceOver &&
       suspension.since < 0 &&
-      suspension.question === undefined &&
+      suspension.askRequest === undefined &&
       suspension.next?.next === undefined &&
       cell.flags === (kernel.marks | Flag.Suspended) &&
       cell.depth > 0 &&
@@ -480,10 +456,11 @@ export class Dispatcher {
     this.setRunning(undefined);
     if (cell.more !== undefined) kernel.admission.release(cell);
     cell.flags &= ~Flag.Scheduled;
+    if (this.onBatch !== undefined) this.onBatch(cell, 1);
     this.sliceMessages++;
-    const hasLooked = ++this.sinceLook >= this.batch || (stats[Stat.Enqueued] as number) > enough;
-    if (hasLooked) this.look(cell);
-    if (hasLooked || cell.isRunnable || this.queue.size > 0 || !this.close.isEmpty || !this.hasMailBehindHandler) {
+    const hasReadClock = ++this.sinceClockRead >= this.batch || (stats[Stat.Enqueued] as number) > enough;
+    if (hasReadClock) this.readClock(cell);
+    if (hasReadClock || cell.isRunnable || this.queue.size > 0 || !this.close.isEmpty || !this.hasMailBehindHandler) {
       cell.wake();
       return this.turn();
     }
@@ -495,7 +472,7 @@ export class Dispatcher {
   /** Finishes the message of a suspended handler whose promise has settled, and lets the actor take its next one. */
   private readonly settle = (suspension: Suspension, hasFailed: boolean, value: unknown): void => {
     const { kernel } = this;
-    const { ctx, cell, kind, payload, origin, question } = suspension;
+    const { ctx, cell, kind, payload, origin, askRequest } = suspension;
     if (ctx.revoked) {
       (kernel.stats[Stat.Revoked] as number)++;
       return;
@@ -503,9 +480,9 @@ export class Dispatcher {
     cell.record();
     cell.ended(kind);
     // The turns of many actors are better shared, and a local caller is about to run code that is not a handler's.
-    const isInStreak = cell.depth > 0 && suspension.next?.next === undefined && question?.local === undefined;
+    const isInStreak = cell.depth > 0 && suspension.next?.next === undefined && askRequest?.local === undefined;
     if (!isInStreak) this.endBatch();
-    const now = this.openBatch === undefined ? kernel.host.clock.now() : this.lastLook;
+    const now = this.openBatch === undefined ? kernel.host.clock.now() : this.lastClockRead;
     const took = suspension.since < 0 ? 0 : now - suspension.since;
     if (isInStreak && took < QUICK_MS) this.streak.extend();
     else if (cell.depth > 0 || !this.isScheduled) this.streak.end();
@@ -514,10 +491,10 @@ export class Dispatcher {
     kernel.suspended.remove(suspension);
     ctx.suspended = undefined;
     this.suspensions.release(suspension);
-    if (question !== undefined) question.serving = undefined;
+    if (askRequest !== undefined) askRequest.serving = undefined;
     try {
-      if (hasFailed) onThrown(cell, kind, value, question);
-      else if (question !== undefined) reply(cell, kind, question, value);
+      if (hasFailed) onThrown(cell, kind, value, askRequest);
+      else if (askRequest !== undefined) reply(cell, kind, askRequest, value);
       ctx.end();
       if (!hasFailed) afterHandler(cell, kind, payload, origin);
     } catch (error) {
@@ -541,7 +518,7 @@ export class Dispatcher {
     }
     if (!isEstablished || !this.isScheduled) this.endBatch();
     // The turn that this schedules starts now, so it needs no clock reading of its own.
-    this.stampTurn(Math.max(now, this.lastLook));
+    this.stampTurn(Math.max(now, this.lastClockRead));
     cell.wake();
     this.unstamp();
   }

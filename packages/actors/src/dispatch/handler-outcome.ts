@@ -1,8 +1,8 @@
 /** What happens after a handler has returned or thrown: the reply, the decision to fail, and deferred requests. */
 
 import { isTroupeError } from '@troupe/protocol';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { isAsyncIterable } from '../ask/opens-stream.ts';
-import type { Question } from '../ask/question.ts';
 import { type Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import { Signal } from '../definition/actor-type.ts';
@@ -14,13 +14,13 @@ import { MessageQueue } from '../mailbox/message-queue.ts';
 const UNANSWERED = Flag.Stash | Flag.Deferred;
 
 /** Sends a handler's result. If the result cannot be sent, the ask rejects and the actor keeps running. */
-export function reply(cell: Cell, kind: number, question: Question, result: unknown): void {
+export function reply(cell: Cell, kind: number, askRequest: AskRequest, result: unknown): void {
   if ((cell.flags & UNANSWERED) !== 0) return;
   try {
-    question.reply(result);
+    askRequest.reply(result);
   } catch (error) {
     // The caller may have used `ask` on a stream.
-    question.fail(
+    askRequest.fail(
       isAsyncIterable(result)
         ? cell.kernel.ports.streams.askedInstead(cell, kind & KIND_MASK, result)
         : readable(error),
@@ -29,16 +29,16 @@ export function reply(cell: Cell, kind: number, question: Question, result: unkn
 }
 
 /** Handles an error that a handler threw or rejected with. */
-export function onThrown(cell: Cell, kind: number, thrown: unknown, question: Question | undefined): void {
+export function onThrown(cell: Cell, kind: number, thrown: unknown, askRequest: AskRequest | undefined): void {
   cell.flags &= ~UNANSWERED;
   const error = readable(thrown);
-  if (!survives(cell, kind, error, question)) cell.kernel.lifecycle.failed(cell, error, kindName(cell, kind));
-  question?.fail(error);
+  if (!survives(cell, kind, error, askRequest)) cell.kernel.lifecycle.failed(cell, error, kindName(cell, kind));
+  askRequest?.fail(error);
   afterIdle(cell);
 }
 
 /** Whether the actor keeps running after its handler threw this error. */
-function survives(cell: Cell, kind: number, error: unknown, question: Question | undefined): boolean {
+function survives(cell: Cell, kind: number, error: unknown, askRequest: AskRequest | undefined): boolean {
   // The handler threw because its ask was cancelled.
   if ((cell.ctx as Context).endedBy(error)) return true;
   // An error in a start hook leaves the actor half initialized.
@@ -53,7 +53,7 @@ function survives(cell: Cell, kind: number, error: unknown, question: Question |
     return false;
   }
   // A stream step passes the error to its reader.
-  if (question === undefined && (kind & KIND_MASK) !== cell.type.signals + Signal.Step)
+  if (askRequest === undefined && (kind & KIND_MASK) !== cell.type.signals + Signal.Step)
     log.warn({ actor: cell.toString(), in: kindName(cell, kind), err: error }, 'an actor rejected a message');
   return true;
 }

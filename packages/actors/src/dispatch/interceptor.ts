@@ -41,13 +41,13 @@ export interface Interceptor {
 
 /** Calls the handler of the incarnation's current message through an interceptor, and returns its result. */
 export function intercept(interceptor: Interceptor, ctx: Incarnation, kind: number, payload: unknown): unknown {
-  const { cell, question } = ctx;
+  const { cell, askRequest } = ctx;
   const index = kind & KIND_MASK;
   const handler = cell.handlers[index] as HandlerFunction;
-  const context = (question ?? ctx.held)?.context;
+  const context = (askRequest ?? ctx.held)?.context;
   const handling =
     index < cell.type.signals
-      ? interceptor.begin({ cell, kind: index, isAsk: question !== undefined, context })
+      ? interceptor.begin({ cell, kind: index, isAsk: askRequest !== undefined, context })
       : undefined;
   if (handling === undefined) return handler(cell.state, payload, ctx);
   // `carry` starts from an empty async context, so the interceptor must enter its own context inside it.

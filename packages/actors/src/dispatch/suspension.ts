@@ -1,6 +1,6 @@
 /** Records of async handlers that are suspended at an `await`. They are reused, which saves three allocations per message. */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import type { Cell, Origin } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import type { Link } from '../collections/chain.ts';
@@ -19,7 +19,7 @@ export class Suspension implements Link<Suspension> {
   kind = 0;
   payload: unknown = undefined;
   origin: Origin = undefined;
-  question: Question | undefined = undefined;
+  askRequest: AskRequest | undefined = undefined;
   /** Whether the handler runs in the actor's async scope, which is true of async functions. */
   isCarried = false;
   /** The dispatcher's first clock reading after the handler suspended, or -1 until then. */
@@ -48,14 +48,14 @@ export class SuspensionPool {
   }
 
   /** Returns a suspension for the current message of an incarnation. */
-  take(ctx: Context, kind: number, payload: unknown, origin: Origin, question: Question | undefined): Suspension {
+  take(ctx: Context, kind: number, payload: unknown, origin: Origin, askRequest: AskRequest | undefined): Suspension {
     const suspension = this.unused.pop() ?? new Suspension(this.fulfil, this.settle);
     suspension.ctx = ctx;
     suspension.cell = ctx.cell;
     suspension.kind = kind;
     suspension.payload = payload;
     suspension.origin = origin;
-    suspension.question = question;
+    suspension.askRequest = askRequest;
     suspension.since = -1;
     return suspension;
   }
@@ -66,7 +66,7 @@ export class SuspensionPool {
     suspension.cell = undefined as never;
     suspension.payload = undefined;
     suspension.origin = undefined;
-    suspension.question = undefined;
+    suspension.askRequest = undefined;
     if (this.unused.length < UNUSED_MAX) this.unused.push(suspension);
   }
 }

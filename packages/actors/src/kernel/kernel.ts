@@ -141,7 +141,7 @@ export class Kernel {
   /** The actor whose handler is on the stack. Unlike `running`, `CurrentActor.as` does not change it. */
   onStack: Cell | undefined = undefined;
   /** The `running` actor is in a hook or timer rather than a handler, so it is not handling an ask. */
-  isStandingIn = false;
+  isOutsideHandler = false;
   /** An async handler has run on this node, so any later call may come from an actor's async scope. */
   hasCarried = false;
   /**

@@ -1,6 +1,6 @@
 /** The interfaces through which the kernel calls features. Extensions implement them. */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import type { Cell } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import type { Postmark } from '../mailbox/held.ts';
@@ -55,9 +55,9 @@ export interface StreamPort {
   /** Returns the iterator for a reader. */
   read(ref: ActorRef, kind: number, payload: unknown, options?: StreamOptions): AsyncIterableIterator<unknown>;
   /** Registers the generator that a handler returned. @returns the reply to the opening ask */
-  open(cell: Cell, ctx: Context, question: Question | undefined, generator: AsyncGenerator<unknown>): number;
+  open(cell: Cell, ctx: Context, askRequest: AskRequest | undefined, generator: AsyncGenerator<unknown>): number;
   /** Wraps an ask so that it opens a stream if the handler returns an async iterable. */
-  opening(asked: Question, kind: number, cell: () => Cell | undefined): Question;
+  opening(asked: AskRequest, kind: number, cell: () => Cell | undefined): AskRequest;
   /** Closes a stream that was returned to a plain ask, and returns the error for the caller. */
   askedInstead(cell: Cell, kind: number, stream: AsyncIterable<unknown>): Error;
   /** Ends the streams of an ending incarnation. Returns undefined if it has none. */
@@ -88,11 +88,11 @@ export interface ClockPort {
   /** Timestamps a message that is about to enter a local mailbox. */
   sendHere(sender: Cell | undefined, target: Cell, kind: number): Postmark;
   /** Returns the timestamp of the message that an actor is handling. */
-  markOf(cell: Cell, question: Question | undefined): Postmark | undefined;
+  markOf(cell: Cell, askRequest: AskRequest | undefined): Postmark | undefined;
   /** Implements `ctx.timestamp`. */
   timestamp(): unknown;
   /** Implements `ctx.messageTimestamp`. */
-  timestampOf(cell: Cell, question: Question | undefined): unknown;
+  timestampOf(cell: Cell, askRequest: AskRequest | undefined): unknown;
 }
 
 /** Records handlers and timers in a trace. */

@@ -152,7 +152,7 @@ export class Ending {
     // Also cancel whatever the handler started after it was told to stop.
     ctx.abortToStop();
     ctx.letGo();
-    ctx.question?.fail(
+    ctx.askRequest?.fail(
       actorError('TROUPE_ASK_LOST', `${cell} was stopped, and its handler did not finish in time to reply.`),
     );
     cell.flags &= ~Flag.Suspended;

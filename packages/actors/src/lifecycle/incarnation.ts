@@ -4,7 +4,7 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { type Cell, Flag, type Origin } from '../cell/cell.ts';
 import type { Suspension } from '../dispatch/suspension.ts';
 import { actorError } from '../errors.ts';
@@ -16,7 +16,7 @@ import { revoked } from '../send/send.ts';
 const AT_WORK = Flag.Suspended | Flag.Stopping;
 
 /** A stream, as seen by work that its steps left running. */
-export interface Stepping extends Question {
+export interface Stepping extends AskRequest {
   /** The controller of the stream's signal, for use between steps. */
   controllerBetweenSteps(): AbortController;
 }
@@ -46,7 +46,7 @@ export class Incarnation {
   /** @internal */ readonly cell: Cell;
   /** @internal The most recent call that may await. */
   run: Run | undefined = undefined;
-  /** @internal */ question: Question | undefined = undefined;
+  /** @internal */ askRequest: AskRequest | undefined = undefined;
   /** @internal The incarnation has ended or did not stop in time, so its actions are ignored. */
   revoked = false;
   /** @internal The incarnation was killed, or revoked because it did not stop in time. */
@@ -154,11 +154,11 @@ export class Incarnation {
   }
 
   /**
-   * The ask that the current handler is working on. `question` may still hold the answered ask of a synchronous
+   * The ask that the current handler is working on. `askRequest` may still hold the answered ask of a synchronous
    * handler.
    */
-  private get answering(): Question | undefined {
-    return this.cell.isBusy ? this.question : undefined;
+  private get answering(): AskRequest | undefined {
+    return this.cell.isBusy ? this.askRequest : undefined;
   }
 
   /** @internal Whether any operation other than an ask is pending. */
@@ -234,22 +234,22 @@ export class Incarnation {
   }
 
   /** @internal Called before each message's handler. */
-  begin(origin: Origin, question: Question | undefined): void {
+  begin(origin: Origin, askRequest: AskRequest | undefined): void {
     // An ask is its own origin. Store it only once, because each store of a young object triggers the GC's write
     // barrier.
-    if (question === undefined) {
+    if (askRequest === undefined) {
       this.origin = origin;
-      this.question = undefined;
+      this.askRequest = undefined;
     } else {
       this.origin = undefined;
-      this.question = question;
+      this.askRequest = askRequest;
     }
     if (this.controller !== undefined) this.controller = undefined;
   }
 
   /** @internal Called before each step of a stream. The steps share one signal. */
-  beginStep(stream: Question, controller: AbortController | undefined): void {
-    this.question = stream;
+  beginStep(stream: AskRequest, controller: AbortController | undefined): void {
+    this.askRequest = stream;
     this.controller = controller;
   }
 
@@ -277,14 +277,14 @@ export class Incarnation {
 
   /** @internal Called after a step, and when a stream opens. @returns the signal's controller, for the next step */
   endStep(): AbortController | undefined {
-    this.question = undefined;
+    this.askRequest = undefined;
     return this.controller;
   }
 
   /** @internal Called when an async handler has settled. */
   end(): void {
     this.origin = undefined;
-    this.question = undefined;
+    this.askRequest = undefined;
   }
 
   /** @internal Called after the last handler has finished, before the `stopped` hook. */
@@ -303,13 +303,13 @@ export class Incarnation {
 
   /** @internal Cancels the current handler and its nested asks, because the caller no longer needs the reply. */
   abort(reason: unknown): void {
-    const { cell, question } = this;
+    const { cell, askRequest } = this;
     // Record first, because abort listeners run synchronously.
     cell.record();
     // An aborted sleep may reject outside any async scope, so record whose error this is.
     cell.kernel.current.blame(this, reason);
     this.abortSignal(this.controller, reason);
-    if (question !== undefined) cell.kernel.probes.cancelBehind(cell, question);
+    if (askRequest !== undefined) cell.kernel.probes.cancelBehind(cell, askRequest);
   }
 
   /**
@@ -323,7 +323,7 @@ export class Incarnation {
     if (!isWaiting && controller === undefined && lasting === undefined) return;
     const reason = this.stopping();
     if (isWaiting) {
-      cell.kernel.probes.cancelStopping(cell, this.question, reason);
+      cell.kernel.probes.cancelStopping(cell, this.askRequest, reason);
       this.endWaits(reason);
     }
     // Abort the signal last, so that asks made by its listeners are not cancelled.
@@ -350,15 +350,15 @@ export class Incarnation {
 
   /** @internal Whether the handler threw `error` because its ask was cancelled or timed out. */
   endedBy(error: unknown): boolean {
-    if (this.question === undefined) return false;
+    if (this.askRequest === undefined) return false;
     const signal = this.controller?.signal;
     if (signal?.aborted && (error === signal.reason || (error as Error | undefined)?.cause === signal.reason))
       return true;
     // A nested ask may have failed only because the current ask was cancelled or reached its deadline.
     if (!isTroupeError(error) || error.data['isInherited'] !== true) return false;
     return error.code === 'TROUPE_ASK_TIMEOUT'
-      ? this.question.deadline !== 0
-      : error.code === 'TROUPE_ASK_CANCELLED' && this.question.settled;
+      ? this.askRequest.deadline !== 0
+      : error.code === 'TROUPE_ASK_CANCELLED' && this.askRequest.settled;
   }
 
   /**
@@ -390,7 +390,7 @@ export class Incarnation {
    * the system has no clock, or if the current code was not triggered by a sent message.
    */
   messageTimestamp<Stamp = unknown>(): Stamp | undefined {
-    return this.cell.kernel.causality?.timestampOf(this.cell, this.question) as Stamp | undefined;
+    return this.cell.kernel.causality?.timestampOf(this.cell, this.askRequest) as Stamp | undefined;
   }
 
   /**
@@ -418,7 +418,7 @@ export class Incarnation {
   }
 
   /** Returns the controller's signal, first aborting it if the ask has settled or the actor is stopping. */
-  private signalOf(controller: AbortController, answering: Question | undefined): AbortSignal {
+  private signalOf(controller: AbortController, answering: AskRequest | undefined): AbortSignal {
     if (answering?.settled) {
       // Expire a late remote ask first. Otherwise the caller could take the aborted handler's partial result for a real
       // reply.

@@ -4,7 +4,7 @@
  * because the parent handles nothing until its children have stopped.
  */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { ASK, Cell, Flag, KIND_MASK, type Origin } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
 import { Taken } from '../mailbox/message-queue.ts';
@@ -43,23 +43,23 @@ export function rejectQueued(cell: Cell): void {
 
 function reject(cell: Cell, { kind, payload, origin }: Taken): void {
   if (cell.isDiscarded) return cell.kernel.admission.reject(cell, kind, payload, origin, 'stopped');
-  const path = [`${cell}`, `${callerOf(cell, origin as Question)}`, `${cell}`];
+  const path = [`${cell}`, `${callerOf(cell, origin as AskRequest)}`, `${cell}`];
   const message = `Asking ${cell} would deadlock, because it restarts only after the caller, ${path[1]}, has stopped. Use tell instead.`;
-  (origin as Question).fail(actorError('TROUPE_ASK_CYCLE', message, { path }));
+  (origin as AskRequest).fail(actorError('TROUPE_ASK_CYCLE', message, { path }));
 }
 
 function isStuck(cell: Cell, kind: number, origin: Origin): boolean {
   if ((kind & KIND_MASK) >= cell.type.signals) return false;
   if (cell.isDiscarded && cell.kernel.use(Shutdown).hasBegun) return true;
-  const caller = (kind & ASK) === 0 ? undefined : callerOf(cell, origin as Question);
+  const caller = (kind & ASK) === 0 ? undefined : callerOf(cell, origin as AskRequest);
   if (caller === undefined) return false;
   if (caller.cell !== undefined && (caller.cell.flags & Flag.Stopping) === 0) return false;
   // Other callers are rejected once the actor has stopped and released its name. A remote caller may be stopping.
   return cell.isDiscarded || waitsFor(cell, caller);
 }
 
-function callerOf({ kernel }: Cell, question: Question): ActorRef | undefined {
-  return kernel.current.senderOf(undefined, question);
+function callerOf({ kernel }: Cell, askRequest: AskRequest): ActorRef | undefined {
+  return kernel.current.senderOf(undefined, askRequest);
 }
 
 /** Whether the restart of `cell` waits for `caller`. */

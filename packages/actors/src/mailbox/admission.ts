@@ -3,7 +3,7 @@
  * rejected with an error, or recorded as a dead letter.
  */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
 import type { DeadLetterReason } from '../dead-letters/dead-letter.ts';
 import { actorError } from '../errors.ts';
@@ -322,9 +322,9 @@ export class Admission {
       if (isTakenBack) return;
     }
     if ((kind & ASK) !== 0) {
-      const question = origin as Question;
-      if (!question.settled)
-        question.fail(reason === 'overflow' ? this.full(cell, kind, payload, depth) : this.kernel.dead(cell.ref));
+      const askRequest = origin as AskRequest;
+      if (!askRequest.settled)
+        askRequest.fail(reason === 'overflow' ? this.full(cell, kind, payload, depth) : this.kernel.dead(cell.ref));
       return;
     }
     this.kernel.deadLetters.add(cell.ref, kind, payload, reason, origin);

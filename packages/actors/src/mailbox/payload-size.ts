@@ -5,14 +5,14 @@ import { partsOf } from '@troupe/protocol';
 /** The base size of every value, in bytes. */
 const SMALL = 16;
 /** The most values visited. The rest of a larger payload is not counted. */
-const LOOKS_MAX = 4_096;
+const VISITED_MAX = 4_096;
 
 /** Returns the estimated size in bytes, stopping early once it reaches `enough`. Never throws. */
 export function payloadSize(payload: unknown, enough: number): number {
   const left: unknown[] = [payload];
   const seen = new Set<unknown>();
   let size = 0;
-  for (let looks = 0; left.length > 0 && size < enough && looks < LOOKS_MAX; looks++) {
+  for (let visited = 0; left.length > 0 && size < enough && visited < VISITED_MAX; visited++) {
     const value = left.pop();
     size += SMALL;
     if (typeof value === 'string') size += 2 * value.length;
@@ -20,7 +20,7 @@ export function payloadSize(payload: unknown, enough: number): number {
     seen.add(value);
     if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) size += value.byteLength;
     else if (Array.isArray(value)) size += 8 * value.length;
-    if (!(value instanceof Error)) left.push(...partsOf(value, LOOKS_MAX));
+    if (!(value instanceof Error)) left.push(...partsOf(value, VISITED_MAX));
   }
   return size;
 }

@@ -57,7 +57,7 @@ export class Names implements NamePort, KernelListener {
    * Local actors whose names were released ahead of their stop. Children that they were still spawning lose their names
    * too.
    */
-  private readonly forgone = new WeakSet<Cell>();
+  private readonly released = new WeakSet<Cell>();
 
   constructor(kernel: NamesKernel) {
     this.kernel = kernel;
@@ -170,7 +170,7 @@ export class Names implements NamePort, KernelListener {
         this.releaseName(child.ref);
         continue;
       }
-      this.forgone.add(child);
+      this.released.add(child);
       this.forget(child);
       for (const ref of this.kernel.remoteChildren.leaving.of(child)) this.releaseName(ref);
       // Push one at a time, because there may be too many children to spread into a call.
@@ -180,7 +180,7 @@ export class Names implements NamePort, KernelListener {
 
   /** Called when a local or remote child has started. */
   started(parent: Cell, child: Child): void {
-    if (!this.forgone.has(parent)) return;
+    if (!this.released.has(parent)) return;
     if (child instanceof Cell) this.forgetTree(child);
     else this.releaseName(child.ref);
   }

@@ -3,10 +3,10 @@
  * unknown type or kind is rejected and counted, and nothing here throws.
  */
 
+import type { AskRequest } from '../ask/ask-request.ts';
 import { opensStream } from '../ask/opens-stream.ts';
-import { RemoteQuestion } from '../ask/pending-ask.ts';
-import type { Question } from '../ask/question.ts';
-import { Questions } from '../ask/questions.ts';
+import { RemoteAskRequest } from '../ask/pending-ask.ts';
+import { RemoteAsks } from '../ask/remote-asks.ts';
 import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host/host.ts';
@@ -36,7 +36,7 @@ interface HeldUp {
 export class Arrivals {
   declare protected readonly kernel: Kernel;
   /** Asks from other nodes, by node. */
-  private readonly questions: (Questions | undefined)[] = [];
+  private readonly remoteAsks: (RemoteAsks | undefined)[] = [];
   private overflowCount = 0;
   private overflowBytes = 0;
   /** The size of the current frame, while `beyond` retries it. */
@@ -78,7 +78,7 @@ export class Arrivals {
     extra: unknown,
   ): Verdict {
     if (type === FrameType.Tell) return this.tell(from, kind, target, sender, payload, extra);
-    if (type === FrameType.Ask) return this.question(from, kind, target, correlation, deadline, payload, extra);
+    if (type === FrameType.Ask) return this.askRequest(from, kind, target, correlation, deadline, payload, extra);
     this.replyOrControl(from, type, correlation, payload);
     return Verdict.Taken;
   }
@@ -200,13 +200,13 @@ export class Arrivals {
   }
 
   /** Returns a remote ask that has been received and not yet answered. */
-  questionOf(from: number, correlation: number): Question | undefined {
-    return this.questions[from]?.open.get(correlation);
+  askRequestOf(from: number, correlation: number): AskRequest | undefined {
+    return this.remoteAsks[from]?.open.get(correlation);
   }
 
   /** Whether an ask was cancelled before it was delivered. */
   isCancelled(from: number, correlation: number): boolean {
-    return this.questions[from]?.isCancelled(correlation) === true;
+    return this.remoteAsks[from]?.isCancelled(correlation) === true;
   }
 
   /** Handles a frame that could not be decoded or validated. */
@@ -236,8 +236,8 @@ export class Arrivals {
     for (const listener of this.kernel.events.of('onReplyCancelled')) listener.onReplyCancelled(from, correlation);
   }
 
-  answered(question: RemoteQuestion): void {
-    this.questions[question.node]?.open.delete(question.correlation);
+  answered(askRequest: RemoteAskRequest): void {
+    this.remoteAsks[askRequest.node]?.open.delete(askRequest.correlation);
   }
 
   /** Releases an actor's share of the overflow allowance and resumes its senders, after its mailbox has drained. */
@@ -253,17 +253,17 @@ export class Arrivals {
   }
 
   onNodeDown(node: number): void {
-    const questions = this.questions[node]?.open.values() ?? [];
+    const remoteAsks = this.remoteAsks[node]?.open.values() ?? [];
     // The node's next incarnation reuses correlation ids.
-    this.questions[node] = undefined;
-    for (const question of questions) question.cancel(this.kernel.control.nodeDown(node));
+    this.remoteAsks[node] = undefined;
+    for (const askRequest of remoteAsks) askRequest.cancel(this.kernel.control.nodeDown(node));
   }
 
-  private of(node: number): Questions {
-    return (this.questions[node] ??= new Questions());
+  private of(node: number): RemoteAsks {
+    return (this.remoteAsks[node] ??= new RemoteAsks());
   }
 
-  private readonly question = (
+  private readonly askRequest = (
     from: number,
     kind: number,
     target: number,
@@ -273,11 +273,11 @@ export class Arrivals {
     extra: unknown,
   ): Verdict => {
     const { kernel } = this;
-    const questions = this.of(from);
-    if (questions.takeCancelled(correlation)) return Verdict.Taken;
+    const remoteAsks = this.of(from);
+    if (remoteAsks.takeCancelled(correlation)) return Verdict.Taken;
     // Reject a duplicate id. Only one of the two would be cancelled if the node exited, and the other's reply would
     // reach its next incarnation.
-    if (questions.open.has(correlation)) {
+    if (remoteAsks.open.has(correlation)) {
       this.reject(from, 'an ask that is open already');
       return Verdict.Taken;
     }
@@ -288,7 +288,7 @@ export class Arrivals {
     if (isFull && !this.overdraw(from, cell)) return Verdict.Leave;
     const callers = innerExtra(extra);
     const opens = opensStream(callers);
-    const question = new RemoteQuestion(
+    const askRequest = new RemoteAskRequest(
       kernel,
       from,
       target,
@@ -297,11 +297,11 @@ export class Arrivals {
       chainFrom(opens ? callers.opens : callers),
       contextIn(extra),
     );
-    questions.add(question);
-    if (cell === undefined) question.fail(kernel.dead(kernel.deadRef(target)));
+    remoteAsks.add(askRequest);
+    if (cell === undefined) askRequest.fail(kernel.dead(kernel.deadRef(target)));
     else if (kind >= cell.type.signals) {
       this.reject(from, 'unknown kind');
-      question.fail(
+      askRequest.fail(
         actorError(
           'TROUPE_UNKNOWN_HANDLER',
           `Received message kind ${kind}, but ${cell.type.key} has only ${cell.type.signals} handlers. The nodes have loaded different versions of it.`,
@@ -309,7 +309,9 @@ export class Arrivals {
       );
     } else {
       const origin =
-        opens && cell.type.streams[kind] !== true ? kernel.ports.streams.opening(question, kind, () => cell) : question;
+        opens && cell.type.streams[kind] !== true
+          ? kernel.ports.streams.opening(askRequest, kind, () => cell)
+          : askRequest;
       if (isFull) cell.enqueue(kind | ASK, payload, origin);
       else cell.deliver(kind | ASK, payload, origin);
     }
@@ -319,7 +321,7 @@ export class Arrivals {
   /** Delivers a message that was buffered until its target was restarted. */
   deliverHeldBack(cell: Cell, { kind, payload, origin }: { kind: number; payload: unknown; origin: Origin }): void {
     if ((kind & KIND_MASK) >= cell.type.signals) {
-      if ((kind & ASK) !== 0) (origin as Question).fail(this.kernel.dead(cell.ref));
+      if ((kind & ASK) !== 0) (origin as AskRequest).fail(this.kernel.dead(cell.ref));
       else this.kernel.deadLetters.add(cell.ref, kind, payload, 'malformed', origin);
     } else if (mustWait(cell, kind & KIND_MASK)) cell.enqueue(kind, payload, origin);
     else this.kernel.tellUnattended(cell, kind, payload, origin);
@@ -357,7 +359,7 @@ export class Arrivals {
     const { kernel, offeredBytes } = this;
     const callers = innerExtra(extra);
     if (offeredBytes === undefined || opensStream(callers)) return Verdict.Leave;
-    const question = new RemoteQuestion(
+    const askRequest = new RemoteAskRequest(
       kernel,
       from,
       target,
@@ -366,8 +368,8 @@ export class Arrivals {
       chainFrom(callers),
       contextIn(extra),
     );
-    if (!kernel.recovery.holdFrom(target, kind | ASK, payload, question, offeredBytes)) return Verdict.Leave;
-    this.of(from).add(question);
+    if (!kernel.recovery.holdFrom(target, kind | ASK, payload, askRequest, offeredBytes)) return Verdict.Leave;
+    this.of(from).add(askRequest);
     return Verdict.Taken;
   }
 

@@ -4,9 +4,9 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { InFlight } from '../ask/in-flight.ts';
 import type { PendingAsk } from '../ask/pending-ask.ts';
-import type { Question } from '../ask/question.ts';
 import { plainError } from '../diagnostics/plain-error.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { Stat } from '../kernel/stats.ts';
@@ -100,14 +100,14 @@ export class Departures {
   /** Returns the addresses of the actors that wait for this ask, starting with its caller. */
   chainOf(ask: PendingAsk): Address[] {
     const chain: Address[] = [];
-    let question: Question | undefined = ask;
+    let askRequest: AskRequest | undefined = ask;
     // The chain ends at a settled ask, because its caller is no longer waiting.
-    while (question !== undefined && !question.settled) {
-      const local: PendingAsk | undefined = question.local;
-      if (local === undefined) return [...chain, ...question.chain];
+    while (askRequest !== undefined && !askRequest.settled) {
+      const local: PendingAsk | undefined = askRequest.local;
+      if (local === undefined) return [...chain, ...askRequest.chain];
       if (local.caller === undefined) return chain;
       chain.push([this.kernel.index, this.kernel.refs.exportId(local.caller)]);
-      question = local.parent;
+      askRequest = local.parent;
     }
     return chain;
   }

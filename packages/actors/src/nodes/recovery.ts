@@ -6,7 +6,7 @@
  * other nodes are buffered up to a limit, and the rest stay in their lanes.
  */
 
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import { ASK, type Cell, type Origin } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host/host.ts';
@@ -214,7 +214,7 @@ export class Recovery {
   }
 
   private giveUp({ target, kind, payload, origin }: Message): void {
-    if ((kind & ASK) !== 0) (origin as Question).fail(this.kernel.dead(target));
+    if ((kind & ASK) !== 0) (origin as AskRequest).fail(this.kernel.dead(target));
     else this.kernel.deadLetters.add(target, kind, payload, this.kernel.absence(target.id), origin);
   }
 

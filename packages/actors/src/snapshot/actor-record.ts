@@ -3,8 +3,8 @@
  * thereby copied, before the actor runs again.
  */
 
+import type { AskRequest } from '../ask/ask-request.ts';
 import type { PendingAsk } from '../ask/pending-ask.ts';
-import type { Question } from '../ask/question.ts';
 import { type ActorTimer, TimerMessage } from '../cell/actor-timers.ts';
 import { Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
 import type { CellExtras } from '../cell/cell-extras.ts';
@@ -105,7 +105,7 @@ export function recordOf(cell: Cell, definition: number, waiting: number, number
     const serving = ctx?.suspended;
     record.suspended = suspended;
     if (serving !== undefined)
-      record.serving = messageOf(kernel, type, serving.kind, serving.payload, ctx?.question ?? ctx?.origin, numbers);
+      record.serving = messageOf(kernel, type, serving.kind, serving.payload, ctx?.askRequest ?? ctx?.origin, numbers);
     record.asks = kernel.probes.openAsks(cell).map((ask) => askOf(kernel, ask, numbers));
   }
   return record;
@@ -148,14 +148,14 @@ function messageOf(
     const signal = SIGNALS[kind - type.signals];
     return signal === undefined ? undefined : { signal, payload };
   }
-  const question = isQuestion(origin) ? origin : undefined;
+  const askRequest = isAskRequest(origin) ? origin : undefined;
   const from = (marked & HELD) !== 0 ? (origin as Held).origin : origin;
-  const sender = kernel.current.senderOf(question === undefined ? from : undefined, question);
+  const sender = kernel.current.senderOf(askRequest === undefined ? from : undefined, askRequest);
   const name = type.interface.kinds[kind];
-  if (question === undefined) return { kind: name, payload, sender, wants: 'nothing' };
-  if (type.streams[kind] === true || question instanceof Opening)
+  if (askRequest === undefined) return { kind: name, payload, sender, wants: 'nothing' };
+  if (type.streams[kind] === true || askRequest instanceof Opening)
     return { kind: name, payload, sender, wants: 'a stream' };
-  return { kind: name, payload, sender, wants: 'an answer', ask: numbers.of(question) };
+  return { kind: name, payload, sender, wants: 'an answer', ask: numbers.of(askRequest) };
 }
 
 /** Returns the record of a tell or an ask that is in flight to a local actor. */
@@ -174,11 +174,11 @@ export function messageInFlight(
   return wants === 'an answer' ? { ...message, ask } : message;
 }
 
-const isQuestion = (origin: Origin): origin is Question =>
+const isAskRequest = (origin: Origin): origin is AskRequest =>
   typeof origin === 'object' && !(origin instanceof Cell) && 'settled' in origin;
 /** Whether to omit a queued message: a settled ask, or a timer's message, which the restored timer sends again. */
 const isPassedOver = (origin: Origin): boolean =>
-  origin instanceof TimerMessage ? origin.isWaiting : isQuestion(origin) && origin.settled;
+  origin instanceof TimerMessage ? origin.isWaiting : isAskRequest(origin) && origin.settled;
 
 function stashed(kernel: Kernel, type: ActorType, stash: MessageQueue, numbers: AskNumbers): Live<MessageSnapshot>[] {
   const messages: Live<MessageSnapshot>[] = [];

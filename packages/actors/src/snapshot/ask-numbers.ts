@@ -3,8 +3,8 @@
  * ask by the same number.
  */
 
-import { type PendingAsk, RemoteQuestion } from '../ask/pending-ask.ts';
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
+import { type PendingAsk, RemoteAskRequest } from '../ask/pending-ask.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 
 /** Local asks have no correlation id, so they are numbered above all correlation ids. */
@@ -30,9 +30,9 @@ export class AskNumbers {
     return correlation * this.nodes + node;
   }
 
-  of(question: Question): number | undefined {
-    if (question instanceof RemoteQuestion) return this.between(question.node, question.correlation);
-    const { local: ask } = question;
+  of(askRequest: AskRequest): number | undefined {
+    if (askRequest instanceof RemoteAskRequest) return this.between(askRequest.node, askRequest.correlation);
+    const { local: ask } = askRequest;
     if (ask === undefined) return undefined;
     if (ask.correlation !== 0) return this.between(this.index, ask.correlation);
     let number = this.local.get(ask);

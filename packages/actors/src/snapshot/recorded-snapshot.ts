@@ -31,12 +31,12 @@ export interface RecordedNode extends NodeSnapshot {
 /** The encoded form from which each snapshot was created. */
 const origins = new WeakMap<SystemSnapshot, RecordedSnapshot>();
 /** The snapshots whose contents have been accessed, and so may have been modified in place. */
-const lookedInto = new WeakSet<SystemSnapshot>();
+const accessed = new WeakSet<SystemSnapshot>();
 
 /** Returns the encoded form of a snapshot, or undefined if the application built the snapshot itself. */
 export const originOf = (snapshot: SystemSnapshot): RecordedSnapshot | undefined => origins.get(snapshot);
 /** Whether the snapshot is certain to still match its encoded form. */
-export const isAsRecorded = (snapshot: SystemSnapshot): boolean => !lookedInto.has(snapshot);
+export const isAsRecorded = (snapshot: SystemSnapshot): boolean => !accessed.has(snapshot);
 
 /**
  * Wraps an encoded snapshot in a `SystemSnapshot` that is decoded on first access. That access throws
@@ -46,7 +46,7 @@ export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
   const { kind, version, id, takenAt } = recorded;
   let read: Contents | undefined;
   const contents = (): Contents => {
-    lookedInto.add(snapshot);
+    accessed.add(snapshot);
     return (read ??= readContents(recorded));
   };
   const snapshot: SystemSnapshot = {

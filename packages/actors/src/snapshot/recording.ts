@@ -307,7 +307,7 @@ export class Recording {
     const { kernel, bit } = this;
     // At shutdown, unmark all actors immediately so that they can stop.
     const most = this.snapshots.isClosed ? Number.POSITIVE_INFINITY : SLICE_UNMARKED;
-    for (let looked = 0; looked < most; looked++) {
+    for (let visited = 0; visited < most; visited++) {
       const cell = this.next();
       if (cell === undefined) return this.ends.unmarked(this);
       if ((cell.marks & bit) !== 0) this.snapshots.unmark(cell, bit);
@@ -336,7 +336,7 @@ export class Recording {
     const { kernel, bit, tools } = this;
     if (this.isOver) return;
     const until = kernel.host.clock.now() + SLICE_MS;
-    let looked = tools.out.written;
+    let writtenAtClockRead = tools.out.written;
     const most = kernel.host.buggify?.('one actor a slice of a snapshot') ? 1 : SLICE_ACTORS;
     // Stop at the first incremental copy, so that the sweep pauses only one actor at a time.
     for (let swept = 0; swept < most && this.copies.length === 0 && !this.isOver; swept++) {
@@ -344,8 +344,8 @@ export class Recording {
       if (cell === undefined) break;
       if ((cell.marks & bit) === 0) continue;
       this.snapshots.record(cell);
-      if (tools.out.written - looked < BYTES_PER_CLOCK_READ) continue;
-      looked = tools.out.written;
+      if (tools.out.written - writtenAtClockRead < BYTES_PER_CLOCK_READ) continue;
+      writtenAtClockRead = tools.out.written;
       if (kernel.host.clock.now() > until) break;
     }
     if (this.suspended.length === 0) this.stopWatching();

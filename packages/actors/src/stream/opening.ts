@@ -6,9 +6,9 @@
  * handler's return value decides.
  */
 
+import type { AskRequest } from '../ask/ask-request.ts';
 import { isAsyncIterable } from '../ask/opens-stream.ts';
 import type { PendingAsk } from '../ask/pending-ask.ts';
-import type { Question } from '../ask/question.ts';
 import type { Cell } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import { actorError } from '../errors.ts';
@@ -18,13 +18,13 @@ import type { ActorRef } from '../send/ref.ts';
 import type { Producer } from './source.ts';
 import type { Streams } from './streams.ts';
 
-export class Opening implements Question {
+export class Opening implements AskRequest {
   private readonly streams: Streams;
-  private readonly asked: Question;
+  private readonly asked: AskRequest;
   private readonly kind: number;
   private readonly cell: () => Cell | undefined;
 
-  constructor(streams: Streams, asked: Question, kind: number, cell: () => Cell | undefined) {
+  constructor(streams: Streams, asked: AskRequest, kind: number, cell: () => Cell | undefined) {
     this.streams = streams;
     this.asked = asked;
     this.kind = kind;
@@ -55,7 +55,7 @@ export class Opening implements Question {
     return this.asked.chain;
   }
 
-  get context(): Question['context'] {
+  get context(): AskRequest['context'] {
     return this.asked.context;
   }
 

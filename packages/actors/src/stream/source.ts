@@ -6,8 +6,8 @@
  * During a step, the stream plays the role of the current ask, without a deadline.
  */
 
-import { RemoteQuestion } from '../ask/pending-ask.ts';
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
+import { RemoteAskRequest } from '../ask/pending-ask.ts';
 import type { Cell } from '../cell/cell.ts';
 import { Flag } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
@@ -42,7 +42,7 @@ export class StreamSource implements Stepping {
   readonly local = undefined;
   readonly chain = [];
   serving: Context | undefined = undefined;
-  private readonly asked: Question;
+  private readonly asked: AskRequest;
   /** Controls the signal that the steps share, if any step has used it. */
   private controller: AbortController | undefined = undefined;
   private credit = 0;
@@ -57,7 +57,7 @@ export class StreamSource implements Stepping {
     streams: Streams,
     cell: Cell,
     ctx: Context,
-    asked: Question,
+    asked: AskRequest,
     generator: Producer,
     id: number,
     sink: StreamSink,
@@ -82,7 +82,7 @@ export class StreamSource implements Stepping {
     return this.isOver;
   }
 
-  get context(): Question['context'] {
+  get context(): AskRequest['context'] {
     return this.asked.context;
   }
 
@@ -96,7 +96,9 @@ export class StreamSource implements Stepping {
    */
   isUnread(node: number, correlation: number): boolean {
     const { asked } = this;
-    return !this.isRead && asked instanceof RemoteQuestion && asked.node === node && asked.correlation === correlation;
+    return (
+      !this.isRead && asked instanceof RemoteAskRequest && asked.node === node && asked.correlation === correlation
+    );
   }
 
   controllerBetweenSteps(): AbortController {

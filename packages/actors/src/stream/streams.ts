@@ -1,7 +1,7 @@
 /** A node's open streams: those that its actors produce, and those that are read on it. */
 
-import { RemoteQuestion } from '../ask/pending-ask.ts';
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
+import { RemoteAskRequest } from '../ask/pending-ask.ts';
 import type { Cell } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import { SetsByKey } from '../collections/sets-by-key.ts';
@@ -39,7 +39,7 @@ export class Streams implements StreamPort, KernelListener {
     return new StreamIterator(ref, kind, payload, options);
   }
 
-  opening(asked: Question, kind: number, cell: () => Cell | undefined): Question {
+  opening(asked: AskRequest, kind: number, cell: () => Cell | undefined): AskRequest {
     return new Opening(this, asked, kind, cell);
   }
 
@@ -58,12 +58,12 @@ export class Streams implements StreamPort, KernelListener {
   }
 
   /** Registers the stream that a handler returned. @returns the stream id, which is the reply to the opening ask */
-  open(cell: Cell, ctx: Context, question: Question | undefined, generator: Producer): number {
-    if (question === undefined)
+  open(cell: Cell, ctx: Context, askRequest: AskRequest | undefined, generator: Producer): number {
+    if (askRequest === undefined)
       throw actorError('TROUPE_UNKNOWN_HANDLER', `Cannot tell a streaming handler of ${cell}. Use ref.stream instead.`);
     const id = ++this.serial;
-    const sink = question instanceof RemoteQuestion ? this.remoteSink(question.node, id) : this.localSink(id);
-    this.sources.set(id, new StreamSource(this, cell, ctx, question, generator, id, sink));
+    const sink = askRequest instanceof RemoteAskRequest ? this.remoteSink(askRequest.node, id) : this.localSink(id);
+    this.sources.set(id, new StreamSource(this, cell, ctx, askRequest, generator, id, sink));
     return id;
   }
 

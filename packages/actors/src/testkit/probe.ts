@@ -2,7 +2,7 @@
 
 import { inspect, isDeepStrictEqual } from 'node:util';
 import type { AnyDefinition } from '../api/definition.ts';
-import type { Question } from '../ask/question.ts';
+import type { AskRequest } from '../ask/ask-request.ts';
 import type { Context } from '../cell/context.ts';
 import { ActorType } from '../definition/actor-type.ts';
 import type { Interface } from '../definition/interface.ts';
@@ -153,19 +153,19 @@ export class Probe<P> {
   record(kind: string, payload: unknown, ctx: Context, isStream: boolean): void {
     if (this.unread.length >= UNREAD_MAX)
       throw this.unmet(`at most ${UNREAD_MAX} unread messages`, `one more, '${kind}'`);
-    const question = isStream ? undefined : ctx.question;
+    const askRequest = isStream ? undefined : ctx.askRequest;
     // Stashing keeps the ask pending while the probe takes further messages. Answered asks stay there too, so the stash
     // is unbounded.
-    if (question !== undefined) stash(ctx.cell, Number.POSITIVE_INFINITY);
-    const answered = (): Question => {
-      if (question === undefined) throw this.unmet(`'${kind}' to be an ask`, 'a tell, which takes no reply');
-      return question;
+    if (askRequest !== undefined) stash(ctx.cell, Number.POSITIVE_INFINITY);
+    const answered = (): AskRequest => {
+      if (askRequest === undefined) throw this.unmet(`'${kind}' to be an ask`, 'a tell, which takes no reply');
+      return askRequest;
     };
     this.unread.push({
       kind: kind as keyof P,
       payload: payload as never,
       sender: ctx.sender,
-      isAsk: question !== undefined,
+      isAsk: askRequest !== undefined,
       reply: (value) => answered().reply(value),
       fail: (error) => answered().fail(error),
     });

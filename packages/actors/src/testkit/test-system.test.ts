@@ -32,7 +32,7 @@ const ListenerActor = defineActor(import.meta, 'Listener', {
   init: () => ({}),
   on: {
     rang(_state, _times: number) {},
-    question: (_state, text: string) => text.length,
+    askRequest: (_state, text: string) => text.length,
     async *counted(_state, n: number) {
       yield n;
     },
@@ -234,8 +234,8 @@ describe('a probe', () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     for (let n = 0; n < 10_100; n++) {
-      const answer = probe.ref.ask.question('?');
-      (await probe.expect('question')).reply(n);
+      const answer = probe.ref.ask.askRequest('?');
+      (await probe.expect('askRequest')).reply(n);
       expect(await answer).toBe(n);
     }
   });
@@ -320,10 +320,10 @@ describe('a probe', () => {
   it('answers asks when the test replies, and accepts other messages meanwhile', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
-    const [first, second] = [probe.ref.ask.question('one'), probe.ref.ask.question('three')];
+    const [first, second] = [probe.ref.ask.askRequest('one'), probe.ref.ask.askRequest('three')];
     probe.ref.tell.rang(1);
-    const one = await probe.expect('question', 'one');
-    const three = await probe.expect('question', 'three');
+    const one = await probe.expect('askRequest', 'one');
+    const three = await probe.expect('askRequest', 'three');
     const rang = await probe.expect('rang');
     expect([one.isAsk, rang.isAsk]).toEqual([true, false]);
     three.reply(5);

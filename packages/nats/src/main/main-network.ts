@@ -161,7 +161,7 @@ class MainNetwork implements actors.ClusterConnection {
           this.tellAll({ op: 'cluster-peer', incarnation, isUp: true });
           this.directory.addPeer(main);
         },
-        peerHeard: (heartbeat, record) => this.detector.onHeartbeat(heartbeat, record),
+        onPeerHeartbeat: (heartbeat, record) => this.detector.onHeartbeat(heartbeat, record),
         peerDown: (incarnation, reason) => {
           if (reason !== 'unresponsive') this.detector.processes.remove(incarnation);
           this.directory.removePeer(this.node.table.indexOf(`${incarnation}.0`) as number);

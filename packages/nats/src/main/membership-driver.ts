@@ -11,7 +11,7 @@ import type { Settings } from '../options.ts';
 
 export interface MembershipEvents extends Pick<core.MembershipEffects, 'view' | 'peerUp' | 'peerDown' | 'ended'> {
   /** A peer has sent a heartbeat. The record has its further fields. */
-  peerHeard(heartbeat: core.Heartbeat, record: Fields): void;
+  onPeerHeartbeat(heartbeat: core.Heartbeat, record: Fields): void;
 }
 
 /** The heartbeats per `evictAfter`. */
@@ -124,7 +124,7 @@ export class MembershipDriver {
       const record = decodeRecord(this.settings.name, bytes);
       const heartbeat = heartbeatOf(record);
       core.onHeartbeat(state, heartbeat, this.effects);
-      if (state.contacts.get(heartbeat.incarnation)?.isPeer) this.events.peerHeard(heartbeat, record);
+      if (state.contacts.get(heartbeat.incarnation)?.isPeer) this.events.onPeerHeartbeat(heartbeat, record);
     } catch (error) {
       this.kernel.refusals.add('a heartbeat', { err: error });
       const now = this.timers.now();

@@ -24,7 +24,7 @@ const ABSENCE_TIMEOUT = 500;
 
 interface Contact {
   readonly process: string;
-  heardAt: number;
+  receivedAt: number;
   /** The checks since the last heartbeat, without those before a failure of this process's connection. */
   missed: number;
   /** Whether the last heartbeat had this process's topology, and arrived after its last change. */
@@ -81,7 +81,7 @@ export class ProcessDetector {
         if (other.process === process || (contacts.size >= PROCESSES_MAX && other.missed >= CHECKS))
           contacts.delete(id);
     const sharesServers = topology !== undefined && topology === this.topology?.id;
-    contacts.set(incarnation, { process, heardAt: this.timers.now(), missed: 0, sharesServers, isProbing: false });
+    contacts.set(incarnation, { process, receivedAt: this.timers.now(), missed: 0, sharesServers, isProbing: false });
     if (!wasPresent) this.events.changed();
   }
 
@@ -127,7 +127,7 @@ export class ProcessDetector {
     const { timers } = this;
     // A process that has been without a connection for longer has a longer backoff.
     const { reconnectDelay } = connectOptionsOf(this.settings, 'main');
-    const pause = Math.ceil(Math.max(2 * reconnectDelay, (timers.now() - contact.heardAt) / 4) / CONFIRMATIONS);
+    const pause = Math.ceil(Math.max(2 * reconnectDelay, (timers.now() - contact.receivedAt) / 4) / CONFIRMATIONS);
     for (let confirmed = 0; await this.isAbsent(contact.process); confirmed++) {
       this.readTopology();
       if (!contact.sharesServers || this.contacts.get(incarnation) !== contact) return false;

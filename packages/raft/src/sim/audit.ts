@@ -66,7 +66,7 @@ export class LogAudit {
     this.#hasPast = hasPast;
   }
 
-  look(nodes: readonly NodeView<Raft>[]): void {
+  inspect(nodes: readonly NodeView<Raft>[]): void {
     for (let at = 0; at < nodes.length; at++) {
       const node = nodes[at] as NodeView<Raft>;
       if (!node.isUp) continue;

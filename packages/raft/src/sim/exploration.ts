@@ -88,7 +88,7 @@ export const ofTwo = explorationOf(
 function holdsInThisState({ nodes, observed }: View<Raft, RaftObserved>): boolean | string {
   // The findings apply to this state only.
   const broken = new Map(observed.broken);
-  new LogAudit({ broken, reached: new Set() }, false).look(nodes);
+  new LogAudit({ broken, reached: new Set() }, false).inspect(nodes);
   const [first] = broken;
   return first === undefined || first.join(': ');
 }

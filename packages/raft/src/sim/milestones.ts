@@ -34,7 +34,7 @@ export class Milestones {
     this.#reached = reached;
   }
 
-  look(nodes: readonly NodeView<Raft>[]): void {
+  inspect(nodes: readonly NodeView<Raft>[]): void {
     for (const node of nodes) if (node.isUp) this.#check(node);
   }
 

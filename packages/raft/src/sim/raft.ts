@@ -176,7 +176,7 @@ interface Audited {
 /** One per run. A run's view is always the same object. */
 const audits = new WeakMap<RaftView, Audited>();
 
-function look(view: RaftView): void {
+function inspect(view: RaftView): void {
   let known = audits.get(view);
   if (known === undefined) {
     const found: Audited['found'] = { broken: new Map(), reached: new Set() };
@@ -184,8 +184,8 @@ function look(view: RaftView): void {
     audits.set(view, known);
   }
   const { audit, milestones } = known;
-  audit.look(view.nodes);
-  milestones.look(view.nodes);
+  audit.inspect(view.nodes);
+  milestones.inspect(view.nodes);
   const { leased } = view.observed;
   if (leased !== undefined && leased.number > known.leases) {
     known.leases = leased.number;
@@ -198,7 +198,7 @@ type Properties = Readonly<Record<string, (view: RaftView) => boolean | string>>
 /** The properties are checked in this order after every event, and the first one runs the audit for all. */
 function audited(): Properties {
   const property = (name: AuditedProperty) => (view: RaftView) => {
-    if (name === AUDITED_PROPERTIES[0]) look(view);
+    if (name === AUDITED_PROPERTIES[0]) inspect(view);
     return view.observed.broken.get(name) ?? audits.get(view)?.found.broken.get(name) ?? true;
   };
   return Object.fromEntries(AUDITED_PROPERTIES.map((name) => [name, property(name)]));

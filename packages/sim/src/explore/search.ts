@@ -129,7 +129,7 @@ class Search {
       if (this.#depth >= maxDepth) this.#bound = 'maxDepth';
       else if (space.size > maxStates) this.#bound = 'maxStates';
       else if (isCut?.() === true) this.#bound = 'cut';
-      else if (from % CHECK_EVERY === 0) this.#look(from);
+      else if (from % CHECK_EVERY === 0) this.#checkPeriodically(from);
       if (this.#bound !== undefined) return;
       this.#from = from;
       this.#mayProgress = false;
@@ -211,10 +211,10 @@ class Search {
     }
   }
 
-  #look(from: number): void {
-    const looks = from / CHECK_EVERY;
+  #checkPeriodically(from: number): void {
+    const checks = from / CHECK_EVERY;
     // Check for mutation each time the state count doubles, because mutated states can make the search infinite.
-    if ((looks & (looks - 1)) === 0) this.#space.check?.();
+    if ((checks & (checks - 1)) === 0) this.#space.check?.();
     const now = performance.now();
     const megabytes = (process.memoryUsage.rss() - this.#begun.memory) / 2 ** 20;
     if (megabytes > this.#options.maxMegabytes) this.#bound = 'maxMegabytes';

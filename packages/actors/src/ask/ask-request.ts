@@ -6,7 +6,7 @@ import type { Address, MessageContext } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
-export interface Question {
+export interface AskRequest {
   /** 0 if there is no deadline. */
   readonly deadline: Milliseconds;
   /** Whether the ask was answered, timed out or was cancelled. If so, its handler can stop working on it. */

@@ -7,28 +7,28 @@
 
 import { actorError } from '../errors.ts';
 import { InFlight } from './in-flight.ts';
-import type { RemoteQuestion } from './pending-ask.ts';
+import type { RemoteAskRequest } from './pending-ask.ts';
 
 /** The most early cancellations kept per node. Beyond that, the asks are handled although no caller is waiting. */
 const CANCELLED_MAX = 1 << 16;
 
-export class Questions {
+export class RemoteAsks {
   /** Unanswered asks, by correlation id. */
-  readonly open = new InFlight<RemoteQuestion>();
+  readonly open = new InFlight<RemoteAskRequest>();
   /** The correlation id of the last ask received, or 0. */
   private last = 0;
   private readonly cancelled = new Set<number>();
 
-  add(question: RemoteQuestion): void {
-    this.last = question.correlation;
-    this.open.add(question);
+  add(askRequest: RemoteAskRequest): void {
+    this.last = askRequest.correlation;
+    this.open.add(askRequest);
   }
 
   /** @returns false if the ask was already answered */
   cancel(correlation: number): boolean {
-    const question = this.open.get(correlation);
-    if (question !== undefined)
-      question.cancel(actorError('TROUPE_ASK_CANCELLED', 'The caller is no longer waiting for the reply.'));
+    const askRequest = this.open.get(correlation);
+    if (askRequest !== undefined)
+      askRequest.cancel(actorError('TROUPE_ASK_CANCELLED', 'The caller is no longer waiting for the reply.'));
     else if (!this.isToCome(correlation)) return false;
     else if (this.cancelled.size < CANCELLED_MAX) this.cancelled.add(correlation);
     return true;
