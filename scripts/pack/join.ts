@@ -57,6 +57,14 @@ export async function joinModules({ id, manifest, sources }: Package, root: stri
   await bundle.close();
   return output.map((file) => ({
     path: `dist/${file.fileName}`,
-    text: file.type === 'chunk' ? constantBindings(file.fileName, file.code) : String(file.source),
+    text: file.type === 'chunk' ? asciiOnly(constantBindings(file.fileName, file.code)) : String(file.source),
   }));
+}
+
+/**
+ * Escapes non-ASCII characters. One such character makes every thread decode the whole file
+ * to two bytes per character. A raw template literal would keep the escape, so it must contain only ASCII.
+ */
+export function asciiOnly(code: string): string {
+  return code.replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
