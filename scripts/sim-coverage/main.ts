@@ -16,7 +16,7 @@ Runs seeds of the packaged simulations, and prints the share of lines that they 
 
 const SEEDS_DEFAULT = 20;
 const STACK_SEEDS = 100;
-const SERVICE = /^packages\/([^/]+\/src\/service|(entity|queue|cache|service-kit|replication|nats)\/src)\//;
+const SERVICE = /^packages\/([^/]+\/src\/service|(entity|workflow|queue|cache|service-kit|replication|nats)\/src)\//;
 /** The adapters for external servers, which a simulation replaces. */
 const ADAPTERS =
   /^packages\/(lock\/src\/service\/(redis|etcd|zookeeper|external|connect|real-time)|entity\/src\/store\/postgres|nats\/src\/client\/)/;
