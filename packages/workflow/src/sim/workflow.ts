@@ -110,6 +110,17 @@ function attempt<T>(
   );
 }
 
+/** Makes a client's call, and counts it if it succeeds. Resolves with whether it did. */
+async function operate(
+  world: World,
+  label: string,
+  request: (application: Application) => Promise<unknown>,
+): Promise<boolean> {
+  const isAcknowledged = (await attempt(world, label, request)) !== undefined;
+  if (isAcknowledged) world.completed();
+  return isAcknowledged;
+}
+
 /** Starts an order, and may approve, repeat or cancel it. */
 async function order(world: World, id: string): Promise<void> {
   const { observed } = world;
@@ -119,27 +130,27 @@ async function order(world: World, id: string): Promise<void> {
     hasChild: world.choose('child', 3) === 1,
   };
   const known: Known = { plan, isBegun: false, isCancelled: false, isApprovedEarly: false };
-  const begin = (): Promise<unknown> =>
-    attempt(world, `begin ${id}`, ({ workflows }) => workflows.begin(Order, plan, { id }));
+  const begin = (): Promise<boolean> =>
+    operate(world, `begin ${id}`, ({ workflows }) => workflows.begin(Order, plan, { id }));
   observed.orders.set(id, known);
   await world.sleep(world.choose('begin after', 1_000));
   if (observed.deployment.hasEntities) {
     const checkOut = { id, plan, fails: world.choose('rolls back', 4) === 1 };
-    known.isBegun = !!(await attempt(world, `check out ${id}`, ({ system }) =>
+    known.isBegun = await operate(world, `check out ${id}`, ({ system }) =>
       system.entity(Cart, '').ask.checkOut(checkOut),
-    ));
-  } else known.isBegun = !!((await begin()) ?? (await world.sleep(1_000).then(begin)));
+    );
+  } else known.isBegun = (await begin()) || (await world.sleep(1_000).then(begin));
   await world.sleep(world.pick('approve after', [0, 0, 1_500, 3_500]));
-  const isApproved = await attempt(world, `approve ${id}`, ({ workflows }) =>
+  const isApproved = await operate(world, `approve ${id}`, ({ workflows }) =>
     workflows.send(Order, id, 'approval', 'yes'),
   );
-  known.isApprovedEarly = isApproved !== undefined && !observed.namesOf(id).includes('pick');
+  known.isApprovedEarly = isApproved && !observed.namesOf(id).includes('pick');
   if (known.isApprovedEarly) observed.reached.add('an event arrives early');
   const then = world.pick('then', ['nothing', 'nothing', 'repeat', 'cancel']);
   if (then === 'nothing' || !known.isBegun) return;
   await world.sleep(world.choose('pause', 2_000));
   if (then === 'cancel')
-    known.isCancelled = !!(await attempt(world, `cancel ${id}`, ({ workflows }) => workflows.cancel(Order, id)));
+    known.isCancelled = await operate(world, `cancel ${id}`, ({ workflows }) => workflows.cancel(Order, id));
   else if (await begin()) observed.reached.add('a start is repeated');
 }
 
