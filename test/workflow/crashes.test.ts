@@ -2,7 +2,7 @@
 import { createSystem } from 'troupe';
 import { defineProcessSimulation, RandomChooser, runProcesses } from 'troupe/sim';
 import { defineWorkflow, start } from 'troupe/workflow';
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 
 let isFixed = false;
 
@@ -14,9 +14,20 @@ const Work = defineWorkflow(import.meta, 'Work', (flow, isPoison: boolean) =>
   }),
 );
 
+const Child = defineWorkflow(import.meta, 'Child', async () => 7);
+const Parent = defineWorkflow(import.meta, 'Parent', async (flow) => {
+  const value = await flow.child('child', Child, undefined);
+  if (!isFixed) process.exit(1);
+  return value;
+});
+
+beforeEach(() => {
+  isFixed = false;
+});
+
 async function main() {
   const system = await createSystem({ nodes: 1 });
-  return await start(system, { workflows: [Work], storage: { directory: 'data' } });
+  return await start(system, { workflows: [Work, Parent, Child], storage: { directory: 'data' } });
 }
 
 it('parks the step that ends its thread, and completes the steps beside it', { timeout: 60_000 }, async () => {
@@ -44,4 +55,28 @@ it('parks the step that ends its thread, and completes the steps beside it', { t
   const { violation, exits } = await runProcesses(simulation, new RandomChooser(1));
   expect([violation, exits]).toEqual([undefined, []]);
   expect(outcomes).toEqual([1, 1, 'TROUPE_WORKFLOW_STEP_CRASHED', 1, 1, 1]);
+});
+
+it('parks a function that ends its thread when it gets the result of a child', { timeout: 60_000 }, async () => {
+  const outcomes: unknown[] = [];
+  const simulation = defineProcessSimulation({
+    name: 'poison',
+    processes: { a: main },
+    faults: false,
+    safetyTicks: 600_000,
+    async run(world) {
+      await world.whenUp('a');
+      await world.call('a', (workflows) => workflows.begin(Parent, undefined, { id: 'r' }));
+      const result = () =>
+        world.call('a', (workflows) => workflows.result(Parent, 'r').catch((error) => error.cause?.code), {
+          timeout: 500_000,
+        });
+      outcomes.push(await result());
+      isFixed = true;
+      await world.call('a', (workflows) => workflows.retry(Parent, 'r'));
+      outcomes.push(await result());
+    },
+  });
+  const { violation, exits } = await runProcesses(simulation, new RandomChooser(1));
+  expect([violation, exits, outcomes]).toEqual([undefined, [], ['TROUPE_WORKFLOW_STEP_CRASHED', 7]]);
 });

@@ -260,6 +260,31 @@ describe('compensation', () => {
     );
     expect(undone).toEqual(['TROUPE_WORKFLOW_ID_CONFLICT', 8]);
   });
+
+  it('does not give the result of an undone child to a later parent with the same id', async () => {
+    const Child = define(async () => 'booked', 'Child');
+    const body = (flow: Flow, fails: boolean) =>
+      flow.child('c', Child, 0, { compensate() {} }).then((value) => (fails ? Promise.reject(new Error('no')) : value));
+    const kit = await setUp(define(body, 'W', { retention: HOUR }), Child);
+    await kit.begin(true);
+    await kit.system.advance(2 * HOUR);
+    await kit.begin(false);
+    expect(await kit.result()).toMatchObject({ cause: coded('TROUPE_WORKFLOW_ID_CONFLICT') });
+  });
+
+  it('runs a compensation that was deployed after its step', async () => {
+    const { calls, step } = journal();
+    const using = (call: typeof step) =>
+      define(async (flow) => {
+        await call(flow, 'a');
+        await call(flow, 'b', () => Promise.reject(new StepRejection('no'))).catch(() => flow.waitFor('e'));
+      });
+    const kit = await setUp(using((flow, name, action = () => name) => flow.step(name, action)));
+    await kit.begin();
+    await kit.restart(using(step));
+    await kit.settle(kit.workflows.cancel('W', 'r'));
+    expect(calls).toEqual(['a:a']);
+  });
 });
 
 describe('changed code', () => {
@@ -337,6 +362,7 @@ describe('bad input', () => {
     for (const [call, code] of [
       [() => workflows.begin(define(never, 'Unlisted'), 0), 'TROUPE_WORKFLOW_UNKNOWN'],
       [() => workflows.begin('W', { a: 2 }, { id: 'r' }), 'TROUPE_WORKFLOW_ID_CONFLICT'],
+      [() => workflows.begin('W', 0, { id: '語'.repeat(171) }), 'TROUPE_OPTION_INVALID'],
       [() => workflows.begin('W', LARGE), 'TROUPE_WORKFLOW_TOO_LARGE'],
       [() => workflows.send('W', 'r', 'e', LARGE), 'TROUPE_WORKFLOW_TOO_LARGE'],
       [() => workflows.send('W', 'other', 'e'), 'TROUPE_WORKFLOW_NOT_FOUND'],

@@ -1,7 +1,14 @@
 /** What Troupe's services on entities need besides the public API: `@troupe/entity/extension`. */
 
 export { defineEntityIn } from './define-entity.ts';
-export { abandonBackground, activationOf, hasOutboxRoom, serviceOf, tellReliably } from './handler-access.ts';
+export {
+  abandonBackground,
+  activationOf,
+  hasOutboxRoom,
+  messageRetries,
+  serviceOf,
+  tellReliably,
+} from './handler-access.ts';
 export type { Namespace } from './namespaces.ts';
 export type { Description } from './protocol.ts';
 export { Revocable } from './revocable.ts';

@@ -26,6 +26,9 @@ export function abandonBackground(ctx: EntityContext, name: string, reason: unkn
   gateOf(ctx).activation.live?.abandonTask(name, reason);
 }
 
+/** Returns how often the next reliable message has been retried after a crash. A service must limit this itself. */
+export const messageRetries = (ctx: EntityContext): number => gateOf(ctx).activation.contents.inbox?.attempts ?? 0;
+
 /** Whether the outbox, with the tells of this handler, has capacity for a message of the largest size. */
 export function hasOutboxRoom(ctx: EntityContext): boolean {
   const { activation, messageBytes } = gateOf(ctx);

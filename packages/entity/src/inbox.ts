@@ -55,6 +55,11 @@ export class Inbox {
     return this.messages.length === 0 && !this.setAside?.count;
   }
 
+  /** The number of saved attempts of the first message. Attempts are saved only after an interruption. */
+  get attempts(): number {
+    return this.messages[0]?.[2] ?? 0;
+  }
+
   /** Accepts a message without waiting for the running handler, unless the inbox is full. */
   receive(work: Work, message: Delivery | DurableSend): void {
     if (this.held === 0 && !this.isFull) {

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { actorError, mustHaveOnly } from '@troupe/actors';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
-import { decodeOn, defineEntityIn, kernelOf, tellReliably } from '@troupe/entity/extension';
+import { decodeOn, defineEntityIn, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
 import { nameOf, storeError, workflowError } from './errors.ts';
 import type { AnyWorkflow, Flow, Workflow } from './flow.ts';
 import { type Turn, turnKey } from './history.ts';
@@ -25,8 +25,8 @@ type Payload<Kind extends keyof RunProtocol> = Parameters<RunProtocol[Kind]>[0];
 const RETENTION_DEFAULT = 7 * 24 * 3_600_000;
 /** How long a run that has nothing to do stays in memory, in milliseconds. */
 const IDLE = 1_000;
-/** A run is parked when this many consecutive wake-ups have ended their thread or thrown. */
-const WAKE_FAILURES_MAX = 6;
+/** A run is parked when this many consecutive attempts of a wake-up or a message have ended their thread or thrown. */
+const FAILURES_MAX = 6;
 
 const entities = new WeakMap<AnyWorkflow, AnyEntityDefinition>();
 
@@ -73,6 +73,10 @@ function defineRuns(meta: Pick<ImportMeta, 'url'>, workflow: AnyWorkflow, retent
   const change = (state: RunState, ctx: Context, apply: (run: Run) => void): Promise<void> => {
     const run = new Run(workflow, retention, state, ctx);
     apply(run);
+    if (state.endedAt === undefined && (ctx.reminder?.attempt ?? messageRetries(ctx)) > FAILURES_MAX) {
+      const message = 'The function ended its thread repeatedly, or its progress could not be stored. Check the log.';
+      run.park(storeError(workflowError('TROUPE_WORKFLOW_STEP_CRASHED', message)));
+    }
     return run.advance();
   };
   const finished = ({ status }: RunState, { key }: Context, action: string): Error =>
@@ -88,23 +92,22 @@ function defineRuns(meta: Pick<ImportMeta, 'url'>, workflow: AnyWorkflow, retent
     return change(state, ctx, (run) => run.unwind(status, storeError(workflowError(code, `The run was ${status}.`))));
   };
 
-  async function beginAgain(state: RunState, { input, parent }: Payload<'begin'>, ctx: Context): Promise<void> {
+  async function beginAgain({ input, parent }: Payload<'begin'>, ctx: Context): Promise<void> {
     const kernel = kernelOf(ctx);
-    const { value } = ((await ctx.items.get(turnKey(0))) as Turn).input as { readonly value: Uint8Array };
-    const isSameInput = isDeepStrictEqual(decodeOn(kernel, 'workflow', value), decodeOn(kernel, 'workflow', input));
-    if (isSameInput && parent === undefined) return;
-    const message = `The run ${nameOf(name, ctx.key)} exists with another ${isSameInput ? 'parent' : 'input'}. Use another id.`;
-    const error = workflowError('TROUPE_WORKFLOW_ID_CONFLICT', message, { workflow: name, id: ctx.key });
-    if (parent === undefined) throw error;
-    const { workflow: former, id, startedAt } = state.parent ?? {};
-    // A child can outlast the retention of its parent, whose id is then used again.
-    if (!isSameInput || former !== parent.workflow || id !== parent.id || startedAt === parent.startedAt)
+    const conflict = (reason: string): Error =>
+      workflowError('TROUPE_WORKFLOW_ID_CONFLICT', `The run ${nameOf(name, ctx.key)} ${reason}. Use another id.`, {
+        workflow: name,
+        id: ctx.key,
+      });
+    // The message of a parent arrives once, so the existing run is not the child that it asks for.
+    if (parent !== undefined)
       return tellReliably(ctx, runRef(kernel, parent.workflow, parent.id), 'childEnded', {
         parent,
-        error: storeError(error),
+        error: storeError(conflict('was started by another call, and its retention has not ended')),
       });
-    state.parent = parent;
-    if (state.endedAt !== undefined) await change(state, ctx, (run) => run.notifyParent());
+    const { value } = ((await ctx.items.get(turnKey(0))) as Turn).input as { readonly value: Uint8Array };
+    if (!isDeepStrictEqual(decodeOn(kernel, 'workflow', value), decodeOn(kernel, 'workflow', input)))
+      throw conflict('exists with another input');
   }
 
   return defineEntityIn('workflow', meta, name, {
@@ -130,7 +133,7 @@ function defineRuns(meta: Pick<ImportMeta, 'url'>, workflow: AnyWorkflow, retent
     },
     on: {
       begin(state, message: Payload<'begin'>, ctx: Context) {
-        if (RULES.isRepeatedStart(state.turns > 0)) return beginAgain(state, message, ctx);
+        if (RULES.isRepeatedStart(state.turns > 0)) return beginAgain(message, ctx);
         return change(state, ctx, (run) => {
           state.startedAt = run.now;
           if (message.parent !== undefined) state.parent = message.parent;
@@ -144,6 +147,7 @@ function defineRuns(meta: Pick<ImportMeta, 'url'>, workflow: AnyWorkflow, retent
         return change(state, ctx, (run) => {
           run.mustFitHistory(1, value.length);
           state.entries++;
+          run.fireTimers();
           run.add({ type: 'event', name: event, value });
         });
       },
@@ -171,15 +175,12 @@ function defineRuns(meta: Pick<ImportMeta, 'url'>, workflow: AnyWorkflow, retent
         const pending = state.pending.find(({ index, child }) => index === parent.index && child !== undefined);
         if (pending === undefined || parent.startedAt !== state.startedAt) return;
         const failure = error && { error: { ...error, step: pending.name }, hasNoEffect: true };
-        return change(state, ctx, (run) => run.settle({ type: 'outcome', index: parent.index, value, ...failure }));
+        return change(state, ctx, (run) => {
+          run.fireTimers();
+          run.settle({ type: 'outcome', index: parent.index, value, ...failure });
+        });
       },
-      wake: (state, _none: undefined, ctx: Context) =>
-        change(state, ctx, (run) => {
-          const message =
-            'The function ended its thread repeatedly, or its progress could not be stored. Check the log.';
-          if ((ctx.reminder?.attempt ?? 0) > WAKE_FAILURES_MAX)
-            run.park(storeError(workflowError('TROUPE_WORKFLOW_STEP_CRASHED', message)));
-        }),
+      wake: (state, _none: undefined, ctx: Context) => change(state, ctx, () => {}),
       expire: (_state, _none: undefined, ctx: Context) => ctx.erase(),
       get: (state) => state,
       items: (_state, after: string | undefined, ctx: Context) => ctx.items.range({ after }),

@@ -14,6 +14,8 @@ export const WORKFLOW_ERRORS = {
     'An input, an event, a result, the pending operations or the history of a run exceed their limit. Store large data elsewhere, and split long runs into child workflows.',
   TROUPE_WORKFLOW_STEP_DUPLICATE:
     'A run used one name for two steps or children, and is parked. Add a loop index to the name, deploy, and retry the run.',
+  TROUPE_WORKFLOW_WAIT_DUPLICATE:
+    'A run called `flow.waitFor` while an earlier call still waited for that event, and is parked. Await the earlier promise again, deploy, and retry the run.',
   TROUPE_WORKFLOW_NONDETERMINISTIC:
     'The function no longer matches the history of a run, or it awaited something other than `flow`. The run is parked. Restore the code or guard the change with `flow.version`, and retry the run.',
   TROUPE_WORKFLOW_STEP_TIMEOUT: 'An attempt of a step exceeded its `timeout`. It may still take effect.',

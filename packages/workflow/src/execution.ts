@@ -36,6 +36,13 @@ export interface Surroundings {
   mustRun(workflow: AnyWorkflow): void;
 }
 
+interface Wait {
+  readonly name: string;
+  readonly index: number;
+  /** Set until the function next awaits. After that, the wait may have lost a race, and would take an event unnoticed. */
+  isNew: boolean;
+}
+
 const TIMEOUT_DEFAULT = 30_000;
 const POLICY_DEFAULT = retryPolicy('retry', {}, TIMEOUT_DEFAULT, 3);
 const UNDO_OPTIONS = ['compensate', 'compensationRetry'];
@@ -58,7 +65,7 @@ export class Execution {
   private readonly versions = new Map<string, number>();
   /** The events that nothing has waited for, and the waits that have no event, oldest first. */
   private readonly events: { readonly name: string; readonly value: Uint8Array }[] = [];
-  private waits: { readonly name: string; readonly index: number }[] = [];
+  private waits: Wait[] = [];
   private turn: Turn | undefined = undefined;
   private decisions: Decisions = { commands: [] };
   private time = 0;
@@ -196,11 +203,16 @@ export class Execution {
 
   private wait(name: string, delay: number): Promise<never> {
     mustBeDuration('the timeout of flow.waitFor', delay < 0 ? 0 : delay, 0);
-    const index = this.actions.length;
+    if (this.waits.some((wait) => wait.name === name && !wait.isNew)) {
+      const message = `An earlier flow.waitFor('${name}') is still pending, and would take the next event. Await its promise again instead of repeating the call, and retry the run.`;
+      throw workflowError('TROUPE_WORKFLOW_WAIT_DUPLICATE', message);
+    }
+    const wait: Wait = { name, index: this.actions.length, isNew: true };
+    void Promise.resolve().then(() => (wait.isNew = false));
     const promise = this.schedule({ kind: 'wait', name }, { delay });
     const at = this.events.findIndex((event) => event.name === name);
-    if (at === -1) this.waits.push({ name, index });
-    else this.receive(index, this.events.splice(at, 1)[0]?.value as Uint8Array);
+    if (at === -1) this.waits.push(wait);
+    else this.receive(wait.index, this.events.splice(at, 1)[0]?.value as Uint8Array);
     return promise;
   }
 

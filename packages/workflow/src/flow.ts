@@ -85,7 +85,8 @@ export interface Flow {
   /** Resolves after `delay` milliseconds, even if the process restarts in the meantime. */
   sleep(delay: number): Promise<void>;
   /**
-   * Resolves with the oldest event of this name that the run has not received yet.
+   * Resolves with the oldest event of this name that the run has not received yet. A call that loses a race stays
+   * pending, so await its promise again. Another call for that name would park the run.
    *
    * @throws (rejects) TROUPE_WORKFLOW_EVENT_TIMEOUT
    */

@@ -32,7 +32,7 @@ import {
 
 /** Options of `begin` and `run`. */
 export interface BeginOptions extends RequestOptions {
-  /** Identifies the run among those of its workflow, with at most 512 characters. @default a random id */
+  /** Identifies the run among those of its workflow, with at most 512 bytes of UTF-8. @default a random id */
   readonly id?: string;
 }
 

@@ -104,7 +104,8 @@ export async function readTurns(range: (after?: string) => ReturnType<EntityItem
 export type Operation = { -readonly [K in keyof HistoryEntry]: HistoryEntry[K] } & {
   index?: number;
   bytes?: Uint8Array | undefined;
-  needsCompensation?: boolean;
+  /** Undefined if no compensation was recorded. Later code may have added one. */
+  needsCompensation?: boolean | undefined;
 };
 
 /** Folds turns into operations, in the order in which they began. */
@@ -129,7 +130,7 @@ export function operationsOf(turns: readonly Turn[]): Operation[] {
       begin(calls++, {
         kind,
         name,
-        needsCompensation: hasCompensation === true,
+        needsCompensation: hasCompensation,
         ...(child && { child }),
         ...(kind === 'random' && { ...done, value: number }),
       });
@@ -140,6 +141,8 @@ export function operationsOf(turns: readonly Turn[]): Operation[] {
 }
 
 function end(operation: Operation, { value, error, attempts, hasNoEffect }: Outcome, at: number): void {
+  // A parked run records the timeout of a wait even if an earlier event will end that wait.
+  if (operation.status !== 'pending') return;
   operation.status = error !== undefined ? 'failed' : value === undefined && attempts === 0 ? 'abandoned' : 'completed';
   operation.endedAt = at;
   operation.bytes = value;

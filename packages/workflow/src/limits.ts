@@ -7,7 +7,8 @@ import { workflowError } from './errors.ts';
 
 const VALUE_BYTES_MAX = 2 ** 18;
 const NAME_LENGTH_MAX = 128;
-const ID_LENGTH_MAX = 512;
+/** In UTF-8. The ids of all pending children must fit in the state of their parent. */
+const ID_BYTES_MAX = 512;
 /** About 300 years, in milliseconds. */
 export const DELAY_MAX = 1e13;
 /** The most operations that a run waits for at a time. */
@@ -28,13 +29,16 @@ export function encode(what: string, value: unknown): Uint8Array {
 }
 
 /** @throws TROUPE_OPTION_INVALID */
-export function mustBeName(what: string, name: unknown, lengthMax: number = NAME_LENGTH_MAX): void {
-  if (typeof name !== 'string' || name === '' || name.length > lengthMax)
-    throw optionInvalid(what, `a string of 1 to ${lengthMax} characters`, name);
+export function mustBeName(what: string, name: unknown): void {
+  if (typeof name !== 'string' || name === '' || name.length > NAME_LENGTH_MAX)
+    throw optionInvalid(what, `a string of 1 to ${NAME_LENGTH_MAX} characters`, name);
 }
 
 /** @throws TROUPE_OPTION_INVALID */
-export const mustBeId = (id: unknown): void => mustBeName('the id of a run', id, ID_LENGTH_MAX);
+export function mustBeId(id: unknown): void {
+  if (typeof id !== 'string' || id === '' || Buffer.byteLength(id) > ID_BYTES_MAX)
+    throw optionInvalid('the id of a run', `a string of 1 to ${ID_BYTES_MAX} bytes`, id);
+}
 
 /** @throws TROUPE_OPTION_INVALID */
 export function mustBeDuration(what: string, delay: unknown, min: number): void {

@@ -92,6 +92,11 @@ export class Run {
     this.add(outcome);
   }
 
+  /** Ends the timers that are overdue, so that the function sees them before an input that has missed their deadline. */
+  fireTimers(): void {
+    for (const timer of this.dueTimers()) this.fire(timer);
+  }
+
   count(event: string): void {
     this.kernel.use(WorkflowNode).count(serviceOf(this.ctx).name, this.workflow.name, event);
   }
@@ -105,7 +110,7 @@ export class Run {
   }
 
   park(error: RunError): void {
-    this.memory.execution = undefined;
+    this.memory.execution = this.memory.undoable = undefined;
     if (this.state.parked !== undefined) return;
     this.state.parked = error;
     this.count('parked');
@@ -129,7 +134,7 @@ export class Run {
   }
 
   /** Tells the parent how this run has ended. */
-  notifyParent(): void {
+  private notifyParent(): void {
     const { parent, output: value } = this.state;
     if (parent === undefined) return;
     const error = value ? undefined : storeError(failureOf(this.workflow.name, this.ctx.key, this.state));
@@ -184,7 +189,11 @@ export class Run {
     const { state } = this;
     for (let count = 0; execution.problem === undefined; count++) {
       if (count === TURNS_MAX) return void (this.continueAt = this.now);
-      if (state.applied === state.turns && !this.fireTimer()) return;
+      if (state.applied === state.turns) {
+        const [timer] = this.dueTimers();
+        if (timer === undefined) return;
+        this.fire(timer);
+      }
       const turn = turns[state.applied] as Turn;
       const first = execution.actions.length;
       const decisions = await execution.apply(turn);
@@ -205,19 +214,19 @@ export class Run {
     this.park(execution.problem);
   }
 
-  private fireTimer(): boolean {
-    const timers = this.state.pending.filter(
-      ({ kind, dueAt }) => (kind === 'sleep' || kind === 'wait') && (dueAt ?? Infinity) <= this.now,
-    );
-    const [timer] = timers.sort((a, b) => (a.dueAt as number) - (b.dueAt as number));
-    if (timer === undefined) return false;
-    const message = `No event '${timer.name}' arrived within the timeout.`;
-    const error =
-      timer.kind === 'wait'
-        ? storeError(workflowError('TROUPE_WORKFLOW_EVENT_TIMEOUT', message), timer.name)
-        : undefined;
-    this.settle({ type: 'outcome', index: timer.index, error });
-    return true;
+  /** Earliest first. */
+  private dueTimers(): Pending[] {
+    return this.state.pending
+      .filter(({ kind, dueAt }) => (kind === 'sleep' || kind === 'wait') && (dueAt ?? Infinity) <= this.now)
+      .sort((a, b) => (a.dueAt as number) - (b.dueAt as number));
+  }
+
+  private fire({ kind, name, index }: Pending): void {
+    if (kind === 'sleep') return this.settle({ type: 'outcome', index });
+    const timeout = workflowError('TROUPE_WORKFLOW_EVENT_TIMEOUT', `No event '${name}' arrived within the timeout.`);
+    // A thousand of these must fit in one save.
+    const { stack: _stack, ...error } = storeError(timeout, name);
+    this.settle({ type: 'outcome', index, error });
   }
 
   /** @throws TROUPE_WORKFLOW_TOO_LARGE */
@@ -263,7 +272,10 @@ export class Run {
   }
 
   private undoable(turns: Turn[]): Operation[] {
-    return (this.memory.undoable ??= operationsOf(turns).filter(({ needsCompensation }) => needsCompensation));
+    const { memory } = this;
+    return (memory.undoable ??= operationsOf(turns).filter(
+      ({ needsCompensation, index = -1 }) => needsCompensation ?? memory.execution?.actions[index]?.compensate,
+    ));
   }
 
   private giveUp(pending: Pending, reason: unknown): void {
