@@ -4,6 +4,7 @@ import * as queue from 'troupe/queue';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Events, Jobs, Limited, QUEUES, Shop, Small, Unlisted, Worker, worker } from './fixtures/definitions.ts';
+import * as next from './fixtures/next-version.ts';
 
 const never = (): Promise<never> => new Promise(() => {});
 const range = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
@@ -152,6 +153,35 @@ describe('a queue', () => {
     expect(await system.drain()).toMatchObject({ isComplete: true });
   });
 
+  it('applies a shorter period of its rate limit after a restart', async () => {
+    const { system, store, queues, advance, collect } = await setUp();
+    await Promise.all(range(10).map((n) => queues.enqueue(Limited, n)));
+    collect(Limited);
+    await advance(1);
+    await queues.close();
+    const restarted = await queue.start(system, { queues: next.QUEUES, storage: store });
+    restarted.consume(next.Limited, () => {});
+    await advance(20);
+    expect(await restarted.stats('Limited')).toMatchObject({ completed: 10 });
+  });
+
+  it('keeps the defaults of the backoff options that are left out', () => {
+    const { settings } = queue.defineQueue(import.meta, 'Exact', { retry: { backoff: { jitter: 0 } } });
+    expect(settings.retry.backoff).toEqual({ min: 1_000, max: 300_000, factor: 2, jitter: 0 });
+  });
+
+  it('delivers the other messages if its store has lost a commit', async () => {
+    const { queues, store, advance, collect, itemsOf } = await setUp();
+    const { save } = store;
+    for (const n of range(5)) {
+      store.save = n % 2 === 0 ? save : async () => [];
+      await queues.enqueue(Jobs, n);
+    }
+    const { seen } = collect(Jobs, { concurrency: 3 });
+    await advance(1);
+    expect([seen, await queues.stats(Jobs), await itemsOf('Jobs')]).toMatchObject([[0, 2, 4], { depth: 0 }, []]);
+  });
+
   it('makes producers wait at its maxDepth, and reports that it is full', async () => {
     const { system, queues, advance, collect } = await setUp();
     const calls = range(5).map((n) => failure(queues.enqueue(Small, n, { timeout: n === 3 ? 100 : 60_000 })));
@@ -241,6 +271,41 @@ describe('a consumer', () => {
     await actor[Symbol.asyncDispose]();
     await advance(1);
     expect(await queues.stats(Jobs)).toMatchObject({ ready: 1, active: 0, retried: 0 });
+  });
+
+  it('abandons a message with an ordering key before its lease ends, if it cannot reach the queue', async () => {
+    const { queues, store, advance } = await setUp();
+    const { save } = store;
+    const signals: AbortSignal[] = [];
+    await queues.enqueue(Jobs, 1, { orderingKey: 'k' });
+    await queues.enqueue(Jobs, 2);
+    queues.consume(Jobs, ({ signal }) => signals.push(signal) <= 2 && never(), { concurrency: 2, grace: 0 });
+    await advance(1);
+    store.save = () => Promise.reject(new Error('down'));
+    await advance(25_000);
+    expect(signals[0]?.aborted).toBe(false);
+    await advance(4_000);
+    store.save = save;
+    expect(signals.map(({ reason }) => reason?.code)).toEqual(['TROUPE_QUEUE_MESSAGE_RELEASED', undefined]);
+    await advance(20_000);
+    expect(await queues.stats(Jobs)).toMatchObject({ completed: 1, active: 1, retried: 0 });
+  });
+
+  it('returns the fetched messages that it cannot start within their lease', async () => {
+    const { system, queues, advance } = await setUp();
+    const { clock } = system.kernel.host;
+    const now = clock.now.bind(clock);
+    await Promise.all(range(3).map((n) => queues.enqueue(Jobs, n)));
+    const seen: unknown[] = [];
+    const handle = ({ payload }: queue.Message<unknown>): void => {
+      if (seen.push(payload) > 1) return;
+      // The first handler appears to block its thread for 20 seconds.
+      clock.now = () => (now() + 20_000) as never;
+      queueMicrotask(() => (clock.now = now));
+    };
+    queues.consume(Jobs, handle, { concurrency: 2 });
+    await advance(1);
+    expect([seen, await queues.stats(Jobs)]).toMatchObject([[0, 2, 1], { completed: 3, retried: 0 }]);
   });
 
   it('does not run a message again if the store was down when its handler succeeded', async () => {

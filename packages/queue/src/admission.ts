@@ -7,6 +7,7 @@ import {
   type Entry,
   INLINE_BYTES_MAX,
   KEYS,
+  type LaneSettings,
   queueTime,
   type RememberedId,
   type Settings,
@@ -32,8 +33,9 @@ export interface Admitted {
   readonly fullLane: string | undefined;
 }
 
-/** The items that decide about a batch, and the deduplication ids that have expired. */
+/** The lanes of a batch, the items that decide about it, and the deduplication ids that have expired. */
 interface Known {
+  readonly lanes: ReadonlySet<string>;
   readonly items: Map<string, unknown>;
   readonly expired: readonly [key: string, id: string][];
   readonly purgeAt: number;
@@ -85,18 +87,20 @@ async function read(
   messages: readonly NewMessage[],
   ctx: EntityContext,
 ): Promise<Known> {
+  // During a deployment, the publisher can have a subscription that this process does not know yet.
+  const lanes = new Set([...settings.lanes.keys(), ...(messages[0]?.lanes ?? [])]);
   const keys = new Set<string>();
   for (const { deduplicationId, key } of messages) {
     if (deduplicationId !== undefined) keys.add(KEYS.id(deduplicationId));
-    if (key !== undefined) for (const lane of settings.lanes.keys()) keys.add(KEYS.chain(lane, key));
+    if (key !== undefined) for (const lane of lanes) keys.add(KEYS.chain(lane, key));
   }
   const items = new Map(await Promise.all([...keys].map(async (key) => [key, await ctx.items.get(key)] as const)));
   const now = queueTime(state, ctx.now());
-  if (state.purgeAt > now) return { items, expired: [], purgeAt: state.purgeAt };
+  if (state.purgeAt > now) return { lanes, items, expired: [], purgeAt: state.purgeAt };
   const prefix = '#e/';
   const expired = await ctx.items.range<string>({ prefix, before: KEYS.expiry(now + 1), limit: 2 * BATCH_MAX });
   const [next] = await ctx.items.range({ prefix, after: expired.at(-1)?.[0], limit: 1 });
-  return { items, expired, purgeAt: next === undefined ? Infinity : Number(next[0].split('/')[1]) };
+  return { lanes, items, expired, purgeAt: next === undefined ? Infinity : Number(next[0].split('/')[1]) };
 }
 
 class Admission {
@@ -108,12 +112,14 @@ class Admission {
   private readonly lanes: readonly Lane[];
   private readonly now: number;
 
-  constructor(settings: Settings, state: State, { items, expired, purgeAt }: Known, ctx: EntityContext) {
+  constructor(settings: Settings, state: State, { lanes, items, expired, purgeAt }: Known, ctx: EntityContext) {
     this.settings = settings;
     this.state = state;
     this.known = items;
     this.ctx = ctx;
-    this.lanes = [...settings.lanes.keys()].map((name) => new Lane(settings, state, name, ctx));
+    // Adding a message does not depend on the settings of its lane.
+    const [any] = settings.lanes.values();
+    this.lanes = [...lanes].map((name) => new Lane(any as LaneSettings, state, name, ctx));
     this.now = queueTime(state, ctx.now());
     state.purgeAt = purgeAt;
     for (const [key, id] of expired) for (const each of [key, KEYS.id(id)]) ctx.items.delete(each);

@@ -5,29 +5,16 @@ import { type BareKernel, mustBeFunction } from '@troupe/actors/host';
 import { decodeOn, isStopping, kernelOf, Revocable } from '@troupe/entity/extension';
 import { type Cancel, type ClientHost, mustBeInteger } from '@troupe/service-kit';
 import { DURATION_MAX, type Subscription } from './definitions.ts';
+import { Delivery, type Message } from './delivery.ts';
 import { type Join, MOVES_MAX, type Outcome, type Reply } from './dispatch.ts';
 import { MessageRejection, queueError } from './errors.ts';
 import { type Entry, INLINE_BYTES_MAX, storedError } from './format.ts';
-import { NodeConsumers } from './node-consumers.ts';
+import { isLastTrial } from './lane.ts';
+import { LeaseWatchdog } from './lease-watchdog.ts';
+import { NodeConsumers, SETTLE_TIME } from './node-consumers.ts';
 import { WATCH_MAX } from './producer.ts';
 import { firstOf, type QueueRef } from './queue-entity.ts';
 import { RULES } from './rules.ts';
-
-/** A message, as a consumer's handler gets it. */
-export interface Message<T> {
-  /** The id that `enqueue` or `publish` returned. It is the same in every delivery, so use it as an idempotency key. */
-  readonly id: number;
-  /** A copy of the payload. */
-  readonly payload: T;
-  /** The message's ordering key, if it has one. */
-  readonly orderingKey: string | undefined;
-  /** One more than the number of failed attempts. A crash or a stop does not raise it. */
-  readonly attempt: number;
-  /** When the message was stored, in milliseconds since the Unix epoch. */
-  readonly enqueuedAt: number;
-  /** Aborts when the handler is abandoned: at the queue's `timeout`, or when its consumer closes or loses its lease. */
-  readonly signal: AbortSignal;
-}
 
 /** The options of `consume`. */
 export interface ConsumeOptions {
@@ -46,37 +33,41 @@ export interface Consumer extends AsyncDisposable {
 interface Attempt {
   readonly code: Revocable;
   readonly cancelTimer: Cancel;
+  readonly isOrdered: boolean;
 }
 
 const EXCHANGE_TIMEOUT = 10_000;
 /** The delay after a failed exchange, in milliseconds. It doubles, and the failure is logged when it reaches `logged`. */
 const RETRY = { min: 25, logged: 800, max: 3_200 } as const;
-/** How long a consumer that closes tries to reach the queue after its handlers have ended. */
-const SETTLE_TIME = 1_500;
 
 export class RunningConsumer<T> implements Consumer {
-  /** The longest time that `close` takes. */
-  readonly closeTime: number;
+  readonly grace: number;
   isClosing = false;
+  /** Whether it has a suspect, or is asking for one. Only one consumer of a thread does so at a time. */
+  hasSuspect = false;
   private readonly host: ClientHost;
   private readonly kernel: BareKernel;
   private readonly source: Subscription<T>;
   private readonly handler: (message: Message<T>) => unknown;
   private readonly concurrency: number;
-  private readonly grace: number;
   private readonly ref: QueueRef;
-  private readonly identity: Join;
+  private readonly node: NodeConsumers;
+  private readonly watchdog: LeaseWatchdog;
   private readonly running = new Map<number, Attempt>();
   /** The results that the queue has not confirmed. They are sent again until it does. */
   private readonly completed: number[] = [];
   private readonly outcomes: Outcome[] = [];
   /** Whether the queue may count messages as this consumer's. */
   private mayHold = false;
+  /** Whether a suspect may be due at the next exchange. */
+  private expectsSuspect = true;
+  /** The suspect that the queue counts as this consumer's. */
+  private suspect: { readonly position: number; readonly runsAlone: boolean } | undefined = undefined;
   /** Aborts when a consumer that closes stops trying to reach the queue. */
   private readonly deadline = new AbortController();
   private watch: { readonly dueAt: number; readonly stop: AbortController } | undefined = undefined;
   /** Whether something has happened since the last exchange began. */
-  private hasNews = false;
+  private isNotified = false;
   private resume: (() => void) | undefined = undefined;
   private readonly timers: Cancel[] = [];
   private readonly finished: Promise<void>;
@@ -100,12 +91,14 @@ export class RunningConsumer<T> implements Consumer {
     this.handler = handler;
     this.concurrency = concurrency;
     this.grace = grace;
-    this.closeTime = grace + SETTLE_TIME;
     this.ref = source.entity.refOn(this.kernel as never, '');
-    const node = this.kernel.use(NodeConsumers);
-    this.identity = { lane: source.lane, thread: `${host.process ?? ''}/${host.node}`, incarnation: node.incarnation };
+    this.node = this.kernel.use(NodeConsumers);
+    // The queue may give such a message to another consumer, and then start the next one with its key.
+    this.watchdog = new LeaseWatchdog(host, source.settings.lease, () => {
+      for (const [position, { isOrdered }] of this.running)
+        if (isOrdered) this.abandon(position, 'cannot renew its lease');
+    });
     this.deadline.signal.addEventListener('abort', () => this.notify());
-    const forget = host.detached(() => node.add(this));
     // No timer fires after the owner has ended, so there is no grace and no retry.
     const stopListening = host.onEnd(() => {
       this.isClosing = true;
@@ -114,18 +107,23 @@ export class RunningConsumer<T> implements Consumer {
     this.finished = host
       .detached(() => this.run())
       .finally(() => {
-        for (const cancel of [forget, stopListening, onFinished, ...this.timers]) cancel();
+        this.node.remove(this);
+        this.watchdog.stop();
+        for (const cancel of [stopListening, onFinished, ...this.timers]) cancel();
         this.watch?.stop.abort();
       });
   }
 
   close(): Promise<void> {
-    if (!this.isClosing) {
-      this.isClosing = true;
-      this.timers.push(this.host.after(this.grace, () => this.abandonAll()));
-      this.timers.push(this.host.after(this.closeTime, () => this.deadline.abort()));
-      this.notify();
-    }
+    return this.isClosing ? this.finished : this.closeWithin(this.grace);
+  }
+
+  /** Closes the consumer, or shortens its grace if it is already closing. */
+  closeWithin(grace: number): Promise<void> {
+    this.isClosing = true;
+    this.timers.push(this.host.after(grace, () => this.abandonAll()));
+    this.timers.push(this.host.after(grace + SETTLE_TIME, () => this.deadline.abort()));
+    this.notify();
     return this.finished;
   }
 
@@ -136,14 +134,16 @@ export class RunningConsumer<T> implements Consumer {
   private async run(): Promise<void> {
     const { host, ref, deadline, source } = this;
     const limits = { timeout: EXCHANGE_TIMEOUT, signal: deadline.signal };
+    const identity = { lane: source.lane, ...(await this.node.add(this)) };
     let consumer: number | undefined;
     let delay = 0;
     while (!deadline.signal.aborted && (!this.isClosing || this.mayHold)) {
       try {
         if (isStopping(host.owner, 'queue') && !this.isClosing) void this.close();
-        else if (consumer !== undefined) await this.afterExchange(consumer, await this.exchange(consumer, limits));
+        else if (consumer !== undefined)
+          await this.afterExchange(consumer, await this.exchange(identity, consumer, limits));
         else {
-          const joined = await ref.ask.join(this.identity, limits);
+          const joined = await ref.ask.join(identity, limits);
           consumer = joined.consumer;
           await this.pause(joined.delay);
         }
@@ -152,42 +152,70 @@ export class RunningConsumer<T> implements Consumer {
         if (host.isEnded || deadline.signal.aborted) return;
         delay = Math.min(2 * delay || RETRY.min, RETRY.max);
         if (delay === RETRY.logged) host.log.warn({ queue: source.name, err }, 'a consumer cannot reach its queue');
-        this.hasNews = false;
+        this.isNotified = false;
         await this.pause(Math.min(delay, source.settings.lease / 3));
       }
     }
   }
 
-  private async exchange(consumer: number, limits: { timeout: number; signal: AbortSignal }): Promise<Reply> {
+  /** The most messages that the consumer fetches. */
+  private get capacity(): number {
+    return this.isClosing || this.suspect?.runsAlone ? 0 : this.concurrency;
+  }
+
+  private async exchange(
+    identity: Join,
+    consumer: number,
+    limits: { timeout: number; signal: AbortSignal },
+  ): Promise<Reply> {
     const completed = [...this.completed];
     const outcomes = this.outcomes.slice(0, MOVES_MAX);
     const kept = [...this.running.keys(), ...this.outcomes.slice(MOVES_MAX).map(({ position }) => position)];
-    const wanted = this.isClosing ? 0 : Math.max(0, this.concurrency - kept.length);
-    const request = { ...this.identity, consumer, completed, outcomes, kept, wanted };
+    const wanted = Math.max(0, this.capacity - kept.length);
+    const wantsSuspect = wanted > 0 && this.expectsSuspect && !this.node.hasSuspect;
+    const { lease } = this.source.settings;
+    const request = { ...identity, consumer, completed, outcomes, kept, wanted, wantsSuspect, lease };
+    const sentAt = this.host.now();
     let reply: Reply | undefined;
-    this.hasNews = false;
+    this.isNotified = false;
     this.mayHold ||= wanted > 0;
+    this.hasSuspect ||= wantsSuspect;
+    if (this.running.values().some(({ isOrdered }) => isOrdered)) this.watchdog.start();
     try {
       reply = await this.ref.ask.exchange(request, limits);
     } finally {
+      this.hasSuspect = this.suspect !== undefined;
       if (RULES.forgetsOutcomes(reply !== undefined)) {
         this.completed.splice(0, completed.length);
         this.outcomes.splice(0, outcomes.length);
       }
     }
-    this.mayHold = reply.held > 0;
-    for (const position of reply.lost) this.abandon(position, 'lost its lease');
-    for (const [index, entry] of reply.entries.entries())
-      if (!this.isClosing) void this.attempt(reply.positions[index] as number, entry);
+    if (this.suspect !== undefined && !kept.includes(this.suspect.position)) this.suspect = undefined;
+    this.onReply(reply, sentAt);
     return reply;
+  }
+
+  private onReply({ held, lost, positions, entries, hasSuspects }: Reply, sentAt: number): void {
+    const [first = 0] = positions;
+    this.watchdog.stop();
+    this.mayHold = held > 0;
+    this.expectsSuspect = hasSuspects;
+    if (first < 0) this.suspect = { position: first, runsAlone: isLastTrial(entries[0] as Entry) };
+    this.hasSuspect = this.suspect !== undefined;
+    for (const position of lost) this.abandon(position, 'lost its lease');
+    for (const [index, entry] of entries.entries()) {
+      // After a pause, or handlers that block, the lease may be over. The next exchange returns the remaining messages.
+      if (this.isClosing || this.host.now() - sentAt > this.watchdog.limit) return;
+      void this.attempt(positions[index] as number, entry);
+    }
   }
 
   /** Waits until there is a reason for another exchange. */
   private async afterExchange(consumer: number, { held, dueAt, delay, isThrottled }: Reply): Promise<void> {
     // The handlers that finish without waiting then share the next exchange.
     if (held > 0) await this.host.nextTurn();
-    if (held !== this.running.size || this.hasNews || (this.isClosing && held === 0)) return;
-    const wantsMore = !this.isClosing && held < this.concurrency;
+    if (held !== this.running.size || this.isNotified || (this.isClosing && held === 0)) return;
+    const wantsMore = held < this.capacity;
     if (wantsMore && !isThrottled && delay > 0) this.watchQueue(consumer, dueAt);
     const renewal = held > 0 ? this.source.settings.lease / 3 : WATCH_MAX;
     await this.pause(Math.min(renewal, wantsMore ? delay : Infinity));
@@ -211,7 +239,7 @@ export class RunningConsumer<T> implements Consumer {
   }
 
   private async pause(delay: number): Promise<void> {
-    if (delay === 0 || this.hasNews || this.host.isEnded) return;
+    if (delay === 0 || this.isNotified || this.host.isEnded) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     const cancel = this.host.after(delay, (this.resume = resolve));
     await promise;
@@ -219,7 +247,7 @@ export class RunningConsumer<T> implements Consumer {
   }
 
   private notify(): void {
-    this.hasNews = true;
+    this.isNotified = true;
     this.resume?.();
   }
 
@@ -230,7 +258,7 @@ export class RunningConsumer<T> implements Consumer {
     const attempt = entry.attempts + 1;
     const code = new Revocable(kernel, source.name, String(id));
     const fail = (err: unknown): void => {
-      if (!this.end(position)) return;
+      if (!this.end(position, code)) return;
       const isFinal = err instanceof MessageRejection;
       // The failure may be a consequence of the stop.
       if (this.isClosing && !isFinal) return;
@@ -245,22 +273,25 @@ export class RunningConsumer<T> implements Consumer {
       fail(error);
       code.revoke(error);
     });
-    this.running.set(position, { code, cancelTimer });
+    this.running.set(position, { code, cancelTimer, isOrdered: key !== undefined });
     try {
       const payload = decodeOn(kernel, 'queue', entry.payload as Uint8Array) as T;
       await code.run(this.handler, new Delivery(code, id, payload, key, attempt, enqueuedAt));
     } catch (error) {
       return fail(error);
     }
-    if (!this.end(position)) return;
+    if (!this.end(position, code)) return;
     if (key === undefined && entry.size <= INLINE_BYTES_MAX) this.completed.push(position);
     else this.outcomes.push({ position, error: undefined, isFinal: false });
   }
 
   /** Frees the slot of an attempt. Returns false if it has ended before. */
-  private end(position: number): boolean {
-    this.running.get(position)?.cancelTimer();
-    if (!this.running.delete(position)) return false;
+  private end(position: number, code: Revocable): boolean {
+    const attempt = this.running.get(position);
+    // A store that has lost recent changes issues a position again.
+    if (attempt?.code !== code) return false;
+    attempt.cancelTimer();
+    this.running.delete(position);
     this.notify();
     return true;
   }
@@ -270,36 +301,13 @@ export class RunningConsumer<T> implements Consumer {
     if (code === undefined) return;
     const queue = this.source.name;
     const text = `A consumer of '${queue}' ${reason}, so the message is delivered again.`;
-    if (!this.isClosing) this.host.log.warn({ queue }, 'a consumer lost its lease, and abandoned a handler');
-    this.end(position);
+    if (!this.isClosing) this.host.log.warn({ queue }, `a consumer ${reason}, and abandoned a handler`);
+    this.end(position, code);
     code.revoke(queueError('TROUPE_QUEUE_MESSAGE_RELEASED', text, { queue }));
   }
 
   private abandonAll(): void {
     for (const position of this.running.keys()) this.abandon(position, 'has closed');
     this.notify();
-  }
-}
-
-/** A class, so that the signal is created only for a handler that reads it. */
-class Delivery<T> implements Message<T> {
-  readonly id: number;
-  readonly payload: T;
-  readonly orderingKey: string | undefined;
-  readonly attempt: number;
-  readonly enqueuedAt: number;
-  readonly #code: Revocable;
-
-  constructor(code: Revocable, id: number, payload: T, key: string | undefined, attempt: number, enqueuedAt: number) {
-    this.#code = code;
-    this.id = id;
-    this.payload = payload;
-    this.orderingKey = key;
-    this.attempt = attempt;
-    this.enqueuedAt = enqueuedAt;
-  }
-
-  get signal(): AbortSignal {
-    return this.#code.signal;
   }
 }

@@ -1,6 +1,6 @@
 /** The definitions of queues and topics. */
 
-import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { backoffPolicy, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { EntityDefinition } from '@troupe/entity';
 import { type RetryOptions, retryPolicy } from '@troupe/saga/retry';
 import { mustBeInteger } from '@troupe/service-kit';
@@ -66,6 +66,8 @@ export interface QueueDefinition<T> extends Subscription<T> {
 export interface DurableTopic<T> extends Named<T> {
   /** Distinguishes it from a queue. */
   readonly kind: 'topic';
+  /** @internal */
+  readonly lanes: readonly string[];
   /** Returns a subscription, for `consume` and for dead letters. @throws TROUPE_QUEUE_UNKNOWN */
   subscription(name: string): Subscription<T>;
 }
@@ -75,6 +77,7 @@ export const DURATION_MAX: number = 3_650 * 24 * 3_600_000;
 const ADMISSION = ['maxDepth', 'deduplicationWindow'];
 const DELIVERY = ['retry', 'timeout', 'lease', 'rateLimit'];
 const SUBSCRIPTIONS_MAX = 32;
+const BACKOFF = { min: 1_000, max: 300_000, factor: 2, jitter: 0.2 };
 
 /**
  * Defines a durable queue. Call it at the top level of a module, and pass the result to `start`.
@@ -129,7 +132,7 @@ export function defineDurableTopic<T = unknown>(
     if (settings === undefined) throw unknownQueue(`${name}/${String(lane)}`);
     return { name: nameOfLane(name, lane), entity, lane, settings };
   };
-  return { kind: 'topic', name, entity, subscription };
+  return { kind: 'topic', name, entity, lanes: [...lanes.keys()], subscription };
 }
 
 function settingsOf(name: string, options: AdmissionOptions, lanes: Settings['lanes']): Settings {
@@ -148,7 +151,10 @@ function laneSettings({ retry = {}, timeout = 300_000, lease = 30_000, rateLimit
     mustBeInteger('rateLimit.per', rateLimit.per, 1, DURATION_MAX);
   }
   mustBeObject('retry', retry);
-  const policy = retryPolicy('retry', { backoff: { min: 1_000, max: 300_000 }, ...retry }, timeout, 10);
+  const max = retry.backoff?.max;
+  const min = typeof max === 'number' ? Math.min(BACKOFF.min, max) : BACKOFF.min;
+  const backoff = backoffPolicy(retry.backoff, { ...BACKOFF, min }, 'retry.backoff');
+  const policy = retryPolicy('retry', { ...retry, backoff }, timeout, 10);
   if (policy.backoff.max > DURATION_MAX)
     throw optionInvalid('retry.backoff.max', 'at most ten years', policy.backoff.max);
   return { retry: policy, lease, rateLimit: rateLimit && { ...rateLimit } };

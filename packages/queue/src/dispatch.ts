@@ -7,8 +7,8 @@
 
 import type { EntityContext } from '@troupe/entity';
 import { RECOVERY_TIMING } from '@troupe/saga/retry';
-import { type Entry, KEYS, type LaneState, type Lease, type State, type StoredError } from './format.ts';
-import { type Lane, withPayloads } from './lane.ts';
+import type { Entry, LaneState, Lease, State, StoredError } from './format.ts';
+import { isLastTrial, type Lane, withPayloads } from './lane.ts';
 import { RULES } from './rules.ts';
 
 /** The most messages of each kind that one exchange moves, which bounds its writes. */
@@ -16,7 +16,7 @@ export const MOVES_MAX = 128;
 const DELIVERIES_MAX = 256;
 /** The most messages of a lane that consumers can have, which bounds the size of the state. */
 const ACTIVE_MAX = 4_096;
-/** The delay before a consumer asks again if the lane has reached `ACTIVE_MAX`. */
+/** The delay before a consumer asks again if the lane has reached `ACTIVE_MAX`, or a suspect waits for its thread. */
 const SATURATED_DELAY = 250;
 /** The rate limit counts deliveries in this many slots per period. */
 const RATE_SLOTS = 16;
@@ -40,6 +40,9 @@ export interface Exchange extends Join {
   /** The other messages that the consumer has. The queue takes back any that is not mentioned. */
   readonly kept: readonly number[];
   readonly wanted: number;
+  readonly wantsSuspect: boolean;
+  /** The consumer renews by its own definition, which can differ from the queue's during a deployment. */
+  readonly lease: number;
 }
 
 export interface Reply {
@@ -54,6 +57,8 @@ export interface Reply {
   readonly delay: number;
   /** Whether a limit applies, so that new messages need not wake the consumer. */
   readonly isThrottled: boolean;
+  /** Whether a suspect is due now or soon. */
+  readonly hasSuspects: boolean;
 }
 
 export const activeIn = ({ leases }: LaneState): number =>
@@ -79,17 +84,20 @@ export function join(state: State, lane: Lane, { thread, incarnation }: Join): {
       lease.expiresAt = Math.min(lease.expiresAt, lane.now + delay);
       lease.canExtend = false;
     }
-  return { consumer: ++state.lastConsumer, delay };
+  // The time keeps the number unique even if the store has lost recent changes.
+  state.lastConsumer = Math.max(state.lastConsumer + 1, lane.now);
+  return { consumer: state.lastConsumer, delay };
 }
 
 /** Consumers cannot renew their leases while the queue or its store is down, so each activation gives them time. */
 export function extendLeases(lane: Lane): void {
   for (const lease of lane.state.leases.values())
-    if (lease.canExtend) Object.assign(lease, { expiresAt: lane.now + lane.settings.lease, canExtend: false });
+    if (lease.canExtend)
+      Object.assign(lease, { expiresAt: lane.now + (lease.duration ?? lane.settings.lease), canExtend: false });
 }
 
 export async function exchange(state: State, lane: Lane, request: Exchange, ctx: EntityContext): Promise<Reply> {
-  const { consumer, thread, incarnation, wanted } = request;
+  const { consumer, thread, incarnation, wanted, wantsSuspect, lease: duration } = request;
   const { leases } = lane.state;
   const held = new Set(leases.get(consumer)?.positions);
   const lost = request.kept.filter((position) => !held.has(position));
@@ -100,19 +108,23 @@ export async function exchange(state: State, lane: Lane, request: Exchange, ctx:
 
   const vacant = ACTIVE_MAX - activeIn(lane.state) - held.size;
   const allowed = Math.min(vacant, allowance(lane));
-  const canTakeSuspect = !held.values().some((position) => position < 0);
+  const canTakeSuspect = wantsSuspect && !held.values().some((position) => position < 0);
   const { positions, entries } = await take(lane, Math.min(wanted, allowed, DELIVERIES_MAX), canTakeSuspect, ctx);
   const all = [...held, ...positions];
   if (all.length > 0) {
-    const expiresAt = (state.time = lane.now) + lane.settings.lease;
-    leases.set(consumer, { thread, incarnation, positions: all, expiresAt, canExtend: true });
+    const expiresAt = (state.time = lane.now) + duration;
+    leases.set(consumer, { thread, incarnation, positions: all, expiresAt, duration, canExtend: true });
   }
 
   const isThrottled = positions.length >= allowed;
   const { head, tail, grants } = lane.state;
   const resumeAt = vacant > allowed ? (grants[0]?.[0] as number) : lane.now + SATURATED_DELAY;
   const dueAt = isThrottled ? resumeAt : head < tail ? 0 : nextDue(lane.state, consumer);
-  return { positions, entries, lost, held: all.length, dueAt, delay: Math.max(0, dueAt - lane.now), isThrottled };
+  const suspectAt = lane.state.dueAt.suspect;
+  const hasSuspects = suspectAt <= lane.now + RECOVERY_TIMING.suspectDelay;
+  const isWithheld = !wantsSuspect && dueAt === suspectAt && dueAt <= lane.now;
+  const delay = isWithheld ? SATURATED_DELAY : Math.max(0, dueAt - lane.now);
+  return { positions, entries, lost, held: all.length, dueAt, delay, isThrottled, hasSuspects };
 }
 
 /** Applies what a consumer reports, and removes those messages from `held`. */
@@ -141,31 +153,36 @@ function recoverExpired(lane: Lane): Promise<void>[] {
 /** Returns how many deliveries the rate limit allows now. */
 function allowance({ state, settings: { rateLimit }, now }: Lane): number {
   state.grants = state.grants.filter(([until]) => rateLimit !== undefined && RULES.countsDelivery(until, now));
+  // The period may have been longer before a restart.
+  if (rateLimit !== undefined)
+    for (const each of state.grants) each[0] = Math.min(each[0], countedUntil(rateLimit.per, now));
   return state.grants.reduce((left, [, count]) => left - count, rateLimit?.max ?? Infinity);
 }
 
-/** Counts deliveries until the end of their slot, so that no period has more than the limit. */
+/** A delivery counts for one period from the end of its slot, so that no period has more than the limit. */
+function countedUntil(per: number, now: number): number {
+  const slot = Math.ceil(per / RATE_SLOTS);
+  return Math.ceil(now / slot) * slot + per;
+}
+
 function grant({ state: { grants }, settings: { rateLimit }, now }: Lane, count: number): void {
   if (rateLimit === undefined || count === 0) return;
-  const slot = Math.ceil(rateLimit.per / RATE_SLOTS);
-  const until = Math.ceil(now / slot) * slot + rateLimit.per;
+  const until = countedUntil(rateLimit.per, now);
   const last = grants.at(-1);
   if (last?.[0] === until) last[1] += count;
   else grants.push([until, count]);
 }
 
-/** Takes up to `count` messages. A consumer has at most one suspect, so that a crash can be attributed. */
+/** Takes up to `count` messages. A thread has at most one suspect, so that a crash can be attributed. */
 async function take(
   lane: Lane,
   count: number,
   canTakeSuspect: boolean,
   ctx: EntityContext,
 ): Promise<Pick<Reply, 'positions' | 'entries'>> {
-  const { name, state } = lane;
+  const { state } = lane;
   const suspect = count > 0 && canTakeSuspect ? await lane.takeSuspect() : undefined;
-  const limit = Math.min(count - (suspect ? 1 : 0), state.tail - state.head);
-  const bounds = { from: KEYS.ready(name, state.head), before: KEYS.ready(name, state.head + limit) };
-  const ready = limit > 0 ? (await ctx.items.range<Entry>(bounds)).map(([, entry]) => entry) : [];
+  const ready = suspect && isLastTrial(suspect[1]) ? [] : await lane.peek(count - (suspect ? 1 : 0));
   const entries = await withPayloads(suspect ? [suspect[1], ...ready] : ready, ctx);
   grant(lane, entries.length);
   return { entries, positions: entries.map((_, index) => (suspect && index === 0 ? suspect[0] : state.head++)) };

@@ -66,6 +66,8 @@ export interface Lease {
   readonly incarnation: string;
   positions: number[];
   expiresAt: number;
+  /** The `lease` of the consumer's definition. Without it, the queue's own applies. */
+  readonly duration?: number;
   /** Whether an activation may extend it. That happens only once between two renewals. */
   canExtend: boolean;
 }

@@ -7,8 +7,9 @@ import {
   type RequestOptions,
   TIMEOUT_DEFAULT,
 } from '@troupe/service-kit';
-import { type ConsumeOptions, type Consumer, type Message, RunningConsumer } from './consumer.ts';
+import { type ConsumeOptions, type Consumer, RunningConsumer } from './consumer.ts';
 import { type DurableTopic, defineQueue, type Named, type QueueDefinition, type Subscription } from './definitions.ts';
+import type { Message } from './delivery.ts';
 import { closed, unknownQueue } from './errors.ts';
 import type { StoredError } from './format.ts';
 import { MESSAGE_OPTIONS, type MessageOptions, newMessage } from './message.ts';

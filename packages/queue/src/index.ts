@@ -1,5 +1,5 @@
 export type { RetryOptions } from '@troupe/saga/retry';
-export type { ConsumeOptions, Consumer, Message } from './consumer.ts';
+export type { ConsumeOptions, Consumer } from './consumer.ts';
 export {
   type AdmissionOptions,
   type DeliveryOptions,
@@ -12,6 +12,7 @@ export {
   type QueueOptions,
   type Subscription,
 } from './definitions.ts';
+export type { Message } from './delivery.ts';
 export { MessageRejection, QUEUE_ERRORS } from './errors.ts';
 export type { StoredError } from './format.ts';
 export type { DeadLetter, DeadLetterOptions, EnqueueOptions, Queues } from './handle.ts';

@@ -2,7 +2,7 @@
 
 import type { EntityContext } from '@troupe/entity';
 import { afterCrash, FIRST_PROGRESS, isSuspect, JITTER_STEPS, retryDelay } from '@troupe/saga/retry';
-import { QUEUE_ERRORS, unknownQueue } from './errors.ts';
+import { QUEUE_ERRORS } from './errors.ts';
 import {
   type Chain,
   type DeadEntry,
@@ -13,7 +13,6 @@ import {
   type LaneState,
   newLane,
   queueTime,
-  type Settings,
   type State,
   type StoredError,
 } from './format.ts';
@@ -25,6 +24,10 @@ const CRASHED: StoredError = {
   code: 'TROUPE_QUEUE_CONSUMER_CRASHED',
 };
 
+/** Whether one more crash makes a suspect a dead letter. */
+export const isLastTrial = ({ crashes }: Entry): boolean =>
+  afterCrash({ ...FIRST_PROGRESS, crashes, isAlone: true }) === null;
+
 /** Calls for different positions may run concurrently, because no two of them have the same ordering key. */
 export class Lane {
   readonly name: string;
@@ -34,12 +37,9 @@ export class Lane {
   readonly now: number;
   private readonly ctx: EntityContext;
 
-  /** @throws TROUPE_QUEUE_UNKNOWN */
-  constructor(settings: Settings, queue: State, name: string, ctx: EntityContext) {
-    const own = settings.lanes.get(name);
-    if (own === undefined) throw unknownQueue(nameOfLane(settings.name, name));
+  constructor(settings: LaneSettings, queue: State, name: string, ctx: EntityContext) {
     this.name = name;
-    this.settings = own;
+    this.settings = settings;
     this.state = queue.lanes.get(name) ?? newLane();
     this.now = queueTime(queue, ctx.now());
     this.ctx = ctx;
@@ -67,6 +67,7 @@ export class Lane {
 
   async complete(position: number): Promise<void> {
     const entry = await this.remove(position);
+    if (entry === undefined) return;
     this.state.depth--;
     this.state.completed++;
     await Promise.all([this.unblock(entry), this.dropPayload(entry)]);
@@ -75,6 +76,7 @@ export class Lane {
   /** Counts a failed attempt. */
   async fail(position: number, error: StoredError, isFinal: boolean): Promise<void> {
     const stored = await this.remove(position);
+    if (stored === undefined) return;
     const entry = { ...stored, attempts: stored.attempts + 1, crashes: 0 };
     const isDead = isFinal || entry.attempts >= this.settings.retry.attempts;
     if (isDead) this.bury(entry, error);
@@ -86,9 +88,9 @@ export class Lane {
   /** Takes back a message whose consumer has disappeared. Only a suspect that ran without other suspects can be blamed. */
   async recover(position: number): Promise<void> {
     const entry = await this.remove(position);
+    if (entry === undefined) return;
     const crashes = entry.crashes + 1;
-    if (afterCrash({ ...FIRST_PROGRESS, crashes: entry.crashes, isAlone: position < 0 }) !== null)
-      return this.retry({ ...entry, crashes }, crashes);
+    if (position >= 0 || !isLastTrial(entry)) return this.retry({ ...entry, crashes }, crashes);
     this.state.depth--;
     this.bury(entry, CRASHED);
     await this.unblock(entry);
@@ -97,6 +99,7 @@ export class Lane {
   /** Takes back a message that its consumer has returned, or has never received. */
   async release(position: number): Promise<void> {
     const entry = await this.remove(position);
+    if (entry === undefined) return;
     this.schedule({ ...entry, attempts: RULES.attemptsAfterRelease(entry.attempts) });
   }
 
@@ -129,6 +132,22 @@ export class Lane {
   /** Makes up to `limit` delayed messages ready, if they are due. */
   async promote(limit: number): Promise<void> {
     for (const entry of await this.takeDue('delayed', limit)) this.schedule(entry);
+  }
+
+  /** Returns up to `count` ready messages, with consecutive positions from the head. */
+  async peek(count: number): Promise<Entry[]> {
+    const { name, state } = this;
+    const end = Math.min(state.head + count, state.tail);
+    if (end <= state.head) return [];
+    let items = await this.ctx.items.range<Entry>({
+      from: KEYS.ready(name, state.head),
+      before: KEYS.ready(name, end),
+    });
+    if (items.length < end - state.head) {
+      while (state.head < end && items[0]?.[0] !== KEYS.ready(name, state.head)) this.skipMissing(state.head++);
+      items = items.filter(([key], index) => key === KEYS.ready(name, state.head + index));
+    }
+    return items.map(([, entry]) => entry);
   }
 
   /** Gives the first suspect a position, if it is due. */
@@ -168,11 +187,18 @@ export class Lane {
     state.delayed++;
   }
 
-  private async remove(position: number): Promise<Entry> {
+  private async remove(position: number): Promise<Entry | undefined> {
     const key = KEYS.ready(this.name, position);
-    const entry = (await this.ctx.items.get<Entry>(key)) as Entry;
+    const entry = await this.ctx.items.get<Entry>(key);
+    if (entry === undefined) this.skipMissing(position);
     this.ctx.items.delete(key);
     return entry;
+  }
+
+  /** A database can lose commits, as in a failover to an asynchronous replica. That must not stop the other messages. */
+  private skipMissing(position: number): void {
+    this.state.depth--;
+    this.ctx.log.error({ subscription: this.name, position }, 'the store has lost a message; check its durability');
   }
 
   /** Schedules the next message with the same ordering key. */

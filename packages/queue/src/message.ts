@@ -22,7 +22,7 @@ export interface MessageOptions {
   readonly orderingKey?: string;
 }
 
-/** A message on its way to the queue. */
+/** A message that is sent to the queue. */
 export interface NewMessage {
   readonly payload: Uint8Array;
   readonly delay: number;
@@ -30,6 +30,8 @@ export interface NewMessage {
   readonly deduplicationId: string | undefined;
   /** Identifies the payload and the ordering key, if there is a deduplication id. */
   readonly digest: string | undefined;
+  /** The subscriptions in the publisher's definition of a topic. They are the same for all messages of a batch. */
+  readonly lanes: readonly string[] | undefined;
 }
 
 export const MESSAGE_OPTIONS: readonly string[] = ['delay', 'deduplicationId', 'orderingKey'];
@@ -56,7 +58,8 @@ export function newMessage(
       .update(JSON.stringify([key]))
       .update(payload)
       .digest('base64');
-  return { payload, delay: Math.ceil(delay), key, deduplicationId, digest: digest?.slice(0, 22) };
+  const lanes = target.kind === 'topic' ? target.lanes : undefined;
+  return { payload, delay: Math.ceil(delay), key, deduplicationId, digest: digest?.slice(0, 22), lanes };
 }
 
 /**

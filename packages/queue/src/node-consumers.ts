@@ -1,28 +1,34 @@
 /** The consumers of one node. The main node closes those of all nodes before the queues stop, so a stop uses no attempt. */
 
 import type { BareKernel, Channel, KernelListener } from '@troupe/actors/host';
-import { type Cancel, type ClientHost, withinLimits } from '@troupe/service-kit';
+import { type ClientHost, withinLimits } from '@troupe/service-kit';
+import type { Lease } from './format.ts';
 
 interface Closable {
-  readonly closeTime: number;
+  readonly grace: number;
   readonly isClosing: boolean;
-  close(): Promise<void>;
+  readonly hasSuspect: boolean;
+  closeWithin(grace: number): Promise<void>;
 }
 
 type ConsumersMessage =
-  | { readonly op: 'queue-consumer-added'; readonly closeTime: number }
-  | { readonly op: 'queue-close-consumers' };
+  | { readonly op: 'queue-consumer-added'; readonly grace: number }
+  | { readonly op: 'queue-close-consumers'; readonly grace: number };
 
+/** How long a consumer that closes tries to reach the queue after its handlers have ended. */
+export const SETTLE_TIME = 1_500;
 /** How long a node may take to reply after its consumers have closed. */
 const REPLY_TIME = 250;
 
 export class NodeConsumers implements KernelListener {
+  /** On the main node: whether a second system can open the store while this one runs. */
+  isStoreShared = false;
   /** Differs after each restart of the thread. */
-  readonly incarnation: string;
+  private readonly incarnation: string;
   private readonly kernel: BareKernel;
   private readonly channel: Channel<ConsumersMessage>;
   private readonly consumers = new Set<Closable>();
-  /** On the main node: the nodes that have had consumers, with the longest time that one of them takes to close. */
+  /** On the main node: the nodes that have had consumers, with the longest grace among them. */
   private readonly nodes = new Map<number, number>();
 
   constructor(kernel: BareKernel) {
@@ -30,14 +36,23 @@ export class NodeConsumers implements KernelListener {
     this.incarnation = `${Math.floor(kernel.host.clock.wall())}.${kernel.host.choose('random id', 2 ** 30)}`;
     this.channel = kernel.control.register<ConsumersMessage>({
       'queue-consumer-added': {
-        fields: [['closeTime', Number.isSafeInteger]],
-        handle: (from, { closeTime }) => void this.nodes.set(from, Math.max(closeTime, this.nodes.get(from) ?? 0)),
+        fields: [['grace', Number.isSafeInteger]],
+        handle: (from, { grace }) => {
+          this.nodes.set(from, Math.max(grace, this.nodes.get(from) ?? 0));
+          // Systems that can run side by side need different names, or one would take the other for its crashed predecessor.
+          return kernel.nodes.remote?.process ?? (this.isStoreShared ? this.incarnation : '');
+        },
       },
       'queue-close-consumers': {
-        fields: [],
-        handle: async () => void (await Promise.all([...this.consumers].map((each) => each.close()))),
+        fields: [['grace', Number.isSafeInteger]],
+        handle: async (_from, { grace }) =>
+          void (await Promise.all([...this.consumers].map((each) => each.closeWithin(Math.min(grace, each.grace))))),
       },
     });
+  }
+
+  get hasSuspect(): boolean {
+    return this.consumers.values().some(({ hasSuspect }) => hasSuspect);
   }
 
   isBusy(): boolean {
@@ -48,23 +63,31 @@ export class NodeConsumers implements KernelListener {
     this.nodes.delete(node);
   }
 
-  add(consumer: Closable): Cancel {
+  /** Registers a consumer, and returns the identity of this thread. */
+  async add(consumer: Closable): Promise<Pick<Lease, 'thread' | 'incarnation'>> {
+    const { incarnation } = this;
     this.consumers.add(consumer);
-    this.channel.call(0, { op: 'queue-consumer-added', closeTime: consumer.closeTime }).catch(() => {});
-    return () => void this.consumers.delete(consumer);
+    const added = this.channel.call(0, { op: 'queue-consumer-added', grace: consumer.grace });
+    return { thread: `${await added.catch(() => incarnation)}/${this.kernel.name}`, incarnation };
+  }
+
+  remove(consumer: Closable): void {
+    this.consumers.delete(consumer);
   }
 
   /** On the main node, closes the consumers of one node or of all. It does not wait for a node that hangs. */
   async closeAll(host: ClientHost, only?: string): Promise<void> {
     const nodes = [...this.nodes].filter(([node]) => only === undefined || this.kernel.nodeName(node) === only);
-    const close = ([node, closeTime]: [number, number]): Promise<unknown> =>
+    // Once a drain has set its deadline, the actors and stores need most of the remaining time to stop.
+    const graceMax = Math.max(0, Math.floor((this.kernel.endsBy - host.now()) / 4));
+    const close = (node: number, grace: number): Promise<unknown> =>
       withinLimits(
         host,
-        closeTime + REPLY_TIME,
+        grace + SETTLE_TIME + REPLY_TIME,
         undefined,
-        () => this.channel.call(node, { op: 'queue-close-consumers' }),
+        () => this.channel.call(node, { op: 'queue-close-consumers', grace }),
         (reason) => new Error(reason),
       );
-    await Promise.allSettled(nodes.map(close));
+    await Promise.allSettled(nodes.map(([node, grace]) => close(node, Math.min(grace, graceMax))));
   }
 }

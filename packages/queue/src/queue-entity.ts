@@ -4,6 +4,7 @@ import type { EntityContext, EntityDefinition, EntityRef } from '@troupe/entity'
 import { defineEntityIn } from '@troupe/entity/extension';
 import { type Admitted, admit, admitCommitted, findFullLane } from './admission.ts';
 import { activeIn, type Exchange, exchange, extendLeases, type Join, join, nextDue, type Reply } from './dispatch.ts';
+import { unknownQueue } from './errors.ts';
 import { type DeadEntry, FORMAT_VERSION, KEYS, newLane, newState, type Settings, type State } from './format.ts';
 import { Lane, nameOfLane, withPayloads } from './lane.ts';
 import type { NewMessage } from './message.ts';
@@ -54,7 +55,11 @@ export type QueueRef = EntityRef<QueueProtocol>;
 
 /** Defines the entity of a queue. Its only key is the empty string. */
 export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Settings): EntityDefinition<QueueProtocol> {
-  const laneOf = (state: State, name: string, ctx: EntityContext): Lane => new Lane(settings, state, name, ctx);
+  const laneOf = (state: State, name: string, ctx: EntityContext): Lane => {
+    const own = settings.lanes.get(name);
+    if (own === undefined) throw unknownQueue(nameOfLane(settings.name, name));
+    return new Lane(own, state, name, ctx);
+  };
   return defineEntityIn('queue', meta, settings.name, {
     version: FORMAT_VERSION,
     init: newState,

@@ -60,6 +60,7 @@ export async function start(system: System, options: StartOptions): Promise<Queu
   const consumers = system.kernel.use(NodeConsumers);
   return await startNamespace(system, 'queue', { ...rest, entities }, (lifetime) => {
     const { host } = lifetime;
+    consumers.isStoreShared = typeof storage === 'object' && ('postgres' in storage || 'claim' in storage);
     const handle = new Queues(lifetime, entities);
     const beforeShutdown = async (phase: ShutdownPhase): Promise<void> => {
       const closing = consumers.closeAll(host);

@@ -103,6 +103,7 @@ function consume(owner: ClientOwner, queues: queue.Queues): void {
       if (behavior === 'stuck' && attempt === 1) await aborted(signal);
       if (behavior === 'fatal' && host.node !== 'main') await new Promise(() => (hasCrashed ||= run.crashWorker()));
       if (signal.aborted) return;
+      run.countOperation();
       const isRejected = behavior === 'rejected' && !history.isRequeued;
       if (!isRejected && behavior !== 'failing' && !(behavior === 'flaky' && attempt === 1))
         return void history.successes++;

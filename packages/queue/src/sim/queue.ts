@@ -62,6 +62,8 @@ const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimu
   async run(world) {
     const { observed } = world;
     observed.drawFailure = (label, count) => (world.isHealed ? 0 : world.choose(label, count));
+    // An operation is an acknowledged message, or an attempt that runs to its end.
+    observed.countOperation = () => world.completed();
     observed.crashWorker = () => {
       world.call('a', ({ system }) => system.kill('n1'), { label: 'a handler ends its thread' }).catch(() => {});
       return true;

@@ -41,6 +41,7 @@ export class Run {
   /** The scenario sets these. */
   crashWorker: () => boolean = () => false;
   drawFailure: Choose = () => 0;
+  countOperation: () => void = () => {};
 
   lastNumber = 0;
   /** The ids of the acknowledged jobs, by number. An entity's job has none. */
