@@ -1,9 +1,11 @@
 /** The APIs of Node.js whose results depend on real time, real randomness or the machine's load. */
 import crypto from 'node:crypto';
+import { constants } from 'node:fs';
+import type { DatabaseSync } from 'node:sqlite';
 import type { GuardCode } from './guards.ts';
 
-/** Returns whether a call with these arguments is nondeterministic. */
-export type Condition = (args: readonly unknown[]) => boolean;
+/** Returns whether a call with these arguments and this receiver is nondeterministic. */
+export type Condition = (args: readonly unknown[], self?: unknown) => boolean;
 
 /** `holder` returns `undefined` if this version of Node.js does not have the API. */
 type GuardedFunctions = readonly [
@@ -90,9 +92,26 @@ export const GUARDED_FUNCTIONS: readonly GuardedFunctions[] = [
 
 const NETWORK = 'TROUPE_SIM_NETWORK';
 const ESCAPE = 'TROUPE_SIM_ESCAPE';
-const FILE_CHANGES =
-  'appendFile copyFile cp link mkdir mkdtemp rename rm rmdir symlink truncate unlink writeFile'.split(' ');
+const FILE_CHANGES = [
+  ...'appendFile copyFile cp link mkdir mkdtemp mkdtempDisposable rename rm rmdir symlink truncate unlink'.split(' '),
+  ...'writeFile chmod chown lchmod lchown lutimes utimes'.split(' '),
+];
 const FILE_READS = 'access open opendir readdir readFile realpath stat'.split(' ');
+const WRITE_FLAGS = constants.O_WRONLY | constants.O_RDWR | constants.O_CREAT | constants.O_TRUNC;
+
+const opensForWriting: Condition = ([, flags]) =>
+  typeof flags === 'number' ? (flags & WRITE_FLAGS) !== 0 : typeof flags === 'string' && /[wa+]/.test(flags);
+const isDatabaseFile: Condition = (_args, database) => (database as DatabaseSync).location() !== null;
+
+/**
+ * Returns the prototype of `DatabaseSync` if `node:sqlite` is loaded. Loading it prints a warning on some versions of
+ * Node.js. The constructor cannot be guarded, because `syncBuiltinESMExports` skips this module.
+ */
+function sqlitePrototype(): object | undefined {
+  const { moduleLoadList } = process as { moduleLoadList?: string[] };
+  if (moduleLoadList?.includes('NativeModule sqlite') !== true) return undefined;
+  return process.getBuiltinModule('node:sqlite').DatabaseSync.prototype;
+}
 
 /**
  * Sockets, child processes and files. They are guarded in simulations of processes, whose start-up code would otherwise
@@ -116,6 +135,8 @@ export const GUARDED_IO: readonly GuardedFunctions[] = [
     ESCAPE,
     [...FILE_CHANGES, ...FILE_CHANGES.map((name) => `${name}Sync`), ...FILE_READS, 'createWriteStream'],
   ],
+  ['fs', builtin('node:fs'), ESCAPE, ['openSync'], opensForWriting],
+  ['DatabaseSync', sqlitePrototype, ESCAPE, ['applyChangeset', 'createTagStore', 'exec', 'prepare'], isDatabaseFile],
 ];
 
 /** Properties that expose the real clock. */

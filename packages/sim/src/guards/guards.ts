@@ -106,8 +106,11 @@ function replaceAll(): () => void {
     Object.defineProperty(holder, name, { ...own, get: make(own.get) });
     undo.push(() => Object.defineProperty(holder, name, own));
   };
-  const isIoGuarded: Condition = () => guarding?.guarded.guardsIo === true;
-  const io = GUARDED_IO.map(([where, holder, code, names]) => [where, holder, code, names, isIoGuarded] as const);
+  const io = GUARDED_IO.map(([where, holder, code, names, condition]) => {
+    const isGuarded: Condition = (args, self) =>
+      guarding?.guarded.guardsIo === true && (condition?.(args, self) ?? true);
+    return [where, holder, code, names, isGuarded] as const;
+  });
   for (const [where, holder, code, names, condition] of [...GUARDED_FUNCTIONS, ...io]) {
     const at = holder() ?? {};
     for (const name of names) {
@@ -145,12 +148,12 @@ function replaceAll(): () => void {
 }
 
 /** Checks a call. `entry` is the guard function, used to make stack traces start at its caller. */
-type Check = (entry: AnyFunction, args: readonly unknown[]) => void;
+type Check = (entry: AnyFunction, args: readonly unknown[], self?: unknown) => void;
 
 /** Wraps a function so that simulated code cannot call it, or cannot call it with arguments that meet `condition`. */
 function forbidden(original: AnyFunction, what: string, code: GuardCode, condition?: Condition): AnyFunction {
-  return checked(original, (entry, args) => {
-    if (guarding?.guarded.isRunning === true && (condition?.(args) ?? true)) forbid(what, code, entry);
+  return checked(original, (entry, args, self) => {
+    if (guarding?.guarded.isRunning === true && (condition?.(args, self) ?? true)) forbid(what, code, entry);
   });
 }
 
@@ -161,7 +164,7 @@ function forbidden(original: AnyFunction, what: string, code: GuardCode, conditi
 function checked(original: AnyFunction, check: Check): AnyFunction {
   const handler = {
     apply(target: AnyFunction, self: unknown, args: unknown[]): unknown {
-      check(handler.apply as AnyFunction, args);
+      check(handler.apply as AnyFunction, args, self);
       return Reflect.apply(target, self, args);
     },
     construct(target: AnyFunction, args: unknown[], newTarget: AnyFunction): object {

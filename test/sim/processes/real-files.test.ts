@@ -1,0 +1,83 @@
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { createSystem } from 'troupe';
+import * as pbft from 'troupe/pbft';
+import { defaultChooser, runProcesses } from 'troupe/sim';
+import { afterAll, afterEach, expect, it } from 'vitest';
+import { Prober } from '../../define-service/fixtures/probe.ts';
+
+const root = fs.mkdtempDisposableSync(join(tmpdir(), 'troupe-'));
+const [kept, other] = [join(root.path, 'kept'), join(root.path, 'other')];
+fs.writeFileSync(kept, 'real data');
+
+afterAll(() => root.remove());
+afterEach(() => {
+  expect([fs.readdirSync(root.path), fs.readFileSync(kept, 'utf8')]).toEqual([['kept'], 'real data']);
+});
+
+/** Runs `request` in a simulated process, and returns the message of the violation. */
+async function violationOf(request: () => unknown): Promise<string | undefined> {
+  const { violation } = await runProcesses<{ a: object }, undefined>(
+    {
+      name: 'real-files',
+      processes: { a: () => ({}) },
+      faults: false,
+      async run(world) {
+        await world.whenUp('a');
+        await world.call('a', request);
+      },
+    },
+    defaultChooser,
+  );
+  return violation?.message;
+}
+
+it.each<[string, () => unknown]>([
+  ['fs.openSync', () => fs.openSync(kept, 'w')],
+  ['fs.openSync', () => fs.openSync(kept, 'r+')],
+  ['fs.openSync', () => fs.openSync(other, fs.constants.O_CREAT)],
+  ['fs.chmodSync', () => fs.chmodSync(kept, 0o600)],
+  ['fs.mkdtempDisposableSync', () => fs.mkdtempDisposableSync(other)],
+])('%s cannot change a real file (%#)', async (name, request) => {
+  expect(await violationOf(request)).toContain(`Cannot call ${name}`);
+});
+
+it.each(['exec', 'prepare'] as const)('rejects %s on an SQLite file', async (method) => {
+  using directory = fs.mkdtempDisposableSync(join(tmpdir(), 'troupe-'));
+  using database = new DatabaseSync(join(directory.path, 'database'));
+  expect(await violationOf(() => database[method]('CREATE TABLE t (a)'))).toContain(
+    `Cannot call DatabaseSync.${method}`,
+  );
+  expect(database.prepare('SELECT name FROM sqlite_master').all()).toEqual([]);
+});
+
+it('allows synchronous reads and a database in memory', async () => {
+  const request = (): void => {
+    expect(String(fs.readFileSync(kept))).toBe('real data');
+    fs.closeSync(fs.openSync(kept, fs.constants.O_RDONLY));
+    using database = new DatabaseSync(':memory:');
+    database.exec('CREATE TABLE t (a)');
+  };
+  expect(await violationOf(request)).toBeUndefined();
+});
+
+it('keeps backups and key files on the simulated disk', async () => {
+  const request = async (): Promise<void> => {
+    const nodes = ['n1'];
+    const keys = pbft.generateKeys({ nodes });
+    await pbft.writeKeys(other, keys);
+    expect((await pbft.readKeys(other)).replicas).toEqual(keys.replicas);
+
+    const system = await createSystem({ nodes });
+    const restore = join(other, 'backup');
+    const first = await Prober.start(system, { nodes, storage: { directory: join(other, 'first') } });
+    await first.request({ kind: 'put', key: 'colour', value: 'blue' });
+    await first.backup(restore);
+    await first.close();
+    const second = await Prober.start(system, { nodes, storage: { directory: join(other, 'second'), restore } });
+    expect(await second.request({ kind: 'get', key: 'colour' })).toBe('blue');
+  };
+  expect(await violationOf(request)).toBeUndefined();
+});
