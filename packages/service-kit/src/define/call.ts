@@ -32,6 +32,8 @@ export class Call {
   readonly #controller = new AbortController();
   #mayBeDelivered = false;
   #hasFailed = false;
+  /** How many attempts ended because the member stopped or became unreachable. */
+  #losses = 0;
   #lastError: unknown;
 
   constructor(lifetime: Lifetime, members: Members, plan: CallPlan) {
@@ -60,6 +62,15 @@ export class Call {
     return this.#controller.signal.aborted ? 0 : this.#deadline - this.#lifetime.host.now();
   }
 
+  /**
+   * The request itself may end each thread that receives it, so unlimited attempts would exhaust the restart limit of
+   * every node. The loss of a minority of the members does not end a call.
+   */
+  get #isLostTooOften(): boolean {
+    const candidates = this.#plan.member === undefined ? this.#members.refs.size : 1;
+    return this.#losses > Math.max(1, candidates / 2);
+  }
+
   async #attempts(): Promise<unknown> {
     const { request, member, isRepeatable } = this.#plan;
     const { signal } = this.#controller;
@@ -78,7 +89,9 @@ export class Call {
         this.#mayBeDelivered = true;
         // A request that crashed one core would crash the others too.
         this.#hasFailed = isFailure(outcome.error);
-        if (!isRepeatable || this.#hasFailed) throw this.#error();
+        if (isTroupeError(outcome.error, 'TROUPE_NODE_DOWN') || isTroupeError(outcome.error, 'TROUPE_ASK_LOST'))
+          this.#losses++;
+        if (!isRepeatable || this.#hasFailed || this.#isLostTooOften) throw this.#error();
         attemptTimeout *= 2;
       }
       if (this.#left > 0) await this.#sleep(Math.min(pause, this.#left));
@@ -119,6 +132,10 @@ export class Call {
       return this.#unanswered('TROUPE_SERVICE_TIMEOUT', `it timed out after ${timeout} ms.`, error);
     if (isTroupeError(error, 'TROUPE_MAILBOX_FULL') || isTroupeError(error, 'TROUPE_REFUSED'))
       return this.#unanswered('TROUPE_SERVICE_OVERLOADED', `the member is overloaded. ${error.message}`, error);
+    if (this.#isLostTooOften) {
+      const reason = `its member went down in ${this.#losses} attempts. Check whether the request crashes their threads. ${rootMessage(error)}`;
+      return this.#unanswered('TROUPE_SERVICE_UNAVAILABLE', reason, error);
+    }
     const detail = error === undefined ? 'Check handle.status().' : rootMessage(error);
     return this.#unanswered('TROUPE_SERVICE_UNAVAILABLE', `no member could answer it. ${detail}`, error);
   }
