@@ -4,7 +4,7 @@ import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 
-type Query = 'all' | 'throw';
+type Query = 'all' | 'throw' | 'exit';
 
 /** Version 2 stores upper case. The ballast makes a snapshot several chunks long. */
 const list = (version: 1 | 2): raft.StateMachine<string[], string, Query, number, string[]> => ({
@@ -13,6 +13,7 @@ const list = (version: 1 | 2): raft.StateMachine<string[], string, Query, number
   apply: (items, item) => items.push(version === 1 ? item : item.toUpperCase()),
   query(items, query) {
     if (query === 'throw') throw new Error('a bug in query');
+    if (query === 'exit') process.exit(1);
     return items;
   },
   snapshot: (items) => raft.plainToBytes([items, new Uint8Array(24 * CHUNK_BYTES)]),

@@ -20,6 +20,7 @@ export { type Block, BlockReader, BlockWriter, isBlock, sizeOfBlock, type TakeVa
 export { type ClientErrorCodes, ClientErrors, type FailureReason } from './client/client-errors.ts';
 export { ClientSession } from './client/client-session.ts';
 export { Dispatcher, WAITING_MAX, type Work } from './client/dispatcher.ts';
+export { isLoss, isLostTooOften } from './client/lost-reads.ts';
 export { refusedPart } from './client/non-plain-part.ts';
 export { PendingCall } from './client/pending-call.ts';
 export { type ProposalProtocol, type ProposedEntry, Proposer, type ProposerOptions } from './client/proposer.ts';

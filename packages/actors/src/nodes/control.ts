@@ -206,7 +206,8 @@ export class Control {
     this.calls.delete(request);
   }
 
-  nodeDown(node: number): Error {
+  /** @param details Added to the data if the node is a thread of this process that has exited. */
+  nodeDown(node: number, details?: { readonly wasInFlight: true }): Error {
     const { nodes } = this.kernel;
     if (nodes.isClosed) return systemStopped();
     const name = nodes.nameOf(node);
@@ -234,6 +235,7 @@ export class Control {
       node: name,
       isGone,
       ...(reason === undefined ? {} : { reason }),
+      ...details,
     });
   }
 

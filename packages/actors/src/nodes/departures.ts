@@ -147,7 +147,7 @@ export class Departures {
   onNodeDown(node: number): void {
     // Create a separate error for each ask, because each caller is appended to the stack.
     for (const ask of this.pending.values())
-      if (ask.target.nodeIndex === node) ask.fail(this.kernel.control.nodeDown(node));
+      if (ask.target.nodeIndex === node) ask.fail(this.kernel.control.nodeDown(node, { wasInFlight: true }));
   }
 
   /** Fails all pending remote asks when the system stops. */

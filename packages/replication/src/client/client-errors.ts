@@ -73,6 +73,13 @@ export class ClientErrors {
     );
   }
 
+  /** Reports a query that is not repeated, because the replicas that received it went down. */
+  lostTooOften(losses: number, last: Error): TroupeError {
+    const attempt = describeAttempt(last);
+    const message = `A member went down in ${losses} attempts of the read. Check whether a query hangs or ends its thread. ${attempt}`;
+    return this.create('noLeader', message, { last: attempt }, last);
+  }
+
   /** Reports a request that timed out and had no effect. `last` is how its last attempt ended. */
   timedOut(last: unknown): TroupeError {
     const attempt = describeAttempt(last);

@@ -54,6 +54,8 @@ export interface Work<Request, Reply, Answer> {
   readonly waitsForOutcomes?: boolean;
   /** Called before a call fails with an unknown outcome. */
   onUnknownOutcome?(item: PendingCall): void;
+  /** Called when an attempt has failed, before its calls are resent. It may fail them instead. */
+  onFailedAttempt?(items: readonly PendingCall[], cause: unknown): void;
 }
 
 interface Batch {
@@ -236,6 +238,7 @@ export class Dispatcher<Request, Reply, Answer> {
 
   private onAttempt(batch: Batch, attempt: Attempt<Reply>): void {
     this.unresponsive.delete(batch.to);
+    if (attempt.kind === 'failed') this.work.onFailedAttempt?.(batch.items, attempt.cause);
     if (attempt.kind === 'answered') this.onAnswered(batch, attempt.reply);
     else if (batch.isGivenUp) return;
     else if (attempt.kind === 'unsendable') this.onUnsendable(batch, attempt.error);

@@ -16,6 +16,8 @@ export class PendingCall {
   isAlone = false;
   /** An earlier attempt may have taken effect. */
   isUnsure = false;
+  /** How many replicas went down while it was in flight to them. Only queries count this. */
+  losses = 0;
   /** How the last attempt ended. */
   last: unknown = undefined;
   /** The session that `sequence` belongs to. */

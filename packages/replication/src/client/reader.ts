@@ -4,7 +4,8 @@ import type { RequestOptions } from '@troupe/service-kit';
 import { plainCopy, plainSize } from '@troupe/state-machine';
 import type { MemberAnswer, MemberQuery } from '../member-machine.ts';
 import type { ClientErrors } from './client-errors.ts';
-import { Dispatcher } from './dispatcher.ts';
+import { Dispatcher, unsettled } from './dispatcher.ts';
+import { isLoss, isLostTooOften } from './lost-reads.ts';
 import type { ReplicaGroup } from './replica-group.ts';
 
 /** The size assumed for a query. The machine limits the size of each answer, and the replica limits their total. */
@@ -37,6 +38,11 @@ export class Reader<Request, Reply> {
         }
         item.succeed(answer);
         return true;
+      },
+      onFailedAttempt: (items, cause) => {
+        if (!isLoss(cause)) return;
+        for (const item of unsettled(items))
+          if (isLostTooOften(++item.losses, group.ids.length)) item.fail(group.errors.lostTooOften(item.losses, cause));
       },
       hasEffects: false,
       isForAnyMember: protocol.isForAnyMember,

@@ -5,7 +5,7 @@
  */
 import type { Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import type { FollowOptions, MemberAnswer } from '@troupe/replication';
+import { type FollowOptions, isLoss, isLostTooOften, type MemberAnswer } from '@troupe/replication';
 import type { Scheduler } from '@troupe/service-kit';
 import { checkRequestOptions, isUnsendable, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import type { ReadConsistency } from '../../index.ts';
@@ -13,6 +13,7 @@ import { raftError } from '../errors.ts';
 import type { RaftEvent } from './listener.ts';
 import type { Members } from './members.ts';
 import type { Outcome } from './raft-group.ts';
+import { clientErrors } from './rejections.ts';
 
 /** How long a member may be idle before it is checked. Also the initial timeout of each query. @units milliseconds */
 const IDLE_MILLISECONDS = 1_000;
@@ -37,14 +38,15 @@ export async function* follow<Query, Answer>(
   using subscription = watch((event) => (isOver() ? subscription() : updates.take(event)));
   // After the handle's owner has ended no timer fires, so closing must wake the wait.
   using _closing = onClose(() => updates.wakeUp());
-  let place = 0;
+  let position = 0;
+  let losses = 0;
   let askTimeout = IDLE_MILLISECONDS;
   let unresponsiveSince: number | undefined;
   let consistency: ReadConsistency = 'stale';
   while (!isOver()) {
     members.mustBeOpen();
     const { ids } = members;
-    const node = ids[place % ids.length];
+    const node = ids[position % ids.length];
     updates.from(node);
     const askedAt = members.now();
     const outcome = await askOf(members, node, query(), consistency, askTimeout, signal);
@@ -54,6 +56,7 @@ export async function* follow<Query, Answer>(
     consistency = 'stale';
     if (outcome.kind === 'replied' && outcome.reply.kind === 'read') {
       unresponsiveSince = undefined;
+      losses = 0;
       askTimeout = needed;
       const answer = answerOf(outcome.reply.answers[0] as MemberAnswer<unknown>);
       yield answer;
@@ -61,12 +64,14 @@ export async function* follow<Query, Answer>(
       continue;
     }
     if (outcome.kind !== 'replied' && isUnsendable(outcome.error)) throw outcome.error;
+    if (outcome.kind !== 'replied' && isLoss(outcome.error) && isLostTooOften(++losses, ids.length))
+      throw clientErrors.lostTooOften(losses, outcome.error);
     unresponsiveSince ??= members.now();
     const left = unresponsiveSince + timeout - members.now();
     if (left <= 0) throw noAnswer(outcome);
     // Never shorten the timeout. An immediate failure says nothing about the query's cost.
     askTimeout = Math.min(Math.max(askTimeout, needed), Math.max(IDLE_MILLISECONDS, left));
-    place++;
+    position++;
     await members.pause();
   }
 }
