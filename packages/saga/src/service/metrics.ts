@@ -1,6 +1,6 @@
 /** Counts the events of one epoch, and keeps the latest of them for watchers. */
 import type { ClientHost } from '@troupe/service-kit';
-import { type OrchestratorState, SAGA_STATUSES, type SagaEvent, type SagaStatus } from '../index.ts';
+import type { SagaEvent, SagaStatus } from '../index.ts';
 
 /** A watcher that falls behind by more events than this may miss some. */
 const EVENTS_KEPT = 16_384;
@@ -60,11 +60,14 @@ export class EventHistory {
     return Array.from({ length: this.count - from }, (_, at) => this.#ring[(from + at) % EVENTS_KEPT] as SagaEvent);
   }
 
-  metrics(epoch: number, { node, process }: ClientHost, { runs, setAside }: OrchestratorState): SagaMetrics {
-    const stored = Object.fromEntries(SAGA_STATUSES.map((status) => [status, 0])) as Record<SagaStatus, number>;
-    for (const run of runs.values()) if (run.stored !== undefined) stored[run.stored.status]++;
+  metrics(
+    epoch: number,
+    { node, process }: ClientHost,
+    stored: Record<SagaStatus, number>,
+    setAside: number,
+  ): SagaMetrics {
     const steps = Object.fromEntries(this.#steps);
-    return { epoch, node, process, stored, setAside: setAside.size, totals: this.#totals, steps };
+    return { epoch, node, process, stored, setAside, totals: this.#totals, steps };
   }
 }
 

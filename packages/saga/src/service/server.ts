@@ -12,6 +12,7 @@ import { AwaitedOutcomes } from './awaited.ts';
 import type { CopyPage } from './backup.ts';
 import { EventHistory } from './metrics.ts';
 import { Session, type SessionSetup } from './session.ts';
+import { StatusIndex } from './status-index.ts';
 import { isSameValue } from './values.ts';
 
 /** A position in the events of an orchestrator. */
@@ -49,10 +50,11 @@ export type Answer =
 
 export type Respond = (answer: Answer) => void;
 
-type ServerSetup = Omit<SessionSetup, 'onEvent' | 'onInterrupted'>;
+type ServerSetup = Omit<SessionSetup, 'onEvent' | 'onForgotten' | 'onInterrupted'>;
 
-/** A page of a list ends after about this size. */
+/** A page of a list ends after about this size, or this many sagas. */
 const PAGE_BYTES = 2 ** 20;
+const PAGE_SAGAS = 1_000;
 
 export class Server {
   readonly session: Session;
@@ -67,6 +69,10 @@ export class Server {
   readonly #interrupted = new Set<string>();
   /** The sagas as they were when the latest backup began. */
   #copy: { readonly id: string; readonly sagas: readonly SagaRecord[] } | undefined;
+  /** Created by the first call that needs it, so that other programs do not pay for its updates. */
+  #index: StatusIndex | undefined;
+  /** The calls that wait until the index is built. */
+  readonly #indexing: { readonly call: Call; readonly respond: Respond }[] = [];
   #watching: { readonly seen: number; readonly respond: Respond }[] = [];
 
   /** @throws TROUPE_SAGA_DEFINITION_CHANGED */
@@ -76,6 +82,7 @@ export class Server {
     this.session = new Session({
       ...setup,
       onEvent: (event) => this.#onEvent(event),
+      onForgotten: (id) => this.#index?.update(id),
       onInterrupted: (id) => this.#onInterrupted(id),
     });
     const { setAside } = this.session.state;
@@ -102,11 +109,10 @@ export class Server {
         return done(saga === undefined ? null : encode(saga));
       }
       case 'list':
-        return done(this.#list(call));
+      case 'metrics':
+        return this.#readIndex(call, respond);
       case 'copy':
         return done(this.#copyPage(call));
-      case 'metrics':
-        return done(this.#history.metrics(this.session.epoch, this.#setup.host, this.session.state));
       case 'events':
         return this.#watch(call.cursor, respond);
     }
@@ -117,6 +123,7 @@ export class Server {
     this.#awaited.expect(this.#waiting.keys());
     const open = [
       ...this.#writing,
+      ...this.#indexing.splice(0).map(({ respond }) => respond),
       ...[...this.#waiting.values()].flat(),
       ...this.#watching.map(({ respond }) => respond),
     ];
@@ -164,18 +171,30 @@ export class Server {
     else this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), respond]);
   }
 
-  #list({ status, after, limit }: Extract<Call, { kind: 'list' }>): Uint8Array[] {
-    const ids: string[] = [];
-    // Once `limit` smaller ids are known, a greater one cannot be on the page. This keeps a small page from sorting all.
-    let bound: string | undefined;
-    for (const [id, { stored }] of this.session.state.runs) {
-      if (stored === undefined || id <= after || (status !== null && stored.status !== status)) continue;
-      if ((bound === undefined || id < bound) && ids.push(id) > 2 * limit) [bound] = ids.sort().splice(limit);
-    }
+  #readIndex(call: Extract<Call, { kind: 'list' | 'metrics' }>, respond: Respond): void {
+    const index = (this.#index ??= this.#createIndex());
+    if (!index.isBuilt) return void this.#indexing.push({ call, respond });
+    if (call.kind === 'list') return respond({ kind: 'done', value: this.#list(index, call) });
+    const { epoch, state } = this.session;
+    const value = this.#history.metrics(epoch, this.#setup.host, { ...index.counts }, state.setAside.size);
+    respond({ kind: 'done', value });
+  }
+
+  #createIndex(): StatusIndex {
+    const { host } = this.#setup;
+    const index = new StatusIndex(this.session.state.runs);
+    void host.detached(async () => {
+      await index.build(() => host.nextTurn());
+      for (const { call, respond } of this.#indexing.splice(0)) this.serve(call, respond);
+    });
+    return index;
+  }
+
+  #list(index: StatusIndex, { status, after, limit }: Extract<Call, { kind: 'list' }>): Uint8Array[] {
     const page: Uint8Array[] = [];
     let bytes = 0;
-    for (const id of ids.sort()) {
-      if (page.length >= limit || bytes >= PAGE_BYTES) break;
+    for (const id of index.page(status, after, Math.min(limit, PAGE_SAGAS))) {
+      if (bytes >= PAGE_BYTES) break;
       const encoded = encode(this.#stored(id) as SagaRecord);
       page.push(encoded);
       bytes += encoded.length;
@@ -214,6 +233,7 @@ export class Server {
 
   #onEvent(event: SagaEvent): void {
     this.#history.add(event);
+    this.#index?.update(event.id);
     for (const { seen, respond } of this.#watching.splice(0))
       this.#setup.host.soon(() => this.#sendEvents(seen, respond));
     if (event.kind !== 'status-changed' || !isSettled(event.status)) return;

@@ -45,6 +45,8 @@ export interface SessionSetup {
   readonly onInterrupted: (id: string) => void;
   /** Called during a step of the core, so it must not call the session. */
   readonly onEvent: (event: SagaEvent) => void;
+  /** Called during a step of the core, when a finished saga has been removed. */
+  readonly onForgotten: (id: string) => void;
 }
 
 export class Session {
@@ -66,7 +68,7 @@ export class Session {
 
   /** @throws TROUPE_SAGA_DEFINITION_CHANGED */
   constructor(setup: SessionSetup) {
-    const { host, options, claim, onEvent } = setup;
+    const { host, options, claim, onEvent, onForgotten } = setup;
     this.#setup = setup;
     this.#clockOffset = host.wall() - host.now();
     this.#driver = new CoreDriver<Orchestrator>(
@@ -80,6 +82,7 @@ export class Session {
           this.#timers.delete(ticket);
         },
         persist: (sequence, write) => {
+          if (write.saga === null) onForgotten(write.id);
           this.#batch.set(write.id, write);
           this.#lastSequence = sequence;
           this.#wake?.();
