@@ -9,6 +9,7 @@ const executablePath = (process.env['PATH'] ?? '')
   .split(delimiter)
   .map((folder) => join(folder, 'chromium'))
   .find((path) => existsSync(path));
+const args = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
 const TIMEOUT = 180_000;
 const POLL = { timeout: 60_000 };
 
@@ -30,7 +31,7 @@ describe.skipIf(executablePath === undefined)(
     beforeAll(async () => {
       await Promise.all([
         startProcess([join(import.meta.dirname, 'main.ts'), '--serve']).then((started) => (playground = started)),
-        chromium.launch({ executablePath: executablePath as string }).then((launched) => (browser = launched)),
+        chromium.launch({ executablePath: executablePath as string, args }).then((launched) => (browser = launched)),
       ]);
       page = await browser.newPage();
       page.setDefaultTimeout(POLL.timeout);
@@ -85,6 +86,12 @@ describe.skipIf(executablePath === undefined)(
         .poll(() => steps.locator('b').allTextContents(), POLL)
         .toEqual(['reserve', 'charge', 'sleep', 'ship']);
       expect(await steps.locator('.bar').count()).toBe(4);
+    });
+
+    it('does not show the run of another service in place of a missing one', async () => {
+      await page.goto(`${playground.url.href}#/workflows?service=returns&id=order-1001`);
+      await page.getByText('The service returns is not running').waitFor();
+      expect(await details().count()).toBe(0);
     });
 
     it('renders the other views', async () => {

@@ -16,7 +16,10 @@ export async function request<T>(method: 'GET' | 'POST', name: string, params: P
   const response = await fetch(url, init).catch(() => {
     throw new Error('The program does not answer.');
   });
-  const body = await response.json();
+  const body = await response.json().catch(() => {
+    // A proxy in front of a stopped program sends its own error page.
+    throw new Error(`The program does not answer (HTTP ${response.status}).`);
+  });
   if (!response.ok) throw new Error(body.error);
   return body;
 }

@@ -6,6 +6,8 @@ export type Metric = 'rate' | 'cpu' | 'heap' | 'depth' | 'restarts';
 export type Figures = { readonly [M in Metric]: number | undefined };
 
 export const WINDOW_SECONDS = 60;
+/** How long the page remembers a process that has left, in milliseconds. */
+const PROCESS_RETENTION = 600_000;
 
 export const nodeLabel = ({ cluster }: Overview, process: string, node: string): string =>
   cluster === null ? node : `${process}/${node}`;
@@ -13,9 +15,13 @@ export const nodeLabel = ({ cluster }: Overview, process: string, node: string):
 export class History {
   /** `at` is in seconds since the Unix epoch. */
   points: readonly { readonly at: number; readonly nodes: ReadonlyMap<string, Figures> }[] = [];
+  /** When each process was last listed, in milliseconds since the Unix epoch. */
+  readonly lastSeen = new Map<string, number>();
   #previous = new Map<string, NodeSample & { readonly at: number }>();
 
   add(overview: Overview): void {
+    for (const { name } of overview.processes) this.lastSeen.set(name, Date.now());
+    for (const [name, at] of this.lastSeen) if (at < Date.now() - PROCESS_RETENTION) this.lastSeen.delete(name);
     const samples = overview.processes.flatMap(({ name, overview: { at = 0, nodes = [] } = {} }) =>
       nodes.map((node) => [nodeLabel(overview, name, node.name), { ...node, at }] as const),
     );
@@ -37,6 +43,9 @@ export class History {
     );
     this.#previous = new Map(samples);
     const at = Date.now() / 1_000;
-    this.points = [...this.points.filter((point) => point.at > at - WINDOW_SECONDS - 5), { at, nodes }];
+    this.points = [
+      ...this.points.filter((point) => point.at > at - WINDOW_SECONDS - 5 && point.at < at),
+      { at, nodes },
+    ];
   }
 }

@@ -92,6 +92,7 @@ function App() {
           </div>
           {overview?.cluster && path !== 'overview' && (
             <nav class="segments" aria-label="Process">
+              <span>Process</span>
               {processes.map(({ name }) => (
                 <a key={name} href={linkTo(path, { process: name })} aria-current={name === selected?.name}>
                   {name}

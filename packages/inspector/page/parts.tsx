@@ -131,8 +131,10 @@ interface ChoiceProps {
 export const asChoices = (values: readonly string[]): Choice[] => values.map((value) => [value, value]);
 
 export function Select({ label, name, value = '', choices }: ChoiceProps) {
+  // Another service has other definitions.
+  const cleared = { ...FIRST_PAGE, id: undefined, ...(name === 'service' && { type: undefined }) };
   const onChange = (event: Event): void =>
-    update({ ...FIRST_PAGE, id: undefined, [name]: (event.target as HTMLSelectElement).value || undefined });
+    update({ ...cleared, [name]: (event.target as HTMLSelectElement).value || undefined });
   return (
     <select aria-label={label} value={value} onChange={onChange}>
       {choices.map(([choice, text]) => (

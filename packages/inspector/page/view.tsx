@@ -2,6 +2,7 @@ import type { ComponentChildren } from 'preact';
 import type { Overview, Params, ProcessOverview } from '../src/answers.ts';
 import type { History } from './history.ts';
 import { asChoices, Card, Empty, Select } from './parts.tsx';
+import { linkTo, readRoute } from './route.ts';
 
 /** What every view gets. */
 export interface ViewProps {
@@ -23,7 +24,17 @@ interface ServiceProps extends ViewProps {
 /** Renders the selected service of a kind. */
 export function ForService({ kind, noun, params, process, children }: ServiceProps) {
   const services = process.services.filter((service) => service.kind === kind);
-  const service = services.find(({ name }) => name === params['service']) ?? services[0];
+  const wanted = params['service'];
+  const service = wanted === undefined ? services[0] : services.find(({ name }) => name === wanted);
+  // Another service can have the same ids, so showing it instead would send actions to the wrong run.
+  if (service === undefined && wanted !== undefined)
+    return (
+      <Card>
+        <Empty title={`The service ${wanted} is not running`}>
+          <a href={linkTo(readRoute().view)}>Show the running services</a>
+        </Empty>
+      </Card>
+    );
   if (service === undefined)
     return (
       <Card>

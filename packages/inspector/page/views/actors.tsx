@@ -91,7 +91,7 @@ export function ActorsView({ params }: ViewProps) {
 
 export const TreeView = ({ params }: ViewProps) => (
   <Split detail={detailOf(params)}>
-    <Card title="Root supervisor">
+    <Card title="Root supervisor" aside="Node · messages/s">
       <div class="tree">
         <Branch node="main" id="0" />
       </div>

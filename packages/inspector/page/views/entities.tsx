@@ -21,7 +21,9 @@ function Entities({ service, picker, params }: { service: Params; picker: Compon
       <div class="toolbar">
         <Search label="Search by the start of a key" params={params} />
         {picker}
-        <Select label="Definition" name="type" value={type ?? list.data?.type ?? undefined} choices={types} />
+        {types.length > 0 && (
+          <Select label="Definition" name="type" value={type ?? list.data?.type ?? undefined} choices={types} />
+        )}
       </div>
       <Split detail={id !== undefined && <Detail key={`${type} ${id}`} query={{ ...service, type, id }} />}>
         <Card>
@@ -38,7 +40,11 @@ function Entities({ service, picker, params }: { service: Params; picker: Compon
                     selected={id}
                     rows={rows.map((key) => [
                       key,
-                      <a key="key" class="name" href={linkWith({ type: listed ?? undefined, id: key })}>
+                      <a
+                        key="key"
+                        class="name"
+                        href={linkWith({ service: service['name'], type: listed ?? undefined, id: key })}
+                      >
                         {key || '(empty key)'}
                       </a>,
                     ])}

@@ -2,7 +2,7 @@ import type { HealthRow, NodeSample, Overview } from '../../src/answers.ts';
 import { Chart } from '../chart.tsx';
 import { bytes, clock, colourOf, compact, count, plural } from '../format.ts';
 import { type Metric, nodeLabel } from '../history.ts';
-import { Action, Badge, Card, Empty, Swatch, Table } from '../parts.tsx';
+import { Action, Badge, Card, Empty, Notice, Swatch, Table } from '../parts.tsx';
 import type { ViewProps } from '../view.tsx';
 
 const percent = (value: number): string => `${compact(value)}%`;
@@ -11,12 +11,12 @@ const integer = (value: number): string => (Number.isInteger(value) ? compact(va
 const CHARTS: readonly (readonly [Metric, title: string, format: (value: number) => string, scale: number])[] = [
   ['rate', 'Messages per second', compact, 10],
   ['cpu', 'CPU', percent, 10],
-  ['heap', 'Memory', bytes, 20e6],
+  ['heap', 'Heap memory', bytes, 20e6],
   ['depth', 'Mailbox depth', integer, 4],
   ['restarts', 'Restarts', integer, 4],
 ];
 
-export function OverviewView({ overview, history: { points } }: ViewProps) {
+export function OverviewView({ overview, history: { points, lastSeen } }: ViewProps) {
   const nodes = overview.processes.flatMap(({ name: process, overview: { nodes = [], access } = {} }) =>
     nodes.map((node) => ({ ...node, process, label: nodeLabel(overview, process, node.name), access })),
   );
@@ -30,17 +30,31 @@ export function OverviewView({ overview, history: { points } }: ViewProps) {
     metric === 'restarts'
       ? nodes.reduce((sum, { restarts, crashes }) => sum + restarts + crashes, 0)
       : labels.reduce((sum, label) => sum + (latest?.get(label)?.[metric] ?? 0), 0);
+  const departed = [...lastSeen].filter(([name]) => !overview.processes.some((process) => process.name === name));
   return (
     <>
+      {departed.length > 0 && (
+        <Notice>
+          No longer connected: {departed.map(([name, at]) => `process ${name} (${clock(at)})`).join(', ')}.
+        </Notice>
+      )}
+      <p class="legend">
+        {labels.map((label, index) => (
+          <span key={label}>
+            <Swatch colour={colourOf(index)} />
+            {label}
+          </span>
+        ))}
+      </p>
       <div class="charts">
+        <Health overview={overview} />
         {CHARTS.map(([metric, title, format, scale]) => (
           <Chart key={metric} {...{ metric, title, format, scale, labels, points }} total={format(totalOf(metric))} />
         ))}
-        <Health overview={overview} />
       </div>
       <Card title="Nodes" label="Nodes" aside={overview.cluster && `Cluster ${overview.cluster}`}>
         <Table
-          head={['Node', 'Status', '#Actors?', '#Messages/s', '#CPU?', '#Memory?', '#Queued?', '#Restarts?', '#']}
+          head={['Node', 'Status', '#Actors?', '#Messages/s', '#CPU?', '#Heap?', '#Queued?', '#Restarts?', '#']}
           rows={nodes.map(({ label, name, process, access, ...node }, index) => [
             label,
             <span key="name" class="name">

@@ -1,4 +1,4 @@
-import type { FailedMessage, Page, Params, QueueRow } from '../../src/answers.ts';
+import { type FailedMessage, PAGE_SIZE, type Page, type Params, type QueueRow } from '../../src/answers.ts';
 import { usePoll } from '../api.ts';
 import { count, plural, relative } from '../format.ts';
 import { Action, Card, CursorPager, Empty, Loaded, Search, Split, Table } from '../parts.tsx';
@@ -29,17 +29,26 @@ function Queues({ service, params }: { service: Params; params: Params }) {
             queues.length === 0 ? (
               <Empty title="No queues">No name matches.</Empty>
             ) : (
-              <Table
-                head={['Queue', '#Waiting', '#In progress?', '#Delayed?', '#Completed?', '#Dead letters']}
-                selected={id}
-                rows={queues.map(({ name, ready, active, delayed, completed, dead }) => [
-                  name,
-                  <a key="name" class="name" href={linkWith({ id: name, after: undefined })}>
-                    {name}
-                  </a>,
-                  ...[ready, active, delayed, completed, dead].map(count),
-                ])}
-              />
+              <>
+                <Table
+                  head={['Queue', '#Waiting', '#In progress?', '#Delayed?', '#Completed?', '#Dead letters']}
+                  selected={id}
+                  rows={queues.map(({ name, ready, active, delayed, completed, dead }) => [
+                    name,
+                    <a
+                      key="name"
+                      class="name"
+                      href={linkWith({ service: service['name'], id: name, after: undefined })}
+                    >
+                      {name}
+                    </a>,
+                    ...[ready, active, delayed, completed, dead].map(count),
+                  ])}
+                />
+                {queues.length === PAGE_SIZE && (
+                  <footer class="pager">The first {PAGE_SIZE} queues. Search to find others.</footer>
+                )}
+              </>
             )
           }
         </Loaded>

@@ -41,7 +41,7 @@ function Runs({ service, picker, params }: { service: Params; picker: ComponentC
       <div class="toolbar">
         <Search label="Search by the start of an id" params={params} />
         {picker}
-        {types.length > 1 && (
+        {service['kind'] === 'workflow' && types.length > 0 && (
           <Select label="Workflow" name="type" value={type ?? types[0]} choices={asChoices(types)} />
         )}
         <Select label="Status" name="status" value={status} choices={[['', 'Any status'], ...asChoices(statuses)]} />
@@ -65,7 +65,11 @@ function Runs({ service, picker, params }: { service: Params; picker: ComponentC
                     selected={id}
                     rows={rows.map((run) => [
                       run.id,
-                      <a key="id" class="name" href={linkWith({ id: run.id })}>
+                      <a
+                        key="id"
+                        class="name"
+                        href={linkWith({ service: service['name'], type: run.type, id: run.id })}
+                      >
                         {run.id}
                       </a>,
                       <Badge key="status" status={run.status} />,
@@ -151,5 +155,7 @@ function Steps({ run: { steps } }: { run: RunDetail }) {
 function summaryOf({ status, failures, startedAt, endedAt, dueAt }: RunStep, now: number): string {
   const took = startedAt !== undefined && duration(Math.max(0, (endedAt ?? now) - startedAt));
   const due = dueAt !== undefined && endedAt === undefined && `due ${relative(dueAt)}`;
-  return [status, failures > 0 && plural(failures, 'failure'), due || took].filter(Boolean).join(' · ');
+  return [status === 'pending' ? 'not started' : status, failures > 0 && plural(failures, 'failure'), due || took]
+    .filter(Boolean)
+    .join(' · ');
 }
