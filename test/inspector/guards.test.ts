@@ -100,6 +100,7 @@ describe('the values of the application', () => {
   it('pass through the redact function', async () => {
     const redact = (value: any, { kind, type, id }: { kind: string; type: string; id: string }) => {
       if (id === 'broken') throw new Error('private');
+      if (id === 'async') return Promise.reject(new Error('private'));
       value.contents.card = `${kind} ${type} ${id}`;
       return value;
     };
@@ -111,6 +112,7 @@ describe('the values of the application', () => {
     };
     expect(await stateOf('wallet')).toEqual({ contents: { card: 'actor Box wallet', apiKey: '[redacted]' } });
     expect(await stateOf('broken')).toBe('[the redact function threw]');
+    expect(await stateOf('async')).toBe('[the redact function must be synchronous]');
   });
 
   it('do not leak credentials through an error message', async () => {

@@ -7,7 +7,7 @@ import * as queue from 'troupe/queue';
 import * as raft from 'troupe/raft';
 import * as saga from 'troupe/saga';
 import * as workflow from 'troupe/workflow';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { inspected } from './fixtures/client.ts';
 import {
   Box,
@@ -151,6 +151,40 @@ describe('stored data', () => {
     await expect(get('entity', { name: 'entities', id: 'a1100' })).rejects.toThrow(/^404/);
   });
 
+  it('opens and pages through keys and ids that contain credentials, without showing them', async () => {
+    const { system, get } = await inspected({ state: true });
+    await startEntities(system, { entities: [Note], storage: 'memory' });
+    const trips = await saga.start(system, { saga: Trip, node: 'main', storage: 'memory', env: { password: '' } });
+    for (let index = 10; index < 62; index++) {
+      const id = `ftp://ann:private${index}@host`;
+      await Promise.all([system.entity(Note, id).ask.write(`${index}`), trips.run({ city: `${index}` }, { id })]);
+    }
+    for (const [list, one, service, value] of [
+      ['entities', 'entity', { name: 'entities' }, { text: '61' }],
+      ['runs', 'run', { kind: 'saga', name: 'Trip' }, { city: '61' }],
+    ] as const) {
+      const first = await get(list, service);
+      const { rows } = await get(list, { ...service, after: first.next });
+      expect(rows).toHaveLength(2);
+      const detail = await get(one, { ...service, id: rows[1].id ?? rows[1] });
+      expect(detail.values[0].value).toEqual(value);
+      expect(JSON.stringify([first, rows, detail])).not.toContain('private');
+    }
+  });
+
+  it('lists many sagas while old ones are forgotten, and counts no health check as a queued message', async () => {
+    const { system, get } = await inspected();
+    const options = { node: 'main', storage: 'memory', env: { password: '' }, finishedMax: 1_100 } as const;
+    const trips = await saga.start(system, { saga: Trip, ...options });
+    const ids = Array.from({ length: 1_100 }, (_, index) => String(1_000 + index));
+    await Promise.all(ids.map((id) => trips.run({ city: 'Oslo' }, { id })));
+    expect(await get('runs', { kind: 'saga', name: 'Trip' })).toMatchObject({ next: '1049' });
+    await trips.run({ city: 'Rome' }, { id: 'new' });
+    expect((await trips.list()).map(({ id }) => id)).toEqual([...ids.slice(1), 'new']);
+    expect((await trips.metrics()).stored).toMatchObject({ running: 0, completed: 1_100 });
+    expect((await get('overview')).processes[0].overview.nodes[0].depth).toBe(0);
+  });
+
   it('finds a parked saga, and retries it', async () => {
     const { system, get, post } = await inspected({ actions: true });
     const trips = await saga.start(system, { saga: Trip, node: 'main', storage: 'memory', env: { password: '' } });
@@ -162,7 +196,11 @@ describe('stored data', () => {
     expect((await get('runs', { ...service, status: 'failed' })).rows).toMatchObject([{ id: 'trip-2' }]);
     const run = { ...service, id: 'trip-2' };
     const steps = [{ name: 'book', status: 'parked', error: 'The outside is broken.' }, { name: 'pay' }];
-    expect(await get('run', run)).toMatchObject({ canRetry: true, steps });
+    expect(await get('run', run)).toMatchObject({ canRetry: true, canCancel: false, steps });
+    // A parked action, which takes four crashes to produce, differs from this saga in having no failure.
+    const parked = { ...(await trips.get(run.id)), failure: null };
+    vi.spyOn(trips, 'get').mockResolvedValueOnce(parked as never);
+    expect(await get('run', run)).toMatchObject({ canRetry: true, canCancel: true });
     outside.isBroken = false;
     await post('retry', run);
     await expect.poll(() => get('run', run), POLL).toMatchObject({ status: 'compensated' });

@@ -22,7 +22,7 @@ export interface AccessOptions {
   readonly state?: boolean;
   /**
    * Returns what to show instead of a value. It runs on the main node, and gets a shortened JSON copy that it may
-   * modify. If it throws, the value is not shown.
+   * modify. If it throws or returns a promise, the value is not shown.
    */
   readonly redact?: (value: unknown, subject: RedactSubject) => unknown;
   /**

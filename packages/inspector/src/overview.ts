@@ -33,7 +33,9 @@ export class OverviewReader implements Disposable {
       const depth = Math.max(0, counts.enqueued - counts.begun - lost);
       const known = { name, isUp: system.nodes.includes(name), messages: counts.ended, depth, crashes };
       const asking = system.kernel.use(NodeLink).ask<Partial<NodeSample>>(system, name, 'usage', {}, TIMEOUT);
-      return { ...known, restarts: counts.restarted, ...(await asking.catch(() => ({}))) };
+      const usage = await asking.catch(() => undefined);
+      // The node's depth includes the health checks below. The shared one includes what earlier crashes have lost.
+      return { ...known, restarts: counts.restarted, ...usage, depth: Math.min(depth, usage?.depth ?? depth) };
     };
     const [nodes, { parts }, services] = await Promise.all([
       Promise.all(counters.map(sample)),

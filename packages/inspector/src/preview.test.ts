@@ -1,6 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto';
-import { describe, expect, it } from 'vitest';
-import { preview } from './preview.ts';
+import { describe, expect, it, vi } from 'vitest';
+import { cleanText, preview, shown } from './preview.ts';
 
 describe('a preview', () => {
   it('copies plain data, maps, sets and dates as JSON', () => {
@@ -29,6 +29,42 @@ describe('a preview', () => {
       '[URL]',
       { dbPassword: '[redacted]', headers: { Authorization: '[redacted]' }, url: 'nats://[redacted]@broker:4222' },
     ]);
+  });
+
+  it.each([
+    ['host=db password=x user=ann', 'host=db password=[redacted] user=ann'],
+    ["Pwd='x y';Server=db", 'Pwd=[redacted];Server=db'],
+    ['GET /a?access_token=x&page=2', 'GET /a?access_token=[redacted]&page=2'],
+    [JSON.stringify({ apiKey: 'x"y', page: 2 }), '{"apiKey":[redacted],"page":2}'],
+    ['Authorization: Bearer abc.def.ghi', 'Authorization: Bearer [redacted]'],
+    ['Unexpected token: }', 'Unexpected token: }'],
+  ])('shows the text %s as %s', (text, masked) => {
+    expect([preview(text), cleanText(masked)]).toEqual([masked, masked]);
+  });
+
+  it('masks short names of credentials, and a JSON Web Key', () => {
+    const key = generateKeyPairSync('ed25519').privateKey.export({ format: 'jwk' });
+    const masked = { pass: '[redacted]', jwt: '[redacted]', key: '[redacted]', passengers: 2 };
+    expect(preview({ pass: 'x', jwt: 'x', key, passengers: 2 })).toEqual(masked);
+  });
+
+  it('keeps the number of omitted entries when it is copied again', () => {
+    const list = new Array(500).fill(0);
+    const [first] = shown({ state: 'shown' }, [['state', [list, { ...list }]]]);
+    expect(preview(first?.value)).toMatchObject([{ 100: '… 400 more' }, { '…': '400 more' }]);
+  });
+
+  it('does not list the keys of a large object every time, but reads its current values', () => {
+    const large = Object.fromEntries(new Array(10_000).fill('old').entries());
+    using keys = vi.spyOn(Object, 'keys');
+    const listings = (): number => keys.mock.calls.filter(([value]) => value === large).length;
+    preview(large);
+    delete large[0];
+    large[1] = 'new';
+    expect(Object.entries(preview(large) as object)[0]).toEqual(['1', 'new']);
+    expect(listings()).toBe(1);
+    preview(large);
+    expect(listings()).toBe(2);
   });
 
   it('runs no code of the value', () => {

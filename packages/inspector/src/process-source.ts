@@ -2,12 +2,14 @@
 
 import type { RunningService, System } from '@troupe/actors';
 import { clientHost, findMembers } from '@troupe/service-kit';
+import { Aliases } from './aliases.ts';
 import {
   type ActorDetail,
   type ActorList,
   type ActorRow,
   type Children,
   type DeadLetters,
+  type EntityList,
   type FailedMessage,
   type Group,
   type Groups,
@@ -15,6 +17,7 @@ import {
   PAGE_SIZE,
   type Page,
   type Params,
+  type RunList,
   type Shown,
   type WithValues,
 } from './answers.ts';
@@ -45,6 +48,7 @@ export class ProcessSource implements Disposable {
   readonly #system: System;
   readonly #access: AccessOptions;
   readonly #overview: OverviewReader;
+  readonly #aliases = new Aliases();
   /** Equal queries share one answer while it is being computed, so that further pages add little cost. */
   readonly #inFlight = new Map<string, Promise<Reply>>();
 
@@ -57,9 +61,16 @@ export class ProcessSource implements Disposable {
     groups: (params) => this.#groups(params),
     ring: (params) => this.#askService('ring', params),
     locks: (params) => this.#askService('locks', params),
-    entities: (params) => this.#askService('entities', params),
+    entities: async (params) => {
+      const { rows, next, ...list } = await this.#askService<EntityList>('entities', params);
+      return { ...list, rows: rows.map((key) => this.#aliases.of(key)), next: next && this.#aliases.of(next) };
+    },
     entity: async (params) => this.#redacted('entity', await this.#askService('entity', params)),
-    runs: (params) => this.#askService(`${runKind(params)} runs`, params),
+    runs: async (params) => {
+      const { rows, next, ...list } = await this.#askService<RunList>(`${runKind(params)} runs`, params);
+      const aliased = rows.map((row) => ({ ...row, id: this.#aliases.of(row.id) }));
+      return { ...list, rows: aliased, next: next && this.#aliases.of(next) };
+    },
     run: async (params) => this.#redacted(runKind(params), await this.#askService(`${runKind(params)} run`, params)),
     queues: (params) => this.#askService('queues', params),
     'failed-messages': async (params) => {
@@ -115,7 +126,8 @@ export class ProcessSource implements Disposable {
 
   /** The parameter `node` names the node that started the service. */
   #askService<T>(name: string, params: Params): Promise<T> {
-    return this.#ask<T>(params['node'] ?? this.#system.kernel.name, name, params);
+    const [id, after] = [params['id'], params['after']].map((text) => this.#aliases.resolve(text));
+    return this.#ask<T>(params['node'] ?? this.#system.kernel.name, name, { ...params, id, after });
   }
 
   async #actors(params: Params): Promise<ActorList> {
@@ -206,7 +218,11 @@ export class ProcessSource implements Disposable {
     const apply = ({ label, value }: Shown): Shown => {
       if (value === undefined || redact === undefined) return { label, value };
       try {
-        return { label, value: preview(redact(value, { kind, type: owner.type, id, label })) };
+        const result = redact(value, { kind, type: owner.type, id, label });
+        if (!(result instanceof Promise)) return { label, value: preview(result) };
+        // An unhandled rejection would end the process.
+        result.catch(() => {});
+        return { label, value: '[the redact function must be synchronous]' };
       } catch {
         return { label, value: '[the redact function threw]' };
       }

@@ -52,7 +52,8 @@ export async function readSaga(kernel: BareKernel, params: Params): Promise<RunD
     omitted: 0,
     error: failure === null ? undefined : `${failure.step}: ${failure.message}`,
     canRetry: status === 'failed',
-    canCancel: status === 'running',
+    // A saga with a parked action has no failure yet.
+    canCancel: status === 'running' || (status === 'failed' && failure === null),
     values: shown(params, [['input', data], ...labelled.filter(([, result]) => result !== undefined)]),
   };
 }

@@ -9,8 +9,9 @@ import { shown } from '../preview.ts';
 import { handleOf, LIMITS } from './services.ts';
 
 const STATUSES = ['running', 'waiting', 'compensating', 'parked', 'completed', 'failed', 'cancelled', 'terminated'];
-/** Statuses have no index. One request reads at most this many runs, and the next page continues from there. */
-const SCAN_MAX = 10_000;
+/** Statuses have no index. A request stops reading at either limit, and the next page continues from there. */
+const SCAN_MAX = { runs: 10_000, milliseconds: 2_000 } as const;
+const RUNS_PER_TURN = 128;
 const STEPS_MAX = 200;
 const VALUES_MAX = 20;
 
@@ -35,13 +36,18 @@ export async function listRuns(kernel: BareKernel, params: Params): Promise<RunL
   const matches = (run: RunInfo): boolean => run.id.startsWith(search) && run.status === (status ?? run.status);
   const exact = search !== '' && after === undefined ? await workflows.get(workflow, search, LIMITS) : undefined;
   const found = exact !== undefined && matches(exact) ? [exact] : [];
-  const limit = status === undefined ? PAGE_SIZE + 1 : 1_000;
+  const limit = status === undefined ? PAGE_SIZE + 1 : RUNS_PER_TURN;
+  const { clock, turns } = kernel.host;
+  const deadline = clock.now() + SCAN_MAX.milliseconds;
   let cursor: string | null = after ?? search;
-  for (let read = 0; cursor !== null && found.length <= PAGE_SIZE && read < SCAN_MAX; read += limit) {
+  for (let read = 0; cursor !== null && found.length <= PAGE_SIZE && read < SCAN_MAX.runs; read += limit) {
     const page: RunInfo[] = await workflows.list({ ...LIMITS, workflow, limit, after: { workflow, id: cursor } });
     found.push(...page.filter(matches));
     const last = page[limit - 1]?.id;
     cursor = last?.startsWith(search) ? last : null;
+    if (clock.now() >= deadline) break;
+    // A store on this thread answers without a turn of the event loop.
+    await new Promise<void>((resolve) => turns.later(resolve));
   }
   const rows = found.slice(0, PAGE_SIZE).map(rowOf);
   const next = found.length > PAGE_SIZE ? (rows.at(-1) as RunRow).id : cursor;
