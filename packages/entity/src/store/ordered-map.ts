@@ -1,6 +1,11 @@
-/** Reads a plain `Map` in key order. The index is built by the first such read, and kept up to date from then on. */
+/**
+ * Reads a plain `Map` in key order. A small map is indexed by its first such read. A large one is indexed as it grows,
+ * because sorting all of its keys would block the thread.
+ */
 
 import { OrderedKeys } from '@troupe/state-machine';
+
+const UNINDEXED_MAX = 1_024;
 
 const indexes = new WeakMap<ReadonlyMap<string, unknown>, OrderedKeys>();
 
@@ -9,8 +14,20 @@ export function setOrdered<Value>(map: Map<string, Value>, key: string, value: V
   const { size } = map;
   if (value === undefined) map.delete(key);
   else map.set(key, value);
-  if (map.size > size) indexes.get(map)?.add(key);
+  if (map.size > size) (map.size > UNINDEXED_MAX ? indexOf(map) : indexes.get(map))?.add(key);
   else if (map.size < size) indexes.get(map)?.delete(key);
+}
+
+/** Indexes a map that was not built by `setOrdered`, in steps. The map must not change meanwhile. */
+export function* buildIndex(map: ReadonlyMap<string, unknown>): Generator<void, void, void> {
+  if (map.size <= UNINDEXED_MAX) return;
+  const index = new OrderedKeys();
+  let count = 0;
+  for (const key of map.keys()) {
+    index.add(key);
+    if (++count % UNINDEXED_MAX === 0) yield;
+  }
+  indexes.set(map, index);
 }
 
 /** Yields the entries with keys from `start` (inclusive) to `end` (exclusive). */

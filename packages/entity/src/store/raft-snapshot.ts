@@ -7,6 +7,7 @@
 import { PartsReader, PartsWriter, plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import type { EntityData, Row } from './entity-tables.ts';
 import { otherFormat } from './errors.ts';
+import { buildIndex } from './ordered-map.ts';
 
 const FORMAT = 'entities 2';
 const [ARRAY_TAG] = plainToBytes([]);
@@ -39,6 +40,12 @@ export function* snapshotOf({ epochs, types, collections }: EntityData): Generat
 
 /** @throws TROUPE_ENTITY_STORE_VERSION, TROUPE_RAFT_SNAPSHOT_MALFORMED */
 export function* restored(bytes: Uint8Array): Generator<void, EntityData, void> {
+  const data = yield* decoded(bytes);
+  for (const maps of [data.types, data.collections]) for (const map of maps.values()) yield* buildIndex(map);
+  return data;
+}
+
+function* decoded(bytes: Uint8Array): Generator<void, EntityData, void> {
   if (bytes[0] !== ARRAY_TAG) return { ...(plainFromBytes(bytes) as EntityData), collections: new Map() };
   const reader = new PartsReader(bytes);
   reader.beginArray();
