@@ -68,5 +68,6 @@ test('takes the median of the ratios within each run, not the ratio of the media
   }));
   const page = figuresPage(runs, SUBJECTS);
   expect(page).toContain('| Erlang | **3×** synchronous handlers |');
+  expect(page).toContain('Repeated runs differed by up to 30×');
   expect(page).toContain('| `ping-pong`, messages/s | 20.0 |');
 });

@@ -2,7 +2,7 @@ import type { Subject } from '../subjects/subject.ts';
 import { SUITES } from '../workloads/suites.ts';
 import type { SuiteName } from '../workloads/workload.ts';
 import type { Machine } from './machine.ts';
-import { compare, ratiosSection } from './ratios.ts';
+import { compare, ratiosSection, times } from './ratios.ts';
 import { compact } from './report.ts';
 import type { Document, Result } from './result.ts';
 import { summarize } from './statistics.ts';
@@ -30,6 +30,7 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
     `${conditions(first.machine)} \`node benchmarks/figures.ts\` generates this page.`,
     `Each subject runs in its own process and is warmed up first. A figure is the median of ${samplesOf(results)} samples. ` +
       'Where a workload was run several times, the page shows the median of the runs. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
+      variationOf(results) +
       'Compare figures within a row only. Even a ratio can differ severalfold between machines. ' +
       'The [benchmarks README](../benchmarks/README.md) describes the method and the peers.',
     ...(comparisons.length === 0 ? [] : ['## Ratios', '`npm run bench -- --headline`', ratiosSection(comparisons, '')]),
@@ -40,6 +41,17 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
 function samplesOf(results: readonly Result[]): string {
   const samples = results.map((result) => result.samples);
   return [...new Set([Math.min(...samples), Math.max(...samples)])].join(' to ');
+}
+
+/** Reports the largest difference between runs of one measurement, so that readers do not take noise for a result. */
+function variationOf(results: readonly Result[]): string {
+  const groups = Map.groupBy(results, ({ suite, workload, subject }) => `${suite} ${workload} ${subject}`);
+  const factors = [...groups.values()]
+    .map((runs) => summarize(runs.map(({ median }) => median)))
+    .filter(({ min, max }) => min > 0 && max > min)
+    .map(({ min, max }) => max / min);
+  if (factors.length === 0) return '';
+  return `Repeated runs differed by up to ${times(Math.max(...factors))}, so a smaller difference may be noise. `;
 }
 
 function conditions({ cpu, cores, memory, os, node, erl, date }: Machine): string {
