@@ -10,6 +10,14 @@ import { Foldless, Prober, probe } from './fixtures/probe.ts';
 
 const NextVersion = defineService(import.meta, 'Prober', probe, { version: '2' });
 const Unstorable = defineService(import.meta, 'Unstorable', { ...probe, fold: () => new (class Table {})() as never });
+const Counting = defineService(import.meta, 'Counting', {
+  ...probe,
+  fold(values = new Map(), [key, value]) {
+    values.set(key, Number(values.get(key) ?? 0) + Number(value));
+    if (Number(values.get(key)) > 10) throw new Error('over the limit');
+    return values;
+  },
+});
 const Raising = defineService(import.meta, 'Raising', probe, {
   raiseCounters: (values = new Map(), margin) => values.set('token', Number(values.get('token') ?? 0) + margin),
 });
@@ -75,6 +83,19 @@ it('fails the first write if the result of fold cannot be stored', async () => {
   const { system, options } = await setUp();
   await using handle = await Unstorable.start(system, options);
   expect(await handle.request({ kind: 'put', key: 'k', value: 1 })).toContain('Table');
+});
+
+it('fails a write whose record makes fold throw, and restarts with the other records', async () => {
+  const { system, options } = await setUp();
+  {
+    await using handle = await Counting.start(system, options);
+    const replies = [];
+    for (const value of [3, 4, 5, 2]) replies.push(await handle.request({ kind: 'put', key: 'k', value }));
+    expect(replies).toEqual(['stored', 'stored', expect.stringContaining('over the limit'), 'stored']);
+  }
+  await using handle = await Counting.start(system, options);
+  expect(await handle.request({ kind: 'get', key: 'k' })).toBe(9);
+  expect(await handle.request({ kind: 'put', key: 'k', value: 2 })).toContain('over the limit');
 });
 
 it('tells a core that it has restarted, even if it stored nothing', async () => {

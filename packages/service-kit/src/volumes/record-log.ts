@@ -36,6 +36,8 @@ export class RecordLog<S extends CoreShape> {
   private readonly values: RecordLogOptions['values'];
   private baseBytes = 0;
   private groupBytes = 0;
+  /** A private copy of the durable state in a user's log. Undefined if it must be read again. */
+  private folded: { readonly durable: S['Durable'] | undefined } | undefined = undefined;
 
   constructor(core: Core<S>, store: LogStore, { foreign, slackBytes = SLACK_BYTES, values }: RecordLogOptions) {
     this.values = values;
@@ -74,12 +76,16 @@ export class RecordLog<S extends CoreShape> {
     // A user's log starts with a base, so that a fold that cannot be stored fails now and not at the first compaction.
     const needsBase = this.values !== undefined && from === 1;
     if (!needsBase && this.groupBytes <= this.baseBytes + this.slackBytes) {
-      const bytes = packr.pack({ records: this.encode(records) });
+      const encoded = this.encode(records);
+      // A record that makes a user's fold throw must fail now. Once stored, it would prevent every restart.
+      const folded = this.values && { durable: this.fold(this.takeFolded(), this.decode(encoded)) };
+      const bytes = packr.pack({ records: encoded });
       this.store.write({ append: { from, entries: entriesOf(bytes) } });
+      this.folded = folded;
       this.groupBytes += bytes.length;
       return;
     }
-    this.replace(this.fold(this.load(), records));
+    this.replace(this.fold(this.takeFolded(), records));
   }
 
   /** Replaces the whole log with a base, atomically. It is durable after the volume's next sync. */
@@ -89,10 +95,18 @@ export class RecordLog<S extends CoreShape> {
     this.store.write({ compact: from, append: { from, entries: entriesOf(bytes) } });
     this.baseBytes = bytes.length;
     this.groupBytes = 0;
+    this.folded = undefined;
   }
 
-  private encode(value: unknown): unknown {
-    return this.values === undefined ? value : this.values.encode(value);
+  /** Returns the durable state and forgets it, because `fold` may mutate it before a write fails. */
+  private takeFolded(): S['Durable'] | undefined {
+    const { folded } = this;
+    this.folded = undefined;
+    return folded === undefined ? this.load() : folded.durable;
+  }
+
+  private encode<T>(value: T): T {
+    return this.values === undefined ? value : (this.values.encode(value) as T);
   }
 
   private decode<T>(stored: T): T {
