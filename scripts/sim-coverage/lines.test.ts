@@ -26,3 +26,13 @@ it('counts only lines of code, by their innermost range', () => {
 it('counts every line of a module that was never loaded as missed', () => {
   expect(linesOf(source, [])).toEqual({ executed: [], missed: [8, 9, 10, 12] });
 });
+
+it('counts a line that any thread has executed', () => {
+  const without = (line: string) => {
+    const at = source.indexOf(line);
+    const ranges = [range(0, source.length, 1), range(at, at + line.length, 0)];
+    return [{ functionName: '', isBlockCoverage: true, ranges }];
+  };
+  expect(linesOf(source, without('return b'), [], without('return 0')).missed).toEqual([]);
+  expect(linesOf(source, without('return b'), without('return b')).missed).toEqual([10]);
+});

@@ -1,10 +1,15 @@
 /** `npm run sim:coverage`: prints the share of the shipped lines that the packaged simulations execute. */
-import { Session } from 'node:inspector/promises';
+import { once } from 'node:events';
+import type { Profiler } from 'node:inspector';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
+import { Worker } from 'node:worker_threads';
+import { SIMULATION_NAMES } from '../../packages/simulations/src/registry.ts';
 import { isTestMaterial, ROOT, readPackages } from '../workspace.ts';
 import { linesOf } from './lines.ts';
+import type { Job } from './worker.ts';
 
 const USAGE = `Usage: npm run sim:coverage -- [SIMULATION ...] [--seeds N] [--files] [--json]
 
@@ -16,6 +21,9 @@ Runs seeds of the packaged simulations, and prints the share of lines that they 
 
 const SEEDS_DEFAULT = 20;
 const STACK_SEEDS = 100;
+const PROGRESS_SEEDS = 10;
+const THREADS_MAX = 8;
+const YOUNG_MEGABYTES = 192;
 const SERVICE = /^packages\/([^/]+\/src\/service|(entity|workflow|queue|cache|service-kit|replication|nats)\/src)\//;
 /** The adapters for external servers, which a simulation replaces. */
 const ADAPTERS =
@@ -32,30 +40,34 @@ const sum = (counts: readonly Count[]): Count => ({
   lines: counts.reduce((total, { lines }) => total + lines, 0),
 });
 
-/** Runs the simulations on this thread. It imports Troupe only now, so that V8 counts the code that runs on loading. */
-async function simulate(names: readonly string[], seeds: number | undefined): Promise<void> {
-  const { RandomChooser } = await import('../../packages/sim/src/index.ts');
-  const { SIMULATION_NAMES } = await import('../../packages/simulations/src/registry.ts');
-  const { load } = await import('../../packages/simulations/src/runnable.ts');
-  for (const name of names.length > 0 ? names : SIMULATION_NAMES) {
-    const count = seeds ?? (name === 'stack' ? STACK_SEEDS : SEEDS_DEFAULT);
-    console.error(`${name}: ${count} seeds`);
-    const runnable = await load({ simulation: name });
+/** Yields every seed once, and prints the progress. */
+function* jobsOf(names: readonly string[], seeds: number | undefined): Generator<Job> {
+  for (const simulation of names) {
+    const count = seeds ?? (simulation === 'stack' ? STACK_SEEDS : SEEDS_DEFAULT);
     for (let seed = 0; seed < count; seed++) {
-      const { violation } = await runnable.run(new RandomChooser(seed));
-      if (violation !== undefined) throw new Error(`Seed ${seed} of ${name} failed: ${violation.message}`);
+      if (seed % PROGRESS_SEEDS === 0) console.error(`${simulation}: ${seed} of ${count} seeds`);
+      yield { simulation, seed };
     }
   }
 }
 
+/** Takes jobs on a new thread until none is left, and returns that thread's coverage by URL. */
+async function simulate(jobs: Iterable<Job>): Promise<Map<string, Profiler.FunctionCoverage[]>> {
+  const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_MEGABYTES };
+  await using worker = new Worker(new URL('./worker.ts', import.meta.url), { resourceLimits });
+  const ask = async (job: Job | null): Promise<unknown> => {
+    worker.postMessage(job);
+    return (await once(worker, 'message'))[0];
+  };
+  for (const job of jobs) await ask(job);
+  const scripts = (await ask(null)) as Profiler.ScriptCoverage[];
+  return new Map(scripts.map(({ url, functions }) => [url, functions]));
+}
+
 async function measure(names: readonly string[], seeds: number | undefined): Promise<(Count & { path: string })[]> {
-  const session = new Session();
-  session.connect();
-  await session.post('Profiler.enable');
-  await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
-  await simulate(names, seeds);
-  const { result } = await session.post('Profiler.takePreciseCoverage');
-  const loaded = new Map(result.map(({ url, functions }) => [url, functions]));
+  const jobs = jobsOf(names.length > 0 ? names : SIMULATION_NAMES, seeds);
+  const length = Math.min(availableParallelism(), THREADS_MAX);
+  const threads = await Promise.all(Array.from({ length }, () => simulate(jobs)));
   return readPackages()
     .flatMap(({ sources }) => sources)
     .filter(
@@ -63,7 +75,8 @@ async function measure(names: readonly string[], seeds: number | undefined): Pro
         !isTestMaterial(path) && !/\/(sim|simulations|testing)\/|\.d\.ts$/.test(path) && !ADAPTERS.test(path),
     )
     .map(({ path, text }) => {
-      const { executed, missed } = linesOf(text, loaded.get(pathToFileURL(join(ROOT, path)).href) ?? []);
+      const url = pathToFileURL(join(ROOT, path)).href;
+      const { executed, missed } = linesOf(text, ...threads.map((thread) => thread.get(url) ?? []));
       return { path, executed: executed.length, lines: executed.length + missed.length };
     })
     .filter(({ lines }) => lines > 0);
