@@ -8,6 +8,7 @@
 
 import type { AnyRef, Cluster, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
+import { clientHost } from '@troupe/service-kit';
 import type { PeerProtocol, PeerRef, PeerStatus } from './actors.ts';
 import { DEFAULT_NAMES, type Namespace } from './namespaces.ts';
 import type { Lease } from './protocol.ts';
@@ -94,12 +95,9 @@ export class Peers {
   /** Finds the running peers, and calls `onChange` whenever they, or the reachable nodes of this process, may have changed. */
   async start(onChange: () => void): Promise<void> {
     const { system, cluster } = this;
-    const list = (refs: readonly PeerRef[]): void => {
-      this.offered = refs.filter((ref) => cluster.processOf(ref) !== this.process);
-    };
     this.subscriptions.push(
       system.watch<PeerProtocol>(this.key, (refs) => {
-        list(refs);
+        this.offered = refs.filter((ref) => cluster.processOf(ref) !== this.process);
         onChange();
       }),
       cluster.watch(onChange),
@@ -108,7 +106,10 @@ export class Peers {
         onChange();
       }),
     );
-    list(await system.find<PeerProtocol>(this.key));
+    // Each process answers the watch before the find, so this waits for their first lists. The result of the find can be
+    // older than the watch's latest list, and must not replace it.
+    await system.find(this.key);
+    await clientHost(system).nextTurn();
   }
 
   /** Asks every peer for its status. A request that is already in flight is shared. */

@@ -33,7 +33,10 @@ export class MemberRefs {
 
   /** Asks the other processes for their members, which the watch reports only after a moment. */
   async findRemote(): Promise<void> {
-    if (this.#host.process !== undefined) this.#learn(await findMembers(this.#host, groupName(this.#store)));
+    if (this.#host.process === undefined) return;
+    const found = await findMembers<MemberRef>(this.#host, groupName(this.#store));
+    // The watch may have reported a newer member meanwhile, and would not report it again.
+    this.#learn(new Map([...found, ...this.#remote]));
   }
 
   close(): void {
