@@ -1,7 +1,8 @@
 /** The storage of one incarnation of a member. */
 import type { CoreStorage, Disk } from '@troupe/actors';
-import { assertDefined, isTroupeError } from '@troupe/protocol';
-import { localDisk, type Volume } from '@troupe/storage';
+import type { NodeId } from '@troupe/protocol';
+import { type VolumeErrors, Volumes, volumeStorage } from '@troupe/service-kit';
+import { localDisk } from '@troupe/storage';
 import { indexEntries } from '../core/records.ts';
 import type { Dht } from '../index.ts';
 import { RecordLog } from './record-log.ts';
@@ -20,34 +21,49 @@ export const LOG_NAME = 'dht';
  */
 const NO_STORAGE: CoreStorage<Dht> = { lifetime: 'disk', load: () => undefined, append: () => undefined };
 
-/** Creates a missing volume. That is safe, because a restarted member without records is refilled before it serves. */
+const ERRORS: VolumeErrors = {
+  missing: 'TROUPE_STORAGE_MISSING',
+  missingAdvice: 'Restart the store to have this member refilled.',
+  exists: 'TROUPE_STORAGE_EXISTS',
+  foreign: 'TROUPE_STORAGE_OWNER',
+  closed: 'TROUPE_STORAGE_CLOSED',
+  final: ['TROUPE_STORAGE_MISSING', 'TROUPE_DHT_RECORD_MALFORMED'],
+};
+
+/**
+ * Creates a missing volume when the member starts. That is safe, because a restarted member without records is refilled
+ * before it serves. A volume that is reopened after a disk failure must exist.
+ */
 export function memberStorage(location: VolumeLocation | undefined, disk: Disk = localDisk): CoreStorage<Dht> {
   if (location === undefined) return NO_STORAGE;
-  let volume: Volume | undefined;
-  let log: RecordLog | undefined;
-  const isFull = (failure: unknown): boolean => isTroupeError(failure, 'TROUPE_STORAGE_FULL');
-  return {
-    lifetime: 'disk',
-    async load() {
-      await volume?.close();
-      volume = await disk.openVolume({ ...location, create: !(await disk.exists(location.path)) });
-      log = new RecordLog(volume.open(LOG_NAME, { create: !volume.stores().includes(LOG_NAME) }));
-      // A call to the disk lets the thread do other work, on every host.
-      const pause = () => disk.exists(location.path);
-      const durable = await log.load(pause);
-      if (durable?.meta == null) return durable;
-      for (const indexing = indexEntries(durable.meta.ring.layout, durable.entries); ; await pause()) {
-        const { done, value } = indexing.next();
-        if (done) return { ...durable, index: value };
-      }
-    },
-    append(records) {
-      assertDefined(log, 'a loaded log').append(records);
-      return assertDefined(volume, 'an open volume').sync({ atOnce: true });
-    },
-    isInUse: (failure) => isTroupeError(failure, 'TROUPE_STORAGE_LOCKED'),
-    isFull,
-    isFinal: (failure) => !isFull(failure),
-    close: () => volume?.close(),
-  };
+  const { path, owner } = location;
+  const at = owner.lastIndexOf('/');
+  const member = { path, cluster: owner.slice(0, at), self: owner.slice(at + 1) as NodeId };
+  let hasStarted = false;
+  const open = async () => await disk.openVolume({ path, owner, create: !hasStarted && !(await disk.exists(path)) });
+  // A call to the disk lets the thread do other work, on every host.
+  const pause = () => disk.exists(path);
+  return volumeStorage<Dht>(new Volumes(ERRORS, disk), member, open, (volume) => {
+    const log = new RecordLog(volume.open(LOG_NAME, { create: !volume.stores().includes(LOG_NAME) }));
+    let isLoaded = false;
+    return {
+      async load() {
+        const durable = await log.load(pause);
+        hasStarted = isLoaded = true;
+        if (durable?.meta == null) return durable;
+        for (const indexing = indexEntries(durable.meta.ring.layout, durable.entries); ; await pause()) {
+          const { done, value } = indexing.next();
+          if (done) return { ...durable, index: value };
+        }
+      },
+      writeAll(records) {
+        if (isLoaded) return void log.append(records);
+        // Cleaning must know which records of the reopened log are live.
+        return log.load(pause).then(() => {
+          isLoaded = true;
+          log.append(records);
+        });
+      },
+    };
+  });
 }

@@ -14,7 +14,7 @@ import type { Volumes } from './volumes.ts';
 /** The contents of a volume, as the records of a core. */
 export interface VolumeRecords<S extends CoreShape> {
   /** Returns the durable state that the records add up to. */
-  load(): S['Durable'] | Promise<S['Durable']>;
+  load(): S['Durable'] | undefined | Promise<S['Durable'] | undefined>;
   /** Writes records in order. They become durable with the volume's next sync. Returns undefined if it finished synchronously. */
   writeAll(records: readonly S['Record'][]): Promise<void> | undefined;
   /** Whether writing these records frees disk space. */
