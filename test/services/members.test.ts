@@ -87,6 +87,31 @@ describe('in a cluster', () => {
   });
 });
 
+describe.each(['threads', 'processes'])('a replacement on %s that is killed between its two stores', (kind) => {
+  it('is finished by the next start, and a later loss is still rejected', async () => {
+    const subject = SUBJECTS['raft'] as Subject;
+    const isClustered = kind === 'processes';
+    const main = mainOf(subject, isClustered ? { processes } : onNodes(subject));
+    await simulate(isClustered ? processes : ['a'], main, async (world) => {
+      const receipt = await writeTwice(world, subject);
+      const disk = world.disk('a');
+      disk.slow(10);
+      world.call('a', ({ handle }) => handle.replaceMember('a')).catch(() => {});
+      while (await disk.exists('/data/a'));
+      world.kill('a');
+      await world.start('a');
+      expect(await startError(world, 'a')).toBeUndefined();
+      expect(await voters(world, 'a')).toBe('abc');
+      await expectToServe(world, subject, receipt, 'a');
+
+      await world.stop('a');
+      await disk.remove('/data/a');
+      await world.start('a');
+      expect(await startError(world, 'a')).toMatchObject({ code: 'TROUPE_RAFT_STORE_MISSING' });
+    });
+  });
+});
+
 describe('an administrator', () => {
   it('runs only the commands that a process allows, and downloads a backup of several pages', async () => {
     const subject = SUBJECTS['raft'] as Subject;

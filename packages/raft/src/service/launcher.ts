@@ -1,5 +1,5 @@
 /** Creates the stores of members and spawns their actors. Only a handle that knows the group's storage has a launcher. */
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { memberName, type OwnedRef, optionInvalid, type Ref } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import { restoredSnapshot } from '@troupe/replication';
@@ -25,6 +25,7 @@ import { createStores, firstRecords, makeJoining } from './bootstrap.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { isLost, volumes } from './store/locations.ts';
 import { isUnused, memberStore, RaftStore } from './store/raft-store.ts';
+import { beginReplacement, finishReplacement, isBeingReplaced } from './store/replaced-stores.ts';
 
 export const groupName = (group: string): GroupName => ({ protocol: 'raft', group });
 
@@ -41,9 +42,6 @@ export interface LaunchPlan {
 
 /** A file in the store of a member whose join is not finished. */
 const JOINING = { name: 'joining', text: '{"version":1}\n' } as const;
-
-/** The subdirectory that keeps the stores of replaced members. */
-const REPLACED = '.replaced';
 
 export class Launcher {
   /** How far a follower outside the thrifty quorum may lag. */
@@ -132,15 +130,8 @@ export class Launcher {
 
   /** Moves the store of a former member out of the way. It is never deleted. */
   async moveStoreAway(self: NodeId): Promise<void> {
-    const { disk, log } = this.host;
     const location = this.inspectable(self);
-    if (location === undefined || !(await disk.exists(location.path))) return;
-    const directory = join(dirname(location.path), REPLACED);
-    const to = join(directory, `${self}-${Math.floor(this.host.wall())}`);
-    await disk.makeDirectory(directory);
-    await disk.rename(location.path, to);
-    for (const path of [directory, dirname(directory)]) await disk.syncDirectory(path);
-    log.warn({ name: this.name, member: self, path: to }, 'moved the store of a former member away');
+    if (location !== undefined) await beginReplacement(this.host, location);
   }
 
   /** @throws TROUPE_OPTION_INVALID if the member belongs in another process */
@@ -173,8 +164,10 @@ export class Launcher {
 
   async finishJoin(self: NodeId): Promise<void> {
     this.joining.delete(self);
-    const marker = this.markerOf(self);
-    if (marker !== undefined) await removeDurably(this.host.disk, marker);
+    const location = this.inspectable(self);
+    if (location === undefined) return;
+    await finishReplacement(this.host.disk, location);
+    await removeDurably(this.host.disk, join(location.path, JOINING.name));
   }
 
   /** Returns what `RaftStore.everMembers` of a stopped member holds. The member itself reports an unreadable store. */
@@ -251,6 +244,18 @@ export async function withJoinedMember(
     host.log.warn({ name, err }, 'the store of an unlisted process is unusable, so it starts no member');
     return placement;
   }
+}
+
+/** Returns the local members whose replacement was interrupted. */
+export async function interruptedReplacements(
+  { host: { disk }, name }: Lifetime,
+  { machine, placement, storage }: Omit<LaunchPlan, 'acceptMachine'>,
+): Promise<NodeId[]> {
+  const members: NodeId[] = [];
+  if (storage === 'memory' || machine.settings.openVolume !== undefined) return members;
+  for (const self of placement.local.keys())
+    if (await isBeingReplaced(disk, locationOf(disk.resolve(storage.directory), name, self))) members.push(self);
+  return members;
 }
 
 function readEverMembers({ disk }: ClientHost, location: StoreLocation): Promise<readonly NodeId[] | undefined> {

@@ -27,7 +27,7 @@ import { restorePlanOf } from './backup.ts';
 import { type RaftEvent, RaftListener } from './client/listener.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { RaftHandle } from './handle.ts';
-import { groupName, Launcher, withJoinedMember } from './launcher.ts';
+import { groupName, interruptedReplacements, Launcher, withJoinedMember } from './launcher.ts';
 import { mustListOnlyMembers, warnIfOutdated } from './member-list.ts';
 import { monitorGroup } from './monitor.ts';
 import type { Roster } from './roster.ts';
@@ -84,7 +84,9 @@ export async function start<Command, Query, Result, Answer>(
   const listed = placementOf(host, options);
   checkStorage(options.storage, true);
   return await startService(owner, groupName(name), async (lifetime) => {
-    const storage = listed.isClustered ? await withInvitation(host, name, options.storage) : options.storage;
+    const given = listed.isClustered ? await withInvitation(host, name, options.storage) : options.storage;
+    const replaced = await interruptedReplacements(lifetime, { machine, placement: listed, storage: given });
+    const storage = given !== 'memory' && replaced.length > 0 ? { ...given, join: true } : given;
     const restore = await restorePlanOf(lifetime, storage, acceptMachine ? undefined : machine.version);
     const placement = await withJoinedMember(lifetime, { machine, placement: listed, storage }, node);
     const launcher = await Launcher.prepare(
@@ -92,7 +94,8 @@ export async function start<Command, Query, Result, Answer>(
       { machine, placement, storage, acceptMachine, restore, node },
       true,
     );
-    const joining = storage !== 'memory' && storage.join === true ? await joinersOf(launcher, placement) : new Map();
+    const mayJoin = given !== 'memory' && given.join === true ? [...placement.local.keys()] : replaced;
+    const joining = await joinersOf(launcher, placement, mayJoin);
     const [self] = placement.isClustered ? placement.local.keys() : [];
     const former = self && (await launcher.everMembers(self));
     const handle = await createHandle(lifetime, machine, launcher);
@@ -151,10 +154,14 @@ export async function createHandle<Command, Query, Result, Answer>(
 
 type JoinReason = NonNullable<Awaited<ReturnType<Launcher['reasonToJoin']>>>;
 
-/** Returns the members that `storage.join` applies to. Unfinished joins come first, because they may be voters already. */
-async function joinersOf(launcher: Launcher, { local, isClustered }: Placement): Promise<Map<NodeId, JoinReason>> {
+/** Returns the candidates that must join. Unfinished joins come first, because they may be voters already. */
+async function joinersOf(
+  launcher: Launcher,
+  { local, isClustered }: Placement,
+  candidates: readonly NodeId[],
+): Promise<Map<NodeId, JoinReason>> {
   const joiners: [NodeId, JoinReason][] = [];
-  for (const id of local.keys()) {
+  for (const id of candidates) {
     const reason = await launcher.reasonToJoin(id);
     if (reason !== undefined) joiners.push([id, reason]);
   }

@@ -1,0 +1,31 @@
+/**
+ * The stores of replaced members. A member has no store between the move of its old one and the creation of its new one.
+ * A marker lets the next start tell that from a lost disk, and finish the replacement.
+ */
+import { dirname, join } from 'node:path';
+import type { Disk } from '@troupe/actors';
+import { type ClientHost, removeDurably, type StoreLocation, writeDurably } from '@troupe/service-kit';
+
+const directoryOf = ({ path }: StoreLocation): string => join(dirname(path), '.replaced');
+const markerOf = ({ path }: StoreLocation): string => `${path}.replacing`;
+
+/** Moves the store of a former member out of the way, if it exists. It is never deleted. */
+export async function beginReplacement(host: ClientHost, location: StoreLocation): Promise<void> {
+  const { disk, log } = host;
+  if (!(await disk.exists(location.path))) return;
+  const directory = directoryOf(location);
+  const to = join(directory, `${location.self}-${Math.floor(host.wall())}`);
+  await writeDurably(disk, markerOf(location), '{"version":1}\n');
+  await disk.makeDirectory(directory);
+  await disk.rename(location.path, to);
+  for (const path of [directory, dirname(directory)]) await disk.syncDirectory(path);
+  log.warn({ name: location.cluster, member: location.self, path: to }, 'moved the store of a former member away');
+}
+
+export function isBeingReplaced(disk: Disk, location: StoreLocation): Promise<boolean> {
+  return disk.exists(markerOf(location));
+}
+
+export async function finishReplacement(disk: Disk, location: StoreLocation): Promise<void> {
+  if (await isBeingReplaced(disk, location)) await removeDurably(disk, markerOf(location));
+}
