@@ -19,6 +19,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   saga: 400,
   snapshot: 400,
   stack: 21,
+  standalone: 20,
   'three-phase-commit': 1_000,
   transaction: 250,
   'transaction-three-phase': 150,

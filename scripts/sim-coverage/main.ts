@@ -15,19 +15,20 @@ const USAGE = `Usage: npm run sim:coverage -- [SIMULATION ...] [--seeds N] [--fi
 
 Runs seeds of the packaged simulations, and prints the share of lines that they execute, by package.
 
-  --seeds N  the seeds of each simulation (default: 20, and 100 of stack)
+  --seeds N  the seeds of each simulation (default: 20, but 60 of stack and 80 of standalone)
   --files    also lists the files of the services, by their missed lines
   --json     prints JSON, in which "service" is the share over all service code`;
 
 const SEEDS_DEFAULT = 20;
-const STACK_SEEDS = 100;
+/** Each seed of these runs only one or two services. */
+const MORE_SEEDS: Readonly<Record<string, number>> = { stack: 60, standalone: 80 };
 const PROGRESS_SEEDS = 10;
 const THREADS_MAX = 8;
 const YOUNG_MEGABYTES = 192;
 const SERVICE = /^packages\/([^/]+\/src\/service|(entity|workflow|queue|cache|service-kit|replication|nats)\/src)\//;
 /** The adapters for external servers, which a simulation replaces. */
 const ADAPTERS =
-  /^packages\/(lock\/src\/service\/(redis|etcd|zookeeper|external|connect|real-time)|entity\/src\/store\/postgres|nats\/src\/client\/)/;
+  /^packages\/(lock\/src\/service\/(redis|etcd|zookeeper|external|connect|real-time)|(entity\/src\/store|commit\/src\/service)\/postgres|nats\/src\/client\/)/;
 
 interface Count {
   readonly executed: number;
@@ -43,7 +44,7 @@ const sum = (counts: readonly Count[]): Count => ({
 /** Yields every seed once, and prints the progress. */
 function* jobsOf(names: readonly string[], seeds: number | undefined): Generator<Job> {
   for (const simulation of names) {
-    const count = seeds ?? (simulation === 'stack' ? STACK_SEEDS : SEEDS_DEFAULT);
+    const count = seeds ?? MORE_SEEDS[simulation] ?? SEEDS_DEFAULT;
     for (let seed = 0; seed < count; seed++) {
       if (seed % PROGRESS_SEEDS === 0) console.error(`${simulation}: ${seed} of ${count} seeds`);
       yield { simulation, seed };

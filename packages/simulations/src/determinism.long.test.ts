@@ -7,7 +7,7 @@ import { load } from './runnable.ts';
 const MORE_SEEDS: Readonly<Record<string, number>> = { pbft: 301, 'transaction-three-phase': 1_001 };
 
 /** Each seed of these simulations takes seconds. */
-const FEWER_SEEDS: Readonly<Record<string, number>> = { stack: 51 };
+const FEWER_SEEDS: Readonly<Record<string, number>> = { stack: 51, standalone: 51 };
 
 describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
   // Every fiftieth seed is run twice to check determinism.

@@ -28,6 +28,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   saga: () => import('@troupe/saga/sim'),
   snapshot: () => import('@troupe/snapshot/sim'),
   stack: () => import('./stack/stack.ts'),
+  standalone: () => import('./stack/standalone.ts'),
   'three-phase-commit': () => import('@troupe/commit/sim/three-phase'),
   transaction: () => import('@troupe/commit/sim/transaction'),
   'transaction-three-phase': () => import('@troupe/commit/sim/transaction-three-phase'),

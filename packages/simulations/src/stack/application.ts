@@ -3,7 +3,7 @@ import { type Context, defineActor } from '@troupe/actors';
 import { nats } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import type { SimulatedProcess } from '@troupe/sim';
-import { createSystem } from '@troupe/threads';
+import { type CreateOptions, createSystem } from '@troupe/threads';
 import type { Run } from './run.ts';
 import type { Caller, Result, Settings, Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
@@ -40,17 +40,10 @@ export async function main(process: SimulatedProcess<Run>): Promise<Application>
 
 async function startServices({ name, observed: run, sleep }: SimulatedProcess<Run>): Promise<Application> {
   const { settings } = run;
-  const cluster = nats({ servers: '127.0.0.1:4222', name: 'stack', process: name, ...run.clusterTimeouts });
-  const system = await createSystem({ nodes: settings.hasWorker ? ['n1'] : 'inline', cluster });
+  const system = await createSystem(systemOptions(run, name));
   const services = new Map<string, Application>();
   const start = async (workload: Workload): Promise<void> => {
-    const storage = {
-      directory: `data/${workload.name}`,
-      create: true,
-      ...(run.replaced === name && { join: true }),
-    } as const;
-    const placement = { processes: workload.processes, node: settings.node, storage };
-    const handle = await workload.start(system, placement, settings);
+    const handle = await workload.start(system, run.placementOf(workload, name), settings);
     const agent = await system.spawn(Agent, settings, { node: settings.hasWorker ? 'n1' : 'main' });
     services.set(workload.name, (request) =>
       request.isFromActor
@@ -67,6 +60,12 @@ async function startServices({ name, observed: run, sleep }: SimulatedProcess<Ru
     throw reason?.kind === 'error' ? reason.error : error;
   }
   return (request) => (services.get(request.service) as Application)(request);
+}
+
+function systemOptions({ settings: { hasWorker }, threads, clusterTimeouts }: Run, process: string): CreateOptions {
+  if (threads !== undefined) return { nodes: hasWorker ? 3 : 'inline' };
+  const cluster = nats({ servers: '127.0.0.1:4222', name: 'stack', process, ...clusterTimeouts });
+  return { nodes: hasWorker ? ['n1'] : 'inline', cluster };
 }
 
 /** Uses a service as an application's actor does. */

@@ -5,7 +5,7 @@ import { type Application, UNEXPECTED } from './application.ts';
 import type { Run } from './run.ts';
 import type { AnyOperations, Client, Result, Workload } from './workload.ts';
 
-type World = ProcessWorld<Record<string, Application>, Run>;
+export type World = ProcessWorld<Record<string, Application>, Run>;
 
 const CLIENTS = 4;
 /** The longest pause between two operations of a client, in ticks. */
@@ -18,20 +18,41 @@ const PROGRESS_TICKS = 40_000;
 /** The number of calls that must succeed for each client after the faults have ended. */
 const CALLS_AFTER_FAULTS = 25;
 
-/** Runs the clients of a service to their end. */
-export async function runClients(world: World, workload: Workload): Promise<void> {
-  const history = world.observed.historyOf(workload);
-  const ids = { last: 0 };
-  const clients = Array.from({ length: CLIENTS }, (_, id) => new StackClient(world, workload, id, ids));
-  const operate = async (client: StackClient): Promise<void> => {
-    while (client.callsAfterFaults < CALLS_AFTER_FAULTS) {
-      await workload.operate(client, history);
-      await world.sleep(1 + world.choose('pause', PAUSE_MAX));
-    }
-  };
-  await Promise.all(clients.map(operate));
-  await Promise.all(workload.processes.map(world.whenUp));
-  await workload.finish(clients[0] as StackClient, history);
+export class Clients {
+  /** A further client, for backups and member changes. */
+  readonly operator: Client<AnyOperations>;
+  readonly #all: readonly StackClient[];
+  readonly #world: World;
+  readonly #workload: Workload;
+
+  constructor(world: World, workload: Workload) {
+    const ids = { last: 0 };
+    this.#all = Array.from({ length: CLIENTS }, (_, id) => new StackClient(world, workload, id, ids));
+    this.operator = new StackClient(world, workload, CLIENTS, ids);
+    this.#world = world;
+    this.#workload = workload;
+  }
+
+  /** Performs random operations until the virtual time `end`, or until enough have succeeded after the faults. */
+  async operate(end = Infinity): Promise<void> {
+    const world = this.#world;
+    const history = world.observed.historyOf(this.#workload);
+    const operate = async (client: StackClient): Promise<void> => {
+      while (client.callsAfterFaults < CALLS_AFTER_FAULTS && world.now < end) {
+        await this.#workload.operate(client, history);
+        await world.sleep(1 + world.choose('pause', PAUSE_MAX));
+      }
+    };
+    await Promise.all(this.#all.map(operate));
+  }
+
+  /** Runs the clients to their end, and reads the final state. */
+  async complete(): Promise<void> {
+    const { observed, whenUp } = this.#world;
+    await this.operate();
+    await Promise.all(observed.processesOf(this.#workload).map(whenUp));
+    await this.#workload.finish(this.#all[0] as StackClient, observed.historyOf(this.#workload));
+  }
 }
 
 class StackClient implements Client<AnyOperations> {
@@ -63,8 +84,9 @@ class StackClient implements Client<AnyOperations> {
     return this.#world.now;
   }
 
-  get hasLostDisk(): boolean {
-    return this.#world.observed.replaced !== undefined;
+  get replacesMember(): boolean {
+    const { replaced, changesMembers } = this.#world.observed;
+    return replaced !== undefined || changesMembers;
   }
 
   nextId(): number {
@@ -108,7 +130,8 @@ class StackClient implements Client<AnyOperations> {
 
   async #send(name: string, argument: unknown, isSameProcess: boolean): Promise<Result<unknown>> {
     const world = this.#world;
-    const { name: service, processes } = this.#workload;
+    const service = this.#workload.name;
+    const processes = world.observed.processesOf(this.#workload);
     if (!isSameProcess) {
       // A load balancer avoids processes that are down, but cannot tell which are paused or cut off.
       const ready = processes.filter((process) => ['up', 'stopping'].includes(world.status(process)));

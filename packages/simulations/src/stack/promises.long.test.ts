@@ -1,7 +1,8 @@
-/** The checks of `stack` must be able to fail. Each test runs a real service, and changes the results that its clients see. */
+/** The checks of `stack` and `standalone` must be able to fail. Each test runs a real service, and changes the results that its clients see. */
 import { RandomChooser, runProcesses } from '@troupe/sim';
 import { expect, it } from 'vitest';
 import { stackOf } from './stack.ts';
+import { standaloneOf } from './standalone.ts';
 import type { Result, Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
 
@@ -44,6 +45,7 @@ it.each([
   ['cache', denying('set'), 'calls are linearizable, except that entries may be lost'],
   ['membership', denying('update'), 'a view shows only metadata that its member has set'],
   ['queue', denying('publish'), 'each subscription gets every acknowledged message.*'],
+  ['own service', denying('put'), 'each member is linearizable'],
   ['lock', repeatingTokens, 'a lock has one holder at a time|fencing tokens increase'],
 ] as const)('detects wrong results of %s', { timeout: 120_000 }, async (service, change, property) => {
   expect(await violatedBy(service, change)).toMatch(new RegExp(`^${service}: (${property})$`));
@@ -62,4 +64,18 @@ it('detects a service that waits behind a stalled consumer', { timeout: 120_000 
   const simulation = { ...stackOf([withoutFlowControl]), faults: false, safetyTicks: 0 } as const;
   const { violation } = await runProcesses(simulation, new RandomChooser(1));
   expect(violation?.property).toBe('stalled consumer: every process commits while its producers are paused');
+});
+
+it.each(['raft', 'entity', 'dht', 'own service'])('detects a restore of %s that starts empty', async (service) => {
+  const workload = WORKLOADS.find(({ name }) => name === service) as Workload;
+  const forgetful: Workload = {
+    ...workload,
+    start: (system, { storage: { restore: _restore, ...storage }, ...placement }, settings) =>
+      workload.start(system, { ...placement, storage }, settings),
+  };
+  const simulation = { ...standaloneOf([forgetful]), faults: false } as const;
+  let violated: string | undefined;
+  for (let seed = 0; seed < 10 && violated === undefined; seed++)
+    violated = (await runProcesses(simulation, new RandomChooser(seed))).violation?.property;
+  expect(violated).toMatch(new RegExp(`^${service}: |makes progress`));
 });

@@ -1,5 +1,5 @@
 /** The state of one run: its services and settings, and what their clients have seen. */
-import type { Settings, Workload } from './workload.ts';
+import type { Placement, Settings, Workload } from './workload.ts';
 
 const LARGE_LENGTHS = [0, 0, 20_000, 150_000];
 /** Shorter than the defaults, so that a short fault also makes nodes go down and processes be evicted. */
@@ -19,6 +19,14 @@ export class Run {
   readonly startErrors = new WeakSet<object>();
   /** The process that has lost its disk, and now starts with `storage.join`. */
   replaced: string | undefined = undefined;
+  /** The thread of each member, if one process runs them all. Undefined in a cluster. */
+  threads: Readonly<Record<string, string>> | undefined = undefined;
+  /** Whether services keep their data in one local store, if they can. */
+  isLocal = false;
+  /** Whether an operator changes the members of the services. */
+  changesMembers = false;
+  /** The backup from which each restored service starts. */
+  readonly restored = new Map<Workload, string>();
   readonly #histories = new Map<Workload, unknown>();
 
   /** Chooses one service, or sometimes two. */
@@ -40,6 +48,25 @@ export class Run {
 
   get workloads(): Workload[] {
     return [...this.#histories.keys()];
+  }
+
+  processesOf({ processes }: Workload): readonly string[] {
+    return this.threads === undefined ? processes : ['a'];
+  }
+
+  /** Returns the options with which a process now starts a service. */
+  placementOf(workload: Workload, process: string): Placement {
+    const { threads } = this;
+    const restore = this.restored.get(workload);
+    const storage = {
+      directory: `${restore === undefined ? 'data' : 'restored'}/${workload.name}`,
+      create: true,
+      ...(restore !== undefined && { restore }),
+      ...(this.replaced === process && { join: true }),
+    } as const;
+    if (threads === undefined) return { processes: workload.processes, node: this.settings.node, storage };
+    if (this.isLocal && workload.canBeLocal === true) return { storage };
+    return { nodes: Object.fromEntries(workload.processes.map((name) => [name, threads[name] as string])), storage };
   }
 
   /** Returns undefined if the run does not have this service. */

@@ -5,10 +5,14 @@ import type { KeySet } from '@troupe/pbft/service';
 /** How one service is started and used, and what its clients may observe. `History` is what they have seen in one run. */
 export interface Workload<Handle = unknown, Operations = AnyOperations, History = unknown> {
   readonly name: string;
-  /** The processes that run the service. */
+  /** The processes that run the service in a cluster. Members on threads have the same names. */
   readonly processes: readonly string[];
   /** Whether a process can replace its lost disk with `storage.join`. */
   readonly canJoin?: boolean;
+  /** Whether the service can keep its data in one local store, without members. */
+  readonly canBeLocal?: boolean;
+  /** Whether the service changes a resource that its backup does not include. */
+  readonly hasResource?: boolean;
   /** The start-up code, which every listed process runs. */
   start(system: System, placement: Placement, settings: Settings): Promise<Handle>;
   /** Opens a handle inside an actor. */
@@ -37,11 +41,17 @@ export function defineWorkload<Handle, Operations, History>(workload: Workload<H
 /** The processes of a service that tolerates one crash. */
 export const THREE = ['a', 'b', 'c'] as const;
 
-/** The options that every service's `start` takes. */
+/** The options that every service's `start` takes. A cluster has `processes` and `node`, and one process has `nodes`. */
 export interface Placement {
-  readonly processes: readonly string[];
-  readonly node: string;
-  readonly storage: { readonly directory: string; readonly create: true; readonly join?: boolean };
+  readonly processes?: readonly string[];
+  readonly node?: string;
+  readonly nodes?: Readonly<Record<string, string>>;
+  readonly storage: {
+    readonly directory: string;
+    readonly create: true;
+    readonly join?: boolean;
+    readonly restore?: string;
+  };
 }
 
 /** The settings of one run, which all its processes share. */
@@ -80,8 +90,8 @@ export interface Client<Operations> {
   readonly id: number;
   /** The processes that run the service. */
   readonly processes: readonly string[];
-  /** Whether a process has lost its disk. Its member is out of the group while it is being replaced. */
-  readonly hasLostDisk: boolean;
+  /** Whether the run replaces a member, which is out of its group meanwhile. */
+  readonly replacesMember: boolean;
   /** The virtual time. */
   readonly now: number;
   /** Performs an operation in a random process, or with `isSameProcess` in that of the previous call. */

@@ -144,8 +144,8 @@ async function finish(client: CacheClient, history: CacheHistory): Promise<void>
 export const cacheWorkload = defineWorkload({
   name: 'cache',
   processes: THREE,
-  async start(system, { processes, node }): Promise<Caches> {
-    const shared = { processes, node, quorumTimeout: 400 };
+  async start(system, { storage: _storage, ...placement }): Promise<Caches> {
+    const shared = { ...placement, quorumTimeout: 400 };
     const [small, near] = await Promise.all([
       cache.start<string | number>(system, { ...shared, name: 'small', maxEntries: ENTRIES_MAX }),
       cache.start<number>(system, { ...shared, name: 'near', n: 2, near: { ttl: NEAR_TTL } }),

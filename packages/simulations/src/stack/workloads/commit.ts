@@ -2,6 +2,7 @@
 import * as commit from '@troupe/commit/service';
 import { isTroupeError } from '@troupe/protocol';
 import * as raft from '@troupe/raft/service';
+import { backup, changeMembers } from '../administration.ts';
 import { valueFor } from '../values.ts';
 import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
 
@@ -91,13 +92,18 @@ function forEveryRun(holds: (run: CommitHistory['runs'][number], calls: Calls) =
 export const commitWorkload = defineWorkload({
   name: 'commit',
   processes: THREE,
+  hasResource: true,
   async start(system, placement): Promise<CommitCaller['handle']> {
     await raft.start(system, { machine: Journal, ...placement, storage: { directory: 'data/journal', create: true } });
-    const placed = THREE.map((process) => [process, { definition: Resource, node: placement.node, process }] as const);
+    const { node, nodes } = placement;
+    const placeOf = (name: string) => (nodes === undefined ? { node, process: name } : { node: nodes[name] });
+    const placed = THREE.map((name) => [name, { definition: Resource, ...placeOf(name) }]);
     return await commit.start<Payloads>(system, { ...placement, participants: Object.fromEntries(placed) });
   },
   attach: (ctx) => commit.attach<Payloads>(ctx, { participants: { a: Resource, b: Resource, c: Resource } }),
   operations: {
+    backup,
+    changeMembers,
     async run({ handle, options, settings }: CommitCaller, [order, behaviours]: Plan) {
       const note = valueFor(order, settings);
       const parts = Object.entries(behaviours).map(([name, behaviour]) => [name, { order, behaviour, note }]);

@@ -1,6 +1,8 @@
 /** A DHT with three replicas. Each ordinary key is written once, so a lost write shows. Strong keys are linearizable. */
 import { keyValue } from '@troupe/check';
 import * as dht from '@troupe/dht/service';
+import { type ErrorCode, isTroupeError } from '@troupe/protocol';
+import { backup, CHANGED_MEMBER } from '../administration.ts';
 import { CallHistory } from '../call-history.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
 import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
@@ -31,6 +33,14 @@ export const dhtWorkload = defineWorkload({
     dht.start<string>(system, { ...placement, strongPrefixes: [STRONG], partitions: 16, quorumTimeout: 500 }),
   attach: (ctx) => dht.attach<string>(ctx),
   operations: {
+    backup,
+    async changeMembers({ handle, options }: DhtCaller, _: null) {
+      const store = handle as dht.DhtStore<string>;
+      const unlessDone = (code: ErrorCode) => (error: unknown) => isTroupeError(error, code) || Promise.reject(error);
+      await store.join('main', options).catch(unlessDone('TROUPE_DHT_DUPLICATE_MEMBER'));
+      await store.leave(CHANGED_MEMBER, options).catch(unlessDone('TROUPE_DHT_NOT_MEMBER'));
+      await store.rebalanced(options);
+    },
     put: async ({ handle, options, settings }: DhtCaller, [key, id, level]: [string, number, dht.Level]) => {
       await handle.put(key, valueFor(id, settings), { ...options, level });
       return handle.sessionToken;

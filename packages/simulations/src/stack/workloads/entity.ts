@@ -1,6 +1,7 @@
 /** Entities on a Raft store: counters with request ids, collections, reminders, reliable messages, streams and passivation. */
 import { type Call, defineModel, ILLEGAL } from '@troupe/check';
 import * as entity from '@troupe/entity';
+import { backup, changeMembers } from '../administration.ts';
 import { CallHistory } from '../call-history.ts';
 import { keyFor, valueFor } from '../values.ts';
 import { type Caller, type Client, defineWorkload, type Result, THREE } from '../workload.ts';
@@ -16,6 +17,8 @@ const ENTITIES = [Counter, Journal, Sender];
 type EntityCaller = Caller<entity.Entities>;
 
 const operations = {
+  backup,
+  changeMembers,
   add: ({ owner, options, settings }: EntityCaller, [key, id]: [string, number]) =>
     owner
       .entity(Counter, key)
@@ -91,7 +94,8 @@ export const entityWorkload = defineWorkload({
   name: 'entity',
   processes: THREE,
   canJoin: true,
-  start: (system, { processes, storage }) => entity.start(system, { entities: ENTITIES, processes, storage }),
+  canBeLocal: true,
+  start: (system, { node: _node, ...placement }) => entity.start(system, { entities: ENTITIES, ...placement }),
   attach: (ctx) => entity.attach(ctx, { entities: ENTITIES }),
   operations,
   history: () => new EntityHistory(),

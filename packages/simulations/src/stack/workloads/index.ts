@@ -5,6 +5,7 @@ import { dhtWorkload } from './dht.ts';
 import { entityWorkload } from './entity.ts';
 import { lockWorkload } from './lock.ts';
 import { membershipWorkload } from './membership.ts';
+import { ownServiceWorkload } from './own-service.ts';
 import { paxosWorkload } from './paxos.ts';
 import { pbftWorkload } from './pbft.ts';
 import { queueWorkload } from './queue.ts';
@@ -30,4 +31,5 @@ export const WORKLOADS: readonly Workload[] = [
   commitWorkload,
   stalledConsumerWorkload,
   queueWorkload,
+  ownServiceWorkload,
 ];

@@ -3,6 +3,7 @@
  * also locks several keys together.
  */
 import * as lock from '@troupe/lock/service';
+import { backup, changeMembers } from '../administration.ts';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
 
 const KEYS = ['x', 'y', 'z'];
@@ -37,6 +38,8 @@ export const lockWorkload = defineWorkload({
   start: (system, placement) => lock.start(system, { ...placement, ttl: TTL }),
   attach: (ctx) => lock.attach(ctx, { ttl: TTL }),
   operations: {
+    backup,
+    changeMembers,
     async acquire({ handle, options, sleep }: LockCaller, [key, method]: [string, 'lock' | 'tryLock']) {
       const held = await handle[method](key, options);
       if (held === null) return null;

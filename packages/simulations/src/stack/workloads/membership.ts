@@ -54,8 +54,8 @@ function firstWrong(views: readonly Seen[], holds: (view: Seen) => boolean): tru
 export const membershipWorkload = defineWorkload({
   name: 'membership',
   processes: THREE,
-  start: async (system, { processes }): Promise<membership.Membership> =>
-    follow(await membership.start(system, { processes, role: ROLE, resolver: { strategy: 'keep-majority' } })),
+  start: async (system): Promise<membership.Membership> =>
+    follow(await membership.start(system, { processes: THREE, role: ROLE, resolver: { strategy: 'keep-majority' } })),
   attach: (ctx) => membership.attach(ctx),
   operations: {
     async view({ handle }: MembershipCaller, _: null): Promise<Seen> {

@@ -1,5 +1,6 @@
 /** A topic on a Raft store, with consumers in every process: deduplication, ordering keys, retries and dead letters. */
 import * as queue from '@troupe/queue';
+import { backup, changeMembers } from '../administration.ts';
 import { valueFor } from '../values.ts';
 import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
 import { Events, type Receipt, Receipts, SUBSCRIPTIONS } from './queue-definitions.ts';
@@ -9,6 +10,8 @@ const QUEUES = [Events, Receipts];
 type QueueCaller = Caller<queue.Queues>;
 
 const operations = {
+  backup,
+  changeMembers,
   publish: ({ handle, options, settings }: QueueCaller, [number, key]: [number, string | null]) =>
     handle.publish(
       Events,
@@ -60,8 +63,9 @@ export const queueWorkload = defineWorkload({
   name: 'queue',
   processes: THREE,
   canJoin: true,
-  start: async (system, { processes, storage }) =>
-    consume(await queue.start(system, { queues: QUEUES, processes, storage })),
+  canBeLocal: true,
+  start: async (system, { node: _node, ...placement }) =>
+    consume(await queue.start(system, { queues: QUEUES, ...placement })),
   attach: (ctx) => queue.attach(ctx, { queues: QUEUES }),
   operations,
   history: () => new QueueHistory(),

@@ -1,5 +1,6 @@
 /** A Raft key-value store, with frequent log snapshots and leadership transfers. */
 import * as raft from '@troupe/raft/service';
+import { CHANGED_MEMBER, changeMembers } from '../administration.ts';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
 import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
 
@@ -19,6 +20,7 @@ export const raftWorkload = defineWorkload({
   attach: async (ctx) => open(await raft.attach(ctx, { machine: RaftStore })),
   operations: {
     ...storeOperations,
+    changeMembers: (caller: RaftCaller, _: null) => changeMembers({ ...caller, handle: caller.handle.group }, null),
     transfer: async ({ handle, options }: RaftCaller, to: string) =>
       void (await handle.group.transferLeadership(to, options)),
     snapshot: async ({ handle, options }: RaftCaller, member: string) =>
@@ -31,7 +33,8 @@ export const raftWorkload = defineWorkload({
   async operate(client, history) {
     const choice = client.choose('administration', 50);
     if (choice < 48) return await operateStore(client, history);
-    const result = await client.call(choice === 48 ? 'transfer' : 'snapshot', client.pick('member', THREE));
+    const members = THREE.filter((member) => !client.replacesMember || member !== CHANGED_MEMBER);
+    const result = await client.call(choice === 48 ? 'transfer' : 'snapshot', client.pick('member', members));
     return result.type === 'ok' && choice === 48 && client.reach('leadership is transferred');
   },
   async finish(client, history) {

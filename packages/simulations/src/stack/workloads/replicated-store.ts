@@ -1,6 +1,7 @@
 /** What the Raft, Paxos and PBFT workloads share: the key-value store, which is linearizable and can be watched. */
 import { keyValue } from '@troupe/check';
 import type { KeyValueStore } from '@troupe/raft/service';
+import { backup, type Durable } from '../administration.ts';
 import { CallHistory } from '../call-history.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
 import type { Caller, Client } from '../workload.ts';
@@ -17,7 +18,7 @@ type Methods =
   | 'revokeLease';
 type StoreCaller = Caller<{
   readonly store: Pick<KeyValueStore, Methods>;
-  readonly group: { status(options: { timeout: number }): Promise<ReadonlyMap<string, unknown>> };
+  readonly group: Durable & { status(options: { timeout: number }): Promise<ReadonlyMap<string, unknown>> };
 }>;
 type Change = readonly [revision: number, key: string, id: number | null];
 
@@ -26,6 +27,7 @@ const LEASE = 500;
 
 /** The operations on a store. */
 export const storeOperations = {
+  backup: (caller: StoreCaller, file: string) => backup({ ...caller, handle: caller.handle.group }, file),
   put: ({ handle, options, settings }: StoreCaller, [key, id]: [string, number]) =>
     handle.store.put(key, valueFor(id, settings), options),
   get: async ({ handle, options, settings }: StoreCaller, key: string) =>
@@ -93,7 +95,7 @@ export async function operateStore(client: StoreClient, history: StoreHistory): 
   if (choice === 36) return client.call('lease', id);
   if (choice === 37) {
     const result = await client.call('status', null);
-    const members = client.processes.length - (client.hasLostDisk ? 1 : 0);
+    const members = client.processes.length - (client.replacesMember ? 1 : 0);
     if (result.type === 'ok' && result.value.length < members) history.omitsMember = true;
     return;
   }

@@ -2,6 +2,7 @@
 import { isTroupeError } from '@troupe/protocol';
 import * as raft from '@troupe/raft/service';
 import * as saga from '@troupe/saga/service';
+import { backup, changeMembers } from '../administration.ts';
 import { valueFor } from '../values.ts';
 import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
 import {
@@ -50,18 +51,20 @@ export const sagaWorkload = defineWorkload({
   name: 'saga',
   processes: THREE,
   canJoin: true,
+  canBeLocal: true,
+  hasResource: true,
   async start(system, placement): Promise<SagaCaller['handle']> {
-    await raft.start(system, {
-      machine: Ledger,
-      ...placement,
-      storage: { ...placement.storage, directory: 'data/ledger' },
-    });
+    const { restore: _restore, ...storage } = placement.storage;
+    const members = placement.processes === undefined ? { nodes: ['main'] } : placement;
+    await raft.start(system, { machine: Ledger, ...members, storage: { ...storage, directory: 'data/ledger' } });
     await system.spawn(SlowStopper, undefined, { node: 'main' });
     const env = await system.spawn(Courier, undefined, { node: 'main' });
     return await saga.start(system, { saga: Checkout, env, ...placement, lease: 1_000 });
   },
   attach: (ctx) => saga.attach(ctx, { saga: Checkout }),
   operations: {
+    backup,
+    changeMembers,
     run: async ({ handle, options, settings }: SagaCaller, [id, order]: Start) =>
       summaryOf(await handle.run({ ...order, note: valueFor(id, settings) }, { ...options, id: String(id) })),
     begin: async ({ handle, options, settings }: SagaCaller, [id, order]: Start) =>

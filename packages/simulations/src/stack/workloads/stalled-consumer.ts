@@ -99,7 +99,7 @@ export const stalledConsumerWorkload = defineWorkload({
     const store = new raft.KeyValueStore(await raft.start(system, { machine: StalledStore, ...placement }));
     const cluster = system.cluster as Cluster;
     const { process } = cluster;
-    const { node } = placement;
+    const { node = 'main' } = placement;
     const monitor = await system.spawn(Monitor, undefined, { node: 'main' });
     await cluster.allow(Consumer);
     await system.spawn(Consumer, monitor, { node, offer: `consumer of ${process}` });

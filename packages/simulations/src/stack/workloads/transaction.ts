@@ -1,6 +1,7 @@
 /** Transactions that read and append to lists in two Raft groups. */
 import { checkListAppend, transactionsOf } from '@troupe/check';
 import * as transactions from '@troupe/commit/transactions';
+import { backup, changeMembers } from '../administration.ts';
 import { CallHistory } from '../call-history.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
@@ -18,6 +19,8 @@ export const transactionWorkload = defineWorkload({
   start: (system, placement) => transactions.start(system, { ...placement, groups: GROUPS }),
   attach: (ctx) => transactions.attach(ctx, { groups: GROUPS }),
   operations: {
+    backup,
+    changeMembers,
     transact: ({ handle, options, settings }: StoreCaller, steps: readonly Step[]) =>
       handle.transaction(async (transaction) => {
         const done: Step[] = [];

@@ -1,5 +1,6 @@
 /** Workflows on a Raft store: idempotent starts, races, events, sleeps, cancellation and compensation. */
 import * as workflow from '@troupe/workflow';
+import { backup, changeMembers } from '../administration.ts';
 import { valueFor } from '../values.ts';
 import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
 import { Delivery } from './workflow-definitions.ts';
@@ -17,6 +18,8 @@ const ifAccepted = (call: Promise<void>): Promise<boolean> =>
   );
 
 const operations = {
+  backup,
+  changeMembers,
   begin: ({ handle, options, settings }: WorkflowCaller, id: number) =>
     handle.begin(Delivery, { id, value: valueFor(id, settings) }, { ...options, id: `${id}` }),
   pay: ({ handle, options }: WorkflowCaller, id: number) =>
@@ -56,7 +59,8 @@ export const workflowWorkload = defineWorkload({
   name: 'workflow',
   processes: THREE,
   canJoin: true,
-  start: (system, { processes, storage }) => workflow.start(system, { workflows: [Delivery], processes, storage }),
+  canBeLocal: true,
+  start: (system, { node: _node, ...placement }) => workflow.start(system, { workflows: [Delivery], ...placement }),
   attach: (ctx) => workflow.attach(ctx, { workflows: [Delivery] }),
   operations,
   history: (): History => ({ calls: [], runs: [] }),

@@ -1,0 +1,20 @@
+/** An operator's calls, which several workloads list among their operations. */
+import type { MemberChanges } from '@troupe/service-kit';
+import type { Caller } from './workload.ts';
+
+/** The member that `changeMembers` takes out of its group. */
+export const CHANGED_MEMBER = 'c';
+
+/** The handle of a durable service. */
+export interface Durable {
+  backup(file: string, options: Caller<unknown>['options']): Promise<unknown>;
+}
+
+export async function backup({ handle, options }: Caller<Durable>, file: string): Promise<void> {
+  await handle.backup(file, options);
+}
+
+/** Replaces one member. A workload whose service changes members in another way has its own operation of this name. */
+export function changeMembers({ handle, options }: Caller<MemberChanges>, _: null): Promise<void> {
+  return handle.replaceMember(CHANGED_MEMBER, options);
+}

@@ -1,0 +1,53 @@
+/** The properties of `stack` and `standalone`: the promises of the manual, checked against what the clients saw. */
+import { isTroupeError } from '@troupe/protocol';
+import type { ProcessExit, ProcessProperties } from '@troupe/sim';
+import type { Run } from './run.ts';
+import type { Workload } from './workload.ts';
+
+const CONDITIONS = ['an actor uses a service', 'an error promises no effect', 'a service reports an unknown outcome'];
+const START_FAILURES = ['TROUPE_NODE_DOWN', 'TROUPE_ASK_LOST', 'TROUPE_STORAGE_FULL', 'TROUPE_STORAGE_FAILED'];
+
+/** @param more further `sometimes` conditions, which the scenario adds to `reached` */
+export function propertiesOf(
+  workloads: readonly Workload[],
+  more: readonly string[],
+): Record<'always' | 'finally' | 'sometimes', ProcessProperties<Run>> {
+  const conditions = workloads.flatMap(({ name, sometimes }) => sometimes.map((each) => `${name}: ${each}`));
+  return {
+    always: {
+      'no process fails by itself': ({ exits, observed }) => {
+        const exit = exits.find((each) => !isExpected(each, observed));
+        return exit === undefined || `'${exit.process}' ${exit.reason}: ${String(exit.error)}`;
+      },
+      'a valid call fails only with a typed error': ({ observed }) => observed.unexpectedError ?? true,
+      'every service makes progress after the faults end': ({ observed }) => observed.stalled ?? true,
+    },
+    finally: Object.assign({}, ...workloads.map(promisesOf)),
+    sometimes: {
+      ...Object.fromEntries(
+        [...CONDITIONS, ...more, ...conditions].map((name) => [name, ({ observed }) => observed.reached.has(name)]),
+      ),
+      'a process stops gracefully': ({ exits }) => exits.at(-1)?.reason === 'stopped',
+      'a process loses power': ({ exits }) => exits.at(-1)?.reason === 'power-loss',
+    },
+  };
+}
+
+/** A start may fail if the broker or other processes are unreachable, a thread crashes or the disk fails. It is then repeated. */
+function isExpected({ process, reason, error }: ProcessExit, { startErrors, replaced }: Run): boolean {
+  if (reason !== 'failed') return reason !== 'completed';
+  if (!isTroupeError(error) || !startErrors.has(error)) return false;
+  if (process === replaced && error.kind === 'outcome-unknown') return true;
+  return ['unavailable', 'timeout'].includes(error.kind) || START_FAILURES.includes(error.code);
+}
+
+function promisesOf(workload: Workload): ProcessProperties<Run> {
+  const properties = Object.entries(workload.promises).map(([name, holds]) => [
+    `${workload.name}: ${name}`,
+    ({ observed }: { readonly observed: Run }) => {
+      const history = observed.historyOf(workload);
+      return history === undefined || holds(history);
+    },
+  ]);
+  return Object.fromEntries(properties);
+}

@@ -1,0 +1,75 @@
+/**
+ * Simulates the durable services in one process without a cluster, with the clients and properties of `stack`. Members
+ * run on threads, or a service has one local store. In some runs, an operator changes the members or restores a backup.
+ */
+import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessSimulation } from '@troupe/sim';
+import { type Application, main } from './application.ts';
+import { Clients, type World } from './clients.ts';
+import { propertiesOf } from './properties.ts';
+import { Run } from './run.ts';
+import type { Workload } from './workload.ts';
+import { WORKLOADS } from './workloads/index.ts';
+
+const SAFETY_TICKS = 8_000;
+const CHANGED = 'members change during the faults';
+const RESTORED = 'a backup is restored during the faults';
+
+/** Returns the simulation for a choice of services. */
+export function standaloneOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
+  return defineProcessSimulation<Record<string, Application>, Run>({
+    name: 'standalone',
+    observed(choose) {
+      const run = new Run(workloads, choose);
+      const { hasWorker, node } = run.settings;
+      run.threads = { a: node, b: hasWorker ? 'n2' : 'main', c: hasWorker ? 'n3' : 'main', d: 'main' };
+      run.isLocal = choose('local store', 2) === 1;
+      run.changesMembers = !run.isLocal && choose('member change', 2) === 1;
+      return run;
+    },
+    processes: { a: main },
+    faults: {
+      processes: { gapMax: 1_500, lengthMax: 600 },
+      disk: { failurePerMille: 10, full: true },
+      broker: NO_BROKER_FAULTS,
+      network: { partitions: false, slowMax: 0 },
+    },
+    safetyTicks: SAFETY_TICKS,
+    livenessTicks: 180_000,
+    async run(world) {
+      await Promise.all(world.observed.workloads.map((workload) => use(world, workload)));
+    },
+    ...propertiesOf(workloads, [CHANGED, RESTORED]),
+  });
+}
+
+async function use(world: World, workload: Workload): Promise<void> {
+  const clients = new Clients(world, workload);
+  if (world.observed.changesMembers && 'changeMembers' in workload.operations) {
+    const at = world.choose('time of the member change', SAFETY_TICKS);
+    const change = world.sleep(at).then(() => clients.operator.until('changeMembers', null));
+    await Promise.all([change, clients.operate(at + 1_000)]);
+    if (!world.isHealed) world.observed.reached.add(CHANGED);
+  }
+  if (world.choose('restore', 2) === 1) {
+    // The clients wait during the backup, so the restored service must have all that they saw. A resource would
+    // continue to change after the backup, unless all work has finished.
+    if (workload.hasResource === true) await clients.complete();
+    else await clients.operate(world.choose('time of the backup', SAFETY_TICKS));
+    world.observed.restored.set(workload, await backUp(clients, workload));
+    world.kill('a', { powerLoss: true });
+    await world.start('a');
+    if (!world.isHealed) world.observed.reached.add(RESTORED);
+  }
+  await clients.complete();
+}
+
+/** Repeats a backup until it succeeds, and returns its file. */
+async function backUp({ operator }: Clients, { name }: Workload): Promise<string> {
+  for (let attempt = 1; ; attempt++) {
+    const file = `${name}-${attempt}.backup`;
+    if ((await operator.call('backup', file)).type === 'ok') return file;
+    await operator.sleep(100);
+  }
+}
+
+export default standaloneOf(WORKLOADS.filter(({ operations }) => 'backup' in operations));
