@@ -1,6 +1,7 @@
 /** The clients of one service. They send operations to random processes until the faults end, and then demand progress. */
 import { isTroupeError } from '@troupe/protocol';
 import type { ProcessWorld } from '@troupe/sim';
+import { CHANGED_MEMBER } from './administration.ts';
 import { type Application, UNEXPECTED } from './application.ts';
 import type { Run } from './run.ts';
 import type { AnyOperations, Client, Result, Workload } from './workload.ts';
@@ -84,9 +85,9 @@ class StackClient implements Client<AnyOperations> {
     return this.#world.now;
   }
 
-  get replacesMember(): boolean {
+  get replaced(): string | undefined {
     const { replaced, changesMembers } = this.#world.observed;
-    return replaced !== undefined || changesMembers;
+    return changesMembers ? CHANGED_MEMBER : replaced;
   }
 
   nextId(): number {

@@ -90,8 +90,8 @@ export interface Client<Operations> {
   readonly id: number;
   /** The processes that run the service. */
   readonly processes: readonly string[];
-  /** Whether the run replaces a member, which is out of its group meanwhile. */
-  readonly replacesMember: boolean;
+  /** The member that the run replaces, which is out of its group meanwhile. */
+  readonly replaced: string | undefined;
   /** The virtual time. */
   readonly now: number;
   /** Performs an operation in a random process, or with `isSameProcess` in that of the previous call. */

@@ -1,6 +1,6 @@
 /** A Raft key-value store, with frequent log snapshots and leadership transfers. */
 import * as raft from '@troupe/raft/service';
-import { CHANGED_MEMBER, changeMembers } from '../administration.ts';
+import { changeMembers } from '../administration.ts';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
 import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
 
@@ -33,7 +33,7 @@ export const raftWorkload = defineWorkload({
   async operate(client, history) {
     const choice = client.choose('administration', 50);
     if (choice < 48) return await operateStore(client, history);
-    const members = THREE.filter((member) => !client.replacesMember || member !== CHANGED_MEMBER);
+    const members = THREE.filter((member) => member !== client.replaced);
     const result = await client.call(choice === 48 ? 'transfer' : 'snapshot', client.pick('member', members));
     return result.type === 'ok' && choice === 48 && client.reach('leadership is transferred');
   },

@@ -95,7 +95,7 @@ export async function operateStore(client: StoreClient, history: StoreHistory): 
   if (choice === 36) return client.call('lease', id);
   if (choice === 37) {
     const result = await client.call('status', null);
-    const members = client.processes.length - (client.replacesMember ? 1 : 0);
+    const members = client.processes.length - (client.replaced === undefined ? 0 : 1);
     if (result.type === 'ok' && result.value.length < members) history.omitsMember = true;
     return;
   }
