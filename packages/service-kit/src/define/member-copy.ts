@@ -12,15 +12,17 @@ export type CopyRequest = { readonly kind: 'copy'; readonly id: string } & (
   | { readonly step: 'page'; readonly entry: number; readonly offset: number }
 );
 
+type Outcome = 'done' | 'lost' | 'in-memory' | 'reopening';
+
 /** A page has part of one log entry, and is null after the last entry. */
 export type CopyReply =
-  | { readonly kind: 'troupe/copy'; readonly outcome: 'done' | 'lost' | 'in-memory' }
+  | { readonly kind: 'troupe/copy'; readonly outcome: Outcome }
   | { readonly kind: 'troupe/copy'; readonly outcome: 'page'; readonly data: Uint8Array | null };
 
 /** The copier of each running member, by the location object in its options. */
 export const copiers: WeakMap<StoreLocation, Copier> = new WeakMap();
 
-const reply = (outcome: 'done' | 'lost' | 'in-memory'): CopyReply => ({ kind: 'troupe/copy', outcome });
+const reply = (outcome: Outcome): CopyReply => ({ kind: 'troupe/copy', outcome });
 
 export function serveCopy(location: StoreLocation | null, request: CopyRequest): CopyReply {
   return location === null ? reply('in-memory') : (copiers.get(location)?.serve(request) ?? reply('lost'));
@@ -30,6 +32,8 @@ export function serveCopy(location: StoreLocation | null, request: CopyRequest):
 export class Copier {
   /** The log, while its volume is open. */
   store: LogStore | undefined;
+  /** Starts to reopen the volume. It is set from a failed write until the next write, which would reopen it too. */
+  reopen: (() => void) | undefined;
   #pause: PromiseWithResolvers<void> | undefined;
   #copy: { readonly id: string; readonly entries: readonly Uint8Array[] } | undefined;
 
@@ -58,7 +62,8 @@ export class Copier {
 
   #begin(id: string): CopyReply {
     const { store } = this;
-    if (store === undefined) return reply('lost');
+    this.reopen?.();
+    if (store === undefined) return reply('reopening');
     const entries: Uint8Array[] = [];
     for (let index = store.firstIndex; index <= store.lastIndex; index = store.firstIndex + entries.length)
       for (const entry of store.entries(index, store.lastIndex + 1, PAGE_BYTES)) entries.push(entry);

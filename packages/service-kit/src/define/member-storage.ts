@@ -81,16 +81,24 @@ export function memberStorage(
         await volume.sync();
         return undefined;
       },
-      writeAll: (records) => void log.append(records),
+      writeAll: (records) => void (records.length > 0 && log.append(records)),
     };
   });
+  let reopening: Promise<void> | undefined;
+  const reopen = (): void => {
+    reopening ??= append([])
+      .catch(() => {})
+      .finally(() => (reopening = undefined));
+  };
   const append = async (records: Parameters<typeof storage.append>[0]): Promise<void> => {
-    while (copier.paused !== undefined) await copier.paused;
+    while (records.length > 0 && (copier.paused ?? reopening) !== undefined) await (copier.paused ?? reopening);
+    copier.reopen = undefined;
     try {
       await storage.append(records);
     } catch (error) {
       // The log may hold records that the core takes for lost.
       copier.store = undefined;
+      copier.reopen = reopen;
       throw error;
     }
     copier.store = opened;

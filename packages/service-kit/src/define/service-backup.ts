@@ -9,6 +9,9 @@ import type { CopyReply, CopyRequest } from './member-copy.ts';
 import type { Identity } from './member-storage.ts';
 import type { Members } from './members.ts';
 
+/** The wait for a member that reopens its volume after a failed write. The others pause meanwhile. */
+const REOPENING = { attempts: 10, delay: 50 } as const;
+
 export const subjectOf = ({ service, version, members }: Identity): BackupSubject => ({
   service: 'defineService',
   definition: `${service} version ${version}, members ${JSON.stringify(members.toSorted())}`,
@@ -45,7 +48,13 @@ async function* pagesOf(run: BackupRun, members: Members, ids: readonly NodeId[]
     return reply;
   };
   try {
-    await Promise.all(ids.map((id) => ask(id, { ...copy, step: 'pause' })));
+    for (let attempt = 1, waiting = ids; ; attempt++) {
+      const replies = await Promise.all(waiting.map((id) => ask(id, { ...copy, step: 'pause' })));
+      waiting = waiting.filter((_, at) => replies[at]?.outcome === 'reopening');
+      if (waiting.length === 0) break;
+      if (attempt === REOPENING.attempts) throw unavailable(run, waiting[0] as NodeId);
+      await host.sleep(REOPENING.delay);
+    }
     await Promise.all(ids.map((id) => ask(id, { ...copy, step: 'resume' })));
     for (const id of ids)
       for (let entry = 0, pieces: Uint8Array[] = []; ; ) {
@@ -64,6 +73,6 @@ async function* pagesOf(run: BackupRun, members: Members, ids: readonly NodeId[]
 }
 
 function unavailable({ lifetime: { name } }: BackupRun, member: NodeId, cause?: unknown): Error {
-  const message = `Cannot back up '${name}': the member ${member} is down, too slow, or busy with another backup. Retry when all members are running.`;
+  const message = `Cannot back up '${name}': the member ${member} is down, too slow, busy with another backup, or unable to write to its disk. Retry when all members are running.`;
   return serviceError('TROUPE_SERVICE_UNAVAILABLE', message, { name, member }, cause);
 }
