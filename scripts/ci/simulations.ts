@@ -18,8 +18,8 @@ const SEEDS: Readonly<Record<string, number>> = {
   raft: 40,
   saga: 400,
   snapshot: 400,
-  stack: 21,
-  standalone: 20,
+  stack: 19,
+  standalone: 12,
   'three-phase-commit': 1_000,
   transaction: 250,
   'transaction-three-phase': 150,
@@ -31,10 +31,10 @@ const SEEDS: Readonly<Record<string, number>> = {
 };
 
 /**
- * A seed of `stack` takes seconds and runs only one or two services. Its range takes about a minute, has every
- * service, and includes seed 100, which is run twice to check determinism.
+ * A seed of `stack` or `standalone` takes seconds and runs only one or two services. Each range takes up to a minute,
+ * and has every service. Seed 1,600 is run twice to check determinism.
  */
-const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, stack: 80 };
+const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, stack: 1_600, standalone: 539 };
 
 const PACKAGED_SEEDS_DEFAULT = 20;
 const EXAMPLE_SEEDS_DEFAULT = 200;

@@ -71,10 +71,10 @@ export const sagaWorkload = defineWorkload({
       void (await handle.begin({ ...order, note: valueFor(id, settings) }, { ...options, id: String(id) })),
     get: async ({ handle, options }: SagaCaller, id: string) => (await handle.get(id, options))?.status ?? null,
     wait: async ({ handle, options }: SagaCaller, id: string) => summaryOf(await handle.wait(id, options)),
-    /** Returns the process of the active orchestrator if a saga waits in backoff there. */
+    /** Returns the process of the active orchestrator if a saga waits in backoff there. Without a cluster, it is `a`. */
     async waitingIn({ handle, options }: SagaCaller, id: string) {
       const isWaiting = (await handle.get(id, options))?.steps.some(({ retryAt }) => retryAt !== undefined);
-      return isWaiting ? (await handle.metrics(options)).process : undefined;
+      return isWaiting ? ((await handle.metrics(options)).process ?? 'a') : undefined;
     },
     cancel: ({ handle, options }: SagaCaller, id: string) =>
       handle.cancel(id, options).then(
