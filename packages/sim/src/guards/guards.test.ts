@@ -5,6 +5,7 @@ import { defaultChooser } from '../choices/chooser.ts';
 import { SANDBOX_DEFAULTS } from '../run/sandbox-options.ts';
 import { simulate } from '../run/simulate.ts';
 import { type Act, Offender } from './guards.fixture.ts';
+import { installGuards } from './guards.ts';
 
 const doing = (what: Act) =>
   runActors(
@@ -129,6 +130,19 @@ test('an unhandled rejection fails its run with TROUPE_SIM_UNHANDLED', async () 
   } finally {
     for (const other of others) process.on('unhandledRejection', other);
   }
+});
+
+test('process.nextTick is still reported after a test runner has assigned the original', () => {
+  const { nextTick } = process;
+  let calls = 0;
+  const uninstall = installGuards({ isRunning: true, disturb: () => calls++ }, {} as never);
+  for (const assigned of [nextTick, process.nextTick]) {
+    process.nextTick = assigned;
+    process.nextTick(() => {});
+  }
+  uninstall();
+  expect(calls).toBe(2);
+  expect(process.nextTick).toBe(nextTick);
 });
 
 test('the guards are removed after a run', async () => {

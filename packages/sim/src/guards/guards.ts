@@ -134,17 +134,31 @@ function replaceAll(): () => void {
   replace(globalThis, 'Date', guardedDate);
   replace(Date.prototype, 'constructor', () => Date);
   for (const [holder, name] of AWAITED) {
-    replace(holder(), name, (original) =>
-      checked(original, (entry) => {
-        if (guarding?.guarded.isRunning === true) guarding.guarded.disturb(entry);
-      }),
-    );
+    replace(holder(), name, reporting);
+    // Vitest assigns the original `process.nextTick` when it reports progress, which must not remove the guard.
+    let guard: AnyFunction = Reflect.get(holder(), name);
+    Object.defineProperty(holder(), name, {
+      get: () => guard,
+      set: (value: AnyFunction) => (guard = reporting(value)),
+    });
   }
   module.syncBuiltinESMExports();
   return () => {
     for (const restore of undo.reverse()) restore();
     module.syncBuiltinESMExports();
   };
+}
+
+const reporters = new WeakSet<AnyFunction>();
+
+/** Wraps a function of `AWAITED`, unless it is already wrapped. */
+function reporting(original: AnyFunction): AnyFunction {
+  if (reporters.has(original)) return original;
+  const reporter = checked(original, (entry) => {
+    if (guarding?.guarded.isRunning === true) guarding.guarded.disturb(entry);
+  });
+  reporters.add(reporter);
+  return reporter;
 }
 
 /** Checks a call. `entry` is the guard function, used to make stack traces start at its caller. */
