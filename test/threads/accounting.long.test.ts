@@ -142,6 +142,7 @@ describe('every message from a node that exits is accounted for', () => {
     teller.tell.flood({ to: counter, messages: 10 });
     let handled = 0;
     await until(async () => {
+      await counter.room();
       handled = await counter.ask.get(undefined, { timeout: 10_000 });
       return handled + dead(run.system).lost + dead(run.system).other >= messages + 11;
     });
