@@ -1,8 +1,9 @@
 import * as lock from 'troupe/lock';
+import * as raft from 'troupe/raft';
 import { expect, it } from 'vitest';
 import { simulate } from '../dht/fixtures/simulate.ts';
 import { all, forEachService, onNodes } from './fixtures/scenarios.ts';
-import { NAME } from './fixtures/subjects.ts';
+import { NAME, RaftStore } from './fixtures/subjects.ts';
 
 type Program = Parameters<typeof simulate>[1];
 
@@ -24,4 +25,14 @@ forEachService('starts on a node that is restarting', all, (subject) =>
 it('locks keep their default members while a node is restarting', () =>
   whileRestarting(async (system) => {
     expect([...(await (await lock.start(system)).listMembers()).keys()]).toEqual(['n1', 'n2', 'n3']);
+  }));
+
+it('a Raft handle that attaches while a member is down reports it as unavailable', () =>
+  simulate(3, async (system, world) => {
+    await raft.start(system, { machine: RaftStore, nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
+    world.crash('n1');
+    while (system.nodes.includes('n1')) await world.sleep(1);
+    const handle = await raft.attach(system, { machine: RaftStore });
+    const error = await handle.takeSnapshot('n1').catch((each) => each);
+    expect(error).toMatchObject({ code: 'TROUPE_RAFT_MEMBER_UNKNOWN', kind: 'unavailable' });
   }));

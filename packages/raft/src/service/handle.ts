@@ -84,7 +84,7 @@ export class RaftHandle<Command, Query, Result, Answer>
     this.parts = parts;
     this.members = new Members(lifetime.host, closing.signal);
     this.members.probesSlowLeader = parts.probesSlowLeader;
-    this.members.isClustered = lifetime.host.process !== undefined;
+    this.members.mayMissMembers = lifetime.host.process !== undefined || parts.launcher === undefined;
     this.members.commitLatency = seriesOf(lifetime, 'raft', 'troupe.commit.duration');
     this.admin = new AdminRequests(this.members);
     this.proposer = this.members.proposer(parts);

@@ -17,8 +17,8 @@ export class Members extends RaftGroup {
   private readonly refs = new Map<NodeId, MemberRef>();
   /** The members in the last status. One that has been down since the handle opened has no ref. */
   private configured: readonly NodeId[] | undefined = undefined;
-  /** Whether members run in other processes. Without a status, a wrong name then looks like a member that is down. */
-  isClustered = false;
+  /** Whether a member may exist that this handle has not found: in a cluster, or if the handle has only attached. */
+  mayMissMembers = false;
   /** Aborts when the handle closes, with TROUPE_RAFT_CLOSED as its reason. */
   private readonly closing: AbortSignal;
 
@@ -125,7 +125,7 @@ export class Members extends RaftGroup {
   }
 
   private unknown(id: NodeId): TroupeError {
-    if (this.configured?.includes(id) ?? this.isClustered) return this.notFound(id);
+    if (this.configured?.includes(id) ?? this.mayMissMembers) return this.notFound(id);
     const message = `This handle knows no member '${id}'. It knows ${this.ids.join(', ')}. Use handle.join to start and add a new member.`;
     return raftError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { id });
   }
