@@ -69,7 +69,7 @@ export class Volumes {
           `Cannot create the store of ${self}: ${path} is not empty. If the cluster is already bootstrapped, start it. If the member is joining again, move its old store away first.`,
           { data: { path, cluster, self }, cause },
         );
-      if (isTroupeError(cause, 'TROUPE_STORAGE_OWNER'))
+      if (isTroupeError(cause, 'TROUPE_STORAGE_OWNER') && errors.foreign !== cause.code)
         throw new TroupeError(
           errors.foreign,
           `The store at ${path} belongs to ${String(cause.data['owner'])}, not to ${self} of the cluster ${cluster}. To use that cluster, pass its name in the option 'name'. Otherwise give each cluster its own directory.`,
