@@ -113,6 +113,11 @@ export class Coordinator implements Coordinating, KernelListener {
     await (this.closingStore ??= this.store.close());
   }
 
+  /** Notifies the nodes of a shutdown. Other services may stop before this one, and make its work fail. */
+  announceShutdown(): void {
+    void this.local.broadcast({ op: 'entity-stopping' });
+  }
+
   /** Hands the shards to other processes, and stops taking new ones. */
   async beforeClose(): Promise<void> {
     await this.beforeStop(0, LEAVE_WAIT);

@@ -178,6 +178,8 @@ export type HostMessage =
   /** Answered when the node has fetched the routes, and has no call in flight to a former owner. */
   | { readonly op: 'entity-reroute' }
   | { readonly op: 'entity-running'; readonly longerThan: number }
+  /** The service or its system has begun to stop. */
+  | { readonly op: 'entity-stopping' }
   /** The system is stopping, and must not wait for the streams that this node reads. */
   | { readonly op: 'entity-end-streams' };
 

@@ -80,6 +80,8 @@ export class Router implements KernelListener {
   readonly coordinator: Pick<Channel<CoordinatorMessage>, 'call'>;
   /** The functions that close this node's open streams. Undefined once the system is stopping. */
   readers: Set<() => void> | undefined = new Set();
+  /** Whether the service or its system has begun to stop. */
+  isStopping = false;
   private routes = new Map<number, Route>();
   private readonly lanes = new Map<number, Lane>();
   /** The lanes that have calls which could not be sent yet. */
@@ -157,6 +159,7 @@ export class Router implements KernelListener {
   endStreams(): void {
     const { readers = [] } = this;
     this.readers = undefined;
+    this.isStopping = true;
     for (const close of readers) close();
   }
 

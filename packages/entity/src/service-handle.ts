@@ -110,7 +110,7 @@ export function describeNamespace(owner: ClientOwner, namespace: Namespace): Pro
 
 /** Whether a namespace's service, or its system, has begun to stop. Work that fails from then on may have failed for that reason. */
 export const isStopping = (owner: ClientOwner, namespace: Namespace): boolean =>
-  partOf(kernelOf(owner), Router, namespace).readers === undefined;
+  partOf(kernelOf(owner), Router, namespace).isStopping;
 
 const ask = <T>(owner: ClientOwner, namespace: Namespace, message: CoordinatorMessage): Promise<T> =>
   partOf(kernelOf(owner), Router, namespace).coordinator.call(0, message) as Promise<T>;

@@ -103,6 +103,7 @@ export class ShardHost implements Surroundings, KernelListener {
       },
       'entity-reroute': { fields: [], handle: () => router.reroute() },
       'entity-running': { fields: [], handle: (_from, { longerThan }) => this.invoker.stuck(longerThan) },
+      'entity-stopping': { fields: [], handle: () => void (router.isStopping = true) },
       'entity-end-streams': { fields: [], handle: () => router.endStreams() },
     });
   }
@@ -123,6 +124,7 @@ export class ShardHost implements Surroundings, KernelListener {
     this.saver.isExclusive = isExclusive;
     this.hasCollections = hasCollections;
     this.router.readers ??= new Set();
+    this.router.isStopping = false;
   }
 
   isBusy(): boolean {

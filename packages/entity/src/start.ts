@@ -167,6 +167,7 @@ async function run(
     link.coordinator = undefined;
     throw error;
   }
+  lifetime.onClose(host.beforeShutdown(async () => coordinator.announceShutdown()));
   lifetime.defer(() => (host.isEnded ? undefined : coordinator.beforeClose()));
 }
 

@@ -121,6 +121,11 @@ export class Candidate {
     return { member, members, status: { role: epoch === null ? 'standby' : 'active', node, process, epoch, problem } };
   }
 
+  readonly #flushMailbox = (): Promise<unknown> => {
+    const self = this.#ctx.self as unknown as OrchestratorRef;
+    return this.#host.detached(async () => await self.ask.call({ kind: 'status' })).catch(() => {});
+  };
+
   /** Resolves when the log has been released. */
   stop(): Promise<void> {
     this.#isStopping = true;
@@ -141,7 +146,7 @@ export class Candidate {
           const options = { plans: this.#versions, unfinishedMax, finishedMax, keyPrefix: this.#keyPrefix };
           const surroundings = { epoch: claim.epoch, env, ctx: this.#ctx };
           const shared = { host: this.#host, log: this.#log, unwritten: this.#unwritten, blockMax: this.#blockMax };
-          const server = new Server({ ...shared, claim, options, surroundings });
+          const server = new Server({ ...shared, claim, options, surroundings, flushMailbox: this.#flushMailbox });
           onClaim(undefined);
           delay = RETRY_MILLISECONDS.min;
           await this.#lead(server);

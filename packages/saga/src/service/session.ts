@@ -41,6 +41,8 @@ export interface SessionSetup {
   readonly unwritten: UnwrittenOutcomes;
   /** How long a step may block the thread. @units milliseconds */
   readonly blockMax: number;
+  /** Resolves when the orchestrator has handled the messages that are now in its mailbox. Never rejects. */
+  readonly flushMailbox: () => Promise<unknown>;
   /** Called when a saga can make no more progress in this session, because the shutdown has interrupted an attempt. */
   readonly onInterrupted: (id: string) => void;
   /** Called during a step of the core, so it must not call the session. */
@@ -54,6 +56,8 @@ export class Session {
   readonly #driver: CoreDriver<Orchestrator>;
   readonly #timers = new Map<number, Cancel>();
   readonly #attempts = new Map<number, Pick<Attempt, 'abort'>>();
+  /** The tickets of the attempts whose failure waits for `flushMailbox`. They no longer time out. */
+  readonly #failing = new Set<number>();
   readonly #replies = new Map<RequestId, (reply: SagaReply) => void>();
   /** The latest unwritten record of each saga. */
   #batch = new Map<string, SagaWrite>();
@@ -164,7 +168,8 @@ export class Session {
   #setTimer(ticket: number, delay: number, lateAt: number): void {
     const { host } = this.#setup;
     const fire = (): void => {
-      if (host.now() > lateAt) return this.#setTimer(ticket, CATCH_UP_MILLISECONDS, Infinity);
+      if (host.now() > lateAt || this.#failing.has(ticket))
+        return this.#setTimer(ticket, CATCH_UP_MILLISECONDS, Infinity);
       this.#timers.delete(ticket);
       this.#driver.timeout(this.now(), ticket);
     };
@@ -204,7 +209,7 @@ export class Session {
   }
 
   #execute(request: Orchestrator['LowerRequest'], token: number): void {
-    const { host, options, surroundings, unwritten, onInterrupted } = this.#setup;
+    const { host, options, surroundings, unwritten, flushMailbox, onInterrupted } = this.#setup;
     if (request.kind === 'abort') {
       const attempt = this.#attempts.get(request.token);
       this.#attempts.delete(request.token);
@@ -220,7 +225,13 @@ export class Session {
         ? new Attempt(plan.steps[request.step] as DefinedStep, request, surroundings)
         : { outcome: Promise.resolve(known), abort() {} };
     this.#attempts.set(token, attempt);
-    void attempt.outcome.then((outcome) => {
+    void attempt.outcome.then(async (outcome) => {
+      if ((outcome.kind === 'failed' || outcome.kind === 'rejected') && this.#attempts.has(token)) {
+        // The cause may be a shutdown whose notification is still in the mailbox.
+        this.#failing.add(token);
+        await flushMailbox();
+        this.#failing.delete(token);
+      }
       if (this.#attempts.delete(token)) this.#driver.replied(this.now(), token, outcome);
     });
   }
