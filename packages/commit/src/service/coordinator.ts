@@ -9,6 +9,7 @@ import {
   checkRequestOptions,
   encodeBackup,
   type Lifetime,
+  limitedCall,
   type MemberGroup,
   mustBeInteger,
   mustRunDefinition,
@@ -20,7 +21,7 @@ import { COMMIT_SUBJECT, commitPages, type ParticipantPage } from './backup.ts';
 import { CALL_MILLISECONDS, CoordinatorClient, failureOf } from './coordinator-client.ts';
 import type { Log } from './deployment.ts';
 import { commitError } from './errors.ts';
-import { type ParticipantRef, watchParticipants } from './participant-runtime.ts';
+import { findRestarting, type ParticipantRef, watchParticipants } from './participant-runtime.ts';
 
 /** The options of `run` for which `start` and `attach` take defaults. */
 export interface RunDefaults {
@@ -100,7 +101,8 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
    * Runs one transaction across the participants that have a payload in `payloads`. Either all of them commit, or none.
    *
    * @throws (rejects) TROUPE_COMMIT_ABORTED, TROUPE_COMMIT_OUTCOME_UNKNOWN, TROUPE_COMMIT_SPLIT,
-   * TROUPE_COMMIT_PARTICIPANT_UNKNOWN, TROUPE_COMMIT_VALUE_INVALID, TROUPE_COMMIT_CLOSED, TROUPE_OPTION_INVALID
+   * TROUPE_COMMIT_PARTICIPANT_UNKNOWN, TROUPE_COMMIT_VALUE_INVALID, TROUPE_COMMIT_CLOSED, TROUPE_OPTION_INVALID, and
+   * TROUPE_SERVICE_TIMEOUT or TROUPE_SERVICE_CANCELLED while it looks up a participant that is not running
    * @example
    * ```ts
    * const { id } = await coordinator.run({ payments: { cents: 500 }, stock: { item: 'tea' } });
@@ -112,10 +114,14 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
     const { signal, timeout: given = this.#defaults.timeout } = options;
     const limited = Math.min(TIMEOUT_MAX, Math.max(1, Math.ceil(given)));
     const { protocol, timeout } = runOptionsOf({ ...options, timeout: limited }, this.#defaults);
-    const parts = new Map(
-      Object.entries(payloads).map(([name, payload]) => [this.#known(name), encode(name, payload)]),
-    );
+    const parts = new Map(Object.entries(payloads).map(([name, payload]) => [name as NodeId, encode(name, payload)]));
     if (parts.size === 0) throw optionInvalid('the payloads of a transaction', 'at least one participant', payloads);
+    const { group, listed, refs } = this.#roster;
+    if (parts.keys().some((name) => !refs.has(name) && !listed.includes(name)))
+      await limitedCall(this.#host, 'coordinator.run', { timeout, ...(signal && { signal }) }, () =>
+        findRestarting(this.#host, group, parts.keys(), refs),
+      );
+    for (const name of parts.keys()) this.#mustKnow(name);
     const reply = await this.submit(
       { protocol, parts, timeoutTicks: timeout as Ticks },
       signal === undefined ? {} : { signal },
@@ -135,7 +141,7 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
     const { refs, expected } = this.#roster;
     for (const name of expected?.keys() ?? []) {
       // In a cluster, the participant's process may be down.
-      if (refs.has(name as NodeId) || this.#host.process === undefined) this.#known(name);
+      if (refs.has(name as NodeId) || this.#host.process === undefined) this.#mustKnow(name);
     }
   }
 
@@ -174,12 +180,12 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
   }
 
   /** A transaction with a participant that does not exist could never finish. */
-  #known(name: string): NodeId {
+  #mustKnow(name: string): void {
     const { listed, refs, expected } = this.#roster;
     const [ref, definition] = [refs.get(name as NodeId), expected?.get(name)];
     if (ref !== undefined && definition !== undefined)
       mustRunDefinition(this.#host, [ref], `participants.${name}`, definition);
-    if (ref !== undefined || listed.includes(name)) return name as NodeId;
+    if (ref !== undefined || listed.includes(name)) return;
     const known = [...new Set([...listed, ...refs.keys()])];
     const mayBeDown = definition !== undefined && this.#host.process !== undefined;
     const problem = mayBeDown ? `The participant '${name}' is not running` : `There is no participant '${name}'`;

@@ -1,5 +1,5 @@
 /** One incarnation of a participant actor: its core, its log and the hooks that are running. */
-import type { Context, CoreStorage, Ref } from '@troupe/actors';
+import { type Context, type CoreStorage, memberName, type Ref } from '@troupe/actors';
 import { deferReply, type FailedWrite, GroupCommit, monitorStore } from '@troupe/actors/host';
 import { type NodeId, type RequestId, ticks } from '@troupe/protocol';
 import {
@@ -38,11 +38,27 @@ export type ParticipantRef = Ref<ParticipantProtocol>;
 /** The participants of a service are found like the members of a group. */
 export const groupOf = (service: string): string => `${service}.participants`;
 
+export const PARTICIPANT_NAME = /^[\w-]{1,64}$/;
+
 /** Keeps `known` up to date. A participant that is down stays known. */
 export function watchParticipants(host: ClientHost, group: string, known: Map<NodeId, ParticipantRef>): Cancel {
   return watchMembers<ParticipantRef>(host, { protocol: 'commit', group }, (found) => {
     for (const [name, ref] of found) known.set(name, ref);
   });
+}
+
+/** Adds those of `names` to `known` that are waiting for a restart in this process. The receptionist does not list them. */
+export async function findRestarting(
+  host: ClientHost,
+  group: string,
+  names: Iterable<string>,
+  known: Map<NodeId, ParticipantRef>,
+): Promise<void> {
+  for (const name of names as Iterable<NodeId>) {
+    if (known.has(name) || !PARTICIPANT_NAME.test(name)) continue;
+    const ref = await host.whereis<ParticipantRef>(memberName(group, name));
+    if (ref !== undefined && !known.has(name)) known.set(name, ref);
+  }
 }
 
 const RETRY_TICKS = ticks(50);

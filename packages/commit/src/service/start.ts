@@ -18,7 +18,13 @@ import { COMMIT_SUBJECT, participantPart, restoredParticipant } from './backup.t
 import { Coordinator, RUN_DEFAULTS, type RunDefaults, runOptionsOf } from './coordinator.ts';
 import { type ParticipantDefinition, participantDefinitions } from './define-participant.ts';
 import { attachLog, type DeploymentOptions, deploy } from './deployment.ts';
-import { groupOf, type ParticipantRef, type ParticipantStart } from './participant-runtime.ts';
+import {
+  findRestarting,
+  groupOf,
+  PARTICIPANT_NAME,
+  type ParticipantRef,
+  type ParticipantStart,
+} from './participant-runtime.ts';
 import { prepareLog } from './participant-storage.ts';
 
 /** A participant and the place where it runs. */
@@ -128,6 +134,7 @@ export async function attach<Payloads = Record<string, unknown>>(
   const coordinator = await attachService(owner, { protocol: 'commit', group: name, variant }, async (lifetime) => {
     const log = await attachLog(owner, lifetime);
     const refs = await findMembers<ParticipantRef>(lifetime.host, { protocol: 'commit', group });
+    await findRestarting(lifetime.host, group, expected.keys(), refs);
     const opened = new Coordinator<Payloads>(lifetime, log, { group, listed: [], refs, expected }, defaults);
     opened.mustRunDefinitions();
     return opened;
@@ -152,7 +159,7 @@ function placed(
 
 function placeOf(name: string, given: unknown): PlacedParticipant<never> {
   const option = `participants.${name}`;
-  if (!/^[\w-]{1,64}$/.test(name))
+  if (!PARTICIPANT_NAME.test(name))
     throw optionInvalid("a participant's name", 'up to 64 letters, digits, _ and -', name);
   const place = (
     participantDefinitions.has(given as object) ? { definition: given } : given
