@@ -146,10 +146,19 @@ describe('a hostile node', () => {
     expect(stage.thrown).toEqual([]);
     expect(stage.counters.framesRefused).toBeGreaterThan(FRAMES / 10);
     expect(stage.counters.enqueued).toBeGreaterThan(0);
-    expect(stage.warnings).toContain('a frame was refused');
     // The node still works.
     const fresh = await system.spawn(Patient, undefined, { node: 'main' });
     expect(await fresh.ask.ask('well')).toBe('well');
+  });
+
+  // The log has at most one line per second, so only the first rejection is certain to appear in it.
+  it('is reported in the log when it sends a malformed frame', async () => {
+    await using stage = new Stage();
+    using other = new HostileNode(stage, 1);
+    await other.say(DATA, { type: FrameType.Control + 1 });
+    await other.isRead();
+    expect(stage.counters.framesRefused).toBe(1);
+    expect(stage.warnings).toEqual(['a frame was refused']);
   });
 
   it('cannot crash a kernel with malformed ring announcements', async () => {
