@@ -67,7 +67,7 @@ export class Shutdown implements KernelListener {
   readonly resources: ResourceSet;
   /** The nodes that exited or hung while they were stopping this node's children. */
   readonly lostNodes = new Set<number>();
-  /** The stages of the children that stop after their siblings, by ref. Higher stages stop later, and the default is 0. */
+  /** The stages of the actors of services, by ref. Higher stages stop later, and all other actors are in stage 0. */
   readonly stages = new WeakMap<object, number>();
   private readonly kernel: Kernel;
   private readonly channel: Channel<ShutdownMessage>;

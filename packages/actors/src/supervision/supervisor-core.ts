@@ -50,7 +50,11 @@ export interface SupervisorState {
 
 export const supervisorState = (policy: SupervisionPolicy): SupervisorState => ({ policy, restarts: [] });
 
-/** Decides what to do when a child ends. `children` is in start order and includes the child. */
+/**
+ * Decides what to do when a child ends. `children` is in start order and includes the child.
+ *
+ * @param isCounted whether a restart counts towards the restart limit
+ */
 export function onChildEnd<C extends SupervisedChild>(
   state: SupervisorState,
   children: readonly C[],
@@ -58,9 +62,10 @@ export function onChildEnd<C extends SupervisedChild>(
   reason: StopReason,
   now: Milliseconds,
   choose: Choose,
+  isCounted = true,
 ): Plan<C> {
   if (!mustRestart(child.policy, reason)) return onEndOfItsOwn(state, children, child);
-  if (!addRestart(state, now)) return { do: 'escalate', restarts: state.restarts.length };
+  if (isCounted && !addRestart(state, now)) return { do: 'escalate', restarts: state.restarts.length };
   child.attempts = now - child.startedAt > state.policy.period ? 1 : child.attempts + 1;
   const delay = backoffDelay(child.policy.backoff, child.attempts, choose);
   return restartOf(affected(state.policy.strategy, children, child), delay, child);

@@ -130,7 +130,7 @@ export class Supervisor {
   private plan(child: Child, reason: StopReason, done: () => void): void {
     const { clock, choose } = this.kernel.host;
     const children = this.takesTurns ? (this.cell.more?.children?.toArray() ?? []) : [child];
-    const plan = onChildEnd(this.state, children, child, reason, clock.now(), choose);
+    const plan = onChildEnd(this.state, children, child, reason, clock.now(), choose, this.isCounted(child));
     if (plan.do === 'restart') return this.restart(plan, child, reason, done);
     if (plan.do === 'escalate') this.escalate(plan.restarts, child, reason);
     else {
@@ -138,6 +138,15 @@ export class Supervisor {
       if (plan.do === 'shutdown') this.shutDown(child, reason);
     }
     done();
+  }
+
+  /**
+   * The members of a service often fail together, so a few of them would exceed any limit and stop unrelated actors. Their
+   * backoff limits their restarts instead, unless each restart also restarts siblings.
+   */
+  private isCounted({ ref, policy }: Child): boolean {
+    if (this.state.policy.strategy !== 'one-for-one' || policy.backoff.min === 0) return true;
+    return !this.kernel.use(Shutdown).stages.has(ref);
   }
 
   private shutDown(child: Child, reason: StopReason): void {

@@ -22,7 +22,7 @@ export interface GroupName {
   readonly group: string;
 }
 
-/** A member that fails repeatedly must not exhaust the system's restart limit. */
+/** With a backoff, the restarts of a service's actor do not count towards its owner's restart limit. */
 const BACKOFF = { min: 1_000, max: 30_000, factor: 2, jitter: 0.2 } as const;
 
 /** The keys differ, so that processes can each run a local group of the same name. */
