@@ -1,6 +1,5 @@
 /** What Troupe's services on entities need besides the public API: `@troupe/entity/extension`. */
 
-export { defineEntityIn } from './define-entity.ts';
 export {
   abandonBackground,
   activationOf,
@@ -8,11 +7,12 @@ export {
   messageRetries,
   serviceOf,
   tellReliably,
-} from './handler-access.ts';
+} from './activation/handler-access.ts';
+export { Revocable } from './activation/revocable.ts';
+export { encodeValue } from './data/values.ts';
+export { defineEntityIn } from './definition/define-entity.ts';
 export type { Namespace } from './namespaces.ts';
-export type { Description } from './protocol.ts';
-export { Revocable } from './revocable.ts';
-export { decodeOn, describeNamespace, EntityServiceHandle, isStopping, kernelOf } from './service-handle.ts';
-export { startNamespace } from './start.ts';
+export type { Description } from './routing/protocol.ts';
+export { decodeOn, describeNamespace, EntityServiceHandle, isStopping, kernelOf } from './service/service-handle.ts';
+export { startNamespace } from './service/start.ts';
 export { memoryStore } from './store/memory-store.ts';
-export { encodeValue } from './values.ts';

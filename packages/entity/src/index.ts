@@ -1,4 +1,11 @@
-export type { BackgroundContext, CronSchedule, EntityContext, ReminderInfo, ReminderOptions } from './context.ts';
+export type { EntityItems, RangeOptions } from './data/items.ts';
+export type {
+  BackgroundContext,
+  CronSchedule,
+  EntityContext,
+  ReminderInfo,
+  ReminderOptions,
+} from './definition/context.ts';
 export {
   type AnyEntityDefinition,
   defineEntity,
@@ -7,15 +14,21 @@ export {
   type EntityHooks,
   type EntitySpec,
   type PassivationReason,
-} from './define-entity.ts';
+} from './definition/define-entity.ts';
+export type { EntityAsk, EntityAskOptions, EntityRef, EntitySend } from './definition/ref.ts';
+export type { SetAsideMessage } from './delivery/set-aside.ts';
 export { ENTITY_ERRORS } from './errors.ts';
-export type { Entities, SetAsideOptions, StuckOptions } from './handle.ts';
-export type { EntityItems, RangeOptions } from './items.ts';
 export type { Namespace } from './namespaces.ts';
-export type { NodeLoad, StuckHandler } from './protocol.ts';
-export type { EntityAsk, EntityAskOptions, EntityRef, EntitySend } from './ref.ts';
-export type { SetAsideMessage } from './set-aside.ts';
-export { type AttachOptions, attach, type EntitiesOptions, type StartOptions, start, startEntities } from './start.ts';
+export type { NodeLoad, StuckHandler } from './routing/protocol.ts';
+export type { Entities, SetAsideOptions, StuckOptions } from './service/handle.ts';
+export {
+  type AttachOptions,
+  attach,
+  type EntitiesOptions,
+  type StartOptions,
+  start,
+  startEntities,
+} from './service/start.ts';
 export type {
   DueEntity,
   EntityChange,

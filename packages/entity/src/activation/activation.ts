@@ -1,0 +1,449 @@
+/**
+ * One entity in memory. It runs handlers one at a time on a working state, and commits each that succeeds to its
+ * `Contents`. Handlers do not wait for saves: only their replies and sends do, in `outputs`.
+ */
+
+import { actorError, type Context } from '@troupe/actors';
+import { type ActorLogger, actorLogger, type BareKernel } from '@troupe/actors/host';
+import { Collection, type StoredItems } from '../data/collection.ts';
+import type { Reminder } from '../data/record.ts';
+import { decodeValue, encodeValue, type RefResolver } from '../data/values.ts';
+import type { EntityType, Handler } from '../definition/define-entity.ts';
+import { Inbox } from '../delivery/inbox.ts';
+import { Outbox } from '../delivery/outbox.ts';
+import { OutputGate } from '../delivery/output-gate.ts';
+import { encodeReply } from '../delivery/requests.ts';
+import { job, type Output, type Work, WorkQueue } from '../delivery/work.ts';
+import { entityError, moved, nameOf } from '../errors.ts';
+import { namespaceOf } from '../namespaces.ts';
+import { type Answer, type Command, Outcome } from '../routing/protocol.ts';
+import { CallContext } from './call-context.ts';
+import { Contents } from './contents.ts';
+import type { Deadlocks } from './deadlocks.ts';
+import type { EntityStreams } from './entity-streams.ts';
+import type { Invoker, Running } from './invoker.ts';
+import { LiveParts } from './live-parts.ts';
+import { WakeUps } from './wake-ups.ts';
+
+const NONE: readonly never[] = [];
+
+/** What an activation needs from its node. */
+export interface Surroundings {
+  /** The name of the service. */
+  readonly name: string;
+  readonly types: ReadonlyMap<string, EntityType>;
+  readonly kernel: BareKernel;
+  readonly context: Context | undefined;
+  readonly refs: RefResolver;
+  readonly invoker: Invoker;
+  readonly streams: EntityStreams;
+  readonly deadlocks: Deadlocks;
+  readonly monitor: { onReminder(definition: string, milliseconds: number): void };
+  /** Called when the activation has an output or a change. */
+  onOutput(activation: Activation): void;
+  /** Saves the activation soon, unless another change saves it first. */
+  saveLater(activation: Activation): void;
+  /** Calls `run` in a later microtask, outside any handler. */
+  schedule(activation: Activation): void;
+  /** Returns a number that is greater than all earlier ones. */
+  nextSerial(): number;
+  /** Returns the wall-clock time since which only this incarnation of the node has served a shard. */
+  servedSince(shard: number): number;
+  /** Returns undefined if the store has no collections. */
+  itemsOf(activation: Activation): StoredItems | undefined;
+  /** Resolves with those of the senders whose stored outbox has no message for `receiver`. Never rejects. */
+  findDone(senders: readonly string[], receiver: string): Promise<readonly string[]>;
+}
+
+/** Code that may change the entity. */
+export interface Step {
+  readonly kind: string;
+  /** Whether it handles a reliable message, which no caller waits for. */
+  readonly isMessage?: boolean;
+  /** The reminder that fires, and the reminders that remain if it succeeds. */
+  readonly reminder?: Reminder;
+  readonly reminders?: readonly Reminder[];
+  run(state: unknown, ctx: CallContext): unknown;
+  /** Called after the commit or the rollback, in the same save. Its result replaces the handler's. */
+  finish?(answer: Answer): Answer;
+}
+
+export class Activation {
+  readonly surroundings: Surroundings;
+  readonly type: EntityType;
+  readonly key: string;
+  /** `type/key`. */
+  readonly id: string;
+  readonly shard: number;
+  readonly epoch: number;
+  readonly contents: Contents = new Contents(this);
+  outputs: Output[] = [];
+  /** The calls that `run` has not seen yet. */
+  arrived: Work[] = [];
+  /** The handlers that are awaiting. */
+  readonly awaiting: Running[] = [];
+  /** The gate of the handler that has the working state. */
+  writer: OutputGate | undefined = undefined;
+  /** Set when the record has been loaded and the `activated` hook has finished. */
+  isStarted = false;
+  isSaving = false;
+  /** The outputs that wait for the batch in flight, unless the entity was abandoned. */
+  savingOutputs: readonly Output[] | undefined = undefined;
+  /** Set when the entity must start no further handler. */
+  isClosed = false;
+  /** Set when the entity has left memory. It then saves nothing. */
+  isRemoved = false;
+  usedAt = 0;
+  /** Whether the next handler first checks that no other code has changed the working state. */
+  checksState = false;
+  /** The streams, background work and resources. */
+  live: LiveParts | undefined = undefined;
+  private state: unknown = undefined;
+  /** The work that waits for the running handler. */
+  private queue: WorkQueue | undefined = undefined;
+  /** The number of calls in `arrived` that are known to wait for the `activated` hook. */
+  private blockedByHook = 0;
+  private wakeUps: WakeUps | undefined = undefined;
+  /** Set while a counted attempt is being saved or is running. `waiting` is the work that waits for the save. */
+  private attempt: { readonly undo: () => void; waiting: Work | undefined } | undefined = undefined;
+
+  constructor(surroundings: Surroundings, type: EntityType, key: string, id: string, shard: number, epoch: number) {
+    this.surroundings = surroundings;
+    this.type = type;
+    this.key = key;
+    this.id = id;
+    this.shard = shard;
+    this.epoch = epoch;
+  }
+
+  get kernel(): BareKernel {
+    return this.surroundings.kernel;
+  }
+
+  get log(): ActorLogger {
+    return actorLogger(this.kernel.host.log, { entity: this.type.name, key: this.key });
+  }
+
+  get liveParts(): LiveParts {
+    return (this.live ??= new LiveParts(this));
+  }
+
+  /** Whether every call that started has been answered, and every change saved. */
+  get isSettled(): boolean {
+    return this.awaiting.length === 0 && this.outputs.length === 0 && !this.isSaving;
+  }
+
+  /** Whether the entity can be passivated. */
+  get isIdle(): boolean {
+    const isBusy = this.live?.isBusy || this.contents.outbox?.isSending;
+    return this.arrived.length === 0 && this.queue === undefined && this.isSettled && !isBusy;
+  }
+
+  now(): number {
+    return Math.floor(this.kernel.host.clock.wall());
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    return decodeValue(bytes, this.surroundings.refs);
+  }
+
+  /** @throws TROUPE_UNKNOWN_HANDLER */
+  handlerOf(kind: string): Handler['run'] {
+    const handler = this.type.handlers.get(kind);
+    if (handler !== undefined && handler.mode !== 'stream')
+      return handler.mode === 'write' ? handler.run : this.onCopy(kind, handler);
+    throw actorError(
+      'TROUPE_UNKNOWN_HANDLER',
+      `This version of ${this.type.name} has no handler ${JSON.stringify(kind.slice(0, 64))}.`,
+    );
+  }
+
+  /** Returns undefined if the entity cannot have a collection. */
+  optionalCollection(hasItems = false): Collection | undefined {
+    const stored = this.contents.collection || !this.type.durable ? undefined : this.surroundings.itemsOf(this);
+    return (this.contents.collection ??= stored && new Collection(stored, hasItems));
+  }
+
+  /** @throws TROUPE_ENTITY_ITEMS_UNSUPPORTED */
+  collection(hasItems = false): Collection {
+    const collection = this.optionalCollection(hasItems);
+    if (collection !== undefined) return collection;
+    const reason = this.type.durable ? 'its store has no loadItems and listItems' : 'it is not durable';
+    throw entityError(
+      'TROUPE_ENTITY_ITEMS_UNSUPPORTED',
+      `${nameOf(this.type.name, this.key)} cannot have items: ${reason}.`,
+    );
+  }
+
+  /** Loads the entity and starts its calls. `onFailed` gets the error of loading, of `init` or of the `activated` hook. */
+  start(record: Uint8Array | undefined, onFailed: (error: unknown) => void): void {
+    const { contents } = this;
+    try {
+      contents.load(record);
+      this.state = this.decode(contents.state);
+    } catch (error) {
+      return onFailed(error);
+    }
+    const begin = (): void => {
+      this.isStarted = true;
+      for (const work of this.arrived.slice(0, this.blockedByHook)) this.surroundings.deadlocks.unwatch(this, work);
+      contents.outbox?.resend();
+      contents.inbox?.schedule();
+      // The store's index may have been postponed while the entity could not be activated.
+      if (contents.reminders.some(([, , dueAt]) => dueAt < this.now())) this.surroundings.saveLater(this);
+    };
+    const { activated } = this.type.hooks;
+    if (activated === undefined) begin();
+    else
+      this.write(job(undefined), {
+        kind: 'activated',
+        run: activated,
+        finish: (answer) => {
+          if (this.isClosed) return answer;
+          if (answer[0] === Outcome.Value) begin();
+          else onFailed(answer[1]);
+          return answer;
+        },
+      });
+    this.run();
+  }
+
+  /** Starts the calls that can run now. */
+  run(): void {
+    if (this.isClosed) return;
+    if (!this.isStarted) return this.watchHook();
+    this.drain();
+    const { arrived } = this;
+    this.arrived = [];
+    for (const work of arrived) {
+      this.accept(work);
+      this.drain();
+    }
+  }
+
+  enqueue(work: Work): void {
+    if (!this.isClosed) (this.queue ??= new WorkQueue()).push(work);
+  }
+
+  /** Runs the queued work until a handler awaits. */
+  drain(): void {
+    while (this.queue !== undefined && this.canWrite) {
+      const work = this.queue.shift();
+      if (work === undefined) this.queue = undefined;
+      else this.execute(work);
+    }
+  }
+
+  /** Continues with the queued work, which may have been waiting for a save or for the outbox. */
+  resume(): void {
+    if (this.queue !== undefined && this.writer === undefined) this.surroundings.schedule(this);
+  }
+
+  /** Answers a call and runs `sends` once everything so far is saved. */
+  output(work: Work, answer: Answer, sends: Output['sends'] = NONE): void {
+    this.outputs.push({ work, answer, sends });
+    this.surroundings.onOutput(this);
+  }
+
+  /** Writes the record, and then calls `then`. */
+  save(then?: () => void): void {
+    this.contents.isDirty = true;
+    this.output(job(undefined), [Outcome.Value], then && [then]);
+  }
+
+  /** Calls `run` once the caller's count of an attempt is durable. A graceful stop calls `undo`, so it uses no attempt. */
+  saveAttempt(run: () => void, undo: () => void, work: Work = job(undefined)): void {
+    const attempt = (this.attempt = { undo, waiting: work as Work | undefined });
+    this.save(() => {
+      if (this.isClosed) return;
+      attempt.waiting = undefined;
+      (this.queue ??= new WorkQueue()).unshift(job(run, work.answer));
+      this.resume();
+    });
+  }
+
+  /** Runs the `releasing` hook before a graceful close, unless a handler still has the state. Resolves after its save. */
+  release(): Promise<unknown> | undefined {
+    const { releasing } = this.type.hooks;
+    if (releasing === undefined || !this.isStarted || this.isClosed || !this.canWrite) return undefined;
+    return new Promise((resolve) => this.write(job(undefined, resolve), { kind: 'releasing', run: releasing }));
+  }
+
+  /** Starts no further handler, aborts the running ones, and returns the calls that have not started, in order. */
+  close(): Work[] {
+    const { attempt } = this;
+    const unstarted = [
+      ...(attempt?.waiting ? [attempt.waiting] : []),
+      ...(this.queue?.toArray() ?? []),
+      ...this.arrived.splice(0),
+    ];
+    this.isClosed = true;
+    this.queue = this.attempt = undefined;
+    attempt?.undo();
+    if (attempt !== undefined || this.contents.postponedTo !== 0) this.surroundings.saveLater(this);
+    this.contents.postponedTo = 0;
+    for (const { gate } of [...this.awaiting]) gate.abort(moved(this));
+    this.live?.abort();
+    return unstarted;
+  }
+
+  /** Logs a warning if code has changed `state`, which was decoded from `bytes`. @returns whether it has */
+  reportChange(state: unknown, bytes: Uint8Array, by: string, kind?: string): boolean {
+    try {
+      if (Buffer.compare(encodeValue('state', state), bytes) === 0) return false;
+    } catch {
+      // It could be encoded before.
+    }
+    this.log.warn({ kind }, `${by} changed the state of an entity; only a running handler's changes are saved`);
+    return true;
+  }
+
+  /** Returns the encoding of the working state, or no bytes if it has none. */
+  encodeState(): Uint8Array {
+    try {
+      return encodeValue('state', this.state);
+    } catch {
+      return new Uint8Array(0);
+    }
+  }
+
+  /** Reports a change that was made to the working state after its handler had finished. */
+  checkState(): void {
+    this.checksState = false;
+    if (this.isStarted && this.writer === undefined)
+      this.reportChange(this.state, this.contents.state, 'unawaited work');
+  }
+
+  /** Runs code that cannot change the entity, without waiting for the running handler. */
+  read(work: Work, kind: string, run: (ctx: CallContext) => unknown): void {
+    const gate = new OutputGate(this, true, work.origin?.chain);
+    const ctx = new CallContext(gate, 'read');
+    const commit = (value: unknown): unknown => {
+      const reply = this.kernel.copy(value, 'reply');
+      this.contents.outbox?.mustHaveRoom(gate.messageBytes);
+      this.post(gate);
+      return reply;
+    };
+    this.surroundings.invoker.invoke({
+      work,
+      gate,
+      kind,
+      isMessage: false,
+      run: () => run(ctx),
+      commit,
+      finish: undefined,
+    });
+  }
+
+  /** Runs code on the working state, and commits or discards its changes. */
+  write(work: Work, step: Step): void {
+    if (this.checksState) this.checkState();
+    const { contents, state } = this;
+    const { kind, isMessage = false } = step;
+    const gate = (this.writer = new OutputGate(this, true, work.origin?.chain));
+    const ctx = new CallContext(gate, 'write', step.reminders, step.reminder);
+    const commit = (value: unknown): unknown => {
+      const reply = step.finish === undefined ? this.kernel.copy(value, 'reply') : undefined;
+      const { requestId } = work;
+      const kept = requestId === undefined ? undefined : encodeReply(value);
+      if (gate.messages !== undefined) contents.outbox?.mustHaveRoom(gate.messageBytes);
+      if (ctx.isErased) contents.erase(contents.initialState());
+      else contents.update(encodeValue('state', state), ctx.pendingReminders);
+      // Nothing can fail from here on.
+      ctx.commit();
+      if (requestId !== undefined) contents.remember(kind, requestId, kept as Uint8Array);
+      if (requestId !== undefined && !ctx.isErased) contents.onChanged();
+      this.post(gate);
+      // The application's background work may have captured the state, so later handlers get another copy.
+      const isCaptured = ctx.hasStartedWork && namespaceOf(this.id) === 'entity';
+      if (ctx.isErased || isCaptured) this.state = this.decode(contents.state);
+      if (isCaptured && !ctx.isErased) ctx.leftState = [state, contents.state];
+      return reply;
+    };
+    const finish = (answer: Answer): Answer => {
+      if (answer[0] === Outcome.Error) this.state = this.decode(contents.state);
+      this.writer = this.attempt = undefined;
+      return step.finish === undefined ? answer : step.finish(answer);
+    };
+    this.surroundings.invoker.invoke({ work, gate, kind, isMessage, run: () => step.run(state, ctx), commit, finish });
+  }
+
+  private get canWrite(): boolean {
+    return this.writer === undefined && this.attempt?.waiting === undefined && !this.contents.isCongested;
+  }
+
+  /** Lets the deadlock detection see the asks that wait for the `activated` hook, and answers its probes. */
+  private watchHook(): void {
+    if (this.writer === undefined) return;
+    for (const work of this.arrived.splice(this.blockedByHook)) {
+      const command = work.kind === null ? (work.payload as Command | undefined) : undefined;
+      if (command?.op === 'probe') this.command(work, command);
+      else this.blockedByHook = this.arrived.push(work);
+      if (work.origin?.chain !== undefined) this.surroundings.deadlocks.watch(this, work);
+    }
+  }
+
+  private accept(work: Work): void {
+    const { kind, payload } = work;
+    if (work.isCancelled()) return;
+    if (kind === null) return this.command(work, payload as Command | undefined);
+    const handler = this.type.handlers.get(kind);
+    if (handler?.mode === 'stream')
+      this.read(work, kind, () => this.surroundings.streams.open(this, kind, handler, work));
+    else if (handler?.mode === 'read')
+      this.read(work, kind, (ctx) => this.onCopy(kind, handler)(undefined, payload, ctx));
+    else if (this.queue === undefined && this.canWrite) this.execute(work);
+    else {
+      this.enqueue(work);
+      if (work.origin?.chain !== undefined) this.surroundings.deadlocks.watch(this, work);
+    }
+  }
+
+  private command(work: Work, command: Command | undefined): void {
+    if (command === undefined) return (this.wakeUps ??= new WakeUps(this)).wake(work);
+    if (command.op === 'probe') return this.surroundings.deadlocks.onProbe(this, work, command.path);
+    const inbox = (this.contents.inbox ??= new Inbox(this));
+    if (command.op === 'deliver' || command.op === 'send') inbox.receive(work, command);
+    else inbox.manage(work, command);
+  }
+
+  private execute(work: Work): void {
+    if (work.run !== undefined) return work.run(work);
+    const { payload, requestId, origin } = work;
+    const kind = work.kind as string;
+    if (origin?.chain !== undefined) this.surroundings.deadlocks.unwatch(this, work);
+    if (work.isCancelled()) return;
+    const reply = requestId === undefined ? undefined : this.contents.requests?.find(kind, requestId);
+    if (reply === undefined)
+      return this.write(work, { kind, run: (state, ctx) => this.handlerOf(kind)(state, payload, ctx) });
+    if (reply.length > 0) return this.output(work, [Outcome.Value, this.decode(reply)]);
+    const { type, key } = this;
+    const message = `${nameOf(type.name, key)} has already applied the request ${JSON.stringify(requestId)}, but its reply was too large to keep. Read the state instead.`;
+    this.output(work, [
+      Outcome.Error,
+      entityError('TROUPE_ENTITY_REPLY_DISCARDED', message, { type: type.name, key, requestId }),
+    ]);
+  }
+
+  /** Wraps a read-only handler, so that it gets a copy of the state and a change to the copy is reported. */
+  private onCopy(kind: string, { run }: Handler): Handler['run'] {
+    return (_state, payload, ctx) => {
+      const bytes = this.contents.state;
+      const copy = this.decode(bytes);
+      (ctx as CallContext).makeReadOnly();
+      const result = run(copy, payload, ctx);
+      const check = (): unknown => this.reportChange(copy, bytes, 'a read-only handler', kind);
+      if (result instanceof Promise) return result.finally(check);
+      check();
+      return result;
+    };
+  }
+
+  /** Moves a handler's tells to the outbox. */
+  private post({ messages }: OutputGate): void {
+    if (messages === undefined) return;
+    const outbox = (this.contents.outbox ??= new Outbox(this, undefined));
+    for (const message of messages) outbox.add(message);
+    this.contents.isDirty = true;
+  }
+}

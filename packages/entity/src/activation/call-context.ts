@@ -1,0 +1,247 @@
+/** The context of one handler, stream or piece of background work. It collects the changes that a handler requests. */
+
+import {
+  type Context,
+  type EntitySource,
+  type MessageContext,
+  optionInvalid,
+  type Resource,
+  type Topic,
+} from '@troupe/actors';
+import { type ActorLogger, mustBeFunction, Topics } from '@troupe/actors/host';
+import { ItemsView } from '../data/items.ts';
+import type { Reminder } from '../data/record.ts';
+import type { CronSchedule, EntityContext, ReminderInfo, ReminderOptions } from '../definition/context.ts';
+import type { OutputGate } from '../delivery/output-gate.ts';
+import { describeReminder, without, withReminder } from '../delivery/reminders.ts';
+import { entityError, nameOf } from '../errors.ts';
+import type { Activation } from './activation.ts';
+
+const RANDOM_STEPS = 2 ** 30;
+
+type Mode = 'write' | 'read' | 'stream' | 'background';
+type Task = (ctx: CallContext) => unknown;
+
+/** What only a stream can read. */
+export interface Feeds {
+  changes(): AsyncIterable<unknown>;
+  events(): AsyncIterable<unknown>;
+}
+
+export class CallContext implements EntityContext {
+  isErased = false;
+  hasStartedWork = false;
+  /** The state that background work may have captured, with its encoding. */
+  leftState: readonly [state: unknown, bytes: Uint8Array] | undefined = undefined;
+  /** The request context in which background work was started. */
+  messageContext: MessageContext | undefined = undefined;
+  feeds: Feeds | undefined = undefined;
+  readonly #activation: Activation;
+  readonly #gate: OutputGate;
+  readonly #fired: Reminder | undefined;
+  #mode: Mode;
+  #reminders: readonly Reminder[] | undefined;
+  /** The encoded state when `erase` was last called. */
+  #erasedState: Uint8Array | undefined = undefined;
+  #items: ItemsView | undefined = undefined;
+  /** The background work to start, or to cancel if it is undefined. */
+  #tasks: Map<string, Task | undefined> | undefined = undefined;
+
+  constructor(gate: OutputGate, mode: Mode, reminders?: readonly Reminder[], fired?: Reminder) {
+    this.#activation = gate.activation;
+    this.#gate = gate;
+    this.#mode = mode;
+    this.#reminders = reminders;
+    this.#fired = fired;
+  }
+
+  /** The reminders with this handler's changes. */
+  get pendingReminders(): readonly Reminder[] {
+    return this.#reminders ?? this.#activation.contents.reminders;
+  }
+
+  get gate(): OutputGate {
+    return this.#gate;
+  }
+
+  makeReadOnly(): void {
+    this.#mode = 'read';
+  }
+
+  /** Applies the changes to items and background work. It cannot fail. */
+  commit(): void {
+    const activation = this.#activation;
+    if (this.#erasedState !== undefined && Buffer.compare(this.#erasedState, activation.encodeState()) !== 0)
+      this.log.warn({}, 'a handler changed the state after ctx.erase(); the change is erased too');
+    if (this.#items !== undefined && !this.isErased && this.#items.changes.size > 0) {
+      for (const [key, value] of this.#items.changes) activation.collection().write(key, value);
+      activation.contents.onChanged();
+    }
+    if (this.#tasks === undefined) return;
+    for (const [name, task] of this.#tasks)
+      if (task === undefined) activation.live?.cancelTask(name);
+      else this.#gate.sends.push(activation.liveParts.addTask(name, task, this));
+  }
+
+  get key(): string {
+    return this.#activation.key;
+  }
+
+  get hostContext(): Context {
+    return this.#activation.surroundings.context as Context;
+  }
+
+  get node(): string {
+    return this.#activation.kernel.name;
+  }
+
+  get log(): ActorLogger {
+    return this.#activation.log;
+  }
+
+  get signal(): AbortSignal {
+    return this.#gate.signal;
+  }
+
+  get items(): ItemsView {
+    const activation = this.#activation;
+    const isSavedOnly = this.#mode === 'stream' || this.#mode === 'background';
+    const check = (action: 'put' | 'delete'): void => {
+      this.#mustBeWritable(`${action} an item`);
+      if (action === 'put' && this.isErased)
+        throw entityError(
+          'TROUPE_ENTITY_READ_ONLY',
+          `Cannot put an item of ${nameOf(activation.type.name, activation.key)} after ctx.erase(), which would delete it. Tell the entity to put it in a later handler.`,
+        );
+    };
+    return (this.#items ??= new ItemsView(activation.collection(), activation.surroundings.refs, isSavedOnly, check));
+  }
+
+  get reminder(): ReminderInfo | undefined {
+    return this.#fired && this.#describe(this.#fired);
+  }
+
+  now(): number {
+    return this.#activation.now();
+  }
+
+  random(): number {
+    return this.#activation.kernel.host.choose('random', RANDOM_STEPS) / RANDOM_STEPS;
+  }
+
+  sleep(delay: number): Promise<void> {
+    const { timers } = this.#activation.kernel;
+    if (this.#mode !== 'background') return new Promise((resolve) => void timers.after(delay, resolve));
+    const { signal } = this;
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      const abort = (): void => {
+        timers.cancel(timer);
+        reject(signal.reason);
+      };
+      const timer = timers.after(delay, () => resolve(signal.removeEventListener('abort', abort)));
+      signal.addEventListener('abort', abort);
+    });
+  }
+
+  entity<R>(definition: EntitySource<R>, key: string): R {
+    return definition.refOn(this.#activation.kernel as never, key);
+  }
+
+  resource<R>(resource: Resource<R>, key = ''): R {
+    if (this.#gate.isRevoked) this.signal.throwIfAborted();
+    return this.#activation.liveParts.resource(resource, key);
+  }
+
+  publish<T>(topic: Topic<T>, payload: T): void {
+    const { kernel } = this.#activation;
+    const copy = kernel.copy(payload, 'payload');
+    this.#gate.send(() => kernel.use(Topics).publish(topic, copy));
+  }
+
+  emit(event: unknown): void {
+    const { kernel, live } = this.#activation;
+    const copy = kernel.copy(event, 'event');
+    if (!this.#gate.isRevoked) for (const stream of live?.streams ?? []) stream.onEvent(copy);
+  }
+
+  remind(kind: string, when: number | CronSchedule, options: ReminderOptions = {}): void {
+    this.#mustBeWritable('set a reminder');
+    const { type } = this.#activation;
+    if (!type.durable) throw optionInvalid('an entity with a reminder', 'a durable one', type.name);
+    if (type.handlers.get(kind)?.mode !== 'write')
+      throw optionInvalid('the kind of a reminder', 'a handler that is not read-only', kind);
+    this.#reminders = withReminder(this.pendingReminders, kind, when, options, this.now());
+    if (this.isErased)
+      this.log.warn({ kind }, 'a handler set a reminder after ctx.erase(); the reminder is erased too');
+  }
+
+  cancelReminder(name: string): boolean {
+    this.#mustBeWritable('cancel a reminder');
+    const others = without(this.pendingReminders, name);
+    const existed = others.length < this.pendingReminders.length;
+    if (existed) this.#reminders = others;
+    return existed;
+  }
+
+  reminders(): ReminderInfo[] {
+    return this.pendingReminders.map((reminder) => this.#describe(reminder)).sort((a, b) => a.dueAt - b.dueAt);
+  }
+
+  background(name: string, work: Task): void {
+    this.#mustBeWritable('start background work');
+    if (typeof name !== 'string') throw optionInvalid('the name of background work', 'a string', name);
+    mustBeFunction('background work', work);
+    const { liveParts, kernel } = this.#activation;
+    liveParts.mustHaveRoomForTasks((this.#tasks?.size ?? 0) + 1);
+    (this.#tasks ??= new Map()).set(name, work);
+    this.hasStartedWork = true;
+    this.messageContext = kernel.current.interceptor?.capture();
+  }
+
+  cancelBackground(name: string): boolean {
+    this.#mustBeWritable('cancel background work');
+    const existed = this.hasBackground(name);
+    if (existed) (this.#tasks ??= new Map()).set(name, undefined);
+    return existed;
+  }
+
+  hasBackground(name: string): boolean {
+    if (this.#tasks?.has(name)) return this.#tasks.get(name) !== undefined;
+    return this.#activation.live?.tasks.has(name) ?? false;
+  }
+
+  erase(): void {
+    this.#mustBeWritable('erase the state');
+    this.isErased = true;
+    this.#erasedState = this.#activation.encodeState();
+    for (const name of [...(this.#activation.live?.tasks.keys() ?? []), ...(this.#tasks?.keys() ?? [])])
+      this.cancelBackground(name);
+  }
+
+  changes(): AsyncIterable<unknown> {
+    return this.#feeds('ctx.changes').changes();
+  }
+
+  events<T>(): AsyncIterable<T> {
+    return this.#feeds('ctx.events').events() as AsyncIterable<T>;
+  }
+
+  #feeds(method: string): Feeds {
+    if (this.feeds !== undefined) return this.feeds;
+    throw optionInvalid(`the caller of ${method}`, 'an async generator handler', 'another handler');
+  }
+
+  #describe(reminder: Reminder): ReminderInfo {
+    return describeReminder(reminder, this.#activation.decode(reminder[5]));
+  }
+
+  #mustBeWritable(action: string): void {
+    if (this.#mode === 'write' && this.#gate.isHolding) return;
+    const { type, key } = this.#activation;
+    throw entityError(
+      'TROUPE_ENTITY_READ_ONLY',
+      `Cannot ${action} of ${nameOf(type.name, key)} from a read-only handler, a stream, background work or a handler that has finished.`,
+    );
+  }
+}

@@ -1,0 +1,186 @@
+/** Everything that is stored for one entity, as the handlers that have finished left it. Rarely used parts are created on demand. */
+
+import type { Collection } from '../data/collection.ts';
+import { decodeRecord, type Extras, encodeRecord, type Reminder } from '../data/record.ts';
+import { encodeValue, tooLarge, VALUE_BYTES_MAX } from '../data/values.ts';
+import { Inbox } from '../delivery/inbox.ts';
+import { Outbox } from '../delivery/outbox.ts';
+import { nextDue } from '../delivery/reminders.ts';
+import { Requests } from '../delivery/requests.ts';
+import { entityError, nameOf } from '../errors.ts';
+import type { EntityChange } from '../store/entity-store.ts';
+import type { Activation } from './activation.ts';
+
+const NONE: readonly never[] = [];
+const EMPTY = new Uint8Array(0);
+/** How long an entity without a state keeps its request ids and marks, in milliseconds. */
+const RETENTION = 24 * 3_600_000;
+/** Handlers wait for the next save while it already has this many bytes of items, or this many request ids. */
+const UNSAVED_MAX = { itemBytes: 2 ** 20, requests: 8_192 } as const;
+
+export class Contents {
+  /** The encoded state. It is empty until `load` has been called. */
+  state: Uint8Array = EMPTY;
+  /** The last state that is known to be durable. */
+  savedState: Uint8Array = EMPTY;
+  reminders: readonly Reminder[] = NONE;
+  requests: Requests | undefined = undefined;
+  collection: Collection | undefined = undefined;
+  inbox: Inbox | undefined = undefined;
+  outbox: Outbox | undefined = undefined;
+  /** Whether the state is that of `init`, because the entity was erased or has never changed. */
+  isBlank = true;
+  /** Whether there are changes that no save has taken. */
+  isDirty = false;
+  /** When the record of a blank entity can be deleted, or 0 to count from the next save. */
+  expiresAt = 0;
+  /** While a handler is slow, the time before which its reminders and inbox need no wake-up. */
+  postponedTo = 0;
+  /** The `dueAt` of this activation's last save, or 0 before the first. */
+  dueAt = 0;
+  private readonly activation: Activation;
+
+  constructor(activation: Activation) {
+    this.activation = activation;
+  }
+
+  /** Whether handlers should wait until the store or the receivers of messages have caught up. */
+  get isCongested(): boolean {
+    const { collection, requests, outbox } = this;
+    return (
+      (collection !== undefined && collection.unsavedBytes >= UNSAVED_MAX.itemBytes) ||
+      (requests !== undefined && requests.unsaved >= UNSAVED_MAX.requests) ||
+      outbox?.isCongested === true
+    );
+  }
+
+  /** @throws TROUPE_ENTITY_UNREADABLE, or the error of `init` */
+  load(record: Uint8Array | undefined): void {
+    if (record !== undefined) this.restore(record);
+    if (this.isBlank) this.state = this.initialState();
+    this.savedState = this.state;
+  }
+
+  /** @throws the error of `init`, TROUPE_VALUE_REFUSED */
+  initialState(): Uint8Array {
+    const { type, key } = this.activation;
+    return encodeValue('state', type.init(key));
+  }
+
+  /** Takes a handler's state and reminders. It changes nothing if it throws. @throws TROUPE_ENTITY_TOO_LARGE */
+  update(state: Uint8Array, reminders: readonly Reminder[]): void {
+    if (reminders === this.reminders && Buffer.compare(state, this.state) === 0) return;
+    let bytes = state.length;
+    for (const [name, kind, , , , payload] of reminders) bytes += name.length + kind.length + payload.length;
+    if (bytes > VALUE_BYTES_MAX) throw tooLarge('the state and the reminders', VALUE_BYTES_MAX);
+    this.state = state;
+    this.reminders = reminders;
+    this.onChanged();
+  }
+
+  /** Keeps the request ids, the marks, the outbox and the messages that have not been handled yet. */
+  erase(state: Uint8Array): void {
+    this.state = state;
+    this.reminders = NONE;
+    this.collection?.clear();
+    this.inbox?.onErased();
+    this.isBlank = true;
+    this.onActivity();
+  }
+
+  remember(kind: string, id: string, reply: Uint8Array): void {
+    const now = this.activation.now();
+    const requests = (this.requests ??= new Requests(NONE));
+    requests.add(kind, id, reply, now);
+    // Without a store, no save trims the ids.
+    if (!this.activation.type.durable && requests.unsaved >= 64) requests.rows(now);
+    this.onActivity();
+  }
+
+  /** Notes a change of the entity's own data. */
+  onChanged(): void {
+    this.isBlank = false;
+    this.isDirty = true;
+  }
+
+  /** Notes a change that does not give the entity a state. */
+  onActivity(): void {
+    this.expiresAt = 0;
+    this.isDirty = true;
+  }
+
+  /** Lets the record of a blank entity be deleted after its retention, once no sender can repeat a message. */
+  async expire(): Promise<void> {
+    const { activation, inbox } = this;
+    if (!this.isBlank || this.expiresAt === 0 || this.expiresAt > activation.now()) return;
+    const expiresAt = (this.expiresAt = activation.now() + RETENTION);
+    await inbox?.marks?.prune((senders) => activation.surroundings.findDone(senders, activation.id), 0);
+    if (activation.isClosed || !this.isBlank || this.expiresAt !== expiresAt || inbox?.marks?.size) return;
+    if (inbox !== undefined) inbox.marks = undefined;
+    this.requests = undefined;
+    activation.save();
+  }
+
+  /** Returns the write for the next save. */
+  takeChange(): EntityChange {
+    const { activation, collection, inbox, outbox, reminders, isBlank } = this;
+    const { type, key, shard, epoch } = activation;
+    const isPlain = !isBlank && collection === undefined && inbox === undefined && outbox === undefined;
+    const now = isPlain && this.requests === undefined ? 0 : activation.now();
+    const requests = this.requests?.rows(now) ?? NONE;
+    let dueAt = nextDue(reminders);
+    let extras: Extras | undefined;
+    let isEmpty = false;
+    const marks = inbox?.marks?.encoded;
+    if (!isPlain) {
+      extras = {};
+      if (collection?.hasItems) extras.hasItems = true;
+      if (inbox !== undefined) dueAt = Math.min(dueAt, inbox.writeTo(extras, now));
+      if (outbox?.isEmpty === false) extras.outbox = outbox.rows(now);
+      const hasMessages = extras.inbox !== undefined || extras.outbox !== undefined || extras.setAside !== undefined;
+      isEmpty = isBlank && !hasMessages && requests.length === 0 && marks === undefined;
+      if (isBlank) extras.expiresAt = this.expiresAt ||= now + RETENTION;
+      else if (!hasMessages && marks === undefined && !extras.hasItems) extras = undefined;
+      if (isBlank && !hasMessages && !isEmpty) dueAt = this.expiresAt;
+    }
+    this.dueAt = dueAt = Math.min(
+      Math.max(dueAt, this.postponedTo),
+      extras?.outbox?.retryAt ?? Number.POSITIVE_INFINITY,
+    );
+    this.isDirty = false;
+    const state = isBlank ? EMPTY : this.state;
+    const record = isEmpty
+      ? undefined
+      : encodeRecord(type.name, { version: type.version, state, reminders, requests, extras }, marks);
+    const change = { type: type.name, key, shard, epoch, record, dueAt: Number.isFinite(dueAt) ? dueAt : undefined };
+    const items = collection?.take();
+    return items === undefined ? change : { ...change, ...items };
+  }
+
+  private restore(record: Uint8Array): void {
+    const { activation } = this;
+    const { name, version, migrate } = activation.type;
+    try {
+      const { version: stored, state, reminders, requests, extras = {} } = decodeRecord(name, record);
+      this.isBlank = extras.expiresAt !== undefined;
+      this.expiresAt = extras.expiresAt ?? 0;
+      if (!this.isBlank) {
+        if (stored > version || (stored < version && migrate === undefined))
+          throw new Error(
+            `Its state has version ${stored}, but the definition has version ${version}${stored < version ? ' and no migrate function' : ''}.`,
+          );
+        const value = activation.decode(state);
+        // Encode it again, so that an unchanged state compares equal.
+        this.state = encodeValue('state', stored < version ? migrate?.(value, stored) : value);
+      }
+      this.reminders = reminders;
+      if (requests.length > 0) this.requests = new Requests(requests);
+      if (extras.hasItems) activation.collection(true);
+      if (extras.inbox ?? extras.marks ?? extras.setAside) this.inbox = new Inbox(activation, extras);
+      if (extras.outbox) this.outbox = new Outbox(activation, extras.outbox);
+    } catch (cause) {
+      const message = `Cannot load ${nameOf(name, activation.key)}, and its record was not changed: ${(cause as Error)?.message ?? cause}`;
+      throw entityError('TROUPE_ENTITY_UNREADABLE', message, { type: name, key: activation.key }, cause);
+    }
+  }
+}

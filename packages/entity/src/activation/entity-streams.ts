@@ -1,0 +1,167 @@
+/** The producing side of the streams of one node's entities. */
+
+import type { BareKernel, DeferredReply } from '@troupe/actors/host';
+import type { Handler } from '../definition/define-entity.ts';
+import { OutputGate } from '../delivery/output-gate.ts';
+import type { Work } from '../delivery/work.ts';
+import { entityError, moved, nameOf } from '../errors.ts';
+import { type Answer, Outcome } from '../routing/protocol.ts';
+import type { Activation } from './activation.ts';
+import { CallContext } from './call-context.ts';
+import type { StreamListener } from './live-parts.ts';
+
+/** A stream that is not read for this many milliseconds is closed, because its reader may be gone. */
+const UNREAD_MAX = 300_000;
+/** The most live events that a reader may fall behind. */
+const EVENTS_MAX = 4_096;
+
+interface Stream extends StreamListener {
+  readonly activation: Activation;
+  readonly gate: OutputGate;
+  /** Created by the first read, when the state that the opening call saw has been saved. */
+  generator: AsyncGenerator<unknown> | undefined;
+  readonly next: () => Promise<IteratorResult<unknown>>;
+  /** Reports a change to the stream's copy of the state, once. */
+  check: (() => void) | undefined;
+  steps: number;
+  /** Resolved by the next save or event, or when the stream is closed. */
+  changed: PromiseWithResolvers<void> | undefined;
+  /** The unread events of each `ctx.events`. */
+  readonly buffers: Set<unknown[]>;
+  readonly reads: Set<DeferredReply>;
+  readAt: number;
+}
+
+export class EntityStreams {
+  private readonly kernel: BareKernel;
+  private readonly answer: (reply: DeferredReply, answer: Answer) => void;
+  private readonly streams = new Map<number, Stream>();
+  private serial = 0;
+
+  constructor(kernel: BareKernel, answer: EntityStreams['answer']) {
+    this.kernel = kernel;
+    this.answer = answer;
+  }
+
+  open(activation: Activation, kind: string, handler: Handler, { payload, origin }: Work): number {
+    const id = ++this.serial;
+    const gate = new OutputGate(activation, false);
+    const ctx = new CallContext(gate, 'stream');
+    ctx.feeds = { changes: () => this.changes(id, stream), events: () => this.events(id, stream) };
+    const start = (): AsyncGenerator<unknown> => {
+      const bytes = activation.contents.savedState;
+      const state = activation.decode(bytes);
+      stream.check = () => {
+        if (activation.reportChange(state, bytes, 'a stream', kind)) stream.check = undefined;
+      };
+      return handler.run(state, payload, ctx) as AsyncGenerator<unknown>;
+    };
+    const step = (): Promise<IteratorResult<unknown>> => (stream.generator ??= start()).next();
+    const stream: Stream = {
+      activation,
+      gate,
+      generator: undefined,
+      next: () => {
+        const { interceptor } = this.kernel.current;
+        return interceptor && origin?.context ? interceptor.resume(origin.context, step) : step();
+      },
+      onSaved: () => wake(stream),
+      onEvent: (event) => {
+        for (const buffer of stream.buffers) if (buffer.push(event) > EVENTS_MAX) stream.buffers.delete(buffer);
+        if (stream.buffers.size > 0) wake(stream);
+      },
+      check: undefined,
+      steps: 0,
+      changed: undefined,
+      buffers: new Set(),
+      reads: new Set(),
+      readAt: this.kernel.timers.now(),
+    };
+    this.streams.set(id, stream);
+    activation.liveParts.streams.add(stream);
+    return id;
+  }
+
+  async next(id: number, reply: DeferredReply): Promise<void> {
+    const stream = this.streams.get(id);
+    if (stream === undefined) return this.answer(reply, [Outcome.Moved]);
+    stream.reads.add(reply);
+    let answer: Answer;
+    try {
+      const { done, value } = await stream.next();
+      answer = [Outcome.Value, { done, value: done ? undefined : value }];
+    } catch (error) {
+      answer = [Outcome.Error, error];
+    }
+    // A check encodes the whole state, so it runs after 1, 2, 4, ... steps, and when the stream is closed.
+    if ((stream.steps & ++stream.steps) === 0) stream.check?.();
+    stream.readAt = this.kernel.timers.now();
+    if (stream.reads.delete(reply)) this.answer(reply, answer);
+  }
+
+  close(id: number, reason?: Error): void {
+    const stream = this.streams.get(id);
+    if (stream === undefined) return;
+    const { activation, generator, reads } = stream;
+    this.streams.delete(id);
+    activation.live?.streams.delete(stream);
+    stream.gate.abort(reason);
+    stream.check?.();
+    for (const reply of reads) this.answer(reply, [Outcome.Moved]);
+    reads.clear();
+    wake(stream);
+    generator
+      ?.return(undefined)
+      .then(() => stream.check?.())
+      .catch((err: unknown) => this.kernel.host.log.error({ err }, 'closing a stream failed'));
+  }
+
+  closeAll(matches: (activation: Activation) => boolean): void {
+    for (const [id, { activation }] of this.streams) if (matches(activation)) this.close(id, moved(activation));
+  }
+
+  /** Closes the streams whose readers have gone. */
+  sweep(now: number): void {
+    for (const [id, { reads, readAt }] of this.streams)
+      if (reads.size === 0 ? now - readAt > UNREAD_MAX : reads.values().every(({ settled }) => settled)) this.close(id);
+  }
+
+  private async *changes(id: number, stream: Stream): AsyncGenerator<unknown> {
+    let seen: Uint8Array | undefined;
+    while (this.streams.has(id)) {
+      const state = stream.activation.contents.savedState;
+      if (seen === undefined || (state !== seen && Buffer.compare(state, seen) !== 0))
+        yield stream.activation.decode((seen = state));
+      else await (stream.changed ??= Promise.withResolvers()).promise;
+    }
+  }
+
+  /** Subscribes immediately, so that no event is missed before the first read. */
+  private events(id: number, stream: Stream): AsyncIterable<unknown> {
+    const { streams } = this;
+    const buffer: unknown[] = [];
+    stream.buffers.add(buffer);
+    async function* read(): AsyncGenerator<unknown> {
+      try {
+        while (streams.has(id)) {
+          if (!stream.buffers.has(buffer)) throw overloaded(stream.activation);
+          if (buffer.length > 0) yield buffer.shift();
+          else await (stream.changed ??= Promise.withResolvers()).promise;
+        }
+      } finally {
+        stream.buffers.delete(buffer);
+      }
+    }
+    return read();
+  }
+}
+
+function wake(stream: Stream): void {
+  stream.changed?.resolve();
+  stream.changed = undefined;
+}
+
+function overloaded({ type, key }: Activation): Error {
+  const message = `A stream of ${nameOf(type.name, key)} fell more than ${EVENTS_MAX} events behind. Open it again.`;
+  return entityError('TROUPE_ENTITY_EVENTS_OVERLOADED', message, { type: type.name, key });
+}

@@ -1,0 +1,52 @@
+/** What the handlers of a service on entities can do beyond the public `ctx`. */
+
+import type { EntityAddress } from '@troupe/actors/host';
+import type { BackgroundContext, EntityContext } from '../definition/context.ts';
+import { post } from '../definition/ref.ts';
+import { MESSAGE_BYTES_MAX } from '../delivery/outbox.ts';
+import type { OutputGate } from '../delivery/output-gate.ts';
+import { entityError } from '../errors.ts';
+import type { CallContext } from './call-context.ts';
+
+const gateOf = (ctx: BackgroundContext): OutputGate => (ctx as CallContext).gate;
+
+/** Returns an object that identifies one stay of an entity in memory, as the key of a `WeakMap`. */
+export const activationOf = (ctx: BackgroundContext): object => gateOf(ctx).activation;
+
+/** Returns the name of the service that hosts an entity, and the definitions that it runs by their stored names. */
+export function serviceOf(ctx: BackgroundContext): {
+  readonly name: string;
+  readonly types: ReadonlyMap<string, object>;
+} {
+  return gateOf(ctx).activation.surroundings;
+}
+
+/** Aborts background work immediately, and blocks its later sends. It no longer keeps the entity active. */
+export function abandonBackground(ctx: EntityContext, name: string, reason: unknown): void {
+  gateOf(ctx).activation.live?.abandonTask(name, reason);
+}
+
+/** Returns how often the next reliable message has been retried after a crash. A service must limit this itself. */
+export const messageRetries = (ctx: EntityContext): number => gateOf(ctx).activation.contents.inbox?.attempts ?? 0;
+
+/** Whether the outbox, with the tells of this handler, has capacity for a message of the largest size. */
+export function hasOutboxRoom(ctx: EntityContext): boolean {
+  const { activation, messageBytes } = gateOf(ctx);
+  return messageBytes + (activation.contents.outbox?.bytes ?? 0) < MESSAGE_BYTES_MAX;
+}
+
+/**
+ * Like a tell, but it throws if the message cannot be saved with the handler's changes.
+ *
+ * @throws TROUPE_ENTITY_READ_ONLY, TROUPE_ENTITY_TOO_LARGE, TROUPE_VALUE_REFUSED
+ */
+export function tellReliably(ctx: EntityContext, target: object, kind: string, payload: unknown): void {
+  const gate = gateOf(ctx ?? {}) as OutputGate | undefined;
+  if (!gate?.isHolding || !gate.activation.type.durable)
+    throw entityError(
+      'TROUPE_ENTITY_READ_ONLY',
+      `Cannot store the message '${kind}' for ${target}: only a running handler of a durable entity can. Use the service's handle elsewhere.`,
+    );
+  const problem = post(gate, target as EntityAddress, kind, payload);
+  if (problem !== undefined) throw problem;
+}

@@ -1,0 +1,185 @@
+/** Calls the handlers of one node's entities. It times them out, reports those that are stuck, and traces them. */
+
+import type { InterceptedMessage } from '@troupe/actors';
+import type { BareKernel, Timer } from '@troupe/actors/host';
+import type { EntityType } from '../definition/define-entity.ts';
+import { gates, type OutputGate } from '../delivery/output-gate.ts';
+import type { Work } from '../delivery/work.ts';
+import { entityError, moved, nameOf } from '../errors.ts';
+import { type Answer, Outcome, type StuckHandler } from '../routing/protocol.ts';
+import type { Activation } from './activation.ts';
+
+/** A handler is logged as stuck after this many milliseconds, or after the system's `slowHandler` if that is longer. */
+export const STUCK_AFTER = 10_000;
+
+export interface Invocation {
+  readonly work: Work;
+  readonly gate: OutputGate;
+  readonly kind: string;
+  readonly isMessage: boolean;
+  run(): unknown;
+  /** Applies the handler's changes and returns the reply. If it throws, the handler has failed. */
+  commit(value: unknown): unknown;
+  readonly finish: ((answer: Answer) => Answer) | undefined;
+}
+
+/** A handler that is awaiting. */
+export interface Running extends Invocation {
+  readonly startedAt: number;
+  readonly timer: Timer | undefined;
+  readonly end: ((hasFailed: boolean, error: unknown) => void) | undefined;
+}
+
+export class Invoker {
+  private readonly kernel: BareKernel;
+  /** Oldest first. */
+  private readonly running = new Set<Running>();
+  private readonly unreported = new Set<Running>();
+  private reporter: Timer | undefined = undefined;
+  /** How each definition appears to an interceptor, which expects an actor's type. */
+  private readonly traced = new WeakMap<EntityType, { readonly kinds: string[]; readonly type: object }>();
+
+  constructor(kernel: BareKernel) {
+    this.kernel = kernel;
+  }
+
+  /** Whether a reliable message is being handled. No pending call shows that. */
+  get isHandlingMessage(): boolean {
+    return this.running.values().some(({ isMessage }) => isMessage);
+  }
+
+  /** Runs a handler behind its gate, and gives its answer and sends to the activation. */
+  invoke(invocation: Invocation): void {
+    const { gate, run } = invocation;
+    const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
+    let result: unknown;
+    try {
+      result = gates.run(gate, handling === undefined ? run : () => handling.run(run));
+    } catch (error) {
+      return this.settle(invocation, true, error, handling?.end);
+    }
+    if (typeof (result as PromiseLike<unknown> | undefined)?.then === 'function')
+      this.await(invocation, result, handling?.end);
+    else this.settle(invocation, false, result, handling?.end);
+  }
+
+  /** Gives up the awaiting handlers of an entity, and returns their calls. */
+  abandon(activation: Activation): Work[] {
+    return [...activation.awaiting].map((running) => {
+      const reason = moved(activation);
+      this.forget(running);
+      running.gate.revoke(reason);
+      running.end?.(true, reason);
+      return running.work;
+    });
+  }
+
+  stuck(longerThan: number): StuckHandler[] {
+    const now = this.kernel.timers.now();
+    const slow = [...this.running].filter(({ startedAt }) => now - startedAt >= longerThan);
+    return slow.map(({ gate: { activation }, kind, startedAt }) => {
+      return {
+        type: activation.type.name,
+        key: activation.key,
+        kind,
+        node: this.kernel.name,
+        milliseconds: now - startedAt,
+      };
+    });
+  }
+
+  private await(invocation: Invocation, result: unknown, end: Running['end']): void {
+    const { timers, current } = this.kernel;
+    const { work, gate, kind } = invocation;
+    const { activation } = gate;
+    const { type, key } = activation;
+    const resume = (hasFailed: boolean, value: unknown): void => {
+      // A handler that has been abandoned was answered then.
+      if (!this.forget(running)) return;
+      this.settle(running, hasFailed, value, end);
+      activation.run();
+    };
+    const timeOut = (): void => {
+      const message = `The handler '${kind}' of ${nameOf(type.name, key)} did not finish within ${type.timeout} ms, and its changes were discarded.`;
+      const error = entityError('TROUPE_ENTITY_HANDLER_TIMEOUT', message, { type: type.name, key, kind });
+      gate.revoke(error);
+      resume(true, error);
+    };
+    const timer =
+      type.timeout === Infinity ? undefined : timers.after(type.timeout, () => current.as(undefined, timeOut));
+    const running: Running = { ...invocation, startedAt: timers.now(), timer, end };
+    activation.awaiting.push(running);
+    this.running.add(running);
+    this.unreported.add(running);
+    if (this.reporter === undefined) this.report();
+    // The kernel calls `abort` when the caller times out or cancels.
+    if (work.reply !== undefined) Object.assign(work.reply, { serving: gate });
+    Promise.resolve(result).then(
+      (value) => resume(false, value),
+      (error) => resume(true, error),
+    );
+  }
+
+  private forget(running: Running): boolean {
+    if (!this.running.delete(running)) return false;
+    const { awaiting } = running.gate.activation;
+    awaiting.splice(awaiting.indexOf(running), 1);
+    this.unreported.delete(running);
+    this.kernel.timers.cancel(running.timer);
+    if (running.work.reply !== undefined) Object.assign(running.work.reply, { serving: undefined });
+    if (this.unreported.size === 0) this.reporter = void this.kernel.timers.cancel(this.reporter);
+    return true;
+  }
+
+  private settle(
+    { work, gate, commit, finish }: Invocation,
+    hasFailed: boolean,
+    value: unknown,
+    end: Running['end'],
+  ): void {
+    gate.isHolding = false;
+    let answer: Answer;
+    try {
+      answer = hasFailed ? [Outcome.Error, value] : [Outcome.Value, commit(value)];
+    } catch (error) {
+      answer = [Outcome.Error, error];
+    }
+    const isCommitted = answer[0] === Outcome.Value;
+    end?.(!isCommitted, answer[1]);
+    gate.activation.output(work, finish === undefined ? answer : finish(answer), isCommitted ? gate.sends : undefined);
+  }
+
+  /** Logs each stuck handler once, and waits for the next. */
+  private report(): void {
+    const { timers, options } = this.kernel;
+    const limit = Math.max(STUCK_AFTER, options.slowHandler);
+    this.reporter = undefined;
+    for (const running of this.unreported) {
+      const milliseconds = Math.round(timers.now() - running.startedAt);
+      if (milliseconds < limit) {
+        if (limit !== Infinity) this.reporter = timers.after(limit - milliseconds, () => this.report());
+        return;
+      }
+      this.unreported.delete(running);
+      running.gate.activation.log.warn({ kind: running.kind, milliseconds }, 'a handler of an entity has not finished');
+    }
+  }
+
+  private messageOf({ work, gate, kind, isMessage }: Invocation): InterceptedMessage {
+    const { type, key } = gate.activation;
+    let traced = this.traced.get(type);
+    if (traced === undefined) {
+      const kinds: string[] = [];
+      traced = { kinds, type: { name: type.name, core: undefined, handlerName: (index: number) => kinds[index] } };
+      this.traced.set(type, traced);
+    }
+    if (!traced.kinds.includes(kind)) traced.kinds.push(kind);
+    const cell = { type: traced.type, kernel: this.kernel, toString: () => nameOf(type.name, key) } as never;
+    return {
+      cell,
+      kind: traced.kinds.indexOf(kind),
+      isAsk: !isMessage && work.kind !== null,
+      context: work.origin?.context,
+    };
+  }
+}

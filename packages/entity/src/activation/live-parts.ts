@@ -1,0 +1,124 @@
+/** The parts of an active entity that are not stored: its streams, background work and resources. */
+
+import { optionInvalid, type Resource } from '@troupe/actors';
+import { checkResource, ResourceSet, Shutdown } from '@troupe/actors/host';
+import type { PassivationReason } from '../definition/define-entity.ts';
+import { gates, OutputGate } from '../delivery/output-gate.ts';
+import { moved } from '../errors.ts';
+import type { Activation } from './activation.ts';
+import { CallContext } from './call-context.ts';
+
+/** The most pieces of background work of one entity, including those that were cancelled and have not finished. */
+const TASKS_MAX = 1_000;
+
+/** An open stream. */
+export interface StreamListener {
+  onSaved(): void;
+  onEvent(event: unknown): void;
+}
+
+export class LiveParts {
+  readonly streams = new Set<StreamListener>();
+  /** The background work that has not been cancelled, by name. */
+  readonly tasks = new Map<string, OutputGate>();
+  private readonly activation: Activation;
+  private readonly unfinished = new Set<OutputGate>();
+  private resources: ResourceSet | undefined = undefined;
+
+  constructor(activation: Activation) {
+    this.activation = activation;
+  }
+
+  get isBusy(): boolean {
+    return this.streams.size > 0 || this.unfinished.size > 0;
+  }
+
+  get hasResources(): boolean {
+    return this.resources !== undefined;
+  }
+
+  /** Registers background work when its handler commits, and returns the function that starts it after the save. */
+  addTask(name: string, work: (ctx: CallContext) => unknown, starter: CallContext): () => void {
+    const { activation } = this;
+    const gate = new OutputGate(activation, false);
+    const context = activation.kernel.current.interceptor && starter.messageContext;
+    this.cancelTask(name);
+    this.tasks.set(name, gate);
+    this.unfinished.add(gate);
+    const run = async (): Promise<void> => {
+      try {
+        if (!gate.signal.aborted && !activation.isClosed) await work(new CallContext(gate, 'background'));
+      } catch (err) {
+        if (!gate.signal.aborted) activation.log.error({ name, err }, 'background work of an entity failed');
+      }
+      if (this.tasks.get(name) === gate) this.tasks.delete(name);
+      this.unfinished.delete(gate);
+      if (starter.leftState !== undefined) activation.reportChange(...starter.leftState, 'background work', name);
+    };
+    const { current } = activation.kernel;
+    const traced = (): unknown => (context && current.interceptor ? current.interceptor.resume(context, run) : run());
+    return () => void current.as(undefined, () => gates.run(gate, traced));
+  }
+
+  /** @throws TROUPE_OPTION_INVALID */
+  mustHaveRoomForTasks(count: number): void {
+    if (this.unfinished.size + count > TASKS_MAX)
+      throw optionInvalid(
+        'the background work of an entity',
+        `at most ${TASKS_MAX} pieces`,
+        this.unfinished.size + count,
+      );
+  }
+
+  cancelTask(name: string): void {
+    const gate = this.tasks.get(name);
+    this.tasks.delete(name);
+    gate?.abort(undefined);
+  }
+
+  abandonTask(name: string, reason: unknown): void {
+    const gate = this.tasks.get(name);
+    if (gate === undefined) return;
+    this.tasks.delete(name);
+    this.unfinished.delete(gate);
+    gate.revoke(reason);
+  }
+
+  /** Abandons all background work. */
+  abort(): void {
+    this.tasks.clear();
+    for (const gate of this.unfinished) gate.revoke(moved(this.activation));
+  }
+
+  resource<R>(resource: Resource<R>, key: string): R {
+    const { kernel, log } = this.activation;
+    checkResource(resource, key);
+    // The callbacks of a client must not belong to the handler that happened to open it.
+    const open = (): R => kernel.current.as(undefined, () => resource.open(key));
+    if (resource.scope === 'node') return kernel.use(Shutdown).resources.get(resource, key, open);
+    this.resources ??= new ResourceSet((name, err) => log.error({ resource: name, err }, 'a resource failed to close'));
+    return this.resources.get(resource, key, open);
+  }
+
+  /** Runs the `passivated` hook, and closes the resources after it or when `limit` resolves. Never rejects. */
+  async retire(reason: PassivationReason, limit: (hook: Promise<void>) => Promise<void>): Promise<void> {
+    const { activation } = this;
+    const { passivated } = activation.type.hooks;
+    if (passivated !== undefined && activation.isStarted) {
+      const gate = new OutputGate(activation, false);
+      // Another activation may already be running.
+      gate.isRevoked = reason === 'lost';
+      const bytes = activation.contents.savedState;
+      const run = async (): Promise<void> => {
+        const state = activation.decode(bytes);
+        await passivated(state, reason, new CallContext(gate, 'background'));
+        activation.reportChange(state, bytes, 'the passivated hook');
+      };
+      await limit(
+        gates.run(gate, run).catch((err: unknown) => activation.log.error({ err }, 'the passivated hook failed')),
+      );
+      gate.revoke(undefined);
+    }
+    await limit((this.resources ??= new ResourceSet(() => {})).close() ?? Promise.resolve());
+  }
+}

@@ -1,0 +1,48 @@
+import { actorLogger, type BareKernel } from '@troupe/actors/host';
+import { addCallerCheck } from '@troupe/service-kit';
+import { currentGate, gates, mustNotBeAbandoned, OutputGate } from '../delivery/output-gate.ts';
+import type { Activation } from './activation.ts';
+
+/** Runs the application's code outside an entity, and can abandon it as a handler is abandoned at its timeout. */
+export class Revocable {
+  private readonly gate: OutputGate;
+
+  /** `name` and `key` identify the code in errors and in the log. */
+  constructor(kernel: BareKernel, name: string, key: string) {
+    // A gate that holds nothing back uses its activation only for these texts.
+    this.gate = new OutputGate(new Owner(kernel, name, key) as unknown as Activation, false);
+    kernel.outputGate = currentGate;
+    addCallerCheck(mustNotBeAbandoned);
+  }
+
+  /** Aborts when the code is abandoned. */
+  get signal(): AbortSignal {
+    return this.gate.signal;
+  }
+
+  /** Calls `code`. Everything that it starts belongs to it, also after an `await`. */
+  run<A, R>(code: (argument: A) => R, argument: A): R {
+    return gates.run(this.gate, code, argument);
+  }
+
+  /** Drops the code's later tells, and rejects its later asks and requests to services with TROUPE_REVOKED. */
+  revoke(reason: unknown): void {
+    this.gate.revoke(reason);
+  }
+}
+
+class Owner {
+  readonly kernel: BareKernel;
+  readonly type: { readonly name: string };
+  readonly key: string;
+
+  constructor(kernel: BareKernel, name: string, key: string) {
+    this.kernel = kernel;
+    this.type = { name };
+    this.key = key;
+  }
+
+  get log(): Activation['log'] {
+    return actorLogger(this.kernel.host.log, { name: this.type.name, key: this.key });
+  }
+}

@@ -1,0 +1,62 @@
+/** Encodes the values that an entity stores, as self-contained frames of `@troupe/codec`. They are read back equal or rejected. */
+
+import * as util from 'node:util';
+import { optionInvalid } from '@troupe/actors';
+import { EntityAddress } from '@troupe/actors/host';
+import { Decoder, Encoder, type ReferenceHook, valueInspector } from '@troupe/codec';
+import { entityError } from '../errors.ts';
+
+/** The most bytes in a state with its reminders, and in any other value. */
+export const VALUE_BYTES_MAX = 2 ** 20;
+
+/** Returns the ref of an entity that a stored value mentions. */
+export type RefResolver = (type: string, key: string) => object;
+
+let resolver: RefResolver | undefined;
+/** The ref of an entity is stored as its type and key. The ref of an actor cannot be stored. */
+const references: ReferenceHook = {
+  is: (value) => value instanceof EntityAddress,
+  encode: (value) => [(value as EntityAddress).definition.name, (value as EntityAddress).key],
+  decode: (data) => (resolver as RefResolver)(...(data as [string, string])),
+};
+const inspector = valueInspector(util);
+const encoders = new Map<string, Encoder>();
+const decoder = new Decoder({ references });
+let buffer: Uint8Array | undefined;
+
+/** @param root Names the value in errors. @throws TROUPE_VALUE_REFUSED, TROUPE_ENTITY_TOO_LARGE */
+export function encodeValue(root: 'state' | 'payload' | 'reply' | 'item', value: unknown): Uint8Array {
+  const encoder = encoders.get(root) ?? newEncoder(root);
+  buffer ??= new Uint8Array(VALUE_BYTES_MAX);
+  encoder.assertIdle();
+  const end = encoder.encodeInto(value, buffer, 0, buffer.length);
+  if (end === -1) throw tooLarge(`the ${root}`, VALUE_BYTES_MAX);
+  if (encoder.transfers.length > 0) throw optionInvalid(`the ${root}`, 'free of buffers marked with move()', value);
+  return buffer.slice(0, end);
+}
+
+export function decodeValue(bytes: Uint8Array, resolve: RefResolver): unknown {
+  resolver = resolve;
+  decoder.reset();
+  try {
+    return decoder.decode(bytes, 0, bytes.length);
+  } finally {
+    resolver = undefined;
+  }
+}
+
+export function tooLarge(what: string, bytesMax: number): Error {
+  return entityError(
+    'TROUPE_ENTITY_TOO_LARGE',
+    `Cannot save more than ${bytesMax} bytes for ${what} of an entity. Nothing was changed. Keep growing data in ctx.items, and write it in smaller parts.`,
+    { bytesMax },
+  );
+}
+
+function newEncoder(root: string): Encoder {
+  const encoder = new Encoder({ inspector, references, root });
+  // A full log makes the encoder write every object with its keys. Equal states then always have equal bytes.
+  encoder.logTo({ append: () => false, rewind: () => {} });
+  encoders.set(root, encoder);
+  return encoder;
+}

@@ -1,0 +1,127 @@
+/** The `ctx` argument of an entity's handlers. */
+
+import type { EntitySource, Resource, Topic } from '@troupe/actors';
+import type { ActorLogger } from '@troupe/actors/host';
+import type { EntityOwner } from '@troupe/service-kit';
+import type { EntityItems } from '../data/items.ts';
+
+/** The schedule of a reminder that repeats at times of the calendar. */
+export interface CronSchedule {
+  /** A cron expression with five fields, or six if it starts with seconds. For example, `0 9 * * MON-FRI`. */
+  readonly cron: string;
+  /** An IANA time zone, such as `Europe/Berlin`. @default 'UTC' */
+  readonly timeZone?: string;
+}
+
+/** A reminder, as returned by `ctx.reminders` and `ctx.reminder`. Times are in milliseconds since the Unix epoch. */
+export interface ReminderInfo extends Partial<CronSchedule> {
+  /** The name that `ctx.cancelReminder` takes. */
+  readonly name: string;
+  /** The name of its handler. */
+  readonly kind: string;
+  /** The payload of the message. */
+  readonly payload: unknown;
+  /** When it is tried next. */
+  readonly dueAt: number;
+  /** The time on its schedule. It is earlier than `dueAt` after a failed attempt. */
+  readonly scheduledAt: number;
+  /** The number of the attempt, starting at 1. A repeating reminder starts again after each success. */
+  readonly attempt: number;
+  /** Its period in milliseconds, if it has one. */
+  readonly every?: number;
+}
+
+/** Options of `ctx.remind`. */
+export interface ReminderOptions {
+  /** The payload of the message. */
+  readonly payload?: unknown;
+  /** Repeats the reminder with this period, in milliseconds. Periods that were missed fire once in total. */
+  readonly every?: number;
+  /** The reminder's name. Setting a reminder replaces one with the same name. @default the kind */
+  readonly name?: string;
+}
+
+/** The part of an entity's context that changes nothing. Background work and the `passivated` hook get it. */
+export interface BackgroundContext extends EntityOwner {
+  /** The entity's key. */
+  readonly key: string;
+  /** The name of the node that the entity is on. */
+  readonly node: string;
+  /** The system's logger, with the entity's type and key added to every record. */
+  readonly log: ActorLogger;
+  /**
+   * Aborts when the entity moves or stops. In a handler, it also aborts at the definition's `timeout` and when the caller
+   * stops waiting. In a stream it aborts when the reader leaves, and in background work when that is cancelled.
+   */
+  readonly signal: AbortSignal;
+  /** The entity's collection. Streams and background work see saved items only. @throws TROUPE_ENTITY_ITEMS_UNSUPPORTED */
+  readonly items: Pick<EntityItems, 'get' | 'range'>;
+  /** Returns the time in milliseconds since the Unix epoch. It is virtual in tests and simulations. */
+  now(): number;
+  /** Returns a random number in [0, 1). It comes from the seed in tests and simulations. */
+  random(): number;
+  /** Resolves after `delay` milliseconds. In background work, it rejects when `signal` aborts. */
+  sleep(delay: number): Promise<void>;
+  /** Returns the ref of an entity. */
+  entity<R>(definition: EntitySource<R>, key: string): R;
+  /**
+   * Returns a resource, and opens it on first use. With the scope `actor`, each entity has its own instance, which is
+   * closed after its `passivated` hook. See `defineResource`.
+   */
+  resource<R>(resource: Resource<R>, key?: string): R;
+  /** Publishes a payload on a topic. A handler's publications wait until its changes are saved. */
+  publish<T>(topic: Topic<T>, payload: T): void;
+  /** Sends a live event to the entity's streams that read `ctx.events`. It is sent immediately, and is not saved or undone. */
+  emit(event: unknown): void;
+}
+
+/** Gives an entity's handler access to its key, items, reminders, other entities and time. Pass it to `attach` to use a service. */
+export interface EntityContext<S = unknown> extends BackgroundContext {
+  /** The entity's collection. Streams see saved items only. @throws TROUPE_ENTITY_ITEMS_UNSUPPORTED */
+  readonly items: EntityItems;
+  /** The reminder that this handler runs for, if any. */
+  readonly reminder: ReminderInfo | undefined;
+  /**
+   * Sends this entity a `kind` message later, even if it is passivated or the system restarts. The reminder is saved with
+   * the state. If its handler throws, it is retried with backoff.
+   *
+   * @param when A delay in milliseconds, or a cron schedule.
+   * @throws TROUPE_OPTION_INVALID, TROUPE_ENTITY_READ_ONLY
+   */
+  remind(kind: string, when: number | CronSchedule, options?: ReminderOptions): void;
+  /** Cancels a reminder. @returns whether it existed @throws TROUPE_ENTITY_READ_ONLY */
+  cancelReminder(name: string): boolean;
+  /** Lists the entity's reminders, earliest first. */
+  reminders(): ReminderInfo[];
+  /**
+   * Starts work once this handler's changes are saved. It runs beside later handlers and keeps the entity active. To change
+   * the state, it asks the entity. A move or a stop aborts it, and it is not started again.
+   *
+   * @param name Identifies the work. Running work with the same name is cancelled.
+   * @throws TROUPE_ENTITY_READ_ONLY, or TROUPE_OPTION_INVALID beyond 1,000 pieces of work
+   */
+  background(name: string, work: (task: BackgroundContext) => unknown): void;
+  /** Aborts the signal of background work when this handler succeeds. @returns whether it existed @throws TROUPE_ENTITY_READ_ONLY */
+  cancelBackground(name: string): boolean;
+  /** Returns whether background work with this name has been started, and has neither finished nor been cancelled. */
+  hasBackground(name: string): boolean;
+  /**
+   * Deletes the entity's state, items, reminders and set-aside messages when the handler returns, and cancels its background
+   * work. Its next message starts from `init`. Its tells are still delivered, and repeated calls are still recognized.
+   * The rest of the handler cannot store anything: `items.put` throws, and other changes are discarded with a warning.
+   *
+   * @throws TROUPE_ENTITY_READ_ONLY
+   */
+  erase(): void;
+  /**
+   * In a streaming handler: yields a copy of the saved state, now and after each change, until the reader leaves. A slow
+   * reader skips to the latest state.
+   */
+  changes(): AsyncIterable<S>;
+  /**
+   * In a streaming handler: yields the events that `emit` sends from now on, until the reader leaves.
+   *
+   * @throws (rejects) TROUPE_ENTITY_EVENTS_OVERLOADED if the reader falls 4,096 events behind
+   */
+  events<T = unknown>(): AsyncIterable<T>;
+}

@@ -1,0 +1,304 @@
+/** References to entities. */
+
+import {
+  actorError,
+  mustBeObject,
+  mustBeSignal,
+  mustHaveOnly,
+  optionInvalid,
+  type Streams,
+  type Tell,
+} from '@troupe/actors';
+import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/actors/host';
+import { encodeValue, tooLarge } from '../data/values.ts';
+import { HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, messageSize, type Outgoing } from '../delivery/outbox.ts';
+import { gates, mustNotBeAbandoned, type OutputGate } from '../delivery/output-gate.ts';
+import { nameOf } from '../errors.ts';
+import type { DurableSend } from '../routing/protocol.ts';
+import { type Request, routerFor } from '../routing/router.ts';
+import { StreamReader } from '../routing/stream-reader.ts';
+import { KEY_LENGTH_MAX } from '../store/entity-store.ts';
+import type { Handler } from './define-entity.ts';
+
+/** Options of an ask. They follow the payload, so pass undefined first if the handler takes none. */
+export interface EntityAskOptions {
+  /** How long to wait for the reply, in milliseconds. @default the system's `askTimeout` */
+  readonly timeout?: number;
+  /** Ends the wait. A call that was already sent may still take effect, and its error then has the kind `outcome-unknown`. */
+  readonly signal?: AbortSignal;
+  /**
+   * Makes the call safe to repeat. An entity saves the id and the reply, and answers a repeated call to the same handler
+   * without running it. It keeps its last 64 ids, and those of the last ten minutes up to 1,024. At most 128 characters.
+   * Beyond 256 KiB of replies, repeating an older call rejects with TROUPE_ENTITY_REPLY_DISCARDED.
+   */
+  readonly requestId?: string;
+}
+
+/** @internal */
+type Payload<A> = A extends readonly []
+  ? [payload?: undefined, options?: EntityAskOptions]
+  : A extends readonly [infer Required]
+    ? [payload: Required, options?: EntityAskOptions]
+    : A extends readonly [(infer Optional)?]
+      ? [payload?: Optional, options?: EntityAskOptions]
+      : never;
+
+/** The type of `ref.ask`: one method for each handler that is not a stream. */
+export type EntityAsk<P> = {
+  readonly [K in keyof Tell<P> & keyof P]: P[K] extends (...args: infer A) => infer R
+    ? (...args: Payload<A>) => Promise<Awaited<R>>
+    : never;
+};
+
+/** The type of `ref.send`: one method for each handler that is not a stream. */
+export type EntitySend<P> = {
+  readonly [K in keyof Tell<P> & keyof P]: P[K] extends (...args: infer A) => unknown
+    ? (...args: Payload<A>) => Promise<void>
+    : never;
+};
+
+/**
+ * A reference to the entity with one key. It is always valid, whether or not the entity is in memory. It can be sent in
+ * messages, and stored by entities. Messages from one thread to one entity keep their order.
+ */
+export interface EntityRef<P> {
+  /** The entity's key. */
+  readonly key: string;
+  /**
+   * Sends a message without waiting. From an entity's handler, it is saved with the handler's changes, and applied exactly
+   * once and in order. From elsewhere it is not saved, and a warning is logged if it fails.
+   *
+   * @throws TROUPE_VALUE_REFUSED, or TROUPE_MAILBOX_FULL if 65,536 calls from this thread are pending.
+   */
+  readonly tell: Tell<P>;
+  /**
+   * Sends a message, and resolves with the handler's return value once its changes are saved.
+   *
+   * @throws (rejects) The handler's error, after which nothing has changed.
+   * @throws (rejects) TROUPE_ASK_TIMEOUT, TROUPE_ASK_CANCELLED, TROUPE_ENTITY_OUTCOME_UNKNOWN or
+   * TROUPE_ENTITY_STORE_UNAVAILABLE. The kind is `outcome-unknown` if the change may be saved.
+   */
+  readonly ask: EntityAsk<P>;
+  /**
+   * Sends a message, and resolves once the entity has saved it, without waiting for its handler. It is then applied exactly
+   * once. If its handler throws, it is set aside.
+   *
+   * @throws (rejects) TROUPE_ENTITY_TOO_LARGE beyond 512 KiB, TROUPE_MAILBOX_FULL, or the errors of `ask` that leave the
+   * outcome unknown. Repeat the call with the same `requestId` after those.
+   */
+  readonly send: EntitySend<P>;
+  /**
+   * Reads from a streaming handler. The stream ends with TROUPE_ENTITY_MOVED if the entity moves, and with
+   * TROUPE_STOPPED when the reader's system begins to stop.
+   */
+  readonly stream: Streams<P>;
+  /** Resolves when this thread has few calls pending. Await it between tells to apply backpressure. */
+  room(): Promise<void>;
+}
+
+const REQUEST_ID_MAX = 128;
+const TARGET = Symbol('entity');
+
+type Send = (target: EntityAddress, kind: string, payload: unknown, options: never) => unknown;
+type Verb = 'tell' | 'ask' | 'send' | 'stream';
+
+/** The methods of each definition's refs. */
+const prototypes = new WeakMap<EntityInterface, Readonly<Record<Verb, object>>>();
+/** The kinds of tells that each node has warned about. */
+const warned = new WeakMap<BareKernel, Set<string>>();
+
+/** Returns the function that creates the refs of one definition. */
+export function refMaker(
+  name: string,
+  handlers: ReadonlyMap<string, Handler>,
+  isDurable: boolean,
+): (kernel: BareKernel, key: string) => never {
+  const kindsOf = (isStream: boolean): string[] =>
+    [...handlers].flatMap(([kind, { mode }]) => ((mode === 'stream') === isStream ? [kind] : []));
+  const definition: EntityInterface = { name, kinds: kindsOf(false), streams: kindsOf(true), isDurable };
+  enableEntityRefs();
+  return (kernel, key) => {
+    mustBeKey(key);
+    return new EntityAddress(kernel, definition, key) as never;
+  };
+}
+
+/** @throws TROUPE_OPTION_INVALID */
+export function mustBeKey(key: unknown): void {
+  if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX)
+    throw optionInvalid('the key of an entity', `a string of at most ${KEY_LENGTH_MAX} characters`, key);
+}
+
+/** Gives the kernel's entity refs their methods on this thread. */
+export function enableEntityRefs(): void {
+  EntityAddress.methods ??= {
+    room: ({ kernel, definition, key }) => routerFor(kernel, definition.name).room(definition.name, key),
+    bind(target, verb) {
+      const methods = Object.create(prototypesOf(target.definition)[verb]);
+      methods[TARGET] = target;
+      return methods;
+    },
+  };
+}
+
+function prototypesOf(definition: EntityInterface): Readonly<Record<Verb, object>> {
+  const known = prototypes.get(definition);
+  if (known !== undefined) return known;
+  const { kinds, streams } = definition;
+  const methods = (verb: Send, names: readonly string[]): object => {
+    const prototype: Record<string, unknown> = Object.create(null);
+    for (const kind of names)
+      prototype[kind] = function (this: { [TARGET]: EntityAddress }, payload: unknown, options: never) {
+        return verb(this[TARGET], kind, payload, options);
+      };
+    return prototype;
+  };
+  const made = {
+    tell: methods(tell, kinds),
+    ask: methods(ask, kinds),
+    send: methods(send, kinds),
+    stream: methods(stream, streams),
+  };
+  prototypes.set(definition, made);
+  return made;
+}
+
+function requestOf(
+  { kernel, definition, key }: EntityAddress,
+  kind: string,
+  payload: unknown,
+  timeout: number,
+  requestId?: string,
+  chain?: readonly string[],
+): Request {
+  const context = kernel.current.interceptor?.capture();
+  const origin = context === undefined && chain === undefined ? undefined : { chain, context };
+  return { type: definition.name, key, kind, payload: kernel.copy(payload, 'payload'), requestId, timeout, origin };
+}
+
+/** @throws TROUPE_VALUE_REFUSED, TROUPE_ENTITY_TOO_LARGE */
+function encodeMessage(payload: unknown): Uint8Array {
+  const bytes = encodeValue('payload', payload);
+  if (bytes.length > MESSAGE_BYTES_MAX) throw tooLarge('a message', MESSAGE_BYTES_MAX);
+  return bytes;
+}
+
+function tell(target: EntityAddress, kind: string, payload: unknown): void {
+  const { kernel, definition, key } = target;
+  const gate = gates.getStore();
+  const isStorable =
+    gate?.isHolding && definition.isDurable && gate.activation.type.durable && gate.activation.kernel === kernel;
+  const problem = isStorable ? post(gate, target, kind, payload) : undefined;
+  if (isStorable && problem === undefined) return;
+  // A tell has no deadline, because its entity may be making progress with earlier ones.
+  const request = requestOf(target, kind, payload, Number.POSITIVE_INFINITY);
+  if (problem !== undefined) warnOnce(gate as OutputGate, `${definition.name}.${kind}`, problem);
+  const router = routerFor(kernel, request.type);
+  const deliver = (): void =>
+    void router
+      .call(request)
+      .catch((err: unknown) =>
+        kernel.host.log.warn({ entity: definition.name, key, kind, err }, 'a tell to an entity failed'),
+      );
+  if (gate?.isHolding || gate?.isRevoked) return gate.send(deliver);
+  router.mustHaveRoom(request);
+  deliver();
+}
+
+/** Adds a tell to those that are saved with a handler's changes. Returns the reason if it cannot be stored. */
+export function post(
+  gate: OutputGate,
+  { kernel, definition, key }: EntityAddress,
+  kind: string,
+  value: unknown,
+): unknown {
+  let payload: Uint8Array;
+  try {
+    payload = encodeMessage(value);
+  } catch (error) {
+    return error;
+  }
+  const to = `${definition.name}/${key}`;
+  const context = kernel.current.interceptor?.capture();
+  const bytes = gate.messageBytes + messageSize(to, kind, payload, context);
+  if (bytes > HANDLER_MESSAGE_BYTES_MAX) return tooLarge('the tells of one handler', HANDLER_MESSAGE_BYTES_MAX);
+  const message: Outgoing = { to, kind, payload, context, sequence: [0, 0], previous: undefined, status: 'unsaved' };
+  gate.messageBytes = bytes;
+  (gate.messages ??= []).push(message);
+  gate.sends.push(() => gate.activation.contents.outbox?.send(message));
+  return undefined;
+}
+
+function warnOnce({ activation }: OutputGate, to: string, err: unknown): void {
+  const kinds = warned.get(activation.kernel) ?? new Set();
+  if (kinds.has(to)) return;
+  warned.set(activation.kernel, kinds.add(to));
+  activation.log.warn({ to, err }, 'a tell between entities cannot be stored, so a crash or a stop can lose it');
+}
+
+/** Validates the options of a call, and returns its timeout. @throws TROUPE_OPTION_INVALID, TROUPE_REVOKED */
+export function timeoutOf(kernel: BareKernel, options: EntityAskOptions | undefined, gate = gates.getStore()): number {
+  mustNotBeAbandoned(gate);
+  if (options === undefined) return kernel.options.askTimeout;
+  mustBeObject('the options of an ask', options);
+  mustHaveOnly('an ask to an entity', options, ['timeout', 'signal', 'requestId']);
+  mustBeSignal(options.signal);
+  const { timeout = kernel.options.askTimeout, requestId } = options;
+  if (typeof timeout !== 'number' || !(timeout >= 0))
+    throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
+  if (
+    requestId !== undefined &&
+    (typeof requestId !== 'string' || requestId.length > REQUEST_ID_MAX || /\p{Cs}/u.test(requestId))
+  )
+    throw optionInvalid('requestId', `a well-formed string of at most ${REQUEST_ID_MAX} characters`, requestId);
+  return timeout;
+}
+
+async function ask(
+  target: EntityAddress,
+  kind: string,
+  payload: unknown,
+  options?: EntityAskOptions,
+): Promise<unknown> {
+  const gate = gates.getStore();
+  const timeout = timeoutOf(target.kernel, options, gate);
+  const waiter = gate?.isHolding ? gate : undefined;
+  const request = requestOf(target, kind, payload, timeout, options?.requestId, waiter?.chain);
+  const router = routerFor(target.kernel, request.type);
+  router.mustHaveRoom(request);
+  if (waiter !== undefined) (waiter.asks ??= new Set()).add(request);
+  try {
+    return (await router.call(request, options?.signal)).value;
+  } finally {
+    waiter?.asks?.delete(request);
+  }
+}
+
+async function send(target: EntityAddress, kind: string, value: unknown, options?: EntityAskOptions): Promise<void> {
+  const { kernel, definition, key } = target;
+  const timeout = timeoutOf(kernel, options);
+  if (!definition.isDurable) throw optionInvalid('the receiver of a durable send', 'a durable entity', definition.name);
+  const payload: DurableSend = {
+    op: 'send',
+    kind,
+    payload: encodeMessage(value),
+    context: kernel.current.interceptor?.capture(),
+  };
+  const request = { type: definition.name, key, kind: null, payload, requestId: options?.requestId, timeout };
+  const router = routerFor(kernel, request.type);
+  router.mustHaveRoom(request);
+  if ((await router.call(request, options?.signal)).value === 'accepted') return;
+  const message = `${nameOf(definition.name, key)} is on a process whose version of Troupe has no durable sends. Finish the upgrade.`;
+  throw actorError('TROUPE_UNKNOWN_HANDLER', message);
+}
+
+function stream(
+  target: EntityAddress,
+  kind: string,
+  payload: unknown,
+  options?: { readonly signal?: AbortSignal },
+): StreamReader {
+  if (options !== undefined) mustHaveOnly('a stream of an entity', options, ['signal']);
+  const { kernel } = target;
+  return new StreamReader(kernel, requestOf(target, kind, payload, kernel.options.askTimeout), options?.signal);
+}

@@ -1,0 +1,214 @@
+/**
+ * The reliable messages that one entity has accepted but not handled. A message leaves the inbox in the same save as its
+ * handler's changes, so it is applied once. A synchronous handler needs only the save that accepts the message.
+ *
+ * A message that may have ended its thread is run only after its attempt has been saved. It is then retried with backoff,
+ * and finally set aside.
+ */
+
+import { actorError } from '@troupe/actors';
+import type { Activation } from '../activation/activation.ts';
+import type { Extras, InboxRow } from '../data/record.ts';
+import { entityError, nameOf } from '../errors.ts';
+import { namespaceOf } from '../namespaces.ts';
+import { type Delivery, type DurableSend, Outcome, type Receipt, type SetAsideCommand } from '../routing/protocol.ts';
+import { Marks } from './marks.ts';
+import { messageSize, RECOVERY_DELAY } from './outbox.ts';
+import { encodeReply } from './requests.ts';
+import { SetAside } from './set-aside.ts';
+import { job, type Work } from './work.ts';
+
+const CAPACITY = { messages: 1_000, bytes: 2 ** 20 } as const;
+/** The delay after an interrupted attempt, in milliseconds. It doubles, and stays below a node's limit on restarts. */
+export const CRASH_DELAY = 5_000;
+const ATTEMPTS_MAX = 5;
+/** The delay before a failed message is run again if there is no space to set it aside. */
+const BLOCKED_DELAY = 10_000;
+
+const sizeOf = ([from, kind, , , payload, context]: InboxRow): number => messageSize(from, kind, payload, context);
+
+export class Inbox {
+  marks: Marks | undefined;
+  private readonly activation: Activation;
+  private readonly messages: InboxRow[];
+  private readonly suspects: WeakSet<InboxRow>;
+  private setAside: SetAside | undefined;
+  private bytes: number;
+  /** The number of turns that the inbox has in the activation's queue, including the running one. */
+  private turns = 0;
+  private readonly turn = job(() => this.runNext());
+  /** The number of messages that wait in that queue because the inbox was full. */
+  private held = 0;
+  private recoverAt = 0;
+
+  constructor(activation: Activation, extras: Extras = {}) {
+    this.activation = activation;
+    this.messages = [...(extras.inbox ?? [])];
+    this.suspects = new WeakSet(this.messages);
+    this.bytes = this.messages.reduce((sum, row) => sum + sizeOf(row), 0);
+    this.marks = extras.marks && new Marks(extras);
+    this.setAside = extras.setAside && new SetAside(extras.setAside, activation.optionalCollection());
+  }
+
+  /** Whether the inbox has no message, not even one that was set aside. */
+  get isEmpty(): boolean {
+    return this.messages.length === 0 && !this.setAside?.count;
+  }
+
+  /** The number of saved attempts of the first message. Attempts are saved only after an interruption. */
+  get attempts(): number {
+    return this.messages[0]?.[2] ?? 0;
+  }
+
+  /** Accepts a message without waiting for the running handler, unless the inbox is full. */
+  receive(work: Work, message: Delivery | DurableSend): void {
+    if (this.held === 0 && !this.isFull) {
+      this.admit(work, message);
+      return this.schedule();
+    }
+    this.held++;
+    const run = (): void => {
+      this.held--;
+      if (work.isCancelled()) return;
+      this.admit(work, message);
+      if (this.turns >= this.messages.length) return;
+      this.turns++;
+      this.runNext();
+    };
+    this.activation.enqueue(job(run, work.answer));
+  }
+
+  /** Gives each message a turn in the activation's queue. */
+  schedule(): void {
+    if ((this.messages[0]?.[3] ?? 0) > this.activation.now()) return;
+    for (; this.turns < this.messages.length; this.turns++) this.activation.enqueue(this.turn);
+  }
+
+  onErased(): void {
+    this.setAside = undefined;
+  }
+
+  /** Lists, retries or discards messages that were set aside. */
+  manage(work: Work, command: SetAsideCommand): void {
+    const { activation } = this;
+    if (command.op !== 'list') return activation.enqueue(job(() => this.resolve(work, command), work.answer));
+    const run = (): unknown => this.setAside?.list(activation.key, command.after, activation.surroundings.refs) ?? [];
+    activation.read(work, 'setAside', run);
+  }
+
+  /** Adds the stored form except for the marks, and returns when the entity must be woken if it is lost. */
+  writeTo(extras: Extras, now: number): number {
+    this.marks?.writeFloorsTo(extras);
+    this.setAside?.writeTo(extras);
+    const [first] = this.messages;
+    if (first === undefined) return Number.POSITIVE_INFINITY;
+    extras.inbox = this.messages;
+    if (this.recoverAt < now + RECOVERY_DELAY / 2) this.recoverAt = now + RECOVERY_DELAY;
+    return Math.max(this.recoverAt, first[3]);
+  }
+
+  private get isFull(): boolean {
+    return this.messages.length >= CAPACITY.messages || this.bytes >= CAPACITY.bytes;
+  }
+
+  private admit(work: Work, message: Delivery | DurableSend): void {
+    const { activation } = this;
+    const { contents, type, key } = activation;
+    const { kind, payload, context } = message;
+    const answer = (receipt: Receipt): void => activation.output(work, [Outcome.Value, receipt]);
+    if (message.op === 'deliver') {
+      const marks = (this.marks ??= new Marks({}));
+      if (marks.shouldPrune) void marks.prune((senders) => activation.surroundings.findDone(senders, activation.id));
+      const receipt = marks.check(message) ?? (this.isFull ? 'retry' : undefined);
+      if (receipt !== undefined) return answer(receipt);
+      marks.set(message.from, message.sequence);
+    } else if (work.requestId !== undefined && contents.requests?.find(kind, work.requestId)) return answer('accepted');
+    else if (this.isFull) {
+      const text = `Cannot send '${kind}' to ${nameOf(type.name, key)}: its inbox is full. Try again later.`;
+      return work.answer([Outcome.Error, actorError('TROUPE_MAILBOX_FULL', text)]);
+    } else if (work.requestId !== undefined) contents.remember(kind, work.requestId, encodeReply(undefined));
+    const row: InboxRow = [message.op === 'deliver' ? message.from : '', kind, 0, 0, payload, context];
+    if (message.op === 'deliver' && message.isRepeated) this.suspects.add(row);
+    this.messages.push(row);
+    this.bytes += sizeOf(row);
+    contents.onActivity();
+    answer('accepted');
+  }
+
+  private runNext(): void {
+    const { activation, messages } = this;
+    const message = messages[0] as InboxRow;
+    const [from, kind, attempts, notBefore, payload, context] = message;
+    if (notBefore > activation.now()) return void this.turns--;
+    // Only the application's entities have calls that retry a set-aside message.
+    if (attempts >= ATTEMPTS_MAX && namespaceOf(activation.id) === 'entity') {
+      const text = `The handler '${kind}' of ${nameOf(activation.type.name, activation.key)} was interrupted by ${attempts} crashes. Check whether it ends its thread.`;
+      this.onFailed(message, entityError('TROUPE_ENTITY_HANDLER_CRASHED', text));
+      return activation.save();
+    }
+    const run = (): void =>
+      activation.write(job(undefined, undefined, context), {
+        kind,
+        isMessage: true,
+        run: (state, ctx) => activation.handlerOf(kind)(state, activation.decode(payload), ctx),
+        finish: (answer) => {
+          // A handler that was aborted by a move or a stop runs again later.
+          if (answer[0] === Outcome.Value) this.shift(message);
+          else if (!activation.isClosed) this.onFailed(message, answer[1]);
+          return answer;
+        },
+      });
+    if (!this.suspects.has(message)) return run();
+    const delay = CRASH_DELAY * 2 ** Math.min(attempts, ATTEMPTS_MAX - 1);
+    messages[0] = [from, kind, attempts + 1, activation.now() + delay, payload, context];
+    activation.saveAttempt(run, () => (messages[0] = message));
+  }
+
+  private shift(message: InboxRow): void {
+    this.messages.shift();
+    this.bytes -= sizeOf(message);
+    this.turns--;
+    this.activation.contents.onActivity();
+    this.schedule();
+  }
+
+  private onFailed(message: InboxRow, err: unknown): void {
+    const { activation } = this;
+    const [from, kind, attempts, , payload, context] = message;
+    const now = activation.now();
+    this.setAside ??= new SetAside(undefined, activation.optionalCollection());
+    const id = this.setAside.add(message, err, now, [activation.epoch, activation.surroundings.nextSerial()]);
+    if (id !== undefined) {
+      activation.log.warn({ kind, id, err }, 'a message to an entity failed, and was set aside');
+      return this.shift(message);
+    }
+    activation.log.error({ kind, err }, 'a failed message blocks its inbox: retry or discard the set-aside messages');
+    this.messages[0] = [from, kind, attempts, now + BLOCKED_DELAY, payload, context];
+    this.turns--;
+    activation.contents.onActivity();
+  }
+
+  /** Removes a message that was set aside, after its handler has succeeded if it is retried. */
+  private resolve(work: Work, { op, id }: Exclude<SetAsideCommand, { op: 'list' }>): void {
+    const { activation } = this;
+    if (work.isCancelled()) return;
+    let isFound = false;
+    activation.write(work, {
+      kind: op,
+      run: async (state, ctx) => {
+        const message = await this.setAside?.get(id);
+        isFound = message !== undefined;
+        if (message && op === 'retry')
+          await activation.handlerOf(message.kind)(state, activation.decode(message.payload), ctx);
+      },
+      finish: (answer) => {
+        if (answer[0] !== Outcome.Value) return answer;
+        if (isFound) {
+          this.setAside?.remove(id);
+          activation.contents.onActivity();
+        }
+        return [Outcome.Value, isFound];
+      },
+    });
+  }
+}

@@ -1,0 +1,147 @@
+/**
+ * Decides whether a receiver accepts a message from another entity's outbox, so that each is accepted once and in order.
+ *
+ * The receiver keeps a mark for each sender: the sequence of the last message that it accepted. So that marks do not
+ * accumulate, it drops one when the sender's stored outbox has no message for it. A former owner of the sender could still
+ * resend such a message, so the receiver keeps the highest dropped mark of each shard, its floor. A message at or below the
+ * floor is stale. If it is in fact new, its sender gives it a new sequence, which requires a fenced save.
+ */
+
+import { type Extras, escapeId, type Sequence } from '../data/record.ts';
+import { NAMESPACES, namespaceOf } from '../namespaces.ts';
+import { shardOfId } from '../routing/placement.ts';
+import type { Delivery, Receipt } from '../routing/protocol.ts';
+import { RULES } from '../rules.ts';
+import { SHARDS } from '../store/entity-store.ts';
+
+/** Marks are dropped when there are `step` more than after the last attempt. The `kept` newest ones stay. */
+const PRUNING = { step: 96, kept: 32 } as const;
+/** Beyond this size, new senders have to retry. */
+const BYTES_MAX = 2 ** 20;
+
+const compare = (a: Sequence, b: Sequence): number => a[0] - b[0] || a[1] - b[1];
+/** Each namespace has its own store, and therefore its own epochs. */
+const floorOf = (from: string): number => shardOfId(from) + SHARDS * NAMESPACES.indexOf(namespaceOf(from));
+const sizeOf = (from: string): number => 16 + 3 * from.length;
+
+/** MessagePack's type codes. */
+const Code = { Array3: 0x93, Float64: 0xcb, Uint16: 0xcd, Uint32: 0xce, String16: 0xda, Array32: 0xdd } as const;
+
+interface Mark {
+  sequence: Sequence;
+  /** Orders the marks by their last use. */
+  use: number;
+  /** The offset of the sequence in `packed`. */
+  at: number;
+}
+
+export class Marks {
+  /** By sender. */
+  private readonly marks = new Map<string, Mark>();
+  /** The stored form of the marks. Every save needs it, so a known sender's numbers are updated in place. */
+  private packed: Buffer | undefined = undefined;
+  private floorRows: Extras['floors'] = undefined;
+  private uses = 0;
+  private readonly floors = new Map<number, Sequence>();
+  private bytes = 0;
+  private pruneAt = PRUNING.kept + PRUNING.step;
+  private isPruning = false;
+
+  constructor({ marks = [], floors = [] }: Extras) {
+    for (const [from, epoch, serial] of marks) this.set(from, [epoch, serial]);
+    for (const [shard, epoch, serial] of floors) this.floors.set(shard, [epoch, serial]);
+  }
+
+  get size(): number {
+    return this.marks.size;
+  }
+
+  get shouldPrune(): boolean {
+    return !this.isPruning && (this.marks.size >= this.pruneAt || this.bytes >= BYTES_MAX);
+  }
+
+  /** Returns undefined if the message is the next one from its sender. */
+  check({ from, sequence, previous }: Delivery): Receipt | undefined {
+    const mark = this.marks.get(from)?.sequence;
+    if (mark !== undefined && RULES.isDuplicate(compare(sequence, mark), 0)) return 'accepted';
+    if (previous !== undefined && (mark === undefined || compare(previous, mark) > 0)) return 'retry';
+    if (mark !== undefined) return undefined;
+    const floor = this.floors.get(floorOf(from));
+    if (floor !== undefined && compare(sequence, floor) <= 0) return 'stale';
+    return this.bytes >= BYTES_MAX ? 'retry' : undefined;
+  }
+
+  set(from: string, sequence: Sequence): void {
+    const { packed } = this;
+    const mark = this.marks.get(from);
+    if (mark !== undefined && packed !== undefined && hasSameWidths(mark.sequence, sequence))
+      writeNumber(packed, writeNumber(packed, mark.at, sequence[0]), sequence[1]);
+    else this.packed = undefined;
+    if (mark === undefined) {
+      this.bytes += sizeOf(from);
+      this.marks.set(from, { sequence, use: this.uses++, at: 0 });
+    } else {
+      mark.sequence = sequence;
+      mark.use = this.uses++;
+    }
+  }
+
+  /** @param findDone Resolves with those of the senders whose stored outbox has no message for this entity. */
+  async prune(
+    findDone: (senders: readonly string[]) => Promise<readonly string[]>,
+    kept: number = PRUNING.kept,
+  ): Promise<void> {
+    const oldest = [...this.marks].sort((a, b) => a[1].use - b[1].use).slice(0, Math.max(0, this.marks.size - kept));
+    const candidates = new Map(oldest.map(([from, { sequence }]) => [from, sequence]));
+    this.isPruning = true;
+    for (const from of await findDone([...candidates.keys()])) {
+      const mark = candidates.get(from) as Sequence;
+      if (this.marks.get(from)?.sequence !== mark) continue;
+      const shard = floorOf(from);
+      if (compare(mark, this.floors.get(shard) ?? [0, 0]) > 0) this.floors.set(shard, mark);
+      this.marks.delete(from);
+      this.bytes -= sizeOf(from);
+      this.packed = this.floorRows = undefined;
+    }
+    this.isPruning = false;
+    this.pruneAt = this.marks.size + PRUNING.step;
+  }
+
+  /** Returns the stored form of the marks, a MessagePack array. The next `set` may change the bytes. */
+  get encoded(): Uint8Array {
+    return (this.packed ??= this.pack());
+  }
+
+  writeFloorsTo(extras: Extras): void {
+    if (this.floors.size === 0) return;
+    extras.floors = this.floorRows ??= [...this.floors].map(([shard, floor]) => [shard, ...floor] as const);
+  }
+
+  private pack(): Buffer {
+    // An escaped name takes up to 6 bytes for each code unit, twice what `sizeOf` allows.
+    const bytes = Buffer.allocUnsafe(5 + 2 * this.bytes);
+    bytes[0] = Code.Array32;
+    let at = bytes.writeUInt32BE(this.marks.size, 1);
+    for (const [from, mark] of this.marks) {
+      const length = bytes.write(escapeId(from), at + 4);
+      bytes[at] = Code.Array3;
+      bytes[at + 1] = Code.String16;
+      mark.at = bytes.writeUInt16BE(length, at + 2) + length;
+      at = writeNumber(bytes, writeNumber(bytes, mark.at, mark.sequence[0]), mark.sequence[1]);
+    }
+    // The copy does not keep Node.js's buffer pool alive.
+    return Buffer.from(new Uint8Array(bytes.subarray(0, at)).buffer);
+  }
+}
+
+/** Returns the bytes that `writeNumber` writes. */
+const widthOf = (value: number): number => (value >>> 0 !== value ? 9 : value < 2 ** 7 ? 1 : value < 2 ** 16 ? 3 : 5);
+const hasSameWidths = (a: Sequence, b: Sequence): boolean =>
+  widthOf(a[0]) === widthOf(b[0]) && widthOf(a[1]) === widthOf(b[1]);
+
+function writeNumber(bytes: Buffer, at: number, value: number): number {
+  const width = widthOf(value);
+  if (width === 1) return bytes.writeUInt8(value, at);
+  bytes[at] = width === 3 ? Code.Uint16 : width === 5 ? Code.Uint32 : Code.Float64;
+  return width === 9 ? bytes.writeDoubleBE(value, at + 1) : bytes.writeUIntBE(value, at + 1, width - 1);
+}

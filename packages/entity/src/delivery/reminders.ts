@@ -1,0 +1,116 @@
+/** The schedule of reminders. */
+
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { Cron } from 'croner';
+import type { Reminder } from '../data/record.ts';
+import { encodeValue } from '../data/values.ts';
+import type { CronSchedule, ReminderInfo, ReminderOptions } from '../definition/context.ts';
+
+/** The delay before a reminder whose handler threw is tried again, in milliseconds. It doubles with each failure. */
+const RETRY = { min: 1_000, max: 3_600_000 } as const;
+const REMINDERS_MAX = 1_000;
+const NAME_MAX = 128;
+const CRON_LENGTH_MAX = 256;
+/** About 300 years, in milliseconds. */
+const DELAY_MAX = 1e13;
+
+/** Adds a reminder, or replaces the one with its name. @throws TROUPE_OPTION_INVALID */
+export function withReminder(
+  reminders: readonly Reminder[],
+  kind: string,
+  when: number | CronSchedule,
+  options: ReminderOptions,
+  now: number,
+): readonly Reminder[] {
+  mustHaveOnly('a reminder', options, ['payload', 'every', 'name']);
+  const { payload, every, name = kind } = options;
+  if (every !== undefined && (typeof every !== 'number' || !(every >= 1 && every <= DELAY_MAX)))
+    throw optionInvalid('the period of a reminder', `1 to ${DELAY_MAX} ms`, every);
+  if (typeof name !== 'string' || name.length > NAME_MAX || /\p{Cs}/u.test(name))
+    throw optionInvalid('the name of a reminder', `a well-formed string of at most ${NAME_MAX} characters`, name);
+  const others = without(reminders, name);
+  if (others.length >= REMINDERS_MAX)
+    throw optionInvalid('the number of reminders', `at most ${REMINDERS_MAX}`, others.length + 1);
+  const bytes = encodeValue('payload', payload);
+  if (typeof when === 'object' && when !== null) {
+    if (every !== undefined) throw optionInvalid('the period of a reminder', 'absent with a cron expression', every);
+    const [dueAt, cron] = parseCron(when, now);
+    return [...others, [name, kind, dueAt, 0, 0, bytes, dueAt, cron]];
+  }
+  if (typeof when !== 'number' || !(when <= DELAY_MAX))
+    throw optionInvalid('the delay of a reminder', `at most ${DELAY_MAX} ms`, when);
+  return [...others, [name, kind, now + Math.ceil(Math.max(0, when)), Math.ceil(every ?? 0), 0, bytes]];
+}
+
+export const without = (reminders: readonly Reminder[], name: string): readonly Reminder[] =>
+  reminders.filter(([other]) => other !== name);
+
+/** Returns the earliest reminder that is due. */
+export function firstDue(reminders: readonly Reminder[], now: number): Reminder | undefined {
+  return reminders.filter(([, , dueAt]) => dueAt <= now).sort((a, b) => a[2] - b[2])[0];
+}
+
+/** Returns the time of the earliest reminder, or Infinity. */
+export function nextDue(reminders: readonly Reminder[]): number {
+  let next = Number.POSITIVE_INFINITY;
+  for (const reminder of reminders) next = Math.min(next, reminder[2]);
+  return next;
+}
+
+/** Removes a reminder that has fired, or moves it to the next time on its schedule. Missed times are skipped. */
+export function afterFiring(reminders: readonly Reminder[], fired: Reminder, now: number): readonly Reminder[] {
+  const [name, kind, dueAt, period, , payload, scheduledAt = dueAt, cron] = fired;
+  const others = without(reminders, name);
+  if (cron !== undefined) {
+    const next = nextMatch(cron, Math.max(now, scheduledAt));
+    return next === undefined ? others : [...others, [name, kind, next, 0, 0, payload, next, cron]];
+  }
+  if (period === 0) return others;
+  const periods = Math.floor(Math.max(0, now - scheduledAt) / period) + 1;
+  return [...others, [name, kind, scheduledAt + periods * period, period, 0, payload]];
+}
+
+/** Counts a failed attempt and postpones the reminder, by at least `delayMin`. Its schedule stays as it was. */
+export function afterFailure(
+  reminders: readonly Reminder[],
+  failed: Reminder,
+  now: number,
+  delayMin = 0,
+): readonly Reminder[] {
+  const [name, kind, dueAt, period, failures, payload, scheduledAt = dueAt, cron] = failed;
+  const retryAt = now + Math.max(delayMin, Math.min(RETRY.min * 2 ** failures, RETRY.max));
+  return [...without(reminders, name), [name, kind, retryAt, period, failures + 1, payload, scheduledAt, cron]];
+}
+
+export function describeReminder(reminder: Reminder, payload: unknown): ReminderInfo {
+  const [name, kind, dueAt, period, failures, , scheduledAt = dueAt, cron] = reminder;
+  const schedule = cron === undefined ? period > 0 && { every: period } : { cron: cron[0], timeZone: cron[1] };
+  return { name, kind, payload, dueAt, scheduledAt, attempt: failures + 1, ...schedule };
+}
+
+function parseCron(schedule: CronSchedule, now: number): [dueAt: number, cron: NonNullable<Reminder[7]>] {
+  mustHaveOnly('a cron schedule', schedule, ['cron', 'timeZone']);
+  const { cron, timeZone = 'UTC' } = schedule;
+  // croner would read text with a colon as a date.
+  if (typeof cron !== 'string' || cron.length > CRON_LENGTH_MAX || cron.includes(':'))
+    throw optionInvalid('cron', `a cron expression of at most ${CRON_LENGTH_MAX} characters`, cron);
+  if (typeof timeZone !== 'string' || timeZone === '') throw optionInvalid('timeZone', 'an IANA time zone', timeZone);
+  let dueAt: number | undefined;
+  try {
+    dueAt = nextMatch([cron, timeZone], now);
+  } catch (error) {
+    const expected = `a cron expression and an IANA time zone (${(error as Error).message})`;
+    throw optionInvalid('the schedule of a reminder', expected, `${cron} in ${timeZone}`);
+  }
+  if (dueAt === undefined) throw optionInvalid('cron', 'an expression that matches a future time', cron);
+  return [dueAt, [cron, timeZone]];
+}
+
+/**
+ * Without a callback, croner sets no timer. Its `nextRun` reads the real clock, which a simulation rejects, and passes it
+ * to this internal method. The version of croner is therefore pinned.
+ */
+function nextMatch([expression, timezone]: NonNullable<Reminder[7]>, after: number): number | undefined {
+  const cron = new Cron(expression, { timezone }) as unknown as { _nextTarget(after: Date, now: Date): Date | null };
+  return cron._nextTarget(new Date(after), new Date(after))?.getTime();
+}

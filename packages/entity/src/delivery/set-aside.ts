@@ -1,0 +1,111 @@
+/**
+ * The reliable messages of one entity whose handlers failed. The first ones are in the record. Further ones go to reserved
+ * keys of the collection, so their number is limited only by the store.
+ */
+
+import { plainError } from '@troupe/actors';
+import type { Collection } from '../data/collection.ts';
+import { RESERVED } from '../data/items.ts';
+import { type Extras, escapeId, type InboxRow, pack, type Sequence, unescapeId, unpack } from '../data/record.ts';
+import { decodeValue, type RefResolver } from '../data/values.ts';
+import { splitId } from '../routing/placement.ts';
+import { type EntityId, type Item, pageOf } from '../store/entity-store.ts';
+
+/** A reliable message whose handler failed. */
+export interface SetAsideMessage {
+  /** The key of the entity that received it. */
+  readonly key: string;
+  /** Identifies the message in `entities.retry` and `entities.discard`. */
+  readonly id: string;
+  /** The name of its handler. */
+  readonly kind: string;
+  /** The payload of the message. */
+  readonly payload: unknown;
+  /** The entity that sent it, or undefined if it was sent with `ref.send`. */
+  readonly from: EntityId | undefined;
+  /** When it was set aside, in milliseconds since the Unix epoch. */
+  readonly at: number;
+  /** The error of its handler. The message is cut to 1,024 characters. */
+  readonly error: { readonly name: string; readonly message: string; readonly code: string | undefined };
+}
+
+type Row = readonly [
+  from: string,
+  kind: string,
+  payload: Uint8Array,
+  at: number,
+  name: string,
+  message: string,
+  code: string | undefined,
+];
+
+/** The most bytes that are kept in the record, with and without a collection for the rest. */
+const RECORD_BYTES = { withCollection: 2 ** 15, alone: 2 ** 20 } as const;
+const PAGE = { limit: 256, bytes: 2 ** 21 } as const;
+const TEXT_MAX = 1_024;
+
+export class SetAside {
+  count: number;
+  private readonly inRecord: Map<string, Uint8Array>;
+  private readonly collection: Collection | undefined;
+
+  constructor(stored: Extras['setAside'], collection: Collection | undefined) {
+    this.count = stored?.count ?? 0;
+    this.inRecord = new Map(stored?.messages);
+    this.collection = collection;
+  }
+
+  /** Returns the message's id, or undefined if there is no space for it. */
+  add([from, kind, , , payload]: InboxRow, error: unknown, now: number, sequence: Sequence): string | undefined {
+    const { name, message, code } = plainError(error) as Error & { readonly code?: unknown };
+    const cut = (text: unknown): string => String(text).slice(0, TEXT_MAX).toWellFormed();
+    const row: Row = [
+      escapeId(from),
+      kind,
+      payload,
+      now,
+      cut(name),
+      cut(message),
+      code === undefined ? code : cut(code),
+    ];
+    const bytes = pack(row);
+    const id = sequence.map((part) => part.toString(36).padStart(8, '0')).join('-');
+    const used = this.inRecord.values().reduce((sum, { length }) => sum + id.length + length, bytes.length);
+    const { collection } = this;
+    if (used <= (collection ? RECORD_BYTES.withCollection : RECORD_BYTES.alone)) this.inRecord.set(id, bytes);
+    else if (collection === undefined) return undefined;
+    else collection.write(RESERVED + id, bytes);
+    this.count++;
+    return id;
+  }
+
+  async get(id: string): Promise<{ readonly kind: string; readonly payload: Uint8Array } | undefined> {
+    const bytes = this.inRecord.get(id) ?? (await this.collection?.get(RESERVED + id, false));
+    if (bytes === undefined) return undefined;
+    const [, kind, payload] = unpack(bytes) as Row;
+    return { kind, payload };
+  }
+
+  /** Removes a message that exists. */
+  remove(id: string): void {
+    if (!this.inRecord.delete(id)) this.collection?.write(RESERVED + id, undefined);
+    this.count--;
+  }
+
+  /** Resolves with a page of the messages, oldest first. */
+  async list(key: string, after: string, refs: RefResolver): Promise<SetAsideMessage[]> {
+    const bounds = { start: `${RESERVED}${after}\0`, limit: PAGE.limit };
+    const overflow = this.count > this.inRecord.size ? await this.collection?.range(bounds, false) : undefined;
+    const items = [...this.inRecord, ...(overflow ?? []).map(([item, bytes]): Item => [item.slice(1), bytes])];
+    const later = items.filter(([id]) => id > after).sort(([a], [b]) => (a < b ? -1 : 1));
+    return pageOf(later, PAGE).map(([id, bytes]) => {
+      const [sender, kind, payload, at, name, message, code] = unpack(bytes) as Row;
+      const from = sender === '' ? undefined : splitId(unescapeId(sender));
+      return { key, id, kind, payload: decodeValue(payload, refs), from, at, error: { name, message, code } };
+    });
+  }
+
+  writeTo(extras: Extras): void {
+    if (this.count > 0) extras.setAside = { count: this.count, messages: [...this.inRecord] };
+  }
+}

@@ -1,0 +1,67 @@
+/** The calls and internal jobs that wait for their turn on an entity. */
+
+import type { MessageContext } from '@troupe/actors';
+import type { DeferredReply } from '@troupe/actors/host';
+import type { Answer, Origin } from '../routing/protocol.ts';
+
+export interface Work {
+  /** The handler, or null for a command or a job. */
+  readonly kind: string | null;
+  readonly payload: unknown;
+  readonly requestId: string | undefined;
+  readonly origin: Origin | undefined;
+  readonly reply: DeferredReply | undefined;
+  /** What a job does when it is its turn. */
+  readonly run: ((work: Work) => void) | undefined;
+  /** Whether the caller has stopped waiting. */
+  isCancelled(): boolean;
+  readonly answer: (answer: Answer) => void;
+}
+
+/** A call whose handler has finished, and which waits for the save. */
+export interface Output {
+  readonly work: Work;
+  readonly answer: Answer;
+  readonly sends: readonly (() => void)[];
+}
+
+const ignore = (): void => {};
+const never = (): boolean => false;
+
+/** Returns work that has no caller. */
+export function job(run: Work['run'], answer: Work['answer'] = ignore, context?: MessageContext): Work {
+  const origin = context && { chain: undefined, context };
+  return {
+    kind: null,
+    payload: undefined,
+    requestId: undefined,
+    origin,
+    reply: undefined,
+    run,
+    isCancelled: never,
+    answer,
+  };
+}
+
+/** A first-in, first-out queue. `next` is in reverse order, and `later` follows it. */
+export class WorkQueue {
+  private next: Work[] = [];
+  private later: Work[] = [];
+
+  push(work: Work): void {
+    this.later.push(work);
+  }
+
+  unshift(work: Work): void {
+    this.next.push(work);
+  }
+
+  shift(): Work | undefined {
+    if (this.next.length === 0) [this.next, this.later] = [this.later.reverse(), this.next];
+    return this.next.pop();
+  }
+
+  toArray(): Work[] {
+    return [...this.next.toReversed(), ...this.later];
+  }
+}

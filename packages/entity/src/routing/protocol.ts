@@ -1,0 +1,226 @@
+/** The messages between callers, the nodes that host entities, and each process's coordinator. */
+
+import type { MessageContext, Ref } from '@troupe/actors';
+import type { Sequence } from '../data/record.ts';
+import type { Namespace } from '../namespaces.ts';
+import {
+  type EntityChange,
+  type EntityId,
+  type ItemId,
+  type ItemRange,
+  KEY_LENGTH_MAX,
+} from '../store/entity-store.ts';
+
+/** A message for an entity. The host accepts it only while it serves the shard with this epoch. */
+export type Call = readonly [
+  epoch: number,
+  type: string,
+  key: string,
+  /** The handler. With null, the payload is a `Command`, or undefined to wake an entity that is due. */
+  kind: string | null,
+  payload: unknown,
+  requestId: string | undefined,
+  origin?: Origin | undefined,
+];
+
+/** Where a call comes from. */
+export interface Origin {
+  /** The handlers that wait for the call, outermost first. */
+  readonly chain: readonly string[] | undefined;
+  /** The caller's request context and span. */
+  readonly context: MessageContext | undefined;
+}
+
+/** A message from `ref.send`. */
+export interface DurableSend {
+  readonly op: 'send';
+  readonly kind: string;
+  readonly payload: Uint8Array;
+  readonly context: MessageContext | undefined;
+}
+
+/** A message from an outbox. */
+export interface Delivery extends Omit<DurableSend, 'op'> {
+  readonly op: 'deliver';
+  /** The sender's `type/key`. */
+  readonly from: string;
+  readonly sequence: Sequence;
+  /** The message that must have been accepted before this one. */
+  readonly previous: Sequence | undefined;
+  /** Whether it may have been sent before. */
+  readonly isRepeated: boolean;
+}
+
+/** The answer to a delivery, once it is durable. A host of an earlier release answers with a boolean, which means `retry`. */
+export type Receipt = 'accepted' | 'retry' | 'stale';
+
+export type SetAsideCommand =
+  | { readonly op: 'list'; readonly after: string }
+  | { readonly op: 'retry' | 'discard'; readonly id: string };
+
+/** Follows the asks of waiting handlers, to find a deadlock. `path` lists the handlers that it has passed. */
+export interface Probe {
+  readonly op: 'probe';
+  readonly path: readonly string[];
+}
+
+export type Command = Delivery | DurableSend | SetAsideCommand | Probe;
+
+/** Names a call in an error message. */
+export function kindOf({ kind, payload }: { readonly kind: string | null; readonly payload: unknown }): string {
+  const command = payload as { readonly kind?: string; readonly op: string } | undefined;
+  return kind ?? command?.kind ?? command?.op ?? 'reminder';
+}
+
+/** Validates a call, which may come from another process. */
+export function isCall([, , key, kind, payload, requestId, origin]: Call): boolean {
+  return (
+    typeof key === 'string' &&
+    key.length <= KEY_LENGTH_MAX &&
+    (kind === null ? payload === undefined || isCommand(payload as Command) : typeof kind === 'string') &&
+    (requestId === undefined || typeof requestId === 'string') &&
+    (origin === undefined || (isContext(origin?.context) && (origin?.chain === undefined || areStrings(origin.chain))))
+  );
+}
+
+function isCommand(command: Command): boolean {
+  switch (command?.op) {
+    case 'deliver':
+      return (
+        typeof command.from === 'string' &&
+        isSequence(command.sequence) &&
+        (command.previous === undefined || isSequence(command.previous)) &&
+        isMessage(command)
+      );
+    case 'send':
+      return isMessage(command);
+    case 'list':
+      return typeof command.after === 'string';
+    case 'retry':
+    case 'discard':
+      return typeof command.id === 'string';
+    case 'probe':
+      return areStrings(command.path);
+    default:
+      return false;
+  }
+}
+
+const isMessage = ({ kind, payload, context }: Delivery | DurableSend): boolean =>
+  typeof kind === 'string' && payload instanceof Uint8Array && isContext(context);
+const isContext = (value: unknown): boolean =>
+  value === undefined || (typeof value === 'object' && value !== null && areStrings(Object.values(value)));
+const isSequence = (value: unknown): boolean =>
+  Array.isArray(value) && value.length === 2 && value.every(Number.isFinite);
+const areStrings = (value: unknown): boolean => Array.isArray(value) && value.every((each) => typeof each === 'string');
+
+/** `Moved` means that the handler has not run and never will here, so the call can be sent again. */
+export const Outcome = { Value: 0, Error: 1, Moved: 2 } as const;
+export type Answer = readonly [outcome: (typeof Outcome)[keyof typeof Outcome], value?: unknown];
+
+/** The actor through which a node receives calls, from any thread or process. */
+export type HostRef = Ref<{
+  call(call: Call): Answer;
+  /** Reads from a stream. The answer's value is an `IteratorResult`. */
+  next(stream: number): Answer;
+  close(stream: number): void;
+}>;
+
+export type Lease = readonly [shard: number, epoch: number];
+
+/** The shards that one node serves. */
+export interface HostShards {
+  readonly host: HostRef;
+  readonly leases: readonly Lease[];
+}
+
+/** All owners that a coordinator knows. `failure` is set while shards cannot get an owner. */
+export interface RouteTable {
+  readonly hosts: readonly HostShards[];
+  readonly failure?: unknown;
+}
+
+/** Asks for a page of the keys that have a state, or that have set-aside messages. */
+export interface KeysQuery {
+  readonly type: string;
+  readonly after: string | undefined;
+  readonly having: 'state' | 'setAside';
+}
+
+/** `last` is the last key that was examined, or undefined at the end. */
+export interface KeysPage {
+  readonly keys: readonly string[];
+  /** The encoded state of each key, in the answer to `entity-states`. */
+  readonly states?: readonly Uint8Array[];
+  readonly last: string | undefined;
+}
+
+/** From any node of a process to its main node. */
+export type CoordinatorMessage =
+  | { readonly op: 'entity-describe' }
+  | { readonly op: 'entity-status'; readonly timeout: number | undefined }
+  | { readonly op: 'entity-stuck'; readonly longerThan: number }
+  | ({ readonly op: 'entity-keys' } & KeysQuery)
+  | ({ readonly op: 'entity-states' } & Omit<KeysQuery, 'having'>)
+  | { readonly op: 'entity-item'; readonly id: ItemId }
+  | { readonly op: 'entity-items'; readonly range: ItemRange }
+  | { readonly op: 'entity-routes' }
+  /** A host of another process is slow to answer. Answered with whether that process is gone. */
+  | { readonly op: 'entity-suspect'; readonly host: HostRef }
+  /** Answered with the records of the first ids, at least one. */
+  | { readonly op: 'entity-load'; readonly ids: readonly EntityId[] }
+  | { readonly op: 'entity-save'; readonly changes: readonly EntityChange[] }
+  | { readonly op: 'entity-epochs'; readonly shards: readonly number[] }
+  /** The node has stopped serving these shards, because a save failed or was fenced off. */
+  | { readonly op: 'entity-lost'; readonly leases: readonly Lease[]; readonly isFenced: boolean };
+
+/** From the main node to a node that hosts entities. */
+export type HostMessage =
+  | { readonly op: 'entity-assign'; readonly leases: readonly Lease[] }
+  /** Answered with the leases that the node has released, at least one, when their calls are answered. */
+  | { readonly op: 'entity-release'; readonly leases: readonly Lease[]; readonly timeout: number }
+  /** Another system has claimed these shards. */
+  | { readonly op: 'entity-revoke'; readonly leases: readonly Lease[] }
+  /** Answered when the node has fetched the routes, and has no call in flight to a former owner. */
+  | { readonly op: 'entity-reroute' }
+  | { readonly op: 'entity-running'; readonly longerThan: number }
+  /** The service or its system has begun to stop. */
+  | { readonly op: 'entity-stopping' }
+  /** The system is stopping, and must not wait for the streams that this node reads. */
+  | { readonly op: 'entity-end-streams' };
+
+/** What the entity service of a process runs. */
+export interface Description {
+  /** The name of the service. */
+  readonly name: string;
+  /** The module and the stored name of each definition. */
+  readonly definitions: readonly { readonly url: string; readonly name: string }[];
+}
+
+/** What each node needs to host entities. */
+export interface HostSettings extends Description {
+  readonly namespace: Namespace;
+  readonly activeMax: number;
+  readonly handoffTimeout: number;
+  /** Whether no other system can claim shards of the store. */
+  readonly isExclusive: boolean;
+  readonly hasCollections: boolean;
+}
+
+/** The status of one node's entities. */
+export interface NodeLoad {
+  /** The number of entities in memory. */
+  readonly active: number;
+  /** The number of shards that the node serves. */
+  readonly shards: number;
+}
+
+/** A handler that has not finished. */
+export interface StuckHandler extends EntityId {
+  /** The name of the handler. */
+  readonly kind: string;
+  /** The name of the node that runs it. */
+  readonly node: string;
+  /** How long it has been running. */
+  readonly milliseconds: number;
+}

@@ -1,0 +1,355 @@
+/**
+ * Sends one node's calls to the owners of their shards, in order.
+ *
+ * An owner that stops serving an epoch bounces every later call for it. The router sends to a new owner only when no
+ * call to the former one is in flight, and sends bounced calls first. A call whose handler may have run is never resent.
+ */
+
+import { actorError } from '@troupe/actors';
+import type { ActorRef, BareKernel, Channel, KernelListener } from '@troupe/actors/host';
+import { isTroupeError } from '@troupe/protocol';
+import { entityError, nameOf, notStarted, stopped, uncertain } from '../errors.ts';
+import { channelOf, type Namespace, namespaceOf, partOf } from '../namespaces.ts';
+import { sleep, until } from '../waiting.ts';
+import { shardOf } from './placement.ts';
+import {
+  type Answer,
+  type CoordinatorMessage,
+  type HostRef,
+  kindOf,
+  type Origin,
+  Outcome,
+  type RouteTable,
+} from './protocol.ts';
+import { RemoteCalls } from './remote-calls.ts';
+
+/** The most calls that one node may have pending. `room` waits for a quarter of it. */
+const PENDING_MAX = 65_536;
+/** A shard may always have this many calls pending, so that a stuck entity does not block the calls to other shards. */
+const LANE_RESERVE = 64;
+/** The delay between attempts to send waiting calls, in milliseconds. It doubles while none can be sent. */
+const RETRY = { min: 2, max: 100 } as const;
+const REROUTE_TIMEOUT = 2_000;
+
+export interface Request {
+  readonly type: string;
+  readonly key: string;
+  readonly kind: string | null;
+  /** Already validated and copied. */
+  readonly payload: unknown;
+  readonly requestId: string | undefined;
+  readonly timeout: number;
+  readonly origin?: Origin | undefined;
+}
+
+interface Pending {
+  readonly request: Request;
+  readonly serial: number;
+  readonly deadline: number;
+  readonly signal: AbortSignal | undefined;
+  readonly resolve: (reply: { readonly host: HostRef; readonly value: unknown }) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+interface Route {
+  readonly host: HostRef;
+  readonly epoch: number;
+}
+
+/** A call in flight. */
+interface Sent {
+  readonly lane: Lane;
+  readonly route: Route;
+  readonly pending: Pending;
+}
+
+/** The calls for one shard. */
+interface Lane {
+  readonly shard: number;
+  queue: Pending[];
+  inFlight: number;
+  /** The route of the calls in flight. */
+  used: Route | undefined;
+  /** The last route that bounced a call. It never serves the shard again, but the coordinator may still list it. */
+  bounced: Route | undefined;
+}
+
+export class Router implements KernelListener {
+  private readonly kernel: BareKernel;
+  private readonly namespace: Namespace;
+  readonly coordinator: Pick<Channel<CoordinatorMessage>, 'call'>;
+  /** The functions that close this node's open streams. Undefined once the system is stopping. */
+  readers: Set<() => void> | undefined = new Set();
+  /** Whether the service or its system has begun to stop. */
+  isStopping = false;
+  private routes = new Map<number, Route>();
+  private readonly lanes = new Map<number, Lane>();
+  /** The lanes that have calls which could not be sent yet. */
+  private readonly waiting = new Set<Lane>();
+  private readonly remote: RemoteCalls<Sent>;
+  private fetching: Promise<unknown> | undefined = undefined;
+  private isRetrying = false;
+  private pending = 0;
+  private serial = 0;
+  /** The senders that wait in `room`. */
+  private readonly crowded = new Map<Lane, PromiseWithResolvers<void>>();
+
+  constructor(kernel: BareKernel, namespace: Namespace) {
+    this.kernel = kernel;
+    this.namespace = namespace;
+    // Only the main node registers these messages, and only once entities have been started.
+    this.coordinator = channelOf(kernel, namespace);
+    this.remote = new RemoteCalls(kernel, this.coordinator, (host, calls) => this.abandon(host, calls));
+  }
+
+  /** @throws TROUPE_MAILBOX_FULL */
+  mustHaveRoom({ type, key }: Request): void {
+    if (this.pending < PENDING_MAX || !isCrowded(this.lanes.get(shardOf(type, key)))) return;
+    throw actorError(
+      'TROUPE_MAILBOX_FULL',
+      `Cannot send to ${nameOf(type, key)}: ${PENDING_MAX} calls to entities are pending on ${this.kernel.name}. Await ref.room() before sending again.`,
+    );
+  }
+
+  async room(type: string, key: string): Promise<void> {
+    const lane = this.pending < PENDING_MAX / 4 ? undefined : this.lanes.get(shardOf(type, key));
+    if (lane === undefined || !isCrowded(lane)) return;
+    const waiters = this.crowded.get(lane) ?? Promise.withResolvers<void>();
+    this.crowded.set(lane, waiters);
+    await waiters.promise;
+  }
+
+  /** Resolves with the reply, and with the host that gave it. */
+  call(request: Request, signal?: AbortSignal): Promise<{ readonly host: HostRef; readonly value: unknown }> {
+    if (signal?.aborted === true) return Promise.reject(cancelled(request, signal));
+    if (this.kernel.nodes.isClosed) return Promise.reject(stopped());
+    const shard = shardOf(request.type, request.key);
+    const lane = this.lanes.get(shard) ?? { shard, queue: [], inFlight: 0, used: undefined, bounced: undefined };
+    this.lanes.set(shard, lane);
+    this.pending++;
+    const answered = new Promise<{ readonly host: HostRef; readonly value: unknown }>((resolve, reject) => {
+      const deadline = this.kernel.timers.now() + request.timeout;
+      lane.queue.push({ request, serial: this.serial++, deadline, signal, resolve, reject });
+      // The sends must not belong to the calling actor, because they include other callers' messages.
+      this.kernel.current.as(undefined, () => this.pump(lane));
+    });
+    return signal === undefined ? answered : this.cancellable(lane, answered, signal);
+  }
+
+  /** Takes a call out of its queue when its signal aborts. The kernel cancels a call that has been sent. */
+  private cancellable<T>(lane: Lane, answered: Promise<T>, signal: AbortSignal): Promise<T> {
+    const cancel = (): void =>
+      this.failQueued(
+        lane,
+        (request) => cancelled(request, signal),
+        (pending) => pending.signal === signal,
+      );
+    signal.addEventListener('abort', cancel);
+    return answered.finally(() => signal.removeEventListener('abort', cancel));
+  }
+
+  /** Fetches the routes, and resolves when no call to a former owner is in flight. */
+  async reroute(): Promise<void> {
+    await this.fetching;
+    await this.fetch();
+    const isCurrent = ({ shard, inFlight, used }: Lane): boolean => inFlight === 0 || used === this.routes.get(shard);
+    await until(this.kernel, REROUTE_TIMEOUT, () => this.lanes.values().every(isCurrent));
+  }
+
+  endStreams(): void {
+    const { readers = [] } = this;
+    this.readers = undefined;
+    this.isStopping = true;
+    for (const close of readers) close();
+  }
+
+  isBusy(): boolean {
+    return this.pending > 0;
+  }
+
+  close(): void {
+    for (const lane of this.lanes.values()) this.failQueued(lane, stopped);
+  }
+
+  private pump(lane: Lane): void {
+    const route = this.routes.get(lane.shard);
+    if (lane.used !== route && lane.inFlight === 0) {
+      lane.used = route;
+      lane.queue.sort((a, b) => a.serial - b.serial);
+    }
+    let sent = 0;
+    if (route !== undefined && lane.used === route)
+      while (sent < lane.queue.length && this.canSend(lane, route))
+        this.send(lane, route, lane.queue[sent++] as Pending);
+    lane.queue.splice(0, sent);
+    if (lane.queue.length === 0) this.waiting.delete(lane);
+    else {
+      this.waiting.add(lane);
+      if (!this.isRetrying) void this.retry();
+    }
+  }
+
+  private canSend(lane: Lane, route: Route): boolean {
+    const { nodeIndex } = route.host as unknown as ActorRef;
+    const { kernel } = this;
+    if (nodeIndex === kernel.index) return true;
+    if (kernel.nodes.accepts(nodeIndex)) return kernel.host.transport.hasRoom(nodeIndex);
+    this.invalidate(lane, route);
+    return false;
+  }
+
+  private send(lane: Lane, route: Route, pending: Pending): void {
+    const { type, key, kind, payload, requestId, origin } = pending.request;
+    // Round the time left, because the kernel keeps one list of deadlines for each timeout value.
+    const left = Math.ceil(Math.max(0, pending.deadline - this.kernel.timers.now()) / 100) * 100;
+    const timeout = Math.min(pending.request.timeout, left);
+    const { signal } = pending;
+    lane.inFlight++;
+    const isRemote = this.kernel.nodes.isRemote((route.host as unknown as ActorRef).nodeIndex);
+    const sent = isRemote ? { lane, route, pending } : undefined;
+    if (sent !== undefined) this.remote.add(route.host, sent);
+    route.host.ask
+      .call(
+        [route.epoch, type, key, kind, payload, requestId, origin],
+        signal === undefined ? { timeout } : { timeout, signal },
+      )
+      .then(
+        (answer) => this.isAwaited(sent) && this.onAnswer(lane, route, pending, answer),
+        (error: unknown) =>
+          this.isAwaited(sent) &&
+          this.onAnswer(lane, route, pending, this.answerOf(lane, route, pending.request, error)),
+      );
+  }
+
+  private isAwaited(sent: Sent | undefined): boolean {
+    return sent === undefined || this.remote.delete(sent.route.host, sent);
+  }
+
+  /** Ends the calls to a host whose process is gone. If it does run them later, the next owner's epoch fences them. */
+  private abandon(host: HostRef, calls: readonly Sent[]): void {
+    for (const [shard, route] of this.routes) if (route.host === host) this.routes.delete(shard);
+    for (const { lane, route, pending } of calls)
+      this.onAnswer(lane, route, pending, [Outcome.Error, hostDown(pending.request)]);
+  }
+
+  /** Interprets a failure to reach the host. */
+  private answerOf(lane: Lane, route: Route, request: Request, error: unknown): Answer {
+    if (isTroupeError(error, 'TROUPE_DEAD_REF')) return [Outcome.Moved];
+    if (isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) {
+      // The owner may be hung, and may have been replaced.
+      void this.fetch();
+      return [Outcome.Error, uncertain(timedOut(request, error))];
+    }
+    if (isTroupeError(error, 'TROUPE_ASK_CANCELLED') || isTroupeError(error, 'TROUPE_STOPPED'))
+      return [Outcome.Error, uncertain(error)];
+    if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) return [Outcome.Error, error];
+    this.invalidate(lane, route);
+    return [Outcome.Error, hostDown(request, error)];
+  }
+
+  private onAnswer(lane: Lane, route: Route, pending: Pending, [outcome, value]: Answer): void {
+    lane.inFlight--;
+    if (outcome === Outcome.Moved) {
+      this.invalidate(lane, route);
+      lane.bounced = route;
+      lane.queue.push(pending);
+    } else {
+      this.settled(lane);
+      if (outcome === Outcome.Value) pending.resolve({ host: route.host, value });
+      else pending.reject(value);
+    }
+    if (this.kernel.nodes.isClosed) this.failQueued(lane, stopped);
+    else if (lane.queue.length > 0) this.pump(lane);
+  }
+
+  private invalidate({ shard }: Lane, route: Route): void {
+    if (this.routes.get(shard) === route) this.routes.delete(shard);
+  }
+
+  private settled(lane: Lane): void {
+    this.pending--;
+    if (this.crowded.size === 0) return;
+    for (const each of this.pending < PENDING_MAX / 4 ? this.crowded.keys() : isCrowded(lane) ? [] : [lane]) {
+      this.crowded.get(each)?.resolve();
+      this.crowded.delete(each);
+    }
+  }
+
+  private async retry(): Promise<void> {
+    this.isRetrying = true;
+    for (let delay = 0; this.waiting.size > 0; delay = Math.min(2 * delay || RETRY.min, RETRY.max)) {
+      if (delay > 0) await sleep(this.kernel, delay);
+      const hasNoRoute = ({ shard }: Lane): boolean => !this.routes.has(shard);
+      const needsRoutes = this.waiting.values().some(hasNoRoute);
+      const failure = await (needsRoutes ? this.fetch() : undefined);
+      const now = this.kernel.timers.now();
+      for (const lane of [...this.waiting]) {
+        if (failure !== undefined && hasNoRoute(lane)) this.failQueued(lane, () => failure);
+        this.failQueued(lane, timedOut, ({ deadline }) => deadline <= now);
+        this.pump(lane);
+      }
+      if (!needsRoutes) delay = 0;
+    }
+    // Yield to the event loop, which a caller that retries every failure would otherwise starve.
+    await new Promise<void>((resolve) => this.kernel.host.turns.later(resolve));
+    this.isRetrying = false;
+    if (this.waiting.size > 0) void this.retry();
+  }
+
+  private failQueued(lane: Lane, error: (request: Request) => unknown, isFailed = (_: Pending): boolean => true): void {
+    const failed = lane.queue.filter(isFailed);
+    if (failed.length > 0) lane.queue = lane.queue.filter((pending) => !isFailed(pending));
+    for (const { request, reject } of failed) {
+      this.settled(lane);
+      reject(error(request));
+    }
+  }
+
+  /** Replaces the routes with the coordinator's. Resolves with the reason why shards have no owner, if there is one. */
+  private fetch(): Promise<unknown> {
+    return (this.fetching ??= this.coordinator
+      .call(0, { op: 'entity-routes' })
+      .then(
+        (table) => this.learn(table as RouteTable),
+        (error: unknown) => (isTroupeError(error, 'TROUPE_STOPPED') ? error : notStarted(undefined, this.namespace)),
+      )
+      .finally(() => (this.fetching = undefined)));
+  }
+
+  private learn({ hosts, failure }: RouteTable): unknown {
+    const routes = new Map<number, Route>();
+    for (const { host, leases } of hosts)
+      for (const [shard, epoch] of leases) {
+        const isSame = (route: Route | undefined): route is Route => route?.epoch === epoch && route.host === host;
+        if (epoch <= (routes.get(shard)?.epoch ?? 0) || isSame(this.lanes.get(shard)?.bounced)) continue;
+        const known = this.routes.get(shard);
+        routes.set(shard, isSame(known) ? known : { host, epoch });
+      }
+    this.routes = routes;
+    return failure;
+  }
+}
+
+/** Returns the router of a type's namespace. */
+export const routerFor = (kernel: BareKernel, type: string): Router => partOf(kernel, Router, namespaceOf(type));
+
+const isCrowded = (lane: Lane | undefined): boolean =>
+  lane !== undefined && lane.queue.length + lane.inFlight >= LANE_RESERVE;
+
+function hostDown(request: Request, cause?: unknown): Error {
+  const { type, key } = request;
+  const message = `The outcome of '${kindOf(request)}' on ${nameOf(type, key)} is unknown, because its node went down. Read the state, or repeat the call with a requestId.`;
+  return entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type, key }, cause);
+}
+
+function timedOut(request: Request, cause?: unknown): Error {
+  const { type, key, timeout } = request;
+  const message = `${nameOf(type, key)} did not answer '${kindOf(request)}' within ${timeout} ms. The call ${cause === undefined ? 'had no' : 'may still take'} effect.`;
+  return actorError('TROUPE_ASK_TIMEOUT', message, { type, key, timeout }, cause);
+}
+
+function cancelled(request: Request, signal: AbortSignal): Error {
+  const { type, key } = request;
+  const message = `The call '${kindOf(request)}' to ${nameOf(type, key)} was cancelled by its signal, and had no effect.`;
+  return actorError('TROUPE_ASK_CANCELLED', message, { type, key }, signal.reason);
+}

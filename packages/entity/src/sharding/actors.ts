@@ -1,0 +1,123 @@
+/** The actors through which other nodes and processes reach a node's entities and a process's coordinator. */
+
+import { actorError, type Context, type Definition, defineActor, type Ref } from '@troupe/actors';
+import { type BareKernel, type DeferredReply, deferReply } from '@troupe/actors/host';
+import { addCallerCheck, clientHost } from '@troupe/service-kit';
+import { type EntityType, findEntityType } from '../definition/define-entity.ts';
+import { mustNotBeAbandoned } from '../delivery/output-gate.ts';
+import { type Namespace, partOf } from '../namespaces.ts';
+import type { Member } from '../routing/placement.ts';
+import type { Answer, Call, HostSettings, HostShards, Lease } from '../routing/protocol.ts';
+import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
+import { ShardHost } from './shard-host.ts';
+
+export interface HostProtocol {
+  /** Loads the definitions. */
+  start(): void;
+  /** Counts the active entities. */
+  active(): number;
+  call(call: Call): Answer | undefined;
+  next(stream: number): Answer | undefined;
+  close(stream: number): void;
+}
+
+const hostOf = ({ namespace }: HostSettings, ctx: Context): ShardHost => partOf(ctx.cell.kernel, ShardHost, namespace);
+function deferred(ctx: Context, run: (reply: DeferredReply) => void): undefined {
+  const reply = deferReply(ctx);
+  if (reply !== undefined) run(reply);
+}
+
+/** Replies with the result of `work`, which runs outside the actor so that the actor can take its next message. */
+const replyLater = (ctx: Context, work: () => unknown): undefined =>
+  deferred(ctx, (reply) => {
+    const working = ctx.cell.kernel.current.as(undefined, async () => work());
+    working.then((value) => reply.reply(value)).catch((error: unknown) => reply.fail(error));
+  });
+
+/** @throws (rejects) TROUPE_MODULE_LOAD, TROUPE_DEFINITION_MISSING */
+async function loadType({ host }: BareKernel, url: string, name: string): Promise<EntityType> {
+  if (findEntityType(url, name) === undefined) await host.load(url);
+  const type = findEntityType(url, name);
+  if (type !== undefined) return type;
+  throw actorError(
+    'TROUPE_DEFINITION_MISSING',
+    `${url} defines no entity named '${name}'. Call defineEntity at the top level of the module.`,
+  );
+}
+
+/** One per node. Callers bound their own pending calls, so its mailbox needs no backpressure. */
+export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> = defineActor(
+  import.meta,
+  'EntityHost',
+  {
+    init: (settings: HostSettings) => settings,
+    mailbox: { capacity: 2 ** 24 },
+    hooks: { stopped: (settings, _reason, ctx) => hostOf(settings, ctx).releaseAll(settings.handoffTimeout) },
+    on: {
+      start: (settings, _none: undefined, ctx) => {
+        const [{ kernel }, host] = [ctx.cell, hostOf(settings, ctx)];
+        host.context = ctx;
+        clientHost(ctx).sharesHandles = true;
+        addCallerCheck(mustNotBeAbandoned);
+        return replyLater(ctx, async () =>
+          host.configure(
+            await Promise.all(settings.definitions.map(({ url, name }) => loadType(kernel, url, name))),
+            settings,
+          ),
+        );
+      },
+      active: (settings, _none: undefined, ctx) => hostOf(settings, ctx).activeCount,
+      call: (settings, call: Call, ctx) => deferred(ctx, (reply) => hostOf(settings, ctx).receive(call, reply)),
+      next: (settings, stream: number, ctx) =>
+        deferred(ctx, (reply) =>
+          ctx.cell.kernel.current.as(undefined, () => void hostOf(settings, ctx).streams.next(stream, reply)),
+        ),
+      close: (settings, stream: number, ctx) =>
+        ctx.cell.kernel.current.as(undefined, () => hostOf(settings, ctx).streams.close(stream)),
+    },
+    rejects: () => true,
+  },
+) as never;
+
+/** What a process reports about itself. */
+export interface PeerStatus extends Member {
+  readonly hosts: readonly HostShards[];
+  /** The leases that it has recently released to another process, which may still be claiming them. */
+  readonly handedOver: readonly { readonly to: string; readonly lease: Lease }[];
+}
+
+/** The requests between the coordinators of two processes. */
+export interface PeerProtocol {
+  status(): PeerStatus;
+  /** Releases the shards that should belong to the process `to`, and resolves with them. */
+  release(request: { readonly to: string; readonly shards: readonly number[] }): Promise<readonly number[]>;
+  /** Reports that the caller has released shards. Resolves when no node here has a call in flight to their old hosts. */
+  changed(): Promise<void>;
+}
+
+export type PeerRef = Ref<PeerProtocol>;
+
+type Scope = { readonly namespace?: Namespace };
+
+const linkOf = ({ namespace = 'entity' }: Scope, ctx: Context): Coordinating =>
+  partOf(ctx.cell.kernel, CoordinatorLink, namespace).started;
+
+/** One per process, on the main node. It is the parent of the hosts, so it stops after them. */
+export const EntityCoordinator: Definition<[Scope], Scope, PeerProtocol> = defineActor(
+  import.meta,
+  'EntityCoordinator',
+  {
+    init: (scope: Scope = {}) => scope,
+    hooks: {
+      started: (scope, ctx) => linkOf(scope, ctx).adopt(ctx),
+      stopped: (scope, _reason, ctx) => linkOf(scope, ctx).stop(),
+    },
+    on: {
+      status: (scope, _none: undefined, ctx) => replyLater(ctx, () => linkOf(scope, ctx).status()),
+      release: (scope, request: Parameters<PeerProtocol['release']>[0], ctx) =>
+        replyLater(ctx, () => linkOf(scope, ctx).release(request)),
+      changed: (scope, _none: undefined, ctx) => replyLater(ctx, () => linkOf(scope, ctx).changed()),
+    },
+    rejects: () => true,
+  },
+) as never;

@@ -1,0 +1,110 @@
+/** Connects the coordinator, which is not part of any actor's state, to its actor and to the nodes of its process. */
+
+import type { Context } from '@troupe/actors';
+import type { BareKernel } from '@troupe/actors/host';
+import { peekRecord } from '../data/record.ts';
+import { notStarted } from '../errors.ts';
+import { type Namespace, register } from '../namespaces.ts';
+import type {
+  CoordinatorMessage,
+  Description,
+  HostRef,
+  KeysPage,
+  KeysQuery,
+  Lease,
+  NodeLoad,
+  RouteTable,
+  StuckHandler,
+} from '../routing/protocol.ts';
+import type { EntityChange, EntityId, EntityStore } from '../store/entity-store.ts';
+import type { PeerProtocol } from './actors.ts';
+
+/** The reply to a load ends after about this many bytes, so that it fits in a message. */
+const LOAD_BYTES = 2 ** 22;
+/** The most records that one page of keys examines. */
+const KEYS_PAGE = 128;
+
+export interface Coordinating extends PeerProtocol {
+  readonly store: EntityStore;
+  /** Receives the context of the actor that is the parent of the hosts. */
+  adopt(ctx: Context): void;
+  routes(): RouteTable;
+  /** Checks the process of a host that is slow to answer. @returns whether it is gone */
+  suspect(host: HostRef): boolean;
+  /** Returns undefined once the entities have stopped. */
+  describe(): Description | undefined;
+  nodeLoads(timeout: number | undefined): Promise<ReadonlyMap<string, NodeLoad | Error>>;
+  save(changes: readonly EntityChange[]): Promise<readonly number[]>;
+  stuck(longerThan: number): Promise<readonly StuckHandler[]>;
+  onLost(leases: readonly Lease[], isFenced: boolean): void;
+  stop(): Promise<void>;
+}
+
+/** It outlives a coordinator that has stopped, so that `start` can be called again. */
+export class CoordinatorLink {
+  /** Whether the entities are starting or running. */
+  isUsed = false;
+  coordinator: Coordinating | undefined = undefined;
+
+  private readonly namespace: Namespace;
+
+  constructor(kernel: BareKernel, namespace: Namespace) {
+    this.namespace = namespace;
+    const list = Array.isArray;
+    register<CoordinatorMessage>(kernel, namespace, {
+      'entity-describe': { fields: [], handle: () => this.coordinator?.describe() },
+      'entity-status': { fields: [], handle: (_from, { timeout }) => this.started.nodeLoads(timeout) },
+      'entity-stuck': { fields: [], handle: (_from, { longerThan }) => this.started.stuck(longerThan) },
+      'entity-keys': { fields: [], handle: (_from, query) => this.keys(query) },
+      'entity-states': { fields: [], handle: (_from, query) => this.states(query) },
+      'entity-item': { fields: [], handle: async (_from, { id }) => (await this.started.store.loadItems?.([id]))?.[0] },
+      'entity-items': { fields: [], handle: (_from, { range }) => this.started.store.listItems?.(range) },
+      'entity-routes': { fields: [], handle: () => this.started.routes() },
+      'entity-suspect': { fields: [], handle: (_from, { host }) => this.started.suspect(host) },
+      'entity-load': { fields: [['ids', list]], handle: (_from, { ids }) => this.load(ids) },
+      'entity-save': { fields: [['changes', list]], handle: (_from, { changes }) => this.started.save(changes) },
+      'entity-epochs': { fields: [['shards', list]], handle: (_from, { shards }) => this.started.store.epochs(shards) },
+      'entity-lost': {
+        fields: [['leases', list]],
+        handle: (_from, { leases, isFenced }) => this.started.onLost(leases, isFenced),
+      },
+    });
+  }
+
+  /** @throws TROUPE_ENTITY_NOT_STARTED */
+  get started(): Coordinating {
+    if (this.coordinator === undefined) throw notStarted(undefined, this.namespace);
+    return this.coordinator;
+  }
+
+  /** An erased entity can still have a record, so the records must be read. */
+  private async keys({ type, after, having }: KeysQuery): Promise<KeysPage> {
+    const { store } = this.started;
+    const all = await store.keys(type, after, KEYS_PAGE);
+    const records = all.length === 0 ? [] : await store.load(all.map((key) => ({ type, key })));
+    const keys = all.filter((_, index) => {
+      const record = records[index];
+      if (record === undefined) return false;
+      const extras = peekRecord(type, record)?.extras;
+      return having === 'state' ? extras?.expiresAt === undefined : extras?.setAside !== undefined;
+    });
+    return { keys, last: all.at(-1) };
+  }
+
+  private async states({ type, after }: Omit<KeysQuery, 'having'>): Promise<KeysPage> {
+    const all = await this.started.store.keys(type, after, KEYS_PAGE);
+    const records = all.length === 0 ? [] : await this.load(all.map((key) => ({ type, key })));
+    const found = records.flatMap((bytes, index) => {
+      const record = bytes && peekRecord(type, bytes);
+      return record && record.extras?.expiresAt === undefined ? [[all[index] as string, record.state] as const] : [];
+    });
+    return { keys: found.map(([key]) => key), states: found.map(([, state]) => state), last: all[records.length - 1] };
+  }
+
+  private async load(ids: readonly EntityId[]): Promise<readonly (Uint8Array | undefined)[]> {
+    const records = await this.started.store.load(ids);
+    let count = 0;
+    for (let bytes = 0; count < records.length && bytes < LOAD_BYTES; count++) bytes += records[count]?.length ?? 0;
+    return records.slice(0, count);
+  }
+}

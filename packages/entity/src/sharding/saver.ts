@@ -1,0 +1,181 @@
+/**
+ * Saves one node's changed entities, and then releases their replies and sends. One batch is in flight at a time, so the
+ * changes that arrive in the meantime share the next one.
+ *
+ * If other systems can reach the store, a reply that needs no save still waits until the store confirms the shard's epoch. Otherwise a process
+ * that had been replaced without noticing could answer from stale state. These confirmations have batches of their
+ * own, so that reads do not wait for the saves of other entities.
+ */
+
+import type { BareKernel, Timer } from '@troupe/actors/host';
+import type { Activation } from '../activation/activation.ts';
+import { RECOVERY_DELAY } from '../delivery/outbox.ts';
+import type { Output } from '../delivery/work.ts';
+import type { Lease } from '../routing/protocol.ts';
+import { routerFor } from '../routing/router.ts';
+import { RULES } from '../rules.ts';
+import { type EntityChange, itemSize } from '../store/entity-store.ts';
+
+const BATCH_BYTES = 2 ** 22;
+const BATCH_ENTITIES = 1_024;
+/**
+ * How long a change that nothing waits for may wait for another one, in milliseconds. An outbox that has been
+ * delivered is thus saved before it is due to be resent, and a busy sender rarely needs a save for that alone.
+ */
+const LAZY_DELAY = RECOVERY_DELAY / 4;
+
+/** An entity's part in a batch. */
+interface Entry {
+  readonly activation: Activation;
+  readonly state: Uint8Array;
+  readonly outputs: readonly Output[];
+  readonly change: EntityChange | undefined;
+}
+
+/** The entities that wait for the next batch of one kind. */
+interface Pipeline {
+  readonly waiting: Set<Activation>;
+  isRunning: boolean;
+}
+
+export class Saver {
+  /** Whether no other system can claim shards. */
+  isExclusive = true;
+  private readonly kernel: BareKernel;
+  /** Stops serving a shard. `error` is undefined if another owner has claimed it. */
+  private readonly lose: (lease: Lease, error: unknown) => void;
+  private readonly writes: Pipeline = { waiting: new Set(), isRunning: false };
+  private readonly reads: Pipeline = { waiting: new Set(), isRunning: false };
+  private readonly lazy = new Set<Activation>();
+  private lazyTimer: Timer | undefined = undefined;
+
+  constructor(kernel: BareKernel, lose: Saver['lose']) {
+    this.kernel = kernel;
+    this.lose = lose;
+  }
+
+  get isRunning(): boolean {
+    return this.writes.isRunning;
+  }
+
+  add(activation: Activation): void {
+    const { type, contents, isSaving } = activation;
+    const needsStore = type.durable && (contents.isDirty || isSaving || RULES.confirmsEpoch(this.isExclusive));
+    if (!RULES.holdsOutput(needsStore)) this.release(activation, contents.state, activation.outputs.splice(0));
+    // An entity that is in a batch is added again afterwards.
+    if (!needsStore || isSaving) return;
+    const pipeline = contents.isDirty ? this.writes : this.reads;
+    if (contents.isDirty) this.reads.waiting.delete(activation);
+    pipeline.waiting.add(activation);
+    if (pipeline.isRunning) return;
+    pipeline.isRunning = true;
+    // Let the other calls of this turn join the batch.
+    this.kernel.host.turns.soon(() => void this.kernel.current.as(undefined, () => this.run(pipeline)));
+  }
+
+  addLater(activation: Activation): void {
+    this.lazy.add(activation);
+    this.lazyTimer ??= this.kernel.timers.after(LAZY_DELAY, () => this.flush());
+  }
+
+  /** Whether `addLater` has a save pending for this entity. */
+  isPending(activation: Activation): boolean {
+    return this.lazy.has(activation);
+  }
+
+  /** Starts the saves that `addLater` has put off. */
+  flush(): void {
+    this.lazyTimer = void this.kernel.timers.cancel(this.lazyTimer);
+    for (const activation of this.lazy) activation.save();
+    this.lazy.clear();
+  }
+
+  /** Forgets an entity, and returns the calls that were waiting for a save. */
+  abandon(activation: Activation): readonly Output[] {
+    const outputs = [...(activation.savingOutputs ?? []), ...activation.outputs.splice(0)];
+    this.writes.waiting.delete(activation);
+    this.reads.waiting.delete(activation);
+    activation.savingOutputs = undefined;
+    this.lazy.delete(activation);
+    return outputs;
+  }
+
+  private async run(pipeline: Pipeline): Promise<void> {
+    while (pipeline.waiting.size > 0) {
+      const entries = this.takeBatch(pipeline.waiting);
+      try {
+        for (const { activation } of await this.fencedAmong(entries))
+          this.lose([activation.shard, activation.epoch], undefined);
+      } catch (error) {
+        // The save may still commit, so the shards must be claimed and loaded again.
+        if (RULES.losesShardAfterFailedSave())
+          for (const { activation } of entries) this.lose([activation.shard, activation.epoch], error);
+      }
+      for (const { activation, state, outputs } of entries) {
+        activation.isSaving = false;
+        if (activation.savingOutputs === undefined) continue;
+        activation.savingOutputs = undefined;
+        activation.contents.collection?.onSaved();
+        this.release(activation, state, outputs);
+        if (activation.outputs.length > 0 || activation.contents.isDirty) this.add(activation);
+        activation.resume();
+      }
+    }
+    pipeline.isRunning = false;
+  }
+
+  private takeBatch(waiting: Set<Activation>): Entry[] {
+    const entries: Entry[] = [];
+    let bytes = 0;
+    for (const activation of waiting) {
+      if (bytes >= BATCH_BYTES || entries.length >= BATCH_ENTITIES) break;
+      const { contents } = activation;
+      const change = contents.isDirty ? contents.takeChange() : undefined;
+      const { outputs } = activation;
+      activation.outputs = [];
+      bytes += change?.record?.length ?? 0;
+      if (change?.items !== undefined) for (const [key, value] of change.items) bytes += itemSize(key, value);
+      if (change !== undefined) this.lazy.delete(activation);
+      entries.push({ activation, state: contents.state, outputs, change });
+      activation.isSaving = true;
+      activation.savingOutputs = outputs;
+    }
+    if (entries.length === waiting.size) waiting.clear();
+    else for (const { activation } of entries) waiting.delete(activation);
+    return entries;
+  }
+
+  /** Saves the changes, confirms the epochs of the other entries, and returns the entries that are fenced off. */
+  private async fencedAmong(entries: readonly Entry[]): Promise<Entry[]> {
+    const writes = entries.filter(({ change }) => change !== undefined);
+    const reads = RULES.confirmsEpoch(this.isExclusive) ? entries.filter(({ change }) => change === undefined) : [];
+    const { coordinator } = routerFor(this.kernel, (entries[0] as Entry).activation.type.name);
+    const changes = writes.map(({ change }) => change as EntityChange);
+    const shards = reads.map(({ activation }) => activation.shard);
+    const [fenced, epochs] = (await Promise.all([
+      changes.length === 0 ? [] : coordinator.call(0, { op: 'entity-save', changes }),
+      shards.length === 0 ? [] : coordinator.call(0, { op: 'entity-epochs', shards }),
+    ])) as [readonly number[], readonly number[]];
+    return [
+      ...fenced.map((index) => writes[index] as Entry),
+      ...reads.filter(({ activation }, index) => activation.epoch !== epochs[index]),
+    ];
+  }
+
+  private release(activation: Activation, state: Uint8Array, outputs: readonly Output[]): void {
+    if (activation.contents.savedState !== state) {
+      activation.contents.savedState = state;
+      if (activation.live !== undefined) for (const stream of activation.live.streams) stream.onSaved();
+    }
+    for (const { work, answer, sends } of outputs) {
+      for (const send of sends) {
+        try {
+          send();
+        } catch (err) {
+          activation.log.warn({ err }, 'an entity could not send a message');
+        }
+      }
+      work.answer(answer);
+    }
+  }
+}

@@ -1,0 +1,368 @@
+/** Serves one node's shards: it activates and passivates their entities, and hands shards back to the coordinator. */
+
+import { type Context, plainError } from '@troupe/actors';
+import type { BareKernel, DeferredReply, KernelListener } from '@troupe/actors/host';
+import { Activation, type Surroundings } from '../activation/activation.ts';
+import { ActivationTable } from '../activation/activation-table.ts';
+import { Deadlocks } from '../activation/deadlocks.ts';
+import { EntityStreams } from '../activation/entity-streams.ts';
+import { Invoker } from '../activation/invoker.ts';
+import type { StoredItems } from '../data/collection.ts';
+import type { RefResolver } from '../data/values.ts';
+import { type EntityType, findLoadedType, type PassivationReason, unlistedType } from '../definition/define-entity.ts';
+import { enableEntityRefs } from '../definition/ref.ts';
+import { currentGate } from '../delivery/output-gate.ts';
+import type { Work } from '../delivery/work.ts';
+import { entityError, nameOf, uncertain } from '../errors.ts';
+import { type Namespace, namespaceOf, partOf, register } from '../namespaces.ts';
+import { shardOfId } from '../routing/placement.ts';
+import {
+  type Answer,
+  type Call,
+  type Command,
+  type HostMessage,
+  type HostSettings,
+  isCall,
+  kindOf,
+  type Lease,
+  Outcome,
+} from '../routing/protocol.ts';
+import { Router } from '../routing/router.ts';
+import { until, within } from '../waiting.ts';
+import { NodeMonitor } from './monitor.ts';
+import { Saver } from './saver.ts';
+import { LOAD_MAX, StoreClient } from './store-client.ts';
+
+/** After a pause of this many milliseconds, an entity checks that no unawaited work has changed its state. */
+const STATE_CHECK_PAUSE = 100;
+
+interface Shard {
+  readonly epoch: number;
+  isOpen: boolean;
+  readonly activations: Set<Activation>;
+}
+
+export class ShardHost implements Surroundings, KernelListener {
+  readonly kernel: BareKernel;
+  private readonly namespace: Namespace;
+  private readonly router: Router;
+  readonly streams: EntityStreams;
+  readonly invoker: Invoker;
+  readonly deadlocks: Deadlocks;
+  readonly monitor: NodeMonitor;
+  /** The context of this node's host actor, which owns the handles that entities attach. */
+  context: Context | undefined = undefined;
+  readonly refs: RefResolver = (name, key) => {
+    const host = partOf(this.kernel, ShardHost, namespaceOf(name));
+    // A node that hosts no entities, as the main node usually does, can still use the definitions that it has loaded.
+    return (host.types.get(name) ?? findLoadedType(name) ?? host.typeOf(name)).refOn(this.kernel as never, key);
+  };
+  name = '';
+  types: ReadonlyMap<string, EntityType> = new Map();
+  /** The types that have been due although they are not listed. */
+  private readonly orphans = new Set<string>();
+  private hasCollections = false;
+  private readonly shards = new Map<number, Shard>();
+  private readonly assignedAt = new Map<number, number>();
+  private readonly table: ActivationTable;
+  private readonly saver: Saver;
+  private readonly store: StoreClient;
+  /** The entities that have calls to start, or a record to load. */
+  private readonly runnable = new Set<Activation>();
+  private loading: Activation[] = [];
+  private serial = 0;
+
+  constructor(kernel: BareKernel, namespace: Namespace) {
+    this.kernel = kernel;
+    this.namespace = namespace;
+    this.saver = new Saver(kernel, (lease, error) => this.lose(lease, error));
+    this.streams = new EntityStreams(kernel, answer);
+    this.invoker = new Invoker(kernel);
+    this.deadlocks = new Deadlocks(kernel);
+    this.store = new StoreClient(kernel);
+    this.table = new ActivationTable(kernel, {
+      passivateIfIdle: (each) => each.isIdle && !this.saver.isPending(each) && this.remove(each, 'idle'),
+      onSweep: (now) => this.streams.sweep(now),
+    });
+    this.monitor = new NodeMonitor(kernel, namespace, this.table.active, this.invoker);
+    kernel.outputGate = currentGate;
+    enableEntityRefs();
+    const router = (this.router = partOf(kernel, Router, namespace));
+    const list = Array.isArray;
+    register<HostMessage>(kernel, namespace, {
+      'entity-assign': { fields: [['leases', list]], handle: (_from, { leases }) => this.assign(leases) },
+      'entity-release': {
+        fields: [['leases', list]],
+        handle: (_from, { leases, timeout }) => this.releaseSome(leases, timeout),
+      },
+      'entity-revoke': {
+        fields: [['leases', list]],
+        handle: (_from, { leases }) => {
+          for (const lease of leases) this.drop(lease, 'lost');
+        },
+      },
+      'entity-reroute': { fields: [], handle: () => router.reroute() },
+      'entity-running': { fields: [], handle: (_from, { longerThan }) => this.invoker.stuck(longerThan) },
+      'entity-stopping': { fields: [], handle: () => void (router.isStopping = true) },
+      'entity-end-streams': { fields: [], handle: () => router.endStreams() },
+    });
+  }
+
+  get activeCount(): number {
+    return this.table.active.size;
+  }
+
+  configure(
+    types: readonly EntityType[],
+    { name, activeMax, handoffTimeout, isExclusive, hasCollections }: HostSettings,
+  ): void {
+    this.name = name;
+    this.types = new Map(types.map((type) => [type.name, type]));
+    const idle = Math.min(...types.map((type) => type.idle));
+    this.table.configure({ activeMax, idle, backsOff: this.namespace !== 'entity', hookTimeout: handoffTimeout });
+    this.monitor.configure(name, [...this.types.keys()]);
+    this.saver.isExclusive = isExclusive;
+    this.hasCollections = hasCollections;
+    this.router.readers ??= new Set();
+    this.router.isStopping = false;
+  }
+
+  isBusy(): boolean {
+    return this.saver.isRunning || this.invoker.isHandlingMessage;
+  }
+
+  /** Queues a call, which may come from another process. Its handler runs outside the turn of the receiving actor. */
+  receive(call: Call, reply: DeferredReply): void {
+    const [epoch, name, key, kind, payload, requestId, origin] = call;
+    const isWakeUp = kind === null && payload === undefined;
+    if (!isCall(call) || !(isWakeUp || this.types.has(name)))
+      return answer(reply, [Outcome.Error, notListed(name, this.namespace)]);
+    const id = `${name}/${key}`;
+    const number = shardOfId(id);
+    const shard = this.shards.get(number);
+    if (shard?.epoch !== epoch || !shard.isOpen) return answer(reply, [Outcome.Moved]);
+    const { active } = this.table;
+    let activation = active.get(id);
+    if (activation !== undefined) active.delete(id);
+    else if (kind === null && (payload as Command | undefined)?.op === 'probe') return answer(reply, [Outcome.Value]);
+    else {
+      activation = new Activation(this, this.typeOf(name), key, id, number, epoch);
+      shard.activations.add(activation);
+      this.loading.push(activation);
+    }
+    active.set(id, activation);
+    const now = this.kernel.timers.now();
+    if (activation.isStarted && now - activation.usedAt >= STATE_CHECK_PAUSE) activation.checksState = true;
+    activation.usedAt = now;
+    activation.arrived.push({
+      kind,
+      payload,
+      requestId,
+      origin,
+      reply,
+      run: undefined,
+      isCancelled: () => reply.settled,
+      answer: (result) => answer(reply, result),
+    });
+    this.schedule(activation);
+  }
+
+  schedule(activation: Activation): void {
+    if (this.runnable.size === 0) this.kernel.host.turns.soon(() => this.kernel.current.as(undefined, this.run));
+    this.runnable.add(activation);
+  }
+
+  onOutput(activation: Activation): void {
+    if (!activation.isRemoved) this.saver.add(activation);
+  }
+
+  saveLater(activation: Activation): void {
+    if (!activation.isRemoved) this.saver.addLater(activation);
+  }
+
+  nextSerial(): number {
+    return ++this.serial;
+  }
+
+  servedSince(shard: number): number {
+    return this.assignedAt.get(shard) ?? Number.POSITIVE_INFINITY;
+  }
+
+  itemsOf(activation: Activation): StoredItems | undefined {
+    return this.hasCollections ? this.store.itemsOf(activation) : undefined;
+  }
+
+  findDone(senders: readonly string[], receiver: string): Promise<readonly string[]> {
+    return this.store.findDone(senders, receiver);
+  }
+
+  /** Stops serving all shards. */
+  async releaseAll(timeout: number): Promise<void> {
+    const leases = [...this.shards].map(([number, { epoch }]): Lease => [number, epoch]);
+    await until(this.kernel, timeout, () => leases.every((lease) => this.isQuiet(lease)));
+    await this.release(leases, timeout, 'stopped');
+  }
+
+  /** Stops serving the shards that are quiet first, or all of them after `timeout`. Resolves with their leases. */
+  private async releaseSome(leases: readonly Lease[], timeout: number): Promise<readonly Lease[]> {
+    await until(this.kernel, timeout, () => leases.some((lease) => this.isQuiet(lease)));
+    const quiet = leases.filter((lease) => this.isQuiet(lease));
+    const released = quiet.length > 0 ? quiet : leases;
+    await this.release(released, timeout, 'moved');
+    return released;
+  }
+
+  /** Whether no handler of a shard is awaiting. One that is may be waiting for another entity of the same shard. */
+  private isQuiet(lease: Lease): boolean {
+    return (
+      this.held(lease)
+        ?.activations.values()
+        .every(({ awaiting }) => awaiting.length === 0) ?? true
+    );
+  }
+
+  /** Closes shards, and waits up to `timeout` until their calls are answered, and again for their hooks. */
+  private async release(leases: readonly Lease[], timeout: number, reason: PassivationReason): Promise<void> {
+    const shards = leases.flatMap((lease) => this.held(lease) ?? []);
+    const end = this.kernel.timers.now() + timeout;
+    const hooks = shards.flatMap(({ activations }) => [...activations].flatMap((each) => each.release() ?? []));
+    for (const shard of shards) this.closeShard(shard);
+    this.saver.flush();
+    if (hooks.length > 0) await within(this.kernel, timeout, Promise.all(hooks));
+    const isSettled = ({ activations }: Shard): boolean => activations.values().every((each) => each.isSettled);
+    await until(this.kernel, end - this.kernel.timers.now(), () => shards.every(isSettled));
+    for (const lease of leases) if (this.drop(lease, reason)) this.assignedAt.delete(lease[0]);
+    if (this.table.retiring.size > 0) await within(this.kernel, 2 * timeout, Promise.all(this.table.retiring.values()));
+  }
+
+  private held([number, epoch]: Lease): Shard | undefined {
+    const shard = this.shards.get(number);
+    return shard?.epoch === epoch ? shard : undefined;
+  }
+
+  private typeOf(name: string): EntityType {
+    return this.types.get(name) ?? unlistedType(name, notListed(name, this.namespace));
+  }
+
+  private assign(leases: readonly Lease[]): void {
+    for (const [number, epoch] of leases) {
+      this.drop([number, this.shards.get(number)?.epoch ?? 0], 'lost');
+      this.shards.set(number, { epoch, isOpen: true, activations: new Set() });
+      if (!this.assignedAt.has(number)) this.assignedAt.set(number, this.kernel.host.clock.wall());
+    }
+  }
+
+  private readonly run = (): void => {
+    const runnable = [...this.runnable];
+    const { loading } = this;
+    this.runnable.clear();
+    this.loading = [];
+    const ready: Activation[] = [];
+    for (const activation of loading) {
+      const retiring = this.table.retiring.get(activation.id);
+      if (retiring === undefined) ready.push(activation);
+      else void retiring.then(() => this.load([activation]));
+    }
+    for (let at = 0; at < ready.length; at += LOAD_MAX) void this.load(ready.slice(at, at + LOAD_MAX));
+    for (const activation of runnable) activation.run();
+    this.table.tidy();
+  };
+
+  private async load(activations: readonly Activation[]): Promise<void> {
+    for (const activation of activations) if (!activation.type.durable) this.activate(activation, undefined);
+    const stored = activations.filter(({ type }) => type.durable);
+    while (stored.length > 0) {
+      let records: readonly (Uint8Array | undefined)[];
+      try {
+        records = await this.store.load(stored.map(({ type, key }) => ({ type: type.name, key })));
+      } catch (error) {
+        for (const activation of stored) this.fail(activation, error);
+        return;
+      }
+      for (const record of records) this.activate(stored.shift() as Activation, record);
+    }
+  }
+
+  private activate(activation: Activation, record: Uint8Array | undefined): void {
+    if (activation.isClosed) return;
+    const { name } = activation.type;
+    const onFailed = (err: unknown): void => {
+      if (!this.orphans.has(name)) activation.log.error({ err }, 'an entity could not be activated');
+      if (!this.types.has(name)) this.orphans.add(name);
+      const wakeUps = activation.arrived.filter(({ kind, payload }) => kind === null && payload === undefined);
+      if (record === undefined || wakeUps.length === 0) return this.fail(activation, err);
+      // The entity stays in the table meanwhile, so that no other activation saves it.
+      const lease: Lease = [activation.shard, activation.epoch];
+      this.store.postpone(activation, record).then(
+        (isAccepted) => {
+          if (!isAccepted) return this.lose(lease, undefined);
+          for (const work of wakeUps) work.answer([Outcome.Value, true]);
+          this.fail(activation, err);
+        },
+        (error: unknown) => this.lose(lease, error),
+      );
+    };
+    if (this.types.has(name)) activation.start(record, onFailed);
+    else onFailed(notListed(name, this.namespace));
+  }
+
+  /** Rejects the calls of an entity that could not be activated. The next call tries again. */
+  private fail(activation: Activation, error: unknown): void {
+    for (const work of activation.close()) work.answer([Outcome.Error, error]);
+    this.remove(activation, 'idle');
+  }
+
+  private remove(activation: Activation, reason: PassivationReason): void {
+    if (activation.isRemoved) return;
+    activation.isClosed = activation.isRemoved = true;
+    this.shards.get(activation.shard)?.activations.delete(activation);
+    this.table.remove(activation, reason);
+  }
+
+  /** Starts no further handler in a shard, aborts the running ones, and bounces the calls that have not started. */
+  private closeShard(shard: Shard): void {
+    shard.isOpen = false;
+    this.streams.closeAll((activation) => shard.activations.has(activation));
+    for (const activation of shard.activations) for (const work of activation.close()) work.answer([Outcome.Moved]);
+  }
+
+  private lose(lease: Lease, error: unknown): void {
+    if (!this.drop(lease, 'lost', error)) return;
+    const message = { op: 'entity-lost', leases: [lease], isFenced: error === undefined } as const;
+    this.router.coordinator.call(0, message).catch(() => {});
+  }
+
+  /** Forgets a shard immediately, and rejects the calls that have started. @returns whether this node had the lease */
+  private drop(lease: Lease, reason: PassivationReason, error?: unknown): boolean {
+    const shard = this.held(lease);
+    if (shard === undefined) return false;
+    this.closeShard(shard);
+    for (const activation of shard.activations) {
+      const unsaved = this.saver.abandon(activation).map(({ work }) => work);
+      for (const work of [...unsaved, ...this.invoker.abandon(activation)])
+        work.answer([Outcome.Error, error === undefined ? outcomeUnknown(activation, work) : uncertain(error)]);
+      this.remove(activation, reason);
+    }
+    return this.shards.delete(lease[0]);
+  }
+}
+
+const notListed = (name: unknown, namespace: Namespace): Error =>
+  entityError(
+    'TROUPE_ENTITY_NOT_STARTED',
+    `The entity type ${String(name).slice(0, 128)} was not passed to ${namespace}.start in the process that owns its shard.`,
+  );
+
+function outcomeUnknown({ type, key }: Activation, work: Work): Error {
+  const message = `The outcome of '${kindOf(work)}' on ${nameOf(type.name, key)} is unknown, because the entity lost its shard during the call. Read the state, or repeat the call with a requestId.`;
+  return entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type: type.name, key });
+}
+
+/** Replies to a call. If the value or error cannot be sent, replies with a plain error instead. */
+function answer(reply: DeferredReply, result: Answer): void {
+  try {
+    reply.reply(result);
+  } catch (refused) {
+    reply.reply([Outcome.Error, plainError(result[0] === Outcome.Error ? result[1] : refused)]);
+  }
+}
