@@ -7,7 +7,6 @@ import type { Manifest, Package } from './workspace.ts';
 export const SHARED = {
   license: 'MIT',
   type: 'module',
-  engines: { node: '>=24' },
   files: ['dist', 'lint', 'README.md', 'LICENSE'],
   scripts: { build: 'tsc -b' },
 } as const;
@@ -48,6 +47,8 @@ function checkOne(
   expect('name', nameOfPackage(id), manifest.name);
   expect('version', packages[0]?.manifest.version, manifest.version);
   for (const [field, value] of Object.entries(SHARED)) expect(field, value, manifest[field as keyof typeof SHARED]);
+  // Packing adds it. Here it would make npm warn on an older Node.js, although the scripts run on the pinned one.
+  expect('engines', undefined, manifest.engines);
   expect('exports["."]', './src/index.ts', manifest.exports?.['.']);
   expect('exports["./internal/*"]', null, manifest.exports?.['./internal/*']);
   if ((manifest.description ?? '') === '') findings.push({ path, problem: 'expected a description' });

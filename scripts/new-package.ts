@@ -62,7 +62,6 @@ function pageOf(id: string, layer: Layer, description: string, version: string):
     license: SHARED.license,
     type: SHARED.type,
     sideEffects: false,
-    engines: SHARED.engines,
     exports: { '.': './src/index.ts', './internal/*': null },
     files: SHARED.files,
     scripts: SHARED.scripts,

@@ -20,6 +20,7 @@ export function publishManifest(manifest: Manifest): PublishedManifest {
   const programs = Object.entries(bin ?? {}).map(([name, source]) => [name, builtPath(source, '.js')]);
   return {
     ...rest,
+    engines: { node: '>=24' },
     exports: Object.fromEntries(entries),
     ...(bin === undefined ? {} : { bin: Object.fromEntries(programs) }),
     publishConfig: { access: 'public' },

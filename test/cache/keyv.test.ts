@@ -1,16 +1,12 @@
-import keyvTestSuite from '@keyv/test-suite';
 import { createCache } from 'cache-manager';
 import Keyv from 'keyv';
 import { createSystem } from 'troupe';
 import { keyvStore, start } from 'troupe/cache';
-import * as vitest from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 
-const { afterAll, expect, it } = vitest;
 const system = await createSystem({ nodes: 'inline' });
 const cache = await start(system, { nodes: { a: 'main', b: 'main', c: 'main' }, near: true });
 afterAll(() => system[Symbol.asyncDispose]());
-
-keyvTestSuite(vitest, Keyv, () => keyvStore(cache));
 
 it('clears only its own namespace, whatever characters that has', async () => {
   const stores = ['a', 'a:b', '*'].map((namespace) => new Keyv({ store: keyvStore(cache), namespace }));

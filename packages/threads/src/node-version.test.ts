@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { isSupported, mustBeSupported } from './node-version.ts';
 
@@ -21,14 +20,7 @@ it('rejects Deno', () => {
   }
 });
 
-it('accepts the versions that the package manifest declares', () => {
-  const manifest = readFileSync(new URL('../package.json', import.meta.url), 'utf8');
-  const { engines } = JSON.parse(manifest) as { engines: { node: string } };
-  const least = Number(engines.node.slice('>='.length));
-  expect([isSupported(`${least}.0.0`), isSupported('100.0.0'), isSupported(`${least - 1}.11.0`)]).toEqual([
-    true,
-    true,
-    false,
-  ]);
+it('accepts Node.js 24 and later', () => {
+  expect([isSupported('24.0.0'), isSupported('100.0.0'), isSupported('23.11.0')]).toEqual([true, true, false]);
   expect(() => mustBeSupported()).not.toThrow();
 });

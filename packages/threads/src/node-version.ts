@@ -4,7 +4,7 @@
 
 import { threadError } from './errors.ts';
 
-/** Matches `engines` in the package manifests. */
+/** Matches `engines` in the packed manifests. */
 const MAJOR_LEAST = 24;
 
 export const isSupported = (version: string): boolean => Number.parseInt(version, 10) >= MAJOR_LEAST;
