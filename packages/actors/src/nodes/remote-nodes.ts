@@ -9,6 +9,8 @@ import type { AnyDefinition } from '../definition/definition-type.ts';
 export interface RemoteNodes {
   /** The name of this process. */
   readonly process: string;
+  /** @internal The lowest feature level among the processes of the cluster. Use `clusterSupports`. */
+  readonly featureLevel?: number;
   /** Returns a node's name, such as `b/n1`, or undefined if no node of another process has this index. */
   nameOf(index: number): string | undefined;
   /** Returns the name of the process that a node belongs to. For a local node, that is this process. */

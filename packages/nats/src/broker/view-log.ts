@@ -3,6 +3,7 @@
 import type { BrokerConnection, BrokerStream } from '@troupe/actors';
 import type { LogEntry } from '@troupe/cluster';
 import type { Settings } from '../options.ts';
+import type { FeatureLevels } from './feature-levels.ts';
 import { decodeRecord, encodeRecord, VIEW_VERSION, viewOf, WIRE_VERSION } from './records.ts';
 import { subjectsOf } from './subjects.ts';
 
@@ -15,15 +16,21 @@ export class ViewLog {
   hasForeignMembers = false;
   private readonly cluster: string;
   private readonly stream: BrokerStream;
+  private readonly levels: FeatureLevels | undefined;
 
-  /** @param timeout The limit for each request, in milliseconds. */
+  /**
+   * @param timeout The limit for each request, in milliseconds.
+   * @param levels Supplies and receives the feature levels that are stored with each view.
+   */
   constructor(
     connection: BrokerConnection,
     { name: cluster, replicas, jetStreamDomain: domain }: Settings,
     timeout: number,
+    levels?: FeatureLevels,
   ) {
     const { stream: name, views: subject } = subjectsOf(cluster);
     this.cluster = cluster;
+    this.levels = levels;
     this.stream = connection.stream({ name, subject, entriesMax: VIEWS_KEPT, replicas, domain, timeout });
   }
 
@@ -33,13 +40,15 @@ export class ViewLog {
     if (last === undefined) return EMPTY;
     const record = decodeRecord(this.cluster, last.data, VIEW_VERSION);
     const view = viewOf(record);
+    this.levels?.onView(view.members, record['levels']);
     this.hasForeignMembers = view.members.length > 0 && record['writer'] !== WIRE_VERSION;
     return { position: last.position, view };
   }
 
   /** Appends a view if the log ends at `position`, and returns the last entry. */
   async append({ position, view }: LogEntry): Promise<LogEntry> {
-    const record = encodeRecord(this.cluster, { writer: WIRE_VERSION, ...view }, VIEW_VERSION);
+    const levels = this.levels?.of(view.members);
+    const record = encodeRecord(this.cluster, { writer: WIRE_VERSION, ...view, levels }, VIEW_VERSION);
     const appended = await this.stream.append(position, record);
     if (appended !== undefined) return { position: appended, view: viewOf({ ...view }) };
     const last = await this.read();

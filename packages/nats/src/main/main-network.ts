@@ -57,9 +57,10 @@ export async function connectMain(
   }
   const self = { process: settings.process, incarnation: broker.newId(8), secret: broker.newId(32) };
   const table = createNodeTableMemory(simulated && SIMULATED_NODES_MAX);
+  const featureLevel = new Int32Array(new SharedArrayBuffer(4));
   return new MainNetwork(
     connection,
-    { settings, self, table, segmentBytes, allowed: allowed.entries, peers: [] },
+    { settings, self, table, featureLevel, segmentBytes, allowed: allowed.entries, peers: [] },
     topics,
   );
 }
@@ -162,6 +163,7 @@ class MainNetwork implements actors.ClusterConnection {
           this.directory.addPeer(main);
         },
         onPeerHeartbeat: (heartbeat, record) => this.detector.onHeartbeat(heartbeat, record),
+        onFeatureLevel: (level) => this.setFeatureLevel(level),
         peerDown: (incarnation, reason) => {
           if (reason !== 'unresponsive') this.detector.processes.remove(incarnation);
           this.directory.removePeer(this.node.table.indexOf(`${incarnation}.0`) as number);
@@ -246,6 +248,14 @@ class MainNetwork implements actors.ClusterConnection {
     const sync = (index: number): Promise<unknown> => node.channel.call(index, this.syncMessage()).catch(() => {});
     await Promise.all(kernel.nodes.othersUp().map(sync));
     if (isNew) this.directory.onListed(entry.key);
+  }
+
+  private setFeatureLevel(featureLevel: number): void {
+    if (Atomics.exchange(this.setup.featureLevel, 0, featureLevel) <= featureLevel) return;
+    this.kernel.host.log.warn(
+      { featureLevel },
+      'a process with an earlier release of Troupe has joined, and cannot read data that is stored in newer formats',
+    );
   }
 
   private currentSetup(): NodeSetup {

@@ -3,6 +3,7 @@
 import { type BrokerConnection, type Kernel, plainError } from '@troupe/actors';
 import * as core from '@troupe/cluster';
 import { isTroupeError } from '@troupe/protocol';
+import { FeatureLevels } from '../broker/feature-levels.ts';
 import { decodeRecord, encodeRecord, type Fields, heartbeatOf } from '../broker/records.ts';
 import { type Subjects, subjectsOf } from '../broker/subjects.ts';
 import { ViewLog } from '../broker/view-log.ts';
@@ -12,6 +13,8 @@ import type { Settings } from '../options.ts';
 export interface MembershipEvents extends Pick<core.MembershipEffects, 'view' | 'peerUp' | 'peerDown' | 'ended'> {
   /** A peer has sent a heartbeat. The record has its further fields. */
   onPeerHeartbeat(heartbeat: core.Heartbeat, record: Fields): void;
+  /** Reports the lowest feature level in the cluster, whether or not it has changed. */
+  onFeatureLevel(level: number): void;
 }
 
 /** The heartbeats per `evictAfter`. */
@@ -32,6 +35,11 @@ export class MembershipDriver {
   private readonly settings: Settings;
   private readonly subjects: Subjects;
   private readonly log: ViewLog;
+  private readonly levels: FeatureLevels;
+  /** Whether the other processes have had time to answer the first heartbeat. */
+  private hasGreeted = false;
+  /** Whether a view or a peer has shown which releases are in the cluster. */
+  private knowsLevels = false;
   private readonly effects: core.MembershipEffects;
   private readonly events: MembershipEvents;
   private readonly timers: ClusterTimers;
@@ -56,7 +64,8 @@ export class MembershipDriver {
     this.connection = connection;
     this.settings = settings;
     this.subjects = subjectsOf(settings.name);
-    this.log = new ViewLog(connection, settings, Math.max(1_000, 2 * this.interval));
+    this.levels = new FeatureLevels(self);
+    this.log = new ViewLog(connection, settings, Math.max(1_000, 2 * this.interval), this.levels);
     this.state = core.createMembership(self, EVICT_TICKS);
     this.events = events;
     this.effects = {
@@ -80,7 +89,10 @@ export class MembershipDriver {
     const { connection, subjects, state, timers } = this;
     for (const subject of [subjects.heartbeats, subjects.heartbeatsFor(state.self.incarnation)])
       connection.subscribe(subject, (data) => this.onHeartbeat(data));
-    timers.every(this.interval, () => core.onTick(state, this.effects));
+    timers.every(this.interval, () => {
+      this.updateLevels(this.interval);
+      core.onTick(state, this.effects);
+    });
     core.onTick(state, this.effects);
     const timeout = this.hasJetStream ? this.settings.connectTimeout : GREETING_TIMEOUT;
     const isPeer = ({ incarnation }: core.Member): boolean =>
@@ -88,6 +100,8 @@ export class MembershipDriver {
     await timers.pollUntil(() => state.phase !== 'joining' || this.incompatibility !== undefined, timeout);
     await timers.pollUntil(() => state.view.members.every(isPeer), GREETING_TIMEOUT);
     if (this.incompatibility !== undefined) throw this.incompatibility;
+    this.hasGreeted = true;
+    this.updateLevels(0);
     if (state.phase !== 'joining') return;
     const reason = this.hasJetStream
       ? plainError(this.logError ?? 'timeout').message
@@ -118,11 +132,28 @@ export class MembershipDriver {
     return this.connection.info.hasStreams || this.settings.jetStreamDomain !== undefined;
   }
 
+  private updateLevels(elapsed: number): void {
+    if (!this.hasGreeted) return;
+    const { self, view, contacts } = this.state;
+    const present = new Set([self, ...view.members].map(({ incarnation }) => incarnation));
+    for (const [incarnation, { isPeer }] of contacts) if (isPeer) present.add(incarnation);
+    this.knowsLevels ||= view.number > 0 || present.size > 1 || !this.hasJetStream;
+    this.levels.update(present, elapsed);
+    this.reportLevel();
+  }
+
+  private reportLevel(): void {
+    if (this.knowsLevels) this.events.onFeatureLevel(this.levels.lowest);
+  }
+
   private onHeartbeat(bytes: Uint8Array): void {
     const { state } = this;
     try {
       const record = decodeRecord(this.settings.name, bytes);
       const heartbeat = heartbeatOf(record);
+      // Lower the level before any node learns of the sender.
+      this.levels.onHeartbeat(heartbeat, record);
+      this.reportLevel();
       core.onHeartbeat(state, heartbeat, this.effects);
       if (state.contacts.get(heartbeat.incarnation)?.isPeer) this.events.onPeerHeartbeat(heartbeat, record);
     } catch (error) {
@@ -151,7 +182,8 @@ export class MembershipDriver {
   private publish(heartbeat: core.Heartbeat, to: string | undefined): void {
     const { connection, subjects } = this;
     const subject = to === undefined ? subjects.heartbeats : subjects.heartbeatsFor(to);
-    connection.publish(subject, encodeRecord(this.settings.name, { ...heartbeat, topology: connection.topology?.id }));
+    const fields = { ...heartbeat, ...this.levels.announced, topology: connection.topology?.id };
+    connection.publish(subject, encodeRecord(this.settings.name, fields));
   }
 
   private async request(id: number, proposal: core.LogEntry | undefined): Promise<void> {
@@ -166,6 +198,7 @@ export class MembershipDriver {
         this.kernel.host.log.warn({ reason: plainError(error).message }, 'cannot read or change the membership view');
       this.logError = error;
     }
+    this.reportLevel();
     core.onLogResult(this.state, id, last, this.effects);
   }
 }

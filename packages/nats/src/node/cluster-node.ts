@@ -23,6 +23,8 @@ export interface NodeSetup {
   readonly settings: Settings;
   readonly self: Identity;
   readonly table: NodeTableMemory;
+  /** One number in shared memory: the lowest feature level in the cluster. The main node writes it. */
+  readonly featureLevel: Int32Array;
   readonly segmentBytes: number;
   readonly allowed: readonly Allowed[];
   /** The incarnations of the other processes that send heartbeats. */
@@ -85,6 +87,10 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
     this.peers = new Set(setup.peers);
     this.nextEpoch = life * EPOCHS_PER_LIFE;
     for (const entry of setup.allowed) this.allowed.add(entry);
+  }
+
+  get featureLevel(): number {
+    return Atomics.load(this.setup.featureLevel, 0);
   }
 
   over(local: Transport): Transport {

@@ -70,6 +70,7 @@ export async function startVictim(createSystem: (options: object) => Promise<Sys
     settings: settingsOf({ servers: '127.0.0.1', name: 'shop', process: 'a', peerTimeout: 600_000 }),
     self: { process: 'a', incarnation: 'a'.repeat(16), secret: 'secret' },
     table: createNodeTableMemory(),
+    featureLevel: new Int32Array(1),
     segmentBytes: 65_536,
     allowed: [allowedOf(Open)],
     peers: [ID.slice(0, 16)],

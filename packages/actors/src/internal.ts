@@ -1,0 +1,3 @@
+/** Names for the other packages of Troupe. They may change in any release. */
+
+export { clusterSupports, FEATURE_LEVEL } from './nodes/feature-level.ts';

@@ -1,0 +1,30 @@
+/** The switch for messages and stored formats that an earlier release cannot read. */
+
+import type { RemoteNodes } from './remote-nodes.ts';
+
+/** A release that adds a message or a format takes the next level. Release 0.2 announces none, which counts as 0. */
+const LEVELS = { '0.3': 1 } as const;
+
+/** The feature level that this process announces to its cluster. */
+export const FEATURE_LEVEL: number = Math.max(...Object.values(LEVELS));
+
+interface HasNodes {
+  readonly nodes: { readonly remote: RemoteNodes | undefined };
+}
+
+/**
+ * Returns whether every process of the cluster reads the messages and formats of a release. Without a cluster, it
+ * returns true.
+ *
+ * Call it for each write, because it becomes false again if an earlier release joins. Do not call it while applying a
+ * replicated command, because processes switch at different times. Readers must always accept both forms.
+ *
+ * @param owner A kernel, a system, or the `ctx` of an actor.
+ */
+export function clusterSupports(
+  owner: HasNodes | { readonly kernel: HasNodes } | { readonly cell: { readonly kernel: HasNodes } },
+  release: keyof typeof LEVELS,
+): boolean {
+  const { remote } = ('cell' in owner ? owner.cell.kernel : 'kernel' in owner ? owner.kernel : owner).nodes;
+  return remote === undefined || (remote.featureLevel ?? 0) >= LEVELS[release];
+}
