@@ -26,8 +26,8 @@ export interface LayeringInput {
   readonly tools: readonly string[];
 }
 
-/** A test may start a system or load a simulation the way users do. Fixtures may not, because they are compiled with their package. */
-const FOR_TESTS: readonly string[] = ['troupe', '@troupe/simulations'];
+/** A test may start a system, load a simulation and use the shared set-up. Fixtures may not, because they are compiled with their package. */
+const FOR_TESTS: readonly string[] = ['troupe', '@troupe/simulations', '@troupe/test'];
 
 export function checkLayering(input: LayeringInput): Finding[] {
   return [
@@ -218,7 +218,8 @@ function checkMember({ folder, manifest }: Member, source: SourceFile, { package
     const name = packageOf(what);
     // A computed import has an empty name.
     if (name === '' || name.startsWith('node:')) return undefined;
-    if (!(name in (manifest.dependencies ?? {}) || tools.includes(name)))
+    const isForTest = name === '@troupe/test' && source.path.endsWith('.test.ts');
+    if (!(name in (manifest.dependencies ?? {}) || tools.includes(name) || isForTest))
       return `imports ${name}, which ${folder}/package.json does not declare`;
     return checkEntry(
       packages.find((pack) => pack.manifest.name === name),

@@ -1,7 +1,7 @@
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { testDirectory } from '@troupe/test/directories';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { checkLayering } from './layering.ts';
 import { layerOf, readArchitecture } from './layers.ts';
 import { checkManifests } from './manifests.ts';
@@ -12,12 +12,10 @@ import { ROOT, readJson, readPackages, readReferences } from './workspace.ts';
 let root: string;
 
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'troupe-new-'));
+  root = testDirectory();
   for (const path of ['scripts/layers.json', 'tsconfig.json']) cpSync(join(ROOT, path), join(root, path));
   mkdirSync(join(root, 'packages'));
 });
-
-afterEach(() => rmSync(root, { recursive: true }));
 
 describe('a new package', () => {
   it('passes the checks as generated', () => {

@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import os from 'node:os';
+import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { afterEach, describe, expect, test } from 'vitest';
+import { testDirectory } from '@troupe/test/directories';
+import { describe, expect, test } from 'vitest';
 import { loadSubjects } from '../subjects/registry.ts';
 import type { Subject } from '../subjects/subject.ts';
 import { SUITES } from '../workloads/suites.ts';
@@ -12,14 +12,8 @@ import { type Effort, measure } from './measure.ts';
 import type { Bench } from './outcome.ts';
 import type { Document } from './result.ts';
 
-const folders: string[] = [];
-afterEach(() => {
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
-});
-
 function temporaryFile(): string {
-  const folder = mkdtempSync(path.join(os.tmpdir(), 'troupe-bench-'));
-  folders.push(folder);
+  const folder = testDirectory();
   return path.join(folder, 'figures.json');
 }
 

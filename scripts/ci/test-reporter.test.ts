@@ -1,14 +1,12 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
-import { afterAll, describe, expect, it } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { describe, expect, it } from 'vitest';
 import { ROOT, readJson } from '../workspace.ts';
 import { REPORT_VARIABLE, type TestReport } from './test-reporter.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'troupe-report-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const folder = suiteDirectory();
 
 describe("CI's report of tests", () => {
   it('lists failed tests, hooks and files, errors outside tests, and aborted processes', () => {

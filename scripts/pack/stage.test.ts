@@ -1,7 +1,7 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { testDirectory } from '@troupe/test/directories';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { checkLinks } from '../links.ts';
 import { type Package, readPackages } from '../workspace.ts';
 import { RUNTIME } from './join.ts';
@@ -24,12 +24,10 @@ const built = (name: string) => ({
 });
 
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'troupe-stage-'));
+  root = testDirectory();
   const manifest = { name: '@troupe/a', version: '0.1.0', exports: { '.': './src/index.ts' } };
   write({ LICENSE: 'MIT', 'packages/a/README.md': '# a', 'packages/a/package.json': JSON.stringify(manifest) });
 });
-
-afterEach(() => rmSync(root, { recursive: true }));
 
 const stageIt = () => stage(readPackages(root)[0] as Package, join(root, 'out'), root);
 

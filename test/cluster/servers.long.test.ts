@@ -1,11 +1,9 @@
 /** A cluster on NATS servers that are slow, stopping or restricted. */
 
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { clusterStatus } from 'troupe/nats';
 import { hasNatsServer, startNats, startProxy } from 'troupe/nats/testing';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { eventually, newCluster, processesOf } from './fixtures/systems.ts';
 
 describe.skipIf(!hasNatsServer())('a cluster (needs nats-server)', () => {
@@ -48,8 +46,8 @@ describe.skipIf(!hasNatsServer())('a cluster (needs nats-server)', () => {
   });
 
   it('stores its views in the JetStream domain that it is given', async () => {
-    await using store = await mkdtempDisposable(join(tmpdir(), 'troupe-domain-'));
-    const config = `jetstream { domain: hub, store_dir: ${JSON.stringify(store.path)} }`;
+    const store = testDirectory();
+    const config = `jetstream { domain: hub, store_dir: ${JSON.stringify(store)} }`;
     await using broker = await startNats({ jetStream: false, config });
     await using a = await newCluster(broker.urls, { jetStreamDomain: 'hub' })('a');
     expect(processesOf(a)).toEqual(['a']);

@@ -1,11 +1,10 @@
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasNatsServer } from '@troupe/nats/testing';
 import * as commit from 'troupe/commit';
 import * as transactions from 'troupe/transactions';
 import { describe, expect, it } from 'vitest';
 import { newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { hooksIn, Resource } from './fixtures/participants.ts';
 
@@ -17,12 +16,12 @@ describe.skipIf(!hasNatsServer())('transactions in a cluster (needs nats-server)
   const servers = sharedBroker();
 
   it('span processes, and are recovered by the others when the process of their coordinator stops', async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'commit-'));
-    const file = join(folder.path, 'hooks');
+    const folder = testDirectory();
+    const file = join(folder, 'hooks');
     const joinCluster = newCluster(servers);
     const start = async (name: string) => {
       const system = await joinCluster(name);
-      const storage = (part: string) => ({ directory: join(folder.path, name, part) });
+      const storage = (part: string) => ({ directory: join(folder, name, part) });
       const coordinator = await commit.start(system, {
         processes,
         participants,
@@ -51,13 +50,13 @@ describe.skipIf(!hasNatsServer())('transactions in a cluster (needs nats-server)
   });
 
   it('keep to their own process if the service runs on its threads', async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'commit-'));
+    const folder = testDirectory();
     const joinCluster = newCluster(servers);
     const options = { nodes: ['main'], storage: 'memory', participants: { a: Resource }, ...patiently } as const;
     const coordinators = [];
     for (const name of ['p1', 'p2']) coordinators.push(await commit.start(await joinCluster(name), options));
     for (const [at, coordinator] of coordinators.entries()) {
-      const file = join(folder.path, `hooks-${at}`);
+      const file = join(folder, `hooks-${at}`);
       await coordinator.run({ a: { file } });
       expect(hooksIn(file)).toEqual({ 1: { a: 'prepare commit' } });
     }

@@ -1,9 +1,9 @@
-import { mkdtempDisposable, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type CreateOptions, createSystem } from 'troupe';
 import * as commit from 'troupe/commit';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { Client, hooksIn, Resource } from './fixtures/participants.ts';
 
@@ -11,10 +11,10 @@ const timeout = 120_000;
 const both = (hooks: string) => ({ a: hooks, b: hooks });
 
 async function setUp(systemOptions: CreateOptions = {}) {
-  const folder = await mkdtempDisposable(join(tmpdir(), 'commit-'));
+  const folder = testDirectory();
   const system = await createSystem({ logLevel: 'fatal', ...systemOptions });
-  const file = join(folder.path, 'hooks');
-  const directory = join(folder.path, 'data');
+  const file = join(folder, 'hooks');
+  const directory = join(folder, 'data');
   return {
     system,
     file,
@@ -23,7 +23,6 @@ async function setUp(systemOptions: CreateOptions = {}) {
     release: () => writeFile(`${file}.go`, ''),
     async [Symbol.asyncDispose]() {
       await system[Symbol.asyncDispose]();
-      await folder.remove();
     },
   };
 }

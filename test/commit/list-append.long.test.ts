@@ -1,12 +1,10 @@
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { checkListAppend, type MicroOperation, type Transaction } from 'troupe/check';
 import type * as commit from 'troupe/commit';
 import { isTroupeError } from 'troupe/protocol';
 import * as transactions from 'troupe/transactions';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { Client } from './fixtures/participants.ts';
 
@@ -45,12 +43,12 @@ async function appendOrRead(
 }
 
 it('a store is strictly serializable while the threads of its Raft members are killed or hang', async () => {
-  await using folder = await mkdtempDisposable(join(tmpdir(), 'store-'));
+  const folder = testDirectory();
   await using system = await createSystem({
     nodes: nodes.map((name) => ({ name, restarts: FAULTS })),
     logLevel: 'fatal',
   });
-  await using store = await transactions.start(system, { nodes, storage: { directory: folder.path } });
+  await using store = await transactions.start(system, { nodes, storage: { directory: folder } });
   const history: Transaction[] = [];
   const clock = { now: 0 };
   let isOver = false;

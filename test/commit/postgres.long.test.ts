@@ -1,10 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { until } from '../until.ts';
 import { errors, gate, startProgram } from './fixtures/postgres.ts';
@@ -53,8 +52,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { t
     await server[Symbol.asyncDispose]();
   });
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'troupe-commit-'));
-    onTestFinished(() => rm(directory, { recursive: true, force: true }));
+    directory = testDirectory();
     await pool.query(`DROP TABLE IF EXISTS counter, names;
       CREATE TABLE counter AS SELECT 0 AS n;
       CREATE TABLE names (name text UNIQUE DEFERRABLE INITIALLY DEFERRED)`);

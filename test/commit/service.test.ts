@@ -1,6 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtempDisposable, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { createSystem, defineActor } from 'troupe';
@@ -8,6 +7,7 @@ import * as commit from 'troupe/commit';
 import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import * as transactions from 'troupe/transactions';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 
 const inline = { nodes: ['main'], storage: 'memory' } as const;
@@ -100,15 +100,15 @@ describe('a transactional store', () => {
   });
 
   it('does not replace a group that was lost together with the manifest', async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'store-'));
+    const folder = testDirectory();
     await using system = await createSystem(quiet);
-    const options = { ...inline, groups: 1, storage: { directory: folder.path } };
+    const options = { ...inline, groups: 1, storage: { directory: folder } };
     await (await transactions.start(system, options)).close();
-    await rm(join(folder.path, 'transactions.json'));
+    await rm(join(folder, 'transactions.json'));
     await expect(transactions.start(system, { ...options, groups: 2 })).rejects.toMatchObject({
       code: 'TROUPE_COMMIT_FOREIGN_STORE',
     });
-    await rm(join(folder.path, 'group-1-of-1'), { recursive: true });
+    await rm(join(folder, 'group-1-of-1'), { recursive: true });
     for (const _attempt of [1, 2])
       await expect(transactions.start(system, options)).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_MISSING' });
   });

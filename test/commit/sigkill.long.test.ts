@@ -1,12 +1,12 @@
 /** Kills a process with SIGKILL at random moments: while it starts, recovers and commits. Set `TROUPE_KILLS` for more kills. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempDisposable, readFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { hooksIn } from './fixtures/participants.ts';
 
@@ -16,11 +16,11 @@ const CHILD = fileURLToPath(new URL('./fixtures/crash-child.ts', import.meta.url
 it(`a process killed ${KILLS} times resolves every transaction atomically`, {
   timeout: (KILLS + 4) * 60_000,
 }, async () => {
-  await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-commit-sigkill-'));
-  const outcomes = () => readFile(join(folder.path, 'outcomes'), 'utf8').catch(() => '');
+  const folder = testDirectory();
+  const outcomes = () => readFile(join(folder, 'outcomes'), 'utf8').catch(() => '');
   for (let run = 0; run < KILLS; run++) {
     const before = (await outcomes()).length;
-    const child = spawn(process.execPath, [CHILD, folder.path, 'work'], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(process.execPath, [CHILD, folder, 'work'], { stdio: ['ignore', 'pipe', 'inherit'] });
     const closed = once(child, 'close');
     const killWithin = (milliseconds: number) => setTimeout(() => child.kill('SIGKILL'), Math.random() * milliseconds);
     if (run % 3 === 0) killWithin(2_000);
@@ -34,9 +34,9 @@ it(`a process killed ${KILLS} times resolves every transaction atomically`, {
     }
     expect(await closed, `run ${run}`).toEqual([null, 'SIGKILL']);
   }
-  const { stdout } = await promisify(execFile)(process.execPath, [CHILD, folder.path, 'audit']);
+  const { stdout } = await promisify(execFile)(process.execPath, [CHILD, folder, 'audit']);
 
-  const hooks = hooksIn(join(folder.path, 'hooks'));
+  const hooks = hooksIn(join(folder, 'hooks'));
   const committed = new Set<string>();
   for (const [id, byName] of Object.entries(hooks)) {
     const calls = Object.values(byName);

@@ -1,15 +1,12 @@
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import * as transactions from 'troupe/transactions';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { Client } from './fixtures/participants.ts';
 
 const inline = { nodes: ['main'], storage: 'memory' } as const;
 const patiently = { timeout: 120_000 };
 const quiet = { logLevel: 'fatal' } as const;
-const scratch = () => mkdtempDisposable(join(tmpdir(), 'store-'));
 
 describe('a transactional store', () => {
   it('reads its own writes, copies values, and writes nothing if the function throws', async () => {
@@ -96,9 +93,9 @@ describe('a transactional store', () => {
   });
 
   it('keeps its data on disk, and rejects another number of groups', async () => {
-    await using folder = await scratch();
+    const folder = testDirectory();
     await using system = await createSystem(quiet);
-    const options = { ...inline, storage: { directory: folder.path } };
+    const options = { ...inline, storage: { directory: folder } };
     {
       await using store = await transactions.start(system, options);
       await store.put('kept', 1, patiently);

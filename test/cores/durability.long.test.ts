@@ -1,19 +1,15 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSystem, type OwnedRef, type System, spawnGroup } from 'troupe';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { SILENT } from '../actors/hosts.ts';
+import { suiteDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { FileLedger, MemoryLedger } from './fixtures/ledger.ts';
 import { Recorder } from './fixtures/stacks.ts';
 import { onEveryHost } from './stage.ts';
 
-let folder = '';
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'ledger-'));
-});
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = suiteDirectory();
 
 interface Told {
   readonly kind: string;

@@ -1,17 +1,16 @@
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { hasNatsServer } from 'troupe/nats/testing';
 import { describe, expect, it } from 'vitest';
 import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
+import { testDirectory } from '../directories.ts';
 import { Prober } from './fixtures/probe.ts';
 
 describe.skipIf(!hasNatsServer())('a service in a cluster (needs nats-server)', () => {
   const servers = sharedBroker();
 
   it('sends indications to another process, also after the member’s process has restarted', async () => {
-    await using folder = await mkdtempDisposable(`${tmpdir()}/define-service-`);
+    const folder = testDirectory();
     const join = newCluster(servers);
-    const options = { processes: ['a'], storage: { directory: folder.path } };
+    const options = { processes: ['a'], storage: { directory: folder } };
     const client = await Prober.start(await join('client'), options);
     const seen: number[] = [];
     await client.subscribe((value) => void seen.push(value));

@@ -1,10 +1,10 @@
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { defineService } from 'troupe/service';
 import { openVolume } from 'troupe/storage';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { Moved } from './fixtures/moved-probe.ts';
 import { Foldless, Prober, probe } from './fixtures/probe.ts';
 
@@ -24,11 +24,10 @@ const Raising = defineService(import.meta, 'Raising', probe, {
 const Forgetting = defineService(import.meta, 'Forgetting', probe, { raiseCounters: () => undefined as never });
 
 async function setUp(threads = 0) {
-  const directory = await mkdtemp(join(tmpdir(), 'define-service-'));
+  const directory = testDirectory();
   const system = await createSystem({ nodes: threads || 'inline', logLevel: 'fatal', handleSigterm: false });
   onTestFinished(async () => {
     await system[Symbol.asyncDispose]();
-    await rm(directory, { recursive: true });
   });
   return { system, directory, options: { nodes: { a: threads === 0 ? 'main' : 'n1' }, storage: { directory } } };
 }

@@ -2,8 +2,9 @@
 import { createSystem } from 'troupe';
 import { type DhtStore, start } from 'troupe/dht';
 import { nats } from 'troupe/nats';
-import { type ProcessWorld, RandomChooser, runProcesses } from 'troupe/sim';
+import type { ProcessWorld } from 'troupe/sim';
 import { expect, it } from 'vitest';
+import { simulateProcesses } from '../simulate.ts';
 
 type Stores = Record<'a' | 'b' | 'c', DhtStore>;
 type World = ProcessWorld<Stores>;
@@ -24,12 +25,9 @@ async function open(process: string, listed: readonly string[] = processes): Pro
 const main = ({ name }: { name: string }) => open(name);
 
 async function scripted(run: (world: World) => Promise<void>): Promise<void> {
-  const simulation = { name: 'dht', processes: { a: main, b: main, c: main }, faults: false as const, run };
-  const { violation, exits } = await runProcesses<Stores, undefined>(
-    { ...simulation, safetyTicks: 120_000 },
-    new RandomChooser(1),
-  );
-  expect([violation?.message, exits.filter(({ reason }) => reason === 'failed')]).toEqual([undefined, []]);
+  const setup = { processes: { a: main, b: main, c: main }, safetyTicks: 120_000, seed: 1 };
+  const { exits } = await simulateProcesses<Stores>(setup, run);
+  expect(exits.filter(({ reason }) => reason === 'failed')).toEqual([]);
 }
 
 async function fill(world: World): Promise<void> {

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
-import { cp, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSystem, type System } from 'troupe';
 import { start as startCache } from 'troupe/cache';
 import { type DhtHandle, start } from 'troupe/dht';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { suiteDirectory } from '../directories.ts';
 import { LateWriter } from './fixtures/clients.ts';
 import { codeOf, keysOf } from './fixtures/simulate.ts';
 
@@ -13,16 +13,14 @@ const KEYS = [...keysOf(100), '', '__proto__', '\ud800', '!strong'];
 const on = (node: string, ...ids: string[]) => ids.map((id) => ({ id, node }));
 
 let system: System;
-let root: string;
+const root = suiteDirectory();
 
 beforeAll(async () => {
-  root = await mkdtemp(join(tmpdir(), 'troupe-dht-'));
   system = await createSystem({ nodes: 1, logLevel: 'fatal' });
 });
 
 afterAll(async () => {
   await system[Symbol.asyncDispose]();
-  await rm(root, { recursive: true });
 });
 
 function optionsIn(name: string, nodes = on('main', 'a', 'b', 'c')) {

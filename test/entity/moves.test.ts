@@ -2,8 +2,9 @@
 
 import { defineActor, type System } from 'troupe';
 import { defineEntity, type Entities, type EntityRef, startEntities } from 'troupe/entity';
-import { type ActorWorld, defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
+import type { ActorWorld } from 'troupe/sim';
 import { expect, it } from 'vitest';
+import { delays, simulateActors } from '../simulate.ts';
 import { newDisk } from './fixtures/kit.ts';
 
 const Tally = defineEntity(import.meta, 'Tally', {
@@ -52,29 +53,15 @@ type Program = (system: System, world: ActorWorld, entities: Entities, claims: n
 
 /** Runs a program with two worker nodes that never crash. `claims` has the number of shards in each claim. */
 async function simulate(seed: number, program: Program, isCalm = true): Promise<void> {
-  const simulation = defineActorSimulation({
-    name: 'moves',
-    nodes: 2,
-    options: { askTimeout: 20_000 },
-    faults: {
-      links: { delayMax: (isCalm ? 0 : 8) as never },
-      processes: { crashes: () => 0, pauses: !isCalm, slow: false },
-    },
-    livenessTicks: 60_000,
-    async run(system, world) {
-      const disk = await newDisk();
-      const claims: number[] = [];
-      const claim: typeof disk.claim = (shards) => disk.claim(shards).finally(() => claims.push(shards.length));
-      await program(
-        system,
-        world,
-        await startEntities(system, { entities: [Tally, Far], store: { ...disk, claim } }),
-        claims,
-      );
-    },
+  const faults = isCalm ? delays(0) : delays(8, { pauses: true });
+  const setup = { nodes: 2, options: { askTimeout: 20_000 }, faults, livenessTicks: 60_000, seed };
+  const { logs } = await simulateActors(setup, async (system, world) => {
+    const disk = await newDisk();
+    const claims: number[] = [];
+    const claim: typeof disk.claim = (shards) => disk.claim(shards).finally(() => claims.push(shards.length));
+    const entities = await startEntities(system, { entities: [Tally, Far], store: { ...disk, claim } });
+    await program(system, world, entities, claims);
   });
-  const { violation, logs } = await runActors(simulation, new RandomChooser(seed));
-  expect(violation?.message).toBeUndefined();
   expect(logs.filter(({ level, fields }) => level === 'error' || 'entity' in fields)).toEqual([]);
 }
 

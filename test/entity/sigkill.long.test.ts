@@ -3,14 +3,13 @@
  * `TROUPE_KILLS` for more kills.
  */
 
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EntityStoreOption } from 'troupe/entity';
 import { hasNatsServer } from 'troupe/nats/testing';
 import { describe, expect, it } from 'vitest';
 import { sharedBroker } from '../cluster/fixtures/systems.ts';
+import { testDirectory } from '../directories.ts';
 import { Writers } from './fixtures/writers.ts';
 import { hasPostgres, startPostgres } from './postgres.fixture.ts';
 
@@ -22,9 +21,9 @@ const RETRIABLE = /^\w: TROUPE_(ENTITY_OUTCOME_UNKNOWN|ENTITY_STORE_UNAVAILABLE|
 it(`loses and repeats no change in one process that is killed ${KILLS} times`, {
   timeout: KILLS * 60_000,
 }, async () => {
-  await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-entities-'));
+  const folder = testDirectory();
   await using writers = new Writers();
-  const start = (nodes: number) => writers.start('a', { store: { directory: folder.path }, nodes });
+  const start = (nodes: number) => writers.start('a', { store: { directory: folder }, nodes });
   let startup = 0;
   for (let kill = 0; kill < KILLS; kill++) {
     const before = performance.now();
@@ -114,9 +113,9 @@ describe.skipIf(!hasNatsServer())('three processes (needs nats-server)', { timeo
   );
 
   it.skipIf(IS_SHORT)('upgrades with SIGTERM, and survives SIGKILL, on the Raft store', async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-entities-'));
+    const folder = testDirectory();
     await using writers = cluster('raft', (process) => ({
-      raft: { processes: NAMES, storage: { directory: join(folder.path, process) } },
+      raft: { processes: NAMES, storage: { directory: join(folder, process) } },
     }));
     await upgradeInvisibly(writers, NAMES);
     await Promise.all(['a', 'b'].map((name) => writers.stop(name, 'SIGKILL')));

@@ -1,16 +1,15 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { openTable } from '@troupe/storage';
 import pg from 'pg';
 import { createSystem, type System } from 'troupe';
 import { type EntityStoreOption, openEntityStore } from 'troupe/entity';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { suiteDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { hasPostgres, type Postgres, startPostgres } from './postgres.fixture.ts';
 import { put, storeConformance, writer } from './store-conformance.fixture.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'troupe-entity-stores-'));
+const root = suiteDirectory();
 let system: System;
 let postgres: Postgres | undefined;
 beforeAll(async () => {
@@ -20,7 +19,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await system[Symbol.asyncDispose]();
   await postgres?.[Symbol.asyncDispose]();
-  rmSync(root, { recursive: true });
 });
 
 const postgresOption = (table = 'troupe_entities') => ({

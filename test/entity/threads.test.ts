@@ -1,18 +1,15 @@
 /** Tests entities on worker threads, with the embedded store. */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { defineEntity, startEntities } from 'troupe/entity';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { Blob, Counter } from './fixtures/counter.ts';
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `user:${index}`);
 
 it('keeps the order of calls while nodes come and go, and their state through a kill and a restart', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'troupe-entities-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = testDirectory();
   const start = async () => {
     const system = await createSystem({ nodes: 1, askTimeout: 60_000, logLevel: 'error', handleSigterm: false });
     return { system, entities: await startEntities(system, { entities: [Counter], store: { directory } }) };

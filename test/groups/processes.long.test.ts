@@ -1,7 +1,6 @@
 /** Groups whose members run on worker threads or in child processes, with a client in the test's process. */
 import { execFile } from 'node:child_process';
-import { mkdtempDisposable, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -13,6 +12,7 @@ import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
 import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
+import { testDirectory } from '../directories.ts';
 import { Ledger, Store, Writer } from './fixtures/machines.ts';
 import { Processes } from './fixtures/processes.ts';
 
@@ -26,11 +26,11 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
   it('a Raft member on a worker thread survives its restart, and an actor on a worker thread attaches', {
     tags: 'full',
   }, async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-raft-'));
+    const folder = testDirectory();
     const joinCluster = newCluster(servers);
     const [a, b] = await Promise.all([joinCluster('a', { nodes: 1 }), joinCluster('b', { nodes: 1 })]);
     // Both members are needed for every write.
-    const options = { machine: Store, processes: ['a', 'b'], storage: { directory: folder.path, create: true } };
+    const options = { machine: Store, processes: ['a', 'b'], storage: { directory: folder, create: true } };
     const [inA, inB] = await Promise.all([raft.start(a, { ...options, node: 'n1' }), raft.start(b, options)]);
     await using _a = inA;
     await using _b = inB;
@@ -43,20 +43,20 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
 
   it('PBFT replaces a killed primary, which rejoins from its disk', async () => {
     const processes = ['a', 'b', 'c', 'd'];
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-pbft-'));
+    const folder = testDirectory();
     const keys = pbft.generateKeys({ nodes: processes });
     // Each process gets only its own private key, and that of the client.
     const keysOf = (name: string) => ({
       ...keys,
       privateKeys: keys.privateKeys.filter((key) => key.name === name || !processes.includes(key.name)),
     });
-    for (const name of processes) await pbft.writeKeys(join(folder.path, `keys-${name}`), keysOf(name));
+    for (const name of processes) await pbft.writeKeys(join(folder, `keys-${name}`), keysOf(name));
     await using members = new Processes((name) => ({
       protocol: 'pbft',
       cluster: settings('pbft', name),
       processes,
-      directory: join(folder.path, name),
-      keys: join(folder.path, `keys-${name}`),
+      directory: join(folder, name),
+      keys: join(folder, `keys-${name}`),
     }));
     await members.start(...processes);
     await using system = await createSystem({ cluster: nats(settings('pbft', 'client')), logLevel: 'fatal' });
@@ -74,12 +74,12 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
   });
 
   it('the DHT serves without a killed member, refills a lost disk, and admits a new process', async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-dht-'));
+    const folder = testDirectory();
     await using members = new Processes((name) => ({
       protocol: 'dht',
       cluster: settings('dht', name),
       processes: ['a', 'b', 'c'],
-      directory: join(folder.path, name),
+      directory: join(folder, name),
     }));
     await members.start('a', 'b', 'c');
     await using system = await createSystem({ cluster: nats(settings('dht', 'client')), logLevel: 'fatal' });
@@ -105,7 +105,7 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
     if (process.env['TROUPE_LONG'] === 'short') return;
 
     await members.kill('b');
-    await rm(join(folder.path, 'b'), { recursive: true });
+    await rm(join(folder, 'b'), { recursive: true });
     await members.start('b', 'd');
     await settled(['a', 'b', 'c', 'd']);
     expect((await store.status()).members.get('d')).toSatisfy(({ keys }) => keys > 0);

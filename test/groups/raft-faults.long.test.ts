@@ -2,8 +2,6 @@
  * Raft in three processes on a three-server NATS cluster. Under load, processes and servers are killed, paused and cut
  * off. Finally all members are killed together, and must recover every acknowledged write from their disks.
  */
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSystem } from 'troupe';
@@ -12,6 +10,7 @@ import { nats } from 'troupe/nats';
 import { hasNatsServer, type NatsServer, startNats, startProxy } from 'troupe/nats/testing';
 import { attach, KeyValueStore } from 'troupe/raft';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { startLoad } from './fixtures/load.ts';
 import { Store } from './fixtures/machines.ts';
@@ -27,7 +26,7 @@ it.skipIf(!hasNatsServer())(
   'Raft across processes loses no acknowledged write and stays linearizable (needs nats-server)',
   { timeout: 120_000 + ROUNDS * 300_000 },
   async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-raft-faults-'));
+    const folder = testDirectory();
     await using broker = await startNats({ servers: 3, proxyRoutes: true });
     await using cleanup = new AsyncDisposableStack();
     // Each member reaches the servers through proxies of its own, so that it can be cut off alone.
@@ -39,7 +38,7 @@ it.skipIf(!hasNatsServer())(
       protocol: 'raft',
       cluster: { ...common, process: name, servers: proxies.get(name)?.map(({ url }) => url) ?? [] },
       processes: MEMBERS,
-      directory: join(folder.path, name),
+      directory: join(folder, name),
     }));
     await members.start(...MEMBERS);
     const cluster = nats({ ...common, process: 'client', servers: broker.urls });

@@ -1,6 +1,5 @@
 /** Starting, attaching to and changing groups across processes. Each "process" is a system in the test's own process. */
-import { cp, mkdtempDisposable, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, rm } from 'node:fs/promises';
 import { join as joinPath } from 'node:path';
 import type { System } from 'troupe';
 import * as dht from 'troupe/dht';
@@ -8,6 +7,7 @@ import { hasNatsServer } from 'troupe/nats/testing';
 import { attach, bootstrap, KeyValueStore, type StorageOption, start } from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
 import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
+import { testDirectory } from '../directories.ts';
 import { Other, Store } from './fixtures/machines.ts';
 
 const processes = ['a', 'b', 'c'];
@@ -26,8 +26,8 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
   }
 
   it('Raft rejects a lost or foreign store, and replaces the member', async () => {
-    await using folder = await mkdtempDisposable(joinPath(tmpdir(), 'troupe-groups-'));
-    const storage = { directory: folder.path, create: true };
+    const folder = testDirectory();
+    const storage = { directory: folder, create: true };
     const { join, a, b, c } = await threeSystems();
     const [inA, inB, inC] = await Promise.all([startIn(a, storage), startIn(b, storage), startIn(c, storage)]);
     await using _a = inA;
@@ -38,12 +38,12 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
     using store = new KeyValueStore(handle);
 
     await inC.close();
-    await rm(joinPath(folder.path, 'c'), { recursive: true });
+    await rm(joinPath(folder, 'c'), { recursive: true });
     await expect(startIn(c, storage)).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_MISSING' });
-    await bootstrap({ cluster: 'Store', nodes: processes, directory: joinPath(folder.path, 'staging') });
-    await cp(joinPath(folder.path, 'staging/c'), joinPath(folder.path, 'c'), { recursive: true });
+    await bootstrap({ cluster: 'Store', nodes: processes, directory: joinPath(folder, 'staging') });
+    await cp(joinPath(folder, 'staging/c'), joinPath(folder, 'c'), { recursive: true });
     await expect(startIn(c, storage)).rejects.toMatchObject({ code: 'TROUPE_RAFT_FOREIGN_STORE' });
-    await rm(joinPath(folder.path, 'c'), { recursive: true });
+    await rm(joinPath(folder, 'c'), { recursive: true });
 
     await using replaced = await startIn(c, storage, ['a', 'b']);
     await expect(replaced.join('d')).rejects.toThrow('each process starts its own member');

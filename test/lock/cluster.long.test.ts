@@ -1,21 +1,20 @@
 /** Embedded locks with one member in each of three operating system processes, connected by NATS. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasNatsServer, type NatsBroker, startNats, startProxy } from '@troupe/nats/testing';
 import { createSystem, type System } from 'troupe';
 import * as lock from 'troupe/lock';
 import { nats } from 'troupe/nats';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { suiteDirectory } from '../directories.ts';
 import { code, LONG_TTL, lossOf, openFor } from './conformance.fixture.ts';
 import { expectSuccession, IS_FULL, SHORT_TTL } from './faults.fixture.ts';
 
 const PROCESSES = ['a', 'b', 'c'];
 
 describe.skipIf(!hasNatsServer())('embedded locks in a cluster (needs nats-server)', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'troupe-lock-'));
+  const directory = suiteDirectory();
   const members = new Map<string, ChildProcess>();
   let broker: NatsBroker;
   let system: System;
@@ -57,7 +56,6 @@ describe.skipIf(!hasNatsServer())('embedded locks in a cluster (needs nats-serve
     await system?.[Symbol.asyncDispose]();
     await Promise.all([...members.values()].map(kill));
     await broker[Symbol.asyncDispose]();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   it('hands a lock from one process to a waiter in another', async () => {

@@ -1,9 +1,7 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem, type System } from 'troupe';
 import * as lock from 'troupe/lock';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { Worker } from './actors.fixture.ts';
 import { LONG_TTL } from './conformance.fixture.ts';
 import { clientFaults } from './faults.fixture.ts';
@@ -22,8 +20,7 @@ describe('embedded locks on one thread', () => {
 
 describe('embedded locks on disk', () => {
   function settings(): lock.StartOptions {
-    const directory = mkdtempSync(join(tmpdir(), 'troupe-lock-'));
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+    const directory = testDirectory();
     return { storage: { directory }, ttl: LONG_TTL, requestTimeout: 60_000 };
   }
 

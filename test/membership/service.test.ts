@@ -1,29 +1,16 @@
 /** The service in the actor simulator, where time is virtual and nodes fail only when a test says so. */
 import type { System } from 'troupe';
 import { attach, type Membership, type MembershipEvent, type StartOptions, start } from 'troupe/membership';
-import { type ActorWorld, defineActorSimulation, runActors, tameChooser } from 'troupe/sim';
+import { type ActorWorld, tameChooser } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { simulateActors } from '../simulate.ts';
 import { Observer } from './fixtures/observer.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
 const code = (code: string) => ({ code });
 
 async function simulated(run: (system: System, world: ActorWorld) => Promise<void>): Promise<void> {
-  let outcome: { error?: unknown } | undefined;
-  const simulation = defineActorSimulation({
-    name: 'membership-service',
-    nodes: nodes.length,
-    safetyTicks: 200_000,
-    run: async (system, world) => {
-      outcome = await run(system, world).then(
-        () => ({}),
-        (error: unknown) => ({ error }),
-      );
-    },
-  });
-  const { violation } = await runActors(simulation, tameChooser);
-  if (outcome?.error !== undefined) throw outcome.error;
-  expect({ violation, outcome }).toEqual({ violation: undefined, outcome: {} });
+  await simulateActors({ nodes: nodes.length, safetyTicks: 200_000, chooser: tameChooser }, run);
 }
 
 function withCluster(

@@ -1,10 +1,9 @@
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasNatsServer } from '@troupe/nats/testing';
 import * as paxos from 'troupe/paxos';
 import { describe, expect, it } from 'vitest';
 import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
+import { testDirectory } from '../directories.ts';
 import { List } from './fixtures/machines.ts';
 
 const processes = ['a', 'b', 'c'];
@@ -14,11 +13,11 @@ describe.skipIf(!hasNatsServer())('a Paxos group in a cluster (needs nats-server
   const servers = sharedBroker();
 
   it("continues without its leader's process, which catches up when it returns", async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'paxos-'));
+    const folder = testDirectory();
     const joinCluster = newCluster(servers);
     const start = async (name: string) => {
       const system = await joinCluster(name);
-      const storage = { directory: join(folder.path, name), create: true };
+      const storage = { directory: join(folder, name), create: true };
       return { name, system, handle: await paxos.start(system, { machine: List, processes, storage }) };
     };
     const [client, ...members] = await Promise.all(['client', ...processes].map(start));

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
-import { mkdtempDisposable, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import * as paxos from 'troupe/paxos';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { RaftList1 } from '../replication/protocols.fixture.ts';
 import { until } from '../until.ts';
 import { Appender, List, Store } from './fixtures/machines.ts';
@@ -14,7 +14,6 @@ const nodes = { a: 'main', b: 'main', c: 'main' };
 const inMemory = { machine: List, nodes, storage: 'memory' } as const;
 const patiently = { timeout: 120_000 };
 const quiet = { logLevel: 'fatal' } as const;
-const scratch = () => mkdtempDisposable(join(tmpdir(), 'paxos-'));
 const codeOf = (promise: Promise<unknown>) =>
   promise.then(
     () => 'no error',
@@ -23,9 +22,9 @@ const codeOf = (promise: Promise<unknown>) =>
 
 describe('a Paxos group', () => {
   it('applies each command once while the threads of its leaders are killed', async () => {
-    await using folder = await scratch();
+    const folder = testDirectory();
     await using system = await createSystem({ nodes: 3, ...quiet });
-    const storage = { directory: folder.path, create: true };
+    const storage = { directory: folder, create: true };
     await using handle = await paxos.start(system, { machine: List, nodes: ['n1', 'n2', 'n3'], storage });
     let count = 0;
     for (let round = 0; round < 2; round++) {
@@ -48,10 +47,10 @@ describe('a Paxos group', () => {
   });
 
   it('keeps its state on disk, starts without one lost store, and rejects two and other quorums', async () => {
-    await using folder = await scratch();
+    const folder = testDirectory();
     await using system = await createSystem(quiet);
-    const options = { machine: List, nodes, storage: { directory: folder.path, create: true } };
-    expect(await codeOf(paxos.start(system, { ...options, storage: { directory: folder.path } }))).toBe(
+    const options = { machine: List, nodes, storage: { directory: folder, create: true } };
+    expect(await codeOf(paxos.start(system, { ...options, storage: { directory: folder } }))).toBe(
       'TROUPE_PAXOS_STORE_MISSING',
     );
     const items: unknown[] = [];
@@ -62,42 +61,42 @@ describe('a Paxos group', () => {
       expect(await handle.read('all', patiently)).toEqual(items);
     }
     expect(await codeOf(paxos.start(system, { ...options, phase2Quorum: 1 }))).toBe('TROUPE_PAXOS_FOREIGN_STORE');
-    await rm(join(folder.path, 'b'), { recursive: true });
+    await rm(join(folder, 'b'), { recursive: true });
     for (let run = 0; run < 2; run++) {
       await using handle = await paxos.start(system, options);
       expect(await handle.propose('without b', patiently)).toBe(items.push('without b'));
       expect((await handle.status()).get('b' as never)).toMatchObject({ code: 'TROUPE_PAXOS_NOT_RUNNING' });
-      expect([await system.whereis('List/b'), existsSync(join(folder.path, 'b'))]).toEqual([undefined, false]);
+      expect([await system.whereis('List/b'), existsSync(join(folder, 'b'))]).toEqual([undefined, false]);
     }
     // The marker of an unfinished creation would get the stores deleted by a later start.
-    const marker = join(folder.path, 'a.creating');
+    const marker = join(folder, 'a.creating');
     await writeFile(marker, JSON.stringify({ version: 1, group: 'List', members: ['a', 'b', 'c'], origin: 'x' }));
-    const reopening = { ...options, storage: { directory: folder.path } };
+    const reopening = { ...options, storage: { directory: folder } };
     expect(await codeOf(paxos.start(system, reopening))).toBe('TROUPE_PAXOS_STORE_MISSING');
     await rm(marker);
-    await rm(join(folder.path, 'c'), { recursive: true });
+    await rm(join(folder, 'c'), { recursive: true });
     expect(await codeOf(paxos.start(system, options))).toBe('TROUPE_PAXOS_STORE_MISSING');
     expect(await system.whereis('List/a')).toBeUndefined();
   });
 
   it('starts without a store whose files were overwritten with zeros', async () => {
-    await using folder = await scratch();
+    const folder = testDirectory();
     await using system = await createSystem(quiet);
-    const options = { machine: List, nodes, storage: { directory: folder.path, create: true } };
+    const options = { machine: List, nodes, storage: { directory: folder, create: true } };
     {
       await using handle = await paxos.start(system, options);
       await handle.propose('kept', patiently);
     }
-    await writeFile(join(folder.path, 'a', 'origin'), new Uint8Array(24));
-    await writeFile(join(folder.path, 'a', 'data.mdb'), new Uint8Array(1 << 16));
+    await writeFile(join(folder, 'a', 'origin'), new Uint8Array(24));
+    await writeFile(join(folder, 'a', 'data.mdb'), new Uint8Array(1 << 16));
     await using handle = await paxos.start(system, options);
     expect([handle.nodes, await handle.read('all', patiently)]).toEqual([['b', 'c'], ['kept']]);
   });
 
   it('has stores that Raft rejects without advising their removal', async () => {
-    await using folder = await scratch();
+    const folder = testDirectory();
     await using system = await createSystem(quiet);
-    const options = { name: 'list', nodes, storage: { directory: folder.path, create: true } };
+    const options = { name: 'list', nodes, storage: { directory: folder, create: true } };
     await (await paxos.start(system, { ...options, machine: List })).close();
     await expect(raft.start(system, { ...options, machine: RaftList1 })).rejects.toThrow('other data (paxos). Keep it');
   });

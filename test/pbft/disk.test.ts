@@ -1,9 +1,9 @@
-import { mkdtempDisposable, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { List, NextList } from './fixtures/machines.ts';
 
 const names = ['a', 'b', 'c', 'd'];
@@ -12,15 +12,15 @@ const keys = pbft.generateKeys({ nodes: names });
 const patiently = { timeout: 120_000 };
 
 async function bootstrapped() {
-  const folder = await mkdtempDisposable(join(tmpdir(), 'pbft-'));
-  await pbft.bootstrap({ directory: folder.path, cluster: 'List', nodes: names });
-  const options = { machine: List, nodes, keys, storage: { directory: folder.path } };
-  return { directory: folder.path, options, [Symbol.asyncDispose]: () => folder.remove() };
+  const folder = testDirectory();
+  await pbft.bootstrap({ directory: folder, cluster: 'List', nodes: names });
+  const options = { machine: List, nodes, keys, storage: { directory: folder } };
+  return { directory: folder, options };
 }
 
 describe('a PBFT group on disk', () => {
   it('keeps its state across restarts, and refills a replaced store', async () => {
-    await using stores = await bootstrapped();
+    const stores = await bootstrapped();
     await using system = await createSystem({ logLevel: 'fatal' });
     let length = 0;
     for (let run = 0; run < 3; run++) {
@@ -38,7 +38,7 @@ describe('a PBFT group on disk', () => {
   });
 
   it('rejects other keys, another machine, another group and a second bootstrap', async () => {
-    await using stores = await bootstrapped();
+    const stores = await bootstrapped();
     await using system = await createSystem({ logLevel: 'fatal' });
     {
       await using handle = await pbft.start(system, stores.options);

@@ -1,18 +1,16 @@
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { Appender, List } from './fixtures/machines.ts';
 
 it('loses and repeats no command while every thread of a group on disk is killed', async () => {
   const nodes = ['n1', 'n2', 'n3', 'n4'];
   const keys = pbft.generateKeys({ nodes });
-  await using folder = await mkdtempDisposable(join(tmpdir(), 'pbft-'));
-  await pbft.bootstrap({ directory: folder.path, cluster: 'List', nodes });
+  const folder = testDirectory();
+  await pbft.bootstrap({ directory: folder, cluster: 'List', nodes });
   await using system = await createSystem({ nodes: 4, logLevel: 'fatal' });
-  await using handle = await pbft.start(system, { machine: List, nodes, keys, storage: { directory: folder.path } });
+  await using handle = await pbft.start(system, { machine: List, nodes, keys, storage: { directory: folder } });
   const patiently = { timeout: 200_000 };
   let length = 0;
   const write = async (count: number) => {

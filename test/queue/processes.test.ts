@@ -5,8 +5,9 @@ import { createSystem, type System } from 'troupe';
 import * as entity from 'troupe/entity';
 import { nats } from 'troupe/nats';
 import * as queue from 'troupe/queue';
-import { type ProcessWorld, RandomChooser, runProcesses } from 'troupe/sim';
+import type { ProcessWorld } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { Events, Jobs, Limited, QUEUES, Shop, Small, Worker, worker } from './fixtures/definitions.ts';
 import * as next from './fixtures/next-version.ts';
 
@@ -52,22 +53,8 @@ async function simulate(
   run: (world: World) => Promise<void>,
   main = withWorker(processes),
 ): Promise<void> {
-  let outcome: unknown = new Error('The scenario did not finish.');
-  const { violation } = await runProcesses(
-    {
-      name: 'queues',
-      processes: Object.fromEntries(processes.map((name) => [name, main])),
-      faults: false,
-      livenessTicks: 900_000,
-      async run(world) {
-        await Promise.all(processes.map(world.whenUp));
-        outcome = await run(world).catch((error: unknown) => error);
-      },
-    },
-    new RandomChooser(0),
-  );
-  expect(violation).toBeUndefined();
-  if (outcome !== undefined) throw outcome;
+  const setup = { processes: replicas(processes, main), livenessTicks: 900_000 };
+  await simulateProcesses(setup, (world) => allUp(world).then(() => run(world)));
 }
 
 describe('a queue', { timeout: 120_000 }, () => {

@@ -3,19 +3,17 @@
  * for their election timeouts. A different pair of members survives each round, so a member that has just restarted
  * must receive the first message sent to it.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { bootstrap, KeyValueStore, start } from 'troupe/raft';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { ELECTION_TIMEOUT_MILLISECONDS, Patient } from './fixtures/patient.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 const KILLS = 4;
 
 it('a leader whose thread has ended is replaced immediately', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'troupe-fail-over-'));
+  const directory = testDirectory();
   await bootstrap({ cluster: 'Patient', nodes: NODES, directory });
   await using system = await createSystem({ nodes: NODES.map((name) => ({ name })), logLevel: 'fatal' });
   await using handle = await start(system, { machine: Patient, nodes: NODES, storage: { directory } });
@@ -37,7 +35,6 @@ it('a leader whose thread has ended is replaced immediately', async () => {
   }
   expect(await watched).toEqual(['none', ...Array.from({ length: KILLS }, (_, kill) => String(kill + 1))]);
   await handle.close();
-  await rm(directory, { recursive: true });
 });
 
 async function valuesOf(store: KeyValueStore, count: number): Promise<unknown[]> {

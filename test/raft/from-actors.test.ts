@@ -1,14 +1,12 @@
 /** `raft.attach(ctx, …)`: the same client in an actor on a worker thread, in virtual time and in the actor simulator. */
 
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem, type RefOf } from 'troupe';
 import * as raft from 'troupe/raft';
 import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { decodeSnapshot, encodeSnapshot } from 'troupe/snapshot';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { handles, Quick, Writer } from './fixtures/writer.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
@@ -16,10 +14,10 @@ const onMain = { machine: Quick, nodes: { a: 'main', b: 'main', c: 'main' }, sto
 
 describe('an actor on a worker thread', () => {
   it('writes and reads, and hears from a member again after its node restarts', { timeout: 120_000 }, async () => {
-    await using directory = await mkdtempDisposable(join(tmpdir(), 'troupe-attach-'));
-    await raft.bootstrap({ cluster: 'Quick', nodes, directory: directory.path });
+    const directory = testDirectory();
+    await raft.bootstrap({ cluster: 'Quick', nodes, directory });
     await using system = await createSystem({ nodes: 3, askTimeout: 60_000 });
-    await using handle = await raft.start(system, { machine: Quick, nodes, storage: { directory: directory.path } });
+    await using handle = await raft.start(system, { machine: Quick, nodes, storage: { directory } });
     const writer = await system.spawn(Writer, undefined, { node: 'n3' });
     expect(await writer.ask.put({ key: 'a', value: 1 })).toBe(1);
 

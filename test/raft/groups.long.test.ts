@@ -1,5 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { createSystem, type System, spawnGroup } from 'troupe';
@@ -14,6 +13,7 @@ import {
   type Term,
 } from 'troupe/raft';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { DIRECTORY, DurableGroups, Groups, HEARTBEAT_MILLISECONDS } from './fixtures/groups.ts';
 
@@ -119,7 +119,7 @@ it('a group created under the key of a removed one has none of its data', async 
 });
 
 it('groups on disk resume after one thread ends, and after all do', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'troupe-groups-'));
+  const directory = testDirectory();
   process.env[DIRECTORY] = directory;
   await bootstrap({ cluster: 'groups', nodes: ['n1', 'n2', 'n3'], directory });
   {
@@ -151,11 +151,10 @@ it('groups on disk resume after one thread ends, and after all do', async () => 
     await put(key, 'on');
     expect(await get(key)).toBe('on');
   }
-  await rm(directory, { recursive: true });
 });
 
 it('a member that lost its disk rejoins all groups with an empty one, and no write is lost', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'troupe-groups-'));
+  const directory = testDirectory();
   process.env[DIRECTORY] = directory;
   await bootstrap({ cluster: 'groups', nodes: ['n1', 'n2', 'n3'], directory });
   await using system = await createSystem({ nodes: 3, logLevel: 'fatal' });
@@ -180,5 +179,4 @@ it('a member that lost its disk rejoins all groups with an empty one, and no wri
   await stop('n1');
   await Promise.all(KEYS.map((key) => put(key, 'on')));
   expect(await Promise.all(KEYS.map(get))).toEqual(KEYS.map(() => 'on'));
-  await rm(directory, { recursive: true });
 });

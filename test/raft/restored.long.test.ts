@@ -1,13 +1,11 @@
 /** Tests a cluster in a system snapshot. After a restore it has its committed state, and a handle can attach to it. */
 
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import * as raft from 'troupe/raft';
 import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { decodeSnapshot, encodeSnapshot, type SystemSnapshot } from 'troupe/snapshot';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { Patient } from './fixtures/patient.ts';
 import { Store } from './fixtures/store.ts';
@@ -56,9 +54,9 @@ it('resumes from a snapshot taken under load', async () => {
 });
 
 it('resumes from its disks, which may be ahead of the snapshot', async () => {
-  await using folder = await mkdtempDisposable(join(tmpdir(), 'restored-'));
-  const onDisk = { ...options, storage: { directory: folder.path } };
-  await raft.bootstrap({ cluster: 'Store', nodes: options.nodes, directory: folder.path });
+  const folder = testDirectory();
+  const onDisk = { ...options, storage: { directory: folder } };
+  await raft.bootstrap({ cluster: 'Store', nodes: options.nodes, directory: folder });
   let restore: SystemSnapshot;
   {
     await using system = await createSystem({ nodes: 3 });

@@ -7,12 +7,12 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, open, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { bootstrap } from 'troupe/raft';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 
 const KILLS = Number(process.env['TROUPE_KILLS'] ?? 4);
@@ -25,7 +25,7 @@ const SECONDS_PER_KILL = 30;
 it(
   `a process killed with SIGKILL ${KILLS} times under load loses no acknowledged write`,
   async () => {
-    const directory = await mkdtemp(join(tmpdir(), 'troupe-sigkill-'));
+    const directory = testDirectory();
     await bootstrap({ cluster: 'Store', nodes: ['n1', 'n2', 'n3'], directory });
     const acknowledged = new Map<string, number>();
     let writes = 0;
@@ -76,7 +76,6 @@ it(
     console.log(
       `${KILLS} kills under load and ${killsWhileOpening} while opening, ${writes} writes acknowledged, none lost; started in ${Math.round(startMilliseconds / starts)} ms`,
     );
-    await rm(directory, { recursive: true });
   },
   (KILLS + 1) * SECONDS_PER_KILL * 1_000,
 );

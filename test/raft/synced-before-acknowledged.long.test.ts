@@ -4,13 +4,13 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, open, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { bootstrap } from 'troupe/raft';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 
 const CHILD = fileURLToPath(new URL('./fixtures/crash-child.ts', import.meta.url));
 const CALLS = 'trace=openat,pwrite64,writev,write,fdatasync';
@@ -22,7 +22,7 @@ const canTrace = spawnSync('strace', ['-o', '/dev/null', 'true']).status === 0;
 it.skipIf(!canTrace)(
   'a put is synced by a majority before it is acknowledged (needs strace)',
   async () => {
-    const directory = await mkdtemp(join(tmpdir(), 'troupe-synced-'));
+    const directory = testDirectory();
     await bootstrap({ cluster: 'Store', nodes: MEMBERS, directory });
     const [notes, trace] = [join(directory, 'notes'), join(directory, 'trace')];
     const file = await open(notes, 'w+');
@@ -41,7 +41,6 @@ it.skipIf(!canTrace)(
     const { told, early } = examined(await readFile(trace, 'latin1'));
     expect(early).toEqual([]);
     expect(told).toBeGreaterThan(ACKNOWLEDGED / 2);
-    await rm(directory, { recursive: true });
   },
   120_000,
 );

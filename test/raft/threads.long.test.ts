@@ -1,12 +1,12 @@
 /** Tests a cluster on worker threads, with one disk per member. Threads exit and hang, and members join and lag. */
-import { mkdtemp, realpath, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { locks } from 'node:worker_threads';
 import { createSystem, type System } from 'troupe';
 import { nodeId } from 'troupe/protocol';
 import { bootstrap, type RaftHandle, type RaftIndication, type RaftStatus, start } from 'troupe/raft';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { Hog, Journal, LeasedLedger, Ledger } from './fixtures/ledger.ts';
 
@@ -18,7 +18,7 @@ let directory: string;
 let system: System;
 let handle: LedgerHandle;
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'troupe-raft-'));
+  directory = testDirectory();
   await bootstrap({ cluster: 'Ledger', nodes: FIRST, directory });
   // Keeps the default watchdog timeout. A shorter one would kill threads that are only waiting for a CPU core.
   system = await createSystem({ nodes: 4, logLevel: 'fatal' });
@@ -27,7 +27,6 @@ beforeEach(async () => {
 afterEach(async () => {
   await handle?.close();
   await system[Symbol.asyncDispose]();
-  await rm(directory, { recursive: true });
 });
 
 /** Starts clients that propose unique lines continuously, and record which were acknowledged. */

@@ -1,8 +1,9 @@
 /** What Raft, Paxos and PBFT promise alike. Each member runs in a simulated process, in virtual time. */
 import { createSystem } from 'troupe';
 import { nats } from 'troupe/nats';
-import { defineProcessSimulation, type ProcessWorld, RandomChooser, runProcesses } from 'troupe/sim';
+import type { ProcessWorld } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { type Handle, protocols } from './protocols.fixture.ts';
 
 type World = ProcessWorld<Record<string, Handle>, undefined>;
@@ -37,23 +38,12 @@ describe.each(Object.entries(protocols))('%s', (name, { members, position, leade
   /** Runs a scenario on a group whose list is ['first']. `client` does not lead. */
   function test(title: string, scenario: (world: World, leader: string, client: string) => Promise<void>): void {
     it(title, { timeout: 60_000 }, async () => {
-      let failure: unknown;
-      const simulation = defineProcessSimulation({
-        name,
-        processes: Object.fromEntries(members.map((member) => [member, main(1)])),
-        faults: false,
-        async run(world) {
-          await Promise.all(members.map(world.whenUp));
-          await append(world, 'a', 'first');
-          const leader = await world.call('a', async (handle) => (await handle.status()) && (handle.leader as string));
-          await scenario(world, leader, members.find((member) => member !== leader) as string).catch((error) => {
-            failure = error;
-          });
-        },
+      await simulateProcesses({ processes: replicas(members, main(1)) }, async (world) => {
+        await allUp(world);
+        await append(world, 'a', 'first');
+        const leader = await world.call('a', async (handle) => (await handle.status()) && (handle.leader as string));
+        await scenario(world, leader, members.find((member) => member !== leader) as string);
       });
-      const { violation } = await runProcesses(simulation, new RandomChooser(0));
-      if (failure !== undefined) throw failure;
-      expect(violation?.message).toBeUndefined();
     });
   }
 

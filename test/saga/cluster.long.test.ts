@@ -1,13 +1,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasNatsServer, startNats } from '@troupe/nats/testing';
 import { createSystem } from 'troupe';
 import { nats } from 'troupe/nats';
 import { attach } from 'troupe/saga';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { effectsIn, keysOf, Recorded } from './fixtures/recorded.ts';
 
@@ -16,12 +15,12 @@ const FAULTS = process.env['TROUPE_LONG'] === 'short' ? (['SIGKILL'] as const) :
 
 describe.skipIf(!hasNatsServer())('sagas in a cluster (needs nats-server)', () => {
   it('finishes every saga when the process of the orchestrator is paused or killed', { timeout: 240_000 }, async () => {
-    await using directory = await mkdtempDisposable(join(tmpdir(), 'troupe-saga-'));
+    const directory = testDirectory();
     await using broker = await startNats();
     await using cleanup = new AsyncDisposableStack();
     const members = new Map<string | undefined, ChildProcess>();
     const ready = ['a', 'b', 'c'].map(async (name) => {
-      const args = [MEMBER, broker.urls[0] as string, name, directory.path];
+      const args = [MEMBER, broker.urls[0] as string, name, directory];
       const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] });
       const closed = once(child, 'close');
       members.set(name, child);
@@ -66,6 +65,6 @@ describe.skipIf(!hasNatsServer())('sagas in a cluster (needs nats-server)', () =
 
     expect(new Map((await sagas.list()).map(({ id, status }) => [id, status]))).toEqual(statuses);
     const completed = [...statuses.keys()].filter((id) => statuses.get(id) === 'completed');
-    expect(effectsIn(join(directory.path, 'calls'))).toEqual(keysOf(completed));
+    expect(effectsIn(join(directory, 'calls'))).toEqual(keysOf(completed));
   });
 });

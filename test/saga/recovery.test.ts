@@ -1,10 +1,9 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { openVolume } from '@troupe/storage';
 import { createSystem } from 'troupe';
 import { type Sagas, StepRejection, start } from 'troupe/saga';
-import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { Changed, Order, Replaced, script, Upgraded } from './fixtures/scripted.ts';
 import { Ledger, Transfer } from './fixtures/transfer.ts';
 
@@ -15,9 +14,8 @@ const openLog = () => openVolume({ path: join(storage.directory, 'saga-log'), ow
 
 beforeEach(async () => {
   Object.assign(script, { calls: [], behaviours: {} });
-  const directory = await mkdtemp(join(tmpdir(), 'troupe-saga-'));
+  const directory = testDirectory();
   storage = { directory };
-  onTestFinished(() => rm(directory, { recursive: true, force: true }));
 });
 
 describe.each([

@@ -4,6 +4,7 @@ import { type SagaHandle, StepRejection, start } from 'troupe/saga';
 import { defineProcessSimulation, type ProcessWorld, RandomChooser, runProcesses } from 'troupe/sim';
 import { testSystem } from 'troupe/testkit';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { simulateProcesses } from '../simulate.ts';
 import { HOUR, Order, Patient, script } from './fixtures/scripted.ts';
 
 type Sagas = SagaHandle<unknown, unknown>;
@@ -23,20 +24,11 @@ beforeEach(() => void Object.assign(script, { calls: [], behaviours: {} }));
 async function simulate(
   scenario: (world: World, call: <T>(use: (sagas: Sagas) => Promise<T>) => Promise<T>) => Promise<void>,
 ) {
-  let failure: unknown;
-  const simulation = defineProcessSimulation<{ a: Sagas }, undefined>({
-    name: 'saga-restarts',
-    processes: { a: async () => start(await createSystem(), { saga: Patient, storage: { directory: 'sagas' } }) },
-    faults: false,
-    safetyTicks: 10 * HOUR,
-    async run(world) {
-      await world.whenUp('a');
-      await scenario(world, (use) => world.call('a', use)).catch((error: unknown) => (failure = error));
-    },
+  const main = async () => start(await createSystem(), { saga: Patient, storage: { directory: 'sagas' } });
+  await simulateProcesses<{ a: Sagas }>({ processes: { a: main }, safetyTicks: 10 * HOUR, seed: 1 }, async (world) => {
+    await world.whenUp('a');
+    await scenario(world, (use) => world.call('a', use));
   });
-  const { violation } = await runProcesses(simulation, new RandomChooser(1));
-  if (failure !== undefined) throw failure;
-  expect(violation).toBeUndefined();
 }
 
 describe.each(['stop', 'kill'] as const)('after a %s', (how) => {

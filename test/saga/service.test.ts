@@ -1,5 +1,3 @@
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasNatsServer } from '@troupe/nats/testing';
 import { createSystem, defineActor, type System } from 'troupe';
@@ -8,11 +6,11 @@ import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { testSystem } from 'troupe/testkit';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
+import { testDirectory } from '../directories.ts';
 import { Changed, Order, script } from './fixtures/scripted.ts';
 
 const INVALID = { code: 'TROUPE_OPTION_INVALID' };
 const quiet = { logLevel: 'fatal' } as const;
-const scratch = () => mkdtempDisposable(join(tmpdir(), 'saga-'));
 
 let whenStopped = async (): Promise<unknown> => undefined;
 export const Stopper = defineActor(import.meta, 'Stopper', {
@@ -37,8 +35,8 @@ describe('a step that fails during a shutdown', () => {
     ['rejects', () => Promise.reject(new StepRejection('stopped'))],
     ['times out', () => new Promise(() => {})],
   ])('is repeated by the next start if it %s', async (_how, behaviour) => {
-    await using folder = await scratch();
-    const storage = { directory: folder.path };
+    const folder = testDirectory();
+    const storage = { directory: folder };
     const system = await createSystem(quiet);
     await system.spawn(Stopper);
     const sagas = await start(system, { saga: Order, storage });
@@ -52,8 +50,8 @@ describe('a step that fails during a shutdown', () => {
   });
 
   it('is repeated by the next start if closing the handle makes it fail', async () => {
-    await using folder = await scratch();
-    const storage = { directory: folder.path };
+    const folder = testDirectory();
+    const storage = { directory: folder };
     await using system = await createSystem(quiet);
     const sagas = await start(system, { saga: Order, storage });
     const [shipping, shipped] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
@@ -114,10 +112,10 @@ describe('the directory of a saga log', () => {
     ['local', {}, { nodes: ['main'] }, /holds a local saga log/],
     ['replicated', { nodes: ['main'] }, {}, /replicated log of these sagas/],
   ])('with a %s log is not reopened as the other kind', async (_kind, placement, other, advice) => {
-    await using folder = await scratch();
+    const folder = testDirectory();
     await using system = await createSystem(quiet);
-    const options = { saga: Order, storage: { directory: folder.path } };
-    const existing = { ...options, ...placement, storage: { directory: folder.path, create: false } };
+    const options = { saga: Order, storage: { directory: folder } };
+    const existing = { ...options, ...placement, storage: { directory: folder, create: false } };
     await expect(start(system, existing)).rejects.toMatchObject({ code: expect.stringMatching(/_MISSING$/) });
     {
       await using sagas = await start(system, { ...options, ...placement });
@@ -154,7 +152,7 @@ describe.skipIf(!hasNatsServer())('sagas in a cluster (needs nats-server)', () =
   const servers = sharedBroker();
 
   it('must span the cluster, and start without a quorum after a full stop', { timeout: 120_000 }, async () => {
-    await using folder = await scratch();
+    const folder = testDirectory();
     const joinCluster = newCluster(servers);
     const processes = ['p1', 'p2'];
     const systems: System[] = await Promise.all(processes.map((name) => joinCluster(name)));
@@ -167,7 +165,7 @@ describe.skipIf(!hasNatsServer())('sagas in a cluster (needs nats-server)', () =
       start(system, {
         saga: Order,
         processes,
-        storage: { directory: join(folder.path, `${systems.indexOf(system)}`) },
+        storage: { directory: join(folder, `${systems.indexOf(system)}`) },
       });
     const first = await Promise.all(systems.map(startIn));
     await first[0]?.run(1, { id: 'a' });

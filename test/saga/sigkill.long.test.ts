@@ -1,11 +1,10 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { effectsIn, keysOf } from './fixtures/recorded.ts';
 
 const KILLS = Number(process.env['TROUPE_KILLS'] ?? (process.env['TROUPE_LONG'] === 'short' ? 2 : 20));
@@ -28,11 +27,11 @@ it.each(['local', 'replicated'])(
   'resumes every saga in a %s log after SIGKILL at random moments',
   { timeout: 60_000 + 20_000 * KILLS },
   async (log) => {
-    await using directory = await mkdtempDisposable(join(tmpdir(), 'troupe-saga-'));
+    const directory = testDirectory();
     const acknowledged: string[] = [];
     for (let kill = 0; kill < KILLS; kill++)
-      acknowledged.push(...(await runAndKill([directory.path, log, `run${kill}`], kill % 4 === 2)));
-    const { stdout } = await promisify(execFile)(process.execPath, [VICTIM, directory.path, log, 'finish'], {
+      acknowledged.push(...(await runAndKill([directory, log, `run${kill}`], kill % 4 === 2)));
+    const { stdout } = await promisify(execFile)(process.execPath, [VICTIM, directory, log, 'finish'], {
       maxBuffer: 2 ** 28,
     });
     const outcomes = JSON.parse(stdout) as { id: string; status: string; isDeclined: boolean }[];
@@ -45,6 +44,6 @@ it.each(['local', 'replicated'])(
     );
 
     const completed = outcomes.filter(({ isDeclined }) => !isDeclined).map(({ id }) => id);
-    expect(effectsIn(join(directory.path, 'calls'))).toEqual(keysOf(completed));
+    expect(effectsIn(join(directory, 'calls'))).toEqual(keysOf(completed));
   },
 );

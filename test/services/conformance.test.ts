@@ -1,6 +1,5 @@
 /** What every service promises in one process, on a real disk. */
-import { cpSync, existsSync, globSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, globSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type CreateOptions, createSystem } from 'troupe';
 import * as entity from 'troupe/entity';
@@ -8,6 +7,7 @@ import * as lock from 'troupe/lock';
 import * as saga from 'troupe/saga';
 import { openVolume } from 'troupe/storage';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import {
   all,
   forEachService,
@@ -31,8 +31,7 @@ import {
 } from './fixtures/subjects.ts';
 
 function newDirectory(): string {
-  const root = mkdtempSync(join(tmpdir(), 'troupe-services-'));
-  onTestFinished(() => rmSync(root, { recursive: true, force: true }));
+  const root = testDirectory();
   return join(root, 'data');
 }
 

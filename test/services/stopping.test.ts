@@ -1,13 +1,11 @@
 /** A program often stops a service and its database at the same time, which makes the work in flight fail. */
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem, defineActor, type System } from 'troupe';
 import * as entity from 'troupe/entity';
 import * as queue from 'troupe/queue';
 import * as saga from 'troupe/saga';
 import * as workflow from 'troupe/workflow';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 
 type Storage = { directory: string };
 
@@ -51,8 +49,8 @@ const STOPS: Record<string, (system: System, handle: AsyncDisposable) => Promise
 
 describe.each(Object.entries(SERVICES))('a failure in a %s on a busy thread', (_service, start) => {
   it.each(Object.entries(STOPS))('uses no attempt immediately after %s', async (_stop, stop) => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'stopping-'));
-    const storage = { directory: folder.path };
+    const folder = testDirectory();
+    const storage = { directory: folder };
     const [started, query, repeated] = [Promise.withResolvers(), Promise.withResolvers(), Promise.withResolvers()];
     {
       await using system = await createSystem({ logLevel: 'fatal' });

@@ -1,6 +1,7 @@
 import { createSystem } from 'troupe';
-import { defineProcessSimulation, type ProcessWorld, RandomChooser, runProcesses } from 'troupe/sim';
+import type { ProcessProperties, ProcessWorld } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { simulateProcesses } from '../simulate.ts';
 import { NODES, SERVICES, type StartService, startPaxos } from './fixtures/durable-services.ts';
 
 const SEEDS = Number(process.env['TROUPE_POWER_SEEDS'] ?? 3);
@@ -19,21 +20,11 @@ async function simulate<T>(
   run: (world: World<T>) => Promise<void>,
   seeds = SEEDS,
 ): Promise<void> {
-  const simulation = defineProcessSimulation<{ a: T }>({
-    name: 'power-loss',
-    processes: { a: main },
-    faults: false,
-    safetyTicks: 120_000,
-    run,
-    always: {
-      'every start succeeds': ({ exits }) => exits.at(-1)?.reason !== 'failed' || String(exits.at(-1)?.error),
-    },
-  });
+  const always: ProcessProperties<undefined> = {
+    'every start succeeds': ({ exits }) => exits.at(-1)?.reason !== 'failed' || String(exits.at(-1)?.error),
+  };
   for (let seed = 0; seed < seeds; seed++)
-    expect(
-      (await runProcesses(simulation, new RandomChooser(seed))).violation?.message,
-      `seed ${seed}`,
-    ).toBeUndefined();
+    await simulateProcesses<{ a: T }>({ processes: { a: main }, safetyTicks: 120_000, always, seed }, run);
 }
 
 /** Kills the process, with or without a power loss, and starts it again. */

@@ -1,16 +1,16 @@
-import { existsSync, mkdtempDisposableSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import * as raft from 'troupe/raft';
 import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { NODES, SERVICES } from './fixtures/durable-services.ts';
 
 describe('on a simulated disk', () => {
   for (const [name, start] of Object.entries(SERVICES))
     it(`${name}: a write survives a crash of every node, runs repeat exactly, and no real file is written`, async () => {
-      using root = mkdtempDisposableSync(join(tmpdir(), 'troupe-sim-'));
-      const directory = join(root.path, 'data');
+      const root = testDirectory();
+      const directory = join(root, 'data');
       const simulation = defineActorSimulation({
         name: 'durable',
         nodes: NODES.length,
@@ -32,8 +32,8 @@ describe('on a simulated disk', () => {
     });
 
   it('a call that takes no system, such as bootstrap, uses the simulated disk', async () => {
-    using root = mkdtempDisposableSync(join(tmpdir(), 'troupe-sim-'));
-    const directory = join(root.path, 'data');
+    const root = testDirectory();
+    const directory = join(root, 'data');
     const simulation = defineActorSimulation({
       name: 'bootstrap',
       nodes: 0,

@@ -2,12 +2,12 @@
  * An actor that stopped permanently stays stopped after a restore, even if its remote supervisor had not been notified.
  */
 
-import { mkdtempDisposable, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { createSystem, type SystemSnapshot } from 'troupe';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { Keeper } from './fixtures/keeper.ts';
 
@@ -15,8 +15,8 @@ import { Keeper } from './fixtures/keeper.ts';
 async function whileItEnds(restart: 'temporary' | 'permanent'): Promise<SystemSnapshot> {
   await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
   const keeper = await system.spawn(Keeper, undefined, { node: 'n1', name: 'keeper', restart });
-  await using folder = await mkdtempDisposable(join(tmpdir(), 'ended-for-good-'));
-  const mayEnd = join(folder.path, 'may-end');
+  const folder = testDirectory();
+  const mayEnd = join(folder, 'may-end');
   keeper.tell.blockUntil(mayEnd);
   keeper.tell.fail();
   await until(() => system.counters().get('n1')?.begun === 1);

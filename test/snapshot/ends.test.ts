@@ -1,11 +1,11 @@
 /** A snapshot that cannot complete is aborted promptly, with a reason, and leaves nothing behind. */
 
-import { mkdtempDisposable, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Snapshots } from '@troupe/actors/host';
 import { createSystem, isTroupeError } from 'troupe';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { Closure, Keeper } from './fixtures/keeper.ts';
 
@@ -20,8 +20,8 @@ describe('a snapshot', () => {
   it('is aborted at its timeout', async () => {
     await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const keeper = await system.spawn(Keeper, undefined, { node: 'n1' });
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'ends-'));
-    const mayGoOn = join(folder.path, 'may-go-on');
+    const folder = testDirectory();
+    const mayGoOn = join(folder, 'may-go-on');
     keeper.tell.blockUntil(mayGoOn);
     await until(() => system.counters().get('n1')?.begun === 1);
     const data = await system.snapshot({ timeout: 50 }).then(nothing, dataOf);
@@ -98,8 +98,8 @@ describe('a snapshot with whenIdle', () => {
   it('waits until no actor is suspended', async () => {
     await using system = await createSystem({ nodes: 1 });
     const keeper = await system.spawn(Keeper, undefined, { node: 'n1' });
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'ends-'));
-    const mayWake = join(folder.path, 'may-wake');
+    const folder = testDirectory();
+    const mayWake = join(folder, 'may-wake');
     keeper.tell.sleepUntil(mayWake);
     await until(() => system.counters().get('n1')?.begun === 1);
     expect((await system.snapshot()).suspended).toMatchObject([{ node: 'n1', why: 'it awaits' }]);

@@ -1,11 +1,11 @@
 /** Snapshots started by actors on any node, including concurrent ones and one whose initiator crashes. */
 
-import { mkdtempDisposable, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSystem, isTroupeError } from 'troupe';
 import { decodeSnapshot } from 'troupe/snapshot';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { BRANCHES, bank, settle, TOTAL, VAULTS } from './bank.ts';
 import { Keeper } from './fixtures/keeper.ts';
@@ -54,10 +54,10 @@ describe('a snapshot that an actor takes', () => {
     await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
     const keeper = await system.spawn(Keeper, undefined, { node: 'n2' });
     const photographer = await system.spawn(Photographer, undefined, { node: 'n1' });
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'initiators-'));
+    const folder = testDirectory();
     for (let round = 1; round <= 3; round++) {
       // n2 does not read its marker before n1 is killed.
-      const mayGoOn = join(folder.path, `${round}`);
+      const mayGoOn = join(folder, `${round}`);
       keeper.tell.blockUntil(mayGoOn);
       await until(() => system.counters().get('n2')?.begun === round);
       const end = photographer.ask.take().then(() => 'taken', codeOf);

@@ -2,13 +2,13 @@
  * Tests `system.snapshot()` for the Chandy-Lamport bugs that `troupe sim --list` shows as snapshot-1 to snapshot-12.
  */
 
-import { mkdtempDisposable, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Ref } from 'troupe';
 import { createSystem, isTroupeError, type System } from 'troupe';
 import type { ActorSnapshot, SystemSnapshot } from 'troupe/snapshot';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { Keeper, type KeeperProtocol } from './fixtures/keeper.ts';
 
@@ -149,8 +149,8 @@ describe('snapshot-12: a node crash during a snapshot', () => {
   it('aborts the snapshot and is named, and a snapshot after the restart is complete', async () => {
     await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
     const { a, b } = await two(system);
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'traps-'));
-    const mayGoOn = join(folder.path, 'go on');
+    const folder = testDirectory();
+    const mayGoOn = join(folder, 'go on');
     // Block the nodes, so that n1 is killed before it reads its marker.
     await Promise.all([a, b].map((keeper) => keeper.ask.items()));
     const begun = ['n1', 'n2'].map((node) => system.counters().get(node)?.begun ?? 0);

@@ -5,12 +5,10 @@
  * actions.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createSystem, type NodeOptions, type System } from 'troupe';
 import { expect, it } from 'vitest';
 import { SILENT } from '../actors/hosts.ts';
+import { testDirectory } from '../directories.ts';
 import { readBooks } from './books.ts';
 import { Chaos } from './chaos.ts';
 import { Sink, Source } from './fixtures/load.ts';
@@ -36,7 +34,7 @@ const nodes: readonly NodeOptions[] = (['none', 'unbegun', 'begun'] as const).ma
 
 it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
   console.log(`TROUPE_SOAK_SEED=${SEED} TROUPE_SOAK_SECONDS=${SECONDS} npx vitest run --project soak`);
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-soak-'));
+  const folder = testDirectory();
   const system = await createSystem({
     nodes,
     logger: SILENT,
@@ -100,7 +98,6 @@ it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
     expect(late - early).toBeLessThan(GROWTH_MAX);
   } finally {
     await system[Symbol.asyncDispose]();
-    rmSync(folder, { recursive: true });
   }
 });
 

@@ -2,12 +2,11 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { openVolume } from '@troupe/storage';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import type { Ends } from './programs/ends.ts';
 
 const PROGRAM = join(import.meta.dirname, 'programs', 'ends.ts');
@@ -15,11 +14,10 @@ const OWNER = 'cluster/n1';
 /** The program counts as hung after this many milliseconds without output. */
 const SILENT_MAX = 30_000;
 const ENDS = process.env['TROUPE_LONG'] === 'short' ? 3 : 10;
-const root = mkdtempSync(join(tmpdir(), 'troupe-ended-'));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 async function end(options: Omit<Ends, 'path' | 'owner' | 'seed'>) {
-  const path = join(mkdtempSync(join(root, 'case-')), 'volume');
+  const root = testDirectory();
+  const path = join(root, 'volume');
   const volume = await openVolume({ path, owner: OWNER, create: true });
   volume.open('log', { create: true });
   await volume.sync();

@@ -1,7 +1,6 @@
 /** Each metric of a service moves to the right value. Time is virtual, so durations are exact. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempDisposable, readdir, readFile, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
@@ -15,6 +14,7 @@ import * as saga from 'troupe/saga';
 import { instrument, type TelemetryOptions } from 'troupe/telemetry';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { newDisk } from '../entity/fixtures/kit.ts';
 import { onNodes } from '../services/fixtures/scenarios.ts';
 import { type Any, RaftStore, SUBJECTS, type Subject } from '../services/fixtures/subjects.ts';
@@ -166,11 +166,11 @@ it('a reminder is overdue until its effect is saved', async () => {
 });
 
 it('a store reports the size of its files', async () => {
-  await using directory = await mkdtempDisposable(join(tmpdir(), 'troupe-metrics-'));
+  const directory = testDirectory();
   await using system = await createSystem();
   await using telemetry = await instrument(system);
-  await using _entities = await entity.start(system, { entities: [Alarm], storage: { directory: directory.path } });
-  const entries = await readdir(directory.path, { recursive: true, withFileTypes: true });
+  await using _entities = await entity.start(system, { entities: [Alarm], storage: { directory } });
+  const entries = await readdir(directory, { recursive: true, withFileTypes: true });
   let bytes = 0;
   for (const entry of entries) if (entry.isFile()) bytes += (await stat(join(entry.parentPath, entry.name))).size;
   expect(bytes).toBeGreaterThan(0);

@@ -1,21 +1,20 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import { createSystem } from 'troupe';
 import { instrument, withRequestContext } from 'troupe/telemetry';
-import { afterAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { suiteDirectory } from '../directories.ts';
 import { Service } from './fixtures/service.ts';
 import type { ExportedSpan } from './fixtures/tracing.ts';
 
 const tracing = new URL('./fixtures/tracing.ts', import.meta.url);
-const directory = mkdtempSync(join(tmpdir(), 'troupe-spans-'));
+const directory = suiteDirectory();
 const file = join(directory, 'spans.jsonl');
 beforeEach(() => {
   vi.stubEnv('SPANS_FILE', file);
   writeFileSync(file, '');
 });
-afterAll(() => rmSync(directory, { recursive: true }));
 
 const exported = (): ExportedSpan[] =>
   readFileSync(file, 'utf8')

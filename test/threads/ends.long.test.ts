@@ -1,11 +1,11 @@
 /** Checks that a stopped system leaves nothing that keeps the process alive, and that a running one keeps it alive. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 
 const PROGRAM = fileURLToPath(new URL('./programs/ends.ts', import.meta.url));
 
@@ -115,17 +115,13 @@ it('a running system keeps its process alive', async () => {
 });
 
 it('SIGTERM drains the system: pending messages are handled, and the process exits by itself', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-'));
-  try {
-    const file = join(folder, 'journal');
-    const { child, ended, says } = start('sigterm', file);
-    await says;
-    child.kill('SIGTERM');
-    expect(await ended).toMatchObject({ code: 0, signal: null, said: ['ready', 'ended'] });
-    expect(readFileSync(file, 'utf8').trim().split('\n')).toEqual(Array.from({ length: 100 }, (_, i) => `${i + 1}`));
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  const folder = testDirectory();
+  const file = join(folder, 'journal');
+  const { child, ended, says } = start('sigterm', file);
+  await says;
+  child.kill('SIGTERM');
+  expect(await ended).toMatchObject({ code: 0, signal: null, said: ['ready', 'ended'] });
+  expect(readFileSync(file, 'utf8').trim().split('\n')).toEqual(Array.from({ length: 100 }, (_, i) => `${i + 1}`));
 });
 
 it.each([

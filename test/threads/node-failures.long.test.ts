@@ -1,14 +1,14 @@
-import { mkdtempSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import { availableParallelism, tmpdir } from 'node:os';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import workerThreads, { type Worker } from 'node:worker_threads';
 import { build } from 'rolldown';
 import type { RefOf } from 'troupe';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { Journal } from '../actors/fixtures/journal.ts';
 import { Any, Crowd, Leaf, OneForAll } from '../actors/fixtures/tree.ts';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { hash } from './fixtures/tasks.ts';
 import { Teller, Victim } from './fixtures/victims.ts';
@@ -34,8 +34,7 @@ function refuseThreads(count: number): Disposable {
 }
 
 it('a bundled system fails with advice to use the bundler plugin', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = testDirectory();
   const input = fileURLToPath(import.meta.resolve('troupe'));
   const file = join(folder, 'bundle.mjs');
   await build({ input, platform: 'node', output: { file, codeSplitting: false }, logLevel: 'silent' });

@@ -2,11 +2,9 @@
  * Loading a module in a handler is reported as a slow message, but only on a slow machine. So this test turns the time
  * limits off, and checks where modules are loaded.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { startEntities } from 'troupe/entity';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { ImportSpy } from './fixtures/import-spy.ts';
 import { Visits } from './fixtures/visits.ts';
 import { running } from './running.ts';
@@ -14,8 +12,7 @@ import { running } from './running.ts';
 const HOUR = 3_600_000;
 
 it('starts entities without a warning, and loads no module in a handler', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'troupe-quiet-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = testDirectory();
   await using stage = await running({ nodes: 1, slowMessage: HOUR, slowHandler: HOUR, askTimeout: HOUR });
   const spy = await stage.system.spawn(ImportSpy, undefined, { node: 'n1' });
   await spy.ask.start();

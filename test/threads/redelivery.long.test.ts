@@ -1,11 +1,11 @@
 /** Tests redelivery after a node restart. Handled messages are logged to a file, which survives the crash. */
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Counters, move, type NodeOptions } from 'troupe';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { Knot, type KnotRef } from '../actors/fixtures/knot.ts';
+import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 import { Counter, Journal, Writer } from './fixtures/journal.ts';
 import { type Running, running, settled } from './running.ts';
@@ -13,11 +13,10 @@ import { type Running, running, settled } from './running.ts';
 let folder: string;
 let file: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'troupe-'));
+  folder = testDirectory();
   file = join(folder, 'journal');
   writeFileSync(file, '');
 });
-afterEach(() => rmSync(folder, { recursive: true }));
 
 const lines = (): string[] => readFileSync(file, 'utf8').split('\n').slice(0, -1);
 const numbers = (from: number, to: number): string[] =>

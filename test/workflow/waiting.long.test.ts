@@ -1,5 +1,3 @@
-import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
@@ -7,6 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { createSystem } from 'troupe';
 import { defineWorkflow, start, type Workflows } from 'troupe/workflow';
 import { expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 
 const RUNS = 100_000;
 const WARM_UP = 2_000;
@@ -26,9 +25,9 @@ function heapBytes(): number {
 const activeIn = async (workflows: Workflows) => ((await workflows.status()).get('main') as { active: number }).active;
 
 it('keeps 100,000 waiting runs out of memory, also after a restart', { tags: 'full', timeout: 600_000 }, async () => {
-  await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-waiting-'));
+  const folder = testDirectory();
   await using system = await createSystem({ nodes: 'inline', logLevel: 'error' });
-  const options = { workflows: [Waiting], storage: { directory: join(folder.path, 'data') } };
+  const options = { workflows: [Waiting], storage: { directory: join(folder, 'data') } };
   await using first = await start(system, options);
   let next = 0;
   async function heapWith(runs: number): Promise<number> {

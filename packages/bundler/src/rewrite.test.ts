@@ -1,12 +1,11 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { expect, test } from 'vitest';
 import { rewrite } from './rewrite.ts';
 import { outputPath, ThreadModules } from './thread-modules.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'troupe-rewrite-'));
-afterAll(() => rmSync(root, { recursive: true }));
+const root = suiteDirectory();
 
 const peerDependencies = { installed: '*', missing: '*' };
 for (const [path, text] of Object.entries({

@@ -1,6 +1,5 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readdirSync } from 'node:fs';
+import { testDirectory } from '@troupe/test/directories';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { measureOperations } from './bench-loop.ts';
 import { writes } from './bench-workloads.ts';
@@ -17,11 +16,10 @@ for (const workload of ['raft', 'pbft', 'dht', 'snapshot', 'entities'])
   });
 
 test('SIGINT prints partial results and removes the temporary files', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'bench-test-'));
+  const directory = testDirectory();
   vi.stubEnv('TMPDIR', directory);
   onTestFinished(() => {
     vi.unstubAllEnvs();
-    rmSync(directory, { recursive: true });
   });
   const stores = (): string[] => readdirSync(directory).filter((name) => name.startsWith('troupe-bench-'));
   let during: string[] = [];

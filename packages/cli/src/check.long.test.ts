@@ -1,11 +1,10 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { expect, test } from 'vitest';
 import { troupe } from './troupe.fixture.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'troupe-check-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = suiteDirectory();
 
 const file = (name: string, text: string): string => {
   const path = join(folder, name);

@@ -1,17 +1,13 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExplorationReport } from '@troupe/sim';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { describe, expect, it } from 'vitest';
 import { troupe, troupeEndedBy } from './troupe.fixture.ts';
 
 const explore = (...args: string[]) => troupe(['explore', ...args]);
 
-let folder = '';
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'troupe-explore-'));
-});
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = suiteDirectory();
 
 const write = (name: string, text: string): string => {
   const path = join(folder, name);

@@ -1,7 +1,7 @@
-import { mkdtempDisposable, readdir } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readKeys } from '@troupe/pbft/service';
+import { testDirectory } from '@troupe/test/directories';
 import { describe, expect, it } from 'vitest';
 import { UsageError } from './command.ts';
 import { pbft } from './pbft.ts';
@@ -9,14 +9,14 @@ import { troupe } from './troupe.fixture.ts';
 
 describe('troupe pbft', () => {
   it('writes a key set once, and bootstraps stores', async () => {
-    await using folder = await mkdtempDisposable(join(tmpdir(), 'pbft-'));
-    const keygen = ['pbft', 'keygen', join(folder.path, 'keys'), '--nodes', 'a,b, c', '--nodes', 'd', '--json'];
+    const folder = testDirectory();
+    const keygen = ['pbft', 'keygen', join(folder, 'keys'), '--nodes', 'a,b, c', '--nodes', 'd', '--json'];
     expect(JSON.parse((await troupe(keygen)).stdout).files).toHaveLength(6);
-    expect((await readKeys(join(folder.path, 'keys'))).replicas.map(({ name }) => name)).toEqual(['a', 'b', 'c', 'd']);
+    expect((await readKeys(join(folder, 'keys'))).replicas.map(({ name }) => name)).toEqual(['a', 'b', 'c', 'd']);
     const again = await troupe(keygen);
     expect([again.code, JSON.parse(again.stdout).error.code]).toEqual([1, 'TROUPE_PBFT_KEYS_NOT_WRITTEN']);
-    await troupe(['pbft', 'bootstrap', join(folder.path, 'data'), '--cluster', 'Store', '--nodes', 'a,b,c,d']);
-    expect(await readdir(join(folder.path, 'data'))).toEqual(['a', 'b', 'c', 'd']);
+    await troupe(['pbft', 'bootstrap', join(folder, 'data'), '--cluster', 'Store', '--nodes', 'a,b,c,d']);
+    expect(await readdir(join(folder, 'data'))).toEqual(['a', 'b', 'c', 'd']);
   });
 
   it.each([

@@ -1,14 +1,13 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Keyed, nodeId } from '@troupe/protocol';
 import { configurationOf, groupStorage, inspectStore, type Raft, type Term } from '@troupe/raft/service';
-import { afterAll, expect, test } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { expect, test } from 'vitest';
 import { raft as command } from './raft.ts';
 import { troupe } from './troupe.fixture.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'troupe-raft-cli-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = suiteDirectory();
 
 const directory = join(folder, 'store');
 const bootstrap = ['bootstrap', directory, '--cluster', 'c', '--nodes', 'a,b,c'];

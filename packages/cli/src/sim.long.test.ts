@@ -1,22 +1,17 @@
-import { access, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { access, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { SANDBOX_DEFAULTS } from '@troupe/sim';
 import { commandAgain, progressText } from '@troupe/simulations';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { describe, expect, test } from 'vitest';
 import { UsageError } from './command.ts';
 import { sim as command } from './sim.ts';
 import { troupe, troupeEndedBy } from './troupe.fixture.ts';
 
 const protocol = 'commit';
-let folder = '';
-
-beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'troupe-sim-'));
-});
-
-afterAll(() => rm(folder, { recursive: true }));
+const folder = suiteDirectory();
 
 const sim = (...args: string[]) => troupe(['sim', ...args]);
 

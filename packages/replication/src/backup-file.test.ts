@@ -1,7 +1,7 @@
 import promises from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { testDirectory } from '@troupe/test/directories';
 import { expect, it, vi } from 'vitest';
 import { BackupFile, type BackupFormat, readBackupFile } from './backup-file.ts';
 
@@ -14,7 +14,7 @@ const BACKUP_FORMAT: BackupFormat = {
 const readBackup = (file: string) => readBackupFile(BACKUP_FORMAT, file);
 
 it('syncs the directory of a backup, so that its name survives a power loss', async () => {
-  const directory = await promises.mkdtemp(join(tmpdir(), 'troupe-backup-'));
+  const directory = testDirectory();
   const { open } = promises;
   const synced: unknown[] = [];
   const opening = vi.spyOn(promises, 'open').mockImplementation(async (path, ...rest) => {
@@ -34,13 +34,12 @@ it('syncs the directory of a backup, so that its name survives a power loss', as
   } finally {
     opening.mockRestore();
     syncBuiltinESMExports();
-    await promises.rm(directory, { recursive: true });
   }
 });
 
 it('names a backup only once it is complete, so that a killed process does not block the next', async () => {
-  await using directory = await promises.mkdtempDisposable(join(tmpdir(), 'troupe-backup-'));
-  const path = join(directory.path, 'backup');
+  const directory = testDirectory();
+  const path = join(directory, 'backup');
   const content = { cluster: 'c', index: 1, time: 0, data: new Uint8Array(3) };
   // Simulates a process that was killed after it created the file.
   const left = await BackupFile.create(BACKUP_FORMAT, path);
@@ -52,5 +51,5 @@ it('names a backup only once it is complete, so that a killed process does not b
   // The backup that completed first is not replaced, and the other leaves no file behind.
   await expect(left.write({ ...content, index: 2 })).rejects.toMatchObject({ data: { reason: 'EEXIST' } });
   await left[Symbol.asyncDispose]();
-  expect(await promises.readdir(directory.path)).toEqual(['backup']);
+  expect(await promises.readdir(directory)).toEqual(['backup']);
 });

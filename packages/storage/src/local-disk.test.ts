@@ -1,12 +1,9 @@
-import { mkdtempDisposableSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { suiteDirectory } from '@troupe/test/directories';
 import { it } from 'vitest';
 import { localDisk } from './local-disk.ts';
 import { DISK_CASES } from './testing/index.ts';
 
-for (const { name, run } of DISK_CASES)
-  it.concurrent(name, async () => {
-    using root = mkdtempDisposableSync(join(tmpdir(), 'troupe-disk-'));
-    await run(localDisk, root.path);
-  });
+for (const { name, run } of DISK_CASES) {
+  const root = suiteDirectory();
+  it.concurrent(name, () => run(localDisk, root));
+}

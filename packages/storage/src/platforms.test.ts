@@ -1,9 +1,9 @@
 /** Simulates other platforms by changing `process.platform` and observing the file system calls. */
 
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempDisposableSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { testDirectory } from '@troupe/test/directories';
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import type { LmdbVolume } from './lmdb/lmdb-volume.ts';
 import { openVolume } from './lmdb/open-volume.ts';
@@ -41,14 +41,13 @@ beforeAll(() => import('lmdb').then(() => {}));
 
 async function openOn(platform: string) {
   const real = process.platform;
-  const folder = mkdtempDisposableSync(join(tmpdir(), 'troupe-platform-'));
+  const folder = testDirectory();
   Object.defineProperty(process, 'platform', { value: platform });
   onTestFinished(() => {
     Object.defineProperty(process, 'platform', { value: real });
     disk.failure = null;
-    folder.remove();
   });
-  const path = join(folder.path, 'n1');
+  const path = join(folder, 'n1');
   mkdirSync(path);
   const volume = (await openVolume({ path, owner: 'n1', create: true })) as LmdbVolume;
   const store = volume.open('log', { create: true });
@@ -90,8 +89,8 @@ it.each([
   ['--no-addons'],
   ['--permission', '--allow-fs-read=*', '--allow-fs-write=*', '--allow-addons'],
 ])('names %s, not the disk, as the reason why a volume cannot be created', (...flags) => {
-  using folder = mkdtempDisposableSync(join(tmpdir(), 'troupe-flags-'));
-  const options = JSON.stringify({ path: join(folder.path, 'n1'), owner: 'n1', create: true });
+  const folder = testDirectory();
+  const options = JSON.stringify({ path: join(folder, 'n1'), owner: 'n1', create: true });
   const program = `import { openVolume } from '${new URL('./index.ts', import.meta.url)}';
     await openVolume(${options}).catch((error) => console.log(error.code, error.message));`;
   const { stdout } = spawnSync(process.execPath, [...flags, '--input-type=module', '--eval', program], {

@@ -1,7 +1,6 @@
 import { writeFileSync } from 'node:fs';
-import { mkdtempDisposable, readdir, writeFile } from 'node:fs/promises';
+import { readdir, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { createSystem, type System } from 'troupe';
@@ -17,6 +16,7 @@ import {
   runProcesses,
 } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { testDirectory } from '../../directories.ts';
 import { Worker } from './definitions.fixture.ts';
 
 async function main() {
@@ -371,16 +371,16 @@ describe('a run fails if', () => {
   });
 
   it('main opens a real socket or writes a real file, and neither happens', async () => {
-    await using directory = await mkdtempDisposable(join(tmpdir(), 'troupe-'));
+    const directory = testDirectory();
     const server = createServer();
     const starts = {
       'net.Server.listen': () => server.listen(0, '127.0.0.1'),
-      'fs/promises.writeFile': () => writeFile(join(directory.path, 'async'), ''),
-      'fs.writeFileSync': () => writeFileSync(join(directory.path, 'sync'), ''),
+      'fs/promises.writeFile': () => writeFile(join(directory, 'async'), ''),
+      'fs.writeFileSync': () => writeFileSync(join(directory, 'sync'), ''),
     };
     for (const [name, start] of Object.entries(starts))
       expect((await scripted<unknown>(start, async () => {})).violation?.message).toContain(`Cannot call ${name}`);
-    expect([server.listening, await readdir(directory.path)]).toEqual([false, []]);
+    expect([server.listening, await readdir(directory)]).toEqual([false, []]);
   });
 
   it('main awaits something real', async () => {

@@ -1,20 +1,19 @@
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { createSystem } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import { defaultChooser, runProcesses } from 'troupe/sim';
-import { afterAll, afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it } from 'vitest';
 import { Prober } from '../../define-service/fixtures/probe.ts';
+import { suiteDirectory, testDirectory } from '../../directories.ts';
 
-const root = fs.mkdtempDisposableSync(join(tmpdir(), 'troupe-'));
-const [kept, other] = [join(root.path, 'kept'), join(root.path, 'other')];
+const root = suiteDirectory();
+const [kept, other] = [join(root, 'kept'), join(root, 'other')];
 fs.writeFileSync(kept, 'real data');
 
-afterAll(() => root.remove());
 afterEach(() => {
-  expect([fs.readdirSync(root.path), fs.readFileSync(kept, 'utf8')]).toEqual([['kept'], 'real data']);
+  expect([fs.readdirSync(root), fs.readFileSync(kept, 'utf8')]).toEqual([['kept'], 'real data']);
 });
 
 /** Runs `request` in a simulated process, and returns the message of the violation. */
@@ -45,8 +44,8 @@ it.each<[string, () => unknown]>([
 });
 
 it.each(['exec', 'prepare'] as const)('rejects %s on an SQLite file', async (method) => {
-  using directory = fs.mkdtempDisposableSync(join(tmpdir(), 'troupe-'));
-  using database = new DatabaseSync(join(directory.path, 'database'));
+  const directory = testDirectory();
+  using database = new DatabaseSync(join(directory, 'database'));
   expect(await violationOf(() => database[method]('CREATE TABLE t (a)'))).toContain(
     `Cannot call DatabaseSync.${method}`,
   );

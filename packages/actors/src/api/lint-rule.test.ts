@@ -1,21 +1,19 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { testDirectory } from '@troupe/test/directories';
+import { beforeEach, expect, test } from 'vitest';
 
 const rule = join(import.meta.dirname, '..', '..', 'lint', 'definitions.grit');
 const biome = fileURLToPath(import.meta.resolve('@biomejs/biome/bin/biome'));
 let folder: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'troupe-lint-'));
+  folder = testDirectory();
   const config = { plugins: [rule], linter: { rules: { preset: 'none' } }, formatter: { enabled: false } };
   writeFileSync(join(folder, 'biome.json'), JSON.stringify(config));
 });
-
-afterEach(() => rmSync(folder, { recursive: true }));
 
 /** Returns the line numbers that the rule reports. */
 function seen(module: string): number[] {

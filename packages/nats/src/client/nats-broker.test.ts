@@ -1,18 +1,17 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect as connectSocket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { nkeys } from '@nats-io/transport-node';
 import { loggerOf } from '@troupe/actors';
+import { suiteDirectory } from '@troupe/test/directories';
 import { createSystem } from 'troupe';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { clusterStatus, type NatsOptions, nats } from '../index.ts';
 import { hasNatsServer, type NatsBroker, startNats, startProxy } from '../testing/index.ts';
 
-const directory = mkdtempSync(join(tmpdir(), 'troupe-credentials-'));
-afterAll(() => rmSync(directory, { recursive: true }));
+const directory = suiteDirectory();
 
 const logs: unknown[] = [];
 const logger = loggerOf(() => (fields, text) => void logs.push(fields, text));

@@ -1,7 +1,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
-import { mkdtempDisposable, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { testDirectory } from '@troupe/test/directories';
 import { describe, expect, it } from 'vitest';
 import { cryptographyOf, hmacOfDigests } from './cryptography.ts';
 import { readKeys, writeKeys } from './key-files.ts';
@@ -9,7 +9,6 @@ import { generateKeys, keysFor } from './keys.ts';
 
 const nodes = ['a', 'b', 'c', 'd'];
 const keys = generateKeys({ nodes });
-const folder = () => mkdtempDisposable(join(tmpdir(), 'keys-'));
 
 describe('cryptography', () => {
   const [a, b, c] = ['a', 'b', 'c'].map((name) => cryptographyOf(keysFor(keys, 'replicas', name)));
@@ -40,34 +39,34 @@ describe('cryptography', () => {
 
 describe('key files', () => {
   it('round-trip, and private files are readable by their owner only', async () => {
-    await using dir = await folder();
-    await writeKeys(dir.path, keys);
-    const read = await readKeys(dir.path);
+    const dir = testDirectory();
+    await writeKeys(dir, keys);
+    const read = await readKeys(dir);
     expect({ ...read, privateKeys: new Set(read.privateKeys) }).toEqual({
       ...keys,
       privateKeys: new Set(keys.privateKeys),
     });
-    if (process.platform !== 'win32') expect((await stat(join(dir.path, 'a.private.json'))).mode & 0o077).toBe(0);
+    if (process.platform !== 'win32') expect((await stat(join(dir, 'a.private.json'))).mode & 0o077).toBe(0);
   });
 
   it('are written completely or not at all, and never replaced', async () => {
-    await using dir = await folder();
-    await writeFile(join(dir.path, 'c.private.json'), 'precious');
-    await expect(writeKeys(dir.path, keys)).rejects.toMatchObject({ code: 'TROUPE_PBFT_KEYS_NOT_WRITTEN' });
-    expect(await readdir(dir.path)).toEqual(['c.private.json']);
-    expect(await readFile(join(dir.path, 'c.private.json'), 'utf8')).toBe('precious');
+    const dir = testDirectory();
+    await writeFile(join(dir, 'c.private.json'), 'precious');
+    await expect(writeKeys(dir, keys)).rejects.toMatchObject({ code: 'TROUPE_PBFT_KEYS_NOT_WRITTEN' });
+    expect(await readdir(dir)).toEqual(['c.private.json']);
+    expect(await readFile(join(dir, 'c.private.json'), 'utf8')).toBe('precious');
   });
 
   it('are read after an editor has added a byte order mark and CRLF', async () => {
-    await using dir = await folder();
-    const [path = ''] = await writeKeys(dir.path, keys);
+    const dir = testDirectory();
+    const [path = ''] = await writeKeys(dir, keys);
     await writeFile(path, `\ufeff${(await readFile(path, 'utf8')).replaceAll('\n', '\r\n')}`);
-    expect((await readKeys(dir.path)).replicas).toEqual(keys.replicas);
+    expect((await readKeys(dir)).replicas).toEqual(keys.replicas);
   });
 
   it('are rejected when foreign, damaged or missing', async () => {
-    await using dir = await folder();
-    await writeKeys(dir.path, keys);
+    const dir = testDirectory();
+    await writeKeys(dir, keys);
     const foreign = JSON.stringify({ version: 1, ...generateKeys({ nodes }).privateKeys[0] });
     for (const [text, code] of [
       [foreign, 'TROUPE_PBFT_KEYS_FOREIGN'],
@@ -76,11 +75,11 @@ describe('key files', () => {
       ['{"version":1,"name":"a"}', 'TROUPE_PBFT_KEYS_INVALID'],
       ['null', 'TROUPE_PBFT_KEYS_INVALID'],
     ] as const) {
-      await writeFile(join(dir.path, 'a.private.json'), text);
-      await expect(readKeys(dir.path)).rejects.toMatchObject({ code });
+      await writeFile(join(dir, 'a.private.json'), text);
+      await expect(readKeys(dir)).rejects.toMatchObject({ code });
     }
-    await rm(join(dir.path, 'public.json'));
-    await expect(readKeys(dir.path)).rejects.toMatchObject({ code: 'TROUPE_PBFT_KEYS_MISSING' });
+    await rm(join(dir, 'public.json'));
+    await expect(readKeys(dir)).rejects.toMatchObject({ code: 'TROUPE_PBFT_KEYS_MISSING' });
   });
 
   it.each([[['../a']], [['a', 'A']], [['client']], [[]]])('cannot be generated for the replicas %j', (names) => {

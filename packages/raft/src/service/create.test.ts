@@ -1,7 +1,7 @@
-import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { System } from '@troupe/actors';
+import { testDirectory } from '@troupe/test/directories';
 import { createSystem } from 'troupe';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { bootstrap } from './bootstrap.ts';
@@ -18,11 +18,10 @@ const marker = (members: string[]) =>
 
 beforeEach(async () => {
   system = await createSystem({ logLevel: 'fatal' });
-  directory = await mkdtemp(join(tmpdir(), 'troupe-create-'));
+  directory = testDirectory();
 });
 afterEach(async () => {
   await system[Symbol.asyncDispose]();
-  await rm(directory, { recursive: true });
 });
 
 describe('storage.create', () => {

@@ -1,6 +1,3 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -8,6 +5,7 @@ import { loggerOf, type OwnedRef, type System } from '@troupe/actors';
 import { nodeId, TroupeError, ticks } from '@troupe/protocol';
 import { currentDisk, locationOf, type OpenVolume } from '@troupe/service-kit';
 import { MemoryDisk, VOLUME_BOUNDS, type Volume } from '@troupe/storage';
+import { testDirectory } from '@troupe/test/directories';
 import { createSystem } from 'troupe';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { KEY_VALUE_DEFAULTS, keyValue, type LogIndex, type RaftRecord, type RaftStatus, type Term } from '../index.ts';
@@ -377,7 +375,7 @@ describe('a recovery', () => {
 
 describe('a member’s disk that is locked', () => {
   it('is reported as in use, and is loaded once it is free', async () => {
-    const directory = await mkdtemp(join(tmpdir(), 'troupe-raft-'));
+    const directory = testDirectory();
     await bootstrap({ cluster: 'c', nodes: ['a'], directory });
     const place = locationOf(directory, 'c', nodeId('a'));
     const letGo = await currentDisk().lock(place.path);
@@ -388,7 +386,6 @@ describe('a member’s disk that is locked', () => {
     letGo();
     expect(await storage.load()).toMatchObject({ cluster: 'c', self: 'a' });
     await storage.close?.();
-    await rm(directory, { recursive: true });
   });
 });
 

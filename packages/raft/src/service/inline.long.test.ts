@@ -1,10 +1,10 @@
-import { mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { System } from '@troupe/actors';
 import { type NodeId, nodeId } from '@troupe/protocol';
 import { locationOf } from '@troupe/service-kit';
 import { MemoryDisk, VOLUME_BOUNDS } from '@troupe/storage';
+import { testDirectory } from '@troupe/test/directories';
 import { createSystem } from 'troupe';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type KeyValueCommand, plainSize, type RaftStatus } from '../index.ts';
@@ -433,12 +433,9 @@ describe('a handle rejects', () => {
 describe('a cluster on disk', () => {
   let directory: string;
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'troupe-raft-'));
+    directory = testDirectory();
     disk.fault = undefined;
     disk.memory = new MemoryDisk({ onSync: () => disk.fault });
-  });
-  afterEach(async () => {
-    await rm(directory, { recursive: true, force: true });
   });
   const nodes = ['a', 'b', 'c'];
   const onDisk = (at = directory, cluster = 'Store', placed: Readonly<Record<string, string>> = three) =>

@@ -1,9 +1,9 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import { constants, tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { constants } from 'node:os';
 import { getSystemErrorName } from 'node:util';
 import { nodeId } from '@troupe/protocol';
+import { testDirectory } from '@troupe/test/directories';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { StoreLocation } from './location.ts';
 import { writeOrigin } from './origin.ts';
@@ -11,12 +11,11 @@ import { writeOrigin } from './origin.ts';
 describe('the origin of a store', () => {
   let place: StoreLocation;
   beforeEach(() => {
-    place = { path: fs.mkdtempSync(join(tmpdir(), 'troupe-origin-')), cluster: 'c', self: nodeId('a') };
+    place = { path: testDirectory(), cluster: 'c', self: nodeId('a') };
   });
   afterEach(() => {
     vi.restoreAllMocks();
     syncBuiltinESMExports();
-    fs.rmSync(place.path, { recursive: true });
   });
 
   it.each([

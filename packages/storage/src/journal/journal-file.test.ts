@@ -1,6 +1,6 @@
-import { mkdtempDisposableSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { testDirectory } from '@troupe/test/directories';
 import { expect, test, vi } from 'vitest';
 import { JOURNAL_FILE_BYTES, JournalFile, RECORDS_AT } from './journal-file.ts';
 import { LIFE_BYTES } from './journal-record.ts';
@@ -15,8 +15,8 @@ vi.mock('node:fs', async (original) => {
 });
 
 test('creates and appends to a journal file on a mount that assigns it to another owner', async () => {
-  using folder = mkdtempDisposableSync(join(tmpdir(), 'troupe-journal-'));
-  const path = join(folder.path, 'journal');
+  const folder = testDirectory();
+  const path = join(folder, 'journal');
   const file = await JournalFile.make(path, 1, Buffer.alloc(LIFE_BYTES));
   await file.append(Buffer.from('a record'), 1);
   file.close();

@@ -4,7 +4,6 @@ import {
   closeSync,
   copyFileSync,
   mkdirSync,
-  mkdtempSync,
   openSync,
   readdirSync,
   readFileSync,
@@ -13,9 +12,9 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { describe, expect, it } from 'vitest';
 import { restoreVolume } from '../lmdb/copy-volume.ts';
 import type { LmdbVolume } from '../lmdb/lmdb-volume.ts';
 import { openVolume } from '../lmdb/open-volume.ts';
@@ -26,8 +25,7 @@ import { RECORD_ALIGNMENT } from './journal-record.ts';
 import { readJournal, takeJournal } from './read-journal.ts';
 
 const OWNER = 'cluster/n1';
-const root = mkdtempSync(join(tmpdir(), 'troupe-journal-'));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = suiteDirectory();
 
 let paths = 0;
 function freshPath(): string {

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { suiteDirectory } from '@troupe/test/directories';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { Volume } from '../store.ts';
 import type { Fault } from './limited.fixture.ts';
@@ -9,13 +9,12 @@ import type { LmdbVolume } from './lmdb-volume.ts';
 import { openVolume } from './open-volume.ts';
 
 const OWNER = 'cluster/n1';
-const root = mkdtempSync(join(tmpdir(), 'troupe-disk-'));
+const root = suiteDirectory();
 const small = join(root, 'small');
 mkdirSync(small);
 const isMounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', small]).status === 0;
 afterAll(() => {
   if (isMounted) execFileSync('umount', ['-l', small]);
-  rmSync(root, { recursive: true, force: true });
 });
 
 const canLimit = spawnSync('prlimit', ['--version']).status === 0;

@@ -2,14 +2,13 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { Random } from '@troupe/protocol/testing';
-import { afterAll, describe, expect, it } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { describe, expect, it } from 'vitest';
 import type { LogStore } from '../store.ts';
 import type { Load } from './load.fixture.ts';
 import { openVolume } from './open-volume.ts';
@@ -20,8 +19,7 @@ setFlagsFromString('--wasm-wrapper-tiering-budget=2000000000');
 const OWNER = 'cluster/n1';
 const PROGRAM = join(import.meta.dirname, 'load.fixture.ts');
 const KILLS = process.env['TROUPE_LONG'] === 'short' ? 10 : 30;
-const root = mkdtempSync(join(tmpdir(), 'troupe-killed-'));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = suiteDirectory();
 
 describe('a volume whose writer was interrupted', () => {
   it(`keeps all acknowledged writes across ${KILLS} killed processes`, { timeout: 120_000 }, async () => {

@@ -1,8 +1,8 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { LmdbVolume } from './lmdb-volume.ts';
 import { openVolume } from './open-volume.ts';
 
@@ -11,8 +11,7 @@ const PAGE_BYTES = 4_096;
 /** The last page number and the transaction id, two words in each meta page. */
 const META_TAILS = [144, PAGE_BYTES + 144];
 const META_TAIL_BYTES = 16;
-const root = fs.mkdtempSync(join(tmpdir(), 'troupe-power-'));
-afterAll(() => fs.rmSync(root, { recursive: true, force: true }));
+const root = suiteDirectory();
 
 describe('a power loss', () => {
   afterEach(() => {

@@ -3,21 +3,19 @@ import { once } from 'node:events';
 import {
   copyFileSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
-  rmSync,
   statSync,
   symlinkSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { Random } from '@troupe/protocol/testing';
-import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { VOLUME_BOUNDS, type Volume } from '../store.ts';
 import { VOLUME_CASES, type VolumeHarness } from '../testing/index.ts';
 import { Commits } from './commits.ts';
@@ -29,8 +27,7 @@ import { FORMAT, seal, VOLUME_KEY } from './record.ts';
 
 const OWNER = 'cluster/n1';
 const OWN_IDS = ['unshare', '--user', '--map-root-user', '--pid', '--fork', '--kill-child'];
-const root = mkdtempSync(join(tmpdir(), 'troupe-storage-'));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = suiteDirectory();
 
 let paths = 0;
 const freshPath = () => join(root, `v${paths++}`);

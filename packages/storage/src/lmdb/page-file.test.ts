@@ -1,7 +1,7 @@
-import { closeSync, mkdtempSync, openSync, readFileSync, readSync, rmSync, writeSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, openSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { Random } from '@troupe/protocol/testing';
+import { suiteDirectory } from '@troupe/test/directories';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { LmdbVolume } from './lmdb-volume.ts';
 import { openVolume } from './open-volume.ts';
@@ -11,7 +11,7 @@ import { FENCE_KEY, unseal } from './record.ts';
 
 const ROUNDS = 1_500;
 const PAGE = 4_096;
-const root = mkdtempSync(join(tmpdir(), 'troupe-pages-'));
+const root = suiteDirectory();
 let file: number;
 let whole: Buffer;
 let records: readonly string[];
@@ -35,7 +35,6 @@ beforeAll(async () => {
 
 afterAll(() => {
   closeSync(file);
-  rmSync(root, { recursive: true, force: true });
 });
 
 /** Lists the key and checksum of each record, marking invalid checksums. */

@@ -1,7 +1,7 @@
 import promises from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { testDirectory } from '@troupe/test/directories';
 import { expect, it, vi } from 'vitest';
 import { diskFull } from '../volume-errors.ts';
 import { corrupt } from './load-stores.ts';
@@ -9,7 +9,7 @@ import { openVolume } from './open-volume.ts';
 import { place } from './place.ts';
 
 it('removes only the staging directories that a killed process left for the same path', async () => {
-  const root = await promises.mkdtemp(join(tmpdir(), 'troupe-place-'));
+  const root = testDirectory();
   const began = async (at: string): Promise<string> => {
     let part = '';
     await place(join(root, at), async (directory) => {
@@ -25,11 +25,10 @@ it('removes only the staging directories that a killed process left for the same
   const volume = await openVolume({ path: join(root, 'n1'), owner: 'cluster/n1', create: true });
   await volume.close();
   expect((await promises.readdir(root)).sort()).toEqual([basename(underWay), basename(other), 'n1'].sort());
-  await promises.rm(root, { recursive: true });
 });
 
 it('keeps its own staging directory if the clock of the disk is behind', async () => {
-  const root = await promises.mkdtemp(join(tmpdir(), 'troupe-place-'));
+  const root = testDirectory();
   const now = Date.now();
   const clock = vi.spyOn(Date, 'now').mockReturnValue(now + 3_600_000);
   try {
@@ -37,7 +36,6 @@ it('keeps its own staging directory if the clock of the disk is behind', async (
     await volume.close();
   } finally {
     clock.mockRestore();
-    await promises.rm(root, { recursive: true });
   }
 });
 
@@ -45,7 +43,7 @@ it.each([
   ['as the target if the disk is full', diskFull, '/n1'],
   ['as the source if the copied data is damaged', (path: string) => corrupt(path, 'a hole'), '/backup'],
 ])('reports the path of an error %s', async (_, errorAt, named) => {
-  const root = await promises.mkdtemp(join(tmpdir(), 'troupe-place-'));
+  const root = testDirectory();
   const fill = async (directory: string) => {
     throw errorAt(directory);
   };
@@ -53,11 +51,10 @@ it.each([
     message: expect.stringContaining(`at ${root}${named}`),
     data: { path: `${root}${named}` },
   });
-  await promises.rm(root, { recursive: true });
 });
 
 it('syncs every directory created for a new volume', async () => {
-  const root = await promises.mkdtemp(join(tmpdir(), 'troupe-place-'));
+  const root = testDirectory();
   const { open } = promises;
   const synced = new Set<unknown>();
   const opening = vi.spyOn(promises, 'open').mockImplementation(async (path, ...rest) => {
@@ -76,6 +73,5 @@ it('syncs every directory created for a new volume', async () => {
   } finally {
     opening.mockRestore();
     syncBuiltinESMExports();
-    await promises.rm(root, { recursive: true });
   }
 });

@@ -5,16 +5,15 @@
  */
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { describe, expect, it } from 'vitest';
 import type { Load } from './load.fixture.ts';
 import { openVolume } from './open-volume.ts';
 
 const OWNER = 'cluster/n1';
-const root = mkdtempSync(join(tmpdir(), 'troupe-syncs-'));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = suiteDirectory();
 
 const canTrace = spawnSync('strace', ['-o', join(root, 'probe'), 'true']).status === 0;
 

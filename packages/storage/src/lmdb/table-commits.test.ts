@@ -1,13 +1,12 @@
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, afterEach, expect, it, vi } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { afterEach, expect, it, vi } from 'vitest';
 import { JournalFile } from '../journal/journal-file.ts';
 import { Environment } from './environment.ts';
 import { openTable, type Table } from './table.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'troupe-table-journal-'));
-afterAll(() => rmSync(root, { recursive: true }));
+const root = suiteDirectory();
 afterEach(() => void vi.restoreAllMocks());
 const bytes = (text: string) => Buffer.from(text);
 const codeOf = (work: Promise<unknown>) => work.then(String, (error) => error.code);

@@ -1,11 +1,10 @@
-import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { suiteDirectory } from '@troupe/test/directories';
+import { expect, it } from 'vitest';
 import { openTable } from './table.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'troupe-table-'));
-afterAll(() => rmSync(root, { recursive: true }));
+const root = suiteDirectory();
 const bytes = (text: string) => Buffer.from(text);
 const codeOf = (work: Promise<unknown>) => work.then(String, (error) => error.code);
 
