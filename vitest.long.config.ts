@@ -20,7 +20,7 @@ const SEED_RUNS = [
   'packages/cli/src/explore.long.test.ts',
   'examples/*/simulation.long.test.ts',
   'packages/sim/src/{world,explore}/**',
-  'test/cores/broadcast.long.test.ts',
+  'test/actors/cores/broadcast.long.test.ts',
   'test/snapshot/{outcomes,sim}.long.test.ts',
 ];
 
@@ -32,7 +32,7 @@ const STRESS = [
   'packages/sim/src/actors/guarantees/**',
   'packages/threads/src/hostile-bounds.long.test.ts',
   'test/actors/simulated.long.test.ts',
-  'test/cores/{backpressure,snapshots}.long.test.ts',
+  'test/actors/cores/{backpressure,snapshots}.long.test.ts',
   'test/raft/{groups,restored}.long.test.ts',
   'test/sim/explore-actors.long.test.ts',
   'test/snapshot/{groups,initiators,pauses,together}.long.test.ts',

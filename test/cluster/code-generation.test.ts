@@ -4,7 +4,7 @@ import * as dht from 'troupe/dht';
 import { hasNatsServer } from 'troupe/nats/testing';
 import { KeyValueStore, start } from 'troupe/raft';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Store } from '../groups/fixtures/machines.ts';
+import { Store } from '../services/groups/fixtures/machines.ts';
 import { Counter, type CounterRef } from './fixtures/actors.ts';
 import { first, newCluster, sharedBroker } from './fixtures/systems.ts';
 

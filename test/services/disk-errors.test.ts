@@ -1,6 +1,6 @@
 /** Every durable service recovers by itself when its disk works again. The shipped code runs in a simulated process. */
 import { expect, it, vi } from 'vitest';
-import { Prober } from '../define-service/fixtures/probe.ts';
+import { Prober } from '../service-kit/fixtures/probe.ts';
 import { forEachService, onDisk, onNodes } from './fixtures/scenarios.ts';
 import { holds, mainOf, simulate, use, type World, writeTwice } from './fixtures/simulated.ts';
 import type { Any, Subject } from './fixtures/subjects.ts';

@@ -4,7 +4,7 @@ import * as raft from 'troupe/raft';
 import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
-import { NODES, SERVICES } from './fixtures/durable-services.ts';
+import { NODES, SERVICES } from '../services/fixtures/durable-services.ts';
 
 describe('on a simulated disk', () => {
   for (const [name, start] of Object.entries(SERVICES))

@@ -5,8 +5,8 @@ import { createSystem } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import { defaultChooser, runProcesses } from 'troupe/sim';
 import { afterEach, expect, it } from 'vitest';
-import { Prober } from '../../define-service/fixtures/probe.ts';
 import { suiteDirectory, testDirectory } from '../../directories.ts';
+import { Prober } from '../../service-kit/fixtures/probe.ts';
 
 const root = suiteDirectory();
 const [kept, other] = [join(root, 'kept'), join(root, 'other')];

@@ -2,9 +2,9 @@
 
 import { createSystem } from 'troupe';
 import { describe, expect, it } from 'vitest';
-import { Bounded, Sender } from '../actors/fixtures/bounded.ts';
-import { Journal } from '../actors/fixtures/journal.ts';
-import { SILENT } from '../actors/hosts.ts';
+import { Bounded, Sender } from '../fixtures/bounded.ts';
+import { Journal } from '../fixtures/journal.ts';
+import { SILENT } from '../hosts.ts';
 
 describe('with a clock and a trace, a full mailbox', () => {
   const start = async () => {

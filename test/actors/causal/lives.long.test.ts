@@ -5,7 +5,7 @@ import { createSystem, type System } from 'troupe';
 import { type Vector, vectorClock } from 'troupe/clocks';
 import { drawAsHtml, drawForTerminal, liveStory } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
-import { SILENT } from '../actors/hosts.ts';
+import { SILENT } from '../hosts.ts';
 import { Gossip } from './fixtures/gossip.ts';
 import { HappenedBefore } from './happened-before.ts';
 

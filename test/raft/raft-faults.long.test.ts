@@ -11,10 +11,10 @@ import { hasNatsServer, type NatsServer, startNats, startProxy } from 'troupe/na
 import { attach, KeyValueStore } from 'troupe/raft';
 import { expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
+import { startLoad } from '../services/groups/fixtures/load.ts';
+import { Store } from '../services/groups/fixtures/machines.ts';
+import { Processes } from '../services/groups/fixtures/processes.ts';
 import { until } from '../until.ts';
-import { startLoad } from './fixtures/load.ts';
-import { Store } from './fixtures/machines.ts';
-import { Processes } from './fixtures/processes.ts';
 
 const IS_SHORT = process.env['TROUPE_LONG'] === 'short';
 const ROUNDS = Number(process.env['TROUPE_FAULT_ROUNDS'] ?? (IS_SHORT ? 1 : 3));

@@ -2,7 +2,7 @@
 import * as paxos from 'troupe/paxos';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
-import { List } from '../paxos/fixtures/machines.ts';
+import { List } from '../../paxos/fixtures/machines.ts';
 import { Store } from './fixtures/machines.ts';
 import { outcomeOf, simulate, type World } from './fixtures/simulated.ts';
 

@@ -15,7 +15,7 @@ import {
 } from 'troupe/clocks';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
-import { SILENT } from '../actors/hosts.ts';
+import { SILENT } from '../hosts.ts';
 import { Gossip } from './fixtures/gossip.ts';
 import { HappenedBefore } from './happened-before.ts';
 

@@ -6,8 +6,8 @@ import * as dht from 'troupe/dht';
 import { hasNatsServer } from 'troupe/nats/testing';
 import { attach, bootstrap, KeyValueStore, type StorageOption, start } from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
-import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
-import { testDirectory } from '../directories.ts';
+import { eventually, newCluster, sharedBroker } from '../../cluster/fixtures/systems.ts';
+import { testDirectory } from '../../directories.ts';
 import { Other, Store } from './fixtures/machines.ts';
 
 const processes = ['a', 'b', 'c'];

@@ -1,9 +1,9 @@
 import type { CreateOptions, RefOf } from 'troupe';
 import { decodeSnowflake, MachineIds, SnowflakeIds } from 'troupe/clocks';
 import { describe, expect, it } from 'vitest';
+import { running, settled } from '../threads/running.ts';
 import { until } from '../until.ts';
 import { IdMaker, outlived } from './fixtures/id-makers.ts';
-import { running, settled } from './running.ts';
 
 const EACH = 1_000_000;
 const NODES = 4;

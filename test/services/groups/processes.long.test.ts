@@ -11,8 +11,8 @@ import { hasNatsServer } from 'troupe/nats/testing';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
-import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
-import { testDirectory } from '../directories.ts';
+import { eventually, newCluster, sharedBroker } from '../../cluster/fixtures/systems.ts';
+import { testDirectory } from '../../directories.ts';
 import { Ledger, Store, Writer } from './fixtures/machines.ts';
 import { Processes } from './fixtures/processes.ts';
 

@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { createSystem, spawnGroup } from 'troupe';
 import type { SnapshotOptions } from 'troupe/snapshot';
 import { expect, it } from 'vitest';
-import { SILENT } from '../actors/hosts.ts';
+import { SILENT } from '../hosts.ts';
 import { RelayNode } from './fixtures/relay.ts';
 
 async function pair(options: Pick<SnapshotOptions, 'restore'> = {}) {

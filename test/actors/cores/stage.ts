@@ -6,8 +6,8 @@
 import { type CoreDefinition, createSystem, type Ref, type RefOf, type System, spawnGroup } from 'troupe';
 import type { NodeId } from 'troupe/protocol';
 import { describe } from 'vitest';
-import { SILENT } from '../actors/hosts.ts';
-import { until } from '../until.ts';
+import { until } from '../../until.ts';
+import { SILENT } from '../hosts.ts';
 import { Recorder, type Tally } from './fixtures/stacks.ts';
 
 export const IDS = ['n1', 'n2', 'n3'] as const;

@@ -9,7 +9,7 @@ import {
   type SnapshotReply,
 } from 'troupe/snapshot';
 import { expect, it } from 'vitest';
-import { SILENT } from '../actors/hosts.ts';
+import { SILENT } from '../hosts.ts';
 import { Aliased, type Coin, Purse, type PurseState } from './fixtures/purses.ts';
 import { onEveryHost } from './stage.ts';
 

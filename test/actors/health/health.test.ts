@@ -3,7 +3,7 @@ import { createSystem, type Health } from 'troupe';
 import * as entity from 'troupe/entity';
 import { testSystem } from 'troupe/testkit';
 import { expect, it } from 'vitest';
-import { until } from '../until.ts';
+import { until } from '../../until.ts';
 import { gate, Worker } from './fixtures/worker.ts';
 
 const problemsOf = ({ parts }: Health) => parts.filter(({ state }) => state !== 'ok');

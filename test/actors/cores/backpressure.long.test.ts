@@ -1,6 +1,6 @@
 import type { RefOf } from 'troupe';
 import { describe, expect, it } from 'vitest';
-import { until } from '../until.ts';
+import { until } from '../../until.ts';
 import { Sequenced, Speaker, Tally, TotalOrder, Uniform } from './fixtures/stacks.ts';
 import { IDS, onEveryHost, stage } from './stage.ts';
 
