@@ -127,13 +127,12 @@ describe.skipIf(!hasNatsServer())('actors across processes (needs nats-server)',
     own.ask.stall(undefined, { signal: stall.signal, timeout: 60_000 }).catch(() => {});
     const padding = new Uint8Array(32 * 1024);
     let sent = 0;
-    // A reply on the control lane follows all credit that the consumer's node has granted so far.
-    for (let before = -1; sent > before; await a.find('round trip'), await a.find('round trip')) {
-      before = sent;
-      expect(() => {
-        for (; sent < 1_000; sent++) sink.tell.take({ number: sent + 1, padding });
-      }).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
-    }
+    // A reply on the control lane follows the pause, if the consumer's node has requested it.
+    const flood = async (): Promise<void> => {
+      for (; sent < 1_000; await a.find('round trip'), await a.find('round trip'))
+        for (let count = 0; count < 8; count++, sent++) sink.tell.take({ number: sent + 1, padding });
+    };
+    await expect(flood()).rejects.toMatchObject({ code: 'TROUPE_MAILBOX_FULL' });
     // The mailbox, the node's overflow allowance of 8 MiB, the credit and the sender's queue.
     expect(sent * padding.length).toBeLessThan(12 * 2 ** 20);
     const room = sink.room();

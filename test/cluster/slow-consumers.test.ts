@@ -191,6 +191,34 @@ describe.each([
   });
 });
 
+describe.each([
+  ['another thread', 'a'],
+  ['another process', 'b'],
+])('a burst from outside an actor to %s', { timeout: 60_000 }, (_, process) => {
+  it('waits at the sender, and arrives in order', async () => {
+    const seen = await run(process, async ({ system, consumers: [consumer] }) => {
+      const router = system.router([consumer], 'round-robin');
+      const replies = upTo(100).map((round) => {
+        const to = round % 2 === 0 ? consumer : router;
+        to.tell.take([2 * round, PADDING]);
+        return to.ask.take([2 * round + 1, PADDING], LONG);
+      });
+      return { waiting: waitingIn(system), replies: await Promise.all(replies), taken: await takenBy(consumer) };
+    });
+    expect(seen.waiting).toBeGreaterThan(0);
+    expect(seen).toMatchObject({ replies: upTo(100).map((round) => 2 * round + 2), taken: upTo(200) });
+  });
+
+  it('is sent before a drain ends', async () => {
+    const seen = await run(process, async ({ system, consumers: [consumer] }) => {
+      for (const n of upTo(200)) consumer.tell.take([n, PADDING]);
+      const { isComplete } = await system.drain();
+      return { isComplete, waiting: waitingIn(system), letters: system.deadLetters.list().length };
+    });
+    expect(seen).toEqual({ isComplete: true, waiting: 0, letters: 0 });
+  });
+});
+
 describe('messages that were set aside', { timeout: 60_000 }, () => {
   it('are part of a snapshot', async () => {
     const seen = await run('a', async ({ system, consumers: [slow], sleep, producer }) => {

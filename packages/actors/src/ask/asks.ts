@@ -9,7 +9,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import { Stat } from '../kernel/stats.ts';
 import { FrameType, withContext } from '../nodes/wire.ts';
 import type { ActorRef, AskOptions } from '../send/ref.ts';
-import { isPrimitive, laneFull, revoked } from '../send/send.ts';
+import { isPrimitive, mustFitBacklog, revoked } from '../send/send.ts';
 import type { AskRequest } from './ask-request.ts';
 import { cyclePath } from './cycle.ts';
 import { OPENS } from './opens-stream.ts';
@@ -106,7 +106,7 @@ export class Asks {
     if (!kernel.nodes.accepts(target.nodeIndex)) throw kernel.control.nodeDown(target.nodeIndex);
     const { transport } = kernel.host;
     if (caller === undefined && !transport.hasRoom(target.nodeIndex, target.id))
-      throw laneFull(target, pending.kind, payload);
+      mustFitBacklog(target, pending.kind, payload);
     pending.correlation = kernel.departures.nextCorrelation();
     kernel.departures.pending.add(pending);
     const chain = caller === undefined ? undefined : kernel.departures.chainOf(pending);

@@ -104,7 +104,10 @@ export interface Transport {
   hasRoom(node: number, target?: number): boolean;
   /** Calls `resume` once, when `hasRoom` has become true or the node is gone. */
   onRoom(node: number, resume: () => void, target?: number): void;
-  /** Returns the backlog of the lane for tells and asks. Without it, a full mailbox on that node blocks the whole lane. */
+  /**
+   * Returns the backlog of the lane for tells and asks. Without it, a full mailbox on that node blocks the whole lane,
+   * and a full lane rejects messages from outside an actor.
+   */
   backlogOf?(node: number): Backlog | undefined;
 }
 

@@ -6,6 +6,7 @@ import { nodeBusy } from '../errors.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { Stat } from '../kernel/stats.ts';
+import { AS_SENT, payloadSize } from '../mailbox/payload-size.ts';
 import type { ControlMessage } from './control-messages.ts';
 import { withPlainErrors } from './departures.ts';
 import { FrameType, ITEM, NEWS, NO_ACTOR, TIE } from './wire.ts';
@@ -27,6 +28,11 @@ const NOTIFICATIONS_WAITING_MAX = SIGNALS_WAITING_MAX / 2;
  * replies.
  */
 const ITEMS_WAITING_MAX = (SIGNALS_WAITING_MAX / 4) * 3;
+
+/** The most bytes of tells and asks from outside an actor that wait for one lane. The last message may exceed it. */
+export const OUTSIDE_BYTES_MAX = 1 << 26;
+/** The memory of a waiting message apart from its payload, in bytes. */
+const FRAME_BYTES = 256;
 
 /** The most actors that one node can pause. Messages to further ones block the lane. */
 const PAUSED_MAX = 262_144;
@@ -57,9 +63,14 @@ export interface WaitingFrame extends FrameHead {
   readonly isBare?: true;
 }
 
+interface SizedFrame extends WaitingFrame {
+  /** The size that counts toward `OUTSIDE_BYTES_MAX`. It is 0 unless this is a tell or an ask from outside an actor. */
+  readonly bytes: number;
+}
+
 /** The frames for a paused actor, oldest first, and the correlation ids of the asks among them. */
 interface SetAside {
-  frames: WaitingFrame[];
+  frames: SizedFrame[];
   readonly asks: Set<number>;
 }
 
@@ -73,14 +84,16 @@ export class Backlog {
   declare private readonly kernel: Kernel;
   declare private readonly node: number;
   /**
-   * Whether this is the lane for tells and asks. It needs no limit, because their senders pause. Its frames count as
-   * lost if this node exits.
+   * Whether this is the lane for tells and asks. Actors pause when it is full, and other senders check `accepts`. Its
+   * frames count as lost if this node exits.
    */
   declare private readonly isData: boolean;
   declare private readonly onQueued: () => void;
   /** Whether no frame waits for the lane. Stored rather than computed, because every send reads it. */
   isEmpty = true;
-  private frames: WaitingFrame[] = [];
+  private frames: SizedFrame[] = [];
+  /** The total size of `frames`. Frames that are set aside do not count, or a slow actor would affect its neighbours. */
+  private bytes = 0;
   /** The number of queued frames that are signals. */
   private signals = 0;
   /** By the id of a paused actor. Undefined if there is none. */
@@ -103,6 +116,11 @@ export class Backlog {
   /** Returns whether a frame for this actor may go directly into the lane. If not, pass it to `add`. */
   hasRoom(target: number = NO_ACTOR): boolean {
     return this.isEmpty && (this.paused === undefined || !this.paused.has(target));
+  }
+
+  /** Returns whether a sender that cannot be paused, because it is not an actor, may send to this actor. */
+  accepts(target: number): boolean {
+    return this.bytes < OUTSIDE_BYTES_MAX && !this.isPaused(target);
   }
 
   /** Returns whether the other node has paused this actor. */
@@ -132,8 +150,9 @@ export class Backlog {
     if (!isData && (isSignal ? this.signals : frames.length - this.signals) >= most)
       throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${isSignal ? 'signals' : 'replies'}`);
     const copy = kernel.copyToSend(payload, isData ? 'payload' : 'value');
-    const frame = { type, kind, target, sender, correlation, deadline, payload: copy, extra };
-    if (!this.setAside(frame)) frames.push(frame);
+    const bytes = isData && sender === NO_ACTOR ? FRAME_BYTES + payloadSize(copy, OUTSIDE_BYTES_MAX, AS_SENT) : 0;
+    const frame = { type, kind, target, sender, correlation, deadline, payload: copy, extra, bytes };
+    if (!this.setAside(frame)) this.enqueue(frame);
     if (isSignal) this.signals++;
     this.count(1);
   }
@@ -151,6 +170,7 @@ export class Backlog {
     // Frames before a snapshot's marker or a barrier must stay ahead of it.
     const marker = this.frames.findLastIndex(({ target }) => target === NO_ACTOR);
     this.frames = this.frames.filter((frame, at) => at <= marker || !fresh.has(frame.target) || !this.setAside(frame));
+    this.bytes = this.frames.reduce((sum, { bytes }) => sum + bytes, 0);
     this.count(0);
     this.wake();
     return true;
@@ -197,6 +217,7 @@ export class Backlog {
         }
       }
       if (isSignalFrame(frame.type, frame.kind)) this.signals--;
+      this.bytes -= frame.bytes;
       done++;
     }
     frames.splice(0, done);
@@ -212,12 +233,18 @@ export class Backlog {
     this.frames = [];
     this.paused = undefined;
     this.signals = 0;
+    this.bytes = 0;
     this.count(-frames.length);
     for (const frame of frames) this.undelivered(frame);
     this.wake();
   }
 
-  private setAside(frame: WaitingFrame): boolean {
+  private enqueue(frame: SizedFrame): void {
+    this.frames.push(frame);
+    this.bytes += frame.bytes;
+  }
+
+  private setAside(frame: SizedFrame): boolean {
     const aside = this.paused?.get(frame.target);
     aside?.frames.push(frame);
     if (frame.type === FrameType.Ask) aside?.asks.add(frame.correlation);
@@ -233,7 +260,7 @@ export class Backlog {
       // Later asks have passed this one, and the receiver relies on ascending correlation ids.
       const correlation = frame.type === FrameType.Ask ? this.kernel.departures.renumber(frame.correlation) : 0;
       if (correlation === undefined) dropped++;
-      else this.frames.push(correlation === 0 ? frame : { ...frame, correlation });
+      else this.enqueue(correlation === 0 ? frame : { ...frame, correlation });
     }
     this.count(-dropped);
     if (frames.length > dropped) this.onQueued();
@@ -243,7 +270,7 @@ export class Backlog {
    * Returns a replacement for a frame that was rejected late, because of its size or a `share`d value. An error is
    * replaced by its serializable fields, as on a direct send, unless the message's spec names another replacement.
    */
-  private insteadOf(frame: WaitingFrame, refused: unknown): WaitingFrame | undefined {
+  private insteadOf(frame: SizedFrame, refused: unknown): SizedFrame | undefined {
     const { type, payload, isBare } = frame;
     if (isBare) return undefined;
     if (type === FrameType.Failure) return { ...frame, payload: plainError(payload, refused), isBare: true };

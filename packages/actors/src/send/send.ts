@@ -7,6 +7,7 @@ import { type Cell, HELD } from '../cell/cell.ts';
 import { unknownHandler } from '../definition/interface.ts';
 import { actorError } from '../errors.ts';
 import { TellWithContext } from '../mailbox/held.ts';
+import { OUTSIDE_BYTES_MAX } from '../nodes/backlog.ts';
 import { FrameType, type MessageContext, withContext } from '../nodes/wire.ts';
 import type { ActorRef } from './ref.ts';
 
@@ -75,7 +76,7 @@ function tellRemote(ref: ActorRef, kind: number, payload: unknown): void {
   if (nodeIndex === kernel.nodes.leaving)
     return kernel.deadLetters.add(ref, kind, kernel.copy(payload, 'payload'), 'node-down', sender);
   const { transport } = kernel.host;
-  if (sender === undefined && !transport.hasRoom(nodeIndex, ref.id)) throw laneFull(ref, kind, payload);
+  if (sender === undefined && !transport.hasRoom(nodeIndex, ref.id)) mustFitBacklog(ref, kind, payload);
   const hasRoom = transport.send(
     nodeIndex,
     FrameType.Tell,
@@ -105,17 +106,21 @@ export function kindIndex(ref: ActorRef, verb: 'tell' | 'ask' | 'stream', kind: 
   return index;
 }
 
-export function laneFull(ref: ActorRef, kind: number, payload: unknown): Error {
+/**
+ * Checks that a message from outside an actor may wait for its lane.
+ *
+ * @throws TROUPE_MAILBOX_FULL if the target's mailbox or the lane's backlog is full
+ */
+export function mustFitBacklog(ref: ActorRef, kind: number, payload: unknown): void {
+  const backlog = ref.kernel.host.transport.backlogOf?.(ref.nodeIndex);
+  if (backlog?.accepts(ref.id)) return;
   const name = ref.interface.kinds[kind] ?? 'signal';
-  const isPaused = ref.kernel.host.transport.backlogOf?.(ref.nodeIndex)?.isPaused(ref.id);
-  return actorError(
+  const limit = backlog === undefined ? '' : ` of ${OUTSIDE_BYTES_MAX >> 20} MiB`;
+  const full = backlog?.isPaused(ref.id) ? 'its mailbox' : `the outbound buffer${limit} to node ${ref.node}`;
+  throw actorError(
     'TROUPE_MAILBOX_FULL',
-    `Cannot send '${name}' to ${ref}: ${isPaused ? 'its mailbox' : `the outbound buffer to node ${ref.node}`} is full. Await ref.room() before sending again.`,
-    {
-      target: ref.toString(),
-      kind: name,
-      payload,
-    },
+    `Cannot send '${name}' to ${ref}: ${full} is full. Await ref.room() before sending again.`,
+    { target: ref.toString(), kind: name, payload },
   );
 }
 
