@@ -22,9 +22,13 @@ type StreamKinds<P> = {
           : never
     : never;
 }[keyof P];
+/** @internal The kinds that resolve with `any`, such as parsed JSON. That may be a reply or a stream. */
+type UntypedKinds<P> = {
+  [K in keyof P]: P[K] extends (...args: any) => infer R ? (0 extends 1 & Awaited<R> ? K : never) : never;
+}[keyof P];
 // biome-ignore-end lint/suspicious/noExplicitAny: see above
 /** @internal */
-type MessageKinds<P> = Exclude<keyof P, StreamKinds<P>>;
+type MessageKinds<P> = Exclude<keyof P, Exclude<StreamKinds<P>, UntypedKinds<P>>>;
 /**
  * The payload followed by the options. If the handler takes no payload, the caller passes undefined before the options.
  * @internal
