@@ -14,12 +14,21 @@ const inspector = valueInspector(util);
 export async function work(order: WorkOrder): Promise<WorkBytes> {
   try {
     await loadModule(order.url);
-    return await runWork(order, inspector);
+    const result = await runWork(order, inspector);
+    return result.moved.length === 0 ? result : await withTransfers(result);
   } catch (error) {
     return failedWork(loadFailure(order.url, error), inspector);
   } finally {
     await settle();
   }
+}
+
+/** Makes piscina transfer the moved buffers of a result. It clones any result that it has not marked. */
+async function withTransfers(result: WorkBytes): Promise<WorkBytes> {
+  const { Piscina } = await import('piscina');
+  const marked = { ...result, [Piscina.transferableSymbol]: result.moved, [Piscina.valueSymbol]: result };
+  Piscina.move(marked as never);
+  return marked;
 }
 
 /**

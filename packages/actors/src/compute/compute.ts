@@ -3,6 +3,7 @@
  * run on the main node's thread in a later turn of the event loop.
  */
 
+import { move } from '@troupe/codec';
 import { mustBeSignal } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
 import type { Host } from '../host/host.ts';
@@ -45,6 +46,8 @@ export class Compute implements KernelListener {
   private readonly kernel: ComputeKernel;
   private readonly channel: Channel<ComputeMessage>;
   private serial = 0;
+  /** The number of tasks that this node has submitted and still waits for. */
+  private pending = 0;
   /** On the main node: the tasks in progress for other nodes, by node and task number. */
   private readonly orders = new Map<string, AbortController>();
 
@@ -81,9 +84,11 @@ export class Compute implements KernelListener {
       };
       signal?.addEventListener('abort', onAbort, { once: true });
     });
+    this.pending++;
     try {
       return outcomeOf(await Promise.race([this.carry(order, controller.signal), aborted]));
     } finally {
+      this.pending--;
       signal?.removeEventListener('abort', onAbort);
     }
   }
@@ -94,10 +99,15 @@ export class Compute implements KernelListener {
     const controller = new AbortController();
     this.orders.set(key, controller);
     try {
-      return await this.runHere(order, controller.signal);
+      return withMoves(await this.runHere(order, controller.signal));
     } finally {
       this.orders.delete(key);
     }
+  }
+
+  /** On the main node, this covers the tasks of all nodes. */
+  isBusy(): boolean {
+    return this.pending > 0 || this.orders.size > 0;
   }
 
   onNodeDown(node: number): void {
@@ -111,7 +121,7 @@ export class Compute implements KernelListener {
     signal.addEventListener('abort', () => {
       if (kernel.isUp(MAIN_NODE)) this.channel.send(MAIN_NODE, { op: 'compute-cancel', id });
     });
-    return this.channel.call(MAIN_NODE, { op: 'compute', id, ...order }) as Promise<WorkBytes>;
+    return this.channel.call(MAIN_NODE, { op: 'compute', id, ...withMoves(order) }) as Promise<WorkBytes>;
   }
 
   private runHere(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {
@@ -120,6 +130,9 @@ export class Compute implements KernelListener {
     return new Promise((resolve) => turns.later(() => resolve(runWork(order, inspector))));
   }
 }
+
+/** Marks the moved buffers again, so that they are also transferred between a worker node and the main node. */
+const withMoves = <Work extends WorkBytes>(work: Work): Work => ({ ...work, moved: work.moved.map(move) });
 
 function cancelled(task: string, signal: AbortSignal): Error {
   return actorError(

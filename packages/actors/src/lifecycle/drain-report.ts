@@ -5,9 +5,9 @@ import { type NodeOutcome, Shutdown, type Unfinished } from './shutdown.ts';
 
 /** What a drain could not finish. */
 export interface DrainReport {
-  /** Whether all queued messages were handled, and all actors and resources stopped cleanly. */
+  /** Whether all queued messages and compute tasks were handled, and all actors and resources stopped cleanly. */
   readonly isComplete: boolean;
-  /** Whether messages were still queued or being handled when the time for waiting ran out. */
+  /** Whether messages or compute tasks were still queued or running when the time for waiting ran out. */
   readonly timedOut: boolean;
   /** The actors and resources that did not stop cleanly. Each node lists at most 1,000. */
   readonly unfinished: readonly Unfinished[];

@@ -3,6 +3,7 @@
 import { defineActor } from '../api/definition.ts';
 import type { Kernel } from '../api/kernel.ts';
 import { type Cell, Flag } from '../cell/cell.ts';
+import { Compute } from '../compute/compute.ts';
 import type { ActorType } from '../definition/actor-type.ts';
 import type { SystemPhase } from '../health/system-health.ts';
 import type { Counters } from '../kernel/stats.ts';
@@ -86,7 +87,7 @@ export class SystemLifecycle {
     return { drained: this.drainWithin(waiting, () => Math.max(0, until - timers.now())), limit: total };
   }
 
-  /** Waits up to `waiting` ms for queued messages, and then stops the actors within `stopping()` ms. */
+  /** Waits up to `waiting` ms for queued messages and compute tasks, and then stops the actors within `stopping()` ms. */
   async drainWithin(waiting: number, stopping: () => number): Promise<DrainReport> {
     if (!this.isClosing) {
       this.isDraining = true;
@@ -117,12 +118,13 @@ export class SystemLifecycle {
   /** A short wait can end before idle nodes have replied, so their counters decide whether work is left. */
   private onTimeout(timeout: number): void {
     this.wasCutShort = true;
-    if (![...this.system.counters().values()].some(({ enqueued, ended, waiting }) => enqueued > ended || waiting > 0))
-      return;
+    const counters = [...this.system.counters().values()];
+    const hasMessages = counters.some(({ enqueued, ended, waiting }) => enqueued > ended || waiting > 0);
+    if (!hasMessages && !this.kernel.use(Compute).isBusy()) return;
     this.timedOut = true;
     this.kernel.host.log.warn(
       { timeout },
-      'stopping the system after the drain timed out: messages are still queued, or a handler or stream is still running',
+      'stopping the system after the drain timed out: messages are still queued, or a handler, stream or task is still running',
     );
   }
 
