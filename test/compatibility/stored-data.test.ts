@@ -1,4 +1,4 @@
-/** Raft stores, schedules and histories of every release open whole. `record/main.ts` shows what each sample holds. */
+/** Raft stores, schedules and histories of every release open whole. `record/data.ts` shows what each sample holds. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
