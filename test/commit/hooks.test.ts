@@ -83,13 +83,23 @@ describe('a hook that hangs', () => {
     expect(calls).toEqual(['hasty prepare', 'hasty abort', 'reserved', 'hasty abort']);
   });
 
-  it('in prepare has the time of its transaction by default, and 30 seconds more', async () => {
+  it('in prepare has the time of its transaction by default, and abort waits for it', async () => {
     const { system, coordinator, after } = await running();
-    behaviours['a prepare'] = ({ ctx, id }) => (id === 1 ? ctx.sleep(40_000) : hang());
+    behaviours['a prepare'] = ({ ctx }) => ctx.sleep(40_000).then(() => calls.push('reserved'));
     expect(await after(41_000, coordinator.run({ a: 1 }, { timeout: Infinity }))).toEqual({ id: 1, pending: [] });
     expect(await after(1_000, coordinator.run({ a: 1 }, { timeout: 0 }))).toMatchObject({ kind: 'timeout' });
-    await system.advance(30_000);
-    expect(calls.slice(2)).toEqual(['a prepare', 'a abort']);
+    await system.advance(40_000);
+    expect(calls.slice(3)).toEqual(['a prepare', 'reserved', 'a abort']);
+  });
+
+  it.each(['commit', 'abort'])('in %s is by default retried only after it has thrown', async (hook) => {
+    const { coordinator, after } = await running();
+    behaviours['hasty prepare'] = () => hook === 'commit';
+    behaviours[`a ${hook}`] = ({ ctx }) => ctx.sleep(31_000);
+    behaviours[`b ${hook}`] = ({ ctx, signal }) => ctx.sleep(31_000).then(() => signal.throwIfAborted());
+    await after(65_000, coordinator.run({ a: 1, b: 1, hasty: 1 }));
+    expect(['a', 'b'].map((name) => calls.filter((call) => call === `${name} ${hook}`).length)).toEqual([1, 2]);
+    expect(await after(100, coordinator.pending())).toEqual([]);
   });
 });
 

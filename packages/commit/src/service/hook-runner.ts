@@ -1,4 +1,4 @@
-/** Calls the hooks of one incarnation of a participant, one at a time for each transaction, and gives up those that hang. */
+/** Calls the hooks of one incarnation of a participant, one at a time for each transaction, and times them out. */
 import type { Context } from '@troupe/actors';
 import { type ClientHost, clientHost } from '@troupe/service-kit';
 import { plainFromBytes } from '@troupe/state-machine';
@@ -36,9 +36,10 @@ export interface ParticipantHooks<Payload> {
 export interface ParticipantSettings {
   /**
    * How long one call of a hook may take. It may be `Infinity`. A `prepare` that times out votes no. The other hooks are
-   * retried, with twice the time after each timeout.
+   * retried, with twice the time after each timeout. A call that ignores its signal can then overlap the next call.
    *
-   * @default 30000, which for `prepare` counts from the moment that its transaction aborts
+   * Without this option, calls never overlap. The signal aborts after 30 seconds, but the next call waits for this one.
+   *
    * @units milliseconds
    */
   readonly timeout?: number;
@@ -95,7 +96,7 @@ export class HookRunner {
     this.#preparing.get(id)?.();
   }
 
-  /** Resolves when the hook has ended or timed out. It never rejects. */
+  /** Resolves when the hook has finished, or has exceeded the participant's own `timeout`. It never rejects. */
   call(call: HookCall): Promise<Failure> {
     const { hook, id } = call;
     const key = `${this.#group}/${this.#participant}/${id}`;
@@ -114,9 +115,15 @@ export class HookRunner {
       else if (failure === null) this.#timeouts.delete(id);
       resolve(failure);
     };
+    const onTimeout = (): void => {
+      const failure = this.#timedOut(call, controller, timeout);
+      // Hooks may be idempotent only as long as they do not overlap, so giving one up needs the user's consent.
+      if (this.#timeout === undefined) return;
+      if (hook === 'prepare') this.#overtaken.set(id, false);
+      end(failure);
+    };
     const startTimer = (): void => {
-      if (timeout !== Infinity)
-        cancelTimer ??= this.#host.after(timeout, () => end(this.#timedOut(call, controller, timeout)));
+      if (timeout !== Infinity) cancelTimer ??= this.#host.after(timeout, onTimeout);
     };
     this.#controllers.add(controller);
     if (this.#overtaken.has(id)) this.#overtaken.set(id, true);
@@ -155,9 +162,12 @@ export class HookRunner {
 
   #timedOut({ hook, id }: HookCall, controller: AbortController, timeout: number): string {
     const message = `The ${hook} hook of '${this.#participant}' did not finish within ${timeout} ms`;
-    const error = commitError('TROUPE_COMMIT_HOOK_TIMEOUT', `${message}.`, { id, hook });
-    if (hook === 'prepare') this.#overtaken.set(id, false);
-    else this.#timeouts.set(id, 2 * timeout);
+    const advice =
+      this.#timeout === undefined
+        ? " Its transaction waits for it. Pass the hook's signal to its I/O, or set the participant's timeout."
+        : '';
+    const error = commitError('TROUPE_COMMIT_HOOK_TIMEOUT', `${message}.${advice}`, { id, hook });
+    if (hook !== 'prepare') this.#timeouts.set(id, 2 * timeout);
     this.#host.log.error({ err: error, id, hook }, 'a transaction hook timed out');
     controller.abort(error);
     return message;
