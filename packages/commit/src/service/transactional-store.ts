@@ -46,6 +46,10 @@ export interface StoreStatus extends RaftStatus {
   readonly groups: ReadonlyMap<string, RaftStatus | Error>;
 }
 
+type Outcome<T> = { readonly result: T } | { readonly error: unknown };
+/** How an attempt has finished. An error is temporary, so the transaction is retried as after a conflict. */
+type Verdict = 'done' | 'conflict' | Error;
+
 /** How long groups may take to vote. The locks of a crashed coordinator are released after about this time. */
 const VOTE_TICKS = ticks(2_000);
 /** A commit that begins just before the timeout still gets this long, so that it rarely ends with an unknown outcome. */
@@ -94,36 +98,19 @@ export class TransactionalStore extends CoordinatorClient<StoreStatus> {
   async transaction<T>(work: (transaction: Transaction) => T | Promise<T>, options: RequestOptions = {}): Promise<T> {
     if (typeof work !== 'function') throw optionInvalid('the argument of store.transaction', 'a function', work);
     checkRequestOptions('store.transaction', options);
-    const { timeout = TIMEOUT_DEFAULT, signal } = options;
-    const deadline = this.#host.now() + timeout;
+    const deadline = this.#host.now() + (options.timeout ?? TIMEOUT_DEFAULT);
     for (let attempts = 1; ; attempts++) {
       this.mustBeOpen();
-      if (signal?.aborted === true) throw this.#isLegacy ? signal.reason : failureOf(CANCELLED);
+      this.#mustNotBeCancelled(options);
       const buffer = new TransactionBuffer(this.#names);
       const outcome = await this.#attempt(work, buffer, options);
-      let failure: Error | undefined;
-      if ('error' in outcome || buffer.isReadOnly) {
-        // An error counts only if `work` saw a consistent state.
-        if (await this.#validate(buffer, options)) {
-          if ('error' in outcome) throw outcome.error;
-          return outcome.result;
-        }
-      } else {
-        const parts = buffer.parts();
-        for (const [name, part] of parts) mustBePlain(`The transaction's part in ${name}`, part, PART_BYTES_MAX);
-        const limits = this.#isLegacy
-          ? {}
-          : { ...options, timeout: Math.max(COMMIT_MILLISECONDS_MIN, deadline - this.#host.now()) };
-        const reply = await this.submit({ protocol: 'two-phase', parts, timeoutTicks: VOTE_TICKS }, limits);
-        if (reply.outcome === 'commit' && reply.split.length === 0) return outcome.result;
-        const { cause } = reply;
-        if (cause?.kind === 'cancelled')
-          throw options.signal?.aborted === true ? failureOf(reply) : timedOut(reply.id, timeout);
-        if (cause?.reason !== CONFLICT) failure = failureOf(reply);
-        if (failure !== undefined && (cause === null || cause.kind === 'vote')) throw failure;
-      }
+      // An error counts only if `work` saw a consistent state.
+      const verdict = await ('error' in outcome || buffer.isReadOnly
+        ? this.#validate(buffer, options)
+        : this.#commit(buffer, options, deadline));
+      if (verdict === 'done') return resultOf(outcome);
       const pause = 1 + this.#host.choose('backoff', Math.min(2 ** attempts, BACKOFF_MILLISECONDS_MAX));
-      if (this.#host.now() + pause > deadline) throw failure ?? conflict(attempts);
+      if (this.#host.now() + pause > deadline) throw verdict === 'conflict' ? conflict(attempts) : verdict;
       await this.#host.sleep(pause);
     }
   }
@@ -162,11 +149,15 @@ export class TransactionalStore extends CoordinatorClient<StoreStatus> {
     return [...this.#groups.values(), this.log].map(({ memberGroup }) => memberGroup);
   }
 
+  #mustNotBeCancelled({ signal }: RequestOptions): void {
+    if (signal?.aborted === true) throw this.#isLegacy ? signal.reason : failureOf(CANCELLED);
+  }
+
   async #attempt<T>(
     work: (transaction: Transaction) => T | Promise<T>,
     buffer: TransactionBuffer,
     options: RequestOptions,
-  ): Promise<{ readonly result: T } | { readonly error: unknown }> {
+  ): Promise<Outcome<T>> {
     let isOver = false;
     const check = (key: string): void => {
       if (isOver)
@@ -211,18 +202,41 @@ export class TransactionalStore extends CoordinatorClient<StoreStatus> {
     });
   }
 
-  async #validate(buffer: TransactionBuffer, options: RequestOptions): Promise<boolean> {
+  /** @throws (rejects) the failures that a retry cannot fix */
+  async #commit(buffer: TransactionBuffer, options: RequestOptions, deadline: number): Promise<Verdict> {
+    const { timeout = TIMEOUT_DEFAULT, signal } = options;
+    const parts = buffer.parts();
+    for (const [name, part] of parts) mustBePlain(`The transaction's part in ${name}`, part, PART_BYTES_MAX);
+    const limits = this.#isLegacy
+      ? {}
+      : { ...options, timeout: Math.max(COMMIT_MILLISECONDS_MIN, deadline - this.#host.now()) };
+    const reply = await this.submit({ protocol: 'two-phase', parts, timeoutTicks: VOTE_TICKS }, limits);
+    if (reply.outcome === 'commit' && reply.split.length === 0) return 'done';
+    const { cause } = reply;
+    if (cause?.kind === 'cancelled') throw signal?.aborted === true ? failureOf(reply) : timedOut(reply.id, timeout);
+    const failure = cause?.reason === CONFLICT ? undefined : failureOf(reply);
+    if (failure === undefined) return 'conflict';
+    if (cause === null || cause.kind === 'vote') throw failure;
+    return failure;
+  }
+
+  async #validate(buffer: TransactionBuffer, options: RequestOptions): Promise<Verdict> {
     const answers = await Promise.all(
       [...buffer.parts()]
         .filter(([, { reads }]) => reads.length > 0)
         .map(([name, { reads }]) => this.#group(name).read({ kind: 'validate', reads }, options)),
     );
-    return answers.every((answer) => answer.kind === 'validated' && answer.isValid);
+    return answers.every((answer) => answer.kind === 'validated' && answer.isValid) ? 'done' : 'conflict';
   }
 
   #group(name: NodeId): GroupHandle {
     return this.#groups.get(name) as GroupHandle;
   }
+}
+
+function resultOf<T>(outcome: Outcome<T>): T {
+  if ('error' in outcome) throw outcome.error;
+  return outcome.result;
 }
 
 function timedOut(id: TransactionId | null, timeout: number): Error {

@@ -10,7 +10,7 @@ import { newOrigin, readOrigin, restoreOf } from '../volumes/origin.ts';
 import { logCreated, storesIn } from '../volumes/store-directory.ts';
 import type { Volumes } from '../volumes/volumes.ts';
 import { type Creation, readMarker, removeMarker, writeMarker } from './creation-marker.ts';
-import { haveSameMembers, nextFoundingStep } from './founding.ts';
+import { type FoundingStep, haveSameMembers, nextFoundingStep } from './founding.ts';
 import type { GroupName } from './member-actors.ts';
 import type { Placement, StorageOption } from './placement.ts';
 import { announce, askPresences, type Presence } from './presence.ts';
@@ -145,36 +145,51 @@ class Preparation implements PreparedGroup {
     if (own.phase === 'running') this.#mustBeRestored(own.origin);
     this.#announcements.push(await announce(this.#host, () => own));
     if (own.phase === 'running') await this.#mustShareOrigin(own);
-    const begin = this.#host.now();
-    for (let isLogged = false; own.phase !== 'running'; ) {
-      const others = await this.#others();
-      const step = nextFoundingStep(own, others);
-      this.missing = [];
+    const waitFor = this.#waiter();
+    while (own.phase !== 'running') {
+      const step = await this.#nextStep(own);
       // The caller adds this member to the running group.
-      if (step.kind === 'lost' && this.#mayJoin) return await this[Symbol.asyncDispose]();
-      if (step.kind === 'lost') throw this.#lost(self, step.running);
-      if (step.kind === 'mismatch') throw this.#mismatch(`process '${step.other.self}'`, step.other.members);
-      if (!others.some(({ phase }) => phase === 'running')) this.#mustRestoreAlike(others);
-      if (step.kind === 'become-ready') {
-        const origin = location === null ? undefined : (await this.#begin(location)).origin;
-        own = this.#presence(self, 'ready', origin);
-      } else if (step.kind === 'run') {
-        if (location !== null) await this.#create([location], step.origin);
-        own = this.#presence(self, 'running', step.origin);
-      } else {
-        const { group } = this.#plan;
-        const { missing } = step;
-        this.missing = missing;
-        const waited = this.#host.now() - begin;
-        if (waited >= FOUNDING_TIMEOUT) throw incomplete(group, missing);
-        if (waited >= LOG_AFTER && !isLogged) {
-          isLogged = true;
-          this.#host.log.warn({ group, missing }, 'a new group is waiting for these processes to start it too');
-        }
-        await this.#host.sleep(POLL_MILLISECONDS);
-      }
+      if (step.kind === 'lost') return await this[Symbol.asyncDispose]();
+      if (step.kind === 'wait') await waitFor(step.missing);
+      else own = await this.#advance(self, step);
     }
     this.#origin = own.origin;
+  }
+
+  /** Asks the other processes. It returns `lost` only if this member may join. */
+  async #nextStep(own: Presence): Promise<Exclude<FoundingStep, { kind: 'mismatch' }>> {
+    const others = await this.#others();
+    const step = nextFoundingStep(own, others);
+    this.missing = step.kind === 'wait' ? step.missing : [];
+    if (step.kind === 'lost' && !this.#mayJoin) throw this.#lost(own.self, step.running);
+    if (step.kind === 'mismatch') throw this.#mismatch(`process '${step.other.self}'`, step.other.members);
+    if (!others.some(({ phase }) => phase === 'running')) this.#mustRestoreAlike(others);
+    return step;
+  }
+
+  /** Stores this member's next phase, and returns it. */
+  async #advance(self: NodeId, step: Extract<FoundingStep, { kind: 'become-ready' | 'run' }>): Promise<Presence> {
+    const location = this.locate(self);
+    if (step.kind === 'become-ready')
+      return this.#presence(self, 'ready', location === null ? undefined : (await this.#begin(location)).origin);
+    if (location !== null) await this.#create([location], step.origin);
+    return this.#presence(self, 'running', step.origin);
+  }
+
+  /** Returns a function that pauses between polls. It logs a long wait once, and rejects after `FOUNDING_TIMEOUT`. */
+  #waiter(): (missing: readonly NodeId[]) => Promise<void> {
+    const { group } = this.#plan;
+    const begin = this.#host.now();
+    let isLogged = false;
+    return async (missing) => {
+      const waited = this.#host.now() - begin;
+      if (waited >= FOUNDING_TIMEOUT) throw incomplete(group, missing);
+      if (waited >= LOG_AFTER && !isLogged) {
+        isLogged = true;
+        this.#host.log.warn({ group, missing }, 'a new group is waiting for these processes to start it too');
+      }
+      await this.#host.sleep(POLL_MILLISECONDS);
+    };
   }
 
   #mustBeRestored(origin: string | undefined): void {
