@@ -15,6 +15,7 @@ import type { CacheClient } from './client/client.ts';
 import { askWhenFree } from './directory.ts';
 import { type CacheStats, emptyStats, type Results, type Write } from './messages.ts';
 import type { Pattern } from './pattern.ts';
+import { ARBITER } from './quorum.ts';
 import { retryLimit } from './settings.ts';
 import { PARTITIONS } from './view.ts';
 
@@ -203,7 +204,9 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
 
   #memberIds(): string[] {
     const { settings, router } = this.#client;
-    return [...new Set([...settings.voters.map(({ id }) => id), ...router.directory.refs.keys()])];
+    return [...new Set([...settings.voters.map(({ id }) => id), ...router.directory.refs.keys()])].filter(
+      (id) => id !== ARBITER,
+    );
   }
 
   async #statsOf(id: string, timeout: number): Promise<CacheStats | Error> {

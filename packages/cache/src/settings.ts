@@ -6,8 +6,10 @@ export interface CacheSettings {
   readonly name: string;
   /** Whether the members run in separate processes. */
   readonly isClustered: boolean;
-  /** The listed members, sorted by id. A majority of them must confirm every call. On threads, each has its node. */
+  /** The listed members, sorted by id. A quorum of them must confirm every call. On threads, each has its node. */
   readonly voters: readonly { readonly id: string; readonly node?: string; readonly zone?: string }[];
+  /** The number of voters that are a quorum with the arbiter. Undefined if the cache has no arbiter. */
+  readonly minority?: number | undefined;
   readonly n: number;
   readonly w: number;
   readonly quorumTimeout: number;

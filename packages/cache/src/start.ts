@@ -24,6 +24,7 @@ import { askWhenFree, type MemberRef, memberName, membersKey } from './directory
 import { CacheHandle, mustBeTtl } from './handle.ts';
 import { CacheMember } from './member/actor.ts';
 import { monitorCache } from './monitor.ts';
+import { ARBITER, minorityOf } from './quorum.ts';
 import { type CacheSettings, retryLimit, stopTopic } from './settings.ts';
 import { isReplicated } from './view.ts';
 
@@ -44,7 +45,12 @@ export interface StartOptions {
   readonly w?: number;
   /** How long a member may take to answer before the others continue without it. @default 2000 */
   readonly quorumTimeout?: number;
-  /** @deprecated Has no effect. Every read sees all completed writes. */
+  /**
+   * With `nodes`, the number of members that suffice while the other threads are blocked. Every read sees all completed
+   * writes, whatever the value. A majority always suffices.
+   *
+   * @default `w` if it is given; otherwise half of the members, and at least a majority of `n`
+   */
   readonly r?: number;
   /** @deprecated Has no effect. Members are probed only after a failure. */
   readonly probeInterval?: number;
@@ -120,7 +126,8 @@ export async function start<V = unknown>(system: System, options: StartOptions):
     await mustMatchOthers(host, settings, others);
     if (settings.isClustered) await host.allow(CacheMember);
     const refs: MemberRef[] = [];
-    for (const [id, node] of nodes) {
+    const arbiters = settings.minority === undefined ? [] : [[ARBITER, host.node] as const];
+    for (const [id, node] of [...nodes, ...arbiters]) {
       const spawn = { node, name: memberName(name, id), offer: membersKey(settings) };
       refs.push(lifetime.own(await host.spawn(CacheMember, { id, settings }, spawn)));
     }
@@ -227,7 +234,8 @@ async function whenServing(host: ClientHost, settings: CacheSettings, member: Me
 
 function cacheSettings(name: string, voters: CacheSettings['voters'], options: StartOptions): CacheSettings {
   const { ttl = Infinity, maxEntries = 100_000, maxBytes = Infinity, loadTimeout = 10_000, near = false } = options;
-  const { n = 3, w = 1, quorumTimeout = 2_000 } = options;
+  const { n = 3, quorumTimeout = 2_000 } = options;
+  const w = options.w ?? 1;
   const isClustered = options.processes !== undefined;
   mustBeTtl('ttl', ttl);
   mustBeInteger('maxEntries', maxEntries, 1, ENTRIES_MAX * voters.length);
@@ -239,6 +247,7 @@ function cacheSettings(name: string, voters: CacheSettings['voters'], options: S
     name,
     isClustered,
     voters,
+    ...(!isClustered && { minority: minorityOf(voters.length, n, options.r ?? options.w) }),
     n,
     // A cache on threads has fixed members, so it could never accept a write with a higher `w`.
     w: isClustered ? w : Math.min(w, voters.length),

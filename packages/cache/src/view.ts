@@ -6,6 +6,8 @@
  * replaced ones, so a copy that may have missed a write is dropped. No tombstones are needed.
  */
 import { hashKey, Rendezvous } from '@troupe/hash-ring';
+import { assert, assertDefined } from '@troupe/protocol';
+import { ARBITER, meetsEveryQuorum, type QuorumSettings } from './quorum.ts';
 import type { CacheSettings } from './settings.ts';
 
 export const PARTITIONS = 128;
@@ -60,7 +62,7 @@ export function addName(names: Names, partition: number, name: string): void {
 
 /** Returns the view of the members that have reported, and the records that its primaries must replicate again. */
 export function nextView(
-  settings: Pick<CacheSettings, 'voters' | 'n'>,
+  settings: QuorumSettings & Pick<CacheSettings, 'n'>,
   { id, number }: Pick<View, 'id' | 'number'>,
   reports: readonly Report[],
 ): { readonly view: View; readonly unsettled: Names } {
@@ -68,7 +70,7 @@ export function nextView(
   const survivors = reports.filter(
     (report) => last?.members.get(report.id) === report.incarnation && report.view?.lineage === last.lineage,
   );
-  const ids = reports.map((report) => report.id);
+  const ids = reports.map((report) => report.id).filter((member) => member !== ARBITER);
   const placements = targetsOf(settings, ids).map((targets, partition): Placement => {
     const before = last?.placements[partition];
     // A member that has not installed the last view still has its former copy, which is outdated if that view emptied it.
@@ -83,6 +85,10 @@ export function nextView(
     const preferred = [...targets, ...before.holders].filter((member) => holders.includes(member));
     return { origin: before.origin, holders: [...new Set([...preferred, ...holders])], learners };
   });
+  for (const { holders, learners } of placements) {
+    const isDistinct = new Set([...holders, ...learners]).size === holders.length + learners.length;
+    assert(holders.length > 0 && isDistinct, 'a primary and distinct replicas', { holders, learners });
+  }
   const unsettled: Names = new Map();
   for (const report of survivors)
     for (const [partition, names] of report.unsettled) for (const name of names) addName(unsettled, partition, name);
@@ -91,14 +97,14 @@ export function nextView(
 }
 
 /**
- * Returns the latest view, or undefined if a later one may have served. A view serves only with a majority of the voters,
- * so half of the voters include one that knows it. A voter that has restarted knows nothing, and does not count.
+ * Returns the latest view, or undefined if a later one may have served. A view serves only with a quorum, so members that
+ * meet every quorum include one that knows it. A member that has restarted knows nothing, and does not count.
  */
-function lastView({ voters }: Pick<CacheSettings, 'voters'>, reports: readonly Report[]): View | undefined {
-  const witnesses = (lineage: string): number =>
-    reports.filter(({ id, view }) => view?.lineage === lineage && voters.some((voter) => voter.id === id)).length;
+function lastView(settings: QuorumSettings, reports: readonly Report[]): View | undefined {
+  const witnesses = ({ lineage }: View): string[] =>
+    reports.filter(({ view }) => view?.lineage === lineage).map(({ id }) => id);
   return reports
-    .flatMap(({ view }) => (view !== undefined && 2 * witnesses(view.lineage) >= voters.length ? [view] : []))
+    .flatMap(({ view }) => (view !== undefined && meetsEveryQuorum(settings, witnesses(view)) ? [view] : []))
     .toSorted((a, b) => b.number - a.number)[0];
 }
 
@@ -110,7 +116,10 @@ function targetsOf({ voters, n }: Pick<CacheSettings, 'voters' | 'n'>, members: 
   const loadMax = Math.ceil(PARTITIONS / members.length);
   return Array.from({ length: PARTITIONS }, (_, partition) => {
     const ranked = ranking.preferenceList(String(partition), members.length);
-    const primary = ranked.find((id) => (loads.get(id) ?? 0) < loadMax) as string;
+    const primary = assertDefined(
+      ranked.find((id) => (loads.get(id) ?? 0) < loadMax),
+      'a member below its share of partitions',
+    );
     loads.set(primary, (loads.get(primary) ?? 0) + 1);
     const byZone = Map.groupBy([primary, ...ranked], (id) => zones.get(id) ?? `\0${id}`);
     const spread = [...byZone.values()].map(([first]) => first as string);

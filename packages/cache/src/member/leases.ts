@@ -5,6 +5,8 @@
  * After `loadTimeout`, another loader joins the same lease. The first value to arrive is stored.
  */
 
+import { assert } from '@troupe/protocol';
+
 /** How long a lease stays valid after `loadTimeout`. It bounds the memory of loads that never end. @units milliseconds */
 const LATE_LOAD_MAX = 600_000;
 
@@ -37,6 +39,7 @@ export class Leases {
   release(key: string, id: string, loader: string, now: number): boolean {
     const lease = this.#byKey.get(key);
     if (lease?.id !== id) return false;
+    assert(lease.running > 0, 'a lease to have a running load');
     if (--lease.running === 0) this.#byKey.delete(key);
     else if (lease.loader === loader) lease.busyUntil = now;
     return true;

@@ -1,5 +1,6 @@
 /** The state of one incarnation of a member: its view, its copies of partitions, and its primary while it serves. */
 import type { Context } from '@troupe/actors';
+import { assert, isTroupeError } from '@troupe/protocol';
 import { type ClientHost, clientHost } from '@troupe/service-kit';
 import { Directory } from '../directory.ts';
 import {
@@ -12,6 +13,7 @@ import {
   type Request,
   type Welcome,
 } from '../messages.ts';
+import { isQuorum } from '../quorum.ts';
 import { relaySender } from '../relay.ts';
 import { type CacheSettings, invalidationTopic } from '../settings.ts';
 import { addName, isReplicated, type Names, partitionOf, type Report, type View } from '../view.ts';
@@ -28,6 +30,8 @@ export class Member {
   readonly counts: CacheStats = emptyStats();
   /** For each primary, the records of its latest round. Other replicas may not have received that round. */
   readonly unsettled = new Map<string, { readonly round: number; readonly names: Names }>();
+  /** Fails the actor from outside a handler. Its supervisor restarts it without any copies. */
+  readonly fail: (error: unknown) => void;
   view: View | undefined;
   readonly #send: (keys: readonly string[]) => void;
   /** Deleting a lost entry sends no invalidation, and on threads a copy may never expire. Each view therefore drops all copies. */
@@ -48,16 +52,22 @@ export class Member {
     this.incarnation = `${id}/${host.wall()}/${host.randomId()}`;
     this.settings = settings;
     this.host = host;
+    this.fail = (error) => {
+      if (!host.isEnded) ctx.cell.kernel.lifecycle.failed(ctx.cell, error, 'replication');
+    };
     // On threads, the first view waits for a client or a sweep, so that it has all members.
     this.directory = new Directory(host, settings, () => (isClustered || this.view) && this.#checkIfUnstable());
     this.#send = near && isClustered ? relaySender(host, name) : (keys) => ctx.publish(invalidationTopic(name), keys);
     this.#clearNearCaches = near && !isClustered ? () => ctx.publish(invalidationTopic(name), null) : () => {};
   }
 
-  /** The number of voters that must confirm a view. A thread that is down has certainly stopped, so it does not count. */
-  quorum(): number {
-    const running = this.settings.voters.filter(({ node }) => node === undefined || isUp(this.host, node));
-    return Math.floor(running.length / 2) + 1;
+  /** Counts the voters whose thread is not down. */
+  runningVoters(): number {
+    return this.settings.voters.filter(({ node }) => node === undefined || isUp(this.host, node)).length;
+  }
+
+  isQuorum(ids: readonly string[]): boolean {
+    return isQuorum(this.settings, ids, this.runningVoters());
   }
 
   /** @param hasFailed whether a request of the client has failed, which suggests that a member is unresponsive */
@@ -96,8 +106,9 @@ export class Member {
   }
 
   sweep(): void {
+    assert((this.#servingView?.number ?? this.#promised) === this.#promised, 'to serve only in the promised view');
     this.#primary?.sweep();
-    if (this.directory.refs.size >= this.quorum()) this.#checkIfUnstable();
+    if (this.isQuorum([...this.directory.refs.keys()])) this.#checkIfUnstable();
   }
 
   /** Probes all members, and changes the view if that is needed and this member is the coordinator. */
@@ -107,7 +118,10 @@ export class Member {
     this.#check = wasIdle ? 'running' : 'repeat';
     if (!wasIdle) return;
     changeViewIfNeeded(this)
-      .catch((err: unknown) => this.host.log.debug({ err }, 'a view change of a cache failed'))
+      .catch((err: unknown) => {
+        if (isTroupeError(err, 'TROUPE_INVARIANT')) this.fail(err);
+        else this.host.log.debug({ err }, 'a view change of a cache failed');
+      })
       .finally(() => {
         const repeats = this.#check === 'repeat';
         this.#check = 'idle';

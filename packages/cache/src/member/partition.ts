@@ -3,6 +3,7 @@
  * and receipts, which hold the results of writes that may be repeated.
  */
 import type { Value } from '@troupe/dht';
+import { assert } from '@troupe/protocol';
 import { Leases } from './leases.ts';
 
 const ENTRY = 'e';
@@ -54,6 +55,7 @@ export class Partition {
       this.#unlink(before);
       this.entries--;
       this.bytes -= sizeOf(name, before.value);
+      assert((this.entries === 0) === (this.oldest === undefined), 'the count of entries to match the order of use');
     }
     if (value === null) return void this.records.delete(name);
     const stored: Stored = { name, value, expiresAt, usedAt: 0, older: undefined, newer: undefined };
@@ -90,7 +92,9 @@ export class Partition {
     this.#newest = entry;
   }
 
-  #unlink({ older, newer }: Stored): void {
+  #unlink(entry: Stored): void {
+    const { older, newer } = entry;
+    assert((older === undefined ? this.oldest : older.newer) === entry, 'an entry to be in the order of use');
     if (older === undefined) this.oldest = newer;
     else older.newer = newer;
     if (newer === undefined) this.#newest = older;

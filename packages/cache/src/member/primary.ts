@@ -1,10 +1,12 @@
 /**
  * Serves a member's partitions in one view. It works in rounds, one at a time. A round's answers are sent when every
- * replica has its changes and a majority of the voters has confirmed the view. A primary that has been replaced can
+ * replica has its changes and a quorum has confirmed the view. A primary that has been replaced can
  * therefore answer nothing, whatever its clock says. A round that fails ends the primary, and a new view must follow.
  */
+import { assert, assertDefined, isTroupeError } from '@troupe/protocol';
 import { askWhenFree } from '../directory.ts';
 import { type Change, MESSAGE_BYTES, type Reply, type Request } from '../messages.ts';
+import { ARBITER, votesNeeded } from '../quorum.ts';
 import type { Names, Placement, View } from '../view.ts';
 import type { Member } from './member.ts';
 import { isEntryName, keyOf, type Partition } from './partition.ts';
@@ -85,15 +87,21 @@ export class Primary {
         await this.#runRound(round, taken);
       } catch (err) {
         for (const { reply } of taken) reply('interrupted');
-        if (!this.isStopped) host.log.debug({ err }, 'a cache member could not replicate: changing the view');
-        this.stop();
-        return this.#member.checkView();
+        return this.#onRoundFailed(err);
       }
       // Large work must not block the thread if there is no replica to wait for.
       if (round.isFull) await host.nextTurn();
       else if (this.#queue.length + this.#unswept.size + this.#copies.length === 0) break;
     }
     this.#isRunning = false;
+  }
+
+  #onRoundFailed(err: unknown): void {
+    const member = this.#member;
+    if (!this.isStopped) member.host.log.debug({ err }, 'a cache member could not replicate: changing the view');
+    this.stop();
+    if (isTroupeError(err, 'TROUPE_INVARIANT')) member.fail(err);
+    else member.checkView();
   }
 
   async #runRound(round: Round, taken: Pending[]): Promise<void> {
@@ -112,15 +120,18 @@ export class Primary {
     const updates = new Map<string, Update>();
     for (const [index, names] of round.changed) {
       const { holders, learners } = this.#placement(index);
+      assert(holders[0] === member.id, 'only the primary to change a partition');
       const replicas = [...holders.slice(1), ...learners];
       for (const name of names) this.#addChange(updates, replicas, index, name);
     }
     const copied = this.#addCopies(updates);
-    await this.#replicate(updates, this.#round++);
+    const number = this.#round++;
+    await this.#replicate(updates, number);
+    assert(this.#round === number + 1, 'one round in flight');
     this.#copies.splice(0, copied);
     if (member.settings.near !== undefined)
       member.invalidate([...round.changed.values()].flatMap((names) => [...names].filter(isEntryName).map(keyOf)));
-    for (const [at, { reply }] of taken.entries()) reply(replies[at] as Reply);
+    for (const [at, { reply }] of taken.entries()) reply(assertDefined(replies[at], 'the reply to a request'));
     if (copied > 0 && !this.isCopying) member.checkView();
   }
 
@@ -153,9 +164,14 @@ export class Primary {
     const member = this.#member;
     const voters = member.settings.voters.map(({ id }) => id).filter((id) => this.#view.members.has(id));
     const others = voters.filter((id) => id !== member.id && !updates.has(id));
-    const missing = member.quorum() - (voters.length - others.length);
+    const running = member.runningVoters();
+    // The main node takes part only while the voters of the view are too few.
+    const needsArbiter =
+      this.#view.members.has(ARBITER) && voters.length < votesNeeded(member.settings, false, running);
+    const missing = votesNeeded(member.settings, needsArbiter, running) - (voters.length - others.length);
     const confirmations = missing > 0 ? others.map((id) => this.#sendPage(id, round, [], [])) : [];
     const sends = [...updates].map(([id, update]) => this.#send(id, round, update));
+    if (needsArbiter) sends.push(this.#sendPage(ARBITER, round, [], []));
     await Promise.all([...sends, atLeast(missing, confirmations)]);
   }
 
@@ -202,13 +218,13 @@ function updateOf(updates: Map<string, Update>, id: string): Update {
 /** Resolves when `count` of the promises have resolved, and rejects when that has become impossible. */
 function atLeast(count: number, promises: readonly Promise<void>[]): Promise<void> {
   return new Promise((resolve, reject) => {
-    let [missing, spare] = [count, promises.length - count];
+    let [missing, tolerated] = [count, promises.length - count];
     if (missing <= 0) resolve();
-    if (spare < 0) reject(new Error('The view has too few voters.'));
+    if (tolerated < 0) reject(new Error('The view has too few voters.'));
     for (const promise of promises)
       promise.then(
         () => --missing === 0 && resolve(),
-        (error: unknown) => --spare < 0 && reject(error),
+        (error: unknown) => --tolerated < 0 && reject(error),
       );
   });
 }

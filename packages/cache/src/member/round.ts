@@ -1,6 +1,7 @@
 /** One round of a primary: it executes commands on its own copies, and records which records the replicas must receive. */
 import type { Failure, Value } from '@troupe/dht';
 import { decodeValue, encodeValue } from '@troupe/dht/connection';
+import { assert, assertDefined } from '@troupe/protocol';
 import {
   type Answer,
   type Batch,
@@ -11,6 +12,7 @@ import {
   type Write,
 } from '../messages.ts';
 import { matcherOf, type Pattern } from '../pattern.ts';
+import { ARBITER } from '../quorum.ts';
 import { type CacheSettings, retryLimit } from '../settings.ts';
 import { addName, type Names, type Placement, type View } from '../view.ts';
 import {
@@ -58,8 +60,9 @@ export class Round {
     this.#share = share;
     this.#now = now;
     this.changed = changed;
-    this.#freeEntries = Math.max(1, Math.floor(settings.maxEntries / view.members.size));
-    this.#freeBytes = this.#bytesMax = Math.floor(settings.maxBytes / view.members.size);
+    const shares = view.members.size - Number(view.members.has(ARBITER));
+    this.#freeEntries = Math.max(1, Math.floor(settings.maxEntries / shares));
+    this.#freeBytes = this.#bytesMax = Math.floor(settings.maxBytes / shares);
     for (const { entries, bytes } of partitions.values()) {
       this.#freeEntries -= entries;
       this.#freeBytes -= bytes;
@@ -97,7 +100,7 @@ export class Round {
       let victim: Partition | undefined;
       for (const partition of this.#share.partitions.values())
         if ((partition.oldest?.usedAt ?? Infinity) < (victim?.oldest?.usedAt ?? Infinity)) victim = partition;
-      const { name, expiresAt } = (victim as Partition).oldest as Stored;
+      const { name, expiresAt } = assertDefined(victim?.oldest, 'an entry to evict');
       this.#share.counts[expiresAt <= this.#now ? 'expirations' : 'evictions']++;
       this.#put(victim as Partition, name, null, 0);
     }
@@ -224,6 +227,7 @@ export class Round {
   }
 
   #put(partition: Partition, name: string, value: Value | null, expiresAt: number): void {
+    assert(this.#share.partitions.get(partition.index) === partition, 'a round to change only its own partitions');
     const { entries, bytes } = partition;
     partition.put(name, value, expiresAt);
     this.#freeEntries -= partition.entries - entries;

@@ -2,7 +2,7 @@
  * Replaces the view when members come, go or stop answering. The coordinator is the first member, by rank, that answers.
  *
  * 1. Probe: ask all members for their status. The cache keeps serving.
- * 2. Prepare: the chosen members, with a majority of the voters, leave their view and report their copies.
+ * 2. Prepare: the chosen members, which must be a quorum, leave their view and report their copies.
  * 3. Install and activate the view that follows from the reports.
  *
  * Concurrent coordinators are safe, because a member promises each view number once. An attempt that fails leaves members
@@ -37,8 +37,7 @@ export async function changeViewIfNeeded(member: Member): Promise<void> {
     probe.status === 'fulfilled' && probe.value.signature === signature ? [probe.value] : [],
   );
   const chosen = connected(answered.toSorted((a, b) => byRank(settings)(a.id, b.id)));
-  const votes = settings.voters.filter((voter) => chosen.some(({ id }) => id === voter.id)).length;
-  if (chosen[0]?.id !== self || votes < member.quorum() || isAdequate(member.view, chosen)) return;
+  if (chosen[0]?.id !== self || !member.isQuorum(chosen.map(({ id }) => id)) || isAdequate(member.view, chosen)) return;
 
   const number = Math.max(...chosen.map(({ promised }) => promised)) + 1;
   const askAll = <T>(send: (candidate: Candidate) => Promise<T>): Promise<T[]> =>
