@@ -17,6 +17,14 @@ describe('the watchdog', () => {
     await until(async () => (await settled(victim.ask.get())) === 0);
   });
 
+  it('terminates an idle node that hangs in a timer, although no message waits for it', async () => {
+    await using run = await running({ nodes: [{ name: 'n1', hangTimeout: 1_000 }] });
+    const victim = await run.system.spawn(Victim, undefined, { node: 'n1' });
+    const down = run.event('node-down');
+    await victim.ask.hangInTimer(500);
+    expect((await down).reason).toMatch(/unresponsive/);
+  });
+
   it('emits an event and logs a warning when a native call delays termination', { tags: 'full' }, async () => {
     await using run = await running({ nodes: [{ name: 'n1', hangTimeout: 1_000 }] });
     const victim = await run.system.spawn(Victim, undefined, { node: 'n1', restart: 'permanent' });

@@ -178,6 +178,11 @@ export class NodeLife {
     clearTimeout(notice);
   }
 
+  /** Sends the watchdog's ping. The node answers in shared memory. */
+  ping(): void {
+    this.reports.postMessage(0);
+  }
+
   setRef(isRef: boolean): void {
     if (isRef) this.worker.ref();
     else this.worker.unref();

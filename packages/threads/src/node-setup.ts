@@ -33,7 +33,7 @@ export interface NodeSetup {
   readonly gone: readonly { readonly node: number; readonly reason: string }[];
   /** Rings from dead writers that an earlier incarnation of this node had not finished reading. */
   readonly orphanedRings: readonly OrphanedRing[];
-  /** The port for log records and ring notices to the main node. */
+  /** The port for log records and ring notices to the main node, and for the watchdog's pings from it. */
   readonly reports: MessagePort;
 }
 

@@ -27,7 +27,7 @@ import { threadError } from './errors.ts';
 import { CALL_TIMEOUT, type NodeEnd, NodeLife } from './node-life.ts';
 import { type NodePolicy, nodePolicy } from './node-options.ts';
 import type { NodeAdmin, NodePort } from './node-setup.ts';
-import { Doorbell, VACANT } from './ring/index.ts';
+import { ASLEEP, Doorbell, VACANT } from './ring/index.ts';
 import { RingRegistry } from './ring-registry.ts';
 import type { RingTransport } from './ring-transport.ts';
 import { StartQueue } from './start-queue.ts';
@@ -91,7 +91,6 @@ export class NodeSupervisor implements NodeThreads {
 
   /** Starts all nodes. @throws (rejects with) TROUPE_NODE_START */
   async start(): Promise<void> {
-    this.watchdog.start();
     // If one start fails, the system closes and the queued starts are skipped.
     await Promise.all(
       this.nodes.map((node) => this.starts.add(() => (this.isClosing ? undefined : this.startThread(node)))),
@@ -228,7 +227,7 @@ export class NodeSupervisor implements NodeThreads {
   /** Resolves when the node accepts frames. @throws (rejects with) TROUPE_NODE_START */
   private async startThread(node: Node): Promise<void> {
     const { kernel, transport } = this.setup;
-    const { index, stats } = node;
+    const { index } = node;
     const mainChannel = new MessageChannel();
     const ports: NodePort[] = [{ node: 0, life: 1, port: mainChannel.port1 }];
     const meetings: { readonly other: NodeLife; readonly port: MessagePort }[] = [];
@@ -259,8 +258,17 @@ export class NodeSupervisor implements NodeThreads {
     node.hasStarted = true;
     node.record.up();
     if (this.isClosing || node.life !== life) return;
-    this.watchdog.watch(node.policy.name, life.worker, stats, node.policy.hangTimeout);
+    this.watch(node, life);
     kernel.nodeUp(index);
+  }
+
+  private watch({ index, policy, stats }: Node, life: NodeLife): void {
+    const doorbell = new Doorbell(this.setup.doorbells, index, () => {});
+    const counters = statsBlock(stats);
+    // Producers wake only a node that is marked as asleep, so a wrong mark would otherwise leave its frames unread.
+    const hasFrames = (): boolean => doorbell.activity !== ASLEEP || counters[Stat.Waiting] !== 0;
+    const thread = { worker: life.worker, stats, hasFrames, ping: () => life.ping() };
+    this.watchdog.watch(policy.name, thread, policy.hangTimeout);
   }
 
   /** @throws TROUPE_NODE_START if the thread cannot be created. */

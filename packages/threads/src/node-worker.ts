@@ -13,15 +13,11 @@ import { becomeNodeThread } from './node-thread.ts';
 import { RingTransport } from './ring-transport.ts';
 import { ThreadGate } from './thread-gate.ts';
 
-/** The heartbeat interval, in milliseconds. */
-const HEARTBEAT = 50;
-
 const setup = workerData as NodeSetup;
 let blameActor = (_reason: unknown): boolean => false;
 becomeNodeThread(setup.nodes[setup.index] as string, (reason) => blameActor(reason));
 new ThreadGate(setup.gate).guardThisThread();
 process.setSourceMapsEnabled(true);
-setup.reports.unref();
 const report = (what: NodeReport): void => setup.reports.postMessage(what);
 const log = loggerOf((level) => (fields, text) => report({ log: [level, jsonFields(fields), text] }));
 
@@ -57,11 +53,12 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
     if (event.type !== 'started' && event.type !== 'stopped') kernel.observers.report(event);
   });
 
-  // The heartbeat for the watchdog. A blocked event loop runs no timers, so the counter stops.
-  setInterval(() => {
+  // Answer the watchdog's pings. A blocked event loop receives none, so the counter stops.
+  setup.reports.on('message', () => {
     (kernel.stats[Stat.Heartbeat] as number)++;
     transport.recheck();
-  }, HEARTBEAT).unref();
+  });
+  setup.reports.unref();
 
   function connect(node: number, port: MessagePort, life: number): void {
     transport.connect(node, port, life);

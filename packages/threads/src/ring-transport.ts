@@ -120,7 +120,7 @@ export class RingTransport implements Transport {
     this.pump.start();
   }
 
-  /** Called periodically. See `Pump.recheck`. */
+  /** See `Pump.recheck`. */
   recheck(): void {
     this.pump.recheck();
   }
@@ -186,6 +186,8 @@ export class RingTransport implements Transport {
     this.setPeer(node, peer);
     lanes[DATA].ahead = lanes[REPLY];
     this.doorbell(node).wake = () => port.postMessage(0);
+    // While the node was disconnected, ringing its doorbell marked it as awake and sent no wake-up.
+    if (life > 1) port.postMessage(0);
     port.on('message', (message: unknown) => {
       if (typeof message === 'object' && message !== null) this.accept(peer, message);
       else this.pump.wake();

@@ -46,7 +46,7 @@ export interface ThreadedOptions extends SystemOptions, CausalityOptions, Partia
 }
 
 /** How often the main node re-checks for work while it is asleep, in milliseconds. */
-const RECHECK_MILLISECONDS = 100;
+const RECHECK_MILLISECONDS = 500;
 
 /** How long shutdown waits for frames in flight to be read, in milliseconds. */
 const READ_TIMEOUT = 1_000;

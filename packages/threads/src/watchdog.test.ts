@@ -1,9 +1,35 @@
 import type { Worker } from 'node:worker_threads';
 import { loggerOf, STAT_COUNT, Stat, statsBlock } from '@troupe/actors';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Watchdog } from './watchdog.ts';
 
 const TIMEOUT = 300;
+
+const threadOf = (worker: Worker) => ({
+  worker,
+  stats: new SharedArrayBuffer(STAT_COUNT * Float64Array.BYTES_PER_ELEMENT),
+  hasFrames: () => false,
+  ping: vi.fn(),
+});
+
+it('pings only nodes that are busy or have frames, and only once until they answer', async () => {
+  const withIdleTime = (idle: () => number) =>
+    threadOf({ performance: { eventLoopUtilization: () => ({ idle: idle() }) } } as unknown as Worker);
+  let idleTime = 0;
+  const idle = withIdleTime(() => (idleTime += 60_000));
+  const withFrames = { ...threadOf(idle.worker), hasFrames: () => true };
+  const busy = withIdleTime(() => 0);
+  busy.ping.mockImplementation(() => (statsBlock(busy.stats)[Stat.Heartbeat] as number)++);
+  const watchdog = new Watchdog(
+    loggerOf(() => () => {}),
+    async () => {},
+  );
+  onTestFinished(() => watchdog.stop());
+  for (const [name, thread] of Object.entries({ idle, withFrames, busy })) watchdog.watch(name, thread, false);
+  await vi.waitUntil(() => busy.ping.mock.calls.length >= 3, 20_000);
+  expect(idle.ping).not.toHaveBeenCalled();
+  expect(withFrames.ping).toHaveBeenCalledOnce();
+});
 
 it('recognizes a loop even if the thread gets little CPU time', async () => {
   const worker = {
@@ -22,8 +48,7 @@ it('recognizes a loop even if the thread gets little CPU time', async () => {
       loggerOf(() => () => {}),
       end,
     );
-    watchdog.start();
-    watchdog.watch('n1', worker, new SharedArrayBuffer(STAT_COUNT * Float64Array.BYTES_PER_ELEMENT), TIMEOUT);
+    watchdog.watch('n1', threadOf(worker), TIMEOUT);
     // The watchdog's timers do not keep the process alive.
     setTimeout(() => resolve('nothing'), 10_000).unref();
   });
@@ -53,8 +78,7 @@ it('restarts the timeout of a node if its own thread stalls during the check', a
       loggerOf(() => () => {}),
       end,
     );
-    watchdog.start();
-    watchdog.watch('n1', worker, new SharedArrayBuffer(STAT_COUNT * Float64Array.BYTES_PER_ELEMENT), TIMEOUT);
+    watchdog.watch('n1', threadOf(worker), TIMEOUT);
     // The watchdog's timers do not keep the process alive.
     setTimeout(() => resolve(Number.NaN), 10_000).unref();
   });
@@ -72,8 +96,7 @@ it('gives a native call a second timeout period, because it may only be copying 
     loggerOf(() => () => {}),
     async (node) => void ended.push(node),
   );
-  watchdog.start();
-  watchdog.watch('n1', worker, stats, TIMEOUT);
+  watchdog.watch('n1', { ...threadOf(worker), stats }, TIMEOUT);
   // Wait out the first period and the one-second timeout for reporting CPU time.
   await new Promise((resolve) => setTimeout(resolve, TIMEOUT + 1_500));
   statsBlock(stats)[Stat.Heartbeat] = 1;

@@ -1,8 +1,9 @@
 /**
  * Terminates nodes that hang, which is the only way to stop a handler in an infinite loop.
  *
- * Each node increments a heartbeat counter in shared memory from a timer. A node is unresponsive if its heartbeat stops
- * while its event loop is busy. An idle node is not busy, and a heavily loaded one still beats.
+ * The watchdog pings a node whose event loop is busy, and the node answers by incrementing a heartbeat counter in shared
+ * memory. A heavily loaded node still answers. An idle node is not woken, because its event loop can be measured from
+ * outside. That also reveals a hang in a timer or an I/O callback, which no message announces.
  *
  * After `hangTimeout`, the watchdog samples the thread's CPU time, which V8 reports even during a loop. A thread that
  * is using the CPU is terminated. One that is not may be blocked or starved of CPU, so it gets a second period. So does
@@ -13,14 +14,19 @@
 
 import { performance } from 'node:perf_hooks';
 // Fake timers replace the globals, and advancing them would make every node look hung.
-import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timers';
+import { clearTimeout, setTimeout } from 'node:timers';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, Stat, type StatsBlock, statsBlock } from '@troupe/actors';
 
-/** The interval between checks, in milliseconds. */
+/** The interval between checks while a node has work, in milliseconds. */
 const POLL_MILLISECONDS = 100;
-/** A longer gap between checks means that the watchdog's own thread stalled. */
-const STALL = POLL_MILLISECONDS * 5;
+/** While all nodes are idle, the interval is this share of the shortest `hangTimeout`, up to a maximum. */
+const IDLE_POLL_SHARE = 0.1;
+const IDLE_POLL_MAX = 500;
+/** A check that is later than this many milliseconds means that the watchdog's own thread stalled. */
+const STALL = 400;
+/** A node is pinged if its event loop utilization since the last check is at least this. */
+const WORKING = 0.5;
 /** The minimum event loop utilization of a node that hangs. */
 const BUSY = 0.95;
 /** The minimum CPU share of a thread that counts as running. On a loaded machine it can be far below 1. */
@@ -35,14 +41,27 @@ const CPU_TIMEOUT = 1_000;
 /** The number of `hangTimeout` periods after which even a blocked thread is terminated. */
 const PERIODS_MAX = 2;
 
-interface Watched {
+/** One incarnation of a node, as the watchdog sees it. */
+export interface WatchedThread {
   readonly worker: Worker;
+  readonly stats: SharedArrayBuffer;
+  /** Returns whether the node should be reading or writing frames, even if its event loop is idle. */
+  hasFrames(): boolean;
+  /** Asks the node to increment its heartbeat and to check its rings. */
+  ping(): void;
+}
+
+interface Watched {
+  readonly thread: WatchedThread;
   readonly stats: StatsBlock;
   readonly timeout: number;
-  beat: number;
+  /** The heartbeat at the time of the unanswered ping, if there is one. */
+  beat: number | undefined;
+  /** When the timeout began, and the totals of the event loop at that time. */
   since: number;
   utilization: ReturnType<Worker['performance']['eventLoopUtilization']>;
-  silences: number;
+  /** The number of timeouts that have passed without an answer. */
+  periods: number;
   isSampling: boolean;
 }
 
@@ -51,84 +70,94 @@ export class Watchdog {
   private readonly end: (node: string, why: string) => Promise<void>;
   private readonly watched = new Map<string, Watched>();
   private timer: NodeJS.Timeout | undefined = undefined;
-  private lastCheck = 0;
+  private dueAt = 0;
 
   constructor(log: Logger, end: (node: string, why: string) => Promise<void>) {
     this.log = log;
     this.end = end;
   }
 
-  start(): void {
-    this.lastCheck = performance.now();
-    this.timer = setInterval(() => this.poll(), POLL_MILLISECONDS);
-    this.timer.unref();
-  }
-
   stop(): void {
-    clearInterval(this.timer);
+    clearTimeout(this.timer);
     this.watched.clear();
   }
 
-  watch(node: string, worker: Worker, stats: SharedArrayBuffer, timeout: number | false): void {
-    if (timeout === false) return;
-    const watched: Watched = {
-      worker,
-      stats: statsBlock(stats),
-      timeout,
-      beat: -1,
-      since: 0,
-      utilization: utilizationOf(worker),
-      silences: 0,
+  watch(node: string, thread: WatchedThread, timeout: number | false): void {
+    const now = performance.now();
+    this.watched.set(node, {
+      thread,
+      stats: statsBlock(thread.stats),
+      timeout: timeout === false ? Number.POSITIVE_INFINITY : timeout,
+      beat: undefined,
+      since: now,
+      utilization: utilizationOf(thread.worker),
+      periods: 0,
       isSampling: false,
-    };
-    this.watched.set(node, watched);
-    this.begin(watched, -1, performance.now());
+    });
+    if (this.timer === undefined || this.dueAt > now + POLL_MILLISECONDS) this.schedule(now, POLL_MILLISECONDS);
   }
 
   forget(node: string): void {
     this.watched.delete(node);
   }
 
-  private poll(): void {
+  private schedule(now: number, delay: number): void {
+    clearTimeout(this.timer);
+    this.dueAt = now + delay;
+    this.timer = setTimeout(this.poll, delay).unref();
+  }
+
+  private readonly poll = (): void => {
     const now = performance.now();
-    const isOff = now - this.lastCheck > STALL || process.getBuiltinModule('node:inspector').url() !== undefined;
-    this.lastCheck = now;
-    for (const [node, watched] of this.watched) {
-      const beat = watched.stats[Stat.Heartbeat] ?? 0;
-      if (isOff || beat !== watched.beat) this.begin(watched, beat, now);
-      else if (now - watched.since >= watched.timeout * (watched.silences + 1))
+    const isOff = now - this.dueAt > STALL || process.getBuiltinModule('node:inspector').url() !== undefined;
+    let delay = IDLE_POLL_MAX;
+    this.watched.forEach((watched, node) => {
+      if (watched.beat !== watched.stats[Stat.Heartbeat]) this.pingIfWorking(watched, now);
+      else if (isOff) this.begin(watched, now);
+      else if (now - watched.since >= watched.timeout * (watched.periods + 1))
         void this.checkUnresponsive(node, watched, now);
-    }
+      delay = Math.min(delay, watched.beat === undefined ? watched.timeout * IDLE_POLL_SHARE : 0);
+    });
+    this.schedule(now, Math.max(delay, POLL_MILLISECONDS));
+  };
+
+  private pingIfWorking(watched: Watched, now: number): void {
+    const { thread, since, utilization } = watched;
+    this.begin(watched, now);
+    const idle = watched.utilization.idle - utilization.idle;
+    const isWorking = idle <= (1 - WORKING) * (now - since) || thread.hasFrames();
+    watched.beat = isWorking ? watched.stats[Stat.Heartbeat] : undefined;
+    if (isWorking) thread.ping();
   }
 
   /** Restarts the timeout for a node. */
-  private begin(watched: Watched, beat: number, now: number): void {
-    watched.beat = beat;
+  private begin(watched: Watched, now: number): void {
     watched.since = now;
-    watched.silences = 0;
-    watched.utilization = utilizationOf(watched.worker);
+    watched.periods = 0;
+    watched.utilization = utilizationOf(watched.thread.worker);
   }
 
   private async checkUnresponsive(node: string, watched: Watched, now: number): Promise<void> {
-    const { utilization } = utilizationOf(watched.worker, watched.utilization);
-    if (utilization < BUSY) return this.begin(watched, watched.beat, now);
+    const { worker } = watched.thread;
+    const { utilization } = utilizationOf(worker, watched.utilization);
+    if (utilization < BUSY) return this.pingIfWorking(watched, now);
     if (watched.isSampling) return;
     watched.isSampling = true;
-    const { beat, silences, since } = watched;
-    const cpu = await cpuShare(watched.worker);
+    const { beat, periods, since } = watched;
+    const cpu = await cpuShare(worker);
     watched.isSampling = false;
     // Stop if the node has exited, its heartbeat resumed, or this thread stalled during the measurement.
-    if (this.watched.get(node) !== watched || watched.since !== since || watched.silences !== silences) return;
+    if (this.watched.get(node) !== watched || watched.since !== since || watched.periods !== periods) return;
     if ((watched.stats[Stat.Heartbeat] ?? 0) !== beat) return;
-    if ((cpu === undefined || cpu < RUNS) && ++watched.silences < PERIODS_MAX) return;
+    if ((cpu === undefined || cpu < RUNS) && ++watched.periods < PERIODS_MAX) return;
     this.watched.delete(node);
-    const silence = Math.round(performance.now() - watched.since);
-    const why = `it was unresponsive for ${silence} ms, with its event loop ${percent(utilization)} busy, ${describe(cpu)}`;
+    const elapsed = Math.round(performance.now() - watched.since);
+    const why = `it was unresponsive for ${elapsed} ms, with its event loop ${percent(utilization)} busy, ${describe(cpu)}`;
     this.end(node, why).catch((error) => this.log.error({ node, err: error }, 'failed to terminate a hung node'));
   }
 }
 
-/** Bun cannot measure a worker's event loop, so there a node without a heartbeat counts as busy. */
+/** Bun cannot measure a worker's event loop, so there every node counts as busy. */
 function utilizationOf(worker: Worker, since?: Watched['utilization']): Watched['utilization'] {
   if (process.versions['bun'] !== undefined) return { idle: 0, active: 0, utilization: 1 };
   return worker.performance.eventLoopUtilization(since);

@@ -41,7 +41,7 @@ export const Stat = {
   Streams: 16,
   /** Deadlocks detected between asks. */
   Deadlocks: 17,
-  /** Advanced by a timer and by batched async handlers, to show that the node does not hang. */
+  /** Advanced by the pings of the watchdog and by batched async handlers, to show that the node does not hang. */
   Heartbeat: 18,
   /** The highest actor id exported to other nodes. */
   Ids: 19,

@@ -1,5 +1,5 @@
 /** The shared-memory data plane: rings between nodes, doorbells, and the loop that reads a node's rings. */
-export { createDoorbellMemory, Doorbell, VACANT } from './doorbell.ts';
+export { ASLEEP, createDoorbellMemory, Doorbell, VACANT } from './doorbell.ts';
 export { RING_ERRORS } from './errors.ts';
 export { FlushQueue } from './flush-queue.ts';
 export { type FrameSink, FULL, HELD, LEAVE, SENT, TAKEN, type Verdict } from './frame.ts';

@@ -176,8 +176,8 @@ export class Pump {
   }
 
   /**
-   * Re-checks whether a sleeping node has work. The host calls this periodically, because every node can write to the
-   * doorbell memory and a faulty one must not keep others asleep.
+   * Re-checks whether a sleeping node has work. The host calls this if the doorbell may be wrong, because every node can
+   * write to its memory and a faulty one must not keep others asleep.
    */
   recheck(): void {
     if (this.state !== 'asleep' || this.doorbell.fallAsleep(this.isIdleForSleep)) return;
