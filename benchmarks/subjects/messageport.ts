@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { type Message, realistic, small } from '../messages.ts';
+import { busyBench } from '../workloads/busy.ts';
 import { coldBench } from '../workloads/cold.ts';
 import { type Echo, roundTripWorkloads } from '../workloads/round-trips.ts';
 import { waitsOutcome } from '../workloads/waits.ts';
@@ -20,6 +21,7 @@ export const subjects: readonly Subject[] = [
         'counting-realistic': () => counting(realistic),
         'counting-realistic-cold': () => coldBench(import.meta.url),
         ...roundTripWorkloads(echo),
+        'ask-1-busy': async () => busyBench(await echo()),
         'timer-under-flood': flooded,
       },
     },

@@ -1,6 +1,7 @@
 /** Troupe between the calling thread (`main`) and one worker thread (`n1`), with default options. */
 import { type CausalityOptions, createSystem, type System } from 'troupe';
 import type { Bench } from '../harness/outcome.ts';
+import { busyBench } from '../workloads/busy.ts';
 import { coldBench } from '../workloads/cold.ts';
 import { askWorkloads, asleepBench, type Echo as EchoAsk, latencyFigures } from '../workloads/round-trips.ts';
 import { waitsOutcome } from '../workloads/waits.ts';
@@ -33,6 +34,7 @@ export const threads: Readonly<Record<string, Prepare>> = {
   'ping-pong-asleep': async () => asleepBench(await echo()),
   'timer-under-flood': flooded,
   ...askWorkloads(echo),
+  'ask-1-busy': async () => busyBench(await echo()),
 };
 
 /** The same workloads with a clock or tracing enabled. */

@@ -10,7 +10,7 @@ import { dht } from './troupe.dht.ts';
 import { emptyEntities, entities, noTellEntities } from './troupe.entities.ts';
 import { explorer } from './troupe.explore.ts';
 import { hashRing } from './troupe.hash-ring.ts';
-import { idle } from './troupe.idle.ts';
+import { idle, idleNodes } from './troupe.idle.ts';
 import { createOneByOne, local, spawn, threadRing } from './troupe.local.ts';
 import { lock } from './troupe.lock.ts';
 import { membership } from './troupe.membership.ts';
@@ -102,6 +102,12 @@ export const subjects: readonly Subject[] = [
     ...installed,
     note: 'with an inspector whose overview is requested four times a second; the page requests it once a second',
     suites: { threads: inspected },
+  },
+  {
+    name: 'troupe:2',
+    ...installed,
+    note: 'with two worker nodes',
+    suites: { idle: { 'nodes-32': () => idleNodes(2) } },
   },
   {
     name: 'troupe:one-by-one',

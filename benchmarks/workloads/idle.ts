@@ -9,20 +9,29 @@ const SETTLING_FACTOR = 6;
 /** A sample must include several runs of the work that a service does every few seconds. */
 const SAMPLE_MILLISECONDS = 2_000;
 
-function workload(name: string, service: string): Workload {
-  const about = `The CPU use of a process with three worker nodes and ${service}, while no request arrives.`;
+function workload(name: string, service: string, nodes = 'three'): Workload {
+  const about = `The CPU use of a process with ${nodes} worker nodes and ${service}, while no request arrives.`;
   return { name, about, results: [cost(name, '% of a core')], count: 1, fixed: true, alternates: true };
 }
 
-/** What a service costs while it does nothing. */
-export const IDLE: readonly Workload[] = [workload('dht', 'a DHT in memory'), workload('lock', 'embedded locks')];
+/** What a service or a node costs while it does nothing. */
+export const IDLE: readonly Workload[] = [
+  workload('dht', 'a DHT in memory'),
+  workload('lock', 'embedded locks'),
+  { ...workload('nodes-32', 'an actor on each', '32'), isSlow: true },
+];
 
 /**
  * Measures the CPU time of the whole process while it waits.
  *
- * @param countRunning returns how many of {@link IDLE_NODES} still run the subject. It must not wake an idle service.
+ * @param countRunning returns how many of the `nodes` still run the subject. It must not wake an idle service.
  */
-export function idleBench(name: string, countRunning: () => Promise<number>, close: () => Promise<void>): Bench {
+export function idleBench(
+  name: string,
+  countRunning: () => Promise<number>,
+  close: () => Promise<void>,
+  nodes = IDLE_NODES.length,
+): Bench {
   return {
     settle: (milliseconds) => sleep(SETTLING_FACTOR * milliseconds),
     // With `warm`, the harness forces no garbage collection, whose background work would count in the next sample.
@@ -33,7 +42,7 @@ export function idleBench(name: string, countRunning: () => Promise<number>, clo
       const { user, system } = process.cpuUsage(usage);
       const milliseconds = performance.now() - started;
       const figures = { [name]: (user + system) / 10 / milliseconds };
-      return { sent: IDLE_NODES.length, handled: await countRunning(), milliseconds, figures };
+      return { sent: nodes, handled: await countRunning(), milliseconds, figures };
     },
     close,
   };

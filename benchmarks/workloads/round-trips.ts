@@ -53,7 +53,8 @@ export function askBench(echo: Echo, inFlight: number): Bench {
   });
 }
 
-function latencyBench(echo: Echo): Bench {
+/** Times each round trip, and reports the figures `NAME-p50` and `NAME-p99`. */
+export function latencyBench(echo: Echo, name = 'ping-pong'): Bench {
   return closing(echo, async (count) => {
     const latencies = new Float64Array(count);
     let right = 0;
@@ -65,7 +66,7 @@ function latencyBench(echo: Echo): Bench {
       }
     };
     const outcome = await timed(count, work, () => right);
-    return { ...outcome, figures: latencyFigures('ping-pong', latencies) };
+    return { ...outcome, figures: latencyFigures(name, latencies) };
   });
 }
 

@@ -73,6 +73,13 @@ export const THREADS: readonly Workload[] = [
     fixed: true,
   },
   asks(1),
+  {
+    name: 'ask-1-busy',
+    about: 'Awaited requests to an actor on another thread, beside two busy processes per CPU core.',
+    results: [rate('ask-1-busy', 'asks/s'), cost('ask-1-busy-p50', 'µs'), cost('ask-1-busy-p99', 'µs')],
+    count: 100_000,
+    warmsAfter: 30_000,
+  },
   asks(16),
   asks(256),
 ];
