@@ -32,6 +32,16 @@ export async function writer(store: EntityStore, type: string, shard: number) {
   };
 }
 
+/** Applies a change to a model of its entity's collection. */
+function applyItems(model: Map<string, string>, { record, clearItems, items = [] }: EntityChange): void {
+  if (record === undefined || clearItems) model.clear();
+  if (record === undefined) return;
+  for (const [item, value] of items) {
+    if (value === undefined) model.delete(item);
+    else model.set(item, textOf(value) as string);
+  }
+}
+
 /** Adds the tests that every store passes. Call it inside `describe`. */
 export function storeConformance(open: () => Promise<EntityStore>, isDurable = true): void {
   let store: EntityStore;
@@ -158,20 +168,16 @@ export function storeConformance(open: () => Promise<EntityStore>, isDurable = t
     const keys = ['a', 'b', 'c'];
     const itemKeys = ['1', '2', '3', '4'];
     const model = new Map(keys.map((key) => [key, new Map<string, string>()]));
+    function randomChange(key: string, text: string): EntityChange {
+      const [isStale, erases, clearItems] = [pick(5) === 1, pick(8) === 1, pick(6) === 1];
+      const items = itemKeys.filter(() => pick(3) === 1).map((item) => put(item, pick(3) === 1 ? undefined : text));
+      return { ...(isStale ? stale : change)(key, erases ? undefined : ''), clearItems, items };
+    }
+    const isFenced = ({ epoch }: EntityChange): boolean => epoch === stale('', '').epoch;
     for (let round = 0; round < 60; round++) {
-      const fenced: number[] = [];
-      const changes = [...model].map(([key, items], index): EntityChange => {
-        const [isStale, erases, clearItems] = [pick(5) === 1, pick(8) === 1, pick(6) === 1];
-        const writes = itemKeys
-          .filter(() => pick(3) === 1)
-          .map((item) => put(item, pick(3) === 1 ? undefined : `${round}`));
-        if (isStale) fenced.push(index);
-        if (!isStale && (erases || clearItems)) items.clear();
-        for (const [item, value] of isStale || erases ? [] : writes)
-          if (value === undefined) items.delete(item);
-          else items.set(item, `${round}`);
-        return { ...(isStale ? stale : change)(key, erases ? undefined : ''), clearItems, items: writes };
-      });
+      const changes = keys.map((key) => randomChange(key, `${round}`));
+      for (const saved of changes.filter((each) => !isFenced(each))) applyItems(model.get(saved.key)!, saved);
+      const fenced = changes.flatMap((each, index) => (isFenced(each) ? [index] : []));
       expect(await store.save(changes)).toEqual(fenced);
       for (const [key, items] of model)
         expect(await list('model', key)).toEqual([...items].map((item) => item.join('=')).sort());

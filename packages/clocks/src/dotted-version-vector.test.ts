@@ -1,4 +1,4 @@
-import { nodeId } from '@troupe/protocol';
+import { type NodeId, nodeId } from '@troupe/protocol';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -14,16 +14,39 @@ import type { Vector } from './vector-clock.ts';
 
 const servers = ['a', 'b', 'c'].map(nodeId);
 
-/** The oracle stores each version with the set of versions that its writer had read. */
-interface Known {
-  /** Maps every known version to the versions that it superseded. */
-  readonly history: Map<number, ReadonlySet<number>>;
+/** What a client last read: the vector, and the versions that the oracle knew. */
+interface Reading {
+  readonly context: Vector;
+  readonly versions: ReadonlySet<number>;
 }
 
-const standing = ({ history }: Known): number[] => {
-  const superseded = new Set([...history.values()].flatMap((past) => [...past]));
-  return [...history.keys()].filter((version) => !superseded.has(version)).sort((a, b) => a - b);
-};
+/** A server's versions, beside an oracle that maps every known version to the versions that its writer had read. */
+class Replica {
+  private store = emptyVersions<number>();
+  private readonly history = new Map<number, ReadonlySet<number>>();
+
+  read(): Reading {
+    return { context: contextOf(this.store), versions: new Set(this.history.keys()) };
+  }
+
+  write(server: NodeId, { context, versions }: Reading, version: number): void {
+    this.store = writeVersion(this.store, context, server, version);
+    // Versions that the client read but this server has not seen are superseded immediately.
+    for (const read of versions) if (!this.history.has(read)) this.history.set(read, new Set());
+    this.history.set(version, versions);
+  }
+
+  sync(from: Replica): void {
+    this.store = syncVersions(this.store, from.store);
+    for (const [version, past] of from.history) this.history.set(version, past);
+  }
+
+  check(): void {
+    const superseded = new Set([...this.history.values()].flatMap((past) => [...past]));
+    const current = [...this.history.keys()].filter((version) => !superseded.has(version));
+    expect(siblingsOf(this.store).sort()).toEqual(current.sort());
+  }
+}
 
 const steps = fc.array(
   fc.oneof(
@@ -38,36 +61,14 @@ describe('dotted version vectors', () => {
   it('keep exactly the versions that no writer had read before writing', () => {
     fc.assert(
       fc.property(steps, (taken) => {
-        const stores: VersionSet<number>[] = servers.map(() => emptyVersions());
-        const oracle: Known[] = servers.map(() => ({ history: new Map() }));
-        const clients = [0, 1, 2].map(() => ({ context: new Map() as Vector, read: new Set<number>() }));
-        let version = 0;
-        for (const step of taken) {
-          const { server } = step;
-          const [store, known] = [stores[server] as VersionSet<number>, oracle[server] as Known];
-          if (step.kind === 'sync') {
-            stores[server] = syncVersions(store, stores[step.from] as VersionSet<number>);
-            for (const [one, past] of (oracle[step.from] as Known).history) known.history.set(one, past);
-          } else {
-            const client = clients[step.client] as (typeof clients)[number];
-            if (step.kind === 'read') {
-              client.context = contextOf(store);
-              client.read = new Set([...known.history.keys()]);
-            } else {
-              stores[server] = writeVersion(
-                store,
-                client.context,
-                servers[server] as (typeof servers)[number],
-                ++version,
-              );
-              // Versions that the client read but this server has not seen are superseded immediately.
-              for (const one of client.read) if (!known.history.has(one)) known.history.set(one, new Set());
-              known.history.set(version, new Set(client.read));
-            }
-          }
-          expect(siblingsOf(stores[server] as VersionSet<number>).sort((a, b) => a - b)).toEqual(
-            standing(oracle[server] as Known),
-          );
+        const replicas = servers.map(() => new Replica());
+        const clients = [0, 1, 2].map((): Reading => ({ context: new Map(), versions: new Set() }));
+        for (const [version, step] of taken.entries()) {
+          const replica = replicas[step.server] as Replica;
+          if (step.kind === 'sync') replica.sync(replicas[step.from] as Replica);
+          else if (step.kind === 'read') clients[step.client] = replica.read();
+          else replica.write(servers[step.server] as NodeId, clients[step.client] as Reading, version);
+          replica.check();
         }
       }),
       { numRuns: 2_000 },

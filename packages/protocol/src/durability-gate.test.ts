@@ -3,39 +3,58 @@ import { createGate, FAILED_PERSISTS_MAX, passGate, persistEnded, persistStarted
 import { isTroupeError } from './error.ts';
 import { Random } from './testing/random.ts';
 
+/** A gate whose operations are compared with an oracle, which numbers every persist and records what each item awaits. */
+class CheckedGate {
+  readonly gate = createGate<number>();
+  waiting: { item: number; persist: number }[] = [];
+  private readonly labels: string[] = [];
+  private readonly failed = new Set<string>();
+  private completed = 0;
+
+  get isPersisting(): boolean {
+    return this.completed < this.labels.length;
+  }
+
+  start(label: string): void {
+    this.labels.push(label);
+    this.failed.delete(label);
+    persistStarted(this.gate, label);
+  }
+
+  pass(label: string, item: number): void {
+    const persist = this.labels.lastIndexOf(label);
+    const waits = persist >= this.completed;
+    expect(passGate(this.gate, label, item)).toBe(waits ? 'held' : this.failed.has(label) ? 'dropped' : 'free');
+    if (waits) this.waiting.push({ item, persist });
+  }
+
+  completeOldest(isDurable: boolean): void {
+    const oldest = this.labels[this.completed++] ?? '';
+    const isRepeated = this.labels.lastIndexOf(oldest) >= this.completed;
+    // Items wait for the latest persist with their label, so a repeated label keeps all of them waiting.
+    const due = isRepeated ? [] : this.waiting.filter(({ persist }) => this.labels[persist] === oldest);
+    this.waiting = this.waiting.filter((entry) => !due.includes(entry));
+    if (!isDurable && !isRepeated) this.failed.add(oldest);
+    expect(persistEnded(this.gate, oldest, isDurable)).toEqual(due.map(({ item }) => item));
+  }
+}
+
+function runHistory(random: Random): CheckedGate {
+  const checked = new CheckedGate();
+  for (let item = 0; item < 60; item++) {
+    const label = `p${random.below(3)}`;
+    const action = random.below(3);
+    if (action === 0) checked.start(label);
+    else if (action === 1) checked.pass(label, item);
+    else if (checked.isPersisting) checked.completeOldest(random.below(3) > 0);
+  }
+  return checked;
+}
+
 describe('the durability gate', () => {
   it('releases exactly what a naive oracle would, over random histories', () => {
     for (let seed = 0; seed < 300; seed++) {
-      const random = new Random(seed);
-      const gate = createGate<number>();
-      // The oracle numbers every persist and records which number each item waits for.
-      const labels: string[] = [];
-      let ended = 0;
-      const failed = new Set<string>();
-      const waiting: { item: number; persist: number }[] = [];
-      for (let item = 0; item < 60; item++) {
-        const label = `p${random.below(3)}`;
-        const dice = random.below(3);
-        if (dice === 0) {
-          labels.push(label);
-          failed.delete(label);
-          persistStarted(gate, label);
-        } else if (dice === 1) {
-          const persist = labels.lastIndexOf(label);
-          const waits = persist >= ended;
-          expect(passGate(gate, label, item)).toBe(waits ? 'held' : failed.has(label) ? 'dropped' : 'free');
-          if (waits) waiting.push({ item, persist });
-        } else if (ended < labels.length) {
-          const oldest = labels[ended++] ?? '';
-          const again = labels.lastIndexOf(oldest) >= ended;
-          // Items wait for the latest persist with their label, so a repeated label keeps all of them waiting.
-          const due = again ? [] : waiting.filter(({ persist }) => labels[persist] === oldest);
-          for (const entry of due) waiting.splice(waiting.indexOf(entry), 1);
-          const durable = random.below(3) > 0;
-          if (!durable && !again) failed.add(oldest);
-          expect(persistEnded(gate, oldest, durable)).toEqual(due.map((entry) => entry.item));
-        }
-      }
+      const { gate, waiting } = runHistory(new Random(seed));
       expect(gate.waiting).toBe(waiting.length);
       expect([...gate.held.values()].flat()).toHaveLength(waiting.length);
     }

@@ -48,67 +48,79 @@ const STACKS: readonly Stack[] = [
   { name: 'total order', definition: TotalOrder, options: ELECTING, isTotal: true, isUniform: true, survives: true },
 ];
 
-const WORDS = 200;
-const broadcast = (word: string) => ({ kind: 'broadcast', message: word }) as never;
+const MESSAGES = 200;
+const broadcast = (payload: string) => ({ kind: 'broadcast', message: payload }) as never;
+
+type Host = Parameters<typeof stage>[0];
+type Deliveries = Parameters<typeof duplicates>[0];
+
+function expectOnceAndInOrder({ isFifo, isTotal }: Stack, delivered: Deliveries, sent: Set<string>): void {
+  expect(duplicates(delivered)).toEqual([]);
+  expect(created(delivered, sent)).toEqual([]);
+  if (isFifo) expect(outOfFifo(delivered)).toEqual([]);
+  if (isTotal) expect(outOfTotalOrder(delivered)).toEqual([]);
+}
+
+async function broadcastWithoutFaults(host: Host, stack: Stack): Promise<void> {
+  const { definition, options, cost } = stack;
+  await using group = await stage(host, definition, options);
+  const sent = new Set<string>();
+  for (let payload = 0; payload < MESSAGES; payload++) {
+    for (const id of IDS) {
+      sent.add(`${id}:${payload}`);
+      group.member(id).tell.request(broadcast(`${id}:${payload}`));
+    }
+  }
+  await until(async () => (await group.recorder.ask.count()) >= IDS.length * sent.size);
+  const delivered = await group.told<Delivered>();
+  expect(missing(delivered, IDS, sent)).toEqual([]);
+  expectOnceAndInOrder(stack, delivered, sent);
+  if (cost !== undefined) expect(await group.sent()).toBe(cost * sent.size);
+  for (const id of IDS) {
+    const { ignored, lost } = await group.member(id).ask.status();
+    // Some messages about a round always arrive after it has been decided.
+    const reasons = [...ignored.keys()].filter((reason) => reason !== 'a message for a key that is retired');
+    expect({ reasons, lost }).toEqual({ reasons: [], lost: 0 });
+  }
+}
+
+async function broadcastThroughCrash(host: Host, stack: Stack, victim: Id): Promise<void> {
+  const { definition, options, isUniform } = stack;
+  await using group = await stage(host, definition, options);
+  const left = IDS.filter((id) => id !== victim);
+  const sent = new Set<string>();
+  const send = (id: Id, payload: number) => {
+    sent.add(`${id}:${payload}`);
+    group.member(id).tell.request(broadcast(`${id}:${payload}`));
+  };
+  for (let payload = 0; payload < MESSAGES; payload++) for (const id of IDS) send(id, payload);
+  // Crash partway through, when some of its messages are in flight and some have not started.
+  await until(async () => (await group.recorder.ask.count()) >= MESSAGES / 4);
+  await group.crash(victim);
+  for (let payload = MESSAGES; payload < 2 * MESSAGES; payload++) for (const id of left) send(id, payload);
+  const due = [...sent].filter((payload) => !payload.startsWith(victim));
+  await until(async () => missing(await group.told<Delivered>(), left, due).length === 0);
+  // Without ordering, the victim's last messages may still be in flight. Each must reach both survivors or
+  // neither.
+  await until(async () => {
+    const delivered = await group.told<Delivered>();
+    return disagreement(delivered, left, isUniform ? IDS : left).length === 0;
+  });
+  const delivered = await group.told<Delivered>();
+  expect(delivered.get(victim)?.length ?? 0).toBeLessThan(sent.size);
+  expectOnceAndInOrder(stack, delivered, sent);
+}
 
 onEveryHost((host) => {
-  for (const { name, definition, options, isFifo, isTotal, isUniform, survives, cost } of STACKS) {
-    describe(`${name} broadcast`, () => {
-      it('delivers every message everywhere, once and in the promised order, at the expected cost', async () => {
-        await using group = await stage(host, definition, options);
-        const said = new Set<string>();
-        for (let word = 0; word < WORDS; word++) {
-          for (const id of IDS) {
-            said.add(`${id}:${word}`);
-            group.member(id).tell.request(broadcast(`${id}:${word}`));
-          }
-        }
-        await until(async () => (await group.recorder.ask.count()) >= IDS.length * said.size);
-        const told = await group.told<Delivered>();
-        expect(missing(told, IDS, said)).toEqual([]);
-        expect(duplicates(told)).toEqual([]);
-        expect(created(told, said)).toEqual([]);
-        if (isFifo) expect(outOfFifo(told)).toEqual([]);
-        if (isTotal) expect(outOfTotalOrder(told)).toEqual([]);
-        if (cost !== undefined) expect(await group.sent()).toBe(cost * said.size);
-        for (const id of IDS) {
-          const { ignored, lost } = await group.member(id).ask.status();
-          // Some messages about a round always arrive after it has been decided.
-          const reasons = [...ignored.keys()].filter((reason) => reason !== 'a message for a key that is retired');
-          expect({ reasons, lost }).toEqual({ reasons: [], lost: 0 });
-        }
-      });
+  for (const stack of STACKS) {
+    describe(`${stack.name} broadcast`, () => {
+      it('delivers every message everywhere, once and in the promised order, at the expected cost', () =>
+        broadcastWithoutFaults(host, stack));
 
-      if (survives) {
-        it.each(IDS)('continues when %s crashes, and the survivors agree', async (victim) => {
-          await using group = await stage(host, definition, options);
-          const left = IDS.filter((id) => id !== victim);
-          const said = new Set<string>();
-          const say = (id: Id, word: number) => {
-            said.add(`${id}:${word}`);
-            group.member(id).tell.request(broadcast(`${id}:${word}`));
-          };
-          for (let word = 0; word < WORDS; word++) for (const id of IDS) say(id, word);
-          // Crash partway through, when some of its messages are in flight and some have not started.
-          await until(async () => (await group.recorder.ask.count()) >= WORDS / 4);
-          await group.crash(victim);
-          for (let word = WORDS; word < 2 * WORDS; word++) for (const id of left) say(id, word);
-          const due = [...said].filter((word) => !word.startsWith(victim));
-          await until(async () => missing(await group.told<Delivered>(), left, due).length === 0);
-          // Without ordering, the victim's last messages may still be in flight. Each must reach both survivors or
-          // neither.
-          await until(async () => {
-            const told = await group.told<Delivered>();
-            return disagreement(told, left, isUniform ? IDS : left).length === 0;
-          });
-          const told = await group.told<Delivered>();
-          expect(told.get(victim)?.length ?? 0).toBeLessThan(said.size);
-          expect(duplicates(told)).toEqual([]);
-          expect(created(told, said)).toEqual([]);
-          if (isFifo) expect(outOfFifo(told)).toEqual([]);
-          if (isTotal) expect(outOfTotalOrder(told)).toEqual([]);
-        });
-      }
+      if (stack.survives)
+        it.each(IDS)('continues when %s crashes, and the survivors agree', (victim) =>
+          broadcastThroughCrash(host, stack, victim),
+        );
     });
   }
 });

@@ -90,22 +90,27 @@ describe('trace memory', () => {
           writer.message(1, 1, sent);
           writer.end();
         };
-        const actors: object[] = [refOf('a', 1), refOf('b', 2)];
-        for (const draw of draws) {
-          // Mostly repeat the last event to form runs. Occasionally change the event, advance the time or leave a gap.
-          const [who, kind] = [actors[draw % 50 === 0 ? 1 : 0] as object, draw % 31 === 0 ? 1 : 0];
-          const code = draw % 23 === 0 ? send : begin;
-          if (draw % 17 === 0) at++;
-          if (draw % 13 === 0) lamport++;
-          if (draw % 11 === 0) sent++;
+        const open = (code: number, who: object, kind: number) => {
           if (!shared.writer.joins(code, kind, 1, who, undefined, at, lamport, sent)) write(shared, code, who, kind);
           write(apart, code, who, kind);
           lamport++;
-          if (code === begin && draw % 19 !== 0) {
-            if (!shared.writer.closes(who, at, lamport)) write(shared, end, who, kind);
-            write(apart, end, who, kind);
-            lamport++;
-          }
+        };
+        const close = (who: object, kind: number) => {
+          if (!shared.writer.closes(who, at, lamport)) write(shared, end, who, kind);
+          write(apart, end, who, kind);
+          lamport++;
+        };
+        const actors: object[] = [refOf('a', 1), refOf('b', 2)];
+        for (const draw of draws) {
+          // Mostly repeat the last event to form runs. Occasionally change the event, advance the time or leave a gap.
+          const oneIn = (count: number): number => Number(draw % count === 0);
+          const [who, kind] = [actors[oneIn(50)] as object, oneIn(31)];
+          const code = oneIn(23) ? send : begin;
+          at += oneIn(17);
+          lamport += oneIn(13);
+          sent += oneIn(11);
+          open(code, who, kind);
+          if (code === begin && !oneIn(19)) close(who, kind);
           sent++;
         }
         expect(shared.read()).toEqual(apart.read());

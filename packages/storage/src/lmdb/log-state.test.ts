@@ -110,52 +110,89 @@ describe('the log of a store', () => {
 
   it('stores the log as it was when the last flush began, in random histories', () => {
     for (let seed = 1; seed <= 300; seed++) {
-      const random = new Random(seed);
-      const disk = new Records();
-      let log = new LogState(0, disk.read);
-      let [first, model] = [1, [] as string[]];
-      let durable = { first, model };
-      let under: { taken: TakenLog; holds: typeof durable } | undefined;
-      const end = (isDurable: boolean) => {
-        if (under === undefined) return;
-        disk.end(isDurable);
-        if (isDurable) {
-          log.settle(under.taken);
-          durable = under.holds;
-        } else log.giveBack(under.taken);
-        under = undefined;
-      };
+      const history = new RandomHistory(seed);
       for (let step = 0; step < 60; step++) {
-        const what = random.below(10);
-        const size = random.below(8) === 0 ? 2_500 : 300;
-        if (what < 5) {
-          const from = random.below(3) === 0 ? first + random.below(model.length + 1) : first + model.length;
-          const added = Array.from({ length: random.below(4) }, () =>
-            `${random.below(1_000)}`.padEnd(random.below(size), '.'),
-          );
-          log.append(from, bytes(...added));
-          model = [...model.slice(0, from - first), ...added];
-        } else if (what < 6) {
-          const below = first + random.below(model.length + 3);
-          log.compact(below);
-          model = model.slice(below - first);
-          first = below;
-        } else if (what < 8) {
-          end(random.below(4) > 0);
-          under = { taken: log.collect(disk.out), holds: { first, model } };
-        } else if (what < 9) end(random.below(4) > 0);
-        else {
-          end(true);
-          log = disk.opened();
-          ({ first, model } = durable);
-        }
-        expect({ first: log.firstIndex, model: textOf(log) }, `seed ${seed}, step ${step}`).toEqual({ first, model });
-        const opened = disk.opened();
-        expect({ first: opened.firstIndex, model: textOf(opened) }, `seed ${seed}, disk`).toEqual(durable);
+        history.step();
+        history.check(`seed ${seed}, step ${step}`);
       }
     }
   });
 });
+
+interface Contents {
+  readonly first: number;
+  readonly entries: readonly string[];
+}
+
+const contentsOf = (log: LogState): Contents => ({ first: log.firstIndex, entries: textOf(log) });
+
+/** Applies random operations to a log, and to a model of its current and its durable contents. */
+class RandomHistory {
+  private readonly random: Random;
+  private readonly disk = new Records();
+  private log = new LogState(0, this.disk.read);
+  private current: Contents = { first: 1, entries: [] };
+  private durable = this.current;
+  private flushing: { taken: TakenLog; contents: Contents } | undefined;
+
+  constructor(seed: number) {
+    this.random = new Random(seed);
+  }
+
+  step(): void {
+    const action = this.random.below(10);
+    const size = this.random.below(8) === 0 ? 2_500 : 300;
+    if (action < 5) this.append(size);
+    else if (action < 6) this.compact();
+    else if (action < 8) this.startFlush();
+    else if (action < 9) this.completeFlush();
+    else this.reopen();
+  }
+
+  check(label: string): void {
+    expect(contentsOf(this.log), label).toEqual(this.current);
+    expect(contentsOf(this.disk.opened()), `${label}, disk`).toEqual(this.durable);
+  }
+
+  private append(size: number): void {
+    const { random } = this;
+    const { first, entries } = this.current;
+    const kept = random.below(3) === 0 ? random.below(entries.length + 1) : entries.length;
+    const added = Array.from({ length: random.below(4) }, () =>
+      `${random.below(1_000)}`.padEnd(random.below(size), '.'),
+    );
+    this.log.append(first + kept, bytes(...added));
+    this.current = { first, entries: [...entries.slice(0, kept), ...added] };
+  }
+
+  private compact(): void {
+    const { first, entries } = this.current;
+    const removed = this.random.below(entries.length + 3);
+    this.log.compact(first + removed);
+    this.current = { first: first + removed, entries: entries.slice(removed) };
+  }
+
+  private startFlush(): void {
+    this.completeFlush();
+    this.flushing = { taken: this.log.collect(this.disk.out), contents: this.current };
+  }
+
+  private completeFlush(isDurable = this.random.below(4) > 0): void {
+    if (this.flushing === undefined) return;
+    this.disk.end(isDurable);
+    if (isDurable) {
+      this.log.settle(this.flushing.taken);
+      this.durable = this.flushing.contents;
+    } else this.log.giveBack(this.flushing.taken);
+    this.flushing = undefined;
+  }
+
+  private reopen(): void {
+    this.completeFlush(true);
+    this.log = this.disk.opened();
+    this.current = this.durable;
+  }
+}
 
 function flush(log: LogState, disk: Records, isDurable: boolean): TakenLog {
   const taken = log.collect(disk.out);

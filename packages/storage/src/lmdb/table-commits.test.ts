@@ -32,31 +32,42 @@ async function rowsAfterOpening(name: string): Promise<string[]> {
   return rows;
 }
 
+type Change = [key: string, value: string | undefined];
+
 it('reads as a sorted map does, across checkpoints, rotations, large commits and takeovers', async () => {
   let seed = 1;
   const draw = (count: number) => (seed = (seed * 48_271) % 2_147_483_647) % count;
   const someKey = () => `${draw(6_000)}`;
   const model = new Map<string, string>();
   let table = await open('model');
-  for (let round = 1; round <= 300; round++) {
+  function changesOf(round: number): Change[] {
     const changes = Array.from({ length: round % 10 < 2 ? 500 : 5 }, () => {
-      return [someKey(), draw(3) === 0 ? undefined : `${round}`] as [string, string | undefined];
+      return [someKey(), draw(3) === 0 ? undefined : `${round}`] as Change;
     });
     if (round % 5 === 0) changes.push(['large', `${round}`.padEnd(round % 145 === 0 ? 1_100_000 : 400_000)]);
     if (round === 120) for (const key of model.keys()) if (key.startsWith('2')) changes.push([key, undefined]);
+    return changes;
+  }
+  async function commit(changes: readonly Change[]): Promise<void> {
     await table.commit(changes.map(([key, value]) => [bytes(key), value === undefined ? undefined : bytes(value)]));
     for (const [key, value] of changes) value === undefined ? model.delete(key) : model.set(key, value);
-    if (round === 200 || round === 280) {
-      const former = table;
-      table = await open('model');
-      await former.close();
-    }
+  }
+  function checkReads(): void {
     const [start, end, limit, reverse] = [someKey(), someKey(), 1 + draw(40), draw(2) === 0];
     const keys = [...model.keys()].filter((key) => key >= start && key < end).sort();
     expect(table.keys(bytes(start), bytes(end), limit, reverse).map(String)).toEqual(
       (reverse ? keys.reverse() : keys).slice(0, limit),
     );
     for (const key of [start, 'large']) expect(table.get(bytes(key))?.toString() === model.get(key)).toBe(true);
+  }
+  for (let round = 1; round <= 300; round++) {
+    await commit(changesOf(round));
+    if (round === 200 || round === 280) {
+      const former = table;
+      table = await open('model');
+      await former.close();
+    }
+    checkReads();
     if (round % 40 === 0) expect(rowsOf(table).length).toBe(model.size);
   }
   await table.close();

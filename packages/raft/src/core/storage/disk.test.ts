@@ -7,6 +7,54 @@ import { appendBegun, createDisk, logTruncated, writeBegun, writeEnded, writeFai
 const at = (index: number) => index as LogIndex;
 const NOW = ticks(0);
 
+interface Write {
+  readonly first: number;
+  readonly before: number | undefined;
+  readonly entries: readonly number[];
+}
+
+/** A write has an effect only if the entry before it is stored. */
+function afterWrite(stored: readonly number[], { first, before, entries }: Write): readonly number[] {
+  return first === 0 || stored[first - 1] === before ? [...stored.slice(0, first), ...entries] : stored;
+}
+
+/** A model of a log in memory and on the disk, which reports its writes to the tracker. Each entry is a unique number. */
+class TrackedLog {
+  private readonly disk = createDisk(at(0), at(0), true);
+  private readonly writes: Write[] = [];
+  private memory: readonly number[] = [];
+  private stored: readonly number[] = [];
+  private nextEntry = 0;
+
+  append(position: number, count: number): void {
+    const first = position % (this.memory.length + 1);
+    if (first < this.memory.length) logTruncated(this.disk, at(first + 1));
+    const entries = Array.from({ length: count }, () => this.nextEntry++);
+    this.memory = [...this.memory.slice(0, first), ...entries];
+    this.writes.push({ first, before: this.memory[first - 1], entries });
+    appendBegun(this.disk, at(first + 1), at(this.memory.length), NOW, 8);
+  }
+
+  completeWrite(fails: boolean, survives: boolean): void {
+    const write = this.writes.shift();
+    if (write === undefined) return;
+    if (!fails || survives) this.stored = afterWrite(this.stored, write);
+    if (fails) writeFailed(this.disk, 'append', 'EIO');
+    else writeEnded(this.disk, 'append');
+  }
+
+  /** The durable entries must be present whichever prefix of the pending writes survives a crash. */
+  check(): void {
+    const { disk, writes, memory, stored } = this;
+    expect(disk.appendingBytes).toBe(8 * writes.length);
+    for (let count = 0; count <= writes.length; count++) {
+      const kept = writes.slice(0, count).reduce(afterWrite, stored).slice(0, disk.durableIndex);
+      const rewritten = kept.findIndex((entry, index) => entry !== memory[index]);
+      expect([kept.length, rewritten]).toEqual([disk.durableIndex, -1]);
+    }
+  }
+}
+
 describe('durability tracking', () => {
   it('never reports an entry as durable that a crash could lose', () => {
     const act = fc.oneof(
@@ -15,39 +63,11 @@ describe('durability tracking', () => {
     );
     fc.assert(
       fc.property(fc.array(act, { maxLength: 40 }), (acts) => {
-        const disk = createDisk(at(0), at(0), true);
-        // Each entry has a unique number, which identifies it in memory and on the disk.
-        let memory: number[] = [];
-        let stored: number[] = [];
-        const writes: { first: number; before: number | undefined; names: number[] }[] = [];
-        let name = 0;
+        const log = new TrackedLog();
         for (const one of acts) {
-          if (one.do === 'append') {
-            const first = one.at % (memory.length + 1);
-            if (first < memory.length) logTruncated(disk, at(first + 1));
-            const names = Array.from({ length: one.count }, () => name++);
-            memory = [...memory.slice(0, first), ...names];
-            writes.push({ first, before: memory[first - 1], names });
-            appendBegun(disk, at(first + 1), at(memory.length), NOW, 8);
-          } else {
-            const write = writes.shift();
-            if (write === undefined) continue;
-            const fits = write.first === 0 || stored[write.first - 1] === write.before;
-            if ((!one.fails || one.survives) && fits) stored = [...stored.slice(0, write.first), ...write.names];
-            if (one.fails) writeFailed(disk, 'append', 'EIO');
-            else writeEnded(disk, 'append');
-          }
-          expect(disk.appendingBytes).toBe(8 * writes.length);
-          // The durable entries must be present whichever prefix of the pending writes survives a crash.
-          let survivors = stored;
-          for (const write of [undefined, ...writes]) {
-            if (write !== undefined && (write.first === 0 || survivors[write.first - 1] === write.before)) {
-              survivors = [...survivors.slice(0, write.first), ...write.names];
-            }
-            const kept = Math.min(disk.durableIndex, survivors.length);
-            const rewritten = survivors.slice(0, kept).findIndex((stand, place) => stand !== memory[place]);
-            expect([kept, rewritten]).toEqual([disk.durableIndex, -1]);
-          }
+          if (one.do === 'append') log.append(one.at, one.count);
+          else log.completeWrite(one.fails, one.survives);
+          log.check();
         }
       }),
     );
