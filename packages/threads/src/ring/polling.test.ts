@@ -26,3 +26,36 @@ describe('a spin', () => {
     expect(polling).toMatchObject({ spinsPaid: 0, spinsLost: 1 });
   });
 });
+
+describe('on a busy machine', () => {
+  /** Returns a function that handles 10,000 messages, and returns the share of gaps in which the node polled. */
+  function exchange(): (succeeds: (spin: number) => boolean, gap?: (message: number) => number) => number {
+    const polling = new Polling(new Doorbell(createDoorbellMemory(1), 0, () => {}), { cores: 2 });
+    let now = 0;
+    return (succeeds, gap = () => 0.01) => {
+      let spins = 0;
+      for (let message = 0; message < 10_000; message++) {
+        polling.found();
+        if (polling.polls(now) && succeeds(++spins)) continue;
+        while (polling.shouldContinue(now)) now += 0.01;
+        polling.awakened((now += gap(message)));
+      }
+      return spins / 10_000;
+    };
+  }
+
+  it('a node rarely polls, although a few spins succeed', () => {
+    expect(exchange()((spin) => spin % 50 === 0)).toBeLessThan(0.1);
+  });
+
+  it('a node rarely polls, although it often waits for the CPU', () => {
+    const gap = (message: number): number => (message % 200 === 0 ? 6 : 0.01);
+    expect(exchange()(() => false, gap)).toBeLessThan(0.1);
+  });
+
+  it('a node polls again once that succeeds', () => {
+    const run = exchange();
+    run(() => false);
+    expect(run(() => true)).toBeGreaterThan(0.99);
+  });
+});

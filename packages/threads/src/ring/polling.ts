@@ -23,7 +23,7 @@ const POLLING_DEFAULTS = { spinMicrosMax: 50, spinMicrosMin: 20 } as const;
 
 /** The round-trip wake-up latency. It is included in the gaps that a sleeping node measures, but not when polling. */
 const WAKE_MS = 0.15;
-/** A gap longer than this separates two bursts of traffic. */
+/** A gap longer than this may separate two bursts of traffic. Each of its milliseconds earns another spin. */
 const REST_MS = 5;
 /** With long gaps, after LOST_SPINS_MAX unsuccessful spins only one gap in LONG_PAUSES_PER_SPIN is polled. */
 const LOST_SPINS_MAX = 4;
@@ -35,9 +35,11 @@ const LONG_PAUSES_PER_SPIN = 8;
 const LOST_SPINS_PER_LONG_SPIN = 16;
 const LONG_SPIN_FACTOR = 6;
 /**
- * If eight long spins fail too, the other node probably has no CPU while this one polls. A container or virtual machine
- * can have fewer CPUs than it reports. Polling would then waste all the time, so only one gap in SHORT_PAUSES_PER_SPIN
- * is polled.
+ * If eight long spins fail too, the other node probably has no CPU while this one polls. The machine may be busy, or have
+ * fewer CPUs than it reports. Polling would then delay the reply, so only one gap in SHORT_PAUSES_PER_SPIN is polled.
+ *
+ * A success earns only the spins up to the next long one. On a busy machine, a spin also succeeds now and then because
+ * the other node has preempted this one.
  */
 const LOST_SPINS_WHERE_SHORT_MAX = 8 * LOST_SPINS_PER_LONG_SPIN;
 const SHORT_PAUSES_PER_SPIN = 64;
@@ -69,7 +71,7 @@ export class Polling {
   private idleSince = 0;
   private pausesAreShort = false;
   private lostInARow = 0;
-  /** Consecutive unsuccessful spins during short gaps, since the last gap longer than REST_MS. */
+  /** Unsuccessful spins during short gaps, minus those that successes and long gaps have earned. */
   private lostWhereShort = 0;
   private paidInARow = 0;
   private pausesInVain = 0;
@@ -91,7 +93,7 @@ export class Polling {
     this.phase = 'none';
     const pause = now - this.idleSince;
     this.pausesAreShort = pause < this.spinMsMax + WAKE_MS;
-    if (pause > REST_MS) this.lostWhereShort = 0;
+    if (pause > REST_MS) this.earnSpins(Math.min(pause, LOST_SPINS_WHERE_SHORT_MAX) | 0);
   }
 
   /**
@@ -116,7 +118,7 @@ export class Polling {
       this.spinsPaid++;
       this.paidInARow++;
       this.lostInARow = 0;
-      this.lostWhereShort = 0;
+      this.earnSpins(LOST_SPINS_PER_LONG_SPIN);
       this.pausesAreShort = true;
     }
     this.phase = 'traffic';
@@ -145,11 +147,15 @@ export class Polling {
       if (polledAt < this.until) return true;
       this.spinsLost++;
       this.lostInARow++;
-      if (this.pausesAreShort) this.lostWhereShort++;
+      if (this.pausesAreShort && this.lostWhereShort < LOST_SPINS_WHERE_SHORT_MAX) this.lostWhereShort++;
       this.paidInARow = 0;
     }
     this.phase = 'none';
     return false;
+  }
+
+  private earnSpins(count: number): void {
+    this.lostWhereShort = Math.max(0, this.lostWhereShort - count);
   }
 
   private maySpin(): boolean {
