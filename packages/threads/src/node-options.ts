@@ -23,8 +23,8 @@ export interface NodeOptions {
    */
   readonly name: string;
   /**
-   * The worker's resource limits. A node that exceeds them is terminated and restarted. A single huge allocation can
-   * still crash the whole process.
+   * The worker's resource limits. A node that exceeds them is terminated and restarted. One large allocation can
+   * still abort the whole process, and a `Map` that grows gradually makes such allocations.
    */
   readonly resourceLimits?: ResourceLimits;
   /**

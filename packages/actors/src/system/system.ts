@@ -390,8 +390,8 @@ export class System implements AsyncDisposable {
 
   /**
    * Shuts the system down gracefully. It rejects new top-level actors, waits until all mailboxes are empty and all
-   * handlers have finished, and then stops everything. A stream that is waiting for its reader does not delay this, and
-   * ends with `TROUPE_STREAM_CLOSED`.
+   * handlers and compute tasks have finished, and then stops everything. A stream that is waiting for its reader does not
+   * delay this, and ends with `TROUPE_STREAM_CLOSED`.
    *
    * @param timeout The limit in milliseconds for waiting, and again for stopping. Actors that have not stopped by then
    * are killed, regardless of their `shutdown` option. Each node gets one more second to confirm that. Defaults to
