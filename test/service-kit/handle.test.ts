@@ -122,7 +122,7 @@ describe('a request', () => {
   it('is rejected before it is sent if it is invalid', async () => {
     const { system, handle, received } = await started();
     const deep = Array.from({ length: 460 }).reduce((inner) => [inner], null);
-    for (const value of [() => {}, new URL('file:///'), await system.whereis('Prober/a'), deep])
+    for (const value of [() => {}, new AbortController(), await system.whereis('Prober/a'), deep])
       expect(await failureOf(handle.request({ kind: 'put', key: 'k', value }))).toMatchObject({ kind: 'invalid' });
     for (const options of [{ member: 'c' }, { member: 7 }, { timeout: '7' }, { node: 'a' }, null])
       expect(await failureOf(handle.request({ kind: 'hang' }, options as never))).toMatchObject({ kind: 'invalid' });

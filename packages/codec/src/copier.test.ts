@@ -230,13 +230,13 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect(send(new Chained('m'))).not.toHaveProperty('cause');
   });
 
-  test('is rejected if its inherited code getter throws', () => {
+  test('arrives without an inherited code whose getter throws', () => {
     class Broken extends Error {
       get code(): string {
         throw new Error('broken');
       }
     }
-    expect(() => send(new Broken('m'))).toThrow(/at value\.code, got an accessor that throws/);
+    expect(send(new Broken('m'))).toMatchObject({ message: 'm', unsent: expect.stringContaining('error.code') });
   });
 
   test('arrives even if Error.stackTraceLimit is read-only', () => {

@@ -7,15 +7,7 @@ import { Kind } from './kinds.ts';
 import { Shared } from './marks.ts';
 import { MemoryRanges } from './memory-ranges.ts';
 import { brokenGetter, failedWalk } from './refusal.ts';
-import {
-  checkSize,
-  DEPTH_MAX,
-  rejectDepth,
-  rejectHidden,
-  rejectPrimitive,
-  ValueRules,
-  type ViewParts,
-} from './rules.ts';
+import { checkSize, DEPTH_MAX, rejectDepth, rejectPrimitive, ValueRules, type ViewParts } from './rules.ts';
 import { SeenObjects } from './seen-objects.ts';
 import { generateCopier, type ShapeCopier, USES_BEFORE_CODE } from './shape-code.ts';
 import { type Shape, ShapeSite, ShapeTrie } from './shape-trie.ts';
@@ -58,6 +50,7 @@ export class Copier {
 
   constructor(options: CopierOptions) {
     this.rules = new ValueRules(options.inspector, options.references);
+    this.rules.sharesMemory = true;
   }
 
   /**
@@ -182,8 +175,8 @@ export class Copier {
     const shape = this.shapes.find(site, keys);
     if (shape.code === undefined) {
       if (shape.uses++ === USES_BEFORE_CODE) this.generate(shape);
-    } else if (Object.keys(value).length === keys.length) return this.shaped(value, shape.code);
-    return this.fields(value, keys, this.made(this.shallow(value, spread)));
+    } else return this.shaped(value, shape.code);
+    return this.fields(keys, this.made(this.shallow(value, spread)));
   }
 
   /** Copies an object with the generated code for its shape. */
@@ -215,7 +208,7 @@ export class Copier {
    * Validates and deep-copies the fields of a shallow copy. Reading them from the copy keeps a getter from running
    * twice.
    */
-  fields(value: object, keys: readonly string[], copy: object): object {
+  fields(keys: readonly string[], copy: object): object {
     const { steps } = this;
     const { length } = keys;
     const level = this.enter();
@@ -231,13 +224,14 @@ export class Copier {
       if (part !== field) (copy as Record<string, unknown>)[key] = part;
     }
     this.depth = level;
-    if (index !== length) rejectHidden(value, keys);
+    checkSize(index, length);
     return copy;
   }
 
   private array(value: readonly unknown[], site: Site): object {
     if (!this.rules.isDense(value)) return copyRare(this, Kind.Array, value);
-    const copy = this.made(value.slice());
+    // The `slice` of another realm's array would return an array of that realm.
+    const copy: unknown[] = this.made(Array.prototype.slice.call(value));
     const { steps } = this;
     const { length } = copy;
     const level = this.enter();

@@ -3,7 +3,7 @@
 import type { Copier } from './copier.ts';
 import { addErrorProperty, newError, takeErrorApart } from './error-parts.ts';
 import { newInstance, takeInstanceApart } from './instances.ts';
-import { Kind, NodeBuffer } from './kinds.ts';
+import { isSharedMemory, Kind, NodeBuffer } from './kinds.ts';
 import { Moved, type Shared } from './marks.ts';
 import { checkSize, elementsOf, holes, rejectLateMove } from './rules.ts';
 import { ENCODED, entryNote, PathNote } from './value-path.ts';
@@ -36,7 +36,10 @@ export function copyRare(copier: Copier, kind: Kind, value: object): object {
     case Kind.ArrayBuffer:
       copier.rules.arrayBuffer(value as ArrayBuffer);
       copier.memory.note(value as ArrayBuffer, 0, (value as ArrayBuffer).byteLength);
-      return copier.made((value as ArrayBuffer).slice(0));
+      return copier.made(new Uint8Array(new Uint8Array(value as ArrayBuffer)).buffer);
+    case Kind.SharedMemory:
+      copier.rules.arrayBuffer(value as SharedArrayBuffer);
+      return copier.made(value);
     case Kind.View:
       return copyView(copier, value as ArrayBufferView);
     case Kind.NodeBuffer:
@@ -90,7 +93,7 @@ function copyInstance(copier: Copier, value: object): object {
 
 function copyNullPrototype(copier: Copier, value: object): object {
   const keys = copier.rules.plainKeys(value);
-  return copier.fields(value, keys, copier.made(copier.shallow(value, withoutPrototype)));
+  return copier.fields(keys, copier.made(copier.shallow(value, withoutPrototype)));
 }
 
 function copyMap(copier: Copier, value: ReadonlyMap<unknown, unknown>): object {
@@ -148,13 +151,15 @@ function copyView(copier: Copier, value: ArrayBufferView): object {
 
 function copyNodeBuffer(copier: Copier, value: Uint8Array): object {
   copier.rules.nodeBuffer(value);
+  if (NodeBuffer !== undefined && isSharedMemory(value.buffer))
+    return copier.made(NodeBuffer.from(value.buffer, value.byteOffset, value.length));
   copier.memory.note(value.buffer, value.byteOffset, value.byteOffset + value.length);
   const bytes = new Uint8Array(value).buffer;
   return copier.made(NodeBuffer === undefined ? new Uint8Array(bytes) : NodeBuffer.from(bytes));
 }
 
 function copyError(copier: Copier, value: Error): object {
-  const parts = takeErrorApart(value);
+  const parts = takeErrorApart(value, copier.rules);
   const copy = copier.made(newError(parts));
   const level = copier.enter();
   for (const { key, enumerable, value: member } of parts.properties) {

@@ -3,6 +3,7 @@
  */
 
 import { CLASS_NAME_MAX } from '@troupe/protocol';
+import { isBuiltIn } from '@troupe/protocol/internal';
 import type { Decoder } from './decoder.ts';
 import { addErrorProperty, newError, type RegisteredAs } from './error-parts.ts';
 import { newInstance } from './instances.ts';
@@ -49,7 +50,9 @@ export function decodeExtension(decoder: Decoder, type: number, length: number):
     case Ext.Reference:
       return decodeReference(decoder);
     case Ext.Moved:
-      return decodeMoved(decoder);
+      return decoder.track(readTransfer(decoder));
+    case Ext.AttachedBuffer:
+      return decodeAttached(decoder);
     default:
       throw new Malformed(`the unknown extension ${type}`);
   }
@@ -140,8 +143,24 @@ function decodeView(decoder: Decoder): ArrayBufferView {
   decoder.enter();
   const buffer = decoder.read();
   decoder.leave();
-  if (!(buffer instanceof ArrayBuffer)) throw new Malformed('a view of no buffer');
+  if (!isBuffer(buffer)) throw new Malformed('a view of no buffer');
   return decoder.fill(reserved, new view(buffer, byteOffset, length));
+}
+
+function isBuffer(value: unknown): value is ArrayBufferLike {
+  return (
+    typeof value === 'object' &&
+    value !== null &&
+    (isBuiltIn(value, ArrayBuffer) || isBuiltIn(value, SharedArrayBuffer))
+  );
+}
+
+function decodeAttached(decoder: Decoder): Uint8Array {
+  const buffer = readTransfer(decoder);
+  const byteOffset = readCount(decoder, buffer.byteLength);
+  const length = readCount(decoder, buffer.byteLength - byteOffset);
+  decoder.count();
+  return decoder.track(NodeBuffer?.from(buffer, byteOffset, length) ?? new Uint8Array(buffer, byteOffset, length));
 }
 
 function decodeNodeBuffer(decoder: Decoder): Uint8Array {
@@ -189,8 +208,8 @@ function decodeReference(decoder: Decoder): object {
   return decoder.references.decode(data);
 }
 
-function decodeMoved(decoder: Decoder): ArrayBuffer {
+function readTransfer(decoder: Decoder): ArrayBuffer {
   const buffer = decoder.transfers[readCount(decoder, Number.MAX_SAFE_INTEGER)];
   if (buffer === undefined) throw new Malformed('a moved buffer that did not come with the frame');
-  return decoder.track(buffer);
+  return buffer;
 }

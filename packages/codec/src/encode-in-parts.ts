@@ -9,7 +9,7 @@
 import type { Encoder } from './encoder.ts';
 import { Kind } from './kinds.ts';
 import type { Shared } from './marks.ts';
-import { checkSize, rejectHidden } from './rules.ts';
+import { checkSize } from './rules.ts';
 import { entryNote, PathNote } from './value-path.ts';
 import { Ext, Token } from './wire.ts';
 
@@ -86,7 +86,6 @@ export class PartWriter {
   private *fields(value: object, level: number): Parts {
     const { encoder } = this;
     const keys = encoder.rules.plainKeys(value);
-    if (Object.keys(value).length !== keys.length) rejectHidden(value, keys);
     this.at = encoder.out.lengthHeader(0x80, Token.Map16, keys.length, this.at);
     for (const key of keys) {
       encoder.steps[level] = key;

@@ -3,7 +3,7 @@
 import type { Encoder } from './encoder.ts';
 import { takeErrorApart } from './error-parts.ts';
 import { takeInstanceApart } from './instances.ts';
-import { Kind } from './kinds.ts';
+import { isSharedMemory, Kind } from './kinds.ts';
 import type { Moved, Shared } from './marks.ts';
 import { checkSize, elementsOf, rejectLateMove } from './rules.ts';
 import { ENCODED, entryNote, PathNote } from './value-path.ts';
@@ -33,6 +33,9 @@ export function encodeRare(encoder: Encoder, kind: Kind, value: object, at: numb
       return encodeRegExp(encoder, value as RegExp, at);
     case Kind.ArrayBuffer:
       return encodeBuffer(encoder, value as ArrayBuffer, at);
+    case Kind.SharedMemory:
+      encoder.rules.arrayBuffer(value as SharedArrayBuffer);
+      return encoder.out.numberExt(Ext.Moved, encoder.transfer(value as SharedArrayBuffer), at);
     case Kind.View:
       return encodeView(encoder, value as ArrayBufferView, at);
     case Kind.NodeBuffer:
@@ -170,14 +173,21 @@ function encodeView(encoder: Encoder, value: ArrayBufferView, at: number): numbe
 function encodeNodeBuffer(encoder: Encoder, value: Uint8Array, at: number): number {
   const { out, rules } = encoder;
   rules.nodeBuffer(value);
+  if (isSharedMemory(value.buffer))
+    return encodeAttached(encoder, encoder.transfer(value.buffer), value.byteOffset, value.length, at);
   encoder.memory.note(value.buffer, value.byteOffset, value.byteOffset + value.length);
   const start = out.openExt(Ext.NodeBuffer, at);
   return out.closeExt(start, out.binary(value, start));
 }
 
+function encodeAttached({ out }: Encoder, transfer: number, byteOffset: number, length: number, at: number): number {
+  const start = out.openExt(Ext.AttachedBuffer, at);
+  return out.closeExt(start, out.number(length, out.number(byteOffset, out.number(transfer, start))));
+}
+
 function encodeError(encoder: Encoder, value: Error, at: number): number {
   const { out, steps } = encoder;
-  const parts = takeErrorApart(value);
+  const parts = takeErrorApart(value, encoder.rules);
   const { registered } = parts;
   const start = out.openExt(registered === undefined ? Ext.Error : Ext.RegisteredError, at);
   let end = registered === undefined ? start : encoder.write(registered.isExact, out.string(registered.name, start));

@@ -9,15 +9,7 @@ import type { ReferenceHook, ValueInspector } from './inspector.ts';
 import { Kind } from './kinds.ts';
 import { MemoryRanges } from './memory-ranges.ts';
 import { brokenGetter, failedWalk, Refusal, validationError } from './refusal.ts';
-import {
-  checkSize,
-  DEPTH_MAX,
-  REFERENCE_DEPTH_MAX,
-  rejectDepth,
-  rejectHidden,
-  rejectPrimitive,
-  ValueRules,
-} from './rules.ts';
+import { checkSize, DEPTH_MAX, REFERENCE_DEPTH_MAX, rejectDepth, rejectPrimitive, ValueRules } from './rules.ts';
 import { SeenObjects } from './seen-objects.ts';
 import { generateWriter, type ShapeWriter, USES_BEFORE_CODE } from './shape-code.ts';
 import { type Shape, ShapeSite } from './shape-trie.ts';
@@ -149,6 +141,14 @@ export class Encoder {
    */
   logTo(log: AnnouncementLog): void {
     this.shapes.log = log;
+  }
+
+  /**
+   * @internal Declares that the frames are decoded in this process and never stored. Shared memory is then accepted. It
+   * is listed in `transfers`, and must be posted with the frame but left out of the transfer list.
+   */
+  stayInProcess(): void {
+    this.rules.sharesMemory = true;
   }
 
   /**
@@ -396,8 +396,8 @@ export class Encoder {
   }
 
   /** Adds `buffer` to this frame's transfers and returns its index. */
-  transfer(buffer: ArrayBuffer): number {
-    return this.moved.push(buffer) - 1;
+  transfer(buffer: ArrayBufferLike): number {
+    return this.moved.push(buffer as ArrayBuffer) - 1;
   }
 
   /** Registers the root object for cycle detection. Generated code calls it before descending into a nested object. */
@@ -438,7 +438,6 @@ export class Encoder {
     const keys = this.rules.plainKeys(value);
     const shape = this.shapes.find(site, keys);
     if (shape.id >= 0) {
-      if (Object.keys(value).length !== keys.length) rejectHidden(value, keys);
       shape.code?.model.listed(value);
       return this.writeRecord(value, shape, this.out.recordHeader(shape.id, at));
     }
@@ -478,7 +477,7 @@ export class Encoder {
     const level = this.enter();
     let at = start;
     let index = 0;
-    // `for...in` lists own keys before inherited ones. An own key missing from the first `length` is non-enumerable.
+    // `for...in` lists own keys before inherited ones. It skips a key that a getter has deleted.
     try {
       for (const key in value) {
         if (index === length || key !== keys[index]) break;
@@ -496,7 +495,7 @@ export class Encoder {
       throw this.located(thrown, value, level);
     }
     this.depth = level;
-    if (index !== length) rejectHidden(value, keys);
+    checkSize(index, length);
     return at;
   }
 

@@ -7,15 +7,10 @@
  */
 
 import { classNamed, classOf } from '@troupe/protocol';
+import { localPrototypeOf } from '@troupe/protocol/internal';
+import { type ErrorField, readField, sendableFields } from './error-fields.ts';
 import { className, DOMExceptionClass, SuppressedErrorClass } from './kinds.ts';
-import { brokenGetter, Refusal } from './refusal.ts';
-import { shorten } from './value-path.ts';
-
-interface ErrorProperty {
-  readonly key: string;
-  readonly enumerable: boolean;
-  readonly value: unknown;
-}
+import type { ValueRules } from './rules.ts';
 
 /** The nearest registered class in an error's prototype chain. */
 export interface RegisteredAs {
@@ -32,7 +27,7 @@ interface ErrorParts {
   /** The inherited `name` property, if it differs from the base class's. */
   readonly name: string | undefined;
   readonly message: string;
-  readonly properties: readonly ErrorProperty[];
+  readonly properties: readonly ErrorField[];
 }
 
 type ErrorClass = new (message?: string) => Error;
@@ -51,7 +46,8 @@ const BASES: ReadonlyMap<string, ErrorClass> = new Map<string, ErrorClass>([
 ]);
 const baseNames = new Map<object, string>([...BASES].map(([name, { prototype }]) => [prototype, name]));
 
-const INHERITED_KEYS = ['message', 'code', 'cause'] as const;
+/** The fields that are sent even if the error's class defines them with a getter. */
+const INHERITED_KEYS = ['message', 'code', 'cause', 'status', 'statusCode'] as const;
 
 /** The number of stand-in classes that are cached. The oldest is evicted first and recreated if needed. */
 const CLASSES_MAX = 1024;
@@ -60,25 +56,15 @@ const classes = new Map<string, ErrorClass>();
 /** The prototypes of stand-ins for classes that this thread had not registered. Their errors are sent on unchanged. */
 const unregistered = new WeakMap<object, RegisteredAs>();
 
-/** @throws Refusal if the error has a symbol key or a getter that throws. */
-export function takeErrorApart(error: Error): ErrorParts {
-  const prototype = Object.getPrototypeOf(error) as object;
+/** Returns the class and the sendable fields of an error. */
+export function takeErrorApart(error: Error, rules: ValueRules): ErrorParts {
+  const prototype = localPrototypeOf(error) as object;
   const base = baseOf(prototype);
   const inherited = base === 'DOMException' ? 'Error' : inheritedName(error, prototype);
-  const properties: ErrorProperty[] = [];
-  for (const key of Reflect.ownKeys(error)) {
-    if (typeof key === 'symbol') {
-      // Skip the private symbol with which Node.js marks its SystemErrors.
-      if (key.description === 'kIsNodeError') continue;
-      throw new Refusal(`an error with the symbol key ${shorten(String(key))}`, 'Use a string key.');
-    }
-    const descriptor = Object.getOwnPropertyDescriptor(error, key) as PropertyDescriptor;
-    // V8 implements `stack` as an own accessor on each error.
-    const value = 'value' in descriptor ? (descriptor.value as unknown) : read(error, key);
-    properties.push({ key, enumerable: descriptor.enumerable === true, value });
-  }
+  const keys = Reflect.ownKeys(error);
   // A DOMException takes its message in the constructor and derives its code from its name.
-  if (base !== 'DOMException') properties.push(...inheritedProperties(error, base));
+  if (base !== 'DOMException') keys.push(...inheritedKeys(error, prototype, base));
+  const properties = sendableFields(error, keys, rules);
   return {
     registered: registeredAs(prototype),
     // Node.js errors that have a code define `constructor` as a getter, so they fall back to the built-in's name.
@@ -90,30 +76,27 @@ export function takeErrorApart(error: Error): ErrorParts {
   };
 }
 
-/**
- * Returns the `message`, `code` and `cause` that the error inherits from its class. They are sent as own properties.
- */
-function inheritedProperties(error: Error, base: string): ErrorProperty[] {
+/** Returns the keys of the fields and constants that an error inherits from its class. They are sent as own properties. */
+function inheritedKeys(error: Error, prototype: object, base: string): string[] {
+  const keys = new Set<string>(INHERITED_KEYS);
+  for (let at: object | null = prototype; at !== null && !baseNames.has(at); at = localPrototypeOf(at))
+    for (const key of Object.getOwnPropertyNames(at))
+      if (key !== 'name' && isConstant(Object.getOwnPropertyDescriptor(at, key)?.value)) keys.add(key);
   const builtin = errorBase(base).prototype as object;
-  return INHERITED_KEYS.filter((key) => !Object.hasOwn(error, key))
-    .map((key) => ({ key, enumerable: false, value: read(error, key) }))
-    .filter(({ key, value }) => typeof value !== 'function' && value !== Reflect.get(builtin, key));
+  return [...keys].filter((key) => {
+    if (Object.hasOwn(error, key)) return false;
+    const value = readField(error, key);
+    return typeof value !== 'function' && value !== Reflect.get(builtin, key);
+  });
 }
 
-function read(error: Error, key: string): unknown {
-  const get = (): unknown => Reflect.get(error, key);
-  try {
-    return get();
-  } catch (thrown) {
-    // `brokenGetter` checks only own getters, and this one may be inherited.
-    throw brokenGetter(thrown, Object.defineProperty({}, key, { get })) ?? thrown;
-  }
-}
+const isConstant = (value: unknown): boolean =>
+  typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
 
 function registeredAs(prototype: object): RegisteredAs | undefined {
   const relayed = unregistered.get(prototype);
   if (relayed !== undefined) return relayed;
-  for (let at: object | null = prototype; at !== null; at = Object.getPrototypeOf(at) as object | null) {
+  for (let at: object | null = prototype; at !== null; at = localPrototypeOf(at)) {
     const found = classOf(at);
     if (found !== undefined && found.codec === undefined) return { name: found.name, isExact: at === prototype };
   }
@@ -121,7 +104,7 @@ function registeredAs(prototype: object): RegisteredAs | undefined {
 }
 
 function baseOf(prototype: object): string {
-  for (let at: object | null = prototype; at !== null; at = Object.getPrototypeOf(at) as object | null) {
+  for (let at: object | null = prototype; at !== null; at = localPrototypeOf(at)) {
     const name = baseNames.get(at);
     if (name !== undefined) return name;
   }

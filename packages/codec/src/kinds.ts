@@ -6,6 +6,7 @@
  */
 
 import { inheritsNothing, isInstance } from '@troupe/protocol';
+import { localPrototypeOf } from '@troupe/protocol/internal';
 import { Moved, Shared } from './marks.ts';
 import { Refusal } from './refusal.ts';
 import { shorten } from './value-path.ts';
@@ -26,6 +27,7 @@ export const Kind = {
   Shared: 12,
   Moved: 13,
   Instance: 14,
+  SharedMemory: 15,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
@@ -33,12 +35,12 @@ export interface ViewConstructor {
   readonly name: string;
   readonly prototype: object;
   readonly BYTES_PER_ELEMENT?: number;
-  new (buffer: ArrayBuffer, byteOffset: number, length: number): ArrayBufferView;
+  new (buffer: ArrayBufferLike, byteOffset: number, length: number): ArrayBufferView;
 }
 
 interface BufferConstructor {
   readonly prototype: object;
-  from(buffer: ArrayBuffer, byteOffset?: number, length?: number): Uint8Array;
+  from(buffer: ArrayBufferLike, byteOffset?: number, length?: number): Uint8Array;
 }
 
 /** Each of these is `undefined` if the host lacks it. */
@@ -98,12 +100,28 @@ const viewBrand = (value: object) => {
 for (const view of VIEW_CLASSES) if (view !== null) builtins.set(view.prototype, { kind: Kind.View, brand: viewBrand });
 if (NodeBuffer !== undefined) builtins.set(NodeBuffer.prototype, { kind: Kind.NodeBuffer, brand: viewBrand });
 
+if (typeof SharedArrayBuffer !== 'undefined') {
+  const sharedLength = getter(SharedArrayBuffer.prototype, 'byteLength');
+  builtins.set(SharedArrayBuffer.prototype, { kind: Kind.SharedMemory, brand: (value) => sharedLength.call(value) });
+}
+
+/** Returns whether a buffer of any realm is a SharedArrayBuffer. */
+export function isSharedMemory(buffer: ArrayBufferLike): boolean {
+  return buffer[Symbol.toStringTag] === 'SharedArrayBuffer';
+}
+
 const errorBrand = (Error as unknown as { isError?(value: unknown): boolean }).isError;
-const isError = errorBrand ?? ((value: unknown) => value instanceof Error);
+
+/** Some libraries make errors without calling `Error`. The result of zod's `new ZodError` does not even inherit from it. */
+function isError(value: object, prototype: object): boolean {
+  if (errorBrand?.(value) === true || value instanceof Error) return true;
+  const name = className(prototype);
+  return name.endsWith('Error') && ownData(value, 'name') === name && Object.hasOwn(value, 'message');
+}
 
 const asyncGenerator: object = Object.getPrototypeOf(Object.getPrototypeOf(async function* () {}).prototype);
 
-/** Classifies an object that is not a proxy, a plain object, an array or a reference. */
+/** Classifies an object that is not a proxy, a reference, or a plain object or array of this realm. */
 export function rareKind(value: object, prototype: object | null): Kind {
   if (prototype === null) {
     const tagged = Object.hasOwn(value, Symbol.toStringTag);
@@ -120,15 +138,16 @@ export function rareKind(value: object, prototype: object | null): Kind {
     return builtin.kind;
   }
   if (isInstance(value)) return Kind.Instance;
-  if (isError(value)) return Kind.Error;
+  const local = localPrototypeOf(value);
+  if (local === Object.prototype) return Kind.Plain;
+  if (local === Array.prototype && Array.isArray(value)) return Kind.Array;
+  if (local !== prototype) return rareKind(value, local);
+  if (isError(value, prototype)) return Kind.Error;
   if (inheritsNothing(prototype)) return rareKind(value, null);
   throw new Refusal(...describeUnsupported(value, prototype));
 }
 
 function describeUnsupported(value: object, prototype: object): [got: string, advice: string] {
-  if (typeof SharedArrayBuffer !== 'undefined' && prototype === SharedArrayBuffer.prototype) {
-    return ['a SharedArrayBuffer', 'Copy the shared memory into an ArrayBuffer first.'];
-  }
   const name = shorten(className(prototype));
   if (isGenerator(value))
     return ['an async generator', 'To return a stream, declare the handler as `async *name(…) { … }`.'];

@@ -170,7 +170,7 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
       Reflect.deleteProperty(Object.prototype, 'given');
       Array.prototype.length = 0;
     }
-    expect(outcomes).toEqual([{ refused: expect.stringContaining('non-enumerable') }, ['0', '2']]);
+    expect(outcomes).toEqual([{ arrived: { own: 1 } }, ['0', '2']]);
   });
 
   test('does not run a getter again to build a model', () => {

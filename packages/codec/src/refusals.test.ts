@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from 'vitest';
 import { Copier } from './copier.ts';
 import { Encoder } from './encoder.ts';
@@ -13,8 +14,6 @@ class Ref {}
 class Ledger extends Map {}
 class Rows extends Array {}
 
-const hidden = (value: object, key: PropertyKey = 'hidden') => Object.defineProperty(value, key, { value: 1 });
-const template = (strings: TemplateStringsArray) => strings;
 const detached = () => {
   const buffer = new ArrayBuffer(4);
   buffer.transfer();
@@ -34,7 +33,6 @@ const REFUSED: readonly [name: string, make: () => unknown, path: string, got: R
   ['a method', () => ({ items: [0, 1, 2, { callback() {} }] }), 'value.items[3].callback', /a function/],
   ['a symbol', () => ({ 'a b': Symbol('s') }), 'value["a b"]', /a symbol/],
   ['a symbol key', () => ({ a: { [Symbol('s')]: 1 } }), 'value.a', /symbol key Symbol\(s\)/],
-  ['a hidden symbol key', () => ({ a: hidden({}, Symbol('s')) }), 'value.a', /symbol key/],
   ['a proxy', () => ({ a: new Proxy({}, {}) }), 'value.a', /a proxy/],
   ['a proxy of an array', () => [new Proxy([], {})], 'value[0]', /a proxy/],
   ['a revoked proxy', () => [revoked()], 'value[0]', /a proxy/],
@@ -45,20 +43,12 @@ const REFUSED: readonly [name: string, make: () => unknown, path: string, got: R
   ['an object made from another', () => ({ a: Object.create({ b: 1 }) }), 'value.a', /instance of class/],
   ['a WeakMap', () => new WeakMap(), 'value', /class WeakMap/],
   ['a WeakRef', () => new WeakRef({}), 'value', /class WeakRef/],
-  ['a URL', () => new URL('http://a/'), 'value', /class URL/],
+  ['a property of a URL', () => Object.assign(new URL('http://a/'), { x: 1 }), 'value', /encode function threw/],
   ['a boxed number', () => Object(1), 'value', /class Number/],
   ['an iterator', () => [1].values(), 'value', /instance of class/],
   ['a module namespace', () => ({ a: namespace }), 'value.a', /symbol key/],
   ['an arguments object', () => ({ a: argumentsObject(1, 2) }), 'value.a', /symbol key/],
-  ['a hidden property', () => ({ a: hidden({ b: 1 }) }), 'value.a.hidden', /non-enumerable/],
-  ['a hidden property alone', () => ({ a: hidden({}) }), 'value.a.hidden', /non-enumerable/],
   ['an accessor that throws', () => ({ a: throwing() }), 'value.a.b', /accessor that throws/],
-  [
-    'an error whose lazily formatted stack throws because its name is not a string',
-    () => ({ a: Object.assign(new Error(), { name: Object.create(null) }) }),
-    'value.a.stack',
-    /accessor that throws/,
-  ],
   ['a property of an array', () => ({ a: Object.assign([1], { x: 1 }) }), 'value.a.x', /added to an array/],
   [
     'a property in the place of a hole',
@@ -67,12 +57,10 @@ const REFUSED: readonly [name: string, make: () => unknown, path: string, got: R
     /added to an array/,
   ],
   ['a match of a RegExp', () => 'ab'.match(/a/), 'value.groups', /added to an array/],
-  ['the array of a template literal', () => template`a`, 'value.raw', /added to an array/],
   ['a symbol on an array', () => Object.assign([1], { [Symbol('s')]: 1 }), 'value', /an array with the symbol key/],
   ['a property of a Map', () => Object.assign(new Map(), { x: 1 }), 'value.x', /added to a Map/],
   ['a property of a Set', () => Object.assign(new Set(), { x: 1 }), 'value.x', /added to a Set/],
   ['a property of a Date', () => Object.assign(new Date(), { x: 1 }), 'value.x', /added to a Date/],
-  ['a hidden property of a Date', () => hidden(new Date()), 'value.hidden', /added to a Date/],
   ['a property of a RegExp', () => Object.assign(/a/, { x: 1 }), 'value.x', /added to a RegExp/],
   [
     'a property of an ArrayBuffer',
@@ -84,26 +72,50 @@ const REFUSED: readonly [name: string, make: () => unknown, path: string, got: R
   ['a property of a long typed array', () => ofTypedArray(200, { x: 1 }), 'value.x', /added to a Uint8Array/],
   [
     'a symbol on a typed array',
-    () => hidden(new Uint8Array(200), Symbol('s')),
+    () => ofTypedArray(200, { [Symbol('s')]: 1 }),
     'value',
     /Uint8Array with the symbol key/,
   ],
   ['a property of a Buffer', () => Object.assign(Buffer.from('abc'), { x: 1 }), 'value.x', /added to a Buffer/],
-  ['a property of a DataView', () => hidden(new DataView(new ArrayBuffer(1))), 'value.hidden', /added to a DataView/],
+  [
+    'a property of a DataView',
+    () => Object.assign(new DataView(new ArrayBuffer(1)), { x: 1 }),
+    'value.x',
+    /added to a DataView/,
+  ],
   ['a function in a Map', () => new Map([['k', { f() {} }]]), 'value.get("k").f', /a function/],
   ['a function as a key of a Map', () => new Map([[() => 1, 1]]), 'value.<key 0>', /a function/],
   ['a function under an object', () => new Map([[{}, () => 1]]), 'value.<value 0>', /a function/],
   ['a symbol in a Set', () => new Set([1, Symbol('s')]), 'value.<member 1>', /a symbol/],
-  ['a function of an error', () => Object.assign(new Error('m'), { f() {} }), 'value.f', /a function/],
-  ['a symbol key of an error', () => Object.assign(new Error('m'), { [Symbol('s')]: 1 }), 'value', /symbol key/],
-  ['a function in a cause', () => new Error('m', { cause: { f() {} } }), 'value.cause.f', /a function/],
-  ['an error of several', () => new AggregateError([new Account()]), 'value.errors[0]', /class Account/],
   ['a Buffer that shares bytes', () => overlapping(3), 'value[1]', /shares memory/],
   ['a Buffer in a view', () => [new Uint8Array(pool), Buffer.from(pool, 1, 2)], 'value[1]', /shares memory/],
   ['a view around a Buffer', () => [Buffer.from(pool, 1, 2), new Uint8Array(pool)], 'value[1].buffer', /shares memory/],
-  ['a SharedArrayBuffer', () => new SharedArrayBuffer(1), 'value', /a SharedArrayBuffer/],
-  ['a view of shared memory', () => ({ a: new Uint8Array(new SharedArrayBuffer(1)) }), 'value.a', /shared memory/],
-  ['a Buffer of shared memory', () => Buffer.from(new SharedArrayBuffer(1)), 'value', /shared memory/],
+  ['a growable SharedArrayBuffer', () => new SharedArrayBuffer(1, { maxByteLength: 2 }), 'value', /SharedArrayBuffer/],
+  ['a moved SharedArrayBuffer', () => move(new SharedArrayBuffer(1) as never), 'value', /no ArrayBuffer/],
+  [
+    'an instance from another context',
+    () => runInNewContext('new (class Object { a = 1 })()'),
+    'value',
+    /class Object/,
+  ],
+  [
+    'a Map subclass from another context',
+    () => runInNewContext('new (class extends Map {})()'),
+    'value',
+    /instance of class/,
+  ],
+  [
+    'a property of an array from another context',
+    () => runInNewContext('Object.assign([1], { x: 1 })'),
+    'value.x',
+    /added to an array/,
+  ],
+  [
+    'a property of a view from another context',
+    () => runInNewContext('Object.assign(new Int8Array(99), { x: 1 })'),
+    'value.x',
+    /added to a Int8Array/,
+  ],
   ['a detached ArrayBuffer', () => detached(), 'value', /a detached ArrayBuffer/],
   ['a view of a detached ArrayBuffer', () => detachedView(), 'value', /a detached ArrayBuffer/],
   ['a resizable ArrayBuffer', () => new ArrayBuffer(1, { maxByteLength: 2 }), 'value', /a resizable ArrayBuffer/],
@@ -239,8 +251,6 @@ describe.each(inspectors)('with an inspector of %s', (_, inspector) => {
     const bad: [unknown, string][] = [
       [{ type: 'a', n: () => 1 }, 'value.n'],
       [{ type: 'a', n: 1, [Symbol('s')]: 1 }, 'value'],
-      [hidden({ type: 'a', n: 1 }), 'value.hidden'],
-      [Object.defineProperty({ type: 'a' }, 'n', { value: 1 }), 'value.n'],
       [new Message(), 'value'],
       [Object.create({ type: 'a', n: 1 }), 'value'],
       [new Proxy({ type: 'a', n: 1 }, {}), 'value'],

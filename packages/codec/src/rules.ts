@@ -2,14 +2,17 @@
  * The rules for what can be sent. The copier and the encoder share them, so a value that can be sent within a thread
  * can also be sent across threads. Each rule checks one object, and the caller does the recursion.
  *
+ * Non-enumerable properties are left out, as by `structuredClone`.
+ *
  * Property attributes are not preserved. A frozen object arrives unfrozen, and an enumerable getter arrives as the
  * value that it last returned. A getter runs again whenever the value is traversed again.
  */
 
 import { isPlaceholder } from '@troupe/protocol';
+import { localPrototypeOf } from '@troupe/protocol/internal';
 import type { ReferenceHook, ValueInspector } from './inspector.ts';
 import { OpenInstances } from './instances.ts';
-import { Kind, NodeBuffer, rareKind, VIEW_CLASSES, type ViewConstructor } from './kinds.ts';
+import { isSharedMemory, Kind, NodeBuffer, rareKind, VIEW_CLASSES, type ViewConstructor } from './kinds.ts';
 import { ArrayModels } from './models.ts';
 import { Refusal } from './refusal.ts';
 import { shorten } from './value-path.ts';
@@ -27,7 +30,7 @@ const LISTED_LENGTH_MAX = 8;
 /** Up to this length, listing an array's values is cheaper than calling `hasExtraProperties`. */
 const VALUES_LENGTH_MAX = 4_096;
 
-const { getPrototypeOf, getOwnPropertyNames, getOwnPropertySymbols, values: valuesOf } = Object;
+const { getPrototypeOf, getOwnPropertySymbols, keys: keysOf, values: valuesOf } = Object;
 const { ownKeys } = Reflect;
 const { isArray } = Array;
 const ObjectPrototype = Object.prototype;
@@ -47,6 +50,8 @@ export class ValueRules {
   declare readonly references: ReferenceHook | undefined;
   declare readonly arrays: ArrayModels;
   readonly instances: OpenInstances = new OpenInstances();
+  /** Whether the receiver is in this process, and can be given shared memory. */
+  sharesMemory = false;
 
   constructor(inspector: ValueInspector, references: ReferenceHook | undefined) {
     this.inspector = inspector;
@@ -80,17 +85,18 @@ export class ValueRules {
   /** `value` must not be a proxy. */
   isPlainArray(value: object): value is unknown[] {
     // Reading `length` tells the optimizing compiler the hidden class, which makes the prototype a constant.
-    return isArray(value) && value.length >= 0 && getPrototypeOf(value) === ArrayPrototype;
+    return (
+      isArray(value) &&
+      value.length >= 0 &&
+      (getPrototypeOf(value) === ArrayPrototype || localPrototypeOf(value) === ArrayPrototype)
+    );
   }
 
-  /**
-   * Returns a plain object's keys in order. The caller checks that they are enumerable (`rejectHidden`). @throws
-   * Refusal
-   */
+  /** Returns a plain object's enumerable keys in order. @throws Refusal */
   plainKeys(value: object): string[] {
     const symbols = getOwnPropertySymbols(value);
     if (symbols.length !== 0) checkSymbols(value, symbols);
-    const names = getOwnPropertyNames(value);
+    const names = keysOf(value);
     if (names.length === 0) checkEmpty(value);
     return names;
   }
@@ -105,31 +111,29 @@ export class ValueRules {
     const { length } = value;
     if (length > VALUES_LENGTH_MAX && this.inspector.hasExtraProperties !== undefined)
       return !this.inspector.hasExtraProperties(value, holes(length));
-    // Listing values is much cheaper than listing keys, which creates a string per index. It finds every enumerable
-    // property. The only non-enumerable one that the language adds is `raw`, on template literal arrays.
-    const isListed = valuesOf(value).length === length && getOwnPropertySymbols(value).length === 0;
-    return isListed && (value as { raw?: unknown }).raw === undefined;
+    // Listing values is much cheaper than listing keys, which creates a string per index.
+    return valuesOf(value).length === length && getOwnPropertySymbols(value).length === 0;
   }
 
   private isDenseByKeys(value: readonly unknown[]): boolean {
     const keys = ownKeys(value);
-    const last = keys[keys.length - 1] as string | symbol;
     // Own keys are ordered as indices, then `length`, then added properties.
-    if (last !== 'length') rejectExtra(last, 'an array');
-    return keys.length === value.length + 1;
+    const elements = keys.lastIndexOf('length');
+    checkAdded(value, keys, elements + 1, 'an array');
+    return elements === value.length;
   }
 
-  /** Checks that a built-in other than an array has no added properties. @throws Refusal */
+  /** Checks that a built-in other than an array has no added enumerable properties. @throws Refusal */
   bare(value: object, what: string, expected = 0): void {
-    const keys = ownKeys(value);
-    if (keys.length > expected) rejectExtra(keys[keys.length - 1] as string | symbol, what);
+    checkAdded(value, ownKeys(value), expected, what);
   }
 
   /** Validates a view and returns its class, offset and length. @throws Refusal */
   viewParts(value: ArrayBufferView): ViewParts {
-    const number = VIEW_CLASSES.findIndex((view) => view?.prototype === getPrototypeOf(value));
+    const prototype = localPrototypeOf(value);
+    const number = VIEW_CLASSES.findIndex((view) => view?.prototype === prototype);
     const view = VIEW_CLASSES[number] as ViewConstructor;
-    checkBuffer(value.buffer);
+    this.checkBuffer(value.buffer);
     const width = view.BYTES_PER_ELEMENT;
     const length = value.byteLength / (width ?? 1);
     this.bareView(value, view, length, width === undefined ? 0 : length);
@@ -138,7 +142,7 @@ export class ValueRules {
 
   /** Validates a Node.js Buffer. @throws Refusal */
   nodeBuffer(value: Uint8Array): void {
-    checkBuffer(value.buffer);
+    this.checkBuffer(value.buffer);
     this.bareView(value, NodeBuffer as unknown as ViewConstructor, value.length, value.length);
   }
 
@@ -150,10 +154,10 @@ export class ValueRules {
     this.arrayBuffer(value);
   }
 
-  /** Checks an ArrayBuffer that is to be copied or moved. @throws Refusal */
-  arrayBuffer(value: ArrayBuffer): void {
+  /** Checks a buffer that is to be copied, moved or shared. @throws Refusal */
+  arrayBuffer(value: ArrayBufferLike): void {
     this.bare(value, 'an ArrayBuffer');
-    checkBuffer(value);
+    this.checkBuffer(value);
   }
 
   /** Like `bare`, for a typed array, whose indices also count as keys. */
@@ -165,25 +169,39 @@ export class ValueRules {
         view === (NodeBuffer as unknown)
           ? NodeBuffer?.from(buffer as ArrayBuffer, byteOffset, length)
           : new view(buffer as ArrayBuffer, byteOffset, length);
-      if (getOwnPropertySymbols(value).length === 0 && !inspector.hasExtraProperties(value, clean as object)) return;
+      // The view may belong to another realm.
+      if (!(value instanceof view)) Object.setPrototypeOf(clean, getPrototypeOf(value));
+      if (!inspector.hasExtraProperties(value, clean as object)) return;
     }
     this.bare(value, `a ${view.name}`, keys);
   }
-}
 
-function checkBuffer(buffer: ArrayBufferLike): void {
-  if (typeof SharedArrayBuffer !== 'undefined' && buffer instanceof SharedArrayBuffer) {
-    throw new Refusal('shared memory', 'Copy the shared memory into an ArrayBuffer first.');
+  private checkBuffer(buffer: ArrayBufferLike): void {
+    if (isSharedMemory(buffer)) {
+      if (!this.sharesMemory)
+        throw new Refusal(
+          'a SharedArrayBuffer',
+          'Copy the shared memory into an ArrayBuffer to store it or to send it to another process.',
+        );
+      if ((buffer as SharedArrayBuffer).growable)
+        throw new Refusal('a growable SharedArrayBuffer', 'Create it without `maxByteLength`.');
+      return;
+    }
+    const own = buffer as ArrayBuffer;
+    if (own.detached) throw new Refusal('a detached ArrayBuffer', 'Do not use a buffer or its views after moving it.');
+    if (own.resizable) throw new Refusal('a resizable ArrayBuffer', 'Send a copy of fixed length: `buffer.slice()`.');
   }
-  const own = buffer as ArrayBuffer;
-  if (own.detached) throw new Refusal('a detached ArrayBuffer', 'Do not use a buffer or its views after moving it.');
-  if (own.resizable) throw new Refusal('a resizable ArrayBuffer', 'Send a copy of fixed length: `buffer.slice()`.');
 }
 
-/** Rejects a plain object that has a non-enumerable property. */
-export function rejectHidden(value: object, keys: readonly string[]): never {
-  const key = keys.find((name) => !Object.prototype.propertyIsEnumerable.call(value, name));
-  throw new Refusal('a non-enumerable property', 'Make it enumerable, or leave it out.', key);
+const isEnumerable = (value: object, key: string | symbol): boolean =>
+  ObjectPrototype.propertyIsEnumerable.call(value, key);
+
+/** Rejects a built-in that has an enumerable key after the first `expected`. */
+function checkAdded(value: object, keys: readonly (string | symbol)[], expected: number, what: string): void {
+  for (let index = keys.length - 1; index >= expected; index--) {
+    const key = keys[index] as string | symbol;
+    if (isEnumerable(value, key)) rejectExtra(key, what);
+  }
 }
 
 /** Rejects a collection whose size a getter changed during the traversal. */
@@ -201,11 +219,15 @@ export function rejectDepth(): never {
   throw new Refusal(`more than ${DEPTH_MAX} nested levels`, 'Flatten the value, for example into an array of nodes.');
 }
 
-/** Rejects symbol keys, except the list of sensitive headers that Node.js adds to HTTP/2 headers, which is not sent. */
+/** Rejects enumerable symbol keys, except the list of sensitive headers that Node.js adds to HTTP/2 headers. */
 function checkSymbols(value: object, symbols: readonly symbol[]): void {
   const isHeaders = getPrototypeOf(value) === null;
-  for (const key of symbols)
-    if (!isHeaders || key.description?.endsWith('sensitiveHeaders') !== true) rejectSymbol(key);
+  // These are not plain objects, although only a hidden symbol shows it.
+  const isExotic = /^\[object (?:Arguments|Module)\]$/.test(ObjectPrototype.toString.call(value));
+  for (const key of symbols) {
+    if (isHeaders && key.description?.endsWith('sensitiveHeaders') === true) continue;
+    if (isExotic || isEnumerable(value, key)) rejectSymbol(key);
+  }
 }
 
 function rejectSymbol(key: symbol, what = 'a plain object'): never {
@@ -228,9 +250,10 @@ function checkEmpty(value: object): void {
 
 const FAR = 4_096;
 
-/** Returns the indices of a sparse array, including non-enumerable ones. The array must have no other properties. */
+/** Returns the indices of a sparse array, including non-enumerable ones. */
 export function elementsOf(value: readonly unknown[]): string[] {
-  return Object.getOwnPropertyNames(value).slice(0, -1);
+  const names = Object.getOwnPropertyNames(value);
+  return names.slice(0, names.lastIndexOf('length'));
 }
 
 export function rejectLateMove(): never {

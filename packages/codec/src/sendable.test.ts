@@ -23,5 +23,5 @@ test('Sendable maps functions, symbols, promises and weak collections to never',
   expectTypeOf<Sendable<{ a: { f(): void } }>['a']['f']>().toBeNever();
   expectTypeOf<Sendable<{ p: Promise<1> }>['p']>().toBeNever();
   expectTypeOf<Sendable<{ w: WeakMap<object, 1> }>['w']>().toBeNever();
-  expectTypeOf<Sendable<SharedArrayBuffer>>().toBeNever();
+  expectTypeOf<Sendable<SharedArrayBuffer | URL>>().toEqualTypeOf<SharedArrayBuffer | URL>();
 });

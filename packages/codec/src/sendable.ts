@@ -1,17 +1,11 @@
 /**
- * Compile-time checks for sendable values. Proxies and non-enumerable keys are rejected only at run time. The methods of
+ * Compile-time checks for sendable values. Proxies are rejected only at run time. The methods of
  * a class count as unsendable, even if the class is registered.
  */
 
 import type { Moved } from './marks.ts';
 
-type Refused =
-  | ((...args: never[]) => unknown)
-  | symbol
-  | Promise<unknown>
-  | WeakKeyed
-  | WeakRef<object>
-  | SharedArrayBuffer;
+type Refused = ((...args: never[]) => unknown) | symbol | Promise<unknown> | WeakKeyed | WeakRef<object>;
 type WeakKeyed = WeakMap<object, unknown> | WeakSet<object>;
 type Whole =
   | string
@@ -22,7 +16,9 @@ type Whole =
   | undefined
   | Date
   | RegExp
-  | ArrayBuffer
+  | ArrayBufferLike
+  | URL
+  | { readonly [Symbol.toStringTag]: `Temporal.${string}` }
   | ArrayBufferView
   | Error
   | Moved;

@@ -65,6 +65,8 @@ export const Ext = {
   Instance: 0x11,
   /** An error with a registered class or ancestor: the registered name, whether it is the class itself, then an `Error`. */
   RegisteredError: 0x12,
+  /** Only within a process. A Buffer whose memory is among the frame's transfers: its index, offset and length. */
+  AttachedBuffer: 0x13,
 } as const;
 
 /** The length of an extension whose contents determine its end. Valid for Maps, Sets and null-prototype objects. */

@@ -4,6 +4,7 @@
  */
 
 import { TroupeError } from './error.ts';
+import { standardClass } from './standard-classes.ts';
 
 /** Converts the instances of a class to sendable data and back. See `registerClass`. */
 export interface ClassCodec<T, Data> {
@@ -50,7 +51,7 @@ const byPrototype = new WeakMap<object, Registration>();
  * @throws TROUPE_CLASS_INVALID if an argument is invalid, or a different class already has the name.
  * @example
  * ```ts
- * registerClass('URL', URL, { encode: (url) => url.href, decode: (href) => new URL(href) });
+ * registerClass('Locale', Intl.Locale, { encode: String, decode: (tag) => new Intl.Locale(tag) });
  *
  * class OutOfStock extends Error {}
  * registerClass('shop.OutOfStock', OutOfStock);
@@ -91,20 +92,20 @@ function invalid(problem: string, name?: string): TroupeError {
   return new TroupeError('TROUPE_CLASS_INVALID', `Cannot register ${what}: ${problem}.`, { data: { name } });
 }
 
-/** Web classes that are lists of name-value pairs. They are registered on first use, because `Headers` loads lazily. */
-const PAIR_LISTS: ReadonlySet<string> = new Set(['Headers', 'URLSearchParams']);
-
-function registerPairList(className: string): Registration | undefined {
-  if (!PAIR_LISTS.has(className)) return undefined;
-  const type = Reflect.get(globalThis, className) as (new (pairs: unknown) => object) | undefined;
-  if (type === undefined) return undefined;
-  const encode = (instance: object): unknown => [...(instance as Iterable<unknown>)];
-  return add({ name: RESERVED + className, type, codec: { encode, decode: (pairs) => new type(pairs) } });
+/** Registers a standard class. That happens on first use, because `Headers` loads lazily. */
+function registerStandard(tag: string): Registration | undefined {
+  const standard = standardClass(tag);
+  if (standard === undefined) return undefined;
+  const own = byPrototype.get(standard.type.prototype);
+  const registration = add({ name: RESERVED + tag, ...standard });
+  // A program that has registered the class itself keeps sending and storing it under its own name.
+  if (own !== undefined) byPrototype.set(standard.type.prototype, own);
+  return registration;
 }
 
 /** Returns the registration with this name. */
 export function classNamed(name: string): Registration | undefined {
-  return byName.get(name) ?? (name.startsWith(RESERVED) ? registerPairList(name.slice(RESERVED.length)) : undefined);
+  return byName.get(name) ?? (name.startsWith(RESERVED) ? registerStandard(name.slice(RESERVED.length)) : undefined);
 }
 
 /** Returns the registration of exactly this prototype. */
@@ -112,6 +113,6 @@ export function classOf(prototype: object): Registration | undefined {
   const known = byPrototype.get(prototype);
   if (known !== undefined) return known;
   const tag: unknown = Object.getOwnPropertyDescriptor(prototype, Symbol.toStringTag)?.value;
-  if (typeof tag === 'string' && !byName.has(RESERVED + tag)) registerPairList(tag);
+  if (typeof tag === 'string' && !byName.has(RESERVED + tag)) registerStandard(tag);
   return byPrototype.get(prototype);
 }

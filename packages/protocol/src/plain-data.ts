@@ -8,6 +8,7 @@
 import { TroupeError } from './error.ts';
 import { instanceFrom, instanceParts, isInstance } from './instances.ts';
 import { truncate } from './preview.ts';
+import { localPrototypeOf } from './realms.ts';
 
 /** The maximum nesting depth of plain data. Deeper data is assumed to contain a cycle. */
 export const PLAIN_DEPTH_MAX = 200;
@@ -118,7 +119,7 @@ function kindOf(
 ): 'array' | 'buffer' | 'view' | 'map' | 'set' | 'instance' | 'record' {
   if (depth > PLAIN_DEPTH_MAX) throw notPlain(path, 'a cycle, or data too deep');
   if (Array.isArray(value)) return 'array';
-  const prototype = Object.getPrototypeOf(value) as object | null;
+  const prototype = localPrototypeOf(value);
   if (prototype === Object.prototype || prototype === null) return 'record';
   if (prototype === Map.prototype) return 'map';
   if (prototype === Set.prototype) return 'set';

@@ -42,6 +42,7 @@ export interface ComputePoolOptions {
 const ENTRY = isCommonJs
   ? new URL('./compute-task.ts', import.meta.url)
   : new URL('./compute-worker.ts', import.meta.url);
+const { isArrayBuffer } = process.getBuiltinModule('node:util').types;
 const QUEUE_MAX_DEFAULT = 4_096;
 /** How long a thread may be idle before it is stopped, in milliseconds. */
 const IDLE = 10_000;
@@ -79,7 +80,9 @@ export class PiscinaPool implements ComputePool {
       if (this.isClosed) throw stopped();
       const { pool, tasks } = threads;
       if (tasks.size >= this.queueMax) throw this.full(order.name);
-      return await tasks.add(() => pool.run(order, { signal, transferList: [...order.moved] }), { signal });
+      return await tasks.add(() => pool.run(order, { signal, transferList: order.moved.filter(isArrayBuffer) }), {
+        signal,
+      });
     } catch (thrown) {
       if (this.isClosed) throw stopped();
       if (signal.aborted || isTroupeError(thrown)) throw thrown;

@@ -25,7 +25,9 @@ function succeeds(act: () => unknown): boolean {
 }
 
 function refuses(): boolean {
-  return !succeeds(() => copier.copy(Object.defineProperty(message(0), 'hidden', { value: 0 })));
+  return !succeeds(() =>
+    copier.copy(Object.defineProperty(message(0), Symbol('added'), { value: 0, enumerable: true })),
+  );
 }
 
 /** In the first three cases, V8 reparses functions that it has already compiled. */

@@ -4,6 +4,7 @@
  */
 
 import { move } from '@troupe/codec';
+import { isBuiltIn } from '@troupe/protocol/internal';
 import { mustBeSignal } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
 import type { Host } from '../host/host.ts';
@@ -36,8 +37,8 @@ type ComputeMessage =
   | { readonly op: 'compute-cancel'; readonly id: number };
 
 const WORK: Fields = [
-  ['bytes', (value) => value instanceof Uint8Array],
-  ['moved', listOf((value) => value instanceof ArrayBuffer)],
+  ['bytes', (value) => isBuiltIn(Object(value), Uint8Array)],
+  ['moved', listOf((value) => [ArrayBuffer, SharedArrayBuffer].some((type) => isBuiltIn<object>(Object(value), type)))],
 ];
 
 type ComputeKernel = Pick<Kernel, 'control' | 'host' | 'index' | 'isUp'>;
@@ -132,7 +133,7 @@ export class Compute implements KernelListener {
 }
 
 /** Marks the moved buffers again, so that they are also transferred between a worker node and the main node. */
-const withMoves = <Work extends WorkBytes>(work: Work): Work => ({ ...work, moved: work.moved.map(move) });
+const withMoves = <Work extends WorkBytes>(work: Work): Work => ({ ...work, moved: work.moved.map((buffer) => (isBuiltIn(buffer, ArrayBuffer) ? move(buffer) : buffer)) });
 
 function cancelled(task: string, signal: AbortSignal): Error {
   return actorError(

@@ -14,7 +14,7 @@ import { taskOf } from './task.ts';
 export interface WorkBytes {
   /** The encoded value. */
   readonly bytes: Uint8Array;
-  /** Buffers that were transferred with `move`. They are detached at the sender. */
+  /** Buffers that were transferred with `move`. They are detached at the sender. Shared memory is listed too. */
   readonly moved: readonly ArrayBuffer[];
 }
 
@@ -31,6 +31,7 @@ type Outcome = { readonly value: unknown } | { readonly error: unknown };
 /** @throws TROUPE_VALUE_REFUSED */
 export function encodeWork(value: unknown, root: string, inspector: ValueInspector): WorkBytes {
   const encoder = new Encoder({ inspector, root });
+  encoder.stayInProcess();
   const bytes = encoder.encode(value);
   return { bytes, moved: encoder.takeTransfers() };
 }

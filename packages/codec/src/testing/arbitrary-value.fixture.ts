@@ -186,6 +186,4 @@ export const dubious: fc.Arbitrary<unknown> = trees([
   fc.constant({ [Symbol('key')]: 1 }),
   fc.constant(Object.assign([1, 2], { extra: 1 })),
   fc.constant(Object.assign(new Map(), { extra: 1 })),
-  fc.constant(Object.defineProperty({ a: 1 }, 'hidden', { value: 1 })),
-  fc.constant(new SharedArrayBuffer(4)),
 ]);

@@ -4,6 +4,7 @@
  * cycles.
  */
 import { instanceFrom, instanceParts, isInstance } from '@troupe/protocol';
+import { localPrototypeOf } from '@troupe/protocol/internal';
 import { isRecord } from './plain-data.ts';
 
 /** The copy of each object seen, so that shared objects stay shared. */
@@ -29,7 +30,7 @@ function copyOf(value: unknown, copies: Copies): unknown {
   if (known !== undefined) return known;
   if (!isRecord(value)) return copyOfOther(value, copies);
   const copy: Record<string, unknown> = { ...value };
-  if (Object.getPrototypeOf(value) !== Object.prototype) Object.setPrototypeOf(copy, null);
+  if (localPrototypeOf(value) !== Object.prototype) Object.setPrototypeOf(copy, null);
   copies.set(value, copy);
   for (const key in copy) {
     const item = copy[key];
@@ -68,7 +69,7 @@ const { slice } = Uint8Array.prototype;
  * other classes.
  */
 function withoutParts(value: object): object | undefined {
-  const prototype = Object.getPrototypeOf(value) as object;
+  const prototype = localPrototypeOf(value) as object;
   switch (prototype) {
     case Array.prototype:
       return (value as unknown[]).slice();

@@ -7,6 +7,7 @@
  * so every string round-trips. Typed arrays use the platform's byte order.
  */
 import { instanceFrom, instanceParts, isInstance, PLAIN_DEPTH_MAX, TroupeError } from '@troupe/protocol';
+import { isBuiltIn, localPrototypeOf } from '@troupe/protocol/internal';
 import { isRecord, VIEWS, viewIndex } from './plain-data.ts';
 
 const Tag = {
@@ -148,22 +149,22 @@ export class PlainWriter {
     if (Array.isArray(value)) {
       this.beginArray(value.length);
       for (const item of value) this.write(item, depth + 1);
-    } else if (value instanceof Map) {
+    } else if (isRecord(value)) this.record(value, depth);
+    else if (isBuiltIn(value, Map)) {
       this.byte(Tag.Map);
       this.natural(value.size);
       for (const [key, item] of value) {
         this.write(key, depth + 1);
         this.write(item, depth + 1);
       }
-    } else if (value instanceof Set) {
+    } else if (isBuiltIn(value, Set)) {
       this.byte(Tag.Set);
       this.natural(value.size);
       for (const item of value) this.write(item, depth + 1);
-    } else if (value instanceof ArrayBuffer) {
+    } else if (isBuiltIn(value, ArrayBuffer)) {
       this.byte(Tag.Buffer);
       this.binary(new Uint8Array(value));
     } else if (ArrayBuffer.isView(value)) this.arrayView(value);
-    else if (isRecord(value)) this.record(value, depth);
     else this.instance(value, depth);
   }
 
@@ -193,7 +194,7 @@ export class PlainWriter {
 
   private record(value: Record<string, unknown>, depth: number): void {
     const keys = Object.keys(value);
-    this.byte(Object.getPrototypeOf(value) === Object.prototype ? Tag.Record : Tag.Dictionary);
+    this.byte(localPrototypeOf(value) === Object.prototype ? Tag.Record : Tag.Dictionary);
     this.natural(keys.length);
     for (const key of keys) {
       this.string(key);

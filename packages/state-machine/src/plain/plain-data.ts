@@ -11,6 +11,7 @@ import {
   isInstance,
   PLAIN_DEPTH_MAX,
 } from '@troupe/protocol';
+import { isBuiltIn, localPrototypeOf } from '@troupe/protocol/internal';
 import { decimalLength } from './decimal-length.ts';
 
 type ViewConstructor = new (buffer: ArrayBuffer) => ArrayBufferView;
@@ -70,20 +71,22 @@ function sizeWith(value: unknown, depth: number, before: number, most: number): 
 function sizeWithParts(value: object, depth: number, before: number, most: number): number {
   if (depth > PLAIN_DEPTH_MAX) throw NOT_PLAIN;
   let size = before;
-  if (Array.isArray(value) || value instanceof Set)
+  if (!Array.isArray(value) && isRecord(value))
+    for (const key of Object.keys(value)) size = sizeWith(value[key], depth + 1, size + WORD + key.length, most);
+  else if (Array.isArray(value) || isBuiltIn(value, Set))
     for (const item of value) {
       // A sparse array is small to send, however long it is.
       if (size > most) break;
       size = sizeWith(item, depth + 1, size, most);
     }
-  else if (value instanceof Map)
+  else if (isBuiltIn(value, Map))
     for (const [key, item] of value) size = sizeWith(item, depth + 1, sizeWith(key, depth + 1, size, most), most);
-  else if (value instanceof ArrayBuffer) size += value.byteLength;
+  else if (isBuiltIn(value, ArrayBuffer)) size += value.byteLength;
   else if (ArrayBuffer.isView(value) && viewIndex(value) >= 0) size += value.byteLength;
-  else if (!isRecord(value)) {
+  else {
     const { name, data } = partsOf(value);
     size = sizeWith(data, depth + 1, size + name.length, most);
-  } else for (const key of Object.keys(value)) size = sizeWith(value[key], depth + 1, size + WORD + key.length, most);
+  }
   return size;
 }
 
@@ -101,8 +104,8 @@ export function isSamePlain(one: unknown, other: unknown): boolean {
   if (typeof one !== 'object' || one === null || typeof other !== 'object' || other === null)
     return Object.is(one, other);
   if (Array.isArray(one)) return Array.isArray(other) && hasSameItems(one, other, isSamePlain);
-  if (one instanceof ArrayBuffer)
-    return other instanceof ArrayBuffer && isSamePlain(new Uint8Array(one), new Uint8Array(other));
+  if (isBuiltIn(one, ArrayBuffer))
+    return isBuiltIn(other, ArrayBuffer) && isSamePlain(new Uint8Array(one), new Uint8Array(other));
   if (ArrayBuffer.isView(one))
     return (
       ArrayBuffer.isView(other) &&
@@ -150,7 +153,7 @@ function copyOf(value: unknown, depth: number): unknown {
 function copyOfObject(value: object, depth: number): object {
   if (depth > PLAIN_DEPTH_MAX) throw NOT_PLAIN;
   // Check the common case first: most results are small records.
-  const prototype: unknown = Object.getPrototypeOf(value);
+  const prototype: unknown = localPrototypeOf(value);
   if (prototype === Object.prototype || isRecord(value)) {
     const copy: Record<string, unknown> =
       prototype === Object.prototype ? { ...value } : Object.assign(Object.create(null), value);
@@ -163,9 +166,9 @@ function copyOfObject(value: object, depth: number): object {
   const part = (item: unknown): unknown => copyOf(item, depth + 1);
   // Fill holes, as serialization does. Otherwise a restored replica would have a different array.
   if (Array.isArray(value)) return [...value].map(part);
-  if (value instanceof Map) return new Map(Array.from(value, ([key, item]) => [part(key), part(item)]));
-  if (value instanceof Set) return new Set(Array.from(value, part));
-  if (value instanceof ArrayBuffer) return value.slice(0);
+  if (isBuiltIn(value, Map)) return new Map(Array.from(value, ([key, item]) => [part(key), part(item)]));
+  if (isBuiltIn(value, Set)) return new Set(Array.from(value, part));
+  if (isBuiltIn(value, ArrayBuffer)) return value.slice(0);
   if (ArrayBuffer.isView(value)) return copyOfView(value);
   const { name, data } = partsOf(value);
   const copy = part(data);
@@ -184,10 +187,10 @@ function copyOfView(value: ArrayBufferView): ArrayBufferView {
 }
 
 export function isRecord(value: object): value is Record<string, unknown> {
-  const prototype = Object.getPrototypeOf(value) as object | null;
+  const prototype = localPrototypeOf(value);
   return prototype === Object.prototype || prototype === null || inheritsNothing(prototype);
 }
 
 export function viewIndex(value: ArrayBufferView): number {
-  return VIEWS.findIndex((view) => value instanceof view);
+  return VIEWS.findIndex((view) => isBuiltIn(value, view));
 }

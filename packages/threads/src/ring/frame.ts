@@ -118,6 +118,8 @@ export interface FrameEncoder {
    * ones.
    */
   announceAnew?(): void;
+  /** Called before the first frame. From then on, `transfers` may include shared memory. */
+  stayInProcess?(): void;
   /** Called before the first frame. From then on, a shape is announced only if it fits in the log. */
   logTo?(log: AnnouncementLog): void;
   /**

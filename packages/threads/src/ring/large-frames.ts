@@ -8,7 +8,7 @@
  */
 import { TroupeError } from '@troupe/protocol';
 import type { FrameEncoder } from './frame.ts';
-import { movedBytes, type OutOfBandSender } from './out-of-band.ts';
+import { detachesAny, movedBytes, type OutOfBandSender } from './out-of-band.ts';
 
 /** The encoded content of one frame. An `undefined` part stands for the value `undefined`. */
 export interface LargeFrame {
@@ -23,6 +23,7 @@ interface Retained {
   readonly id: number;
   readonly byteLength: number;
   readonly bytes: Uint8Array | undefined;
+  readonly transfers: readonly ArrayBuffer[];
 }
 
 const NO_TRANSFERS: readonly ArrayBuffer[] = [];
@@ -124,9 +125,9 @@ export class LargeFrames {
   repost(sender: OutOfBandSender): number {
     this.#sender = sender;
     let count = 0;
-    for (const { id, bytes } of [...this.#spilled, ...this.#retained]) {
+    for (const { id, bytes, transfers } of [...this.#spilled, ...this.#retained]) {
       if (bytes === undefined) continue;
-      sender.post(id, bytes, NO_TRANSFERS);
+      sender.post(id, bytes, transfers);
       count++;
     }
     return count;
@@ -136,7 +137,7 @@ export class LargeFrames {
     const id = this.nextId;
     // Measure first, because posting may detach the buffers.
     const byteLength = bytes.byteLength + movedBytes(transfers);
-    const kept = this.#spilledParts !== undefined && transfers.length === 0 ? inSharedMemory(bytes) : undefined;
+    const kept = this.#spilledParts !== undefined && !detachesAny(transfers) ? inSharedMemory(bytes) : undefined;
     try {
       sender.post(id, kept ?? bytes, transfers);
     } catch (error) {
@@ -148,7 +149,13 @@ export class LargeFrames {
     }
     this.#lastId = id;
     this.#byteLength += byteLength;
-    this.#retained.push({ position, id, byteLength, bytes: kept });
+    this.#retained.push({
+      position,
+      id,
+      byteLength,
+      bytes: kept,
+      transfers: kept === undefined ? NO_TRANSFERS : transfers,
+    });
   }
 }
 

@@ -11,6 +11,9 @@
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
+// Unlike `instanceof`, these work when Troupe is loaded in a `vm` context, as under Jest.
+const { isAnyArrayBuffer, isArrayBuffer, isUint8Array } = process.getBuiltinModule('node:util').types;
+
 export interface OutOfBandItem {
   readonly bytes: Uint8Array;
   readonly transfers: readonly ArrayBuffer[];
@@ -46,7 +49,7 @@ export class PortSender implements OutOfBandSender {
     const buffer = bytes.buffer;
     const whole = bytes.byteOffset === 0 && bytes.byteLength === buffer.byteLength;
     // Transferring a slice of a pool would detach the whole pool. Shared memory is not transferred either.
-    const list = whole && buffer instanceof ArrayBuffer ? [buffer, ...transfers] : [...transfers];
+    const list = (whole ? [buffer, ...transfers] : transfers).filter(isArrayBuffer);
     this.#port.postMessage({ id, bytes, transfers }, list);
   }
 }
@@ -119,14 +122,18 @@ export class PortReceiver implements OutOfBandReceiver {
     if (typeof message !== 'object' || message === null) return 'foreign';
     const { id, bytes, transfers } = message as { id?: unknown; bytes?: unknown; transfers?: unknown };
     // A non-integer id would never compare as stale, and would block all later messages.
-    if (!Number.isInteger(id) || !(bytes instanceof Uint8Array) || !Array.isArray(transfers)) return 'foreign';
-    if (!transfers.every((transfer) => transfer instanceof ArrayBuffer)) return 'foreign';
-    return { id: id as number, item: { bytes, transfers } };
+    if (!Number.isInteger(id) || !isUint8Array(bytes) || !Array.isArray(transfers)) return 'foreign';
+    if (!transfers.every(isAnyArrayBuffer)) return 'foreign';
+    return { id: id as number, item: { bytes, transfers: transfers as ArrayBuffer[] } };
   }
 }
 
+/** Whether posting detaches any of the buffers. Shared memory stays usable, and can be posted again. */
+export const detachesAny = (transfers: readonly ArrayBuffer[]): boolean => transfers.some(isArrayBuffer);
+
+/** The bytes that the buffers add to a message. Shared memory adds none. */
 export function movedBytes(transfers: readonly ArrayBuffer[]): number {
   let bytes = 0;
-  for (const { byteLength } of transfers) bytes += byteLength;
+  for (const buffer of transfers) if (isArrayBuffer(buffer)) bytes += buffer.byteLength;
   return bytes;
 }

@@ -110,6 +110,7 @@ export class RingWriter {
       spill && (() => spilledParts(this.control, spill)),
       integerOption('outOfBandBytesMax', chosen.outOfBandBytesMax, 0, 2 ** 40),
     );
+    encoder.stayInProcess?.();
     this.isLogged = memory.shapes !== undefined;
     if (memory.shapes !== undefined) encoder.logTo?.(new ShapeLog(this.control, memory.shapes));
     this.refused = this.control[REJECTED_FRAMES]!;

@@ -1,0 +1,3 @@
+/** Exports for other Troupe packages. They may change in any release. */
+
+export { isBuiltIn, localPrototypeOf } from './realms.ts';
