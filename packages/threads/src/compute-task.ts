@@ -26,7 +26,11 @@ export async function work(order: WorkOrder): Promise<WorkBytes> {
 /** Makes piscina transfer the moved buffers of a result. It clones any result that it has not marked. */
 async function withTransfers(result: WorkBytes): Promise<WorkBytes> {
   const { Piscina } = await import('piscina');
-  const marked = { ...result, [Piscina.transferableSymbol]: result.moved.filter(util.types.isArrayBuffer), [Piscina.valueSymbol]: result };
+  const marked = {
+    ...result,
+    [Piscina.transferableSymbol]: result.moved.filter(util.types.isArrayBuffer),
+    [Piscina.valueSymbol]: result,
+  };
   Piscina.move(marked as never);
   return marked;
 }

@@ -133,7 +133,10 @@ export class Compute implements KernelListener {
 }
 
 /** Marks the moved buffers again, so that they are also transferred between a worker node and the main node. */
-const withMoves = <Work extends WorkBytes>(work: Work): Work => ({ ...work, moved: work.moved.map((buffer) => (isBuiltIn(buffer, ArrayBuffer) ? move(buffer) : buffer)) });
+const withMoves = <Work extends WorkBytes>(work: Work): Work => ({
+  ...work,
+  moved: work.moved.map((buffer) => (isBuiltIn(buffer, ArrayBuffer) ? move(buffer) : buffer)),
+});
 
 function cancelled(task: string, signal: AbortSignal): Error {
   return actorError(
