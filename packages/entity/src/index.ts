@@ -1,11 +1,5 @@
 export type { EntityItems, RangeOptions } from './data/items.ts';
-export type {
-  BackgroundContext,
-  CronSchedule,
-  EntityContext,
-  ReminderInfo,
-  ReminderOptions,
-} from './definition/context.ts';
+export type { BackgroundContext, EntityContext } from './definition/context.ts';
 export {
   type AnyEntityDefinition,
   defineEntity,
@@ -16,6 +10,7 @@ export {
   type PassivationReason,
 } from './definition/define-entity.ts';
 export type { EntityAsk, EntityAskOptions, EntityRef, EntitySend } from './definition/ref.ts';
+export type { CronSchedule, ReminderInfo, ReminderOptions } from './delivery/reminders.ts';
 export type { SetAsideMessage } from './delivery/set-aside.ts';
 export { ENTITY_ERRORS } from './errors.ts';
 export type { Namespace } from './namespaces.ts';

@@ -50,16 +50,16 @@ export class ActivationTable {
     this.trimAt = limits.activeMax;
   }
 
-  /** Removes a closed entity, and runs its `passivated` hook. */
+  /** Removes an idle or closed entity, and runs its `passivated` hook. */
   remove(activation: Activation, reason: PassivationReason): void {
     const { id, type, live } = activation;
     if (this.active.get(id) === activation) this.active.delete(id);
-    activation.checkState();
+    const wasActive = activation.remove();
     if (type.hooks.passivated === undefined && !live?.hasResources) return;
     const limit = (work: Promise<void>): Promise<void> => within(this.kernel, this.limits.hookTimeout, work);
     const earlier = this.retiring.get(id);
     const retiring = this.kernel.current
-      .as(undefined, () => Promise.all([earlier, activation.liveParts.retire(reason, limit)]))
+      .as(undefined, () => Promise.all([earlier, activation.liveParts.retire(reason, wasActive, limit)]))
       .then(() => void (this.retiring.get(id) === retiring && this.retiring.delete(id)));
     this.retiring.set(id, retiring);
   }

@@ -3,72 +3,32 @@
  * `Contents`. Handlers do not wait for saves: only their replies and sends do, in `outputs`.
  */
 
-import { actorError, type Context } from '@troupe/actors';
+import { actorError } from '@troupe/actors';
 import { type ActorLogger, actorLogger, type BareKernel } from '@troupe/actors/host';
-import { Collection, type StoredItems } from '../data/collection.ts';
-import type { Reminder } from '../data/record.ts';
-import { decodeValue, encodeValue, type RefResolver } from '../data/values.ts';
+import { assert } from '@troupe/protocol';
+import { Collection } from '../data/collection.ts';
+import { decodeValue, encodeValue } from '../data/values.ts';
 import type { EntityType, Handler } from '../definition/define-entity.ts';
 import { Inbox } from '../delivery/inbox.ts';
 import { Outbox } from '../delivery/outbox.ts';
 import { OutputGate } from '../delivery/output-gate.ts';
+import type { Receiver, Sender } from '../delivery/parties.ts';
 import { encodeReply } from '../delivery/requests.ts';
-import { job, type Output, type Work, WorkQueue } from '../delivery/work.ts';
+import { job, type Output, type Step, type Work, WorkQueue } from '../delivery/work.ts';
 import { entityError, moved, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { type Answer, type Command, Outcome } from '../routing/protocol.ts';
 import { CallContext } from './call-context.ts';
 import { Contents } from './contents.ts';
-import type { Deadlocks } from './deadlocks.ts';
-import type { EntityStreams } from './entity-streams.ts';
-import type { Invoker, Running } from './invoker.ts';
+import type { Running } from './invoker.ts';
 import { LiveParts } from './live-parts.ts';
+import { type Phase, transition } from './phase.ts';
+import type { Surroundings } from './surroundings.ts';
 import { WakeUps } from './wake-ups.ts';
 
 const NONE: readonly never[] = [];
 
-/** What an activation needs from its node. */
-export interface Surroundings {
-  /** The name of the service. */
-  readonly name: string;
-  readonly types: ReadonlyMap<string, EntityType>;
-  readonly kernel: BareKernel;
-  readonly context: Context | undefined;
-  readonly refs: RefResolver;
-  readonly invoker: Invoker;
-  readonly streams: EntityStreams;
-  readonly deadlocks: Deadlocks;
-  readonly monitor: { onReminder(definition: string, milliseconds: number): void };
-  /** Called when the activation has an output or a change. */
-  onOutput(activation: Activation): void;
-  /** Saves the activation soon, unless another change saves it first. */
-  saveLater(activation: Activation): void;
-  /** Calls `run` in a later microtask, outside any handler. */
-  schedule(activation: Activation): void;
-  /** Returns a number that is greater than all earlier ones. */
-  nextSerial(): number;
-  /** Returns the wall-clock time since which only this incarnation of the node has served a shard. */
-  servedSince(shard: number): number;
-  /** Returns undefined if the store has no collections. */
-  itemsOf(activation: Activation): StoredItems | undefined;
-  /** Resolves with those of the senders whose stored outbox has no message for `receiver`. Never rejects. */
-  findDone(senders: readonly string[], receiver: string): Promise<readonly string[]>;
-}
-
-/** Code that may change the entity. */
-export interface Step {
-  readonly kind: string;
-  /** Whether it handles a reliable message, which no caller waits for. */
-  readonly isMessage?: boolean;
-  /** The reminder that fires, and the reminders that remain if it succeeds. */
-  readonly reminder?: Reminder;
-  readonly reminders?: readonly Reminder[];
-  run(state: unknown, ctx: CallContext): unknown;
-  /** Called after the commit or the rollback, in the same save. Its result replaces the handler's. */
-  finish?(answer: Answer): Answer;
-}
-
-export class Activation {
+export class Activation implements Sender, Receiver<CallContext> {
   readonly surroundings: Surroundings;
   readonly type: EntityType;
   readonly key: string;
@@ -84,20 +44,14 @@ export class Activation {
   readonly awaiting: Running[] = [];
   /** The gate of the handler that has the working state. */
   writer: OutputGate | undefined = undefined;
-  /** Set when the record has been loaded and the `activated` hook has finished. */
-  isStarted = false;
-  isSaving = false;
   /** The outputs that wait for the batch in flight, unless the entity was abandoned. */
   savingOutputs: readonly Output[] | undefined = undefined;
-  /** Set when the entity must start no further handler. */
-  isClosed = false;
-  /** Set when the entity has left memory. It then saves nothing. */
-  isRemoved = false;
   usedAt = 0;
   /** Whether the next handler first checks that no other code has changed the working state. */
   checksState = false;
   /** The streams, background work and resources. */
   live: LiveParts | undefined = undefined;
+  private currentPhase: Phase = 'loading';
   private state: unknown = undefined;
   /** The work that waits for the running handler. */
   private queue: WorkQueue | undefined = undefined;
@@ -126,6 +80,19 @@ export class Activation {
 
   get liveParts(): LiveParts {
     return (this.live ??= new LiveParts(this));
+  }
+
+  get phase(): Phase {
+    return this.currentPhase;
+  }
+
+  /** Whether the entity must start no further handler. */
+  get isClosed(): boolean {
+    return this.phase === 'closing' || this.phase === 'aborting' || this.phase === 'removed';
+  }
+
+  get isSaving(): boolean {
+    return this.savingOutputs !== undefined;
   }
 
   /** Whether every call that started has been answered, and every change saved. */
@@ -158,6 +125,11 @@ export class Activation {
     );
   }
 
+  /** Calls the handler of a stored message. */
+  handle(kind: string, state: unknown, payload: Uint8Array, ctx: CallContext): unknown {
+    return this.handlerOf(kind)(state, this.decode(payload), ctx);
+  }
+
   /** Returns undefined if the entity cannot have a collection. */
   optionalCollection(hasItems = false): Collection | undefined {
     const stored = this.contents.collection || !this.type.durable ? undefined : this.surroundings.itemsOf(this);
@@ -184,13 +156,14 @@ export class Activation {
     } catch (error) {
       return onFailed(error);
     }
+    this.become('activating');
     const begin = (): void => {
-      this.isStarted = true;
+      this.become('active');
       for (const work of this.arrived.slice(0, this.blockedByHook)) this.surroundings.deadlocks.unwatch(this, work);
       contents.outbox?.resend();
       contents.inbox?.schedule();
       // The store's index may have been postponed while the entity could not be activated.
-      if (contents.reminders.some(([, , dueAt]) => dueAt < this.now())) this.surroundings.saveLater(this);
+      if (contents.reminders.some(([, , dueAt]) => dueAt < this.now())) this.saveLater();
     };
     const { activated } = this.type.hooks;
     if (activated === undefined) begin();
@@ -210,8 +183,8 @@ export class Activation {
 
   /** Starts the calls that can run now. */
   run(): void {
-    if (this.isClosed) return;
-    if (!this.isStarted) return this.watchHook();
+    if (this.phase === 'activating') return this.watchHook();
+    if (this.phase !== 'active') return;
     this.drain();
     const { arrived } = this;
     this.arrived = [];
@@ -251,6 +224,11 @@ export class Activation {
     this.output(job(undefined), [Outcome.Value], then && [then]);
   }
 
+  /** Writes the record soon, unless another change writes it first. */
+  saveLater(): void {
+    this.surroundings.saveLater(this);
+  }
+
   /** Calls `run` once the caller's count of an attempt is durable. A graceful stop calls `undo`, so it uses no attempt. */
   saveAttempt(run: () => void, undo: () => void, work: Work = job(undefined)): void {
     const attempt = (this.attempt = { undo, waiting: work as Work | undefined });
@@ -265,7 +243,7 @@ export class Activation {
   /** Runs the `releasing` hook before a graceful close, unless a handler still has the state. Resolves after its save. */
   release(): Promise<unknown> | undefined {
     const { releasing } = this.type.hooks;
-    if (releasing === undefined || !this.isStarted || this.isClosed || !this.canWrite) return undefined;
+    if (releasing === undefined || this.phase !== 'active' || !this.canWrite) return undefined;
     return new Promise((resolve) => this.write(job(undefined, resolve), { kind: 'releasing', run: releasing }));
   }
 
@@ -277,14 +255,22 @@ export class Activation {
       ...(this.queue?.toArray() ?? []),
       ...this.arrived.splice(0),
     ];
-    this.isClosed = true;
+    if (!this.isClosed) this.become(this.phase === 'active' ? 'closing' : 'aborting');
     this.queue = this.attempt = undefined;
     attempt?.undo();
-    if (attempt !== undefined || this.contents.postponedTo !== 0) this.surroundings.saveLater(this);
+    if (attempt !== undefined || this.contents.postponedTo !== 0) this.saveLater();
     this.contents.postponedTo = 0;
     for (const { gate } of [...this.awaiting]) gate.abort(moved(this));
     this.live?.abort();
     return unstarted;
+  }
+
+  /** Records that the entity has left memory. @returns whether it had become active */
+  remove(): boolean {
+    const wasActive = this.phase === 'active' || this.phase === 'closing';
+    this.become('removed');
+    if (wasActive) this.checkState();
+    return wasActive;
   }
 
   /** Logs a warning if code has changed `state`, which was decoded from `bytes`. @returns whether it has */
@@ -310,8 +296,7 @@ export class Activation {
   /** Reports a change that was made to the working state after its handler had finished. */
   checkState(): void {
     this.checksState = false;
-    if (this.isStarted && this.writer === undefined)
-      this.reportChange(this.state, this.contents.state, 'unawaited work');
+    if (this.writer === undefined) this.reportChange(this.state, this.contents.state, 'unawaited work');
   }
 
   /** Runs code that cannot change the entity, without waiting for the running handler. */
@@ -336,7 +321,9 @@ export class Activation {
   }
 
   /** Runs code on the working state, and commits or discards its changes. */
-  write(work: Work, step: Step): void {
+  write(work: Work, step: Step<CallContext>): void {
+    assert(this.writer === undefined, 'one handler at a time to change an entity');
+    assert(this.phase === 'active' || this.phase === 'activating', 'a handler to start on a loaded, open entity');
     if (this.checksState) this.checkState();
     const { contents, state } = this;
     const { kind, isMessage = false } = step;
@@ -361,11 +348,16 @@ export class Activation {
       return reply;
     };
     const finish = (answer: Answer): Answer => {
+      assert(this.writer === gate, 'the finishing handler to have the working state');
       if (answer[0] === Outcome.Error) this.state = this.decode(contents.state);
       this.writer = this.attempt = undefined;
       return step.finish === undefined ? answer : step.finish(answer);
     };
     this.surroundings.invoker.invoke({ work, gate, kind, isMessage, run: () => step.run(state, ctx), commit, finish });
+  }
+
+  private become(phase: Phase): void {
+    this.currentPhase = transition(this.phase, phase);
   }
 
   private get canWrite(): boolean {

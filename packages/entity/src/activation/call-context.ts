@@ -11,8 +11,9 @@ import {
 import { type ActorLogger, mustBeFunction, Topics } from '@troupe/actors/host';
 import { ItemsView } from '../data/items.ts';
 import type { Reminder } from '../data/record.ts';
-import type { CronSchedule, EntityContext, ReminderInfo, ReminderOptions } from '../definition/context.ts';
+import type { EntityContext } from '../definition/context.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
+import type { CronSchedule, ReminderInfo, ReminderOptions } from '../delivery/reminders.ts';
 import { describeReminder, without, withReminder } from '../delivery/reminders.ts';
 import { entityError, nameOf } from '../errors.ts';
 import type { Activation } from './activation.ts';
@@ -37,7 +38,7 @@ export class CallContext implements EntityContext {
   messageContext: MessageContext | undefined = undefined;
   feeds: Feeds | undefined = undefined;
   readonly #activation: Activation;
-  readonly #gate: OutputGate;
+  readonly #gate: OutputGate<Activation>;
   readonly #fired: Reminder | undefined;
   #mode: Mode;
   #reminders: readonly Reminder[] | undefined;
@@ -47,7 +48,7 @@ export class CallContext implements EntityContext {
   /** The background work to start, or to cancel if it is undefined. */
   #tasks: Map<string, Task | undefined> | undefined = undefined;
 
-  constructor(gate: OutputGate, mode: Mode, reminders?: readonly Reminder[], fired?: Reminder) {
+  constructor(gate: OutputGate<Activation>, mode: Mode, reminders?: readonly Reminder[], fired?: Reminder) {
     this.#activation = gate.activation;
     this.#gate = gate;
     this.#mode = mode;
@@ -60,7 +61,7 @@ export class CallContext implements EntityContext {
     return this.#reminders ?? this.#activation.contents.reminders;
   }
 
-  get gate(): OutputGate {
+  get gate(): OutputGate<Activation> {
     return this.#gate;
   }
 

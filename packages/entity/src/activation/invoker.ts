@@ -14,7 +14,7 @@ export const STUCK_AFTER = 10_000;
 
 export interface Invocation {
   readonly work: Work;
-  readonly gate: OutputGate;
+  readonly gate: OutputGate<Activation>;
   readonly kind: string;
   readonly isMessage: boolean;
   run(): unknown;

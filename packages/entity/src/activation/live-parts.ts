@@ -101,10 +101,14 @@ export class LiveParts {
   }
 
   /** Runs the `passivated` hook, and closes the resources after it or when `limit` resolves. Never rejects. */
-  async retire(reason: PassivationReason, limit: (hook: Promise<void>) => Promise<void>): Promise<void> {
+  async retire(
+    reason: PassivationReason,
+    wasActive: boolean,
+    limit: (hook: Promise<void>) => Promise<void>,
+  ): Promise<void> {
     const { activation } = this;
     const { passivated } = activation.type.hooks;
-    if (passivated !== undefined && activation.isStarted) {
+    if (passivated !== undefined && wasActive) {
       const gate = new OutputGate(activation, false);
       // Another activation may already be running.
       gate.isRevoked = reason === 'lost';

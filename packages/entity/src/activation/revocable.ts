@@ -1,7 +1,7 @@
 import { actorLogger, type BareKernel } from '@troupe/actors/host';
 import { addCallerCheck } from '@troupe/service-kit';
 import { currentGate, gates, mustNotBeAbandoned, OutputGate } from '../delivery/output-gate.ts';
-import type { Activation } from './activation.ts';
+import type { Sender } from '../delivery/parties.ts';
 
 /** Runs the application's code outside an entity, and can abandon it as a handler is abandoned at its timeout. */
 export class Revocable {
@@ -10,7 +10,7 @@ export class Revocable {
   /** `name` and `key` identify the code in errors and in the log. */
   constructor(kernel: BareKernel, name: string, key: string) {
     // A gate that holds nothing back uses its activation only for these texts.
-    this.gate = new OutputGate(new Owner(kernel, name, key) as unknown as Activation, false);
+    this.gate = new OutputGate(new Owner(kernel, name, key) as unknown as Sender, false);
     kernel.outputGate = currentGate;
     addCallerCheck(mustNotBeAbandoned);
   }
@@ -42,7 +42,7 @@ class Owner {
     this.key = key;
   }
 
-  get log(): Activation['log'] {
+  get log(): Sender['log'] {
     return actorLogger(this.kernel.host.log, { name: this.type.name, key: this.key });
   }
 }

@@ -70,7 +70,7 @@ export class WakeUps {
         kind,
         reminder,
         reminders: afterFiring(contents.reminders, reminder, activation.now()),
-        run: (state, ctx) => activation.handlerOf(kind)(state, activation.decode(payload), ctx),
+        run: (state, ctx) => activation.handle(kind, state, payload, ctx),
         finish: ([outcome, err]) => {
           this.onFinished();
           // A handler that was aborted by a move or a stop has not used an attempt.

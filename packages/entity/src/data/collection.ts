@@ -6,6 +6,7 @@
  * includes the saves that commit in the meantime.
  */
 
+import { assert } from '@troupe/protocol';
 import { type Item, type ItemChange, type ItemRange, itemSize, pageOf } from '../store/entity-store.ts';
 
 /** A range ends after about this many bytes. */
@@ -61,6 +62,7 @@ export class Collection {
 
   /** Returns the changes for a save. Only one save is in flight, and `onSaved` follows it. */
   take(): { readonly clearItems: boolean; readonly items: readonly ItemChange[] } | undefined {
+    assert(this.oldest === this.newest, 'at most one save of a collection in flight');
     const { changes, isCleared } = this.newest;
     if (changes.size === 0 && !isCleared) return undefined;
     this.newest = this.newest.next = newLayer();
@@ -96,19 +98,11 @@ export class Collection {
         const page = await this.stored.list({ ...rest, limit: wanted, bytes: RANGE_BYTES });
         stored.push(...page);
         const key = isFull(page, wanted) ? page.at(-1)?.[0] : undefined;
-        rest = key === undefined ? undefined : reverse ? { ...rest, end: key } : { ...rest, start: `${key}\0` };
+        rest = key === undefined ? undefined : beyond(rest, key);
       }
-      const merged = new Map(stored);
-      for (const { changes, isCleared } of [...chainFrom(first), ...last]) {
-        if (isCleared) {
-          rest = undefined;
-          merged.clear();
-        }
-        for (const [key, value] of changes)
-          if (value === undefined) merged.delete(key);
-          else if (contains(bounds, key)) merged.set(key, value);
-      }
-      const known = [...merged].filter(([key]) => rest === undefined || !contains(rest, key));
+      const layers = [...chainFrom(first), ...last];
+      if (layers.some(({ isCleared }) => isCleared)) rest = undefined;
+      const known = [...overlay(stored, layers, bounds)].filter(([key]) => rest === undefined || !contains(rest, key));
       known.sort(([a], [b]) => (a < b === reverse ? 1 : -1));
       const page = pageOf(known, { limit, bytes: RANGE_BYTES });
       if (rest === undefined || isFull(page, limit)) return page;
@@ -121,6 +115,22 @@ function chainFrom(first: Layer | undefined): Layer[] {
   for (let layer = first; layer !== undefined; layer = layer.next) layers.push(layer);
   return layers;
 }
+
+/** Applies the changes within `bounds` to the stored items. */
+function overlay(stored: readonly Item[], layers: readonly Layer[], bounds: Bounds): Map<string, Uint8Array> {
+  const merged = new Map(stored);
+  for (const { changes, isCleared } of layers) {
+    if (isCleared) merged.clear();
+    for (const [key, value] of changes)
+      if (value === undefined) merged.delete(key);
+      else if (contains(bounds, key)) merged.set(key, value);
+  }
+  return merged;
+}
+
+/** Returns the part of a range that is read after `key`. */
+const beyond = (bounds: Bounds, key: string): Bounds =>
+  bounds.reverse ? { ...bounds, end: key } : { ...bounds, start: `${key}\0` };
 
 const contains = ({ start, end }: Bounds, key: string): boolean =>
   (start === undefined || key >= start) && (end === undefined || key < end);

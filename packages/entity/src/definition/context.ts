@@ -4,42 +4,7 @@ import type { EntitySource, Resource, Topic } from '@troupe/actors';
 import type { ActorLogger } from '@troupe/actors/host';
 import type { EntityOwner } from '@troupe/service-kit';
 import type { EntityItems } from '../data/items.ts';
-
-/** The schedule of a reminder that repeats at times of the calendar. */
-export interface CronSchedule {
-  /** A cron expression with five fields, or six if it starts with seconds. For example, `0 9 * * MON-FRI`. */
-  readonly cron: string;
-  /** An IANA time zone, such as `Europe/Berlin`. @default 'UTC' */
-  readonly timeZone?: string;
-}
-
-/** A reminder, as returned by `ctx.reminders` and `ctx.reminder`. Times are in milliseconds since the Unix epoch. */
-export interface ReminderInfo extends Partial<CronSchedule> {
-  /** The name that `ctx.cancelReminder` takes. */
-  readonly name: string;
-  /** The name of its handler. */
-  readonly kind: string;
-  /** The payload of the message. */
-  readonly payload: unknown;
-  /** When it is tried next. */
-  readonly dueAt: number;
-  /** The time on its schedule. It is earlier than `dueAt` after a failed attempt. */
-  readonly scheduledAt: number;
-  /** The number of the attempt, starting at 1. A repeating reminder starts again after each success. */
-  readonly attempt: number;
-  /** Its period in milliseconds, if it has one. */
-  readonly every?: number;
-}
-
-/** Options of `ctx.remind`. */
-export interface ReminderOptions {
-  /** The payload of the message. */
-  readonly payload?: unknown;
-  /** Repeats the reminder with this period, in milliseconds. Periods that were missed fire once in total. */
-  readonly every?: number;
-  /** The reminder's name. Setting a reminder replaces one with the same name. @default the kind */
-  readonly name?: string;
-}
+import type { CronSchedule, ReminderInfo, ReminderOptions } from '../delivery/reminders.ts';
 
 /** The part of an entity's context that changes nothing. Background work and the `passivated` hook get it. */
 export interface BackgroundContext extends EntityOwner {

@@ -7,13 +7,14 @@
  */
 
 import { actorError } from '@troupe/actors';
-import type { Activation } from '../activation/activation.ts';
+import { assert, assertDefined } from '@troupe/protocol';
 import type { Extras, InboxRow } from '../data/record.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { type Delivery, type DurableSend, Outcome, type Receipt, type SetAsideCommand } from '../routing/protocol.ts';
 import { Marks } from './marks.ts';
 import { messageSize, RECOVERY_DELAY } from './outbox.ts';
+import type { Receiver } from './parties.ts';
 import { encodeReply } from './requests.ts';
 import { SetAside } from './set-aside.ts';
 import { job, type Work } from './work.ts';
@@ -29,7 +30,7 @@ const sizeOf = ([from, kind, , , payload, context]: InboxRow): number => message
 
 export class Inbox {
   marks: Marks | undefined;
-  private readonly activation: Activation;
+  private readonly activation: Receiver;
   private readonly messages: InboxRow[];
   private readonly suspects: WeakSet<InboxRow>;
   private setAside: SetAside | undefined;
@@ -41,7 +42,7 @@ export class Inbox {
   private held = 0;
   private recoverAt = 0;
 
-  constructor(activation: Activation, extras: Extras = {}) {
+  constructor(activation: Receiver, extras: Extras = {}) {
     this.activation = activation;
     this.messages = [...(extras.inbox ?? [])];
     this.suspects = new WeakSet(this.messages);
@@ -137,7 +138,7 @@ export class Inbox {
 
   private runNext(): void {
     const { activation, messages } = this;
-    const message = messages[0] as InboxRow;
+    const message = assertDefined(messages[0], 'the message for a turn of the inbox');
     const [from, kind, attempts, notBefore, payload, context] = message;
     if (notBefore > activation.now()) return void this.turns--;
     // Only the application's entities have calls that retry a set-aside message.
@@ -150,7 +151,7 @@ export class Inbox {
       activation.write(job(undefined, undefined, context), {
         kind,
         isMessage: true,
-        run: (state, ctx) => activation.handlerOf(kind)(state, activation.decode(payload), ctx),
+        run: (state, ctx) => activation.handle(kind, state, payload, ctx),
         finish: (answer) => {
           // A handler that was aborted by a move or a stop runs again later.
           if (answer[0] === Outcome.Value) this.shift(message);
@@ -168,6 +169,8 @@ export class Inbox {
     this.messages.shift();
     this.bytes -= sizeOf(message);
     this.turns--;
+    assert(this.turns >= 0 && this.turns <= this.messages.length, 'at most one turn for each message of an inbox');
+    assert((this.messages.length === 0) === (this.bytes === 0), 'the size of an inbox to match its messages');
     this.activation.contents.onActivity();
     this.schedule();
   }
@@ -198,8 +201,7 @@ export class Inbox {
       run: async (state, ctx) => {
         const message = await this.setAside?.get(id);
         isFound = message !== undefined;
-        if (message && op === 'retry')
-          await activation.handlerOf(message.kind)(state, activation.decode(message.payload), ctx);
+        if (message && op === 'retry') await activation.handle(message.kind, state, message.payload, ctx);
       },
       finish: (answer) => {
         if (answer[0] !== Outcome.Value) return answer;

@@ -9,12 +9,13 @@
 
 import { actorError, type MessageContext } from '@troupe/actors';
 import { share } from '@troupe/codec';
-import type { Activation } from '../activation/activation.ts';
+import { assert, assertDefined } from '@troupe/protocol';
 import type { Extras, OutboxRow, Sequence } from '../data/record.ts';
 import { nameOf } from '../errors.ts';
 import { splitId } from '../routing/placement.ts';
 import type { Delivery } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
+import type { Sender } from './parties.ts';
 
 /** The most bytes in one message's payload, and in the messages of one handler. */
 export const MESSAGE_BYTES_MAX = 2 ** 19;
@@ -56,14 +57,14 @@ export class Outbox {
   retryAt: number;
   /** The size of all messages. */
   bytes = 0;
-  private readonly activation: Activation;
+  private readonly activation: Sender;
   /** The messages for each receiver, in order. */
   private readonly lanes = new Map<string, Outgoing[]>();
   private failures: number;
   private isRetryPending = false;
   private progressAt = 0;
 
-  constructor(activation: Activation, stored: Extras['outbox']) {
+  constructor(activation: Sender, stored: Extras['outbox']) {
     this.activation = activation;
     this.retryAt = stored?.retryAt ?? 0;
     this.failures = stored?.failures ?? 0;
@@ -100,6 +101,7 @@ export class Outbox {
   /** Adds a message, which `send` must be called with after the next save. */
   add(message: Outgoing): void {
     const { epoch, surroundings, kernel } = this.activation;
+    assert(message.status === 'unsaved', 'a message to be numbered before it is sent');
     if (this.isEmpty) this.progressAt = kernel.timers.now();
     message.sequence = [epoch, surroundings.nextSerial()];
     this.append(message);
@@ -157,13 +159,15 @@ export class Outbox {
 
   /** Removes the messages to a receiver up to and including `last`, or all of them. */
   private remove(to: string, last?: Outgoing): readonly Outgoing[] {
-    const lane = this.lanes.get(to) as Outgoing[];
+    const lane = assertDefined(this.lanes.get(to), 'the receiver of an acknowledged message');
     const removed = lane.splice(0, last === undefined ? lane.length : lane.indexOf(last) + 1);
     if (lane.length === 0) this.lanes.delete(to);
     for (const message of removed) {
       message.status = 'removed';
       this.bytes -= sizeOf(message);
     }
+    assert(removed.length > 0, 'an acknowledged message to be in the outbox');
+    assert(this.isEmpty === (this.bytes === 0), 'the size of an outbox to match its messages');
     return removed;
   }
 
@@ -174,7 +178,7 @@ export class Outbox {
       this.remove(message.to, message);
       this.progressAt = activation.kernel.timers.now();
       if (this.isEmpty) [this.failures, this.isRetryPending] = [0, false];
-      activation.surroundings.saveLater(activation);
+      activation.saveLater();
       activation.resume();
     } else if (receipt === 'stale') {
       const renewed = this.remove(message.to).map((each): Outgoing => ({ ...each, status: 'unsaved' }));

@@ -2,10 +2,10 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { actorError } from '@troupe/actors';
-import type { Activation } from '../activation/activation.ts';
 import { nameOf } from '../errors.ts';
 import type { EntityId } from '../store/entity-store.ts';
 import type { Outgoing } from './outbox.ts';
+import type { Sender } from './parties.ts';
 
 /** The most handlers in the chain that an ask carries. */
 const CHAIN_MAX = 64;
@@ -13,8 +13,8 @@ const CHAIN_MAX = 64;
 export const gates = new AsyncLocalStorage<OutputGate>();
 
 /** The sends and the abort signal of one handler, stream or piece of background work. */
-export class OutputGate {
-  readonly activation: Activation;
+export class OutputGate<Owner extends Sender = Sender> {
+  readonly activation: Owner;
   readonly sends: (() => void)[] = [];
   /** Cleared when the handler has returned. Work that it left running then sends immediately. */
   isHolding: boolean;
@@ -30,7 +30,7 @@ export class OutputGate {
   private name: string | undefined = undefined;
   private hasWarned = false;
 
-  constructor(activation: Activation, isHolding: boolean, callers?: readonly string[]) {
+  constructor(activation: Owner, isHolding: boolean, callers?: readonly string[]) {
     this.activation = activation;
     this.isHolding = isHolding;
     this.callers = callers;

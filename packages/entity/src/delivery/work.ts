@@ -2,6 +2,7 @@
 
 import type { MessageContext } from '@troupe/actors';
 import type { DeferredReply } from '@troupe/actors/host';
+import type { Reminder } from '../data/record.ts';
 import type { Answer, Origin } from '../routing/protocol.ts';
 
 export interface Work {
@@ -16,6 +17,19 @@ export interface Work {
   /** Whether the caller has stopped waiting. */
   isCancelled(): boolean;
   readonly answer: (answer: Answer) => void;
+}
+
+/** Code that may change the entity. */
+export interface Step<Context> {
+  readonly kind: string;
+  /** Whether it handles a reliable message, which no caller waits for. */
+  readonly isMessage?: boolean;
+  /** The reminder that fires, and the reminders that remain if it succeeds. */
+  readonly reminder?: Reminder;
+  readonly reminders?: readonly Reminder[];
+  run(state: unknown, ctx: Context): unknown;
+  /** Called after the commit or the rollback, in the same save. Its result replaces the handler's. */
+  finish?(answer: Answer): Answer;
 }
 
 /** A call whose handler has finished, and which waits for the save. */

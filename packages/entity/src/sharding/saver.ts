@@ -8,6 +8,7 @@
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
+import { assert } from '@troupe/protocol';
 import type { Activation } from '../activation/activation.ts';
 import { RECOVERY_DELAY } from '../delivery/outbox.ts';
 import type { Output } from '../delivery/work.ts';
@@ -112,8 +113,7 @@ export class Saver {
           for (const { activation } of entries) this.lose([activation.shard, activation.epoch], error);
       }
       for (const { activation, state, outputs } of entries) {
-        activation.isSaving = false;
-        if (activation.savingOutputs === undefined) continue;
+        if (!activation.isSaving) continue;
         activation.savingOutputs = undefined;
         activation.contents.collection?.onSaved();
         this.release(activation, state, outputs);
@@ -129,6 +129,7 @@ export class Saver {
     let bytes = 0;
     for (const activation of waiting) {
       if (bytes >= BATCH_BYTES || entries.length >= BATCH_ENTITIES) break;
+      assert(!activation.isSaving, 'an entity to be in one batch at a time');
       const { contents } = activation;
       const change = contents.isDirty ? contents.takeChange() : undefined;
       const { outputs } = activation;
@@ -137,7 +138,6 @@ export class Saver {
       if (change?.items !== undefined) for (const [key, value] of change.items) bytes += itemSize(key, value);
       if (change !== undefined) this.lazy.delete(activation);
       entries.push({ activation, state: contents.state, outputs, change });
-      activation.isSaving = true;
       activation.savingOutputs = outputs;
     }
     if (entries.length === waiting.size) waiting.clear();

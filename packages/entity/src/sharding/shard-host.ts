@@ -2,11 +2,13 @@
 
 import { type Context, plainError } from '@troupe/actors';
 import type { BareKernel, DeferredReply, KernelListener } from '@troupe/actors/host';
-import { Activation, type Surroundings } from '../activation/activation.ts';
+import { assert } from '@troupe/protocol';
+import { Activation } from '../activation/activation.ts';
 import { ActivationTable } from '../activation/activation-table.ts';
 import { Deadlocks } from '../activation/deadlocks.ts';
 import { EntityStreams } from '../activation/entity-streams.ts';
 import { Invoker } from '../activation/invoker.ts';
+import type { Surroundings } from '../activation/surroundings.ts';
 import type { StoredItems } from '../data/collection.ts';
 import type { RefResolver } from '../data/values.ts';
 import { type EntityType, findLoadedType, type PassivationReason, unlistedType } from '../definition/define-entity.ts';
@@ -150,9 +152,10 @@ export class ShardHost implements Surroundings, KernelListener {
       shard.activations.add(activation);
       this.loading.push(activation);
     }
+    assert(activation.epoch === epoch, 'an entity in memory to belong to the current epoch of its shard');
     active.set(id, activation);
     const now = this.kernel.timers.now();
-    if (activation.isStarted && now - activation.usedAt >= STATE_CHECK_PAUSE) activation.checksState = true;
+    if (activation.phase === 'active' && now - activation.usedAt >= STATE_CHECK_PAUSE) activation.checksState = true;
     activation.usedAt = now;
     activation.arrived.push({
       kind,
@@ -173,11 +176,11 @@ export class ShardHost implements Surroundings, KernelListener {
   }
 
   onOutput(activation: Activation): void {
-    if (!activation.isRemoved) this.saver.add(activation);
+    if (activation.phase !== 'removed') this.saver.add(activation);
   }
 
   saveLater(activation: Activation): void {
-    if (!activation.isRemoved) this.saver.addLater(activation);
+    if (activation.phase !== 'removed') this.saver.addLater(activation);
   }
 
   nextSerial(): number {
@@ -313,8 +316,7 @@ export class ShardHost implements Surroundings, KernelListener {
   }
 
   private remove(activation: Activation, reason: PassivationReason): void {
-    if (activation.isRemoved) return;
-    activation.isClosed = activation.isRemoved = true;
+    if (activation.phase === 'removed') return;
     this.shards.get(activation.shard)?.activations.delete(activation);
     this.table.remove(activation, reason);
   }

@@ -1,0 +1,37 @@
+import type { Context } from '@troupe/actors';
+import type { BareKernel } from '@troupe/actors/host';
+import type { StoredItems } from '../data/collection.ts';
+import type { RefResolver } from '../data/values.ts';
+import type { EntityType } from '../definition/define-entity.ts';
+import type { Activation } from './activation.ts';
+import type { Deadlocks } from './deadlocks.ts';
+import type { EntityStreams } from './entity-streams.ts';
+import type { Invoker } from './invoker.ts';
+
+/** What an activation needs from its node. */
+export interface Surroundings {
+  /** The name of the service. */
+  readonly name: string;
+  readonly types: ReadonlyMap<string, EntityType>;
+  readonly kernel: BareKernel;
+  readonly context: Context | undefined;
+  readonly refs: RefResolver;
+  readonly invoker: Invoker;
+  readonly streams: EntityStreams;
+  readonly deadlocks: Deadlocks;
+  readonly monitor: { onReminder(definition: string, milliseconds: number): void };
+  /** Called when the activation has an output or a change. */
+  onOutput(activation: Activation): void;
+  /** Saves the activation soon, unless another change saves it first. */
+  saveLater(activation: Activation): void;
+  /** Calls `run` in a later microtask, outside any handler. */
+  schedule(activation: Activation): void;
+  /** Returns a number that is greater than all earlier ones. */
+  nextSerial(): number;
+  /** Returns the wall-clock time since which only this incarnation of the node has served a shard. */
+  servedSince(shard: number): number;
+  /** Returns undefined if the store has no collections. */
+  itemsOf(activation: Activation): StoredItems | undefined;
+  /** Resolves with those of the senders whose stored outbox has no message for `receiver`. Never rejects. */
+  findDone(senders: readonly string[], receiver: string): Promise<readonly string[]>;
+}

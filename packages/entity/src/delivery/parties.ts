@@ -1,0 +1,51 @@
+/** What delivery needs from the entity that sends or receives a message. An activation provides it. */
+
+import type { ActorLogger, BareKernel } from '@troupe/actors/host';
+import type { Collection } from '../data/collection.ts';
+import type { RefResolver } from '../data/values.ts';
+import type { Answer } from '../routing/protocol.ts';
+import type { Outbox } from './outbox.ts';
+import type { Requests } from './requests.ts';
+import type { Step, Work } from './work.ts';
+
+interface Party {
+  readonly kernel: BareKernel;
+  readonly log: ActorLogger;
+  readonly type: { readonly name: string; readonly durable: boolean };
+  readonly key: string;
+  readonly id: string;
+  readonly shard: number;
+  readonly epoch: number;
+  readonly isClosed: boolean;
+  now(): number;
+  save(then?: () => void): void;
+}
+
+/** The owner of an outbox and of output gates. */
+export interface Sender extends Party {
+  readonly surroundings: { nextSerial(): number };
+  readonly contents: { readonly outbox: Outbox | undefined };
+  saveLater(): void;
+  resume(): void;
+}
+
+/** The owner of an inbox. The inbox passes a handler's `Context` on without using it. */
+export interface Receiver<Context = unknown> extends Party {
+  readonly surroundings: {
+    readonly refs: RefResolver;
+    nextSerial(): number;
+    findDone(senders: readonly string[], receiver: string): Promise<readonly string[]>;
+  };
+  readonly contents: {
+    readonly requests: Requests | undefined;
+    remember(kind: string, requestId: string, reply: Uint8Array): void;
+    onActivity(): void;
+  };
+  optionalCollection(): Collection | undefined;
+  enqueue(work: Work): void;
+  output(work: Work, answer: Answer): void;
+  saveAttempt(run: () => void, undo: () => void): void;
+  read(work: Work, kind: string, run: () => unknown): void;
+  write(work: Work, step: Step<Context>): void;
+  handle(kind: string, state: unknown, payload: Uint8Array, ctx: Context): unknown;
+}
