@@ -6,6 +6,7 @@
  */
 
 import type { EntityContext } from '@troupe/entity';
+import { assert } from '@troupe/protocol';
 import { RECOVERY_TIMING } from '@troupe/saga/retry';
 import type { Entry, LaneState, Lease, State, StoredError } from './format.ts';
 import { isLastTrial, type Lane, withPayloads } from './lane.ts';
@@ -111,6 +112,8 @@ export async function exchange(state: State, lane: Lane, request: Exchange, ctx:
   const canTakeSuspect = wantsSuspect && !held.values().some((position) => position < 0);
   const { positions, entries } = await take(lane, Math.min(wanted, allowed, DELIVERIES_MAX), canTakeSuspect, ctx);
   const all = [...held, ...positions];
+  assert(positions.length <= Math.max(0, allowed), 'deliveries to stay within the rate limit and the active limit');
+  assert(!positions.some((position) => held.has(position)), 'a position to be delivered once');
   if (all.length > 0) {
     const expiresAt = (state.time = lane.now) + duration;
     leases.set(consumer, { thread, incarnation, positions: all, expiresAt, duration, canExtend: true });
@@ -118,6 +121,11 @@ export async function exchange(state: State, lane: Lane, request: Exchange, ctx:
 
   const isThrottled = positions.length >= allowed;
   const { head, tail, grants } = lane.state;
+  assert(head <= tail, 'the head of a lane not to pass its tail');
+  assert(
+    all.every((position) => position < head),
+    'a leased message to have left the ready messages',
+  );
   const resumeAt = vacant > allowed ? (grants[0]?.[0] as number) : lane.now + SATURATED_DELAY;
   const dueAt = isThrottled ? resumeAt : head < tail ? 0 : nextDue(lane.state, consumer);
   const suspectAt = lane.state.dueAt.suspect;

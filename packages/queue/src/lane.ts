@@ -1,6 +1,7 @@
 /** The moves of messages within one lane, during one handler of the queue's entity. */
 
 import type { EntityContext } from '@troupe/entity';
+import { assert } from '@troupe/protocol';
 import { afterCrash, FIRST_PROGRESS, isSuspect, JITTER_STEPS, retryDelay } from '@troupe/saga/retry';
 import { QUEUE_ERRORS } from './errors.ts';
 import {
@@ -50,6 +51,7 @@ export class Lane {
   add(entry: Entry, chain: Chain | undefined): Chain | undefined {
     const { items } = this.ctx;
     this.state.depth++;
+    assert(chain === undefined || chain[0] <= chain[1], 'the head of an ordering key not to pass its tail');
     if (entry.key === undefined || chain === undefined) this.schedule(entry);
     else items.put(KEYS.blocked(this.name, entry.key, chain[1]), entry);
     if (entry.key === undefined) return undefined;
@@ -188,6 +190,10 @@ export class Lane {
   }
 
   private async remove(position: number): Promise<Entry | undefined> {
+    assert(
+      position >= this.state.lastSuspect && position < this.state.head,
+      'a settled message to have been delivered',
+    );
     const key = KEYS.ready(this.name, position);
     const entry = await this.ctx.items.get<Entry>(key);
     if (entry === undefined) this.skipMissing(position);

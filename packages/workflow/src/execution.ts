@@ -6,6 +6,7 @@
 
 import { mustHaveOnly } from '@troupe/actors';
 import { mustBeFunction } from '@troupe/actors/host';
+import { assert } from '@troupe/protocol';
 import { type RetryPolicy, retryPolicy } from '@troupe/saga/retry';
 import { mustBeInteger } from '@troupe/service-kit';
 import { restoreError, storeError, workflowError } from './errors.ts';
@@ -77,6 +78,7 @@ export class Execution {
 
   /** Runs a turn, and returns its decisions. If the turn has recorded decisions, the function must repeat them. */
   async apply(turn: Turn): Promise<Decisions> {
+    assert(this.turn === undefined, 'the function to get one input at a time');
     const decisions: Decisions = (this.decisions = { commands: [] });
     this.turn = turn;
     this.time = turn.at;

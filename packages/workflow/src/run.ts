@@ -7,6 +7,7 @@
 import type { BareKernel } from '@troupe/actors/host';
 import type { EntityContext } from '@troupe/entity';
 import { activationOf, decodeOn, hasOutboxRoom, kernelOf, serviceOf, tellReliably } from '@troupe/entity/extension';
+import { assert, assertDefined } from '@troupe/protocol';
 import { type AttemptPlan, Attempts } from './attempt.ts';
 import { restoreError, storeError, unknownWorkflow, workflowError } from './errors.ts';
 import { Execution } from './execution.ts';
@@ -88,7 +89,9 @@ export class Run {
   }
 
   settle(outcome: Outcome): void {
+    const { length } = this.state.pending;
     this.state.pending = this.state.pending.filter(({ index }) => index !== outcome.index);
+    assert(this.state.pending.length === length - 1, 'an operation of a run to end once');
     this.add(outcome);
   }
 
@@ -154,6 +157,8 @@ export class Run {
       if (memory.turns === undefined) this.continueAt = this.now + RETRY;
       else await this.proceed(memory.turns);
     }
+    assert(this.saved + this.added.length === state.turns, 'every turn of a run to be stored');
+    assert(state.applied <= state.turns, 'the function to have seen only recorded turns');
     for (const [offset, turn] of this.added.entries()) ctx.items.put(turnKey(this.saved + offset), turn);
     if (state.endedAt === undefined) this.wait();
   }
@@ -194,7 +199,7 @@ export class Run {
         if (timer === undefined) return;
         this.fire(timer);
       }
-      const turn = turns[state.applied] as Turn;
+      const turn = assertDefined(turns[state.applied], 'the next turn of a run');
       const first = execution.actions.length;
       const decisions = await execution.apply(turn);
       if (execution.problem !== undefined) break;
@@ -258,7 +263,7 @@ export class Run {
   /** Waits for the steps and children in flight, and then compensates one operation at a time. */
   private compensate(turns: Turn[]): void {
     const { state } = this;
-    const ending = state.ending as NonNullable<RunState['ending']>;
+    const ending = assertDefined(state.ending, 'the reason for compensating a run');
     for (const each of state.pending)
       if (each.kind !== 'compensation' && !isInFlight(each) && !(each.child && each.starts > 0))
         this.giveUp(each, undefined);
@@ -326,6 +331,7 @@ export class Run {
 
   private finish(reason: unknown): void {
     const { state, ctx, memory } = this;
+    assert(state.endedAt === undefined, 'a run to end once');
     for (const each of state.pending) abandon(this, each, reason);
     state.pending = [];
     state.endedAt = this.now;

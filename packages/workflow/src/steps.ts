@@ -1,6 +1,7 @@
 /** Starts, watches and ends the attempts of one run's steps and compensations, within one of its handlers. */
 
 import { abandonBackground } from '@troupe/entity/extension';
+import { assert } from '@troupe/protocol';
 import { afterCrash, FIRST_PROGRESS, isSuspect, RECOVERY_TIMING } from '@troupe/saga/retry';
 import { Attempt, type AttemptPlan } from './attempt.ts';
 import { storeError, workflowError } from './errors.ts';
@@ -70,6 +71,7 @@ export function interruptAttempts(run: Run): void {
 export function startAttempts(run: Run, planOf: (pending: Pending) => AttemptPlan | undefined): void {
   const { state, ctx, now, attempts } = run;
   const free = IN_FLIGHT_MAX - state.pending.filter(isInFlight).length;
+  assert(free >= 0, 'the attempts in flight to stay within their limit');
   const due = state.pending.filter((each) => isAttempted(each) && each.dueAt !== null && each.dueAt <= now);
   for (const pending of due.slice(0, free)) {
     const plan = planOf(pending);

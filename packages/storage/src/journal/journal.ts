@@ -9,6 +9,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { assert } from '@troupe/protocol';
 import { syncDirectory } from '../sync-path.ts';
 import type { JournalBatch } from './batch-codec.ts';
 import { JournalFile, RECORD_BYTES_MAX } from './journal-file.ts';
@@ -61,7 +62,9 @@ export class Journal {
     return this.other.last;
   }
 
-  rotate(): void {
+  /** @param checkpointed The sequence number of the last batch in a checkpoint. */
+  rotate(checkpointed: number): void {
+    assert(checkpointed >= this.rotatesAfter, 'a checkpoint to cover a journal file before it is overwritten');
     [this.current, this.other] = [this.other, this.current];
     this.current.restart();
   }
@@ -70,8 +73,11 @@ export class Journal {
    * Appends batches and resolves when they are durable. The caller checks `hasRoom` first, and calls must not overlap.
    */
   append(batches: readonly JournalBatch[], first: number, bytes: number): Promise<void> {
+    assert(this.hasRoom(bytes), 'a record to fit in the current journal file');
+    assert(first > Math.max(this.current.last, this.other.last), 'the sequence numbers of a journal to increase');
     const buffer = bytes <= BUFFER_BYTES ? this.buffer : Buffer.allocUnsafeSlow(bytes);
     const end = writeRecord(buffer, this.life, first, batches);
+    assert(end <= bytes, 'a journal record to fit its computed size');
     return this.current.append(buffer.subarray(0, end), first + batches.length - 1);
   }
 

@@ -114,9 +114,9 @@ describe('a journal', () => {
     const directory = freshPath();
     const journal = await Journal.make(directory, 1);
     await journal.append(upTo(20), 1, 100_000);
-    journal.rotate();
+    journal.rotate(journal.rotatesAfter);
     await journal.append([batch(21)], 21, 1_000);
-    journal.rotate();
+    journal.rotate(journal.rotatesAfter);
     // Overwrites the first file. Its remaining records are older than the checkpoint.
     await journal.append([batch(22)], 22, 1_000);
     journal.close();
@@ -130,7 +130,7 @@ describe('a journal', () => {
     expect(journal.isTaken()).toBe(false);
     expect(takeJournal(directory, { epoch: 1, sequence: 0 })).toEqual(upTo(2));
     expect(journal.isTaken()).toBe(true);
-    journal.rotate();
+    journal.rotate(journal.rotatesAfter);
     expect(journal.isTaken()).toBe(true);
     journal.close();
     removeJournals(directory, 1);

@@ -10,6 +10,7 @@
  */
 
 import { setImmediate } from 'node:timers';
+import { assert } from '@troupe/protocol';
 import { batchBytes, type JournalBatch } from '../journal/batch-codec.ts';
 import { appendBytes, Journal, removeJournals } from '../journal/journal.ts';
 import type { StoreBatch } from '../store.ts';
@@ -179,7 +180,7 @@ export class Commits {
   private async rotate(journal: Journal): Promise<void> {
     if (this.checkpointed < journal.rotatesAfter) await (this.checkpointing ?? this.checkpoint());
     if (this.checkpointed < journal.rotatesAfter) await this.checkpoint();
-    journal.rotate();
+    journal.rotate(this.checkpointed);
     // Deferred so that the pending append goes first. A full disk resurfaces at the next rotation, and any other
     // failure at the next flush.
     setImmediate(() => {
@@ -239,6 +240,7 @@ export class Commits {
       throw this.failed(diskFailed(path, error));
     }
     for (const each of taken) each.store.settle(each);
+    assert(sequence >= this.checkpointed, 'checkpoints to commit in order');
     this.checkpointed = sequence;
     this.isJournalLinked = journal !== undefined;
   }

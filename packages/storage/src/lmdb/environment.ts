@@ -23,7 +23,7 @@ import { guarded, guardedAsync, type ThreadGuard, threadGuard } from './thread-g
 type Database = RootDatabase<Buffer, Buffer & Key>;
 type Method = (...args: unknown[]) => unknown;
 
-/** Members of the database object that lmdb-js's type declarations omit. */
+/** Private members of lmdb-js's database object. Any release may change them, so the manifest pins its version. */
 interface Hidden {
   /** The addon's native environment object. */
   readonly env: Record<string, Method>;

@@ -6,6 +6,7 @@
  * no space for a journal.
  */
 
+import { assert } from '@troupe/protocol';
 import { appendBytes, Journal, removeJournals } from '../journal/journal.ts';
 import { diskFailed, diskFull, volumeEnded } from '../volume-errors.ts';
 import { type CommitParts, misplaced, reasonOf } from './commits.ts';
@@ -106,7 +107,7 @@ export class TableCommits {
     const mustWait = (): boolean =>
       rows.size >= CHECKPOINT_ROWS.max || (isFull && this.checkpointed < journal.rotatesAfter);
     while (mustWait()) await this.startCheckpoint();
-    if (isFull) journal.rotate();
+    if (isFull) journal.rotate(this.checkpointed);
     const appended = journal.append(batches, this.sequence + 1, size);
     // A full disk resurfaces when a commit has to wait, and any other failure at the next commit.
     if (isFull || rows.size >= CHECKPOINT_ROWS.start) this.startCheckpoint().catch(() => {});
@@ -164,6 +165,7 @@ export class TableCommits {
       throw (this.failure ??= diskFailed(path, error));
     });
     this.rows.dropUpTo(sequence);
+    assert(sequence >= this.checkpointed, 'checkpoints to commit in order');
     this.checkpointed = sequence;
     this.isLinked = mark !== undefined;
   }
