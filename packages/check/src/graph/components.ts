@@ -33,47 +33,51 @@ export function componentsOf({ nodes, offsets, targets, kinds }: Digraph, mask: 
   let index = 0;
   let openLength = 0;
   let closedLength = 0;
+  let depth = 0;
+
+  function enter(node: number): void {
+    indices[node] = lowest[node] = ++index;
+    open[openLength++] = node;
+    nextEdges[node] = offsets[node]!;
+    path[depth++] = node;
+  }
+
+  /** Follows the node's remaining edges up to the first unvisited target. Returns that target, or -1. */
+  function nextUnvisited(node: number): number {
+    for (let edge = nextEdges[node]!, end = offsets[node + 1]!; edge < end; edge++) {
+      if ((kinds[edge]! & mask) === 0) continue;
+      const target = targets[edge]!;
+      if (indices[target] === 0) {
+        nextEdges[node] = edge + 1;
+        return target;
+      }
+      if (of[target] === -1 && indices[target]! < lowest[node]!) lowest[node] = indices[target]!;
+    }
+    return -1;
+  }
+
+  function leave(node: number): void {
+    if (lowest[node] === indices[node]) {
+      let member: number;
+      do {
+        member = open[--openLength]!;
+        of[member] = count;
+        closed[closedLength++] = member;
+      } while (member !== node);
+      starts[++count] = closedLength;
+    }
+    if (--depth === 0) return;
+    const parent = path[depth - 1]!;
+    if (lowest[node]! < lowest[parent]!) lowest[parent] = lowest[node]!;
+  }
 
   for (let root = 0; root < nodes; root++) {
-    if (indices[root] !== 0) continue;
-    let depth = 0;
-    let entering = root;
-    while (true) {
-      if (entering >= 0) {
-        indices[entering] = lowest[entering] = ++index;
-        open[openLength++] = entering;
-        nextEdges[entering] = offsets[entering]!;
-        path[depth++] = entering;
-        entering = -1;
-      }
+    if (indices[root] === 0) enter(root);
+    while (depth > 0) {
       const node = path[depth - 1]!;
-      const end = offsets[node + 1]!;
-      let edge = nextEdges[node]!;
-      for (; edge < end; edge++) {
-        if ((kinds[edge]! & mask) === 0) continue;
-        const target = targets[edge]!;
-        if (indices[target] === 0) {
-          entering = target;
-          edge++;
-          break;
-        }
-        if (of[target] === -1 && indices[target]! < lowest[node]!) lowest[node] = indices[target]!;
-      }
-      nextEdges[node] = edge;
-      if (entering >= 0) continue;
-
-      if (lowest[node] === indices[node]) {
-        let member: number;
-        do {
-          member = open[--openLength]!;
-          of[member] = count;
-          closed[closedLength++] = member;
-        } while (member !== node);
-        starts[++count] = closedLength;
-      }
-      if (--depth === 0) break;
-      const parent = path[depth - 1]!;
-      if (lowest[node]! < lowest[parent]!) lowest[parent] = lowest[node]!;
+      const target = nextUnvisited(node);
+      if (target >= 0) enter(target);
+      else leave(node);
     }
   }
   return { count, of, nodes: closed, starts: starts.subarray(0, count + 1) };

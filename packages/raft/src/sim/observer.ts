@@ -145,16 +145,8 @@ function onReply(
       for (const call of calls) call.isUnknown = true;
       break;
     case 'committed':
-      for (const [at, call] of calls.entries()) {
-        const result = reply.results.flat()[at] as SessionResult<KeyValueResult>;
-        if (result.kind === 'done') {
-          const slot = request.slots[at];
-          call.slot ??= slot;
-          if (call.slot !== slot)
-            observed.broken.set('exactly once', `one command was applied as ${call.slot} and as ${slot}`);
-          end(observed, call, outputOf(result.result));
-        } else if (result.kind === 'session-refused') observed.reached.add(`session: ${result.reason}`);
-      }
+      for (const [at, call] of calls.entries())
+        onResult(observed, call, request.slots[at], reply.results.flat()[at] as SessionResult<KeyValueResult>);
       break;
     case 'read':
       for (const [at, call] of calls.entries()) {
@@ -166,6 +158,19 @@ function onReply(
       if (now === request.at) observed.leased = { node, number: (observed.leased?.number ?? 0) + 1 };
       break;
   }
+}
+
+function onResult(
+  observed: RaftObserved,
+  call: ClientCall,
+  slot: ClientCall['slot'],
+  result: SessionResult<KeyValueResult>,
+): void {
+  if (result.kind === 'session-refused') observed.reached.add(`session: ${result.reason}`);
+  if (result.kind !== 'done') return;
+  call.slot ??= slot;
+  if (call.slot !== slot) observed.broken.set('exactly once', `one command was applied as ${call.slot} and as ${slot}`);
+  end(observed, call, outputOf(result.result));
 }
 
 function begin(observed: RaftObserved, input: Call): number {

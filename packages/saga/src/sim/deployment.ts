@@ -206,6 +206,17 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
     run(node, { kind: 'request', now, id: null, request: { kind: 'shutdown', phase: 'stopped' } }, out);
   }
 
+  function onTimeout(node: NodeState, event: Extract<Event<Deployment>, { kind: 'timeout' }>, out: Out): void {
+    const { timer } = event;
+    if (timer === 'log') callLog(node, out);
+    else if (timer.scope === DELAYED) {
+      const { from, message } = node.delayed[timer.name] as NodeState['delayed'][number];
+      execute(node, from, message, out);
+    } else if (timer.scope !== node.session?.epoch) out.ignore('a timer of an earlier session');
+    else if (timer.name === DRAIN_TIMER) stop(node, event.now, out);
+    else run(node, { ...event, timer: timer.name }, out);
+  }
+
   return {
     name: 'saga deployment',
     init: (options, stored = emptyStored()) => {
@@ -227,16 +238,7 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
       else if (event.kind === 'request') (event.request.kind === 'shutdown' ? drain : run)(node, event, out);
       else if (event.kind === 'start' && isOrchestrator) store(node, { kind: 'boot' }, out);
       else if (event.kind === 'persisted' && isOrchestrator) callLog(node, out);
-      else if (event.kind === 'timeout') {
-        const { timer } = event;
-        if (timer === 'log') callLog(node, out);
-        else if (timer.scope === DELAYED) {
-          const { from, message } = node.delayed[timer.name] as NodeState['delayed'][number];
-          execute(node, from, message, out);
-        } else if (timer.scope !== node.session?.epoch) out.ignore('a timer of an earlier session');
-        else if (timer.name === DRAIN_TIMER) stop(node, event.now, out);
-        else run(node, { ...event, timer: timer.name }, out);
-      }
+      else if (event.kind === 'timeout') onTimeout(node, event, out);
       // The orchestrator restarts after a crash, or once the writes of a graceful stop are durable.
       const { session } = node;
       if (session?.hasCrashed || (session?.state.shutdown === 'stopped' && session.state.writes.size === 0)) {

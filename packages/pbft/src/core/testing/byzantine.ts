@@ -95,17 +95,8 @@ export function byzantine(
       }
       if (event.kind === 'message') {
         if (seen.push(event.message) > SEEN_MAX) seen.shift();
-        // An equivocator supports whatever each replica believes.
-        const frame = behaviours.includes('equivocate') ? decode(event.message, settings.group) : undefined;
-        if (frame?.message.kind === 'prepare') {
-          const { view, sequence, digest } = frame.message;
-          // Answering only a first vote keeps two equivocators from answering each other forever.
-          const isFirst =
-            isBetweenWatermarks(state, sequence) &&
-            (state.slots.get(sequence)?.prepares.get(event.from)?.view ?? -1) < view;
-          if (isFirst && frame.sender === event.from)
-            for (const vote of votesFor(liar, event.from, { view, sequence, digest })) transmit(event.from, vote);
-        }
+        if (behaviours.includes('equivocate'))
+          for (const vote of supportingVotes(liar, event.from, event.message)) transmit(event.from, vote);
       }
       const send = (to: NodeId, bytes: Uint8Array): void => {
         for (const frame of rewrite(liar, behaviours, to, bytes, tried)) transmit(to, frame);
@@ -134,6 +125,18 @@ export function intercept(out: Effects<Pbft>, methods: Partial<Effects<Pbft>>): 
     ignore: (reason) => out.ignore(reason),
     ...methods,
   };
+}
+
+/** Returns the votes with which an equivocator supports a replica's PREPARE, whatever its digest. */
+function supportingVotes(liar: Liar, from: NodeId, bytes: Uint8Array): readonly Uint8Array[] {
+  const { state } = liar;
+  const frame = decode(bytes, state.settings.group);
+  if (frame?.message.kind !== 'prepare' || frame.sender !== from) return [];
+  const { view, sequence, digest } = frame.message;
+  // Answering only a first vote keeps two equivocators from answering each other forever.
+  const isFirst =
+    isBetweenWatermarks(state, sequence) && (state.slots.get(sequence)?.prepares.get(from)?.view ?? -1) < view;
+  return isFirst ? votesFor(liar, from, { view, sequence, digest }) : [];
 }
 
 /** The first behaviour that changes a frame decides what is sent. */
