@@ -1,4 +1,5 @@
 /** The checks of `npm run verify`, by name. They write only temporary files, below `dist/`. */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkExamples } from './docstring-examples.ts';
@@ -11,6 +12,7 @@ import { checkLayering } from './layering.ts';
 import { readArchitecture } from './layers.ts';
 import { checkLinks } from './links.ts';
 import { checkManifests } from './manifests.ts';
+import { checkPublicApi } from './public-api.ts';
 import { checkSignatures } from './signatures.ts';
 import { checkSnippets } from './snippets.ts';
 import {
@@ -48,6 +50,7 @@ export const CHECKS: readonly Check[] = [
   { name: 'snippets', find: () => checkSnippets(readUtf8().filter(({ path }) => path.endsWith('.md'))) },
   { name: 'examples', find: () => checkExamples(readPackages()) },
   { name: 'docstrings', find: findUndocumented },
+  { name: 'api', find: findUnusedApi },
   { name: 'links', find: () => checkLinks(readUtf8()) },
   { name: 'hygiene', find: () => checkHygiene(readCommitted()) },
   { name: 'tests', commands: [['vitest', 'run']] },
@@ -67,6 +70,11 @@ function findUndocumented(): Finding[] {
   const reader = new ExportReader(packages);
   const facade = packages.filter(({ id }) => id === 'troupe');
   return [...checkDocstrings(reader, packages), ...checkSignatures(reader, facade)];
+}
+
+function findUnusedApi(): Finding[] {
+  const packages = readPackages();
+  return checkPublicApi(new ExportReader(packages), packages, readUtf8());
 }
 
 function findLayering(): Finding[] {

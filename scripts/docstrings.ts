@@ -6,8 +6,8 @@ import type { Package } from './workspace.ts';
 /** Reports each export of the `published` packages that has no docstring, at its declaration. */
 export function checkDocstrings(reader: ExportReader, published: readonly Package[]): Finding[] {
   const exported = published.flatMap(entriesOf).flatMap(([, path]) => [...reader.exportsOf(path).values()]);
-  return [...new Set(exported)]
-    .filter(({ isDocumented }) => !isDocumented)
+  const undocumented = exported.filter(({ isDocumented }) => !isDocumented).map((each) => each.original ?? each);
+  return [...new Set(undocumented)]
     .map(({ path, line, name }) => ({ path, line, problem: `${name} is public and has no docstring` }))
     .sort((a, b) => a.path.localeCompare(b.path) || a.line - b.line);
 }

@@ -21,8 +21,10 @@ export interface Declaration {
   readonly module: Module;
   /** The statements that declare the name: its overloads, or a type and a value. */
   readonly statements: readonly Node[];
-  /** The declaration that a documented re-export refers to. */
+  /** The declaration that a re-export refers to. */
   readonly original?: Declaration;
+  /** Whether a re-export has left out the value of this name. */
+  readonly isTypeOnly?: boolean;
 }
 
 /** Returns each import specifier of a package with the path of its source file. */
@@ -31,6 +33,9 @@ export function entriesOf({ id, manifest }: Package): [specifier: string, path: 
     source === null ? [] : [[manifest.name + name.slice(1), posix.join('packages', id, source)]],
   );
 }
+
+/** Whether an entry point is only for other packages, and carries no promise. */
+export const isInternal = (specifier: string): boolean => specifier.endsWith('/internal');
 
 /** Follows imports and re-exports to the declaration behind each exported name. */
 export class ExportReader {
@@ -48,62 +53,97 @@ export class ExportReader {
     if (known !== undefined) return known;
     const exports = new Map<string, Declaration>();
     this.#exports.set(path, exports);
-
-    const text = this.#sources.get(path) ?? '';
-    const { program, comments } = parseSync(path, text, { sourceType: 'module' });
-    const statements = program.body as unknown as Node[];
-    const locals = new Map<string, () => Declaration | undefined>();
-    const docstrings = docstringsByPosition(text, comments);
-    const module: Module = {
-      resolve: (name) => locals.get(name)?.(),
-      docstringOf: ({ start }) => docstrings.get(start),
-    };
-    const declare = (name: string, node: Node, all: readonly Node[] = []): Declaration => {
-      const isDocumented = docstrings.has(node.start);
-      return { path, line: lineOf(text, node.start), name, isDocumented, module, statements: all };
-    };
-    const exportsBehind = (statement: Node) => {
+    const module = new ParsedModule(path, this.#sources.get(path) ?? '', exports, (statement) => {
       const specifier = literalOf(statement['source']) ?? '';
       return this.exportsOf(this.#entries.get(specifier) ?? posix.join(posix.dirname(path), specifier));
-    };
-
-    for (const statement of statements) {
-      if (statement.type === 'ImportDeclaration') {
-        for (const { local, imported } of statement['specifiers'] as Node[])
-          locals.set(nameOf(local) ?? '', () => exportsBehind(statement).get(nameOf(imported) ?? 'default'));
-      }
-      for (const name of declaredNames(statement)) {
-        // One docstring covers all overloads of a name, or a type and a value that share it.
-        if (locals.get(name)?.()?.isDocumented === true) continue;
-        const declaration = declare(
-          name,
-          statement,
-          statements.filter((each) => declaredNames(each).includes(name)),
-        );
-        locals.set(name, () => declaration);
-        if (statement.type === 'ExportNamedDeclaration') exports.set(name, declaration);
-      }
-    }
-
-    for (const statement of statements) {
-      if (statement.type === 'ExportDefaultDeclaration') {
-        const local = locals.get(nameOf(statement['declaration']) ?? '')?.();
-        exports.set('default', local?.isDocumented === true ? local : declare('the default export', statement));
-      } else if (statement.type === 'ExportAllDeclaration') {
-        for (const [name, found] of exportsBehind(statement)) if (!exports.has(name)) exports.set(name, found);
-      } else if (statement.type === 'ExportNamedDeclaration') {
-        for (const specifier of statement['specifiers'] as Node[]) {
-          const [local = '', name = ''] = [nameOf(specifier['local']), nameOf(specifier['exported'])];
-          const found = statement['source'] === null ? locals.get(local)?.() : exportsBehind(statement).get(local);
-          if (found === undefined) continue;
-          const original = found.original ?? found;
-          exports.set(name, docstrings.has(specifier.start) ? { ...declare(name, specifier), original } : found);
-        }
-      }
-    }
+    });
+    module.readExports();
     return exports;
   }
 }
+
+/** Returns the exports of the module that a statement imports or re-exports from. */
+type ExportsBehind = (statement: Node) => ReadonlyMap<string, Declaration>;
+
+class ParsedModule implements Module {
+  readonly #path: string;
+  readonly #text: string;
+  readonly #statements: readonly Node[];
+  readonly #docstrings: ReadonlyMap<number, string>;
+  readonly #locals = new Map<string, () => Declaration | undefined>();
+  readonly #exports: Map<string, Declaration>;
+  readonly #exportsBehind: ExportsBehind;
+
+  constructor(path: string, text: string, exports: Map<string, Declaration>, exportsBehind: ExportsBehind) {
+    const { program, comments } = parseSync(path, text, { sourceType: 'module' });
+    this.#path = path;
+    this.#text = text;
+    this.#statements = program.body as unknown as Node[];
+    this.#docstrings = docstringsByPosition(text, comments);
+    this.#exports = exports;
+    this.#exportsBehind = exportsBehind;
+  }
+
+  resolve(name: string): Declaration | undefined {
+    return this.#locals.get(name)?.();
+  }
+
+  docstringOf({ start }: Node): string | undefined {
+    return this.#docstrings.get(start);
+  }
+
+  readExports(): void {
+    for (const statement of this.#statements) this.#readNames(statement);
+    for (const statement of this.#statements) {
+      if (statement.type === 'ExportDefaultDeclaration') this.#exportDefault(statement);
+      else if (statement.type === 'ExportAllDeclaration') this.#exportAll(statement);
+      else if (statement.type === 'ExportNamedDeclaration')
+        for (const specifier of statement['specifiers'] as Node[]) this.#exportName(statement, specifier);
+    }
+  }
+
+  #readNames(statement: Node): void {
+    if (statement.type === 'ImportDeclaration') {
+      for (const { local, imported } of statement['specifiers'] as Node[])
+        this.#locals.set(nameOf(local) ?? '', () => this.#exportsBehind(statement).get(nameOf(imported) ?? 'default'));
+    }
+    for (const name of declaredNames(statement)) {
+      // One docstring covers all overloads of a name, or a type and a value that share it.
+      if (this.resolve(name)?.isDocumented === true) continue;
+      const statements = this.#statements.filter((each) => declaredNames(each).includes(name));
+      const declaration = this.#declare(name, statement, statements);
+      this.#locals.set(name, () => declaration);
+      if (statement.type === 'ExportNamedDeclaration') this.#exports.set(name, declaration);
+    }
+  }
+
+  #exportDefault(statement: Node): void {
+    const local = this.resolve(nameOf(statement['declaration']) ?? '');
+    this.#exports.set('default', local?.isDocumented === true ? local : this.#declare('the default export', statement));
+  }
+
+  #exportAll(statement: Node): void {
+    for (const [name, found] of this.#exportsBehind(statement))
+      if (!this.#exports.has(name))
+        this.#exports.set(name, exportsType(statement) ? { original: found, ...found, isTypeOnly: true } : found);
+  }
+
+  #exportName(statement: Node, specifier: Node): void {
+    const [local = '', name = ''] = [nameOf(specifier['local']), nameOf(specifier['exported'])];
+    const found = statement['source'] === null ? this.resolve(local) : this.#exportsBehind(statement).get(local);
+    if (found === undefined) return;
+    const documented = this.#docstrings.has(specifier.start) ? this.#declare(name, specifier) : found;
+    const isTypeOnly = found.isTypeOnly === true || exportsType(statement) || exportsType(specifier);
+    this.#exports.set(name, { ...documented, original: found.original ?? found, isTypeOnly });
+  }
+
+  #declare(name: string, node: Node, statements: readonly Node[] = []): Declaration {
+    const isDocumented = this.#docstrings.has(node.start);
+    return { path: this.#path, line: lineOf(this.#text, node.start), name, isDocumented, module: this, statements };
+  }
+}
+
+const exportsType = (node: Node): boolean => node['exportKind'] === 'type';
 
 /** Maps the position where a documented node starts to its docstring. */
 function docstringsByPosition(text: string, comments: readonly { value: string; end: number }[]): Map<number, string> {

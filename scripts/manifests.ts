@@ -51,6 +51,7 @@ function checkOne(
   expect('engines', undefined, manifest.engines);
   expect('exports["."]', './src/index.ts', manifest.exports?.['.']);
   expect('exports["./internal/*"]', null, manifest.exports?.['./internal/*']);
+  if (id === 'troupe') expect('exports["./internal"]', undefined, manifest.exports?.['./internal']);
   if ((manifest.description ?? '') === '') findings.push({ path, problem: 'expected a description' });
   if (manifest.private === true)
     findings.push({ path, problem: 'expected a package that is published, got a private one' });
