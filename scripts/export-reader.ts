@@ -123,6 +123,8 @@ class ParsedModule implements Module {
   }
 
   #exportAll(statement: Node): void {
+    // The members of `export * as name` are not names of this module.
+    if (statement['exported'] !== null) return;
     for (const [name, found] of this.#exportsBehind(statement))
       if (!this.#exports.has(name))
         this.#exports.set(name, exportsType(statement) ? { original: found, ...found, isTypeOnly: true } : found);
