@@ -49,10 +49,19 @@ export async function runWork(order: WorkOrder, inspector: ValueInspector): Prom
         { url: order.url, name: order.name },
       );
     }
-    const value = await run(decodeWork(order));
-    return encodeWork({ value } satisfies Outcome, 'result', inspector);
+    return encodeResult(await run(decodeWork(order)), inspector);
   } catch (error) {
     return failedWork(error, inspector);
+  }
+}
+
+function encodeResult(value: unknown, inspector: ValueInspector): WorkBytes {
+  try {
+    return encodeWork({ value } satisfies Outcome, 'result', inspector);
+  } catch (error) {
+    // This throws the same error with a path that starts at the task's result, and not at its wrapper.
+    encodeWork(value, 'result', inspector);
+    throw error;
   }
 }
 
