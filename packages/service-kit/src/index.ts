@@ -17,6 +17,7 @@ export {
 export type { CopyableTable } from './backup/table-backup.ts';
 export { writeBackup } from './backup/write-backup.ts';
 export { addCallerCheck, checkCaller } from './caller-checks.ts';
+export type { GiveUpReason } from './calls/call-record.ts';
 export { cachedClient } from './client-cache.ts';
 export {
   type Cancel,
@@ -62,7 +63,7 @@ export { listMember } from './groups/presence.ts';
 export { type MembersPlan, startMembers } from './groups/start-members.ts';
 export { mustLeaveNoStoreUnused } from './groups/unused-stores.ts';
 export { Lifetime, type LifetimeHost } from './lifetime.ts';
-export { type GiveUpReason, limitedCall, memberStatuses, withinLimits } from './limited-call.ts';
+export { limitedCall, memberStatuses, withinLimits } from './limited-call.ts';
 export { acceptInvitations, CHANGE_TIMEOUT, withInvitation } from './members/invitations.ts';
 export { type MemberChanges, memberChanges } from './members/member-changes.ts';
 export type { AddMemberOptions, MemberGroup, MemberRole } from './members/member-group.ts';

@@ -1,9 +1,7 @@
+import { CallRecord, type GiveUpReason } from './calls/call-record.ts';
 import type { Scheduler } from './client-host.ts';
 import { serviceError } from './errors.ts';
 import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
-
-/** Why a caller stopped waiting. It is also the kind of the error, if the call had no effect. */
-export type GiveUpReason = 'cancelled' | 'timeout';
 
 /**
  * Waits for `work` until the timeout expires or the signal aborts. The work is not interrupted, and does not start if the
@@ -12,27 +10,14 @@ export type GiveUpReason = 'cancelled' | 'timeout';
  * @param timeout in milliseconds, or Infinity
  * @param giveUp called when the wait ends early. It returns the service's own error to reject with.
  */
-export async function withinLimits<T>(
+export function withinLimits<T>(
   scheduler: Pick<Scheduler, 'after'>,
   timeout: number,
   signal: AbortSignal | undefined,
   work: () => Promise<T>,
   giveUp: (reason: GiveUpReason) => Error,
 ): Promise<T> {
-  if (signal?.aborted === true) throw giveUp('cancelled');
-  const { promise, resolve, reject } = Promise.withResolvers<T>();
-  // The rejection takes one microtask, as the work's result does, so that work which has already finished wins.
-  const end = (reason: GiveUpReason): void => void Promise.resolve(giveUp(reason)).then(reject);
-  const onAbort = (): void => end('cancelled');
-  const cancelTimer = timeout === Infinity ? undefined : scheduler.after(timeout, () => end('timeout'));
-  signal?.addEventListener('abort', onAbort);
-  try {
-    work().then(resolve, reject);
-    return await promise;
-  } finally {
-    cancelTimer?.();
-    signal?.removeEventListener('abort', onAbort);
-  }
+  return new CallRecord(timeout, signal, false).limit(scheduler, work, giveUp);
 }
 
 /**

@@ -1,0 +1,4 @@
+export { nextPause } from './calls/backoff.ts';
+export { CallRecord, hadNoEffect } from './calls/call-record.ts';
+export { isLoss, isLostTooOften } from './calls/losses.ts';
+export { limitStoreCall } from './calls/store-call.ts';
