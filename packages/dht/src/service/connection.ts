@@ -3,9 +3,10 @@
  * `DhtClient`, which batches, routes and retries.
  */
 import type { RefOf } from '@troupe/actors';
-import { isTroupeError, type NodeId } from '@troupe/protocol';
+import type { NodeId } from '@troupe/protocol';
 import { attach } from '@troupe/raft/service';
 import { type Cancel, type ClientHost, type ClientOwner, cachedClient, clientHost } from '@troupe/service-kit';
+import { hadNoEffect } from '@troupe/service-kit/internal';
 import { activeMembers, DhtClient, errorOf, type Failure, type Operation, type Result } from '../index.ts';
 import {
   type ControlHandle,
@@ -187,8 +188,7 @@ export class Connection {
 /** Translates an error of the Raft client. */
 export function raftFailure(error: unknown, isWrite: boolean): Failure {
   const detail = error instanceof Error ? error.message : String(error);
-  const hadNoEffect = isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') || isTroupeError(error, 'TROUPE_RAFT_OVERLOADED');
-  if (isWrite && !hadNoEffect) {
+  if (isWrite && !hadNoEffect(error)) {
     const message = `The store's Raft group did not confirm the change, which may still take effect. ${detail}`;
     return { kind: 'failed', code: 'TROUPE_DHT_OUTCOME_UNKNOWN', message };
   }

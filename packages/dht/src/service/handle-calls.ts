@@ -1,20 +1,18 @@
 /** The calls of one handle over its owner's connection: whether the handle is open, and `timeout` and `signal`. */
-import {
-  checkRequestOptions,
-  type GiveUpReason,
-  type Lifetime,
-  type RequestOptions,
-  withinLimits,
-} from '@troupe/service-kit';
+import { checkRequestOptions, type Lifetime, type RequestOptions } from '@troupe/service-kit';
+import { CallRecord, limitStoreCall } from '@troupe/service-kit/internal';
 import type { Connection } from './connection.ts';
-import { dhtError, handleClosed, notRunning } from './errors.ts';
+import { handleClosed, notRunning } from './errors.ts';
 
-/** A call in progress. */
-export interface Call {
+/** A call in progress. Its work sets `mayHaveEffect` before it starts a change. */
+export class Call extends CallRecord {
   /** Whether the caller has stopped waiting, or the handle has closed. The work must then start nothing new. */
-  readonly isAbandoned: () => boolean;
-  /** The work sets this before it starts a change. A timeout or cancellation then has an unknown outcome. */
-  mayHaveEffect: boolean;
+  declare isAbandoned: () => boolean;
+
+  constructor({ timeout = Infinity, signal }: RequestOptions, isClosed: () => boolean) {
+    super(timeout, signal, true);
+    this.isAbandoned = isClosed;
+  }
 }
 
 /** Applies a handle's life cycle, and the options of a call, to the work of that call. */
@@ -56,19 +54,9 @@ export class HandleCalls {
   ): Promise<T> {
     checkRequestOptions(what, options, others);
     this.mustBeOpen();
-    const { timeout = Infinity, signal } = options;
-    if (timeout === Infinity && signal === undefined) return work({ isAbandoned: this.isClosed, mayHaveEffect: false });
-    const { host, name: store } = this.lifetime;
-    let isAbandoned = false;
-    const call: Call = { isAbandoned: () => isAbandoned || this.isClosed(), mayHaveEffect: false };
-    const abandon = (reason: GiveUpReason): Error => {
-      isAbandoned = true;
-      const why = reason === 'cancelled' ? 'the signal aborted' : `${timeout} ms have passed`;
-      const effect = call.mayHaveEffect ? 'The change may still take effect' : 'It had no effect';
-      const message = `Stopped waiting for ${what} of '${store}' because ${why}. ${effect}.`;
-      const kind = call.mayHaveEffect ? 'outcome-unknown' : reason;
-      return dhtError('TROUPE_DHT_ABANDONED', message, { store }, signal?.reason, kind);
-    };
-    return withinLimits(host, timeout, signal, () => work(call), abandon);
+    const call = new Call(options, this.isClosed);
+    if (call.timeout === Infinity && call.signal === undefined) return work(call);
+    call.isAbandoned = () => call.isSettled || this.isClosed();
+    return limitStoreCall(this.lifetime, 'TROUPE_DHT_ABANDONED', what, call, work);
   }
 }
