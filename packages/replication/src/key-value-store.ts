@@ -157,41 +157,17 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     if (after !== undefined && typeof after !== 'number') throw optionInvalid('after', 'a revision', after);
     const { from, to } = bounds(options);
     const ending = { ...(signal && { signal }), ...(timeout !== undefined && { timeout }) };
-    let seen = after ?? 0;
-    if (after !== 0) {
-      try {
-        const { revision } = await this.query({ kind: 'get', key: '' }, 'entry', ending);
-        seen = after ?? revision;
-        if (seen > revision) throw this.futureRevision(seen, revision);
-      } catch (error) {
-        if (signal?.aborted === true) return;
-        throw error;
-      }
-    }
+    const first = await this.firstRevision(after, ending);
+    if (first === undefined) return;
+    let seen = first;
     let fingerprints: readonly number[] = [];
     const answers = this.handle.follow(() => ({ kind: 'changes', after: seen, from, to, fingerprints }), {
       hasMore: (answer) => answer.kind === 'changes' && answer.changes.length > 0,
       ...ending,
     });
     for await (const answer of answers) {
-      if (answer.kind === 'compacted' && answer.isReplaced === true)
-        throw this.errors.create(
-          'compacted',
-          `Cannot watch from revision ${seen}: the store has other changes up to that revision. ${REPLACED_ADVICE}`,
-          { after: seen },
-        );
-      if (answer.kind === 'compacted')
-        throw this.errors.create(
-          'compacted',
-          `Cannot watch from revision ${seen}: only the changes since ${answer.oldest} are kept. Read the range again, and watch from the revision of its first page.`,
-          { after: seen, oldest: answer.oldest },
-        );
-      if (answer.kind !== 'changes') throw this.rejected(answer);
-      if (answer.revision !== undefined) {
-        // A member that lags gives this answer too, so confirm it. `follow` reports a group that stays unreachable.
-        const latest = await this.query({ kind: 'get', key: '' }, 'entry', ending).catch(() => undefined);
-        if (latest !== undefined && latest.revision < seen) throw this.futureRevision(seen, latest.revision);
-      }
+      if (answer.kind !== 'changes') throw this.watchError(answer, seen);
+      if (answer.revision !== undefined) await this.mustHaveReached(seen, ending);
       if (answer.after !== seen || answer.fingerprints !== undefined) fingerprints = answer.fingerprints ?? [];
       seen = answer.after;
       for (const change of answer.changes) {
@@ -199,6 +175,42 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
         yield change;
       }
     }
+  }
+
+  /** Returns the revision after which a watch starts, or undefined if its signal has aborted. */
+  private async firstRevision(after: number | undefined, options: RequestOptions): Promise<number | undefined> {
+    if (after === 0) return 0;
+    try {
+      const { revision } = await this.query({ kind: 'get', key: '' }, 'entry', options);
+      if (after !== undefined && after > revision) throw this.futureRevision(after, revision);
+      return after ?? revision;
+    } catch (error) {
+      if (options.signal?.aborted === true) return undefined;
+      throw error;
+    }
+  }
+
+  /** Confirms a report that the store is behind a watch, because the member may only lag. */
+  private async mustHaveReached(seen: number, options: RequestOptions): Promise<void> {
+    // `follow` reports a group that stays unreachable.
+    const latest = await this.query({ kind: 'get', key: '' }, 'entry', options).catch(() => undefined);
+    if (latest !== undefined && latest.revision < seen) throw this.futureRevision(seen, latest.revision);
+  }
+
+  private watchError(answer: KeyValueAnswer, seen: number): Error {
+    if (answer.kind === 'compacted' && answer.isReplaced === true)
+      return this.errors.create(
+        'compacted',
+        `Cannot watch from revision ${seen}: the store has other changes up to that revision. ${REPLACED_ADVICE}`,
+        { after: seen },
+      );
+    if (answer.kind === 'compacted')
+      return this.errors.create(
+        'compacted',
+        `Cannot watch from revision ${seen}: only the changes since ${answer.oldest} are kept. Read the range again, and watch from the revision of its first page.`,
+        { after: seen, oldest: answer.oldest },
+      );
+    return this.rejected(answer);
   }
 
   /** Grants a lease that ends after `milliseconds` unless it is renewed, and returns its id. */
