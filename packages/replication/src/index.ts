@@ -1,3 +1,4 @@
+export { isLoss, isLostTooOften } from '@troupe/service-kit/internal';
 export {
   incrementally,
   type MemberSnapshot,
@@ -17,15 +18,16 @@ export {
 } from './backup/state-copy.ts';
 export { type Backup, BackupFile, type BackupFormat, readBackupFile } from './backup-file.ts';
 export { type Block, BlockReader, BlockWriter, isBlock, sizeOfBlock, type TakeValue } from './block.ts';
+export { WAITING_MAX } from './client/call-queue.ts';
 export { type ClientErrorCodes, ClientErrors, type FailureReason } from './client/client-errors.ts';
 export { ClientSession } from './client/client-session.ts';
-export { Dispatcher, WAITING_MAX, type Work } from './client/dispatcher.ts';
-export { isLoss, isLostTooOften } from './client/lost-reads.ts';
+export { Dispatcher } from './client/dispatcher.ts';
 export { refusedPart } from './client/non-plain-part.ts';
 export { PendingCall } from './client/pending-call.ts';
 export { type ProposalProtocol, type ProposedEntry, Proposer, type ProposerOptions } from './client/proposer.ts';
 export { answerOf, Reader, type ReadProtocol } from './client/reader.ts';
 export { type Attempt, ReplicaGroup, UNRESPONSIVE_MILLISECONDS } from './client/replica-group.ts';
+export type { Work } from './client/work.ts';
 export { checkDefinition, type LogMachine, logMachine, type SettingType } from './definition.ts';
 export { forwardEvent, GroupEvents } from './group-events.ts';
 export { GroupHandle, pollAnswers } from './group-handle.ts';

@@ -10,64 +10,18 @@
 import type { NodeId } from '@troupe/protocol';
 import type { Cancel, Scheduler } from '@troupe/service-kit';
 import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { CallQueue, WAITING_MAX } from './call-queue.ts';
 import { reasonIn } from './client-errors.ts';
-import { PendingCall } from './pending-call.ts';
+import { PendingCall, unsettled } from './pending-call.ts';
 import { type Attempt, type ReplicaGroup, UNRESPONSIVE_MILLISECONDS } from './replica-group.ts';
+import { type Batch, SendWindow } from './send-window.ts';
+import type { Work } from './work.ts';
 
-/** Calls in flight. This is below the number of replies that a session keeps. */
-const OUTSTANDING_MAX = 8_192;
-/**
- * Bytes in flight. Without this limit, a burst of large commands is rejected and resent again and again, and the replicas spend
- * all their time receiving it.
- */
-const OUTSTANDING_BYTES_MAX = 1 << 24;
-/** Calls that may wait to be sent. One more is rejected. */
-export const WAITING_MAX = 65_536;
-/** Waking a thread costs about as much as 100 commands. Above this size, splitting lets replicas work while the rest is sent. */
-const BATCH_MAX = 256;
-const BATCH_BYTES_MAX = 1 << 20;
 const RETRY_MILLISECONDS = 10;
 const SWEEP_MILLISECONDS = 20;
 const UNRESPONSIVE = { reason: 'silence', detail: 'a member that is not the known leader did not answer' };
 const UNSETTLED = { reason: 'unsettled', detail: 'it waited for an earlier command whose outcome is unknown' };
 const QUEUED = { reason: 'too-many-outstanding', detail: 'it was queued at this handle behind earlier requests' };
-
-/** What a `Dispatcher` needs to know about the calls that it carries. */
-export interface Work<Request, Reply, Answer> {
-  /** Whether anything may be sent yet. Call `Dispatcher.schedule` when this becomes true. */
-  isReady(): boolean;
-  /** Builds a request. It may fail some calls, and returns those that the request contains, in order. */
-  requestOf(items: readonly PendingCall[]): { readonly request: Request; readonly items: readonly PendingCall[] };
-  /** Splits a reply into one answer per call. */
-  answersIn(reply: Reply): ArrayLike<Answer>;
-  /** Settles a call, or returns false to have it resent. `answer` is undefined if the reply was incomplete. */
-  done(item: PendingCall, answer: Answer | undefined): boolean;
-  /** Whether the caller must be notified when an unanswered call may have taken effect. */
-  readonly hasEffects: boolean;
-  /**
-   * Whether any replica can answer. An unresponsive replica is then skipped, even if it leads.
-   *
-   * @default false
-   */
-  readonly isForAnyMember?: boolean;
-  /** Whether a call waits until the unknown outcomes before it are settled. @default false */
-  readonly waitsForOutcomes?: boolean;
-  /** Called before a call fails with an unknown outcome. */
-  onUnknownOutcome?(item: PendingCall): void;
-  /** Called when an attempt has failed, before its calls are resent. It may fail them instead. */
-  onFailedAttempt?(items: readonly PendingCall[], cause: unknown): void;
-}
-
-interface Batch {
-  readonly to: NodeId;
-  readonly items: readonly PendingCall[];
-  bytes: number;
-  readonly sentAt: number;
-  /** When its oldest call was made, on the scheduler's clock. */
-  readonly calledAt: number;
-  /** It no longer counts as in flight. A late answer is still used. */
-  isGivenUp: boolean;
-}
 
 /** Sends calls to a replica group in batches, with retries and timeouts. */
 export class Dispatcher<Request, Reply, Answer> {
@@ -75,8 +29,8 @@ export class Dispatcher<Request, Reply, Answer> {
   private readonly scheduler: Scheduler;
   private readonly work: Work<Request, Reply, Answer>;
   private readonly epoch: number;
-  private waiting: PendingCall[] = [];
-  private readonly inFlight = new Set<Batch>();
+  private readonly queue = new CallQueue();
+  private readonly window = new SendWindow();
   /** Replicas whose answer is overdue, for work that any replica can do. They are skipped while others remain. */
   private readonly unresponsive = new Set<NodeId>();
   /**
@@ -84,8 +38,6 @@ export class Dispatcher<Request, Reply, Answer> {
    * resending to it without a pause would be a busy loop.
    */
   private readonly failed = new Set<NodeId>();
-  private outstanding = 0;
-  private outstandingBytes = 0;
   private nextTarget = 0;
   private isScheduled = false;
   private cancelRetry: Cancel | undefined;
@@ -102,7 +54,7 @@ export class Dispatcher<Request, Reply, Answer> {
 
   /** Whether no call is waiting or in flight. */
   get isIdle(): boolean {
-    return this.waiting.length === 0 && this.inFlight.size === 0;
+    return this.queue.calls.length === 0 && this.window.batches.size === 0;
   }
 
   /**
@@ -121,10 +73,17 @@ export class Dispatcher<Request, Reply, Answer> {
     const signal = options?.signal;
     if (signal?.aborted === true) return reject(this.group.errors.cancelled(signal));
     if (this.closedWith !== undefined) return reject(this.closedWith);
-    if (this.waiting.length >= WAITING_MAX) return reject(this.overloaded());
-    const item = new PendingCall(data, bytes, options?.timeout ?? TIMEOUT_DEFAULT, resolve, reject);
+    if (this.queue.calls.length >= WAITING_MAX) return reject(this.overloaded());
+    const item = new PendingCall(
+      data,
+      bytes,
+      options?.timeout ?? TIMEOUT_DEFAULT,
+      resolve,
+      reject,
+      this.work.hasEffects,
+    );
     if (this.work.waitsForOutcomes === true) item.settledMin = this.group.unknownOutcomes.count;
-    this.waiting.push(item);
+    this.queue.add(item);
     this.schedule();
     this.cancelSweep ??= this.scheduler.after(SWEEP_MILLISECONDS, this.sweep);
     if (signal !== undefined) this.cancelOn(item, signal);
@@ -150,10 +109,6 @@ export class Dispatcher<Request, Reply, Answer> {
     for (const item of this.all()) this.abandon(item, error);
   }
 
-  private get hasCapacity(): boolean {
-    return this.outstanding < OUTSTANDING_MAX && this.outstandingBytes < OUTSTANDING_BYTES_MAX;
-  }
-
   /** Small positive integers: V8 would allocate a fraction or an epoch time in each call, and 0 means "no deadline yet". */
   private now(time = this.scheduler.now()): number {
     return Math.ceil(time - this.epoch) + 1;
@@ -161,49 +116,15 @@ export class Dispatcher<Request, Reply, Answer> {
 
   private readonly flush = (): void => {
     this.isScheduled = false;
-    this.setDeadlines();
-    while (this.cancelRetry === undefined && this.hasCapacity && this.work.isReady()) {
-      const items = this.takeBatch();
+    this.queue.startTimeouts(this.now());
+    while (this.cancelRetry === undefined && this.window.hasCapacity && this.work.isReady()) {
+      const items = this.queue.takeBatch(this.group.unknownOutcomes, this.onSettleAttempt);
       if (items.length === 0) return;
       this.send(items);
     }
   };
 
   private readonly onSettleAttempt = (): void => this.schedule();
-
-  /** Starts the timeouts of this turn's calls, which are at the end of the queue, with one reading of the clock. */
-  private setDeadlines(): void {
-    const { waiting } = this;
-    const now = this.now();
-    for (let at = waiting.length - 1; at >= 0; at--) {
-      const item = waiting[at] as PendingCall;
-      if (item.deadline !== 0) return;
-      item.deadline = now + item.timeout;
-    }
-  }
-
-  /** Removes the next batch from the queue. Usually that is the whole queue, and the array is reused. */
-  private takeBatch(): PendingCall[] {
-    const { waiting } = this;
-    const { unknownOutcomes } = this.group;
-    let bytes = 0;
-    let count = 0;
-    let end = 0;
-    for (let isAlone = false; end < waiting.length; end++) {
-      const item = waiting[end] as PendingCall;
-      if (item.isSettled) continue;
-      if (item.settledMin > unknownOutcomes.settled) {
-        unknownOutcomes.settle(this.onSettleAttempt);
-        break;
-      }
-      bytes += item.bytes;
-      if (count > 0 && (count === BATCH_MAX || bytes > BATCH_BYTES_MAX || isAlone || item.isAlone)) break;
-      ({ isAlone } = item);
-      count++;
-    }
-    this.waiting = waiting.slice(end);
-    return count === waiting.length ? waiting : unsettled(waiting.slice(0, end));
-  }
 
   private send(taken: readonly PendingCall[]): void {
     const { request, items } = this.work.requestOf(taken);
@@ -213,17 +134,10 @@ export class Dispatcher<Request, Reply, Answer> {
     const { deadline, timeout: allowed } = items[0] as PendingCall;
     // A call without a timeout has no record of its start, so its earlier attempts are not counted.
     const calledAt = allowed === Infinity || deadline === 0 ? time : time - (now - (deadline - allowed));
-    const batch: Batch = { to: this.target(), items, bytes: 0, sentAt: now, calledAt, isGivenUp: false };
+    const batch = this.window.add(this.target(), items, time, calledAt);
     // Wait as long as any caller does. A large answer takes time, and a leader change ends the wait early.
     let left = 1;
-    for (const item of items) {
-      item.batch = batch;
-      batch.bytes += item.bytes;
-      left = Math.max(left, item.deadline - now);
-    }
-    this.inFlight.add(batch);
-    this.outstanding += items.length;
-    this.outstandingBytes += batch.bytes;
+    for (const item of items) left = Math.max(left, item.timeLeft(now));
     // Asks with the same timeout share a timer, so round up to a power of two.
     const timeout = 2 ** Math.ceil(Math.log2(left));
     this.group.send(batch.to, request, timeout, (attempt) => this.onAttempt(batch, attempt));
@@ -238,7 +152,7 @@ export class Dispatcher<Request, Reply, Answer> {
 
   private onAttempt(batch: Batch, attempt: Attempt<Reply>): void {
     this.unresponsive.delete(batch.to);
-    if (attempt.kind === 'failed') this.work.onFailedAttempt?.(batch.items, attempt.cause);
+    if (attempt.kind === 'failed') this.work.onFailedAttempt?.(batch.items, attempt.cause, batch.sentAt);
     if (attempt.kind === 'answered') this.onAnswered(batch, attempt.reply);
     else if (batch.isGivenUp) return;
     else if (attempt.kind === 'unsendable') this.onUnsendable(batch, attempt.error);
@@ -249,7 +163,7 @@ export class Dispatcher<Request, Reply, Answer> {
   private onAnswered(batch: Batch, reply: Reply): void {
     const wasGivenUp = batch.isGivenUp;
     if (this.failed.size > 0) this.failed.clear();
-    this.giveUp(batch);
+    this.window.remove(batch, false);
     if (this.work.hasEffects) this.group.commitLatency?.observe(this.scheduler.now() - batch.calledAt);
     const answers = this.work.answersIn(reply);
     const { items } = batch;
@@ -261,12 +175,12 @@ export class Dispatcher<Request, Reply, Answer> {
       if (!item.isSettled && !this.work.done(item, isComplete ? answers[at] : undefined)) again.push(item);
     }
     // The calls of a batch that was given up have been queued again already.
-    if (again.length > 0 && !wasGivenUp) this.requeue(again, false);
+    if (again.length > 0 && !wasGivenUp) this.queue.putBack(again);
     this.schedule();
   }
 
   private fail(batch: Batch, error: Error): void {
-    this.giveUp(batch);
+    this.window.remove(batch, false);
     for (const item of batch.items) if (!item.isSettled) item.fail(error);
     this.schedule();
   }
@@ -275,20 +189,19 @@ export class Dispatcher<Request, Reply, Answer> {
   private onUnsendable(batch: Batch, error: Error): void {
     const [first] = batch.items;
     if (batch.items.length === 1) this.abandon(first as PendingCall, error);
-    this.giveUp(batch);
     for (const item of batch.items) item.isAlone = true;
-    this.requeue(batch.items, true);
+    this.requeue(batch, true);
     this.schedule();
   }
 
   private retry(batch: Batch, cause: unknown, mayBeDone: boolean, leader: NodeId | null): void {
     if (batch.isGivenUp) return;
-    this.giveUp(batch);
+    this.window.remove(batch, mayBeDone);
     this.failed.add(batch.to);
     this.group.reportFailure(batch.to, leader);
     // A failing disk explains why there is no leader, so keep it as the cause.
     for (const item of batch.items) if (reasonIn(item.last) !== 'disk-failed') item.last = cause;
-    this.requeue(batch.items, mayBeDone);
+    this.queue.putBack(batch.items);
     // Resend immediately to a different known leader. Otherwise give the election time.
     const next = this.group.leader;
     if (next !== null && !this.failed.has(next) && !this.unresponsive.has(next)) return this.schedule();
@@ -302,10 +215,9 @@ export class Dispatcher<Request, Reply, Answer> {
 
   /** On a leader change, resends unanswered batches to the new leader. The session deduplicates commands already applied. */
   private switchTo(leader: NodeId): void {
-    for (const batch of [...this.inFlight]) {
+    for (const batch of [...this.window.batches]) {
       if (batch.to === leader) continue;
-      this.giveUp(batch);
-      this.requeue(batch.items, true);
+      this.requeue(batch, true);
     }
     if (!this.failed.has(leader)) {
       this.cancelRetry?.();
@@ -314,33 +226,25 @@ export class Dispatcher<Request, Reply, Answer> {
     this.schedule();
   }
 
-  private giveUp(batch: Batch): void {
-    if (batch.isGivenUp) return;
-    batch.isGivenUp = true;
-    this.inFlight.delete(batch);
-    this.outstanding -= batch.items.length;
-    this.outstandingBytes -= batch.bytes;
-  }
-
-  private requeue(items: readonly PendingCall[], mayBeDone: boolean): void {
-    const left = unsettled(items);
-    if (mayBeDone) for (const item of left) item.isUnsure = true;
-    this.waiting = [...left, ...this.waiting];
+  private requeue(batch: Batch, mayBeDone: boolean): void {
+    this.window.remove(batch, mayBeDone);
+    this.queue.putBack(batch.items);
   }
 
   private *all(): Generator<PendingCall> {
-    yield* this.waiting;
-    for (const { items } of this.inFlight) yield* items;
+    yield* this.queue.calls;
+    for (const { items } of this.window.batches) yield* items;
   }
 
   /** Times out overdue calls and gives up on unresponsive replicas. It repeats until the dispatcher is idle. */
   private readonly sweep = (): void => {
     const now = this.now();
-    for (const item of this.all()) if (item.deadline !== 0 && item.deadline < now) this.abandon(item, undefined);
+    // `now` is rounded up, and a call must not time out early.
+    for (const item of this.all()) if (item.isOverdue(now - 1)) this.abandon(item, undefined);
     // While nothing can be sent, this is the only place that drops settled calls.
-    this.waiting = unsettled(this.waiting);
-    for (const batch of [...this.inFlight]) {
-      if (now - batch.sentAt < UNRESPONSIVE_MILLISECONDS) continue;
+    this.queue.dropSettled();
+    for (const batch of [...this.window.batches]) {
+      if (now - this.now(batch.sentAt) < UNRESPONSIVE_MILLISECONDS) continue;
       if (this.work.isForAnyMember === true && unsettled(batch.items).length > 0) this.tryAnother(batch);
       else if (!this.isWorthWaitingFor(batch)) this.retry(batch, UNRESPONSIVE, true, null);
       else this.group.onSlowLeader();
@@ -353,8 +257,7 @@ export class Dispatcher<Request, Reply, Answer> {
   private tryAnother(batch: Batch): void {
     this.unresponsive.add(batch.to);
     if (this.group.ids.every((id) => this.unresponsive.has(id))) return;
-    this.giveUp(batch);
-    this.requeue(batch.items, true);
+    this.requeue(batch, true);
     this.schedule();
   }
 
@@ -367,11 +270,12 @@ export class Dispatcher<Request, Reply, Answer> {
   private abandon(item: PendingCall, error: unknown): void {
     if (item.isSettled) return;
     const { errors, whyNoLeader, machineFailure, unknownOutcomes } = this.group;
-    if (this.work.hasEffects && item.mayBeDone) {
+    if (item.mayHaveEffect) {
       this.work.onUnknownOutcome?.(item);
       return item.fail(errors.outcomeUnknown(error ?? machineFailure, item.last));
     }
-    const whyUnsent = item.settledMin > unknownOutcomes.settled ? UNSETTLED : this.hasCapacity ? undefined : QUEUED;
+    const whyUnsent =
+      item.settledMin > unknownOutcomes.settled ? UNSETTLED : this.window.hasCapacity ? undefined : QUEUED;
     item.fail(error ?? errors.timedOut(machineFailure ?? whyNoLeader ?? item.last ?? whyUnsent));
   }
 
@@ -380,6 +284,3 @@ export class Dispatcher<Request, Reply, Answer> {
     return this.group.errors.create('overloaded', message);
   }
 }
-
-/** Returns the calls that have neither succeeded nor failed. */
-export const unsettled = (items: readonly PendingCall[]): PendingCall[] => items.filter(({ isSettled }) => !isSettled);

@@ -6,9 +6,9 @@ import { plainCopy, plainSize, type SessionCommand, type SessionResult } from '@
 import { BlockWriter, sizeOfBlock } from '../block.ts';
 import { type ReceivedResult, resultReceiver, type SentResult } from '../result-blocks.ts';
 import { ClientSession } from './client-session.ts';
-import { Dispatcher, unsettled } from './dispatcher.ts';
+import { Dispatcher } from './dispatcher.ts';
 import { refusedPart } from './non-plain-part.ts';
-import type { PendingCall } from './pending-call.ts';
+import { type PendingCall, unsettled } from './pending-call.ts';
 import type { ReplicaGroup } from './replica-group.ts';
 import type { Acknowledge } from './unknown-outcomes.ts';
 

@@ -4,8 +4,8 @@ import type { RequestOptions } from '@troupe/service-kit';
 import { plainCopy, plainSize } from '@troupe/state-machine';
 import type { MemberAnswer, MemberQuery } from '../member-machine.ts';
 import type { ClientErrors } from './client-errors.ts';
-import { Dispatcher, unsettled } from './dispatcher.ts';
-import { isLoss, isLostTooOften } from './lost-reads.ts';
+import { Dispatcher } from './dispatcher.ts';
+import { unsettled } from './pending-call.ts';
 import type { ReplicaGroup } from './replica-group.ts';
 
 /** The size assumed for a query. The machine limits the size of each answer, and the replica limits their total. */
@@ -39,10 +39,11 @@ export class Reader<Request, Reply> {
         item.succeed(answer);
         return true;
       },
-      onFailedAttempt: (items, cause) => {
-        if (!isLoss(cause)) return;
+      onFailedAttempt: (items, cause, sentAt) => {
+        const [replicas, now] = [group.ids.length, group.scheduler.now()];
         for (const item of unsettled(items))
-          if (isLostTooOften(++item.losses, group.ids.length)) item.fail(group.errors.lostTooOften(item.losses, cause));
+          if (item.countLoss(cause, replicas, sentAt, now))
+            item.fail(group.errors.lostTooOften(item.losses, cause as Error));
       },
       hasEffects: false,
       isForAnyMember: protocol.isForAnyMember,

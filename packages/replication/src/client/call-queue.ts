@@ -1,0 +1,62 @@
+/** The calls that a dispatcher has yet to send, and how they are divided into batches. */
+import { type PendingCall, unsettled } from './pending-call.ts';
+import type { UnknownOutcomes } from './unknown-outcomes.ts';
+
+/** Calls that may wait to be sent. One more is rejected. */
+export const WAITING_MAX = 65_536;
+/** Waking a thread costs about as much as 100 commands. Above this size, splitting lets replicas work while the rest is sent. */
+const BATCH_MAX = 256;
+const BATCH_BYTES_MAX = 1 << 20;
+
+export class CallQueue {
+  private waiting: PendingCall[] = [];
+
+  get calls(): readonly PendingCall[] {
+    return this.waiting;
+  }
+
+  add(item: PendingCall): void {
+    this.waiting.push(item);
+  }
+
+  /** Queues calls for another attempt, ahead of newer calls. */
+  putBack(items: readonly PendingCall[]): void {
+    this.waiting = [...unsettled(items), ...this.waiting];
+  }
+
+  dropSettled(): void {
+    this.waiting = unsettled(this.waiting);
+  }
+
+  /** Starts the timeouts of this turn's calls, which are at the end of the queue, with one reading of the clock. */
+  startTimeouts(now: number): void {
+    const { waiting } = this;
+    for (let at = waiting.length - 1; at >= 0; at--) {
+      const item = waiting[at] as PendingCall;
+      if (item.isStarted) return;
+      item.start(now);
+    }
+  }
+
+  /** Removes the next batch from the queue. Usually that is the whole queue, and the array is reused. */
+  takeBatch(unknownOutcomes: UnknownOutcomes, onSettleAttempt: () => void): PendingCall[] {
+    const { waiting } = this;
+    let bytes = 0;
+    let count = 0;
+    let end = 0;
+    for (let isAlone = false; end < waiting.length; end++) {
+      const item = waiting[end] as PendingCall;
+      if (item.isSettled) continue;
+      if (item.settledMin > unknownOutcomes.settled) {
+        unknownOutcomes.settle(onSettleAttempt);
+        break;
+      }
+      bytes += item.bytes;
+      if (count > 0 && (count === BATCH_MAX || bytes > BATCH_BYTES_MAX || isAlone || item.isAlone)) break;
+      ({ isAlone } = item);
+      count++;
+    }
+    this.waiting = waiting.slice(end);
+    return count === waiting.length ? waiting : unsettled(waiting.slice(0, end));
+  }
+}
