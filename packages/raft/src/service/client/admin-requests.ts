@@ -4,13 +4,15 @@
 import type { NodeId } from '@troupe/protocol';
 import { UNRESPONSIVE_MILLISECONDS } from '@troupe/replication';
 import { type Cancel, type RequestOptions, TIMEOUT_DEFAULT, unwrapRejection } from '@troupe/service-kit';
+import { CallRecord } from '@troupe/service-kit/internal';
 import type { RaftReply, RaftRequest } from '../../index.ts';
 import { raftError } from '../errors.ts';
 import type { Members } from './members.ts';
 import type { Outcome } from './raft-group.ts';
 import { clientErrors, finalRejectionError, type Rejection, rejectionError } from './rejections.ts';
 
-const PAUSE_MILLISECONDS = 10;
+/** The pause stays short, so that a request finds a new leader soon after its election. */
+const PAUSE = { min: 10, max: 10 } as const;
 /** A briefly busy thread can miss one election timeout, so a transfer is retried. Commands wait during each attempt. */
 const TRANSFERS_MAX = 3;
 /** Long enough to serve the commands that have waited. */
@@ -25,6 +27,19 @@ export interface LeaderRequestOptions extends RequestOptions {
 interface Replaced {
   readonly kind: 'replaced';
   readonly by: NodeId;
+}
+
+class LeaderCall extends CallRecord {
+  readonly request: RaftRequest;
+  readonly repeats: boolean;
+  /** How many leadership transfers have timed out. */
+  transfers = 0;
+
+  constructor(request: RaftRequest, { timeout = TIMEOUT_DEFAULT, signal, repeats = false }: LeaderRequestOptions) {
+    super(timeout, signal, true);
+    this.request = request;
+    this.repeats = repeats;
+  }
 }
 
 export class AdminRequests {
@@ -47,71 +62,81 @@ export class AdminRequests {
     retryFor = timeout,
   ): Promise<RaftReply> {
     const begin = this.members.now();
-    const deadline = begin + timeout;
-    for (let left = timeout; ; left = deadline - this.members.now()) {
+    const call = new CallRecord(timeout, signal, false).start(begin);
+    for (let left = timeout; ; left = call.timeLeft(this.members.now())) {
       this.members.mustBeOpen();
       this.members.ref(id);
-      if (signal?.aborted === true) throw clientErrors.cancelled(signal);
-      const outcome = await this.members.askWhileOpen(id, request, Math.max(0, left), signal);
+      if (call.isCancelled) throw clientErrors.cancelled(signal);
+      const outcome = await this.members.askWhileOpen(id, request, left, signal);
       if (outcome.kind !== 'replied') throw outcome.error;
       const { reply } = outcome;
       if (reply.kind !== 'refused') return reply;
       const mayGoAgain = request.kind === 'read' && reply.reason === 'not-leader';
-      if (!mayGoAgain || this.members.now() + PAUSE_MILLISECONDS >= begin + retryFor)
-        throw finalRejectionError(reply, id);
-      await this.members.pause(PAUSE_MILLISECONDS);
+      if (!mayGoAgain || this.members.now() + PAUSE.min >= begin + retryFor) throw finalRejectionError(reply, id);
+      await this.pause(call);
     }
   }
 
   /** Asks the known leader. The request is resent only if it had no effect, or if `repeats` is set. */
   async leader(request: RaftRequest, options: LeaderRequestOptions): Promise<RaftReply> {
-    const { timeout = TIMEOUT_DEFAULT, signal, repeats = false } = options;
     const { members } = this;
-    const deadline = this.members.now() + timeout;
-    let last: unknown;
-    let isUnsure = false;
-    let transfers = 0;
-    for (let left = timeout; left > 0; left = deadline - this.members.now()) {
+    const call = new LeaderCall(request, options).start(members.now());
+    for (let left = call.timeout; left > 0; left = call.timeLeft(members.now())) {
       members.mustBeOpen();
-      if (signal?.aborted === true)
-        throw isUnsure ? unsure(request, clientErrors.cancelled(signal)) : clientErrors.cancelled(signal);
-      const to = members.leader;
-      if (to === null) {
-        members.findLeader();
-        await this.members.pause(PAUSE_MILLISECONDS);
-        continue;
+      if (call.isCancelled) throw cancelled(call);
+      if (members.leader === null) members.findLeader();
+      else {
+        const reply = await this.attempt(call, members.leader, left);
+        if (reply !== undefined) return reply;
       }
-      const outcome = await this.unlessReplaced(to, () => members.askWhileOpen(to, request, left, signal));
-      let leader: NodeId | null = null;
-      if (outcome.kind === 'replaced') {
-        // Any successor was acceptable. Confirm that the new leader leads, instead of asking it to hand over again.
-        if (request.kind === 'transfer-leadership' && request.to === null)
-          return await this.leader(
-            { ...request, to: outcome.by },
-            { ...options, timeout: Math.max(1, deadline - this.members.now()), repeats: true },
-          );
-        last = outcome;
-        isUnsure = true;
-      } else if (outcome.kind !== 'replied') {
-        last = outcome.error;
-        isUnsure ||= outcome.kind === 'unknown';
-      } else {
-        const { reply } = outcome;
-        if (reply.kind !== 'refused' && reply.kind !== 'outcome-unknown' && !isAnother(request, reply)) return reply;
-        last = reply;
-        ({ leader } = reply as Extract<RaftReply, { leader: unknown }>);
-        if (reply.kind === 'refused') {
-          const error = refusalOf(reply, to);
-          if (error !== undefined) throw error;
-        } else if (leader !== to) isUnsure = true;
-        else if (++transfers < TRANSFERS_MAX) await members.pause(BETWEEN_TRANSFERS_MILLISECONDS);
-        else throw notTakenOver(request, to);
-      }
-      if (isUnsure && !repeats) throw unsure(request, last);
-      members.reportFailure(to, leader);
-      await this.members.pause(PAUSE_MILLISECONDS);
+      await this.pause(call);
     }
-    throw isUnsure ? unsure(request, last) : clientErrors.timedOut(members.whyNoLeader ?? last);
+    throw call.mayHaveEffect ? unsure(request, call.last) : clientErrors.timedOut(members.whyNoLeader ?? call.last);
+  }
+
+  /** Returns undefined if the request should be sent again. */
+  private async attempt(call: LeaderCall, to: NodeId, timeout: number): Promise<RaftReply | undefined> {
+    const { members } = this;
+    const { request, signal } = call;
+    call.beginAttempt();
+    const outcome = await this.unlessReplaced(to, () => members.askWhileOpen(to, request, timeout, signal));
+    // Any successor was acceptable. Confirm that the new leader leads, instead of asking it to hand over again.
+    if (outcome.kind === 'replaced' && request.kind === 'transfer-leadership' && request.to === null) {
+      const confirming = {
+        ...(signal && { signal }),
+        timeout: Math.max(1, call.timeLeft(members.now())),
+        repeats: true,
+      };
+      return await this.leader({ ...request, to: outcome.by }, confirming);
+    }
+    let leader: NodeId | null = null;
+    if (outcome.kind !== 'replied') {
+      call.last = outcome.kind === 'replaced' ? outcome : outcome.error;
+      call.endAttempt(outcome.kind !== 'unreached');
+    } else if (isSuccess(request, outcome.reply)) return outcome.reply;
+    else leader = await this.onFailureReply(call, to, outcome.reply);
+    if (call.mayHaveEffect && !call.repeats) throw unsure(request, call.last);
+    members.reportFailure(to, leader);
+    return undefined;
+  }
+
+  /** Returns the leader that the reply names. Throws if another attempt cannot succeed. */
+  private async onFailureReply(call: LeaderCall, from: NodeId, reply: RaftReply): Promise<NodeId | null> {
+    const { leader } = reply as Extract<RaftReply, { leader: unknown }>;
+    call.last = reply;
+    call.endAttempt(reply.kind !== 'refused' && leader !== from);
+    if (reply.kind === 'refused') {
+      const error = leaderRejectionError(reply, from);
+      if (error !== undefined) throw error;
+    } else if (leader === from) {
+      if (++call.transfers === TRANSFERS_MAX) throw notTakenOver(call.request, from);
+      await this.members.pause(BETWEEN_TRANSFERS_MILLISECONDS);
+    }
+    return leader;
+  }
+
+  private pause(call: CallRecord): Promise<void> {
+    return this.members.pause(call.backoff(PAUSE, this.members.now()));
   }
 
   /**
@@ -140,16 +165,22 @@ export class AdminRequests {
 }
 
 /** Returns undefined if a retry may succeed. From a leader, `not-for-this-role` is final. */
-function refusalOf(refused: Rejection, leader: NodeId): Error | undefined {
+function leaderRejectionError(refused: Rejection, leader: NodeId): Error | undefined {
   return refused.reason === 'not-for-this-role'
     ? finalRejectionError(refused, leader)
     : rejectionError(refused, leader);
 }
 
-/** Whether a member other than the intended successor won the election. */
-function isAnother(request: RaftRequest, reply: RaftReply): boolean {
-  if (request.kind !== 'transfer-leadership' || reply.kind !== 'leadership-transferred') return false;
-  return request.to !== null && request.to !== reply.leader;
+/** A transfer has failed if a member other than the intended successor won the election. */
+function isSuccess(request: RaftRequest, reply: RaftReply): boolean {
+  if (request.kind === 'transfer-leadership' && reply.kind === 'leadership-transferred')
+    return request.to === null || request.to === reply.leader;
+  return reply.kind !== 'refused' && reply.kind !== 'outcome-unknown';
+}
+
+function cancelled(call: LeaderCall): Error {
+  const error = clientErrors.cancelled(call.signal);
+  return call.mayHaveEffect ? unsure(call.request, error) : error;
 }
 
 /** The member still leads after all transfer attempts. */

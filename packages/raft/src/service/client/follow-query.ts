@@ -5,9 +5,10 @@
  */
 import type { Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { type FollowOptions, isLoss, isLostTooOften, type MemberAnswer } from '@troupe/replication';
+import type { FollowOptions, MemberAnswer } from '@troupe/replication';
 import type { Scheduler } from '@troupe/service-kit';
 import { checkRequestOptions, isUnsendable, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { CallRecord } from '@troupe/service-kit/internal';
 import type { ReadConsistency } from '../../index.ts';
 import { raftError } from '../errors.ts';
 import type { RaftEvent } from './listener.ts';
@@ -39,9 +40,9 @@ export async function* follow<Query, Answer>(
   // After the handle's owner has ended no timer fires, so closing must wake the wait.
   using _closing = onClose(() => updates.wakeUp());
   let position = 0;
-  let losses = 0;
   let askTimeout = IDLE_MILLISECONDS;
-  let unresponsiveSince: number | undefined;
+  /** The attempts since the last answer. Their timeout starts with the first failure. */
+  let failing: CallRecord | undefined;
   let consistency: ReadConsistency = 'stale';
   while (!isOver()) {
     members.mustBeOpen();
@@ -55,25 +56,30 @@ export async function* follow<Query, Answer>(
     const needed = Math.max(IDLE_MILLISECONDS, 2 * (members.now() - askedAt));
     consistency = 'stale';
     if (outcome.kind === 'replied' && outcome.reply.kind === 'read') {
-      unresponsiveSince = undefined;
-      losses = 0;
+      failing = undefined;
       askTimeout = needed;
       const answer = answerOf(outcome.reply.answers[0] as MemberAnswer<unknown>);
       yield answer;
       if (hasMore?.(answer) !== true && !(await updates.next(members.scheduler, signal))) consistency = 'read-index';
       continue;
     }
-    if (outcome.kind !== 'replied' && isUnsendable(outcome.error)) throw outcome.error;
-    if (outcome.kind !== 'replied' && isLoss(outcome.error) && isLostTooOften(++losses, ids.length))
-      throw clientErrors.lostTooOften(losses, outcome.error);
-    unresponsiveSince ??= members.now();
-    const left = unresponsiveSince + timeout - members.now();
-    if (left <= 0) throw noAnswer(outcome);
+    failing ??= new CallRecord(timeout, signal, false).start(members.now());
+    mustBeRetried(failing, members, outcome, askedAt);
+    const left = failing.timeLeft(members.now());
     // Never shorten the timeout. An immediate failure says nothing about the query's cost.
     askTimeout = Math.min(Math.max(askTimeout, needed), Math.max(IDLE_MILLISECONDS, left));
     position++;
     await members.pause();
   }
+}
+
+/** Records a failed attempt, and throws if it was the last. */
+function mustBeRetried(call: CallRecord, members: Members, outcome: Outcome, askedAt: number): void {
+  const error = outcome.kind === 'replied' ? undefined : outcome.error;
+  if (isUnsendable(error)) throw error;
+  if (call.countLoss(error, members.ids.length, askedAt, members.now()))
+    throw clientErrors.lostTooOften(call.losses, error as Error);
+  if (call.isOverdue(members.now())) throw noAnswer(outcome);
 }
 
 async function askOf(
