@@ -8,7 +8,7 @@ const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'];
 it.each([
   { threads: 'a minority of the threads', members: ['n1', 'n2'], options: {}, result: 'n3', exits: 2 },
   { threads: 'every thread', members: nodes, options: {}, result: 'unavailable', exits: 3 },
-  { threads: 'the thread of its member', members: nodes, options: { member: 'n1' }, result: 'unavailable', exits: 2 },
+  { threads: 'the thread of its member', members: nodes, options: { member: 'n1' }, result: 'unavailable', exits: 3 },
 ])(
   'a repeatable request that ends $threads leaves all members running',
   async ({ members, options, result, exits }) => {

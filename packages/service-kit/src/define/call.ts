@@ -4,14 +4,14 @@
  */
 import { optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
-import { askMember } from '../ask-member.ts';
+import { askMember, type Outcome } from '../ask-member.ts';
+import { CallRecord } from '../calls/call-record.ts';
 import { serviceError } from '../errors.ts';
 import type { Lifetime } from '../lifetime.ts';
 import type { Members } from './members.ts';
 
-/** The pause after every member has failed. It doubles up to `PAUSE_MAX`. @units milliseconds */
-const PAUSE_MIN = 5;
-const PAUSE_MAX = 250;
+/** The pause after every member has failed. */
+const PAUSE = { min: 5, max: 250 } as const;
 /** How long a repeatable request waits for one member. It doubles with each attempt. @units milliseconds */
 const ATTEMPT_MIN = 1_000;
 
@@ -24,23 +24,25 @@ export interface CallPlan {
   readonly isRepeatable: boolean;
 }
 
+type Failure = Exclude<Outcome<unknown>, { kind: 'replied' }>;
+
 export class Call {
   readonly #lifetime: Lifetime;
   readonly #members: Members;
   readonly #plan: CallPlan;
-  readonly #deadline: number;
+  readonly #record: CallRecord;
+  /** Cancels the ask in flight when the signal aborts or the handle closes. */
   readonly #controller = new AbortController();
-  #mayBeDelivered = false;
+  #attemptTimeout: number;
   #hasFailed = false;
-  /** How many attempts ended because the member stopped or became unreachable. */
-  #losses = 0;
-  #lastError: unknown;
+  #isLostTooOften = false;
 
   constructor(lifetime: Lifetime, members: Members, plan: CallPlan) {
     this.#lifetime = lifetime;
     this.#members = members;
     this.#plan = plan;
-    this.#deadline = lifetime.host.now() + plan.timeout;
+    this.#record = new CallRecord(plan.timeout, plan.signal, !plan.isReadOnly).start(lifetime.host.now());
+    this.#attemptTimeout = plan.isRepeatable ? ATTEMPT_MIN : Infinity;
   }
 
   /** Resolves with the core's reply. */
@@ -48,81 +50,73 @@ export class Call {
     const { signal } = this.#plan;
     const abort = (): void => this.#controller.abort();
     const stopListening = this.#lifetime.onClose(abort);
-    if (signal?.aborted === true) abort();
-    signal?.addEventListener('abort', abort);
+    if (signal !== undefined) this.#record.endWith(signal, abort);
     try {
       return await this.#attempts();
     } finally {
       stopListening();
-      signal?.removeEventListener('abort', abort);
+      this.#record.settle();
     }
   }
 
-  get #left(): number {
-    return this.#controller.signal.aborted ? 0 : this.#deadline - this.#lifetime.host.now();
-  }
-
-  /**
-   * The request itself may end each thread that receives it, so unlimited attempts would exhaust the restart limit of
-   * every node. The loss of a minority of the members does not end a call.
-   */
-  get #isLostTooOften(): boolean {
-    const candidates = this.#plan.member === undefined ? this.#members.refs.size : 1;
-    return this.#losses > Math.max(1, candidates / 2);
+  get #timeLeft(): number {
+    const { isClosed, host } = this.#lifetime;
+    return isClosed || this.#record.isCancelled ? 0 : this.#record.timeLeft(host.now());
   }
 
   async #attempts(): Promise<unknown> {
-    const { request, member, isRepeatable } = this.#plan;
+    const { host } = this.#lifetime;
+    const { request } = this.#plan;
     const { signal } = this.#controller;
-    let attemptTimeout = isRepeatable ? ATTEMPT_MIN : Infinity;
-    for (let pause = PAUSE_MIN; this.#left > 0; pause = Math.min(2 * pause, PAUSE_MAX)) {
-      if (member !== undefined) this.#mustBeMember(member);
-      for (const id of member === undefined ? this.#members.inOrder : [member]) {
+    while (this.#timeLeft > 0) {
+      const candidates = this.#candidates();
+      for (const id of candidates) {
         const ref = this.#members.reachable(id);
-        const timeout = Math.min(this.#left, attemptTimeout);
-        if (ref === undefined || timeout <= 0) continue;
-        const outcome = await askMember(this.#lifetime.host, ref, { kind: 'request', request }, { timeout, signal });
+        const timeout = Math.min(this.#timeLeft, this.#attemptTimeout);
+        if (ref === undefined || timeout === 0) continue;
+        const sentAt = host.now();
+        this.#record.beginAttempt();
+        const outcome = await askMember(host, ref, { kind: 'request', request }, { timeout, signal });
         if (outcome.kind === 'replied') return outcome.reply;
-        this.#lastError = outcome.error;
-        if (!signal.aborted) this.#members.failed(id);
-        if (outcome.kind === 'unreached') continue;
-        this.#mayBeDelivered = true;
-        // A request that crashed one core would crash the others too.
-        this.#hasFailed = isFailure(outcome.error);
-        if (isTroupeError(outcome.error, 'TROUPE_NODE_DOWN') || isTroupeError(outcome.error, 'TROUPE_ASK_LOST'))
-          this.#losses++;
-        if (!isRepeatable || this.#hasFailed || this.#isLostTooOften) throw this.#error();
-        attemptTimeout *= 2;
+        this.#onFailure(id, outcome, candidates.length, sentAt);
       }
-      if (this.#left > 0) await this.#sleep(Math.min(pause, this.#left));
+      await this.#record.pause(this.#lifetime, PAUSE);
     }
     throw this.#error();
+  }
+
+  /** Throws if the request must not be sent again. */
+  #onFailure(id: NodeId, { kind, error }: Failure, candidates: number, sentAt: number): void {
+    const record = this.#record;
+    record.last = error;
+    record.endAttempt(kind === 'unknown');
+    if (!this.#controller.signal.aborted) this.#members.failed(id);
+    if (kind === 'unreached') return;
+    // A request that crashed one core would crash the others too.
+    this.#hasFailed = isFailure(error);
+    this.#isLostTooOften = record.countLoss(error, candidates, sentAt, this.#lifetime.host.now());
+    if (!this.#plan.isRepeatable || this.#hasFailed || this.#isLostTooOften) throw this.#error();
+    this.#attemptTimeout *= 2;
+  }
+
+  #candidates(): NodeId[] {
+    const { member } = this.#plan;
+    if (member === undefined) return this.#members.inOrder;
+    this.#mustBeMember(member);
+    return [member];
   }
 
   #mustBeMember(member: NodeId): void {
     const { listed, refs } = this.#members;
     if (listed?.includes(member) === false) throw optionInvalid('member', `one of ${listed.join(', ')}`, member);
     if (listed !== undefined || refs.has(member)) return;
-    for (const id of refs.keys()) void this.#members.statusOf(id, PAUSE_MAX);
-  }
-
-  #sleep(delay: number): Promise<void> {
-    const { signal } = this.#controller;
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        cancel();
-        signal.removeEventListener('abort', wake);
-        resolve();
-      };
-      const cancel = this.#lifetime.host.after(delay, wake);
-      signal.addEventListener('abort', wake);
-    });
+    for (const id of refs.keys()) void this.#members.statusOf(id, PAUSE.max);
   }
 
   /** Explains why the call ended without a reply. */
   #error(): Error {
     const { signal, timeout } = this.#plan;
-    const error = this.#lastError;
+    const error = this.#record.last;
     if (this.#lifetime.isClosed) return this.#unanswered('TROUPE_SERVICE_CLOSED', 'the handle is closed.', undefined);
     if (signal?.aborted === true)
       return this.#unanswered('TROUPE_SERVICE_CANCELLED', 'its signal aborted.', signal.reason);
@@ -133,7 +127,7 @@ export class Call {
     if (isTroupeError(error, 'TROUPE_MAILBOX_FULL') || isTroupeError(error, 'TROUPE_REFUSED'))
       return this.#unanswered('TROUPE_SERVICE_OVERLOADED', `the member is overloaded. ${error.message}`, error);
     if (this.#isLostTooOften) {
-      const reason = `its member went down in ${this.#losses} attempts. Check whether the request crashes their threads. ${rootMessage(error)}`;
+      const reason = `its member went down in ${this.#record.losses} attempts. Check whether the request crashes their threads. ${rootMessage(error)}`;
       return this.#unanswered('TROUPE_SERVICE_UNAVAILABLE', reason, error);
     }
     const detail = error === undefined ? 'Check handle.status().' : rootMessage(error);
@@ -142,10 +136,10 @@ export class Call {
 
   /** @param code the code to use if the request had no effect */
   #unanswered(code: Parameters<typeof serviceError>[0], reason: string, cause: unknown): Error {
-    const { member, isReadOnly } = this.#plan;
+    const { member } = this.#plan;
     const { name } = this.#lifetime;
     const data = { name, ...(member !== undefined && { member }) };
-    if (isReadOnly || !this.#mayBeDelivered)
+    if (!this.#record.mayHaveEffect)
       return serviceError(code, `A request to '${name}' had no effect: ${reason}`, data, cause);
     const message = `A request to '${name}' may have taken effect, so read the state before you repeat it. It has no reply because ${reason}`;
     return serviceError('TROUPE_SERVICE_OUTCOME_UNKNOWN', message, data, cause);
