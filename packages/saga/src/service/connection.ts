@@ -1,6 +1,6 @@
 /** Sends calls to the active orchestrator, and resends them when it crashes or another takes over. */
 import type { AnyDefinition, AskOptions, Ref } from '@troupe/actors';
-import { type ErrorKind, isTroupeError } from '@troupe/protocol';
+import { isTroupeError } from '@troupe/protocol';
 import {
   askMember,
   type ClientHost,
@@ -12,14 +12,13 @@ import {
 import { type OrchestratorStatus, PENDING_MILLISECONDS, type StatusReply } from './candidate.ts';
 import type { OrchestratorProtocol } from './define-saga.ts';
 import { sagaError } from './errors.ts';
+import { closed, SagaCall } from './saga-call.ts';
 import type { Answer, Call } from './server.ts';
 
 export type OrchestratorRef = Ref<OrchestratorProtocol>;
 
 /** An active orchestrator answers at least every `PENDING_MILLISECONDS`. */
 const ASK_TIMEOUT = 2 * PENDING_MILLISECONDS;
-/** A call fails when no orchestrator has been active for this long, whatever its timeout. */
-const UNAVAILABLE_MILLISECONDS = 30_000;
 const PAUSE_MILLISECONDS = { min: 10, max: 250 };
 
 /** Returns the receptionist key of the orchestrators that share a log. A log within one process is private to it. */
@@ -27,14 +26,11 @@ export function orchestratorsKey({ process = '' }: ClientHost, name: string, isC
   return isClustered ? `troupe/saga/cluster/${name}` : `troupe/saga/process/${encodeURIComponent(process)}/${name}`;
 }
 
-/** The calls that change the log. */
-const WRITES: readonly Call['kind'][] = ['start', 'run', 'cancel', 'retry', 'resolve'];
-
 export class Connection {
   readonly #lifetime: Lifetime;
   readonly #host: ClientHost;
   readonly #definition: Pick<AnyDefinition, 'key' | 'name'>;
-  /** The functions that end the asks and pauses in progress. */
+  /** The functions that end the asks in progress. */
   readonly #waits = new Set<(answer: Answer) => void>();
   #members: readonly string[];
   #refs: readonly OrchestratorRef[];
@@ -71,59 +67,39 @@ export class Connection {
   }
 
   /** @throws (rejects) TROUPE_SAGA_NOT_RUNNING, TROUPE_SAGA_UNAVAILABLE, TROUPE_SAGA_ABANDONED, and the call's own errors */
-  async call(call: Call, timeout: number, signal: RequestOptions['signal']): Promise<unknown> {
-    const host = this.#host;
-    const data = { name: this.#lifetime.name, id: 'id' in call ? call.id : null };
-    let activeAt = host.now();
-    const [since, wall] = [activeAt, host.wall()];
-    const deadline = activeAt + timeout;
-    let tried: OrchestratorRef[] = [];
-    let pause = PAUSE_MILLISECONDS.min;
-    let cause: unknown;
-    let mayHaveArrived = false;
-    for (let isResent = false; ; isResent = true) {
-      const mayHaveEffect = mayHaveArrived && WRITES.includes(call.kind);
-      if (this.#lifetime.isClosed) throw closed(data, mayHaveEffect);
-      const left = Math.min(deadline, activeAt + UNAVAILABLE_MILLISECONDS) - host.now();
-      if (signal?.aborted === true || (left <= 0 && isResent)) throw giveUp(call, data, signal, cause, mayHaveEffect);
-      const ref = [this.#active, ...this.#refs].find((one) => one !== undefined && !tried.includes(one));
+  async call(request: Call, timeout: number, signal: RequestOptions['signal']): Promise<unknown> {
+    const call = new SagaCall(this.#lifetime, request, timeout, signal);
+    for (let isFirst = true; ; isFirst = false) {
+      const left = call.mustContinue(isFirst);
+      const ref = this.#nextOrchestrator(call);
       if (ref === undefined) {
-        cause ??= new Error('Every orchestrator is a standby, or none is running.');
-        await this.#wait((end) => host.after(Math.min(pause, left), () => end({ kind: 'pending' })));
-        pause = Math.min(2 * pause, PAUSE_MILLISECONDS.max);
-        tried = [];
+        call.last ??= new Error('Every orchestrator is a standby, or none is running.');
+        await call.pause(this.#lifetime, PAUSE_MILLISECONDS);
+        call.tried = [];
         continue;
       }
-      try {
-        if (ref !== this.#active) this.mustRunDefinition([ref]);
-      } catch (error) {
-        throw mayHaveEffect ? giveUp(call, data, signal, error, true) : error;
-      }
-      const sent =
-        mayHaveArrived && 'data' in call ? { ...call, firstSent: { at: wall, age: host.now() - since } } : call;
-      const answer = await this.#ask(ref, sent, Math.max(1, Math.min(left, ASK_TIMEOUT)), signal);
-      if (answer.kind === 'inactive') {
-        // An ask that the caller's own deadline cut short says nothing about the orchestrator.
-        if (host.now() < deadline - 1) cause = answer.error ?? cause;
-        mayHaveArrived ||= answer.mayHaveArrived;
-        if (this.#active === ref) this.#active = undefined;
-        tried.push(ref);
-        continue;
-      }
-      this.#active = ref;
+      call.beginAttempt();
+      const answer = await this.#ask(ref, call.message(), Math.max(1, Math.min(left, ASK_TIMEOUT)), signal);
+      this.#learnFrom(ref, answer);
       if (answer.kind === 'done') return answer.value;
-      if (answer.kind === 'rejected') {
-        // An earlier copy of this call has already retried or resolved the compensation.
-        if (mayHaveArrived && isTroupeError(answer.error, 'TROUPE_SAGA_NOT_PARKED')) return null;
-        throw answer.error;
-      }
-      mayHaveArrived = true;
-      if (answer.kind === 'interrupted') {
-        // A caller in the orchestrator's process would hold up the shutdown. Others can wait for the successor.
-        if (!host.isRemote(ref)) throw interrupted(call, data);
-        tried.push(ref);
-      } else [activeAt, cause, tried] = [host.now(), undefined, []];
+      if (answer.kind === 'rejected') return call.onRejected(answer.error);
+      call.onUnfinished(ref, answer);
     }
+  }
+
+  #nextOrchestrator(call: SagaCall): OrchestratorRef | undefined {
+    const ref = [this.#active, ...this.#refs].find((one) => one !== undefined && !call.tried.includes(one));
+    try {
+      if (ref !== undefined && ref !== this.#active) this.mustRunDefinition([ref]);
+    } catch (error) {
+      throw call.mayHaveEffect ? call.unanswered(error) : error;
+    }
+    return ref;
+  }
+
+  #learnFrom(ref: OrchestratorRef, answer: Answer): void {
+    if (answer.kind !== 'inactive') this.#active = ref;
+    else if (this.#active === ref) this.#active = undefined;
   }
 
   /** Each orchestrator reports the names of all, so those that are down are listed too. */
@@ -183,42 +159,4 @@ export class Connection {
       begin(end);
     });
   }
-}
-
-type CallData = { readonly name: string; readonly id: string | null };
-
-const REPEAT = 'It may still take effect. Repeat the call with the same id.';
-
-function closed(data: CallData, mayHaveEffect: boolean): Error {
-  const message = `The handle to the sagas '${data.name}' is closed.${mayHaveEffect ? ` The call was already sent. ${REPEAT}` : ''}`;
-  return sagaError('TROUPE_SAGA_NOT_RUNNING', message, data, undefined, mayHaveEffect ? 'outcome-unknown' : 'closed');
-}
-
-function interrupted({ kind }: Call, data: CallData): Error {
-  const message = `A shutdown has interrupted the saga '${data.id}'. The next orchestrator resumes it. Wait for its id then.`;
-  return sagaError('TROUPE_SAGA_NOT_RUNNING', message, data, undefined, kind === 'run' ? 'outcome-unknown' : 'closed');
-}
-
-function giveUp(
-  { kind }: Call,
-  data: CallData,
-  signal: RequestOptions['signal'],
-  cause: unknown,
-  mayHaveEffect: boolean,
-): Error {
-  const what = `${kind}(${data.id === null ? '' : `'${data.id}'`}) on the sagas '${data.name}'`;
-  const advice = mayHaveEffect ? REPEAT : 'The call had no effect.';
-  const unless = (certain: ErrorKind): ErrorKind => (mayHaveEffect ? 'outcome-unknown' : certain);
-  if (signal?.aborted === true)
-    return sagaError(
-      'TROUPE_SAGA_ABANDONED',
-      `${what} was aborted. ${advice}`,
-      data,
-      signal.reason,
-      unless('cancelled'),
-    );
-  if (cause === undefined)
-    return sagaError('TROUPE_SAGA_ABANDONED', `${what} timed out. ${advice}`, data, undefined, unless('timeout'));
-  const message = `${what} found no active orchestrator: ${(cause as Error).message} ${advice}`;
-  return sagaError('TROUPE_SAGA_UNAVAILABLE', message, data, cause, unless('unavailable'));
 }
