@@ -7,8 +7,8 @@ import {
   type Lifetime,
   type RequestOptions,
   TIMEOUT_DEFAULT,
-  withinLimits,
 } from '@troupe/service-kit';
+import { CallRecord } from '@troupe/service-kit/internal';
 import { BATCH_BYTES, BATCH_MAX } from './admission.ts';
 import { closed, idConflict, queueError } from './errors.ts';
 import { nameOfLane } from './lane.ts';
@@ -25,7 +25,7 @@ export interface Enqueued {
 
 interface Pending extends PromiseWithResolvers<Enqueued> {
   readonly message: NewMessage;
-  isSent: boolean;
+  readonly call: CallRecord;
 }
 
 const WAITING_MAX = 65_536;
@@ -49,7 +49,7 @@ export class Producer {
     this.name = name;
     this.ref = ref;
     lifetime.onClose(() => {
-      for (const each of this.pending) if (!each.isSent) this.fail(each, closed(lifetime.name));
+      for (const each of this.pending) if (!each.call.mayHaveEffect) this.fail(each, closed(lifetime.name));
     });
   }
 
@@ -57,15 +57,16 @@ export class Producer {
     const { host } = this.lifetime;
     if (this.pending.size >= WAITING_MAX) throw this.overloaded(`this handle has ${WAITING_MAX} unsent messages`);
     const { promise, resolve, reject } = Promise.withResolvers<Enqueued>();
-    const pending: Pending = { promise, resolve, reject, message, isSent: false };
+    const call = new CallRecord(timeout, signal, true);
+    const pending: Pending = { promise, resolve, reject, message, call };
     const begin = (): Promise<Enqueued> => {
       this.pending.add(pending);
       if (!this.isSending) host.soon(() => void this.run());
       this.isSending = true;
       return promise;
     };
-    return withinLimits(host, timeout, signal, begin, (reason) => {
-      const error = this.errorOf(pending, reason, timeout);
+    return call.limit(host, begin, (reason) => {
+      const error = this.errorOf(call, reason);
       this.remove(pending);
       return error;
     });
@@ -76,11 +77,12 @@ export class Producer {
       let bytes = 0;
       const batch: Pending[] = [];
       for (const each of this.pending) {
-        each.isSent = true;
+        each.call.beginAttempt();
         if (batch.push(each) === BATCH_MAX || (bytes += each.message.payload.length) >= BATCH_BYTES) break;
       }
       const fullLane = await this.sendBatch(batch);
-      for (const each of batch) each.isSent = false;
+      // The messages that are still pending were not stored.
+      for (const each of batch) each.call.endAttempt(false);
       if (this.lifetime.isClosed) for (const each of this.pending) this.fail(each, closed(this.lifetime.name));
       if (fullLane !== undefined && this.pending.size > 0) await this.untilCapacity(fullLane);
       // Let the callers that were just answered join the next batch.
@@ -131,9 +133,9 @@ export class Producer {
     if (this.pending.size === 0) this.full?.wait.abort();
   }
 
-  private errorOf({ isSent }: Pending, reason: GiveUpReason, timeout: number): Error {
+  private errorOf({ mayHaveEffect, timeout }: CallRecord, reason: GiveUpReason): Error {
     const { name, full } = this;
-    if (isSent) return this.unconfirmed();
+    if (mayHaveEffect) return this.unconfirmed();
     if (reason === 'cancelled')
       return createError('TROUPE_SERVICE_CANCELLED', `Enqueueing on '${name}' was cancelled, and had no effect.`);
     if (full !== undefined) return this.overloaded(`'${nameOfLane(name, full.lane)}' is at its maxDepth`);
