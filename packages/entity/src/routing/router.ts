@@ -8,6 +8,8 @@
 import { actorError } from '@troupe/actors';
 import type { ActorRef, BareKernel, Channel, KernelListener } from '@troupe/actors/host';
 import { isTroupeError } from '@troupe/protocol';
+import { createError } from '@troupe/service-kit';
+import { CallRecord, nextPause } from '@troupe/service-kit/internal';
 import { entityError, nameOf, notStarted, stopped, uncertain } from '../errors.ts';
 import { channelOf, type Namespace, namespaceOf, partOf } from '../namespaces.ts';
 import { sleep, until } from '../waiting.ts';
@@ -45,8 +47,7 @@ export interface Request {
 interface Pending {
   readonly request: Request;
   readonly serial: number;
-  readonly deadline: number;
-  readonly signal: AbortSignal | undefined;
+  readonly call: CallRecord;
   readonly resolve: (reply: { readonly host: HostRef; readonly value: unknown }) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -127,25 +128,24 @@ export class Router implements KernelListener {
     const lane = this.lanes.get(shard) ?? { shard, queue: [], inFlight: 0, used: undefined, bounced: undefined };
     this.lanes.set(shard, lane);
     this.pending++;
-    const answered = new Promise<{ readonly host: HostRef; readonly value: unknown }>((resolve, reject) => {
-      const deadline = this.kernel.timers.now() + request.timeout;
-      lane.queue.push({ request, serial: this.serial++, deadline, signal, resolve, reject });
+    const call = new CallRecord(request.timeout, signal, true).start(this.kernel.timers.now());
+    if (signal !== undefined) this.cancelOn(lane, call, signal);
+    return new Promise((resolve, reject) => {
+      lane.queue.push({ request, serial: this.serial++, call, resolve, reject });
       // The sends must not belong to the calling actor, because they include other callers' messages.
       this.kernel.current.as(undefined, () => this.pump(lane));
     });
-    return signal === undefined ? answered : this.cancellable(lane, answered, signal);
   }
 
   /** Takes a call out of its queue when its signal aborts. The kernel cancels a call that has been sent. */
-  private cancellable<T>(lane: Lane, answered: Promise<T>, signal: AbortSignal): Promise<T> {
-    const cancel = (): void =>
+  private cancelOn(lane: Lane, call: CallRecord, signal: AbortSignal): void {
+    call.endWith(signal, () =>
       this.failQueued(
         lane,
-        (request) => cancelled(request, signal),
-        (pending) => pending.signal === signal,
-      );
-    signal.addEventListener('abort', cancel);
-    return answered.finally(() => signal.removeEventListener('abort', cancel));
+        ({ request }) => cancelled(request, signal),
+        (pending) => pending.call.signal === signal,
+      ),
+    );
   }
 
   /** Fetches the routes, and resolves when no call to a former owner is in flight. */
@@ -201,9 +201,10 @@ export class Router implements KernelListener {
   private send(lane: Lane, route: Route, pending: Pending): void {
     const { type, key, kind, payload, requestId, origin } = pending.request;
     // Round the time left, because the kernel keeps one list of deadlines for each timeout value.
-    const left = Math.ceil(Math.max(0, pending.deadline - this.kernel.timers.now()) / 100) * 100;
+    const left = Math.ceil(pending.call.timeLeft(this.kernel.timers.now()) / 100) * 100;
     const timeout = Math.min(pending.request.timeout, left);
-    const { signal } = pending;
+    const { signal } = pending.call;
+    pending.call.beginAttempt();
     lane.inFlight++;
     const isRemote = this.kernel.nodes.isRemote((route.host as unknown as ActorRef).nodeIndex);
     const sent = isRemote ? { lane, route, pending } : undefined;
@@ -216,8 +217,7 @@ export class Router implements KernelListener {
       .then(
         (answer) => this.isAwaited(sent) && this.onAnswer(lane, route, pending, answer),
         (error: unknown) =>
-          this.isAwaited(sent) &&
-          this.onAnswer(lane, route, pending, this.answerOf(lane, route, pending.request, error)),
+          this.isAwaited(sent) && this.onAnswer(lane, route, pending, this.answerOf(lane, route, pending, error)),
       );
   }
 
@@ -233,28 +233,29 @@ export class Router implements KernelListener {
   }
 
   /** Interprets a failure to reach the host. */
-  private answerOf(lane: Lane, route: Route, request: Request, error: unknown): Answer {
+  private answerOf(lane: Lane, route: Route, pending: Pending, error: unknown): Answer {
     if (isTroupeError(error, 'TROUPE_DEAD_REF')) return [Outcome.Moved];
     if (isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) {
       // The owner may be hung, and may have been replaced.
       void this.fetch();
-      return [Outcome.Error, uncertain(timedOut(request, error))];
+      return [Outcome.Error, timedOut(pending, error)];
     }
     if (isTroupeError(error, 'TROUPE_ASK_CANCELLED') || isTroupeError(error, 'TROUPE_STOPPED'))
       return [Outcome.Error, uncertain(error)];
     if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) return [Outcome.Error, error];
     this.invalidate(lane, route);
-    return [Outcome.Error, hostDown(request, error)];
+    return [Outcome.Error, hostDown(pending.request, error)];
   }
 
   private onAnswer(lane: Lane, route: Route, pending: Pending, [outcome, value]: Answer): void {
+    pending.call.endAttempt(outcome !== Outcome.Moved);
     lane.inFlight--;
     if (outcome === Outcome.Moved) {
       this.invalidate(lane, route);
       lane.bounced = route;
       lane.queue.push(pending);
     } else {
-      this.settled(lane);
+      this.settled(lane, pending.call);
       if (outcome === Outcome.Value) pending.resolve({ host: route.host, value });
       else pending.reject(value);
     }
@@ -266,7 +267,8 @@ export class Router implements KernelListener {
     if (this.routes.get(shard) === route) this.routes.delete(shard);
   }
 
-  private settled(lane: Lane): void {
+  private settled(lane: Lane, call: CallRecord): void {
+    call.settle();
     this.pending--;
     if (this.crowded.size === 0) return;
     for (const each of this.pending < PENDING_MAX / 4 ? this.crowded.keys() : isCrowded(lane) ? [] : [lane]) {
@@ -277,7 +279,7 @@ export class Router implements KernelListener {
 
   private async retry(): Promise<void> {
     this.isRetrying = true;
-    for (let delay = 0; this.waiting.size > 0; delay = Math.min(2 * delay || RETRY.min, RETRY.max)) {
+    for (let delay = 0; this.waiting.size > 0; delay = nextPause(RETRY, delay)) {
       if (delay > 0) await sleep(this.kernel, delay);
       const hasNoRoute = ({ shard }: Lane): boolean => !this.routes.has(shard);
       const needsRoutes = this.waiting.values().some(hasNoRoute);
@@ -285,7 +287,7 @@ export class Router implements KernelListener {
       const now = this.kernel.timers.now();
       for (const lane of [...this.waiting]) {
         if (failure !== undefined && hasNoRoute(lane)) this.failQueued(lane, () => failure);
-        this.failQueued(lane, timedOut, ({ deadline }) => deadline <= now);
+        this.failQueued(lane, timedOut, ({ call }) => call.isOverdue(now));
         this.pump(lane);
       }
       if (!needsRoutes) delay = 0;
@@ -296,12 +298,12 @@ export class Router implements KernelListener {
     if (this.waiting.size > 0) void this.retry();
   }
 
-  private failQueued(lane: Lane, error: (request: Request) => unknown, isFailed = (_: Pending): boolean => true): void {
+  private failQueued(lane: Lane, error: (pending: Pending) => unknown, isFailed = (_: Pending): boolean => true): void {
     const failed = lane.queue.filter(isFailed);
     if (failed.length > 0) lane.queue = lane.queue.filter((pending) => !isFailed(pending));
-    for (const { request, reject } of failed) {
-      this.settled(lane);
-      reject(error(request));
+    for (const pending of failed) {
+      this.settled(lane, pending.call);
+      pending.reject(error(pending));
     }
   }
 
@@ -342,10 +344,10 @@ function hostDown(request: Request, cause?: unknown): Error {
   return entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type, key }, cause);
 }
 
-function timedOut(request: Request, cause?: unknown): Error {
+function timedOut({ request, call }: Pending, cause?: unknown): Error {
   const { type, key, timeout } = request;
-  const message = `${nameOf(type, key)} did not answer '${kindOf(request)}' within ${timeout} ms. The call ${cause === undefined ? 'had no' : 'may still take'} effect.`;
-  return actorError('TROUPE_ASK_TIMEOUT', message, { type, key, timeout }, cause);
+  const message = `${nameOf(type, key)} did not answer '${kindOf(request)}' within ${timeout} ms. The call ${call.mayHaveEffect ? 'may still take' : 'had no'} effect.`;
+  return createError('TROUPE_ASK_TIMEOUT', message, { type, key, timeout }, cause, call.kindFor('timeout'));
 }
 
 function cancelled(request: Request, signal: AbortSignal): Error {
