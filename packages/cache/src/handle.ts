@@ -172,8 +172,8 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
         await Promise.all(Array.from({ length: PARTITIONS }, scan));
         return total;
       } catch (error) {
-        call.isAbandoned = true;
-        if (isTroupeError(error) && call.effects > 0) error.kind = 'outcome-unknown';
+        call.settle();
+        if (isTroupeError(error)) error.kind = call.kindFor(error.kind);
         throw error;
       } finally {
         near?.clear();

@@ -1,23 +1,13 @@
 /** Applies a handle's life cycle, and `timeout` and `signal`, to its calls. */
 import { dhtError } from '@troupe/dht/connection';
-import {
-  checkRequestOptions,
-  type GiveUpReason,
-  type Lifetime,
-  type RequestOptions,
-  withinLimits,
-} from '@troupe/service-kit';
+import { checkRequestOptions, type Lifetime, type RequestOptions } from '@troupe/service-kit';
+import { CallRecord, limitStoreCall } from '@troupe/service-kit/internal';
 import { type CacheClient, notRunning } from './client.ts';
 
-/** A call in progress. */
-export interface Call {
-  /** Whether the caller has stopped waiting. Its commands that have not been sent are then dropped. */
-  isAbandoned: boolean;
-  /** The number of changes that may have begun. Unless it is 0, a timeout or cancellation has an unknown outcome. */
-  effects: number;
-}
+/** A call in progress. Only its writes count as attempts. Once it has settled, its unsent commands are dropped. */
+export type Call = CallRecord;
 
-export const newCall = (): Call => ({ isAbandoned: false, effects: 0 });
+export const newCall = (timeout = Infinity, signal?: AbortSignal): Call => new CallRecord(timeout, signal, true);
 
 export class Calls {
   readonly lifetime: Lifetime;
@@ -56,17 +46,8 @@ export class Calls {
     checkRequestOptions(what, options, others);
     this.mustBeOpen();
     const { timeout = Infinity, signal } = options;
-    const call = newCall();
+    const call = newCall(timeout, signal);
     if (timeout === Infinity && signal === undefined) return work(call);
-    const { host, name: store } = this.lifetime;
-    const abandon = (reason: GiveUpReason): Error => {
-      call.isAbandoned = true;
-      const why = reason === 'cancelled' ? 'the signal aborted' : `${timeout} ms have passed`;
-      const effect = call.effects > 0 ? 'The change may still take effect' : 'It had no effect';
-      const message = `Stopped waiting for ${what} of '${store}' because ${why}. ${effect}.`;
-      const kind = call.effects > 0 ? 'outcome-unknown' : reason;
-      return dhtError('TROUPE_DHT_ABANDONED', message, { store }, signal?.reason, kind);
-    };
-    return withinLimits(host, timeout, signal, () => work(call), abandon);
+    return limitStoreCall(this.lifetime, 'TROUPE_DHT_ABANDONED', what, call, work);
   }
 }

@@ -76,7 +76,7 @@ export class Loads {
     const mustContinue = (): void => {
       try {
         mustBeOpen();
-        if (call.isAbandoned) throw new Error('The caller has stopped waiting.');
+        if (call.isSettled) throw new Error('The caller has stopped waiting.');
       } catch (error) {
         stepDown();
         throw error;
@@ -96,7 +96,7 @@ export class Loads {
     const cancelTimer = client.host.after(client.settings.loadTimeout, stepDown);
     try {
       mustContinue();
-      call.effects++;
+      call.mayHaveEffect = true;
       const value = await load();
       return { value, isCurrent: await release(value ?? null) };
     } catch (error) {

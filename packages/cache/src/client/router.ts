@@ -5,6 +5,7 @@
 import { errorOf } from '@troupe/dht';
 import { dhtError } from '@troupe/dht/connection';
 import { type ClientHost, isUndelivered } from '@troupe/service-kit';
+import { CallRecord } from '@troupe/service-kit/internal';
 import { askWhenFree, Directory, type MemberRef } from '../directory.ts';
 import {
   type Answer,
@@ -20,8 +21,8 @@ import { PARTITIONS, type View } from '../view.ts';
 import type { Call } from './calls.ts';
 
 const REQUEST_LENGTH_MAX = 1_024;
-/** The pause after a failed request doubles up to this many milliseconds. */
-const RETRY_DELAY_MAX = 200;
+/** The pause after a failed request. */
+const PAUSE = { min: 1, max: 200 } as const;
 
 interface Queued {
   readonly command: Command;
@@ -37,7 +38,14 @@ interface Lane {
   /** The batch that has been sent. It has an `origin` if it may have been executed. */
   batch: { readonly number: number; readonly entries: readonly Queued[]; origin?: string } | undefined;
   isInFlight: boolean;
-  failingSince: number | undefined;
+  /** The attempts since the last answer. */
+  failing: CallRecord | undefined;
+}
+
+/** One request to a member, with the error of its ask if that failed. */
+interface Attempt {
+  readonly startedAt: number;
+  error: unknown;
 }
 
 export class Router {
@@ -65,7 +73,7 @@ export class Router {
     this.view = view;
     this.directory = new Directory(host, settings);
     this.#lanes = Array.from({ length: PARTITIONS }, (_, partition) => {
-      return { partition, queue: [], batch: undefined, isInFlight: false, failingSince: undefined };
+      return { partition, queue: [], batch: undefined, isInFlight: false, failing: undefined };
     });
   }
 
@@ -132,24 +140,19 @@ export class Router {
     const budget = { length: REQUEST_LENGTH_MAX, bytes: MESSAGE_BYTES };
     const lanes = waiting.filter((lane) => budget.length > 0 && budget.bytes > 0 && this.#fill(lane, budget));
     this.#busy.add(id);
-    const reply = lanes.length === 0 ? [] : await this.#ask(id, view, lanes);
-    let since = startedAt;
+    const attempt: Attempt = { startedAt, error: undefined };
+    const reply = lanes.length === 0 ? [] : await this.#ask(id, view, lanes, attempt);
     for (const [at, lane] of lanes.entries()) {
       if (typeof reply !== 'string') this.#answer(lane, reply[at] ?? []);
-      else if (reply === 'interrupted' && lane.batch !== undefined) lane.batch.origin ??= originOf(view, lane);
-      else if (lane.batch?.origin === undefined) this.#requeue(lane);
+      else this.#onUnanswered(lane, reply === 'interrupted' ? originOf(view, lane) : undefined, attempt);
       lane.isInFlight = false;
       // The lane moves to the end.
       if (this.#active.delete(lane)) this.#active.add(lane);
     }
+    const pause = typeof reply === 'string' ? this.#backOff(waiting, attempt) : undefined;
     for (const lane of waiting) {
-      if (typeof reply === 'string' && !lane.isInFlight) {
-        lane.failingSince ??= startedAt;
-        since = Math.min(since, lane.failingSince);
-        if (host.now() - lane.failingSince >= retryLimit(this.#settings)) this.#giveUp(lane);
-      }
       if (lane.batch !== undefined || lane.queue.length > 0) continue;
-      lane.failingSince = undefined;
+      lane.failing = undefined;
       this.#active.delete(lane);
     }
     if (this.#active.size === 0) for (const done of this.#idleListeners.splice(0)) done();
@@ -157,9 +160,35 @@ export class Router {
       this.#busy.delete(id);
       if (this.#active.size > 0) this.#schedule();
     };
-    if (typeof reply !== 'string') return resume();
+    if (pause === undefined) return resume();
     this.refresh();
-    host.after(Math.min(RETRY_DELAY_MAX, 1 + (host.now() - since) / 2), resume);
+    host.after(pause, resume);
+  }
+
+  /** @param origin set if the batch may have been executed */
+  #onUnanswered(lane: Lane, origin: string | undefined, attempt: Attempt): void {
+    if (origin !== undefined && lane.batch !== undefined) lane.batch.origin ??= origin;
+    if (lane.batch?.origin === undefined) this.#requeue(lane);
+    const { name, voters } = this.#settings;
+    const failing = this.#failing(lane, attempt);
+    if (failing.countLoss(attempt.error, voters.length, attempt.startedAt, this.#host.now()))
+      this.#giveUp(lane, `A member of cache '${name}' crashed in ${failing.losses} attempts of the same request.`);
+  }
+
+  /** Fails the lanes that have had no answer for too long, and returns the pause before the next request. */
+  #backOff(lanes: readonly Lane[], attempt: Attempt): number {
+    const now = this.#host.now();
+    let pause: number = PAUSE.min;
+    for (const lane of lanes.filter(({ isInFlight }) => !isInFlight)) {
+      const failing = this.#failing(lane, attempt);
+      pause = Math.max(pause, failing.backoff(PAUSE, now));
+      if (failing.isOverdue(now)) this.#giveUp(lane, this.#noMajority());
+    }
+    return pause;
+  }
+
+  #failing(lane: Lane, { startedAt }: Attempt): CallRecord {
+    return (lane.failing ??= new CallRecord(retryLimit(this.#settings), undefined, false).start(startedAt));
   }
 
   /** Gives the lane a batch. Returns false if it has nothing to send. */
@@ -177,8 +206,8 @@ export class Router {
       let taken = 0;
       while (taken < lane.queue.length && budget.length > 0 && budget.bytes > 0) {
         const entry = lane.queue[taken++] as Queued;
-        if (entry.call.isAbandoned) continue;
-        if (isWrite(entry.command)) entry.call.effects++;
+        if (entry.call.isSettled) continue;
+        if (isWrite(entry.command)) entry.call.beginAttempt();
         spend(entry);
         entries.push(entry);
       }
@@ -189,7 +218,7 @@ export class Router {
     return lane.isInFlight;
   }
 
-  async #ask(id: string | undefined, view: View | undefined, lanes: readonly Lane[]): Promise<Reply> {
+  async #ask(id: string | undefined, view: View | undefined, lanes: readonly Lane[], attempt: Attempt): Promise<Reply> {
     const ref = id === undefined ? undefined : this.directory.refs.get(id);
     if (ref === undefined || view === undefined) return 'rejected';
     const batches = lanes.map(({ partition, batch }) => {
@@ -200,6 +229,7 @@ export class Router {
     try {
       return await askWhenFree(this.#host, timeout, () => ref.ask.execute(request, { timeout }));
     } catch (error) {
+      attempt.error = error;
       return isUndelivered(error) ? 'rejected' : 'interrupted';
     }
   }
@@ -215,13 +245,13 @@ export class Router {
     }
     if (postponed.length > 0) lane.queue = [...postponed, ...lane.queue];
     lane.batch = undefined;
-    lane.failingSince = undefined;
+    lane.failing = undefined;
   }
 
   /** Undoes `fill` for a batch that had no effect. */
   #requeue(lane: Lane): void {
     const entries = lane.batch?.entries ?? [];
-    for (const { command, call } of entries) if (isWrite(command)) call.effects--;
+    for (const { command, call } of entries) if (isWrite(command)) call.endAttempt(false);
     lane.queue = [...entries, ...lane.queue];
     lane.batch = undefined;
   }
@@ -236,10 +266,14 @@ export class Router {
     lane.batch = undefined;
   }
 
-  #giveUp(lane: Lane): void {
+  #noMajority(): string {
     const { name, voters } = this.#settings;
     const [listed, seen] = [voters.map(({ id }) => id), [...this.directory.refs.keys()]];
-    const message = `Cache '${name}' needs answers from a majority of [${listed.join(', ')}], and can see [${seen.join(', ')}]. The call had no effect. Retry later.`;
+    return `Cache '${name}' needs answers from a majority of [${listed.join(', ')}], and can see [${seen.join(', ')}].`;
+  }
+
+  #giveUp(lane: Lane, reason: string): void {
+    const message = `${reason} The call had no effect. Retry later.`;
     this.#abandonBatch(lane);
     for (const { reject } of lane.queue.splice(0)) reject(dhtError('TROUPE_DHT_UNAVAILABLE', message));
   }
