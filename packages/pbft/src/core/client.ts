@@ -57,6 +57,8 @@ interface Sent {
   deadline: number;
 }
 
+/** The empty query that takes the timestamp of a withdrawn one. */
+const PLACEHOLDER = new Uint8Array(0);
 const BACKOFF_MAX = 8;
 /** A request is not resent while more than this is outstanding before it, because it may still be queued on the link. */
 const RESENT_BYTES_MAX = 64 << 10;
@@ -78,7 +80,7 @@ export class PbftClient {
   readonly #retransmitTicks: number;
   readonly #readTicks: number;
   readonly #cryptography: Cryptography;
-  readonly #send: (replica: NodeId, frame: Uint8Array) => void;
+  readonly #send: (replica: NodeId, frame: Uint8Array, query?: Uint8Array) => void;
   /** Requests in flight by digest. Ordered requests are in timestamp order. */
   readonly #ordered = new Map<string, Sent>();
   readonly #reads = new Map<string, Sent>();
@@ -91,12 +93,14 @@ export class PbftClient {
 
   /**
    * @param send Delivers a frame to a replica as a `request`. It may lose frames, and must not call the client synchronously.
+   * @param sendQuery Replaces `send` for the frames of queries, and also receives the query.
    * @throws TROUPE_PBFT_TOO_FEW_REPLICAS, TROUPE_CORE_OPTIONS
    */
   constructor(
     options: PbftClientOptions,
     cryptography: Cryptography,
     send: (replica: NodeId, frame: Uint8Array) => void,
+    sendQuery?: (replica: NodeId, frame: Uint8Array, query: Uint8Array) => void,
   ) {
     this.#settings = groupSettings(options);
     assertName('client', options.client);
@@ -106,7 +110,8 @@ export class PbftClient {
     this.#retransmitTicks = positiveInteger('retransmitTicks', options.retransmitTicks ?? 500);
     this.#readTicks = positiveInteger('readTicks', options.readTicks ?? 200);
     this.#cryptography = cryptography;
-    this.#send = send;
+    this.#send = (replica, frame, query) =>
+      query === undefined || sendQuery === undefined ? send(replica, frame) : sendQuery(replica, frame, query);
   }
 
   /** The time at which `tick` next has work, or undefined if nothing is in flight. */
@@ -172,6 +177,26 @@ export class PbftClient {
     return false;
   }
 
+  /**
+   * Stops sending a query, and never runs its callback. If it has a timestamp, later operations wait for that, so an
+   * empty query is sent with the same timestamp. The replicas order one of the two.
+   *
+   * @internal
+   */
+  withdraw(now: Ticks, query: Uint8Array): void {
+    for (const [id, { operation }] of this.#queue) if (operation === query) this.#queue.delete(id);
+    for (const [digest, { call }] of this.#reads) if (call.operation === query) this.#reads.delete(digest);
+    // The table is rebuilt to keep it in timestamp order.
+    const ordered = [...this.#ordered];
+    const oldest = ordered[0]?.[1].timestamp ?? 0;
+    const placeholder: Call = { id: 0, mode: 'query', operation: PLACEHOLDER, isRepeated: true, done: undefined };
+    this.#ordered.clear();
+    for (const [digest, sent] of ordered) {
+      if (sent.call.operation !== query) this.#ordered.set(digest, sent);
+      else this.#transmit(this.#ordered, placeholder, sent.timestamp, oldest, now + this.#retransmitTicks);
+    }
+  }
+
   /** Handles a reply frame from any replica. It may run callbacks. */
   receive(now: Ticks, bytes: Uint8Array): void {
     const frame = decode(bytes, this.#settings.group);
@@ -219,7 +244,7 @@ export class PbftClient {
       } else {
         sent.deadline =
           now + (this.#retransmitTicks + this.#sendingTicks(sent.frame)) * Math.min(2 ** ++sent.attempts, BACKOFF_MAX);
-        for (const replica of this.#settings.nodes) this.#send(replica, sent.frame);
+        for (const replica of this.#settings.nodes) this.#send(replica, sent.frame, queryOf(call));
       }
       if (bytesAhead <= RESENT_BYTES_MAX) deferredTo = sent.deadline;
       bytesAhead += sent.frame.length;
@@ -287,9 +312,14 @@ export class PbftClient {
     this.#sendQueued(now);
   }
 
-  #complete(now: Ticks, { call }: Sent, reply: MessageOf<'reply'>): void {
+  #complete(now: Ticks, { call, timestamp }: Sent, reply: MessageOf<'reply'>): void {
     if (reply.nextEpoch > 0) return this.#expire(now, reply.nextEpoch, { kind: 'session-expired' });
     this.#ordered.delete(reply.request);
+    // Replicas of release 0.2.0 do not answer a placeholder whose timestamp the withdrawn query has taken.
+    for (const [digest, earlier] of this.#ordered) {
+      if (earlier.timestamp > timestamp) break;
+      if (earlier.call.operation === PLACEHOLDER) this.#ordered.delete(digest);
+    }
     this.#isOpen = true;
     this.#sendQueued(now);
     call.done?.({ kind: 'result', result: reply.result });
@@ -349,6 +379,10 @@ export class PbftClient {
       attempts: 0,
       deadline: deadline + this.#sendingTicks(frame),
     });
-    for (const replica of nodes) this.#send(replica, frame);
+    for (const replica of nodes) this.#send(replica, frame, queryOf(call));
   }
+}
+
+function queryOf({ mode, operation }: Call): Uint8Array | undefined {
+  return (mode === 'read' || mode === 'query') && operation !== PLACEHOLDER ? operation : undefined;
 }

@@ -49,13 +49,9 @@ function executeBatches(replica: Replica): void {
       if (!rules.executes(state.sessions, request)) continue;
       markExecuted(state.sessions, request, settings.sessionsMax, rules.checkpointsResult(request.message.mode));
       if (replica.durable.isActive) state.failedViews = 0;
-      const { mode, operation: data } = request.message;
-      if (mode === 'open' || mode === 'close') {
-        cacheResult(state, request, NO_RESULT);
-        continue;
-      }
-      if (mode === 'write') state.index++;
-      operations.push({ index: state.index, time: state.time as Ticks, isQuery: mode === 'query', data });
+      const operation = operationOf(state, request);
+      if (operation === undefined) continue;
+      operations.push(operation);
       executed.push(request);
     }
     if (++state.lastExecuted % settings.checkpointInterval === 0) break;
@@ -65,6 +61,16 @@ function executeBatches(replica: Replica): void {
   if (operations.length === 0) return answerPending(replica, ordered);
   state.running = { kind: 'execute', executed, ordered };
   out.apply({ kind: 'execute', operations }, 'execute');
+}
+
+/** Returns undefined for a request that does not need the machine. */
+function operationOf(state: PbftState, request: ClientRequest): PbftOperation | undefined {
+  const { mode, operation: data } = request.message;
+  if (mode === 'open' || mode === 'close') return void cacheResult(state, request, NO_RESULT);
+  // A query runs only while its client waits here. Otherwise one that ends its thread would do so in every replay of the log.
+  if (mode === 'query' && (state.pending.get(request.digest)?.waiter ?? null) === null) return undefined;
+  if (mode === 'write') state.index++;
+  return { index: state.index, time: state.time as Ticks, isQuery: mode === 'query', data };
 }
 
 export function onExecuted(

@@ -171,14 +171,21 @@ function tryAnswer(replica: Replica, request: ClientRequest, waiter: RequestId |
     return true;
   }
   const cached = cachedReply(sessions, request);
-  if (cached?.result === null) {
-    if (cached.digest !== request.digest || request.message.mode !== 'query') return false;
-    // The answer is not in the checkpoint. The current state is not older than the ordered query, so it serves as well.
+  const { mode, operation } = request.message;
+  if (cached?.digest !== request.digest) {
+    // An empty query replaces a withdrawn one. Its client only needs to learn that the timestamp has been used.
+    if (mode === 'query' && operation.length === 0) reply(replica, waiter, request, NO_RESULT);
+    else if (waiter !== null) drop(replica, waiter, 'stale');
+    return true;
+  }
+  if (cached.result === null) {
+    if (mode !== 'query') return false;
+    // The query was skipped, or its answer is not in the checkpoint.
+    // The current state is not older than the ordered query, so it serves as well.
     if (waiter !== null) addRead(replica, request, waiter, replica.state.lastExecuted);
     return true;
   }
-  if (cached?.digest === request.digest) reply(replica, waiter, request, cached.result);
-  else if (waiter !== null) drop(replica, waiter, 'stale');
+  reply(replica, waiter, request, cached.result);
   return true;
 }
 

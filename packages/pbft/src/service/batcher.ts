@@ -22,6 +22,7 @@ export interface BatcherOptions {
 }
 
 interface Batch {
+  readonly operation: Uint8Array;
   readonly calls: readonly PendingCall[];
   readonly abandon: () => void;
 }
@@ -66,7 +67,14 @@ export class Batcher {
           'TROUPE_PBFT_OVERLOADED',
           `${this.queue.length} calls are queued. Await some of them first.`,
         );
-      const call = new PendingCall(copied.copy, bytes, options?.timeout ?? TIMEOUT_DEFAULT, resolve, reject);
+      const call = new PendingCall(
+        copied.copy,
+        bytes,
+        options?.timeout ?? TIMEOUT_DEFAULT,
+        resolve,
+        reject,
+        this.options.kind === 'command',
+      );
       if (signal !== undefined)
         call.endWith(signal, () => {
           this.giveUp(call, CLIENT_ERRORS.cancelled(signal));
@@ -101,6 +109,13 @@ export class Batcher {
     this.queue = [];
   }
 
+  /** Rejects the queries of an operation that is no longer sent. */
+  failQueries(operation: Uint8Array, errorOf: () => Error): void {
+    const batch = this.inFlight.values().find((each) => each.operation === operation);
+    for (const call of batch?.calls ?? []) if (!call.isSettled) call.fail(errorOf());
+    this.abandonQueries();
+  }
+
   private schedule(): void {
     if (this.isScheduled) return;
     this.isScheduled = true;
@@ -113,9 +128,9 @@ export class Batcher {
     const now = this.scheduler.now();
     let earliest = Number.POSITIVE_INFINITY;
     // The calls of this turn are at the end of the queue. They share one clock reading.
-    for (let at = queue.length - 1; at >= 0 && queue[at]?.deadline === 0; at--) {
+    for (let at = queue.length - 1; at >= 0 && queue[at]?.isStarted === false; at--) {
       const call = queue[at] as PendingCall;
-      call.deadline = now + call.timeout || Number.MIN_VALUE;
+      call.start(now);
       earliest = Math.min(earliest, call.deadline);
     }
     this.alarm.ringBy(earliest);
@@ -136,8 +151,9 @@ export class Batcher {
       this.queuedBytes -= call.bytes;
     }
     if (calls.length === 0) return at;
-    const abandon = this.options.send(encodeOperation(blocks.taken()), (outcome) => this.settle(batch, outcome));
-    const batch: Batch = { calls, abandon };
+    const operation = encodeOperation(blocks.taken());
+    const abandon = this.options.send(operation, (outcome) => this.settle(batch, outcome));
+    const batch: Batch = { operation, calls, abandon };
     this.inFlight.add(batch);
     return at;
   }
@@ -146,7 +162,7 @@ export class Batcher {
   private pack(call: PendingCall, calls: PendingCall[]): boolean {
     try {
       if (this.blocks.add(calls.length, call.data)) {
-        call.isUnsure = this.options.kind === 'command';
+        call.beginAttempt();
         calls.push(call);
       } else if (calls.length > 0) return false;
       else call.fail(this.tooLarge());
@@ -174,7 +190,10 @@ export class Batcher {
       else call.fail(machineFailed(this.options.kind, result));
     }
     if (repeated.length > 0) this.queue = [...repeated, ...this.queue];
-    for (const call of repeated) this.queuedBytes += call.bytes;
+    for (const call of repeated) {
+      call.endAttempt(false);
+      this.queuedBytes += call.bytes;
+    }
     if (this.queue.length > 0) this.schedule();
   }
 
@@ -182,8 +201,8 @@ export class Batcher {
     const now = this.scheduler.now();
     let earliest = Number.POSITIVE_INFINITY;
     for (const call of this.pending()) {
-      if (call.deadline === 0) continue;
-      if (call.deadline > now) earliest = Math.min(earliest, call.deadline);
+      if (!call.isStarted) continue;
+      if (!call.isOverdue(now)) earliest = Math.min(earliest, call.deadline);
       else this.giveUp(call, unavailable(call.timeout));
     }
     this.queue = this.queue.filter((call) => !call.isSettled);
@@ -205,7 +224,7 @@ export class Batcher {
 
   /** A command that has been sent may still be applied, whatever made its caller give up. */
   private giveUp(call: PendingCall, error: Error): void {
-    call.fail(call.isUnsure ? outcomeUnknown('it was not confirmed before the call ended', error) : error);
+    call.fail(call.mayHaveEffect ? outcomeUnknown('it was not confirmed before the call ended', error) : error);
   }
 
   private pending(): PendingCall[] {

@@ -2,13 +2,24 @@
 
 import type { NodeId, Ticks } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
+import { CallRecord, isLoss } from '@troupe/service-kit/internal';
 import { type Cryptography, PbftClient, type PbftClientOptions, type PbftOutcome } from '../index.ts';
 import { Alarm } from './alarm.ts';
+import { CLIENT_ERRORS } from './errors.ts';
 import type { ReplicaRef } from './replica.ts';
 import { fieldsOf } from './reports.ts';
 
 /** It allows for large requests and replies on slow links. A retransmission ends the earlier ask sooner. */
 const ASK = { timeout: 30_000 } as const;
+
+type ConnectionOptions = Omit<PbftClientOptions, 'instance'> & { readonly faults: number };
+
+export interface ConnectionListener {
+  /** Receives the number of replicas that currently reject the client's credentials. */
+  onRejected(replicas: number): void;
+  /** A query is not sent again, because the replicas that received it have crashed. */
+  onWithdrawn(query: Uint8Array, errorOf: () => Error): void;
+}
 
 export class Connection {
   /** Whether any replica has replied. Until then, the client sends no command. */
@@ -19,22 +30,26 @@ export class Connection {
   private readonly alarm: Alarm;
   /** The replicas whose latest answer rejected this client's credentials. */
   private readonly rejecting = new Set<NodeId>();
-  private readonly onRejected: (replicas: number) => void;
+  private readonly listener: ConnectionListener;
+  private readonly options: ConnectionOptions;
+  /** The queries that were in flight to crashed replicas. The client resends a query even after its callers have left. */
+  private readonly suspects = new WeakMap<Uint8Array, { readonly call: CallRecord; readonly crashed: Set<NodeId> }>();
   private isClosed = false;
 
-  /** @param onRejected receives the number of replicas that currently reject the client's credentials */
   constructor(
     host: ClientHost,
     replicas: ReadonlyMap<NodeId, ReplicaRef>,
-    options: Omit<PbftClientOptions, 'instance'>,
+    options: ConnectionOptions,
     cryptography: Cryptography,
-    onRejected: (replicas: number) => void,
+    listener: ConnectionListener,
   ) {
     this.host = host;
     this.replicas = replicas;
-    this.onRejected = onRejected;
+    this.listener = listener;
+    this.options = options;
     const instance = Array.from({ length: 4 }, () => host.choose('pbft client', 2 ** 30).toString(36)).join('-');
-    this.client = new PbftClient({ ...options, instance }, cryptography, (id, frame) => this.send(id, frame));
+    const send = this.send.bind(this);
+    this.client = new PbftClient({ ...options, instance }, cryptography, send, send);
     this.alarm = new Alarm(host, () => {
       this.client.tick(this.now());
       this.schedule();
@@ -60,18 +75,36 @@ export class Connection {
     if (freesSession) this.client.close();
   }
 
-  private send(id: NodeId, frame: Uint8Array): void {
+  private send(id: NodeId, frame: Uint8Array, query?: Uint8Array): void {
     const replica = this.replicas.get(id);
     const request = { kind: 'request', frame } as const;
     if (replica === undefined) return;
     if (this.isClosed) return void this.host.detached(() => replica.tell.request(request));
+    const sentAt = query === undefined ? 0 : this.now();
     this.host
       .detached(() => replica.ask.request(request, ASK))
       .then(
         (reply) => this.receive(id, reply),
         // A replica that is down or slow counts as a lost frame.
-        () => {},
+        (error: unknown) => query !== undefined && this.onQueryLost(id, query, error, sentAt),
       );
+  }
+
+  private onQueryLost(id: NodeId, query: Uint8Array, error: unknown, sentAt: number): void {
+    if (this.isClosed || !isLoss(error)) return;
+    const { nodes, faults } = this.options;
+    const suspect = this.suspects.get(query) ?? {
+      call: new CallRecord(Infinity, undefined, false),
+      crashed: new Set(),
+    };
+    const { call, crashed } = suspect;
+    this.suspects.set(query, suspect);
+    crashed.add(id);
+    // Faulty replicas can crash as often as they like, so at least one correct replica must be among them.
+    if (!call.countLoss(error, nodes.length, sentAt, this.now()) || crashed.size <= faults) return;
+    this.client.withdraw(this.now(), query);
+    this.schedule();
+    this.listener.onWithdrawn(query, () => CLIENT_ERRORS.lostTooOften(call.losses, error));
   }
 
   private receive(id: NodeId, reply: unknown): void {
@@ -84,7 +117,7 @@ export class Connection {
       this.schedule();
     } else if (kind === 'dropped' && (reason === 'unauthenticated' || reason === 'malformed')) {
       // A request in the other authentication mode is malformed.
-      this.onRejected(this.rejecting.add(id).size);
+      this.listener.onRejected(this.rejecting.add(id).size);
     }
   }
 

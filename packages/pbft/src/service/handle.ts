@@ -84,9 +84,14 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     const client = keys.privateKeys[0]?.name as string;
     const cryptography = cryptographyOf(keys);
     this.#verifier = cryptography;
-    const connection = new Connection(host, replicas, { ...group, client }, cryptography, (rejecting) => {
-      // At least one correct replica is among them, and all correct replicas have the same keys.
-      if (rejecting > group.faults) this.#fail(foreignKeys(client, group), !this.#connection.hasReply);
+    const connection = new Connection(host, replicas, { ...group, client }, cryptography, {
+      onRejected: (rejecting) => {
+        // At least one correct replica is among them, and all correct replicas have the same keys.
+        if (rejecting > group.faults) this.#fail(foreignKeys(client, group), !this.#connection.hasReply);
+      },
+      onWithdrawn: (query, errorOf) => {
+        for (const each of [this.#queries, this.#copies]) each.failQueries(query, errorOf);
+      },
     });
     // A read must not overtake a command whose outcome the caller wants to learn.
     const readMethod = () => (this.#commands.hasUnknownOutcome ? 'readInOrder' : 'read');
