@@ -206,7 +206,7 @@ export class Control {
     this.calls.delete(request);
   }
 
-  /** @param details Added to the data if the node is a thread of this process that has exited. */
+  /** @param details Added to the data unless the node was removed. */
   nodeDown(node: number, details?: { readonly wasInFlight: true }): Error {
     const { nodes } = this.kernel;
     if (nodes.isClosed) return systemStopped();
@@ -225,6 +225,7 @@ export class Control {
         node: name,
         isGone,
         reason,
+        ...details,
       });
     }
     const then = isGone

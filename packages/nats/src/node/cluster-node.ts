@@ -15,7 +15,7 @@ import { type Allowed, AllowList, allowedOf } from './allow-list.ts';
 import { ClusterTimers } from './cluster-timers.ts';
 import { Gate } from './gate.ts';
 import { CREDIT_BYTES } from './inbox.ts';
-import { Link, type LinkSetup } from './link.ts';
+import { EPOCHS_PER_LIFE, Link, type LinkSetup } from './link.ts';
 import { incarnationOf, NodeTable, type NodeTableMemory } from './node-table.ts';
 
 /** What every thread of a process starts with. It is plain data. */
@@ -56,8 +56,6 @@ export type LocalMessage =
   | { readonly op: 'cluster-flushed' };
 
 const TICK_MAX = 100;
-/** Each incarnation of a thread has this many epochs, so that it never repeats one of an earlier incarnation. */
-const EPOCHS_PER_LIFE = 2 ** 32;
 
 export class ClusterNode implements NodeNetwork, RemoteNodes {
   readonly process: string;

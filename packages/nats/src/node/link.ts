@@ -107,6 +107,9 @@ export class Link implements core.AssociationEffects {
   }
 
   receive(packet: core.Packet): void {
+    const { status, peerEpoch } = this.association;
+    // Clients count a restart against the calls in flight, so its reason differs from that of a network fault.
+    if (status === 'up' && incarnationOf(packet.epoch) > incarnationOf(peerEpoch)) this.end('its thread was restarted');
     core.receive(this.association, packet, this);
     if (this.association.session.dataBytes >= DATA_QUEUED_MAX) return;
     if (!this.backlog.isEmpty) this.drain();
@@ -198,3 +201,8 @@ export class Link implements core.AssociationEffects {
 
 /** The reason for which the nodes of a process are down after it has left in order. */
 export const LEFT = 'its process left the cluster';
+
+/** Each incarnation of a thread has this many epochs, so that it never repeats one of an earlier incarnation. */
+export const EPOCHS_PER_LIFE: number = 2 ** 32;
+
+const incarnationOf = (epoch: number): number => Math.floor(epoch / EPOCHS_PER_LIFE);
