@@ -10,7 +10,10 @@ type Query = 'all' | 'throw' | 'exit';
 const list = (version: 1 | 2): raft.StateMachine<string[], string, Query, number, string[]> => ({
   version: `${version}`,
   create: () => [],
-  apply: (items, item) => items.push(version === 1 ? item : item.toUpperCase()),
+  apply(items, item) {
+    if (item === 'exit') process.exit(1);
+    return items.push(version === 1 ? item : item.toUpperCase());
+  },
   query(items, query) {
     if (query === 'throw') throw new Error('a bug in query');
     if (query === 'exit') process.exit(1);

@@ -40,6 +40,8 @@ export class RemoteChild implements Child {
   isDiscarded = false;
   /** Set to the reason once the child is stopped permanently. */
   private discarded: StopReason | undefined = undefined;
+  /** Set while the child must not restart, even if its node is up. */
+  private paused: Promise<void> | undefined = undefined;
   private isReviving = false;
   /** A spawn request was sent to the restarted node, which has not replied yet. */
   private isOrdered = false;
@@ -99,11 +101,26 @@ export class RemoteChild implements Child {
     else this.request({ op: 'child-discard', id: this.ref.id, reason }, once);
   }
 
+  /** Delays the next restart. */
+  pause(delay: Milliseconds): void {
+    const { host, timers } = this.kernel;
+    host.log.warn({ actor: this.ref.toString(), delay }, 'a node keeps crashing, so a member restarts after a delay');
+    this.paused = new Promise((resolve) =>
+      timers.after(delay, () => {
+        this.paused = undefined;
+        resolve();
+      }),
+    );
+  }
+
   awaitsNode(then: () => void): boolean {
-    const { nodes } = this.kernel;
-    if (!nodes.mayComeUp(this.ref.nodeIndex)) return false;
-    nodes.whenUp(this.ref.nodeIndex).then(then, then);
+    if (this.paused === undefined && !this.kernel.nodes.mayComeUp(this.ref.nodeIndex)) return false;
+    this.whenNodeIsReady().then(then, then);
     return true;
+  }
+
+  private whenNodeIsReady(): Promise<void> {
+    return this.paused?.then(() => this.whenNodeIsReady()) ?? this.kernel.nodes.whenUp(this.ref.nodeIndex);
   }
 
   revive(reason: StopReason, done: (failure?: Failure) => void): void {
@@ -136,8 +153,7 @@ export class RemoteChild implements Child {
       if (reasonAgain !== undefined && this.ended(reasonAgain))
         kernel.supervisorOf(this.parent).onEnd(this, reasonAgain);
     };
-    kernel.nodes
-      .whenUp(node)
+    this.whenNodeIsReady()
       .then(() => kernel.remoteChildren.inTurn(node, order))
       .catch((error) => {
         this.isReviving = false;

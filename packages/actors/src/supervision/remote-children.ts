@@ -11,12 +11,14 @@ import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
 import { offerKey } from '../lifecycle/registry-keys.ts';
+import { Shutdown } from '../lifecycle/shutdown.ts';
 import type { SpawnOptions } from '../lifecycle/spawn-options.ts';
 import { mustStillRun } from '../lifecycle/spawning.ts';
 import type { MessageOf } from '../nodes/control-messages.ts';
 import type { ActorRef, OwnedRef } from '../send/ref.ts';
 import type { ChildPolicy } from './policy.ts';
 import { RemoteChild } from './remote-child.ts';
+import { RestartBudget } from './restart-budget.ts';
 
 /** The most entries in `early`. The oldest is evicted. */
 const EARLY_MAX = 1_024;
@@ -37,6 +39,7 @@ export class RemoteChildren {
   private readonly onNoneLost: { readonly node: number; readonly resolve: () => void }[] = [];
   /** By node: the number of restarts in flight, and the queued ones. */
   private readonly restarts: { open: number; readonly waiting: Queue<() => void> }[] = [];
+  private readonly budget: RestartBudget;
   private spawning = 0;
   /**
    * Named spawns in progress, by node and name: the incarnation that requested each, and a promise of its completion.
@@ -49,6 +52,7 @@ export class RemoteChildren {
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
+    this.budget = new RestartBudget(kernel);
   }
 
   async spawn(
@@ -257,9 +261,11 @@ export class RemoteChildren {
   }
 
   onNodeDown(node: number, reason: StopReason): void {
+    const pause = this.budget.onExit(node);
     const byParent = new Map<Cell, RemoteChild[]>();
     for (const child of this.byNode.get(node)?.values() ?? []) {
       this.lose(child);
+      if (pause > 0 && this.isMember(child)) child.pause(pause);
       // The child was being stopped, so treat it as stopped. Restarting it only to stop it might crash the node again.
       if (child.isDiscarded) child.discard(SHUTDOWN, () => {});
       if (child.hasEnded || child.isDiscarded) continue;
@@ -269,6 +275,11 @@ export class RemoteChildren {
       else siblings.push(child);
     }
     for (const [parent, children] of byParent) this.kernel.supervisorOf(parent).onNodeEnd(children, reason);
+  }
+
+  /** Whether the child is an actor of a service, and restarts with a backoff. */
+  private isMember({ ref, policy }: RemoteChild): boolean {
+    return policy.backoff.min > 0 && this.kernel.use(Shutdown).stages.has(ref);
   }
 }
 
