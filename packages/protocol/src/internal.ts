@@ -1,3 +1,18 @@
 /** Exports for other Troupe packages. They may change in any release. */
 
 export { isBuiltIn, localPrototypeOf } from './realms.ts';
+export {
+  type AttemptProgress,
+  afterCrash,
+  checkpointDelay,
+  delayLeft,
+  FIRST_PROGRESS,
+  firstSuspects,
+  isSuspect,
+  JITTER_STEPS,
+  RECOVERY_TIMING,
+  type RecoveryTiming,
+  type RetryPolicy,
+  retryDelay,
+  timeoutLeft,
+} from './retry-rules.ts';

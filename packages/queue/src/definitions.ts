@@ -2,8 +2,8 @@
 
 import { backoffPolicy, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { EntityDefinition } from '@troupe/entity';
-import { type RetryOptions, retryPolicy } from '@troupe/saga/retry';
 import { mustBeInteger } from '@troupe/service-kit';
+import { type RetryOptions, retryPolicy } from '@troupe/service-kit/internal';
 import { unknownQueue } from './errors.ts';
 import type { LaneSettings, Settings } from './format.ts';
 import { nameOfLane } from './lane.ts';

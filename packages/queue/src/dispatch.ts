@@ -7,7 +7,7 @@
 
 import type { EntityContext } from '@troupe/entity';
 import { assert } from '@troupe/protocol';
-import { RECOVERY_TIMING } from '@troupe/saga/retry';
+import { RECOVERY_TIMING } from '@troupe/protocol/internal';
 import type { Entry, LaneState, Lease, State, StoredError } from './format.ts';
 import { isLastTrial, type Lane, withPayloads } from './lane.ts';
 import { RULES } from './rules.ts';

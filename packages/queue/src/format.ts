@@ -4,7 +4,7 @@
  * plain queue has one lane with an empty name.
  */
 
-import type { RetryPolicy } from '@troupe/saga/retry';
+import type { RetryPolicy } from '@troupe/protocol/internal';
 
 /** The version of the state and the items. */
 export const FORMAT_VERSION = 1;

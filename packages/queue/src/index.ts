@@ -1,4 +1,4 @@
-export type { RetryOptions } from '@troupe/saga/retry';
+export type { RetryOptions } from '@troupe/service-kit/internal';
 export type { ConsumeOptions, Consumer } from './consumer.ts';
 export {
   type AdmissionOptions,

@@ -2,7 +2,7 @@
 
 import type { EntityContext } from '@troupe/entity';
 import { assert } from '@troupe/protocol';
-import { afterCrash, FIRST_PROGRESS, isSuspect, JITTER_STEPS, retryDelay } from '@troupe/saga/retry';
+import { afterCrash, FIRST_PROGRESS, isSuspect, JITTER_STEPS, retryDelay } from '@troupe/protocol/internal';
 import { QUEUE_ERRORS } from './errors.ts';
 import {
   type Chain,

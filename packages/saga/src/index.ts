@@ -1,3 +1,4 @@
+export type { AttemptProgress, RecoveryTiming, RetryPolicy } from '@troupe/protocol/internal';
 export { applyOnce, type Barrier, type BarrierEntry, compensateOnce, pruneBarrier } from './core/barrier.ts';
 export { SAGA_ERRORS, type SagaErrorCode } from './core/errors.ts';
 export { orchestrator } from './core/orchestrator.ts';
@@ -12,7 +13,6 @@ export {
   type StepStatus,
 } from './core/record.ts';
 export { decodeWrite, encodeWrite } from './core/record-format.ts';
-export type { AttemptProgress, RecoveryTiming, RetryPolicy } from './core/retry.ts';
 export { SAGA_RULES, type SagaRules } from './core/rules.ts';
 export type {
   Abort,

@@ -4,7 +4,7 @@ import type { BareKernel } from '@troupe/actors/host';
 import type { BackgroundContext } from '@troupe/entity';
 import { isStopping } from '@troupe/entity/extension';
 import { isTroupeError } from '@troupe/protocol';
-import { JITTER_STEPS, RECOVERY_TIMING, type RetryPolicy, retryDelay, timeoutLeft } from '@troupe/saga/retry';
+import { JITTER_STEPS, RECOVERY_TIMING, type RetryPolicy, retryDelay, timeoutLeft } from '@troupe/protocol/internal';
 import { storeError } from './errors.ts';
 import type { StepContext } from './flow.ts';
 import { encode } from './limits.ts';

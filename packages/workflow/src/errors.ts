@@ -1,7 +1,7 @@
 import { plainError } from '@troupe/actors';
 import type { ErrorCode } from '@troupe/protocol';
-import { StepRejection } from '@troupe/saga/retry';
 import { createError, type ErrorFactory } from '@troupe/service-kit';
+import { StepRejection } from '@troupe/service-kit/internal';
 import type { RunError } from './history.ts';
 
 /** The error codes of workflows, with their meanings and remedies. */

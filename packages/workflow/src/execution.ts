@@ -7,8 +7,9 @@
 import { mustHaveOnly } from '@troupe/actors';
 import { mustBeFunction } from '@troupe/actors/host';
 import { assert } from '@troupe/protocol';
-import { type RetryPolicy, retryPolicy } from '@troupe/saga/retry';
+import type { RetryPolicy } from '@troupe/protocol/internal';
 import { mustBeInteger } from '@troupe/service-kit';
+import { retryPolicy } from '@troupe/service-kit/internal';
 import { restoreError, storeError, workflowError } from './errors.ts';
 import type { AnyWorkflow, ChildOptions, Flow, StepContext, StepOptions, UndoOptions } from './flow.ts';
 import type { Command, Decisions, Input, RunError, Turn } from './history.ts';

@@ -1,7 +1,7 @@
 /** The types that a workflow's function is written against. */
 
 import type { BackgroundContext } from '@troupe/entity';
-import type { RetryOptions } from '@troupe/saga/retry';
+import type { RetryOptions } from '@troupe/service-kit/internal';
 
 /** A workflow definition, as returned by `defineWorkflow`. */
 export interface Workflow<Input, Output> {

@@ -1,5 +1,5 @@
 /** Durable workflows: `import * as workflow from 'troupe/workflow'`. */
-export { type RetryOptions, StepRejection } from '@troupe/saga/retry';
+export { type RetryOptions, StepRejection } from '@troupe/service-kit/internal';
 export { defineWorkflow, type WorkflowOptions } from './define-workflow.ts';
 export { WORKFLOW_ERRORS } from './errors.ts';
 export type {

@@ -2,7 +2,7 @@
 
 import { abandonBackground } from '@troupe/entity/extension';
 import { assert } from '@troupe/protocol';
-import { afterCrash, FIRST_PROGRESS, isSuspect, RECOVERY_TIMING } from '@troupe/saga/retry';
+import { afterCrash, FIRST_PROGRESS, isSuspect, RECOVERY_TIMING } from '@troupe/protocol/internal';
 import { Attempt, type AttemptPlan } from './attempt.ts';
 import { storeError, workflowError } from './errors.ts';
 import { RULES } from './rules.ts';

@@ -1,7 +1,7 @@
 /** What the runs of one node share: the order of suspects after crashes, results that wait for a save, and counters. */
 
 import { type BareKernel, Monitor, type Series } from '@troupe/actors/host';
-import { firstSuspects, RECOVERY_TIMING } from '@troupe/saga/retry';
+import { firstSuspects, RECOVERY_TIMING } from '@troupe/protocol/internal';
 import type { AttemptReport } from './run-state.ts';
 
 /** The most bytes of results that are kept for a run that has lost its shard. The oldest are dropped first. */

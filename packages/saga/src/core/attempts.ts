@@ -1,7 +1,7 @@
 /** Begins the attempts of steps, and handles their outcomes, timeouts and interruptions. */
 import type { Ticks } from '@troupe/protocol';
+import { checkpointDelay, JITTER_STEPS, retryDelay, timeoutLeft } from '@troupe/protocol/internal';
 import type { StepRecord } from './record.ts';
-import { checkpointDelay, JITTER_STEPS, retryDelay, timeoutLeft } from './retry.ts';
 import type { Activity, SagaEvent, SagaRun, ShutdownRequest } from './shape.ts';
 import { type AttemptOutcome, afterAction, afterCompensation } from './transitions.ts';
 import {

@@ -1,4 +1,5 @@
 import { chooseTame, EffectRecorder, type Event, type RequestId, ticks } from '@troupe/protocol';
+import { type RetryPolicy, retryDelay } from '@troupe/protocol/internal';
 import { pack, unpack } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import { applyOnce, type Barrier, compensateOnce, pruneBarrier } from './barrier.ts';
@@ -6,7 +7,6 @@ import { orchestrator } from './orchestrator.ts';
 import type { SagaPlan } from './plan.ts';
 import { newRecord } from './record.ts';
 import { decodeWrite, encodeWrite } from './record-format.ts';
-import { type RetryPolicy, retryDelay } from './retry.ts';
 import type { Orchestrator } from './shape.ts';
 
 const policy: RetryPolicy = { timeout: Infinity, attempts: 1, backoff: { min: 10, max: 50, factor: 2, jitter: 0.5 } };

@@ -8,12 +8,12 @@
  * The host must give the core exclusive use of the log, and fail the writes of an earlier orchestrator.
  */
 import { assertOption, type Core, type Event, type RequestId, unreachable } from '@troupe/protocol';
+import { RECOVERY_TIMING } from '@troupe/protocol/internal';
 import { invokeDue, onOutcome, onShutdown, onTimeout } from './attempts.ts';
 import type { SagaErrorCode } from './errors.ts';
 import type { SagaPlan } from './plan.ts';
 import { isFinished, mustMatchPlan, newRecord, type SagaRecord, type StepRecord } from './record.ts';
 import { onStart, runFirstSuspects, runOtherSuspects, SUSPECT_TIMER } from './recovery.ts';
-import { RECOVERY_TIMING } from './retry.ts';
 import { SAGA_RULES, type SagaRules } from './rules.ts';
 import type { Orchestrator, OrchestratorState, PendingWrite, SagaReply, SagaRequest, SagaRun } from './shape.ts';
 import { afterCancel, changeSteps } from './transitions.ts';

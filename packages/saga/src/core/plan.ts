@@ -1,5 +1,5 @@
 /** The structure of a saga as plain data: its steps, their order, and their timeouts and retry policies. */
-import type { RetryPolicy } from './retry.ts';
+import type { RetryPolicy } from '@troupe/protocol/internal';
 
 /** One step of a plan. */
 export interface StepPlan {

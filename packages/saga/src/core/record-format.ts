@@ -11,9 +11,9 @@
  */
 import { isPlainMessagePack } from '@troupe/codec';
 import { TroupeError } from '@troupe/protocol';
+import type { AttemptProgress } from '@troupe/protocol/internal';
 import { Packr } from 'msgpackr';
 import { SAGA_STATUSES, type SagaRecord, STEP_STATUSES, type StepError, type StepRecord } from './record.ts';
-import type { AttemptProgress } from './retry.ts';
 import type { SagaWrite } from './shape.ts';
 
 const FORMAT_VERSION = 1;

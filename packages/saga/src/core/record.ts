@@ -1,7 +1,7 @@
 /** The stored state of one saga. Records are immutable: every change produces a new record that replaces the old one. */
 import { TroupeError } from '@troupe/protocol';
+import type { AttemptProgress } from '@troupe/protocol/internal';
 import type { SagaPlan } from './plan.ts';
-import type { AttemptProgress } from './retry.ts';
 
 /** The statuses of a saga. Stored records refer to them by index, so the order must not change. */
 export const SAGA_STATUSES = ['running', 'completed', 'compensating', 'compensated', 'failed'] as const;

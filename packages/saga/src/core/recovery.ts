@@ -1,7 +1,7 @@
-/** Resumes the sagas of a log, and finds the steps that crash the orchestrator's thread. `retry.ts` has the rules. */
+/** Resumes the sagas of a log, and finds the steps that crash the orchestrator's thread. */
 import type { Ticks } from '@troupe/protocol';
+import { afterCrash, delayLeft, firstSuspects, isSuspect } from '@troupe/protocol/internal';
 import { isActive, type SagaRecord, type StepRecord } from './record.ts';
-import { afterCrash, delayLeft, firstSuspects, isSuspect } from './retry.ts';
 import type { Activity, SagaRun } from './shape.ts';
 import { withStep } from './transitions.ts';
 import { beginWait, endActivity, policyOf, progressOf, type Turn, withProgress, write } from './turn.ts';

@@ -1,9 +1,9 @@
 /** The types of the orchestrator core. */
 import type { RequestId, Shape } from '@troupe/protocol';
+import type { RecoveryTiming } from '@troupe/protocol/internal';
 import type { SagaErrorCode } from './errors.ts';
 import type { SagaPlan } from './plan.ts';
 import type { SagaRecord, SagaStatus, StepError } from './record.ts';
-import type { RecoveryTiming } from './retry.ts';
 import type { AttemptOutcome } from './transitions.ts';
 
 /** The options of the orchestrator core. */

@@ -1,6 +1,7 @@
 /** The state transitions of one saga, as functions from a record to the next record. */
+
+import type { RetryPolicy } from '@troupe/protocol/internal';
 import type { SagaRecord, StepError, StepRecord, StepStatus } from './record.ts';
-import type { RetryPolicy } from './retry.ts';
 import type { SagaRules } from './rules.ts';
 
 /**

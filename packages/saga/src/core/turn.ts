@@ -1,7 +1,7 @@
 /** The operations that all of the orchestrator's event handlers share: writing a saga, and tracking its activities. */
 import type { Effects, RequestId, Ticks } from '@troupe/protocol';
+import { type AttemptProgress, FIRST_PROGRESS, type RetryPolicy } from '@troupe/protocol/internal';
 import { isActive, type SagaRecord, type StepRecord } from './record.ts';
-import { type AttemptProgress, FIRST_PROGRESS, type RetryPolicy } from './retry.ts';
 import type { SagaRules } from './rules.ts';
 import type { Activity, Orchestrator, OrchestratorState, SagaEvent, SagaRun } from './shape.ts';
 import { advance, withStep } from './transitions.ts';

@@ -1,4 +1,4 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import type { ErrorCode } from '@troupe/protocol';
 import { createError, type ErrorFactory } from '@troupe/service-kit';
 import type { SagaErrorCode } from '../index.ts';
 
@@ -20,17 +20,4 @@ export const SAGA_SERVICE_ERRORS = {
 
 export const sagaError: ErrorFactory<keyof typeof SAGA_SERVICE_ERRORS | SagaErrorCode> = createError;
 
-/**
- * Throw it from an action that has failed permanently and had no effect, such as a declined payment. The action is not
- * retried, and the saga compensates. Thrown from a compensation, it parks the compensation immediately.
- *
- * @example
- * ```ts
- * if (stock < quantity) throw new StepRejection('out of stock');
- * ```
- */
-export class StepRejection extends TroupeError {
-  constructor(message: string, options?: { readonly cause?: unknown }) {
-    super('TROUPE_SAGA_STEP_REJECTED', message, options?.cause === undefined ? undefined : { cause: options.cause });
-  }
-}
+export { StepRejection } from '@troupe/service-kit/internal';

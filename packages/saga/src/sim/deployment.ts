@@ -4,7 +4,7 @@
  * persists become writes to the log, and invocations become messages to the participant.
  */
 import { type Core, clonePlain, type Effects, type Event, type NodeId, type Shape, type Ticks } from '@troupe/protocol';
-import { retryDelay } from '../core/retry.ts';
+import { retryDelay } from '@troupe/protocol/internal';
 import type { AttemptOutcome, Invocation, Orchestrator, OrchestratorOptions, SagaRecord, SagaWrite } from '../index.ts';
 import {
   applyChange,

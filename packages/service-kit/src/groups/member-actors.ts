@@ -23,7 +23,7 @@ export interface GroupName {
 }
 
 /** With a backoff, the restarts of a service's actor do not count towards its owner's restart limit. */
-const BACKOFF = { min: 1_000, max: 30_000, factor: 2, jitter: 0.2 } as const;
+export const RESTART_BACKOFF = { min: 1_000, max: 30_000, factor: 2, jitter: 0.2 } as const;
 
 /** The keys differ, so that processes can each run a local group of the same name. */
 const localKey = ({ protocol, group }: GroupName): string => `troupe/${protocol}/${group}`;
@@ -41,7 +41,7 @@ export async function spawnMember<S extends GroupShape>(
   { protocol, node, isClustered }: { readonly protocol: string; readonly node: string; readonly isClustered: boolean },
 ): Promise<OwnedRef<CoreProtocol<S>>> {
   const { group, options } = start;
-  const spawn = { node, name: memberName(group, options.self), backoff: BACKOFF };
+  const spawn = { node, name: memberName(group, options.self), backoff: RESTART_BACKOFF };
   if (!isClustered) return await host.spawn(definition, start, { ...spawn, offer: localKey({ protocol, group }) });
   const offer = clusterKey({ protocol, group });
   await host.allow(definition);

@@ -1,6 +1,6 @@
 /**
- * The retry rules of durable work: backoff, timeouts that span restarts, and work that crashes its thread. The rules
- * know nothing of sagas. Times are in ticks.
+ * The retry rules of durable work: backoff, timeouts that span restarts, and work that crashes its thread. Sagas,
+ * queues and workflows share them. Times are in ticks.
  */
 
 /** The timeout and retries of an action or a compensation. Times are in ticks. */
