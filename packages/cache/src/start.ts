@@ -19,6 +19,7 @@ import {
   serviceName,
   startService,
 } from '@troupe/service-kit';
+import { RESTART_BACKOFF } from '@troupe/service-kit/internal';
 import { clientOf, clientOfStarted, welcomeFrom } from './client/client.ts';
 import { askWhenFree, type MemberRef, memberName, membersKey } from './directory.ts';
 import { CacheHandle, mustBeTtl } from './handle.ts';
@@ -128,7 +129,7 @@ export async function start<V = unknown>(system: System, options: StartOptions):
     const refs: MemberRef[] = [];
     const arbiters = settings.minority === undefined ? [] : [[ARBITER, host.node] as const];
     for (const [id, node] of [...nodes, ...arbiters]) {
-      const spawn = { node, name: memberName(name, id), offer: membersKey(settings) };
+      const spawn = { node, name: memberName(name, id), offer: membersKey(settings), backoff: RESTART_BACKOFF };
       refs.push(lifetime.own(await host.spawn(CacheMember, { id, settings }, spawn)));
     }
     if (!settings.isClustered) lifetime.defer(() => host.isEnded || system.publish(stopTopic(name), null));

@@ -10,6 +10,7 @@ import {
 } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
+import { RESTART_BACKOFF } from '@troupe/service-kit/internal';
 import { membershipError, type Profile, type Swim, type SwimOptions, swim, type View } from '../index.ts';
 
 export const SwimMember = defineCore(import.meta, 'SwimMember', swim, { startsAlone: true });
@@ -68,7 +69,12 @@ export async function spawnMember(
   const { cluster, self } = options;
   const group = groupOf(cluster);
   const start = { group, options, ...(subscriber && { subscriber }) };
-  const spawning = host.spawn(SwimMember, start, { node, name: memberName(group, self), offer: group });
+  const spawning = host.spawn(SwimMember, start, {
+    node,
+    name: memberName(group, self),
+    offer: group,
+    backoff: RESTART_BACKOFF,
+  });
   return await unlessDuplicate(cluster, self, spawning);
 }
 

@@ -2,6 +2,7 @@
 import { memberName, optionInvalid, type Ref, System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type ClientHost, createError, type Lifetime, spawnReachable } from '@troupe/service-kit';
+import { RESTART_BACKOFF } from '@troupe/service-kit/internal';
 import { membershipError, type View } from '../index.ts';
 import { Membership, type WaitOptions } from './handle.ts';
 import {
@@ -31,7 +32,11 @@ export async function startProcess(lifetime: Lifetime, start: ProcessStart, wait
     const message = `Cluster '${name}' runs with the processes [${theirs}], but this process lists [${founders}]. Use the same list everywhere. A process that is not listed can still join.`;
     throw createError('TROUPE_GROUP_MISMATCH', message, { group: name });
   }
-  const options = { name: memberName(groupOf(name), self as NodeId), offer: processKeyOf(name) };
+  const options = {
+    name: memberName(groupOf(name), self as NodeId),
+    offer: processKeyOf(name),
+    backoff: RESTART_BACKOFF,
+  };
   const ref = await unlessDuplicate(name, self, spawnReachable(host, ProcessMember, start, options));
   const owned = [ref as unknown as OwnedMemberRef];
   const observers = { ids: [self], isPinned: true };

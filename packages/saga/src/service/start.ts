@@ -22,6 +22,7 @@ import {
   spawnReachable,
   startService,
 } from '@troupe/service-kit';
+import { RESTART_BACKOFF } from '@troupe/service-kit/internal';
 import type { CandidateSetup } from './candidate.ts';
 import { Connection, type OrchestratorRef, orchestratorsKey } from './connection.ts';
 import type { SagaDefinition } from './define-saga.ts';
@@ -124,7 +125,7 @@ export async function start<Data, Env, Results>(
       const setup: CandidateSetup = { name, member, members, offer, log, env, unfinishedMax, finishedMax };
       // A restart would silently forget the sagas in memory.
       const restart = log === 'memory' ? 'temporary' : 'transient';
-      const spawn = { node, offer, restart, name: `${offer}/${spawned.size - 1}` } as const;
+      const spawn = { node, offer, restart, backoff: RESTART_BACKOFF, name: `${offer}/${spawned.size - 1}` } as const;
       const ref = lifetime.own(await spawnReachable(host, saga.actor, setup, spawn));
       host.runsUserCode(ref);
       refs.push(ref);
