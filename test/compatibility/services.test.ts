@@ -1,4 +1,4 @@
-/** The stored data of every service of release 0565a5db opens whole. `record/sample.ts` shows what each sample holds. */
+/** The stored data of every service opens whole. `record/sample.ts` shows what each sample holds. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
@@ -11,16 +11,19 @@ import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
 import { hasPostgres, startPostgres } from '../entity/postgres.fixture.ts';
+import { releasesFrom } from './fixtures/releases.ts';
 import { unpackSample } from './fixtures/samples.ts';
 import { Account, Ledger } from './fixtures/service-definitions.ts';
 import * as services from './fixtures/services.ts';
 
 const { RICH_VALUE, quietSystem } = services;
 const EVENTUALLY = { timeout: 120_000 };
+const RELEASES = releasesFrom('0565a5db');
+const ENDINGS = RELEASES.flatMap((release) => ['closed', 'killed'].map((ending) => [release, ending] as const));
 const FILLED = { before: RICH_VALUE, filler: 'last' };
 
-function unpack(name: string): Disposable & { readonly directory: string } {
-  const folder = unpackSample('0565a5db', name);
+function unpack(release: string, name: string): Disposable & { readonly directory: string } {
+  const folder = unpackSample(release, name);
   return { directory: join(folder.path, 'data'), [Symbol.dispose]: () => folder[Symbol.dispose]() };
 }
 
@@ -30,8 +33,8 @@ async function expectKeys(store: paxos.KeyValueStore | pbft.KeyValueStore): Prom
   expect(await store.put('new', 1)).toBe(25);
 }
 
-async function expectSagas(name: string, isReplicated: boolean): Promise<void> {
-  using sample = unpack(name);
+async function expectSagas(release: string, name: string, isReplicated: boolean): Promise<void> {
+  using sample = unpack(release, name);
   await using system = await quietSystem();
   await using sagas = await services.startSagas(system, sample.directory, isReplicated, false);
   expect(await sagas.get('completed')).toMatchObject({
@@ -49,7 +52,9 @@ async function expectSagas(name: string, isReplicated: boolean): Promise<void> {
     pay: 'paid coffee',
   });
   // A log that a release created keeps its format of idempotency keys.
-  expect((await sagas.run({ item: 'key' }, { id: 'new' })).results.pay).toBe('new/pay');
+  expect((await sagas.run({ item: 'key' }, { id: 'new' })).results.pay).toBe(
+    release === '0565a5db' ? 'new/pay' : 'Checkout/new/pay',
+  );
 }
 
 async function expectAccounts(system: System): Promise<void> {
@@ -61,9 +66,9 @@ async function expectAccounts(system: System): Promise<void> {
   await expect.poll(async () => (await system.entity(Account, 'bob').ask.get()).cents, EVENTUALLY).toBe(7);
 }
 
-describe.each(['closed', 'killed'])('release 0565a5db, %s', (ending) => {
+describe.each(ENDINGS)('release %s, %s', (release, ending) => {
   it('opens a Paxos group', async () => {
-    using sample = unpack(`paxos-${ending}`);
+    using sample = unpack(release, `paxos-${ending}`);
     await using system = await quietSystem();
     await using handle = await services.startPaxos(system, sample.directory, ending === 'killed');
     using store = new paxos.KeyValueStore(handle);
@@ -71,7 +76,7 @@ describe.each(['closed', 'killed'])('release 0565a5db, %s', (ending) => {
   });
 
   it('opens a PBFT group and its key files', async () => {
-    using sample = unpack(`pbft-${ending}`);
+    using sample = unpack(release, `pbft-${ending}`);
     await using system = await quietSystem();
     await using handle = await services.startPbft(system, sample.directory, ending === 'killed');
     using store = new pbft.KeyValueStore(handle);
@@ -79,7 +84,7 @@ describe.each(['closed', 'killed'])('release 0565a5db, %s', (ending) => {
   });
 
   it('opens a DHT with a strong key', async () => {
-    using sample = unpack(`dht-${ending}`);
+    using sample = unpack(release, `dht-${ending}`);
     await using system = await quietSystem();
     await using store = await services.startDht(system, sample.directory);
     const entries = await Promise.all((await store.keys()).map(async (key) => [key, await store.get(key)]));
@@ -92,7 +97,7 @@ describe.each(['closed', 'killed'])('release 0565a5db, %s', (ending) => {
   });
 
   it('opens a transactional store', async () => {
-    using sample = unpack(`transactions-${ending}`);
+    using sample = unpack(release, `transactions-${ending}`);
     await using system = await quietSystem();
     await using store = await services.startTransactions(system, sample.directory);
     const values = await Promise.all([...'abcd', 'rich', 'deleted'].map((key) => store.get(key)));
@@ -104,7 +109,7 @@ describe.each(['closed', 'killed'])('release 0565a5db, %s', (ending) => {
   });
 
   it('finishes the commit that a participant log left open', async () => {
-    using sample = unpack(`commit-${ending}`);
+    using sample = unpack(release, `commit-${ending}`);
     const id: TransactionId = JSON.parse(readFileSync(join(sample.directory, '../transaction-id.json'), 'utf8'));
     await using system = await quietSystem();
     const ledger = await system.spawn(Ledger, undefined, { name: 'ledger' });
@@ -116,7 +121,7 @@ describe.each(['closed', 'killed'])('release 0565a5db, %s', (ending) => {
   });
 
   it('opens a lock table, and continues its fencing tokens', async () => {
-    using sample = unpack(`locks-${ending}`);
+    using sample = unpack(release, `locks-${ending}`);
     await using system = await quietSystem();
     await using locks = await services.startLocks(system, sample.directory);
     // A clean close releases the locks of the handle.
@@ -125,19 +130,20 @@ describe.each(['closed', 'killed'])('release 0565a5db, %s', (ending) => {
     expect((await locks.tryLock('released'))?.token).toBe(3);
   });
 
-  it('opens a local saga log, and resumes its unfinished saga', () => expectSagas(`saga-local-${ending}`, false));
+  it('opens a local saga log, and resumes its unfinished saga', () =>
+    expectSagas(release, `saga-local-${ending}`, false));
 
   it('opens an embedded entity store', async () => {
-    using sample = unpack(`entities-embedded-${ending}`);
+    using sample = unpack(release, `entities-embedded-${ending}`);
     await using system = await quietSystem();
     await services.startAccounts(system, { directory: sample.directory });
     await expectAccounts(system);
   });
 });
 
-describe('release 0565a5db', () => {
+describe.each(RELEASES)('release %s', (release) => {
   it('finishes the creation of a Raft group whose first start was killed', async () => {
-    using sample = unpack('raft-creation-killed');
+    using sample = unpack(release, 'raft-creation-killed');
     const marker = join(sample.directory, 'n1.creating');
     expect(existsSync(marker)).toBe(true);
     await using system = await quietSystem();
@@ -147,17 +153,18 @@ describe('release 0565a5db', () => {
     expect(existsSync(marker)).toBe(false);
   });
 
-  it('opens a replicated saga log, and resumes its unfinished saga', () => expectSagas('saga-replicated-killed', true));
+  it('opens a replicated saga log, and resumes its unfinished saga', () =>
+    expectSagas(release, 'saga-replicated-killed', true));
 
   it('opens a Raft entity store', async () => {
-    using sample = unpack('entities-raft-killed');
+    using sample = unpack(release, 'entities-raft-killed');
     await using system = await quietSystem();
     await services.startAccounts(system, { raft: { nodes: services.nodes, storage: { directory: sample.directory } } });
     await expectAccounts(system);
   });
 
   it.skipIf(!hasPostgres)('opens PostgreSQL entity tables (needs PostgreSQL)', async () => {
-    using sample = unpack('entities-postgres-closed');
+    using sample = unpack(release, 'entities-postgres-closed');
     await using server = await startPostgres();
     const postgres = { connectionString: server.connectionString };
     const pool = new pg.Pool(postgres);
@@ -168,7 +175,7 @@ describe('release 0565a5db', () => {
   });
 
   it.skipIf(!hasNatsServer())('opens Raft, DHT and entity stores of three processes (needs nats-server)', async () => {
-    using sample = unpack('cluster-closed');
+    using sample = unpack(release, 'cluster-closed');
     await using owned = new AsyncDisposableStack();
     const broker = owned.use(await startNats());
     const { system, store, table } = await services.startCluster(owned, broker.urls, sample.directory);
@@ -179,20 +186,20 @@ describe('release 0565a5db', () => {
     expect(await table.get('key')).toBe('new');
     await expectAccounts(system);
   });
-});
 
-it.each([
-  ['last-writer', ['Final']],
-  ['siblings', ['Draft', 'Final']],
-] as const)('opens a DHT of release 0565a5db with its tombstones and versions (%s)', async (conflicts, titles) => {
-  using sample = unpackSample('0565a5db', 'dht-versions');
-  await using system = await quietSystem();
-  const storage = { directory: join(sample.path, conflicts) };
-  await using store = await dht.start(system, { nodes: services.members, conflicts, storage });
-  expect(await store.keys()).toEqual(['title']);
-  expect(await store.get('deleted', { r: 3 })).toBeUndefined();
-  const { values, context } = await store.read('title');
-  expect(values.toSorted()).toEqual(titles);
-  await store.put('title', 'Printed', { context });
-  expect(await store.get('title')).toBe('Printed');
+  it.each([
+    ['last-writer', ['Final']],
+    ['siblings', ['Draft', 'Final']],
+  ] as const)('opens a DHT with its tombstones and versions (%s)', async (conflicts, titles) => {
+    using sample = unpackSample(release, 'dht-versions');
+    await using system = await quietSystem();
+    const storage = { directory: join(sample.path, conflicts) };
+    await using store = await dht.start(system, { nodes: services.members, conflicts, storage });
+    expect(await store.keys()).toEqual(['title']);
+    expect(await store.get('deleted', { r: 3 })).toBeUndefined();
+    const { values, context } = await store.read('title');
+    expect(values.toSorted()).toEqual(titles);
+    await store.put('title', 'Printed', { context });
+    expect(await store.get('title')).toBe('Printed');
+  });
 });

@@ -10,6 +10,7 @@ import { decodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Counter, Store } from './fixtures/definitions.ts';
 import { inThisCheckout } from './fixtures/installations.ts';
+import { RELEASES } from './fixtures/releases.ts';
 import { troupe } from './fixtures/troupe.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
@@ -28,7 +29,7 @@ async function expectRecordedKeys(cluster: string, directory: string) {
   expect(await store.put('new', 1)).toBe(43);
 }
 
-describe.each(['7ebfb54d', '0565a5db'])('release %s', (release) => {
+describe.each(RELEASES)('release %s', (release) => {
   const sample = (name: string) => fileURLToPath(new URL(`./${release}/${name}`, import.meta.url));
   let folder: string;
 

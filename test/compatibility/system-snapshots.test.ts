@@ -17,6 +17,7 @@ import { decodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
 import { afterAll, describe, expect, it } from 'vitest';
 import { Store } from './fixtures/definitions.ts';
 import { inThisCheckout } from './fixtures/installations.ts';
+import { releasesFrom } from './fixtures/releases.ts';
 import { unpackSample } from './fixtures/samples.ts';
 import { Checkout, PaxosStore, PbftStore } from './fixtures/service-definitions.ts';
 import { members } from './fixtures/services.ts';
@@ -24,16 +25,16 @@ import { members } from './fixtures/services.ts';
 /** An actor's definition, or a protocol's with the actor inside. */
 type Exported = { name?: string; key?: string; interface?: { kinds: unknown } };
 
-const sample = unpackSample('0565a5db', 'system-snapshots');
-afterAll(() => sample[Symbol.dispose]());
+describe.each(releasesFrom('0565a5db'))('a system snapshot of release %s', (release) => {
+  const sample = unpackSample(release, 'system-snapshots');
+  afterAll(() => sample[Symbol.dispose]());
 
-const read = (file: string): SystemSnapshot =>
-  relocateSnapshot(decodeSnapshot(readFileSync(join(sample.path, file))), inThisCheckout);
+  const read = (file: string): SystemSnapshot =>
+    relocateSnapshot(decodeSnapshot(readFileSync(join(sample.path, file))), inThisCheckout);
 
-const restore = (service: string): Promise<System> =>
-  createSystem({ nodes: 'inline', logLevel: 'fatal', restore: read(`${service}.tarball`) });
+  const restore = (service: string): Promise<System> =>
+    createSystem({ nodes: 'inline', logLevel: 'fatal', restore: read(`${service}.tarball`) });
 
-describe('a system snapshot of release 0565a5db', () => {
   it.each(readdirSync(sample.path).filter((file) => file.includes('.')))(
     '%s names definitions that exist, with the same handlers',
     async (file) => {

@@ -21,6 +21,8 @@ import * as raft from 'troupe/raft';
 import { encodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
 import { Counter, Store } from '../fixtures/definitions.ts';
 import { packSample } from '../fixtures/samples.ts';
+import { MARKERS } from '../fixtures/stores/markers.ts';
+import { STORES } from '../fixtures/stores/stores.ts';
 import { troupe } from '../fixtures/troupe.ts';
 import { recordDhtVersions } from './dht-versions.ts';
 import { recordSnapshots } from './snapshots.ts';
@@ -79,8 +81,8 @@ function history(): string {
 
 const BOTH_ENDINGS = ['paxos', 'pbft', 'dht', 'transactions', 'commit', 'locks', 'saga-local', 'entities-embedded'];
 const SERVICE_SAMPLES = {
-  closed: [...BOTH_ENDINGS, 'entities-postgres', 'cluster'],
-  killed: [...BOTH_ENDINGS, 'raft-creation', 'saga-replicated', 'entities-raft'],
+  closed: [...BOTH_ENDINGS, 'entities-postgres', 'cluster', 'token-offset'],
+  killed: [...BOTH_ENDINGS, 'raft-creation', 'saga-replicated', 'entities-raft', 'table'],
 };
 
 /** Keeps a sample that exists, so that samples can be added later. */
@@ -92,16 +94,27 @@ async function recordSample(name: string, write: (directory: string) => unknown)
   packSample(folder.path, join(samples, `${name}.json`), localPaths);
 }
 
-function recordService(service: string, ending: string, directory: string): void {
-  const args = [join(import.meta.dirname, 'sample.ts'), service, join(directory, 'data'), ending];
-  const { status, signal } = spawnSync(process.execPath, args, { stdio: 'inherit' });
-  if (ending === 'killed' ? signal !== 'SIGKILL' : status !== 0)
-    throw new Error(`Cannot record ${service}, ${ending}.`);
+function recordWith(program: string, service: string, ending: string): Promise<void> {
+  return recordSample(`${service}-${ending}`, (directory) => {
+    // Stored errors would have local paths in their stacks.
+    const args = [
+      '--stack-trace-limit=0',
+      join(import.meta.dirname, program),
+      service,
+      join(directory, 'data'),
+      ending,
+    ];
+    const { status, signal } = spawnSync(process.execPath, args, { stdio: 'inherit' });
+    if (ending === 'closed' ? status !== 0 : signal !== 'SIGKILL')
+      throw new Error(`Cannot record ${service}, ${ending}.`);
+  });
 }
 
 for (const [ending, services] of Object.entries(SERVICE_SAMPLES))
-  for (const service of services)
-    await recordSample(`${service}-${ending}`, (directory) => recordService(service, ending, directory));
+  for (const service of services) await recordWith('sample.ts', service, ending);
+for (const [name, { forms }] of Object.entries(STORES))
+  for (const form of forms) await recordWith('store.ts', name, form);
+for (const name of Object.keys(MARKERS)) await recordWith('store.ts', name, 'marker');
 await recordSample('dht-versions', recordDhtVersions);
 await recordSample('system-snapshots', recordSnapshots);
 await recordStore();

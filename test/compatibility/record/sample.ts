@@ -1,18 +1,22 @@
 /**
  * `node sample.ts SERVICE DIRECTORY closed|killed` writes the data of one service. It then closes the service, or sends
- * itself SIGKILL. `../services.test.ts` expects exactly these values.
+ * itself SIGKILL. `../services.test.ts` and `../stores.test.ts` expect exactly these values.
  */
-import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate, setTimeout } from 'node:timers/promises';
+import { Etcd3 } from 'etcd3';
 import type { System } from 'troupe';
+import * as lock from 'troupe/lock';
 import { startNats } from 'troupe/nats/testing';
 import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
+import { openTable } from 'troupe/storage';
 import { startPostgres } from '../../entity/postgres.fixture.ts';
+import { startServers } from '../../lock/servers.fixture.ts';
 import { Account } from '../fixtures/service-definitions.ts';
 import * as services from '../fixtures/services.ts';
+import { dumpPostgres } from './postgres-dump.ts';
 
 const [service = '', directory = '', ending] = process.argv.slice(2);
 const { RICH_VALUE } = services;
@@ -104,10 +108,25 @@ const WRITERS: Record<string, () => Promise<unknown>> = {
     await using own = await services.quietSystem();
     await services.startAccounts(own, { postgres: { connectionString: server.connectionString } });
     await writeAccounts(own);
-    const dump = execFileSync('pg_dump', ['--inserts', '--no-owner', server.connectionString], { encoding: 'utf8' });
-    mkdirSync(directory);
-    // Keep the statements. Comments, psql commands and settings depend on the server's version.
-    writeFileSync(join(directory, 'dump.sql'), dump.replace(/^(--|\\|SET |SELECT pg_catalog|$).*\n/gm, ''));
+    dumpPostgres(server.connectionString, directory);
+  },
+  async table() {
+    const table = await openTable({ path: directory, owner: 'sample' });
+    for (let index = 0; index < 100; index++) {
+      await table.commit([[Buffer.of(index), Buffer.from(`value ${index}`)]]);
+      // The journal is created in the background.
+      await setTimeout(10);
+    }
+    await table.commit([[Buffer.of(0), undefined]]);
+  },
+  /** The token is higher than any that Troupe chooses by itself after lost data. */
+  async 'token-offset'() {
+    await using servers = await startServers('etcd');
+    await using locks = await lock.connect({ backend: 'etcd', servers: servers.addresses, minToken: 2 ** 52 });
+    await locks.unlock(await locks.lock('a'));
+    const client = new Etcd3({ hosts: [...servers.addresses] });
+    writeFileSync(directory, JSON.stringify(await client.getAll().strings()));
+    client.close();
   },
   async cluster() {
     const broker = owned.use(await startNats());
