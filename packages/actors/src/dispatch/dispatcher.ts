@@ -178,10 +178,7 @@ export class Dispatcher {
     this.kernel.host.scope.outside(this.turn);
   };
 
-  /**
-   * This is deliberately one function, and a closure like `call`. Splitting it slowed down single-message turns, such
-   * as those of an awaited ask.
-   */
+  /** This and `runBatch` are closures for the same reason as `call`. */
   private readonly turn = (): void => {
     const { kernel, queue } = this;
     const { stats, host } = kernel;
@@ -201,33 +198,9 @@ export class Dispatcher {
     stats[Stat.Serving] = 1;
     while (!isOver && (queue.size > 0 || this.closes())) {
       cell = queue.shift();
-      // Allocate a new object each time: storing young values in an old one would trigger the GC's write barrier.
-      const taken = new Taken();
-      const enough = (stats[Stat.Enqueued] as number) + SENT_MAX;
-      let done = 0;
       // Snapshots must record the actor before it runs.
       cell.record();
-      if (cell.isRunnable) {
-        this.setRunning(cell);
-        try {
-          while (done < this.batch && cell.take(taken)) {
-            done++;
-            this.kind = taken.kind;
-            this.handle(cell, taken.kind, taken.payload, taken.origin);
-            if ((cell.flags & ~UNEVENTFUL) !== 0) break;
-            if ((stats[Stat.Enqueued] as number) > enough) {
-              this.sinceClockRead = this.batch;
-              break;
-            }
-          }
-        } catch (error) {
-          // This is a runtime error, since `call` catches handler errors. Keep serving the other actors.
-          this.setRunning(undefined);
-          kernel.lifecycle.broken(cell, error);
-        }
-        this.setRunning(undefined);
-        if (cell.more !== undefined) kernel.admission.release(cell);
-      }
+      const done = cell.isRunnable ? this.runBatch(cell) : 0;
       if (cell.isRunnable && (cell.depth > 0 || (cell.flags & Flag.Urgent) !== 0)) queue.push(cell);
       else cell.flags &= ~Flag.Scheduled;
       // A promoted actor was stopped or paused before its turn. Do not count the next actor as promoted.
@@ -248,6 +221,36 @@ export class Dispatcher {
     this.stamp = this.lastClockRead;
     if (isOver) this.yield();
     else host.turns.soon(this.runNow);
+  };
+
+  /** Handles a batch of one actor's messages, and returns their number. */
+  private readonly runBatch = (cell: Cell): number => {
+    const { kernel } = this;
+    const { stats } = kernel;
+    // Allocate a new object each time: storing young values in an old one would trigger the GC's write barrier.
+    const taken = new Taken();
+    const enough = (stats[Stat.Enqueued] as number) + SENT_MAX;
+    let done = 0;
+    this.setRunning(cell);
+    try {
+      while (done < this.batch && cell.take(taken)) {
+        done++;
+        this.kind = taken.kind;
+        this.handle(cell, taken.kind, taken.payload, taken.origin);
+        if ((cell.flags & ~UNEVENTFUL) !== 0) break;
+        if ((stats[Stat.Enqueued] as number) > enough) {
+          this.sinceClockRead = this.batch;
+          break;
+        }
+      }
+    } catch (error) {
+      // This is a runtime error, since `call` catches handler errors. Keep serving the other actors.
+      this.setRunning(undefined);
+      kernel.lifecycle.broken(cell, error);
+    }
+    this.setRunning(undefined);
+    if (cell.more !== undefined) kernel.admission.release(cell);
+    return done;
   };
 
   private setRunning(cell: Cell | undefined): void {
