@@ -1,7 +1,7 @@
 /** The baseline of the suite `idle`. */
 import { createSystem } from 'troupe';
 import type { Bench } from '../harness/outcome.ts';
-import { IDLE, IDLE_NODES, idleBench } from '../workloads/idle.ts';
+import { IDLE_NODES, idleBench } from '../workloads/idle.ts';
 import { installedRuntime } from './installed-runtime.ts';
 import type { Subject } from './subject.ts';
 
@@ -10,8 +10,8 @@ export const subjects: readonly Subject[] = [
     name: 'empty',
     kind: 'peer',
     preload: installedRuntime,
-    note: 'the same nodes with no service, where only the watchdog and its heartbeats run',
-    suites: { idle: Object.fromEntries(IDLE.map(({ name }) => [name, () => empty(name)])) },
+    note: 'the same nodes with no service, where only the watchdog runs',
+    suites: { idle: { dht: () => empty('dht'), lock: () => empty('lock') } },
   },
 ];
 
