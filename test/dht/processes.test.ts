@@ -71,15 +71,13 @@ it.each(['store.json', 'raft/c/origin', 'members/c'])(
     }),
 );
 
-it('starts alone after a full stop, and rejects a renamed process and another list', () =>
+it('starts alone after a full stop, and rejects a renamed process', () =>
   scripted(async (world) => {
     await fill(world);
     await Promise.all(processes.map((process) => world.stop(process)));
     const rejected: unknown[] = [];
-    for (const attempt of [() => open('renamed'), () => open('a', [...processes, 'd'])]) {
-      await world.upgrade('a', () => attempt().catch((error) => void rejected.push(error.code) as never));
-    }
-    expect(rejected).toEqual(['TROUPE_DHT_FOREIGN_DIRECTORY', 'TROUPE_GROUP_MISMATCH']);
+    await world.upgrade('a', () => open('renamed').catch((error) => void rejected.push(error.code) as never));
+    expect(rejected).toEqual(['TROUPE_DHT_FOREIGN_DIRECTORY']);
     await world.upgrade('a', main);
     expect((await world.call('a', (store) => store.status())).members.get('a')).toMatchObject({ keys: 1 });
     await Promise.all([world.start('b'), world.start('c')]);

@@ -71,15 +71,9 @@ describe('a store on disk', () => {
       expect(outcomes.size).toBeGreaterThan(1);
     }));
 
-  it('reopens with the founders or the current members, and rejects a list that it would ignore', () =>
+  it('reopens with the founders or the current members', () =>
     simulate(4, async (system) => {
       expect(await opened(system, THREE)).toBe('resolved');
-      for (const nodes of [
-        ['n1', 'n2'],
-        [...THREE.nodes, 'n4'],
-        ['n1', 'n2', { id: 'n3', weight: 2 }],
-      ])
-        expect(await opened(system, { ...THREE, nodes })).toBe('TROUPE_GROUP_MISMATCH');
       {
         await using store = await start(system, THREE);
         await store.put('key', 1);

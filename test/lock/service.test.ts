@@ -38,9 +38,9 @@ it('reports an unanswered write as outcome-unknown, and an unanswered read as a 
 describe.skipIf(!hasNatsServer())('locks in a cluster (needs nats-server)', () => {
   const servers = sharedBroker();
 
-  it('are private to one process only on request', async () => {
+  it('validate the option local', async () => {
     const system = await newCluster(servers)('a');
-    for (const options of [{}, { nodes: ['main'] }, { local: 'yes' }, { local: true, processes: ['a'] }])
+    for (const options of [{ local: 'yes' }, { local: true, processes: ['a'] }])
       await expect(lock.start(system, options as lock.StartOptions)).rejects.toMatchObject({
         code: 'TROUPE_OPTION_INVALID',
       });

@@ -167,7 +167,6 @@ describe('bad input', () => {
     ['no nodes option', {}, 'TROUPE_OPTION_INVALID'],
     ['a misspelled option', { nodes, probeIntervall: 5 }, 'TROUPE_OPTION_INVALID'],
     ['a directory', { nodes, storage: { directory: 'data' } }, 'TROUPE_OPTION_INVALID'],
-    ['a null setting', { nodes, probeInterval: null }, 'TROUPE_OPTION_INVALID'],
     ['an aborted signal', { nodes, signal: AbortSignal.abort() }, 'TROUPE_MEMBERSHIP_CANCELLED'],
     ['an unknown node', { nodes: ['n1', 'n9'] }, 'TROUPE_NODE_UNKNOWN'],
     ['an unknown resolver', { nodes, resolver: 'majority' }, 'TROUPE_CORE_OPTIONS'],

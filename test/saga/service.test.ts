@@ -151,14 +151,12 @@ describe('the directory of a saga log', () => {
 describe.skipIf(!hasNatsServer())('sagas in a cluster (needs nats-server)', () => {
   const servers = sharedBroker();
 
-  it('must span the cluster, and start without a quorum after a full stop', { timeout: 120_000 }, async () => {
+  it('start without a quorum after a full stop', { timeout: 120_000 }, async () => {
     const folder = testDirectory();
     const joinCluster = newCluster(servers);
     const processes = ['p1', 'p2'];
     const systems: System[] = await Promise.all(processes.map((name) => joinCluster(name)));
     const [p1, p2] = systems as [System, System];
-    for (const placement of [{}, { nodes: ['main'] }])
-      await expect(start(p1, { saga: Order, storage: 'memory', ...placement })).rejects.toThrow(/local: true/);
     await (await start(p1, { saga: Order, name: 'own', storage: 'memory', local: true })).close();
 
     const startIn = (system: System): Promise<SagaHandle<unknown, unknown>> =>

@@ -114,17 +114,17 @@ describe('in a cluster', () => {
 
   const runsAlone = (subject: Subject): boolean => replicatedOnDisk(subject) && subject.members === undefined;
 
-  forEachService('rejects a renamed process and a longer list, and keeps its data', runsAlone, async (subject) => {
+  forEachService('rejects a renamed process, and never starts empty with a longer list', runsAlone, async (subject) => {
     const main = mainOf(subject, { processes: ['a'] });
     await simulate(['a'], main, async (world) => {
       const receipt = await writeTwice(world, subject);
-      for (const wrong of [
-        mainOf(subject, { processes: ['z'] }, 'z'),
-        mainOf(subject, { processes: ['a', 'b', 'c'] }),
-      ]) {
-        await world.upgrade('a', wrong);
-        expect(await startError(world, 'a')).toMatchObject({ kind: 'invalid' });
-      }
+      await world.upgrade('a', mainOf(subject, { processes: ['z'] }, 'z'));
+      expect(await startError(world, 'a')).toMatchObject({ kind: 'invalid' });
+      await world.upgrade('a', mainOf(subject, { processes: ['a', 'b', 'c'] }));
+      // Only a service whose members are fixed rejects the list.
+      const error = await startError(world, 'a');
+      if (error === undefined) expect(await holds(world, subject, receipt)).toBe(true);
+      else expect(error).toMatchObject({ kind: 'invalid' });
       await world.upgrade('a', main);
       expect(await holds(world, subject, receipt)).toBe(true);
     });

@@ -44,11 +44,17 @@ export function checkDefinition(
   }
 }
 
+/** The values that are unambiguous in place of a boolean. The string 'false' is not, because it would count as true. */
+const FLAGS: readonly unknown[] = [null, 0, 1];
+
 function checkGroup(group: string, values: object, defaults: object): void {
   mustHaveOnly(group, values, Object.keys(defaults));
   for (const [name, value] of Object.entries(values)) {
     const type = typeof Reflect.get(defaults, name);
-    const isValid = type === 'number' ? Number.isSafeInteger(value) : typeof value === type;
+    const isValid =
+      type === 'number'
+        ? Number.isSafeInteger(value)
+        : typeof value === type || (type === 'boolean' && FLAGS.includes(value));
     const expected = { number: 'an integer', boolean: 'true or false' }[type as string] ?? 'an object or null';
     assertOption(value === undefined || isValid, `${group}.${name} to be ${expected}`, value);
   }

@@ -21,22 +21,12 @@ const startIn = (world: World, name: string, list: string, use?: (handle: raft.K
 const found = (world: World, list: string) => Promise.all([...list].map((name) => startIn(world, name, list)));
 
 describe('Raft across processes', () => {
-  it('rejects a longer list instead of going on alone', () =>
-    simulate(['a'], async (world) => {
-      expect(await startIn(world, 'a', 'a', (handle) => handle.propose(put))).toBe('ok');
+  it('warns of a listed process that has not joined yet', async () => {
+    const log = await simulate(['a', 'b'], async (world) => {
+      await found(world, 'a');
       await world.restart('a');
-      expect(await startIn(world, 'a', 'abc')).toBe('TROUPE_GROUP_MISMATCH');
-      expect(await startIn(world, 'a', 'a', (handle) => handle.propose(put))).toBe('ok');
-    }));
-
-  it('logs an unknown name without a majority, and rejects it with one', async () => {
-    const log = await simulate(['a', 'b', 'c'], async (world) => {
-      await found(world, 'abc');
-      for (const name of 'abc') await world.stop(name);
-      await world.start('a');
-      expect(await startIn(world, 'a', 'abcd')).toBe('ok');
-      await world.start('b');
-      expect(await startIn(world, 'b', 'abcd')).toBe('TROUPE_GROUP_MISMATCH');
+      expect(await startIn(world, 'a', 'ab', (handle) => handle.propose(put))).toBe('ok');
+      expect(await startIn(world, 'b', 'a', (handle) => handle.join('b'))).toBe('ok');
     });
     expect(log).toContain('not known to be members');
   });
@@ -54,7 +44,7 @@ describe('Raft across processes', () => {
       expect(await startIn(world, 'a', 'abcd', removeAndCompact)).toBe('ok');
       await world.restart('b');
       expect(await startIn(world, 'b', 'abcd')).toBe('ok');
-    }));
+    }).then((log) => expect(log).not.toContain('not known to be members')));
 
   it('starts a member that joined, although the founding list lacks it', () =>
     simulate(['a', 'b'], async (world) => {
@@ -71,27 +61,23 @@ describe.each([
   ['Raft', raft.start, Store],
   ['Paxos', paxos.start as never, List as never],
 ])('%s', (_, start, machine) => {
-  it('rejects an unlisted process that holds the store of a member which does not run', () =>
+  it('warns an unlisted process that holds the store of a member which does not run', () =>
     simulate(['a', 'renamed'], async (world) => {
       const options = { machine, processes: ['a'], storage };
       // Creates a store of the member a on the other process's disk.
       await world.call('renamed', async (system) => {
         await (await start(system, { machine, nodes: { a: 'main' }, storage })).close();
       });
-      const startUnlisted = () => outcomeOf(world.call('renamed', (system) => start(system, options)));
-      expect(await startUnlisted()).toBe('TROUPE_GROUP_MISMATCH');
-      // A client may share a directory with a running member.
-      await world.call('a', (system) => start(system, options));
-      expect(await startUnlisted()).toBe('ok');
-    }));
+      expect(await outcomeOf(world.call('renamed', (system) => start(system, options)))).toBe('ok');
+    }).then((log) => expect(log).toContain("If this process was renamed, start it as 'a' again")));
 });
 
-it('Paxos rejects a longer list, and a list without a process that holds its own store', () =>
+it('Paxos rejects a longer list, and warns of a list without a process that holds its own store', () =>
   simulate(['a'], async (world) => {
     const startWith = (processes: string[]) =>
       outcomeOf(world.call('a', (system) => paxos.start(system, { machine: List, processes, storage })));
     expect(await startWith(['a'])).toBe('ok');
     await world.restart('a');
     expect(await startWith(['a', 'b', 'c'])).toBe('TROUPE_PAXOS_FOREIGN_STORE');
-    expect(await startWith(['b', 'c'])).toBe('TROUPE_GROUP_MISMATCH');
-  }));
+    expect(await startWith(['b', 'c'])).toBe('ok');
+  }).then((log) => expect(log).toContain("Add this process to 'processes'")));

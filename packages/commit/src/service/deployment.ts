@@ -21,6 +21,7 @@ import {
   withInvitation,
   writeDurably,
 } from '@troupe/service-kit';
+import { markInUse } from '@troupe/service-kit/internal';
 import type { TransactionId } from '../index.ts';
 import { LOG } from './backup.ts';
 import type { LogHandle } from './coordinator-client.ts';
@@ -90,6 +91,7 @@ export async function deploy(
   const group = { machine: DecisionLog, name: logName(name), storage: storageOf(LOG, false) };
   const log = lifetime.own(await start(system, { ...group, ...pickPlacement(options) }));
   await directory?.created();
+  if (directory !== undefined) markInUse(lifetime, directory.path);
   // On threads, the coordinators of all earlier transactions have ended with the log that they used.
   const scanned =
     isClustered || (directory?.isNew !== false && backup === undefined) ? undefined : await log.read({ kind: 'scan' });

@@ -103,10 +103,10 @@ export class Controller {
     const voters = (await files?.voters()) ?? [...this.#nodes.keys()].slice(0, VOTERS_MAX);
     this.#ring = await control.start(this.#placed(voters), this.#ring);
     const mismatch = files && listMismatch(this.#settings, this.#ring, files.founders, [...this.#unfinishedJoins]);
-    if (mismatch !== undefined) throw mismatch;
+    if (mismatch !== undefined) this.#host.log.warn({ store: this.#settings.name }, mismatch);
     const ids: string[] = activeMembers(this.#ring).map(({ id }) => id);
     const ignored = [...this.#nodes.keys()].filter((id) => !ids.includes(id));
-    if (ignored.length > 0 && files?.founders === undefined) {
+    if (mismatch === undefined && ignored.length > 0 && files?.founders === undefined) {
       this.#host.log.warn({ store: this.#settings.name, ignored }, 'the stored ring lacks these members: call join()');
     }
     await this.#startMembers(this.#placed(ids), files !== undefined);
@@ -127,7 +127,7 @@ export class Controller {
     // The ring may have changed while this process was down.
     this.#adopt(await control.ring({ timeout: QUORUM_WAIT }).catch(() => this.#ring));
     const mismatch = listMismatch(this.#settings, this.#ring, files.founders);
-    if (mismatch !== undefined) throw mismatch;
+    if (mismatch !== undefined) this.#host.log.warn({ store: this.#settings.name }, mismatch);
   }
 
   /** @param restarted whether the members have run before */

@@ -9,11 +9,12 @@ import type { StoreSettings } from './options.ts';
 export function mustListFounders(settings: StoreSettings, founders: readonly string[]): void {
   const listed = idsOf(settings.firstRing);
   if (listed.length === founders.length && listed.every((id) => founders.includes(id))) return;
-  throw mismatch(settings, founders, 'its first start was interrupted. Repeat it, or empty the directory');
+  const message = mismatch(settings, founders, 'its first start was interrupted. Repeat it, or empty the directory');
+  throw dhtError('TROUPE_GROUP_MISMATCH', message, { group: settings.name, members: listed, theirs: founders });
 }
 
 /**
- * Returns an error if reopening would ignore a part of the list. The list may keep founders that have left, and may
+ * Returns a warning if reopening ignores a part of the list. The list may keep founders that have left, and may
  * omit members that joined later.
  *
  * @param founders undefined if they were not recorded. After the first change, any listed id may then be a founder.
@@ -24,20 +25,20 @@ export function listMismatch(
   ring: Ring,
   founders: readonly string[] | undefined,
   joining: readonly string[] = [],
-): Error | undefined {
+): string | undefined {
   const listed = idsOf(settings.firstRing);
   const stored = idsOf(ring);
   const known = [...stored, ...joining, ...(founders ?? (ring.epoch === 1 ? [] : listed))];
   const added = listed.filter((id) => !known.includes(id));
   if (added.length > 0) {
-    const how = settings.process === undefined ? 'call join' : 'start each new process with the same list';
-    return mismatch(settings, stored, `to add ${added.join(', ')}, start with the stored members and ${how}`);
+    const how = settings.process === undefined ? 'call join' : 'start each new process';
+    return mismatch(settings, stored, `to add ${added.join(', ')}, ${how}`);
   }
   for (const { id, since, weight, zone } of activeMembers(ring)) {
     // A later incarnation may have joined with other settings.
     if (since !== 1) continue;
     const given = findMember(settings.firstRing.members, id);
-    if (given === undefined) return mismatch(settings, stored, `to drop ${id}, start with it and call leave or remove`);
+    if (given === undefined) return mismatch(settings, stored, `to drop ${id}, call leave or remove`);
     if ((given.weight !== 1 && given.weight !== weight) || (given.zone !== null && given.zone !== zone))
       return mismatch(settings, stored, `to change the weight or zone of ${id}, let it leave and join again`);
   }
@@ -74,9 +75,8 @@ function idsOf(ring: Ring): string[] {
   return activeMembers(ring).map(({ id }) => id);
 }
 
-function mismatch({ name, firstRing, process }: StoreSettings, stored: readonly string[], advice: string): Error {
+function mismatch({ name, firstRing, process }: StoreSettings, stored: readonly string[], advice: string): string {
   const members = idsOf(firstRing);
   const option = process === undefined ? 'nodes' : 'processes';
-  const message = `The store '${name}' has the members ${stored.join(', ')}, but '${option}' lists ${members.join(', ')}: ${advice}.`;
-  return dhtError('TROUPE_GROUP_MISMATCH', message, { group: name, members, theirs: stored });
+  return `The store '${name}' has the members ${stored.join(', ')}, but '${option}' lists ${members.join(', ')}: ${advice}.`;
 }

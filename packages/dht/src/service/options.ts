@@ -141,9 +141,6 @@ export function storeSettings<V>(options: StartOptions<V>, system?: System): Sto
   const process = processSettings(options, system);
   const nodes = membersOf(options);
   mustBeBoolean('acceptDataLoss', acceptDataLoss);
-  // The core would take null for an absent setting.
-  for (const option of ['r', 'w', 'level', 'sloppy', 'partitionStrategy'] as const)
-    if (options[option] === null) throw optionInvalid(option, 'a value or undefined', null);
   if (rebalance !== false) mustHaveOnly('rebalance', rebalance, ['concurrency', 'bytesPerSecond', 'chunkBytes']);
   const { concurrency = rebalance ? 2 : Infinity, bytesPerSecond = Infinity, chunkBytes } = rebalance || {};
   mustBePositive({ probeInterval, quorumTimeout, antiEntropyInterval, chunkBytes });
@@ -216,11 +213,11 @@ function processSettings<V>(options: StartOptions<V>, system: System | undefined
 export function placedMember(member: string | MemberOptions, isOnDisk: boolean): NewMember & { readonly node: string } {
   const given = typeof member === 'string' ? { id: member } : member;
   mustHaveOnly('a member', given, ['id', 'node', 'weight', 'zone']);
-  const { id, node = id, weight = 1, zone } = given;
+  const { id, node = id, weight, zone } = given;
   if (typeof id !== 'string' || id === '') throw optionInvalid('the id of a member', 'a non-empty string', id);
   // Rejects an id that cannot name a directory.
   if (isOnDisk) locationOf('.', NAME_DEFAULT, id as NodeId);
-  return { id, node, weight, zone: zone ?? null };
+  return { id, node, weight: weight ?? 1, zone: zone ?? null };
 }
 
 /** Checks the options that are present. @throws TROUPE_OPTION_INVALID */

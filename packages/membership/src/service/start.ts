@@ -88,9 +88,6 @@ export async function start(owner: ClientOwner, options: StartOptions): Promise<
   const wait = { ...(timeout !== undefined && { timeout }), ...(signal && { signal }) };
   mustBeInMemory('membership', storage);
   if (subscriber !== undefined && !isRef(subscriber)) throw optionInvalid('subscriber', 'an actor ref', subscriber);
-  // The core would take null for an absent setting.
-  for (const [option, value] of Object.entries(given))
-    if (value === null && option !== 'resolver') throw optionInvalid(option, 'an integer', value);
   const founders = processes === undefined ? foundersOf(nodes) : [];
   const ids =
     processes === undefined

@@ -1,4 +1,4 @@
-import { type CoreDefinition, defineCore } from '@troupe/actors';
+import { type CoreDefinition, defineCore, mustBeObject } from '@troupe/actors';
 import type { Core } from '@troupe/protocol';
 import { checkDefinition, logMachine, type ProposerOptions } from '@troupe/replication';
 import { SESSION_DEFAULTS, type SessionOptions, type StateMachine } from '@troupe/state-machine';
@@ -49,7 +49,9 @@ export function definePaxos<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   settings: PaxosDefinitionSettings = {},
 ): PaxosDefinition<Command, Query, Result, Answer> {
-  checkDefinition('definePaxos', machine, settings, { paxos: PAXOS_DEFAULTS, sessions: SESSION_DEFAULTS });
+  mustBeObject('the settings of definePaxos', settings);
+  const given = { ...settings, paxos: settings.paxos ?? {}, sessions: settings.sessions ?? {} };
+  checkDefinition('definePaxos', machine, given, { paxos: PAXOS_DEFAULTS, sessions: SESSION_DEFAULTS });
   const limits = { ...PAXOS_DEFAULTS, ...settings.paxos } as PaxosLimits;
   const sessions = { ...SESSION_DEFAULTS, ...settings.sessions };
   const version = `${name}: ${machine.version ?? 'no version'}, sessions ${JSON.stringify(sessions)}`;

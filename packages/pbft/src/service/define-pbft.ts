@@ -1,4 +1,4 @@
-import { type CoreDefinition, defineCore } from '@troupe/actors';
+import { type CoreDefinition, defineCore, mustBeObject } from '@troupe/actors';
 import type { Core } from '@troupe/protocol';
 import { checkDefinition } from '@troupe/replication';
 import type { OpenVolume } from '@troupe/service-kit';
@@ -80,7 +80,9 @@ export function definePbft<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   settings: PbftDefinitionSettings = {},
 ): PbftDefinition<Command, Query, Result, Answer> {
-  checkDefinition('definePbft', machine, settings, SETTING_TYPES);
+  mustBeObject('the settings of definePbft', settings);
+  const given = { ...settings, core: settings.core ?? undefined, pbft: withoutNulls(settings.pbft ?? {}) };
+  checkDefinition('definePbft', machine, given, SETTING_TYPES);
   const inner = (settings.core ?? pbft)(({ keys }) => cryptographyOf(keys as KeySet));
   const replica: Core<Replica> = {
     ...inner,
@@ -93,4 +95,10 @@ export function definePbft<State, Command, Query, Result, Answer>(
       store && replicaStorage(inner, options, store, settings.openVolume, disk),
   });
   return { name, core, settings, stateMachine: machine, version: `${name}: ${machine.version ?? 'no version'}` };
+}
+
+/** The core uses the default for a setting that is null. */
+function withoutNulls(tuning: object): object {
+  mustBeObject('definePbft.pbft', tuning);
+  return Object.fromEntries(Object.entries(tuning).filter(([, value]) => value !== null));
 }

@@ -221,7 +221,8 @@ export class RaftHandle<Command, Query, Result, Answer>
    */
   async changeMembership(change: MembershipChange, options: ChangeOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.changeMembership', options, ['force']);
-    if (options.force !== undefined) mustBeBoolean('force', options.force);
+    // null, 0 and 1 are unambiguous, whereas 'false' would force the change.
+    if (options.force && (options.force as unknown) !== 1) mustBeBoolean('force', options.force);
     return await this.membership.change(change, options, false);
   }
 

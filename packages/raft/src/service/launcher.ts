@@ -8,7 +8,6 @@ import {
   type GroupName,
   type Lifetime,
   locationOf,
-  mustLeaveNoStoreUnused,
   type Placement,
   type PreparedGroup,
   prepareGroup,
@@ -20,6 +19,7 @@ import {
   writeDurably,
   writeOrigin,
 } from '@troupe/service-kit';
+import { warnOfUnusedStores } from '@troupe/service-kit/internal';
 import { type LogPosition, RAFT_DEFAULTS } from '../index.ts';
 import { createStores, firstRecords, makeJoining } from './bootstrap.ts';
 import type { RaftDefinition } from './define-raft.ts';
@@ -230,7 +230,7 @@ export async function withJoinedMember(
   const location = locationOf(host.disk.resolve(storage.directory), name, self);
   const withSelf = { ...placement, local: new Map([[self, node]]) };
   if (!(await host.disk.exists(location.path))) {
-    await mustLeaveNoStoreUnused(host, { ...groupName(name), placement, storage });
+    await warnOfUnusedStores(host, { ...groupName(name), placement, storage });
     return storage.join === true ? withSelf : placement;
   }
   if ((await host.whereis(memberName(name, self))) !== undefined) return placement;

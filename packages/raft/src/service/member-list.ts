@@ -2,8 +2,7 @@
  * Compares the members that `start` was given with those of the group. The stores decide who is a member, so a list that
  * differs from them has no effect, and the caller must learn that.
  */
-import { type NodeId, TroupeError } from '@troupe/protocol';
-import { majorityOf } from '@troupe/quorum';
+import type { NodeId } from '@troupe/protocol';
 import { findMembers, type Lifetime, memberStatuses } from '@troupe/service-kit';
 import { membersOf, type RaftStatus } from '../index.ts';
 import type { MemberRef, Members } from './client/members.ts';
@@ -24,14 +23,13 @@ export function warnIfOutdated({ host, name }: Lifetime, statuses: readonly Raft
 }
 
 /**
- * Across processes, rejects a list with a name that has neither founded nor joined the group. This member may have missed
- * a join while it was down, so only a majority can show that. Without one, the names are logged and the start succeeds.
+ * Across processes, logs the listed names that have neither founded nor joined the group. They may be about to join. This
+ * member may have missed a join while it was down, so it asks the others first.
  *
  * @param own the status of this process's member
  * @param former everyone that its store has seen as a member, or undefined if it does not know the founders
- * @throws (rejects) TROUPE_GROUP_MISMATCH
  */
-export async function mustListOnlyMembers(
+export async function warnOfUnknownNames(
   { host, name }: Lifetime,
   members: Members,
   listed: readonly NodeId[],
@@ -49,14 +47,8 @@ export async function mustListOnlyMembers(
   const statuses = [own, ...answers.values()].filter((status): status is RaftStatus => !(status instanceof Error));
   const unknown = unknownTo(statuses);
   if (unknown.length === 0) return;
-  const hasMajority = ({ configuration: { voters } }: RaftStatus): boolean =>
-    voters.filter((id) => statuses.some(({ self }) => self === id)).length >= majorityOf(voters.length);
-  if (former === undefined || !statuses.every(hasMajority))
-    return host.log.warn({ name, unknown }, 'these listed processes are not known to be members of the Raft group');
-  const theirs = membersOf(own.configuration);
-  throw new TroupeError(
-    'TROUPE_GROUP_MISMATCH',
-    `Cannot start '${name}' with the processes ${listed.join(', ')}: the stored group has the members ${theirs.join(', ')}, and listing ${unknown.join(', ')} does not add a member. Start every process with the group's members in 'processes', and call handle.addMember for each new process.`,
-    { data: { group: name, members: listed, theirs } },
+  host.log.warn(
+    { name, unknown, members: membersOf(own.configuration) },
+    'these listed processes are not known to be members of the Raft group, and hold no replica: call handle.addMember for each',
   );
 }

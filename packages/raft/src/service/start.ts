@@ -28,7 +28,7 @@ import { type RaftEvent, RaftListener } from './client/listener.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { RaftHandle } from './handle.ts';
 import { groupName, interruptedReplacements, Launcher, withJoinedMember } from './launcher.ts';
-import { mustListOnlyMembers, warnIfOutdated } from './member-list.ts';
+import { warnIfOutdated, warnOfUnknownNames } from './member-list.ts';
 import { monitorGroup } from './monitor.ts';
 import type { Roster } from './roster.ts';
 import { isLost } from './store/locations.ts';
@@ -106,7 +106,7 @@ export async function start<Command, Query, Result, Answer>(
     if (!placement.isClustered && joining.size === 0) warnIfOutdated(lifetime, statuses);
     else if (placement.isClustered)
       for (const own of statuses)
-        await mustListOnlyMembers(lifetime, handle.roster.members, listed.members, own, former);
+        await warnOfUnknownNames(lifetime, handle.roster.members, listed.members, own, former);
     return handle;
   });
 }

@@ -13,7 +13,6 @@ import {
   type LocalOptions,
   mustBeInteger,
   mustRunDefinition,
-  mustSpanCluster,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   type ShutdownPhase,
@@ -22,7 +21,7 @@ import {
   spawnReachable,
   startService,
 } from '@troupe/service-kit';
-import { RESTART_BACKOFF } from '@troupe/service-kit/internal';
+import { RESTART_BACKOFF, warnIfPrivate } from '@troupe/service-kit/internal';
 import type { CandidateSetup } from './candidate.ts';
 import { Connection, type OrchestratorRef, orchestratorsKey } from './connection.ts';
 import type { SagaDefinition } from './define-saga.ts';
@@ -87,8 +86,10 @@ const NOTIFY = { timeout: 1_000 } as const;
 const FIRST_CLAIM = { timeout: 2_000 } as const;
 
 /**
- * Starts the orchestrator of a saga, which resumes the unfinished sagas in its log. In a cluster, `processes` or `local`
- * is required. Closing the handle aborts the attempts in flight, and the next orchestrator repeats them.
+ * Starts the orchestrator of a saga, which resumes the unfinished sagas in its log. In a cluster, a log without
+ * `processes` is private to this process, which logs a warning unless `local` is set.
+ *
+ * Closing the handle aborts the attempts in flight, and the next orchestrator repeats them.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_SAGA_DEFINITION_CHANGED, TROUPE_SAGA_RECORD_MALFORMED,
  * TROUPE_STORAGE_…, and the errors of `spawn` and `raft.start`
@@ -108,7 +109,7 @@ export async function start<Data, Env, Results>(
   const { saga, env, unfinishedMax = 10_000, finishedMax = 10_000, lease = 5_000 } = options;
   for (const [option, value] of Object.entries({ unfinishedMax, finishedMax, lease })) mustBeInteger(option, value, 1);
   const storage = createdOnFirstUse(options.storage, true);
-  mustSpanCluster(host, options, 'two processes could otherwise run a saga with the same id');
+  warnIfPrivate(host, name, options, 'two processes can run a saga with the same id');
 
   return await startService(system, { protocol: 'saga', group: name }, async (lifetime) => {
     const { members, local, group, onJoin, hasQuorum } = await prepareLog(system, lifetime, options, storage, lease);

@@ -6,7 +6,7 @@ import type { StoreLocation } from '../volumes/location.ts';
 import { readMarker } from './creation-marker.ts';
 import { spawnMember } from './member-actors.ts';
 import { type GroupPlan, prepareGroup } from './prepare-group.ts';
-import { mustLeaveNoStoreUnused } from './unused-stores.ts';
+import { warnOfUnusedStores } from './unused-stores.ts';
 
 /** The argument of `startMembers`. */
 export interface MembersPlan<S extends GroupShape> extends GroupPlan {
@@ -38,7 +38,7 @@ export async function startMembers<S extends GroupShape>(
 ): Promise<Map<NodeId, OwnedRef<CoreProtocol<S>>>> {
   const { host } = lifetime;
   const { protocol, group, placement, definition, subscriber } = plan;
-  await mustLeaveNoStoreUnused(host, plan);
+  await warnOfUnusedStores(host, plan);
   const prepared = lifetime.own(await prepareGroup(host, plan));
   const spawned = new Map<NodeId, AsyncDisposable>();
   // Members stop concurrently. Otherwise the remaining ones would elect a new leader.

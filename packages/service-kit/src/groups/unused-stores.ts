@@ -1,5 +1,5 @@
-/** A process that `processes` does not list becomes a client. This check keeps it from abandoning its data by accident. */
-import type { NodeId } from '@troupe/protocol';
+/** A process that `processes` does not list becomes a client. These checks report the data that it leaves unused. */
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { ClientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import type { GroupPlan } from './prepare-group.ts';
@@ -8,6 +8,23 @@ import { askPresences } from './presence.ts';
 /** How long to look for the process that a store belongs to. @units milliseconds */
 const SEARCH_MILLISECONDS = 2_000;
 const POLL_MILLISECONDS = 100;
+
+/**
+ * Logs the finding of `mustLeaveNoStoreUnused` as a warning, because a client may share the directory of a member that is
+ * down. A process that would join with an empty store is still rejected.
+ *
+ * @throws (rejects) TROUPE_GROUP_MISMATCH, TROUPE_STORAGE_FAILED
+ */
+export async function warnOfUnusedStores(
+  host: ClientHost,
+  plan: Omit<GroupPlan, 'volumes' | 'createStores'>,
+): Promise<void> {
+  const mayJoin = plan.storage !== 'memory' && plan.storage.join === true;
+  await mustLeaveNoStoreUnused(host, plan).catch((error: unknown) => {
+    if (mayJoin || !isTroupeError(error, 'TROUPE_GROUP_MISMATCH')) throw error;
+    host.log.warn(error.data, error.message);
+  });
+}
 
 /**
  * Rejects the start of an unlisted process whose directory holds its own store, or a single store that no process runs,
@@ -38,7 +55,7 @@ export async function mustLeaveNoStoreUnused(
         : `If this process was renamed, start it as '${own}' again.`;
     throw serviceError(
       'TROUPE_GROUP_MISMATCH',
-      `Cannot start '${group}' in the process '${host.process}': it is not among ${members.join(', ')}, so the store of ${own} in ${path} would stay unused. ${advice} To be a client only, use attach.`,
+      `The process '${host.process}' starts no member of '${group}': it is not among ${members.join(', ')}, so the store of ${own} in ${path} stays unused. ${advice} To be a client only, use attach.`,
       { group, members, path, found: stores },
     );
   }

@@ -5,6 +5,7 @@ import type { Cancel, ClientHost } from '../client-host.ts';
 import type { GroupName } from '../groups/member-actors.ts';
 import type { Placement } from '../groups/placement.ts';
 import type { Lifetime } from '../lifetime.ts';
+import { markInUse } from '../volumes/directories-in-use.ts';
 
 const monitorOf = ({ owner }: ClientHost): Monitor =>
   (owner instanceof System ? owner : owner.cell).kernel.use(Monitor);
@@ -30,12 +31,13 @@ export function seriesOf(lifetime: Lifetime, kind: string, metric: string, label
   return series;
 }
 
-/** Reports the size of a service's directory as a metric. It ignores any other kind of storage. */
+/** Marks a service's directory as in use, and reports its size as a metric. It ignores any other kind of storage. */
 export function watchStoreSize(lifetime: Lifetime, kind: string, storage: unknown): void {
   const { directory } = (storage ?? {}) as { readonly directory?: unknown };
   if (typeof directory !== 'string') return;
   const { disk } = lifetime.host;
   const path = disk.resolve(directory);
+  markInUse(lifetime, path);
   const labels = { kind, name: lifetime.name };
   addCheck(lifetime, kind, async ({ wantsMetrics }) => {
     const value = wantsMetrics ? await disk.size?.(path) : undefined;

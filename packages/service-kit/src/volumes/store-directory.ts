@@ -7,6 +7,7 @@ import { type ErrorCode, TroupeError } from '@troupe/protocol';
 import { holdsOtherData, type RestoreId, unfinishedRestore } from '../backup/restore.ts';
 import type { ClientHost } from '../client-host.ts';
 import type { GroupName } from '../groups/member-actors.ts';
+import { isInUse } from './directories-in-use.ts';
 import { readText, removeDurably, writeDurably } from './durable-file.ts';
 
 /** The argument of `prepareDirectory`. */
@@ -17,7 +18,7 @@ export interface DirectoryPlan extends GroupName {
   readonly restore?: RestoreId | undefined;
   /** The file or volume in the directory that is created last, so that its presence shows a complete store. */
   readonly lastPart: string;
-  /** Whether another name in the directory forbids a new store. The stores of other services always do. */
+  /** Whether another name in the directory forbids a new store. So do the stores of other services that are not running. */
   readonly isForeign?: (name: string) => boolean;
   /** The error code for a directory that holds other data. */
   readonly foreign: ErrorCode;
@@ -63,7 +64,10 @@ export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): P
   }
   const begun = `${JSON.stringify({ version: MARKER_VERSION, protocol })}\n`;
   const isResumed = names.includes(MARKER) && (await readText(disk, marker)) === begun;
-  const stores = await storesIn(host, path);
+  // A service with a manifest keeps its volumes in subdirectories, so it can live beside those of a running service.
+  const isNeighbour = (name: string): boolean =>
+    MANIFESTS.includes(lastPart) && (isInUse(host, path) || isInUse(host, join(path, name)));
+  const stores = (await storesIn(host, path)).filter((name) => !isNeighbour(name));
   const isOwn = (name: string): boolean =>
     name.startsWith(MARKER) || name.startsWith(RESTORED) || name === 'lost+found';
   const found = isResumed ? [] : names.filter((name) => stores.includes(name) || (!isOwn(name) && isForeign(name)));
@@ -105,9 +109,12 @@ export async function checkRestore(
   await writeDurably(disk, file, expected as string);
 }
 
-/** Lists the volumes and manifests in a directory. */
-export async function storesIn({ disk }: Pick<ClientHost, 'disk'>, directory: string): Promise<string[]> {
-  const manifests = (await disk.list(directory)).filter((name) => MANIFESTS.includes(name));
+/** Lists the volumes in a directory, and its manifests unless a running service of this host uses the directory. */
+export async function storesIn(host: Pick<ClientHost, 'disk'>, directory: string): Promise<string[]> {
+  const { disk } = host;
+  const manifests = isInUse(host, directory)
+    ? []
+    : (await disk.list(directory)).filter((name) => MANIFESTS.includes(name));
   return [...(await disk.volumesIn(directory)), ...manifests];
 }
 
