@@ -351,6 +351,7 @@ export class NodeSupervisor implements NodeThreads {
     if (reason === REMOVED) kernel.host.log.info(fields, 'node was removed');
     else if (orderedBy === undefined) kernel.host.log.error({ ...fields, err: error }, 'node exited');
     else kernel.host.log.warn({ ...fields, orderedBy }, 'node was killed');
+    kernel.nodes.exitedInActor.set(node.index, serving !== 0);
     kernel.nodes.restartPolicies.set(node.index, node.record.policy);
     kernel.nodeDown(node.index, reason, isFinal, lost, delay);
     this.passOnRings();

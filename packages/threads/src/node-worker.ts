@@ -13,6 +13,9 @@ import { becomeNodeThread } from './node-thread.ts';
 import { RingTransport } from './ring-transport.ts';
 import { ThreadGate } from './thread-gate.ts';
 
+/** The last value of `Stat.Serving` if an actor's asynchronous code ends the thread between turns. */
+const EXITED_AFTER_AWAIT = 2;
+
 const setup = workerData as NodeSetup;
 let blameActor = (_reason: unknown): boolean => false;
 becomeNodeThread(setup.nodes[setup.index] as string, (reason) => blameActor(reason));
@@ -44,6 +47,9 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
     recoverFrom: setup.firstId > 1 ? setup.ports.map(({ node }) => node) : [],
   });
   blameActor = (reason) => kernel.current.unawaited(reason);
+  process.on('exit', () => {
+    if (kernel.current.run() !== undefined) kernel.stats[Stat.Serving] ||= EXITED_AFTER_AWAIT;
+  });
   network?.attach(kernel);
   transport.start(kernel);
   transport.inherit(setup.orphanedRings);

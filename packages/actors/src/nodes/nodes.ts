@@ -33,6 +33,8 @@ export class Nodes {
   remote: RemoteNodes | undefined = undefined;
   /** On the main node, the restart policy of each worker that has exited. */
   readonly restartPolicies = new Map<number, NodeRestarts>();
+  /** On the main node, whether each worker was running an actor's code at its last exit. */
+  readonly exitedInActor = new Map<number, boolean>();
   /** The system has stopped. */
   isClosed = false;
   /** This node is being removed and has begun to stop its actors, so it must not start any. */

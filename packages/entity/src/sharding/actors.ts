@@ -27,6 +27,10 @@ function deferred(ctx: Context, run: (reply: DeferredReply) => void): undefined 
   if (reply !== undefined) run(reply);
 }
 
+/** Runs an entity's code outside the actor's turn, so that an exit of the thread is not blamed on an actor. */
+const afterTurn = ({ cell: { kernel } }: Context, work: () => void): void =>
+  kernel.host.turns.soon(() => kernel.current.as(undefined, work));
+
 /** Replies with the result of `work`, which runs outside the actor so that the actor can take its next message. */
 const replyLater = (ctx: Context, work: () => unknown): undefined =>
   deferred(ctx, (reply) => {
@@ -69,11 +73,8 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
       active: (settings, _none: undefined, ctx) => hostOf(settings, ctx).activeCount,
       call: (settings, call: Call, ctx) => deferred(ctx, (reply) => hostOf(settings, ctx).receive(call, reply)),
       next: (settings, stream: number, ctx) =>
-        deferred(ctx, (reply) =>
-          ctx.cell.kernel.current.as(undefined, () => void hostOf(settings, ctx).streams.next(stream, reply)),
-        ),
-      close: (settings, stream: number, ctx) =>
-        ctx.cell.kernel.current.as(undefined, () => hostOf(settings, ctx).streams.close(stream)),
+        deferred(ctx, (reply) => afterTurn(ctx, () => void hostOf(settings, ctx).streams.next(stream, reply))),
+      close: (settings, stream: number, ctx) => afterTurn(ctx, () => hostOf(settings, ctx).streams.close(stream)),
     },
     rejects: () => true,
   },

@@ -5,7 +5,7 @@
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
 
-/** The longest pause, in milliseconds. A worker that would have to wait longer risks its last life instead. */
+/** The longest pause, in milliseconds. A worker that would have to wait longer risks its last incarnation instead. */
 const PAUSE_MAX = 60_000;
 /** Covers the difference between this clock and the node supervisor's, in milliseconds. */
 const MARGIN = 100;
@@ -42,7 +42,7 @@ export class CrashPauses {
     const exits = [...(this.exits.get(node) ?? []), now].filter((at) => now - at <= restartPeriod).slice(-restarts);
     this.exits.set(node, exits);
     const delay = Math.ceil((exits[0] as number) + restartPeriod - now) + MARGIN;
-    if (exits.length < restarts || delay > PAUSE_MAX + MARGIN || !hasCrashed(this.kernel, node)) return;
+    if (exits.length < restarts || delay > PAUSE_MAX + MARGIN || !mayBlameEntities(this.kernel, node)) return;
     host.log.warn({ node: nodes.nameOf(node), delay }, 'a node keeps crashing, and hosts no entities during the delay');
     const resume = (): void => {
       this.paused.delete(node);
@@ -52,7 +52,12 @@ export class CrashPauses {
   }
 }
 
-/** Returns whether a handler may be to blame for a node's last exit. None is for `system.kill` or `system.removeNode`. */
-export function hasCrashed({ nodes }: BareKernel, node: number): boolean {
-  return !/^it was (killed|removed)/.test(nodes.reason(node) ?? '');
+/**
+ * Returns whether an entity may have caused a node's last exit. Entities run outside the turns of actors, so they did not
+ * cause an exit in an actor's code, unless they had used up the memory.
+ */
+export function mayBlameEntities({ nodes }: BareKernel, node: number): boolean {
+  const reason = nodes.reason(node) ?? '';
+  if (/^it was (killed|removed)/.test(reason)) return false;
+  return nodes.exitedInActor.get(node) !== true || reason.startsWith('it ran out of memory');
 }

@@ -14,7 +14,7 @@ import type {
   StuckHandler,
 } from '../routing/protocol.ts';
 import { EntityHost, type HostProtocol } from './actors.ts';
-import { CrashPauses, hasCrashed } from './crash-pauses.ts';
+import { CrashPauses, mayBlameEntities } from './crash-pauses.ts';
 
 type Host = HostRef & Ref<Pick<HostProtocol, 'start' | 'active'>>;
 
@@ -30,7 +30,7 @@ export class LocalShards {
   private readonly restarting = new Set<number>();
   private readonly pauses: CrashPauses;
   private readonly isReachable: (node: number) => boolean;
-  /** The last worker that crashed permanently while it served shards. */
+  /** The last worker that an entity may have stopped permanently. */
   private crashed: number | undefined = undefined;
   /** Caches `nodeOf` by shard, until the nodes change. */
   private placement: number[] = [];
@@ -78,7 +78,7 @@ export class LocalShards {
   /** Forgets a node that is down, and its shards. @returns whether the placement has changed */
   removeHost(node: number, isFinal: boolean): boolean {
     if (!this.kernel.nodes.isRemote(node)) this.pauses.onExit(node, isFinal);
-    if (isFinal && this.on(node).length > 0 && hasCrashed(this.kernel, node)) this.crashed = node;
+    if (isFinal && this.on(node).length > 0 && mayBlameEntities(this.kernel, node)) this.crashed = node;
     const wasRestarting = isFinal && this.restarting.delete(node);
     if (isFinal) this.draining.delete(node);
     else if (this.hosts.has(node)) this.restarting.add(node);

@@ -15,6 +15,7 @@ import {
   type NodeRestarts,
   optionInvalid,
   STAT_COUNT,
+  Stat,
   SystemCausality,
   type SystemHost,
   type SystemNetwork,
@@ -344,6 +345,7 @@ export class NodeSupervision implements NodeThreads {
     this.causality?.ended(node.index, reason, kernel.host.clock.now(), reason !== REMOVED);
     node.record.over(stats);
     node.stats = newStats();
+    kernel.nodes.exitedInActor.set(node.index, stats[Stat.Serving] !== 0);
     kernel.nodes.restartPolicies.set(node.index, node.record.policy);
     kernel.nodeDown(node.index, reason, isFinal, lost, delay);
     if (delay === 0) this.restart(node);
