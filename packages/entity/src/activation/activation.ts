@@ -7,6 +7,7 @@ import { actorError } from '@troupe/actors';
 import { type ActorLogger, actorLogger, type BareKernel } from '@troupe/actors/host';
 import { assert } from '@troupe/protocol';
 import { Collection } from '../data/collection.ts';
+import { digestOf } from '../data/payload-digest.ts';
 import { decodeValue, encodeValue } from '../data/values.ts';
 import type { EntityType, Handler } from '../definition/define-entity.ts';
 import { Inbox } from '../delivery/inbox.ts';
@@ -338,7 +339,8 @@ export class Activation implements Sender, Receiver<CallContext> {
       else contents.update(encodeValue('state', state), ctx.pendingReminders);
       // Nothing can fail from here on.
       ctx.commit();
-      if (requestId !== undefined) contents.remember(kind, requestId, kept as Uint8Array);
+      if (requestId !== undefined) contents.remember(kind, requestId, step.digest, kept as Uint8Array);
+      if (ctx.isErased) contents.requests?.onErased();
       if (requestId !== undefined && !ctx.isErased) contents.onChanged();
       this.post(gate);
       // The application's background work may have captured the state, so later handlers get another copy.
@@ -405,9 +407,10 @@ export class Activation implements Sender, Receiver<CallContext> {
     const kind = work.kind as string;
     if (origin?.chain !== undefined) this.surroundings.deadlocks.unwatch(this, work);
     if (work.isCancelled()) return;
-    const reply = requestId === undefined ? undefined : this.contents.requests?.find(kind, requestId);
+    const digest = requestId === undefined ? undefined : digestOf(payload);
+    const reply = requestId === undefined ? undefined : this.contents.requests?.find(kind, requestId, digest);
     if (reply === undefined)
-      return this.write(work, { kind, run: (state, ctx) => this.handlerOf(kind)(state, payload, ctx) });
+      return this.write(work, { kind, digest, run: (state, ctx) => this.handlerOf(kind)(state, payload, ctx) });
     if (reply.length > 0) return this.output(work, [Outcome.Value, this.decode(reply)]);
     const { type, key } = this;
     const message = `${nameOf(type.name, key)} has already applied the request ${JSON.stringify(requestId)}, but its reply was too large to keep. Read the state instead.`;

@@ -88,10 +88,10 @@ export class Contents {
     this.onActivity();
   }
 
-  remember(kind: string, id: string, reply: Uint8Array): void {
+  remember(kind: string, id: string, digest: number | undefined, reply: Uint8Array): void {
     const now = this.activation.now();
     const requests = (this.requests ??= new Requests(NONE));
-    requests.add(kind, id, reply, now);
+    requests.add(kind, id, digest, reply, now);
     // Without a store, no save trims the ids.
     if (!this.activation.type.durable && requests.unsaved >= 64) requests.rows(now);
     this.onActivity();

@@ -23,8 +23,18 @@ export type Reminder = readonly [
   cron?: readonly [expression: string, timeZone: string] | undefined,
 ];
 
-/** A call that was applied. The reply is empty if it has been discarded. Earlier releases stored no kind and no time. */
-export type Request = readonly [id: string, reply: Uint8Array, kind?: string, at?: number];
+/**
+ * A call that was applied. The reply is empty if it has been discarded. Release 0.1 stored only the id and the reply.
+ * Release 0.2 stores no digest of the payload, and keeps the last two fields without reading them.
+ */
+export type Request = readonly [
+  id: string,
+  reply: Uint8Array,
+  kind?: string | undefined,
+  at?: number | undefined,
+  digest?: number | undefined,
+  isErased?: true,
+];
 
 /** Orders the messages of one shard: the epoch of its owner, and a counter of that owner. */
 export type Sequence = readonly [epoch: number, serial: number];

@@ -8,6 +8,7 @@
 
 import { actorError } from '@troupe/actors';
 import { assert, assertDefined } from '@troupe/protocol';
+import { digestOfEncoded } from '../data/payload-digest.ts';
 import type { Extras, InboxRow } from '../data/record.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
@@ -116,6 +117,7 @@ export class Inbox {
     const { activation } = this;
     const { contents, type, key } = activation;
     const { kind, payload, context } = message;
+    const digest = work.requestId === undefined ? undefined : digestOfEncoded(payload);
     const answer = (receipt: Receipt): void => activation.output(work, [Outcome.Value, receipt]);
     if (message.op === 'deliver') {
       const marks = (this.marks ??= new Marks({}));
@@ -123,11 +125,12 @@ export class Inbox {
       const receipt = marks.check(message) ?? (this.isFull ? 'retry' : undefined);
       if (receipt !== undefined) return answer(receipt);
       marks.set(message.from, message.sequence);
-    } else if (work.requestId !== undefined && contents.requests?.find(kind, work.requestId)) return answer('accepted');
+    } else if (work.requestId !== undefined && contents.requests?.find(kind, work.requestId, digest))
+      return answer('accepted');
     else if (this.isFull) {
       const text = `Cannot send '${kind}' to ${nameOf(type.name, key)}: its inbox is full. Try again later.`;
       return work.answer([Outcome.Error, actorError('TROUPE_MAILBOX_FULL', text)]);
-    } else if (work.requestId !== undefined) contents.remember(kind, work.requestId, encodeReply(undefined));
+    } else if (work.requestId !== undefined) contents.remember(kind, work.requestId, digest, encodeReply(undefined));
     const row: InboxRow = [message.op === 'deliver' ? message.from : '', kind, 0, 0, payload, context];
     if (message.op === 'deliver' && message.isRepeated) this.suspects.add(row);
     this.messages.push(row);

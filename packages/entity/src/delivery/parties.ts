@@ -38,7 +38,7 @@ export interface Receiver<Context = unknown> extends Party {
   };
   readonly contents: {
     readonly requests: Requests | undefined;
-    remember(kind: string, requestId: string, reply: Uint8Array): void;
+    remember(kind: string, requestId: string, digest: number | undefined, reply: Uint8Array): void;
     onActivity(): void;
   };
   optionalCollection(): Collection | undefined;

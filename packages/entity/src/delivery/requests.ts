@@ -4,6 +4,8 @@
  * The calls whose outcome can be unknown are those of the last save before the entity was lost. That save therefore
  * contains all of its ids, however many. The next activation keeps the ids that it has loaded apart from new ones, so
  * that new calls cannot push them out before the retries arrive.
+ *
+ * An erase frees the ids for new calls. Only a call that also has the same payload is then a retry.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -29,14 +31,30 @@ export class Requests {
   }
 
   /** Returns the reply of a call that has been applied. It is empty if it has been discarded. */
-  find(kind: string, id: string): Uint8Array | undefined {
+  find(kind: string, id: string, digest: number | undefined): Uint8Array | undefined {
     const key = keyOf(kind, id);
-    return (this.recent.get(key) ?? this.loaded.get(key) ?? this.loaded.get(keyOf(undefined, id)))?.[1];
+    const row = this.recent.get(key) ?? this.loaded.get(key) ?? this.loaded.get(keyOf(undefined, id));
+    if (row === undefined) return undefined;
+    const [, reply, , , earlier, isErased] = row;
+    return isErased && earlier !== digest ? undefined : reply;
   }
 
-  add(kind: string, id: string, reply: Uint8Array, now: number): void {
-    this.recent.set(keyOf(kind, id), [id, reply, kind, now]);
+  add(kind: string, id: string, digest: number | undefined, reply: Uint8Array, now: number): void {
+    const key = keyOf(kind, id);
+    // An id that is used again after an erase becomes the newest.
+    this.loaded.delete(key);
+    this.recent.delete(key);
+    this.recent.set(key, digest === undefined ? [id, reply, kind, now] : [id, reply, kind, now, digest]);
     this.unsaved++;
+  }
+
+  /** Frees the ids for calls with other payloads. An id without a digest is treated as the release that stored it did. */
+  onErased(): void {
+    for (const rows of [this.loaded, this.recent])
+      for (const [key, [id, reply, kind, at, digest, isErased]] of rows) {
+        if (kind === undefined) rows.delete(key);
+        else if (digest !== undefined && !isErased) rows.set(key, [id, reply, kind, at, digest, true]);
+      }
   }
 
   /** Forgets old ids and replies, and returns the rest, oldest first. */

@@ -22,6 +22,8 @@ export interface Work {
 /** Code that may change the entity. */
 export interface Step<Context> {
   readonly kind: string;
+  /** The digest of the payload, for a call with a `requestId`. */
+  readonly digest?: number | undefined;
   /** Whether it handles a reliable message, which no caller waits for. */
   readonly isMessage?: boolean;
   /** The reminder that fires, and the reminders that remain if it succeeds. */

@@ -1,0 +1,43 @@
+/** After an erase, the payload tells a retry from a new call with the same `requestId`. */
+import { defineActor, type System } from 'troupe';
+import { defineEntity, start } from 'troupe/entity';
+import { expect, it } from 'vitest';
+import { simulateActors } from '../simulate.ts';
+
+const Cart = defineEntity(import.meta, 'Cart', {
+  idle: 100,
+  init: () => ({ items: [] as string[] }),
+  on: {
+    // The handler changes its payload, which must not change the digest.
+    add: (state, { items }: { items: string[]; extra?: unknown }) => state.items.push(...items.splice(0)),
+    checkOut: (_state, _card: string, ctx) => ctx.erase(),
+    items: (state) => state.items,
+  },
+});
+const Listener = defineActor(import.meta, 'Listener', { init: () => ({}), on: { notify() {} } });
+
+it.each([
+  ['ask', 'a small payload', () => 1],
+  ['ask', 'a payload too large to store', () => new Uint8Array(2 ** 20)],
+  ['ask', 'a new actor ref in every attempt', (system: System) => system.spawn(Listener)],
+  ['send', 'a small payload', () => 1],
+] as const)('%s with %s applies a new call, and no retry', (method, _, extraOf) =>
+  simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system, world) => {
+    await start(system, { entities: [Cart], storage: 'memory' });
+    const cart = system.entity(Cart, 'ann');
+    const once = { requestId: 'line-1' };
+    const add = async (item: string): Promise<string[]> => {
+      await cart[method].add({ items: [item], extra: await extraOf(system) }, once);
+      // The entity is passivated, so the next call reads its record.
+      await world.sleep(2_000);
+      return await cart.ask.items();
+    };
+    expect([await add('tea'), await add('rum')]).toEqual([['tea'], ['tea']]);
+    await cart.ask.checkOut('visa', once);
+    expect([await add('tea'), await add('milk'), await add('tea')]).toEqual([[], ['milk'], ['milk']]);
+    await cart.ask.checkOut('visa', once);
+    expect(await cart.ask.items()).toEqual(['milk']);
+    await cart.ask.checkOut('cash', once);
+    expect(await cart.ask.items()).toEqual([]);
+  }),
+);
