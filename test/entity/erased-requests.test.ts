@@ -21,8 +21,8 @@ it.each([
   ['ask', 'a payload too large to store', () => new Uint8Array(2 ** 20)],
   ['ask', 'a new actor ref in every attempt', (system: System) => system.spawn(Listener)],
   ['send', 'a small payload', () => 1],
-] as const)('%s with %s applies a new call, and no retry', (method, _, extraOf) =>
-  simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system, world) => {
+] as const)('%s with %s applies a new call, and no retry', async (method, _, extraOf) => {
+  await simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system, world) => {
     await start(system, { entities: [Cart], storage: 'memory' });
     const cart = system.entity(Cart, 'ann');
     const once = { requestId: 'line-1' };
@@ -39,5 +39,5 @@ it.each([
     expect(await cart.ask.items()).toEqual(['milk']);
     await cart.ask.checkOut('cash', once);
     expect(await cart.ask.items()).toEqual([]);
-  }),
-);
+  });
+});

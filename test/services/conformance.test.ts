@@ -287,7 +287,10 @@ describe('starting and stopping', () => {
     await expectToReopen(subject, directory, receipt);
   });
 
-  forEachService('rejects a longer member list, and keeps its data', replicatedOnDisk, async (subject) => {
+  // The DHT starts its stored members, and logs the other names.
+  const needsEveryStore = (subject: Subject): boolean => replicatedOnDisk(subject) && subject.lostMember !== 'refilled';
+
+  forEachService('rejects a longer member list, and keeps its data', needsEveryStore, async (subject) => {
     const { directory, receipt } = await stored(subject);
     const longer = onNodes(subject, ['main'], membersOf(subject, 1));
     await expect(start(subject, await newSystem(), { directory, create: true }, longer)).rejects.toMatchObject(

@@ -96,9 +96,9 @@ it('raft accepts unambiguous values of another type', () =>
       await raft.start(system, { machine: Lenient, nodes: ['n1'], storage: 'memory' }),
     );
     await store.put('early', 1);
-    const change = store.watch().next();
+    const change = store.watch({ after: null as never }).next();
     await world.sleep(100);
-    await store.put('key', 1, { lease: await store.grantLease(5_000) });
+    await store.put('key', 1, { lease: await store.grantLease('5000' as never) });
     expect((await change).value).toMatchObject({ key: 'key' });
   }));
 

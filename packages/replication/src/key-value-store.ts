@@ -153,7 +153,8 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
    */
   async *watch(options: WatchOptions = {}): AsyncGenerator<KeyValueChange, void> {
     checkRequestOptions('KeyValueStore.watch', options, [...RANGE, 'after']);
-    const { after, signal, timeout } = options;
+    const { signal, timeout } = options;
+    const after = options.after ?? undefined;
     if (after !== undefined && typeof after !== 'number') throw optionInvalid('after', 'a revision', after);
     const { from, to } = bounds(options);
     const ending = { ...(signal && { signal }), ...(timeout !== undefined && { timeout }) };
@@ -215,7 +216,9 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
 
   /** Grants a lease that ends after `milliseconds` unless it is renewed, and returns its id. */
   async grantLease(milliseconds: number, options?: RequestOptions): Promise<number> {
-    if (typeof milliseconds !== 'number') throw optionInvalid('the time of a lease', 'milliseconds', milliseconds);
+    const isNumericText = typeof milliseconds === 'string' && Number(milliseconds) > 0;
+    if (typeof milliseconds !== 'number' && !isNumericText)
+      throw optionInvalid('the time of a lease', 'milliseconds', milliseconds);
     const ticks = Math.ceil(milliseconds / this.handle.tickMilliseconds) as Ticks;
     if (!Number.isSafeInteger(ticks) || ticks <= 0) {
       const message = `Expected the time of a lease to be a positive number of milliseconds, got ${milliseconds}.`;
