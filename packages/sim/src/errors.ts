@@ -13,7 +13,7 @@ export const SIM_ERRORS = {
   TROUPE_SIM_RANDOM:
     'Simulated code used real randomness. Use ctx.random() or ctx.choose() in an actor, out.choose() in a core, or world.choose() in a program or client.',
   TROUPE_SIM_NETWORK:
-    'Simulated code used the real network. Model the remote service as an actor or a node, and simulate that instead.',
+    'Simulated code used the real network, or a host that the simulation does not have. In a simulation of processes, add the host with world.serve(). Elsewhere, model it as an actor or a node.',
   TROUPE_SIM_ESCAPE:
     'Simulated code ran outside virtual time: an actor awaited real I/O or started a thread, or a core deferred work with a promise, microtask or process.nextTick(). Replace real I/O with a simulated actor, and make a core finish all work within its step.',
   TROUPE_SIM_NOT_DELIVERED:

@@ -366,8 +366,10 @@ describe('a run fails if', () => {
     ['TROUPE_SIM_RANDOM', () => Math.random()],
     ['TROUPE_SIM_TIMER', () => setTimeout(() => {}, 1)],
     ['TROUPE_SIM_UNHANDLED', () => void Promise.reject(new Error('forgotten'))],
-  ])('main causes %s', async (property, start) => {
-    expect((await scripted<unknown>(start, async () => {})).violation).toMatchObject({ property });
+  ])("main causes %s with nodeApis: 'reject'", async (property, start) => {
+    expect((await scripted<unknown>(start, async () => {}, { nodeApis: 'reject' })).violation).toMatchObject({
+      property,
+    });
   });
 
   it('main opens a real socket or writes a real file, and neither happens', async () => {
@@ -379,7 +381,9 @@ describe('a run fails if', () => {
       'fs.writeFileSync': () => writeFileSync(join(directory, 'sync'), ''),
     };
     for (const [name, start] of Object.entries(starts))
-      expect((await scripted<unknown>(start, async () => {})).violation?.message).toContain(`Cannot call ${name}`);
+      expect((await scripted<unknown>(start, async () => {}, { nodeApis: 'reject' })).violation?.message).toContain(
+        `Cannot call ${name}`,
+      );
     expect([server.listening, await readdir(directory)]).toEqual([false, []]);
   });
 
@@ -388,6 +392,7 @@ describe('a run fails if', () => {
     const running = scripted(
       () => real.promise,
       () => void setImmediateOutside(real.resolve),
+      { nodeApis: 'reject' },
     );
     expect((await running).violation).toMatchObject({ property: 'TROUPE_SIM_ESCAPE' });
   });

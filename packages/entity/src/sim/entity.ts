@@ -31,6 +31,7 @@ const simulation: ProcessSimulation<Record<string, Application>, Run> = definePr
   Run
 >({
   name: 'entity',
+  nodeApis: 'reject',
   observed: (choose) => new Run(choose),
   processes: { a: main, b: main, c: main },
   faults: {

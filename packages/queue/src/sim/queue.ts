@@ -46,6 +46,7 @@ const CONDITIONS = [
 
 const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimulation<{ a: Application }, Run>({
   name: 'queue',
+  nodeApis: 'reject',
   observed: (choose) => new Run(choose),
   processes: { a: main },
   faults: {

@@ -31,10 +31,10 @@ function signsRandomly(given: unknown): boolean {
   return type !== 'ed25519' && type !== 'ed448';
 }
 
-const TIME = 'TROUPE_SIM_TIME';
+export const TIME = 'TROUPE_SIM_TIME';
 const TIMER = 'TROUPE_SIM_TIMER';
 const RANDOM = 'TROUPE_SIM_RANDOM';
-const TIMERS = ['setTimeout', 'setInterval', 'setImmediate'];
+export const TIMERS = ['setTimeout', 'setInterval', 'setImmediate'];
 
 export const GUARDED_FUNCTIONS: readonly GuardedFunctions[] = [
   ['Date', () => Date, TIME, ['now']],
@@ -99,6 +99,20 @@ const FILE_CHANGES = [
 const FILE_READS = 'access open opendir readdir readFile realpath stat'.split(' ');
 const WRITE_FLAGS = constants.O_WRONLY | constants.O_RDWR | constants.O_CREAT | constants.O_TRUNC;
 
+const FORMATS =
+  'BrotliCompress BrotliDecompress Deflate DeflateRaw Gunzip Gzip Inflate InflateRaw Unzip ZstdCompress ZstdDecompress'.split(
+    ' ',
+  );
+const RECORD_TYPES = ['', ...'4 6 Any Caa Cname Mx Naptr Ns Ptr Soa Srv Tlsa Txt'.split(' ')];
+const DNS_QUERIES = ['lookup', 'lookupService', 'reverse', ...RECORD_TYPES.map((type) => `resolve${type}`)];
+
+/** Functions that compute on the thread pool. */
+export const POOLED = {
+  crypto: ['argon2', 'checkPrime', 'hkdf', 'pbkdf2', 'scrypt'],
+  subtle: ['decrypt', 'deriveBits', 'deriveKey', 'digest', 'encrypt', 'sign', 'unwrapKey', 'verify', 'wrapKey'],
+  zlib: FORMATS.flatMap((format) => [`create${format}`, format.replace(/^./, (first) => first.toLowerCase())]),
+};
+
 const opensForWriting: Condition = ([, flags]) =>
   typeof flags === 'number' ? (flags & WRITE_FLAGS) !== 0 : typeof flags === 'string' && /[wa+]/.test(flags);
 const isDatabaseFile: Condition = (_args, database) => (database as DatabaseSync).location() !== null;
@@ -114,12 +128,27 @@ function sqlitePrototype(): object | undefined {
 }
 
 /**
- * Sockets, child processes and files. They are guarded in simulations of processes, whose start-up code would otherwise
- * reach real servers and real data. Synchronous reads stay allowed, for configuration files.
+ * Sockets, name lookups, the thread pool, child processes and files. They are guarded in simulations of processes, whose
+ * code would otherwise reach real servers and real data. Synchronous reads stay allowed, for configuration files.
  */
 export const GUARDED_IO: readonly GuardedFunctions[] = [
   ['net.Socket', () => process.getBuiltinModule('node:net').Socket.prototype, NETWORK, ['connect']],
   ['net.Server', () => process.getBuiltinModule('node:net').Server.prototype, NETWORK, ['listen']],
+  ['tls', builtin('node:tls'), NETWORK, ['connect']],
+  ['dns', builtin('node:dns'), NETWORK, DNS_QUERIES],
+  ['dns/promises', builtin('node:dns/promises'), NETWORK, DNS_QUERIES],
+  ['dns.Resolver', () => process.getBuiltinModule('node:dns').Resolver.prototype, NETWORK, DNS_QUERIES],
+  ['dns.Resolver', () => process.getBuiltinModule('node:dns/promises').Resolver.prototype, NETWORK, DNS_QUERIES],
+  ['crypto', () => crypto, ESCAPE, POOLED.crypto],
+  ['crypto.subtle', () => globalThis.crypto.subtle, ESCAPE, POOLED.subtle],
+  ['zlib', builtin('node:zlib'), ESCAPE, POOLED.zlib],
+  [
+    'WebAssembly',
+    () => Reflect.get(globalThis, 'WebAssembly'),
+    ESCAPE,
+    ['compile', 'compileStreaming', 'instantiate', 'instantiateStreaming'],
+  ],
+  ['dgram.Socket', () => process.getBuiltinModule('node:dgram').Socket.prototype, NETWORK, ['bind', 'connect', 'send']],
   ['dgram', builtin('node:dgram'), NETWORK, ['createSocket']],
   [
     'child_process',
@@ -128,7 +157,12 @@ export const GUARDED_IO: readonly GuardedFunctions[] = [
     ['exec', 'execFile', 'execFileSync', 'execSync', 'fork', 'spawn', 'spawnSync'],
   ],
   ['process', () => process, ESCAPE, ['kill']],
-  ['fs/promises', builtin('node:fs/promises'), ESCAPE, [...FILE_CHANGES, ...FILE_READS]],
+  [
+    'fs/promises',
+    builtin('node:fs/promises'),
+    ESCAPE,
+    [...FILE_CHANGES, ...FILE_READS, 'glob', 'lstat', 'readlink', 'statfs', 'watch'],
+  ],
   [
     'fs',
     builtin('node:fs'),

@@ -1,11 +1,12 @@
 /**
  * Replaces real clocks, timers, randomness and network calls with guards that throw while simulated code runs. Between
- * events the guards forward to the originals, and after the run they are removed.
+ * events the guards forward to the originals, and after the run they are removed. A simulation of processes gives most
+ * guards a substitute to call instead of throwing.
  */
 import module from 'node:module';
 import { simError } from '../errors.ts';
 import { mustRunOnNode } from '../runtime.ts';
-import { type Condition, GUARDED_FUNCTIONS, GUARDED_GETTERS, GUARDED_IO, hasNoDate } from './guarded-apis.ts';
+import { type Condition, GUARDED_FUNCTIONS, GUARDED_GETTERS, GUARDED_IO, hasNoDate, TIME } from './guarded-apis.ts';
 
 export type GuardCode =
   | 'TROUPE_SIM_TIME'
@@ -15,12 +16,19 @@ export type GuardCode =
   | 'TROUPE_SIM_ESCAPE';
 export type AnyFunction = (...args: unknown[]) => unknown;
 
+/** Handles a call in place of a guarded function. `original` calls that function with the same receiver. */
+export type Substitute = (original: AnyFunction, self: unknown, args: unknown[]) => unknown;
+
 /** The simulated code that the guards watch. */
 export interface Guarded {
   /** Whether simulated code is running now, as opposed to the simulator or the rest of the process. */
   readonly isRunning: boolean;
   /** Whether real sockets, child processes and files are rejected too. */
   readonly guardsIo?: boolean;
+  /** Returns the simulated version of an API, if there is one. */
+  substitute?(name: string): Substitute | undefined;
+  /** Returns whether the caller is simulated code that has resumed between events. */
+  hasEscaped?(): boolean;
   /**
    * Reports a `process.nextTick` or `queueMicrotask` call, which promise hooks miss. `entry` is the guard's stack
    * frame.
@@ -71,13 +79,19 @@ export function installGuards(
   };
 }
 
-function forbid(what: string, code: GuardCode, entry: AnyFunction): void {
-  if (guarding?.guarded.isRunning !== true) return;
-  const instead = guarding.instead[code];
-  const error = simError(code, `Cannot ${what} in a simulated run. ${instead}.`);
-  Error.captureStackTrace(error, entry);
-  guarding.onBreach(error);
-  throw error;
+/** Sets a property. Returns the function that restores it. */
+export function replaceProperty(holder: object, name: string, value: unknown): () => void {
+  const own = Object.getOwnPropertyDescriptor(holder, name);
+  Object.defineProperty(holder, name, {
+    value,
+    writable: true,
+    configurable: true,
+    enumerable: own?.enumerable ?? false,
+  });
+  return () => {
+    if (own === undefined) Reflect.deleteProperty(holder, name);
+    else Object.defineProperty(holder, name, own);
+  };
 }
 
 /** @returns a function that restores the originals. */
@@ -89,16 +103,7 @@ function replaceAll(): () => void {
     const original = (holder as Record<string, unknown>)[name];
     // A non-configurable function forwards to a guarded one: `getRandomValues` in node:crypto calls globalThis.crypto.
     if (typeof original !== 'function' || own?.configurable === false) return;
-    Object.defineProperty(holder, name, {
-      value: make(original as AnyFunction),
-      writable: true,
-      configurable: true,
-      enumerable: own?.enumerable ?? false,
-    });
-    undo.push(() => {
-      if (own === undefined) delete (holder as Record<string, unknown>)[name];
-      else Object.defineProperty(holder, name, own);
-    });
+    undo.push(replaceProperty(holder, name, make(original as AnyFunction)));
   };
   const replaceGetter = (holder: object, name: string, make: (original: AnyFunction) => AnyFunction): void => {
     const own = Object.getOwnPropertyDescriptor(holder, name);
@@ -115,12 +120,14 @@ function replaceAll(): () => void {
     const at = holder() ?? {};
     for (const name of names) {
       const what = where === '' ? name : `${where}.${name}`;
-      replace(at, name, (original) => forbidden(original, `call ${what}`, code, condition));
+      replace(at, name, (original) => guardFunction(original, { name: what, code, condition }));
     }
   }
   for (const [where, holder, names] of GUARDED_GETTERS)
     for (const name of names)
-      replaceGetter(holder(), name, (original) => forbidden(original, `read ${where}.${name}`, 'TROUPE_SIM_TIME'));
+      replaceGetter(holder(), name, (original) =>
+        guardFunction(original, { name: `${where}.${name}`, code: TIME, verb: 'read' }),
+      );
   // `format` is a getter that returns a bound function.
   replaceGetter(
     Intl.DateTimeFormat.prototype,
@@ -128,10 +135,16 @@ function replaceAll(): () => void {
     (original) =>
       function (this: unknown) {
         const format = original.call(this) as AnyFunction;
-        return forbidden(format, 'call Intl.DateTimeFormat#format without a date', 'TROUPE_SIM_TIME', hasNoDate);
+        return guardFunction(format, {
+          name: 'Intl.DateTimeFormat#format without a date',
+          code: TIME,
+          condition: hasNoDate,
+        });
       },
   );
-  replace(globalThis, 'Date', guardedDate);
+  // `new Date(value)` does not read the clock.
+  const newDate: Rule = { name: 'new Date()', code: TIME, condition: (args) => args.length === 0 };
+  replace(globalThis, 'Date', (original) => guardFunction(original, { name: 'Date()', code: TIME }, newDate));
   replace(Date.prototype, 'constructor', () => Date);
   for (const [holder, name] of AWAITED) {
     replace(holder(), name, reporting);
@@ -154,57 +167,61 @@ const reporters = new WeakSet<AnyFunction>();
 /** Wraps a function of `AWAITED`, unless it is already wrapped. */
 function reporting(original: AnyFunction): AnyFunction {
   if (reporters.has(original)) return original;
-  const reporter = checked(original, (entry) => {
-    if (guarding?.guarded.isRunning === true) guarding.guarded.disturb(entry);
-  });
+  const apply = (target: AnyFunction, self: unknown, args: unknown[]): unknown => {
+    if (guarding?.guarded.isRunning === true) guarding.guarded.disturb(apply as AnyFunction);
+    return Reflect.apply(target, self, args);
+  };
+  const reporter = new Proxy(original, { apply });
   reporters.add(reporter);
   return reporter;
 }
 
-/** Checks a call. `entry` is the guard function, used to make stack traces start at its caller. */
-type Check = (entry: AnyFunction, args: readonly unknown[], self?: unknown) => void;
-
-/** Wraps a function so that simulated code cannot call it, or cannot call it with arguments that meet `condition`. */
-function forbidden(original: AnyFunction, what: string, code: GuardCode, condition?: Condition): AnyFunction {
-  return checked(original, (entry, args, self) => {
-    if (guarding?.guarded.isRunning === true && (condition?.(args, self) ?? true)) forbid(what, code, entry);
-  });
+/** The calls of an API that simulated code must not make. */
+interface Rule {
+  readonly name: string;
+  readonly code: GuardCode;
+  readonly verb?: 'read';
+  readonly condition?: Condition | undefined;
 }
 
 /**
- * Wraps a function in a proxy, which keeps properties such as `process.hrtime.bigint` and
- * `setTimeout[promisify.custom]`.
+ * Returns the substitute for a call, or `undefined` if the real function may run. Otherwise it throws an error whose
+ * stack starts at the caller of `entry`.
  */
-function checked(original: AnyFunction, check: Check): AnyFunction {
+function intercept(rule: Rule, entry: object, args: readonly unknown[], self?: unknown): Substitute | undefined {
+  if (guarding === undefined) return undefined;
+  const { guarded, instead, onBreach } = guarding;
+  const { name, code, verb = 'call', condition } = rule;
+  const isSimulated = guarded.isRunning || (code === 'TROUPE_SIM_NETWORK' && guarded.hasEscaped?.() === true);
+  if (!isSimulated || condition?.(args, self) === false) return undefined;
+  const substitute = guarded.substitute?.(name);
+  if (substitute !== undefined) return substitute;
+  const error = guarded.isRunning
+    ? simError(code, `Cannot ${verb} ${name} in a simulated run. ${instead[code]}.`)
+    : simError('TROUPE_SIM_ESCAPE', `Cannot call ${name} outside virtual time. The code awaited something real.`);
+  Error.captureStackTrace(error, entry as AnyFunction);
+  onBreach(error);
+  throw error;
+}
+
+/** Wraps a function in a proxy, which keeps properties such as `setTimeout[promisify.custom]`. */
+function guardFunction(original: AnyFunction, rule: Rule, ruleForNew = rule): AnyFunction {
   const handler = {
     apply(target: AnyFunction, self: unknown, args: unknown[]): unknown {
-      check(handler.apply as AnyFunction, args, self);
-      return Reflect.apply(target, self, args);
+      const substitute = intercept(rule, handler.apply, args, self);
+      if (substitute === undefined) return Reflect.apply(target, self, args);
+      return substitute((...given) => Reflect.apply(target, self, given), self, args);
     },
     construct(target: AnyFunction, args: unknown[], newTarget: AnyFunction): object {
-      check(handler.construct as AnyFunction, args);
-      return Reflect.construct(target, args, newTarget) as object;
+      const substitute = intercept(ruleForNew, handler.construct, args);
+      if (substitute === undefined) return Reflect.construct(target, args, newTarget) as object;
+      return substitute((...given) => Reflect.construct(target, given, newTarget), undefined, args) as object;
     },
     get(target: AnyFunction, key: string | symbol, receiver: unknown): unknown {
       const value: unknown = Reflect.get(target, key, receiver);
       return (key === 'bigint' || key === 'rss') && typeof value === 'function'
-        ? checked(value as AnyFunction, check)
+        ? guardFunction(value as AnyFunction, { ...rule, name: `${rule.name}.${key}` })
         : value;
-    },
-  };
-  return new Proxy(original, handler);
-}
-
-/** Guards only the uses of `Date` that read the clock. `new Date(value)` is allowed. */
-function guardedDate(original: AnyFunction): unknown {
-  const handler = {
-    construct(target: AnyFunction, args: unknown[], newTarget: AnyFunction): object {
-      if (args.length === 0) forbid('call new Date()', 'TROUPE_SIM_TIME', handler.construct as AnyFunction);
-      return Reflect.construct(target, args, newTarget) as object;
-    },
-    apply(target: AnyFunction, self: unknown, args: unknown[]): unknown {
-      forbid('call Date()', 'TROUPE_SIM_TIME', handler.apply as AnyFunction);
-      return Reflect.apply(target, self, args);
     },
   };
   return new Proxy(original, handler);

@@ -22,15 +22,17 @@ const KEYS: Readonly<Record<keyof ProcessSimulation, true>> = {
   safetyTicks: true,
   livenessTicks: true,
   shownActors: true,
+  nodeApis: true,
 };
 
 /** @throws TROUPE_SIM_DEFINITION naming the invalid field. */
 export function checkProcessDefinition(simulation: ProcessSimulation<Record<string, unknown>, unknown>): void {
-  const { name, processes, upgrades = {}, observed, run, faults, shownActors = [] } = simulation;
+  const { name, processes, upgrades = {}, observed, run, faults, shownActors = [], nodeApis = 'simulate' } = simulation;
   checkNames('the simulation', simulation, KEYS);
   demand(typeof name === 'string' && name !== '', 'a name', name);
   demand(typeof run === 'function', 'run to be a function', run);
   demand(observed === undefined || typeof observed === 'function', 'observed to be a function', observed);
+  demand(nodeApis === 'simulate' || nodeApis === 'reject', "nodeApis to be 'simulate' or 'reject'", nodeApis);
   const isDefinition = (value: unknown): boolean => typeof Object(value).url === 'string';
   demand(
     Array.isArray(shownActors) && shownActors.every(isDefinition),

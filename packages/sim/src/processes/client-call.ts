@@ -19,16 +19,32 @@ const DELAY_MAX = 3;
 /** The maximum length of a request or a result in a trace, in characters. */
 const TEXT_MAX = 100;
 
-type Request = (offered: never) => unknown;
+type ProcessRequest = (offered: never) => unknown;
 
 /** Calls into a process. The promise settles in an event of `caller`. */
 export function callProcess(
   caller: SimHost,
   process: SimProcess,
-  request: Request,
+  request: ProcessRequest,
   options: ProcessCallOptions,
 ): Promise<unknown> {
   return new Promise((resolve, reject) => new ClientCall(caller, process, request, options, resolve, reject).begin());
+}
+
+/** Calls `fetch` as a client action, which the shrinker may remove. */
+export function fetchAsClient(caller: SimHost, input: string | URL | Request, init?: RequestInit): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    const { world } = caller;
+    const skipped = caller.cluster.plan(caller, world.now + 1, 'fetch is skipped', () => {
+      const cause = Object.assign(new Error('Shrinking removed the request.'), { code: 'ECONNREFUSED' });
+      reject(new TypeError('fetch failed', { cause }));
+    });
+    const depart = (): void => {
+      skipped.isCancelled = true;
+      resolve(fetch(input, init));
+    };
+    world.at(world.now, new Departure(caller, 'fetch', depart));
+  });
 }
 
 /** The departure of a request. The shrinker may skip it. */
@@ -39,7 +55,7 @@ class Departure extends PlannedEvent {
 }
 
 /** The arrival of a request or a reply. Its label does not depend on its content. */
-class Arrival extends PlannedEvent {
+export class Arrival extends PlannedEvent {
   text = '';
 
   override describe(): EventDescription {
@@ -50,7 +66,7 @@ class Arrival extends PlannedEvent {
 class ClientCall {
   private readonly caller: SimHost;
   private readonly process: SimProcess;
-  private readonly request: Request;
+  private readonly request: ProcessRequest;
   private readonly options: ProcessCallOptions;
   private readonly resolve: (value: unknown) => void;
   private readonly reject: (error: unknown) => void;
@@ -60,7 +76,7 @@ class ClientCall {
   constructor(
     caller: SimHost,
     process: SimProcess,
-    request: Request,
+    request: ProcessRequest,
     options: ProcessCallOptions,
     resolve: (value: unknown) => void,
     reject: (error: unknown) => void,

@@ -29,12 +29,21 @@ export interface WholeProcessFaults {
 export interface ProcessSimulationFaults {
   /** Kills, power losses, graceful stops, pauses and thread crashes. */
   readonly processes?: Partial<WholeProcessFaults>;
-  /** The network between the processes and the broker. */
+  /** The network between the processes, the broker and the outside services. */
   readonly network?: {
-    /** Whether a process may be cut off from the broker, or a group of processes from the others. */
+    /** Whether a process may be cut off from the network, or a group of processes from the others. */
     readonly partitions?: boolean;
     /** The most ticks that a slow link adds to each message, and to each 64 KiB. */
     readonly slowMax?: number;
+  };
+  /** TCP connections, and so HTTP requests. */
+  readonly connections?: {
+    /** The most extra ticks that a packet normally takes. */
+    readonly delayMax?: number;
+    /** Whether a connection may be refused or reset. A reset can lose a response after the request took effect. */
+    readonly resets?: boolean;
+    /** The most ticks for which a connection may stall. */
+    readonly stallMax?: number;
   };
   /** The broker's limits, lost connections and outages. */
   readonly broker?: Partial<BrokerFaults>;
@@ -65,6 +74,7 @@ export const PROCESS_FAULTS: FaultLimits = {
     lengthMax: 12_000,
   },
   network: { partitions: true, slowMax: 200 },
+  connections: { delayMax: 10, resets: true, stallMax: 5_000 },
   broker: BROKER_FAULTS,
   threads: { delayMax: 2 },
   disk: FAULTS.disks,
@@ -74,6 +84,7 @@ export const PROCESS_FAULTS: FaultLimits = {
 const NONE: ProcessSimulationFaults = {
   processes: { crashes: () => 0, pauses: false, threadCrashes: false },
   network: { partitions: false, slowMax: 0 },
+  connections: { delayMax: 0, resets: false, stallMax: 0 },
   broker: NO_BROKER_FAULTS,
   threads: { delayMax: 0 },
   // A power loss that the scenario requests still loses unsynced writes.

@@ -13,6 +13,7 @@ import { NodeSupervision } from '../actors/nodes/node-supervision.ts';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
 import type { Occasion } from '../choices/chooser.ts';
 import { demand } from '../definition.ts';
+import type { Handle } from '../node/sim-thread.ts';
 import { InternalAct } from '../world/acts.ts';
 import type { NodeClock } from '../world/node-clock.ts';
 import { type Environment, newThreads } from './environment.ts';
@@ -50,9 +51,14 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   offered: { readonly value: unknown } | undefined = undefined;
   /** Set if the process exited while its own code was running. The rest of that event has no effect. */
   exitedInOwnEvent = false;
+  /** All threads so far, including those that have crashed. */
+  readonly threads: SimHost[] = [];
+  /** The timers, sockets and servers of the main thread. Undefined until it opens the first. */
+  handles: Set<Handle> | undefined = undefined;
+  /** The reading of the monotonic clock at the start. */
+  readonly startedAt: number;
   private readonly process: SimProcess;
   private readonly environment: Environment;
-  private readonly threads: SimHost[] = [];
   private readonly drainedOnSigterm = new Set<System>();
   private isStopping = false;
   /** The number of `createSystem` calls in progress. */
@@ -72,6 +78,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     const cluster = newThreads(environment, { names: ['main'], process: this });
     cluster.onThrown = (_host, error) => this.exit('failed', error);
     this.main = cluster.newHost(0, 1);
+    this.startedAt = this.main.clock.now();
   }
 
   get status(): ProcessStatus {
@@ -292,10 +299,16 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     else this.exitIfIdle();
   }
 
-  /** A process exits when `main` has returned and its last system has stopped, because nothing keeps it alive. */
-  private exitIfIdle(): void {
+  /**
+   * A process exits when `main` has returned, its last system has stopped and no handle keeps it alive. Without a
+   * system, it stays up for `world.call` until it has closed its handles after SIGTERM.
+   */
+  exitIfIdle(): void {
     const isIdle = (): boolean =>
-      this.offered !== undefined && this.lastStop !== undefined && this.systems.size + this.creating === 0;
+      this.offered !== undefined &&
+      (this.lastStop !== undefined || (this.isStopping && this.handles !== undefined)) &&
+      this.systems.size + this.creating === 0 &&
+      !this.handles?.values().some((handle) => handle.hasRef());
     if (!isIdle()) return;
     this.plan(1, 'exit', () => {
       if (isIdle()) this.exit(this.lastStop?.kind === 'error' ? 'failed' : 'completed', this.lastStop?.error);

@@ -13,6 +13,8 @@ import type { Chooser } from '../choices/chooser.ts';
 import { SimDisk } from '../disk/sim-disk.ts';
 import { NO_FAULTS } from '../faults.ts';
 import { ProcessExited, redirectProcessObject } from '../guards/process-object.ts';
+import { CLIENTS, Network } from '../network/network.ts';
+import { VirtualNode } from '../node/virtual-node.ts';
 import { PropertyViolation, threw, type Violation, violationOf } from '../outcome.ts';
 import { PropertyChecker } from '../property-checker.ts';
 import { drawFaults } from '../swarm.ts';
@@ -67,7 +69,8 @@ export function runProcesses<P, O>(
 class ProcessRun {
   private readonly simulation: AnySimulation;
   private readonly world: World;
-  private readonly loop = new GuardedLoop('processes');
+  private readonly loop: GuardedLoop;
+  private readonly node: VirtualNode;
   private readonly environment: Environment;
   private readonly processes: readonly SimProcess[];
   private readonly clients: SimHost;
@@ -84,6 +87,7 @@ class ProcessRun {
   constructor(simulation: AnySimulation, chooser: Chooser, tracer: Tracer | undefined) {
     checkProcessDefinition(simulation);
     this.simulation = simulation;
+    this.loop = new GuardedLoop(simulation.nodeApis === 'reject' ? 'processes' : 'node');
     this.until = simulation.safetyTicks ?? SAFETY_TICKS;
     const world = (this.world = new World(chooser, tracer));
     if (tracer !== undefined) tracer.isBrief = true;
@@ -112,8 +116,10 @@ class ProcessRun {
     this.processes = Object.entries(simulation.processes).map(
       ([name, main]) => new SimProcess(environment, name, main, new SimDisk(world, name, limits.disk)),
     );
-    this.clients = newThreads(environment, { names: ['clients'] }).newHost(0, 1);
+    this.clients = newThreads(environment, { names: [CLIENTS] }).newHost(0, 1);
     this.clients.cluster.onThrown = (_host, error) => this.loop.fail(threw('the scenario', error));
+    const network = new Network(environment, Object.keys(simulation.processes), limits.connections);
+    this.node = new VirtualNode(environment, network, this.clients);
     this.faults = new RandomFaults(environment, this.processes, limits, simulation.upgrades ?? {});
     const print = tracer && (() => fingerprint(environment.observed, this.nodes));
     this.checker = new PropertyChecker(this.view(), simulation, print);
@@ -125,7 +131,9 @@ class ProcessRun {
     let violation: Violation | undefined;
     const restoreProcessObject = redirectProcessObject(running);
     hostProcesses(running);
+    loop.hasEscaped = () => running() !== undefined;
     try {
+      if (this.simulation.nodeApis !== 'reject') this.node.install();
       await loop.run({
         step: () => this.step(),
         rested: () => this.rested(),
@@ -139,11 +147,12 @@ class ProcessRun {
     } finally {
       for (const { current } of this.processes) current?.end();
       this.clients.crash();
+      this.node.uninstall();
       hostProcesses(undefined);
       restoreProcessObject();
     }
     const faults = { ...this.faults.counts };
-    for (const { counts } of [environment.broker, ...this.processes.map(({ disk }) => disk)])
+    for (const { counts } of [environment.broker, this.node.network, ...this.processes.map(({ disk }) => disk)])
       for (const [kind, count] of Object.entries(counts)) faults[kind] = (faults[kind] ?? 0) + count;
     return {
       violation,
@@ -180,16 +189,18 @@ class ProcessRun {
   }
 
   private rested(): void {
+    const incarnation = runningIncarnation(this.loop);
+    if (incarnation?.handles !== undefined) incarnation.exitIfIdle();
     this.checker.checkEvent();
     if (!this.environment.isHealed || !this.hasScenarioEnded) return;
     this.hasProgressed = this.checker.awaitProgress() && this.processes.every(({ isSettled }) => isSettled);
   }
 
   private start(): void {
-    const { environment, processes, clients } = this;
+    const { environment, processes, clients, node } = this;
     const heal = (): void => this.heal();
     const completed = (): void => void this.world.operations++;
-    const scenario = this.simulation.run(scenarioWorld({ environment, processes, clients, heal, completed }));
+    const scenario = this.simulation.run(scenarioWorld({ environment, processes, clients, node, heal, completed }));
     // The scenario runs first, so that it can keep a process from starting.
     for (const process of processes) process.start();
     this.faults.start();

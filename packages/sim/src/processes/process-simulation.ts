@@ -50,6 +50,14 @@ export interface ProcessSimulation<P = Record<string, unknown>, O = undefined> {
    * it to leave out actors that poll or send heartbeats.
    */
   readonly shownActors?: readonly AnyDefinition[];
+  /**
+   * How the simulator treats Node's clocks, timers, randomness, thread pool and sockets. With `'reject'`, a call fails
+   * the run, and all processes share the real `process.env` and output. Use it to check that code takes time and
+   * randomness only from Troupe.
+   *
+   * @default 'simulate'
+   */
+  readonly nodeApis?: 'simulate' | 'reject';
 }
 
 /**
@@ -66,11 +74,11 @@ export interface SimulatedProcess<O = unknown> {
   readonly incarnation: number;
   /** The history variable created by `ProcessSimulation.observed`. */
   readonly observed: O;
-  /** Returns the process's wall-clock time in milliseconds, in place of `Date.now`. */
+  /** Returns the process's wall-clock time in milliseconds, as `Date.now` does. */
   now(): number;
-  /** Resolves after a delay in milliseconds, in place of `setTimeout`. The wait pauses and ends with the process. */
+  /** Resolves after a delay in milliseconds. The wait pauses and ends with the process. */
   sleep(delay: number): Promise<void>;
-  /** Returns a number in [0, 1), in place of `Math.random`. */
+  /** Returns a number in [0, 1) that the seed determines. */
   random(): number;
 }
 
@@ -105,7 +113,7 @@ export interface ProcessCallOptions {
   readonly label?: string;
 }
 
-/** The API for the scenario, which must get all time and randomness from it. */
+/** The API for the scenario. */
 export interface ProcessWorld<P = Record<string, unknown>, O = undefined> {
   /** The names of all processes. */
   readonly processes: readonly (keyof P & string)[];
@@ -127,6 +135,30 @@ export interface ProcessWorld<P = Record<string, unknown>, O = undefined> {
     request: (offered: P[N]) => R | Promise<R>,
     options?: ProcessCallOptions,
   ): Promise<R>;
+  /**
+   * Sends an HTTP request as a client. The host name is the name of a process, or an origin given to `serve`. Unlike a
+   * call of the global `fetch`, shrinking can remove it. It then fails as a refused connection does.
+   *
+   * @throws (rejects) A `TypeError`, as `fetch` does. If its `cause.code` is `ECONNREFUSED`, the request was not sent.
+   * @example
+   * ```ts
+   * const response = await world.fetch('http://api:3000/orders', { method: 'POST', body: 'tea' });
+   * ```
+   */
+  fetch(input: string | URL | Request, init?: RequestInit): Promise<Response>;
+  /**
+   * Adds an outside service, which answers all HTTP requests to an origin and outlives the processes. Call it before the
+   * scenario's first `await`.
+   *
+   * @param handler Returns the response, or `Response.error()` to reset the connection. If it throws, the run fails.
+   * @throws TROUPE_SIM_DEFINITION if the origin is invalid or already served.
+   * @example
+   * ```ts
+   * let charges = 0;
+   * world.serve('https://bank.test', () => Response.json({ id: ++charges }));
+   * ```
+   */
+  serve(origin: string, handler: (request: Request) => Response | Promise<Response>): void;
   /** Returns the status of a process. */
   status(process: keyof P & string): ProcessStatus;
   /** Resolves when the process is up, either immediately or after its next successful start. */

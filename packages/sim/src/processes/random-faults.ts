@@ -104,13 +104,12 @@ export class RandomFaults {
       }
       case 'cut off':
         return this.injectIntoOne(kind, processes, (process) => {
-          broker.cut(process.name);
-          this.endLater('no longer cut off', process, () => broker.heal(process.name));
+          this.endLater('no longer cut off', process, partitions.cut(process.name));
         });
       case 'slow link':
         return this.injectIntoOne(kind, processes, (process) => {
-          broker.slow(process.name, 1 + world.choose('slow by', limits.network.slowMax));
-          this.endLater('no longer slow', process, () => broker.slow(process.name, 0));
+          partitions.slow(process.name, 1 + world.choose('slow by', limits.network.slowMax));
+          this.endLater('no longer slow', process, () => partitions.slow(process.name, 0));
         });
       case 'outage':
         return this.inject(kind, undefined, () => {

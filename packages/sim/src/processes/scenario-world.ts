@@ -3,9 +3,11 @@ import { PROGRAM } from '../actors/nodes/cluster.ts';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
 import { checkNames, demand } from '../definition.ts';
 import { isCount } from '../is-count.ts';
+import { serveOrigin } from '../node/outside-service.ts';
+import type { VirtualNode } from '../node/virtual-node.ts';
 import { InternalAct } from '../world/acts.ts';
 import { checkChoiceCount } from '../world/choice-count.ts';
-import { callProcess } from './client-call.ts';
+import { callProcess, fetchAsClient } from './client-call.ts';
 import type { Environment } from './environment.ts';
 import { runningIncarnation } from './incarnation.ts';
 import type { ProcessWorld } from './process-simulation.ts';
@@ -16,6 +18,7 @@ export interface ScenarioSetup {
   readonly processes: readonly SimProcess[];
   /** The thread of the scenario, which never fails. */
   readonly clients: SimHost;
+  readonly node: VirtualNode;
   readonly heal: () => void;
   readonly completed: () => void;
 }
@@ -27,7 +30,7 @@ export function scenarioWorld(setup: ScenarioSetup): ProcessWorld<Record<string,
 
   /** Returns the thread on which the calling code continues, so that it pauses and ends with its process. */
   function here(): SimHost {
-    const host = runningIncarnation(environment.loop)?.main ?? clients;
+    const host = runningIncarnation(environment.loop)?.main ?? setup.node.running?.host ?? clients;
     host.cluster.mustBeWithin(host);
     return host;
   }
@@ -76,6 +79,8 @@ export function scenarioWorld(setup: ScenarioSetup): ProcessWorld<Record<string,
       if (options.timeout !== undefined) mustBeTicks(options.timeout);
       return callProcess(here(), named(name), request, options) as Promise<never>;
     },
+    fetch: (input, init) => fetchAsClient(here(), input, init),
+    serve: (origin, handler) => serveOrigin(setup.node, origin, handler),
     status: (name) => named(name).status,
     whenUp,
     after(ticks, action) {

@@ -16,6 +16,7 @@ import { WORKLOADS } from './workloads/index.ts';
 export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
   return defineProcessSimulation<Record<string, Application>, Run>({
     name: 'stack',
+    nodeApis: 'reject',
     observed: (choose) => new Run(workloads, choose),
     processes: { a: main, b: main, c: main, d: main },
     faults: { processes: { gapMax: 1_200, lengthMax: 6_000 }, disk: { failurePerMille: 5, full: true } },

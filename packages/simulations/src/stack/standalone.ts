@@ -18,6 +18,7 @@ const RESTORED = 'a backup is restored during the faults';
 export function standaloneOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
   return defineProcessSimulation<Record<string, Application>, Run>({
     name: 'standalone',
+    nodeApis: 'reject',
     observed(choose) {
       const run = new Run(workloads, choose);
       const { hasWorker, node } = run.settings;

@@ -60,6 +60,7 @@ const simulation: ProcessSimulation<Record<string, Application>, Observer> = def
   Observer
 >({
   name: 'workflow',
+  nodeApis: 'reject',
   observed: (choose) => new Observer(choose),
   processes: { a: main, b: main },
   faults: {

@@ -4,7 +4,7 @@
  * Runs on one thread are serialized, because the guards and the currently running actor are global to the thread.
  */
 import { simError } from '../../errors.ts';
-import { type GuardCode, installGuards } from '../../guards/guards.ts';
+import { type GuardCode, installGuards, type Substitute } from '../../guards/guards.ts';
 import { EventLoop, type Steps } from './event-loop.ts';
 
 /** How long to wait in real time for an unfinished program to reveal that it awaited real I/O. */
@@ -27,6 +27,16 @@ const INSTEAD_IN_PROCESSES: typeof INSTEAD = {
   TROUPE_SIM_ESCAPE:
     'Store data in a service with storage: { directory }, import modules statically, or pass main a stand-in for that work',
 };
+/** For the APIs that have no simulated version. */
+const INSTEAD_ON_VIRTUAL_NODE: typeof INSTEAD = {
+  TROUPE_SIM_TIME: 'It measures the real machine. Use Date.now() or performance.now(), or call it only in production',
+  TROUPE_SIM_TIMER: 'Use setTimeout()',
+  TROUPE_SIM_RANDOM: 'Its result cannot be derived from a seed. Compute the value before the run',
+  TROUPE_SIM_NETWORK: 'The simulated network has only TCP and dns.lookup()',
+  TROUPE_SIM_ESCAPE:
+    'Store data in a service with storage: { directory }, read files synchronously, or do that work only in production',
+};
+const ADVICE = { actors: INSTEAD, processes: INSTEAD_IN_PROCESSES, node: INSTEAD_ON_VIRTUAL_NODE };
 
 export interface GuardedSteps extends Steps {
   /** Returns whether simulated code is still waiting after the last event, possibly for real I/O. */
@@ -46,14 +56,16 @@ export function serialized<T>(run: () => Promise<T>): Promise<T> {
 
 export class GuardedLoop extends EventLoop {
   readonly guardsIo: boolean;
+  substitute: (name: string) => Substitute | undefined = () => undefined;
+  hasEscaped: () => boolean = () => false;
   private readonly instead: typeof INSTEAD;
   /** An error that fails the run when the current event finishes. */
   private failure: { readonly error: unknown } | undefined = undefined;
 
-  constructor(simulated: 'actors' | 'processes' = 'actors') {
+  constructor(simulated: keyof typeof ADVICE = 'actors') {
     super();
-    this.guardsIo = simulated === 'processes';
-    this.instead = simulated === 'processes' ? INSTEAD_IN_PROCESSES : INSTEAD;
+    this.guardsIo = simulated !== 'actors';
+    this.instead = ADVICE[simulated];
   }
 
   fail(error: unknown): void {

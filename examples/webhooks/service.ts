@@ -1,0 +1,63 @@
+/** The start-up code, for production and for the simulation. It reads HOST, PORT, DATA and LOG_LEVEL. */
+import Fastify from 'fastify';
+import pLimit from 'p-limit';
+import { pino } from 'pino';
+import { createSystem, isTroupeError } from 'troupe';
+import * as entity from 'troupe/entity';
+import * as queue from 'troupe/queue';
+import * as workflow from 'troupe/workflow';
+import { z } from 'zod';
+import { Deliveries, deliver, idempotencyKey } from './deliveries.ts';
+import { Subscription, Verification } from './subscription.ts';
+
+const Settings = z.object({
+  HOST: z.string().default('127.0.0.1'),
+  PORT: z.coerce.number().default(8080),
+  DATA: z.string().default('data'),
+  LOG_LEVEL: z.string().default('warn'),
+});
+const Name = z.string().regex(/^[\w-]{1,64}$/);
+const Params = z.object({ name: Name });
+const Target = z.object({ url: z.url({ protocol: /^https?$/ }), secret: z.string().min(8) });
+const Event = z.object({ id: Name, type: z.string() });
+
+/** @param keyOf The simulation replaces it to plant a bug. */
+export async function startService(keyOf = idempotencyKey): Promise<{ url: string; stop(): Promise<void> }> {
+  const settings = Settings.parse(process.env);
+  const log = pino({ level: settings.LOG_LEVEL });
+  const system = await createSystem({ nodes: 2, logger: log, handleSigterm: false });
+  const storage = (name: string) => ({ directory: `${settings.DATA}/${name}` });
+  await entity.start(system, { entities: [Subscription], storage: storage('entities') });
+  await workflow.start(system, { workflows: [Verification], storage: storage('workflows') });
+  const queues = await queue.start(system, { queues: [Deliveries], storage: storage('queues') });
+
+  const limit = pLimit(4);
+  queues.consume(Deliveries, ({ payload, signal }) => limit(deliver, payload, { keyOf, log, signal }), {
+    concurrency: 16,
+  });
+
+  const app = Fastify({ loggerInstance: log });
+  const subscription = (params: unknown) => system.entity(Subscription, Params.parse(params).name);
+  app.put('/subscriptions/:name', async ({ params, body }, reply) => {
+    const status = await subscription(params).ask.configure(Target.parse(body));
+    return reply.code(status === 'active' ? 200 : 202).send({ status });
+  });
+  app.post('/subscriptions/:name/events', async ({ params, body }, reply) => {
+    const isAccepted = await subscription(params).ask.publish(Event.parse(body));
+    return isAccepted ? reply.code(202).send() : reply.code(409).send({ error: 'The subscription is not active.' });
+  });
+  app.setErrorHandler((error, _request, reply) => {
+    if (error instanceof z.ZodError) return reply.code(400).send({ error: z.prettifyError(error) });
+    if (isTroupeError(error)) return reply.code(503).send({ error: error.code });
+    throw error;
+  });
+  const url = await app.listen({ host: settings.HOST, port: settings.PORT });
+
+  async function stop(): Promise<void> {
+    process.off('SIGTERM', stop);
+    await app.close();
+    await system.drain(2_500);
+  }
+  process.on('SIGTERM', stop);
+  return { url, stop };
+}
