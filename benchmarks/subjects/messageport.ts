@@ -7,6 +7,7 @@ import { busyBench } from '../workloads/busy.ts';
 import { coldBench } from '../workloads/cold.ts';
 import { type Echo, roundTripWorkloads } from '../workloads/round-trips.ts';
 import { waitsOutcome } from '../workloads/waits.ts';
+import { payloads } from './messageport.payloads.ts';
 import type { Prepare, Subject } from './subject.ts';
 
 export const subjects: readonly Subject[] = [
@@ -16,6 +17,7 @@ export const subjects: readonly Subject[] = [
     note: 'worker.postMessage with structured clone, one call per message; node-start is a bare Worker that posts once',
     suites: {
       spawn: { 'node-start': nodeStart('node-start'), 'node-start-one': nodeStart('node-start-one') },
+      payloads,
       threads: {
         'counting-small': () => counting(small),
         'counting-realistic': () => counting(realistic),

@@ -15,6 +15,7 @@ import { createOneByOne, local, spawn, threadRing } from './troupe.local.ts';
 import { lock } from './troupe.lock.ts';
 import { membership } from './troupe.membership.ts';
 import { paxos } from './troupe.paxos.ts';
+import { payloads } from './troupe.payloads.ts';
 import { pbft } from './troupe.pbft.ts';
 import { queue } from './troupe.queue.ts';
 import { raft } from './troupe.raft.ts';
@@ -37,6 +38,7 @@ export const subjects: readonly Subject[] = [
       local: local.inc,
       spawn: { ...spawn, ...start, 'stop-on-threads': stopOnThreads, 'first-reply': packedFirstReply },
       threads,
+      payloads,
       codec,
       sim: { ...sim, ...explorer },
       check,

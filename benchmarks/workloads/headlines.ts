@@ -47,6 +47,14 @@ export const HEADLINES: readonly Headline[] = [
     ordinary: { workload: 'counting-realistic-cold', label: 'larger, cold start' },
   },
   {
+    title: 'Large payloads between threads',
+    suite: 'payloads',
+    peer: 'messageport',
+    peerTitle: 'MessagePort',
+    best: { workload: 'objects-100k', label: '100,000 objects' },
+    ordinary: { workload: 'buffer-1m', label: '1 MiB buffer' },
+  },
+  {
     title: 'Requests between threads',
     suite: 'threads',
     peer: 'piscina',

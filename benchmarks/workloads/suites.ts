@@ -11,6 +11,7 @@ import { LOCAL } from './local.ts';
 import { LOCK } from './lock.ts';
 import { MEMBERSHIP } from './membership.ts';
 import { PAXOS } from './paxos.ts';
+import { PAYLOADS } from './payloads.ts';
 import { PBFT } from './pbft.ts';
 import { QUEUE } from './queue.ts';
 import { RAFT } from './raft.ts';
@@ -28,6 +29,7 @@ export const SUITES: Readonly<Record<SuiteName, readonly Workload[]>> = {
   local: LOCAL,
   spawn: SPAWN,
   threads: THREADS,
+  payloads: PAYLOADS,
   codec: CODEC,
   sim: SIM,
   check: CHECK,

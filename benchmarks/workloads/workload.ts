@@ -36,6 +36,7 @@ export type SuiteName =
   | 'local'
   | 'spawn'
   | 'threads'
+  | 'payloads'
   | 'codec'
   | 'sim'
   | 'check'

@@ -1,6 +1,14 @@
 /** Reads MessagePack scalars and strings from untrusted bytes. It never reads past `end`. */
 
-import { copyOfBytes, type HostBytes, hostBytes, strictUtf8 } from './host-bytes.ts';
+import {
+  copyOfBytes,
+  type HostBytes,
+  hasBuffer,
+  hostBytes,
+  ownBytes,
+  type RawTextBytes,
+  strictUtf8,
+} from './host-bytes.ts';
 import { Malformed } from './malformed.ts';
 import { SHORT_LENGTH_MAX, ShortStrings } from './short-strings.ts';
 import { Token } from './wire.ts';
@@ -99,6 +107,7 @@ export class ByteReader {
   utf16(length: number): string {
     if (length % 2 !== 0) throw new Malformed('half a UTF-16 unit');
     const start = this.take(length);
+    if (hasBuffer) return (this.bytes as RawTextBytes).ucs2Slice(start, start + length);
     const parts: string[] = [];
     for (let at = start; at < start + length; at += UTF16_PART_BYTES) {
       const units: number[] = [];
@@ -107,6 +116,17 @@ export class ByteReader {
       parts.push(String.fromCharCode(...units));
     }
     return parts.join('');
+  }
+
+  latin1(length: number): string {
+    const start = this.take(length);
+    return this.bytes.latin1Slice(start, start + length);
+  }
+
+  /** Like `binary`, but returns a Buffer if the host has that class. */
+  nodeBuffer(length: number): Uint8Array {
+    const start = this.take(length);
+    return ownBytes(this.bytes, start, start + length);
   }
 
   /** Returns a copy of the next `length` bytes. */

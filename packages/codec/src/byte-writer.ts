@@ -3,7 +3,7 @@
  * the end offset. It throws `OVERFLOW` instead of writing past the limit.
  */
 
-import { type HostBytes, hostBytes, putBytes, utf8Length } from './host-bytes.ts';
+import { type HostBytes, hostBytes, putBytes, type RawTextBytes, utf8Length } from './host-bytes.ts';
 import { Ext, ONE_BYTE_SHAPES, OPEN_ENDED, Token } from './wire.ts';
 
 /** Thrown when a value does not fit. It is not an Error, because overflow is routine and needs no stack trace. */
@@ -13,10 +13,18 @@ export const OVERFLOW: unique symbol = Symbol('overflow');
 const LOOP_LENGTH_MAX = 18;
 /** Matches the non-ASCII bits of two packed UTF-16 code units. */
 const NOT_ASCII = 0xff80_ff80 | 0;
+/** From this length, a string for another thread is copied as V8 stores it. */
+const RAW_LENGTH_MIN = 256;
+/** V8 answers without reading a string that it stores with one byte per character. */
+const WIDE_CHARACTER = /[\u0100-\uffff]/;
 
 export class ByteWriter {
   bytes: HostBytes = hostBytes(new Uint8Array(0));
   limit = 0;
+  /** Whether strings may take the forms that only this process reads. Requires Buffer. */
+  writesRawText = false;
+  /** The limit that the last long string or binary that overflowed would have needed, at least. */
+  needed = 0;
   private target: Uint8Array = this.bytes;
   /** The cached length of the target. A typed array's `length` can exceed 32 bits, so V8 reads it as a float. */
   private size = 0;
@@ -153,6 +161,7 @@ export class ByteWriter {
   private longString(text: string, at: number): number {
     const { bytes, limit } = this;
     let length = text.length;
+    if (length >= RAW_LENGTH_MIN && this.writesRawText) return this.rawString(text, at);
     if (at + 5 + length > limit) return this.stringNearLimit(text, at);
     const guess = stringHeaderLength(length);
     const written = bytes.utf8Write(text, at + guess, limit - at - guess);
@@ -167,13 +176,36 @@ export class ByteWriter {
     return this.stringHeader(length, at) + length;
   }
 
+  private rawString(text: string, at: number): number {
+    const bytes = this.bytes as RawTextBytes;
+    const { length } = text;
+    if (!isWide(text)) {
+      const start = this.openExt(Ext.Latin1, at);
+      this.require(start + length);
+      return this.closeExt(start, start + bytes.latin1Write(text, start, length));
+    }
+    // Node.js makes an extra copy of code units at an odd address.
+    const padding = at & 1;
+    const start = this.openExt(padding === 0 ? Ext.Utf16 : Ext.PaddedUtf16, at);
+    this.require(start + padding + 2 * length);
+    bytes[start] = 0;
+    return this.closeExt(start, start + padding + bytes.ucs2Write(text, start + padding, 2 * length));
+  }
+
+  /** @throws OVERFLOW if `end` is beyond the limit. */
+  require(end: number): void {
+    if (end <= this.limit) return;
+    this.needed = end;
+    throw OVERFLOW;
+  }
+
   /** Writes a string near the limit, where its exact UTF-8 length decides whether it fits. */
   private stringNearLimit(text: string, at: number): number {
     // Each UTF-16 code unit takes at least one byte.
-    if (at + 1 + text.length > this.limit) throw OVERFLOW;
+    this.require(at + 1 + text.length);
     if (!text.isWellFormed()) return this.utf16(text, at);
     const length = utf8Length(text);
-    if (at + stringHeaderLength(length) + length > this.limit) throw OVERFLOW;
+    this.require(at + stringHeaderLength(length) + length);
     const start = this.stringHeader(length, at);
     this.bytes.utf8Write(text, start, length);
     return start + length;
@@ -231,7 +263,7 @@ export class ByteWriter {
 
   binary(source: Uint8Array, at: number): number {
     const { length } = source;
-    if (at + 5 + length > this.limit) throw OVERFLOW;
+    this.require(at + 5 + length);
     this.bytes[at] = Token.Bin32;
     this.view.setUint32(at + 1, length);
     putBytes(this.bytes, source, at + 5);
@@ -287,6 +319,12 @@ export class ByteWriter {
     this.view.setUint32(at + 2, index);
     return at + 6;
   }
+}
+
+/** Returns whether a string has a character outside Latin-1. */
+export function isWide(text: string): boolean {
+  // The second match replaces the text in `RegExp.input`, which would keep it alive.
+  return WIDE_CHARACTER.test(text) && WIDE_CHARACTER.test('\u0100');
 }
 
 function stringHeaderLength(length: number): number {

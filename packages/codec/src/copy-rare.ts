@@ -6,7 +6,7 @@ import { newInstance, takeInstanceApart } from './instances.ts';
 import { isSharedMemory, Kind, NodeBuffer } from './kinds.ts';
 import { Moved, type Shared } from './marks.ts';
 import { checkSize, elementsOf, holes, rejectLateMove } from './rules.ts';
-import { ENCODED, entryNote, PathNote } from './value-path.ts';
+import { ENCODED, EntryStep } from './value-path.ts';
 
 export function copyRare(copier: Copier, kind: Kind, value: object): object {
   if (kind === Kind.Shared) return copier.keepsMarks ? value : (value as Shared<object>).value;
@@ -101,16 +101,16 @@ function copyMap(copier: Copier, value: ReadonlyMap<unknown, unknown>): object {
   const copy = copier.made(new Map<unknown, unknown>());
   const level = copier.enter();
   const { size } = value;
-  let index = 0;
+  const step = (copier.steps[level] = new EntryStep());
   for (const [key, member] of value) {
-    copier.steps[level] = new PathNote(`.<key ${index}>`);
+    step.atKey(key);
     const keyCopy = copier.part(key);
-    copier.steps[level] = entryNote(key, index);
+    step.atValue();
     copy.set(keyCopy, copier.part(member));
-    index++;
+    step.next();
   }
   copier.depth = level;
-  checkSize(index, size);
+  checkSize(step.index, size);
   return copy;
 }
 
@@ -119,13 +119,13 @@ function copySet(copier: Copier, value: ReadonlySet<unknown>): object {
   const copy = copier.made(new Set<unknown>());
   const level = copier.enter();
   const { size } = value;
-  let index = 0;
+  const step = (copier.steps[level] = new EntryStep());
   for (const member of value) {
-    copier.steps[level] = new PathNote(`.<member ${index++}>`);
     copy.add(copier.part(member));
+    step.next();
   }
   copier.depth = level;
-  checkSize(index, size);
+  checkSize(step.index, size);
   return copy;
 }
 

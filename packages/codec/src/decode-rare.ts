@@ -10,6 +10,7 @@ import { newInstance } from './instances.ts';
 import { NodeBuffer, VIEW_CLASSES } from './kinds.ts';
 import { Malformed } from './malformed.ts';
 import { holes } from './rules.ts';
+import { decodeStrings } from './string-lists.ts';
 import { Ext, Token } from './wire.ts';
 
 /** Decodes an extension of `length` bytes. The decoder prevents reads beyond them. */
@@ -51,12 +52,30 @@ export function decodeExtension(decoder: Decoder, type: number, length: number):
       return decodeReference(decoder);
     case Ext.Moved:
       return decoder.track(readTransfer(decoder));
-    case Ext.AttachedBuffer:
-      return decodeAttached(decoder);
     default:
-      throw new Malformed(`the unknown extension ${type}`);
+      if (decoder.isUntrusted) throw unknownExtension(type);
+      return decodeInProcess(decoder, type, length);
   }
 }
+
+/** Decodes the extensions that are never stored or sent to another process. */
+function decodeInProcess(decoder: Decoder, type: number, length: number): unknown {
+  switch (type) {
+    case Ext.AttachedBuffer:
+      return decodeAttached(decoder);
+    case Ext.Latin1:
+      return decoder.latin1(length);
+    case Ext.PaddedUtf16:
+      decoder.take(1);
+      return decoder.utf16(length - 1);
+    case Ext.Strings:
+      return decodeStrings(decoder);
+    default:
+      throw unknownExtension(type);
+  }
+}
+
+const unknownExtension = (type: number): Malformed => new Malformed(`the unknown extension ${type}`);
 
 function readNumber(decoder: Decoder): number {
   const value = decoder.read();
@@ -167,8 +186,7 @@ function decodeNodeBuffer(decoder: Decoder): Uint8Array {
   // Read the bytes directly, because the encoder did not number them as a separate object.
   if (decoder.uint8() !== Token.Bin32) throw new Malformed('a Buffer without bytes');
   decoder.count();
-  const bytes = decoder.binary(decoder.uint32());
-  return decoder.track(NodeBuffer === undefined ? new Uint8Array(bytes) : NodeBuffer.from(bytes));
+  return decoder.track(decoder.nodeBuffer(decoder.uint32()));
 }
 
 function readClassName(decoder: Decoder): string {

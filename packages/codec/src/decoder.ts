@@ -34,6 +34,7 @@ const UNTRUSTED_OBJECTS_MAX = 1_000_000;
 /** More objects than fit in a V8 heap. Unlike `Infinity`, it is a small integer, which keeps the counter fast. */
 const NO_LIMIT = 2 ** 30 - 1;
 const CAUSE_SHOWN_MAX = 200;
+const DICTIONARY_KEYS_MIN = 128;
 
 const NO_TRANSFERS: readonly ArrayBuffer[] = [];
 const NOTHING = new Uint8Array(0);
@@ -58,6 +59,8 @@ export class Decoder extends ByteReader {
   readonly references: ReferenceHook | undefined;
   /** The buffers that were transferred with the current frame. */
   transfers: readonly ArrayBuffer[] = NO_TRANSFERS;
+  /** @internal */
+  readonly isUntrusted: boolean;
   private readonly shapes: DecoderShapes;
   private readonly maxObjects: number;
   /** The number of objects decoded from the current frame. */
@@ -78,6 +81,7 @@ export class Decoder extends ByteReader {
     const { references, untrusted = false, maxObjects = untrusted ? UNTRUSTED_OBJECTS_MAX : NO_LIMIT } = options;
     assertOption(maxObjects >= 1, 'maxObjects to be at least 1', maxObjects);
     this.references = references;
+    this.isUntrusted = untrusted;
     this.shapes = new DecoderShapes(!untrusted);
     this.maxObjects = Math.min(maxObjects, NO_LIMIT);
   }
@@ -267,7 +271,9 @@ export class Decoder extends ByteReader {
   private readMap(length: number): object {
     // An entry takes at least two bytes. This check keeps a short frame from causing a long loop.
     if (2 * length > this.end - this.position) throw new Malformed('more entries than bytes');
-    const object = this.track({});
+    // An object without a prototype is a hash table from the start, so V8 creates no hidden class for each key.
+    const isDictionary = length >= DICTIONARY_KEYS_MIN;
+    const object = this.track<object>(isDictionary ? Object.setPrototypeOf(Object.create(null), Object.prototype) : {});
     this.enter();
     this.readEntries(object, length);
     this.leave();

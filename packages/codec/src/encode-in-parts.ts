@@ -10,7 +10,7 @@ import type { Encoder } from './encoder.ts';
 import { Kind } from './kinds.ts';
 import type { Shared } from './marks.ts';
 import { checkSize } from './rules.ts';
-import { entryNote, PathNote } from './value-path.ts';
+import { EntryStep } from './value-path.ts';
 import { Ext, Token } from './wire.ts';
 
 export type Parts = Generator<Uint8Array<ArrayBuffer>, void, undefined>;
@@ -111,14 +111,15 @@ export class PartWriter {
     const { size } = value;
     encoder.rules.bare(value, 'a Map');
     this.at = encoder.out.number(size, encoder.out.openEnded(Ext.Map, this.at));
-    let index = 0;
+    const step = (encoder.steps[level] = new EntryStep());
     for (const [key, member] of value) {
-      encoder.steps[level] = new PathNote(`.<key ${index}>`);
+      step.atKey(key);
       if (!this.isShort(key)) yield* this.writeLong(key);
-      encoder.steps[level] = entryNote(key, index++);
+      step.atValue();
       if (!this.isShort(member)) yield* this.writeLong(member);
+      step.next();
     }
-    checkSize(index, size);
+    checkSize(step.index, size);
   }
 
   private *members(value: ReadonlySet<unknown>, level: number): Parts {
@@ -126,12 +127,12 @@ export class PartWriter {
     const { size } = value;
     encoder.rules.bare(value, 'a Set');
     this.at = encoder.out.number(size, encoder.out.openEnded(Ext.Set, this.at));
-    let index = 0;
+    const step = (encoder.steps[level] = new EntryStep());
     for (const member of value) {
-      encoder.steps[level] = new PathNote(`.<member ${index++}>`);
       if (!this.isShort(member)) yield* this.writeLong(member);
+      step.next();
     }
-    checkSize(index, size);
+    checkSize(step.index, size);
   }
 
   /** Writes an indivisible value, in an oversized part if necessary. */

@@ -6,7 +6,7 @@ import { takeInstanceApart } from './instances.ts';
 import { isSharedMemory, Kind } from './kinds.ts';
 import type { Moved, Shared } from './marks.ts';
 import { checkSize, elementsOf, rejectLateMove } from './rules.ts';
-import { ENCODED, entryNote, PathNote } from './value-path.ts';
+import { ENCODED, EntryStep } from './value-path.ts';
 import { Ext } from './wire.ts';
 
 export function encodeRare(encoder: Encoder, kind: Kind, value: object, at: number): number {
@@ -101,16 +101,16 @@ function encodeMap(encoder: Encoder, value: ReadonlyMap<unknown, unknown>, at: n
   const level = encoder.enter();
   const { size } = value;
   let end = out.number(size, start);
-  let index = 0;
+  const step = (steps[level] = new EntryStep());
   for (const [key, member] of value) {
-    steps[level] = new PathNote(`.<key ${index}>`);
+    step.atKey(key);
     end = encoder.write(key, end);
-    steps[level] = entryNote(key, index);
+    step.atValue();
     end = encoder.write(member, end);
-    index++;
+    step.next();
   }
   encoder.depth = level;
-  checkSize(index, size);
+  checkSize(step.index, size);
   return out.closeExt(start, end);
 }
 
@@ -121,13 +121,13 @@ function encodeSet(encoder: Encoder, value: ReadonlySet<unknown>, at: number): n
   const level = encoder.enter();
   const { size } = value;
   let end = out.number(size, start);
-  let index = 0;
+  const step = (steps[level] = new EntryStep());
   for (const member of value) {
-    steps[level] = new PathNote(`.<member ${index++}>`);
     end = encoder.write(member, end);
+    step.next();
   }
   encoder.depth = level;
-  checkSize(index, size);
+  checkSize(step.index, size);
   return out.closeExt(start, end);
 }
 
@@ -153,7 +153,9 @@ function encodeRegExp(encoder: Encoder, value: RegExp, at: number): number {
 function encodeBuffer(encoder: Encoder, value: ArrayBuffer, at: number): number {
   encoder.rules.arrayBuffer(value);
   encoder.memory.note(value, 0, value.byteLength);
-  return encoder.out.binary(new Uint8Array(value), at);
+  const bytes = new Uint8Array(value);
+  const attached = encoder.attach(bytes);
+  return attached === -1 ? encoder.out.binary(bytes, at) : encoder.out.numberExt(Ext.Moved, attached, at);
 }
 
 function encodeView(encoder: Encoder, value: ArrayBufferView, at: number): number {
@@ -173,9 +175,11 @@ function encodeView(encoder: Encoder, value: ArrayBufferView, at: number): numbe
 function encodeNodeBuffer(encoder: Encoder, value: Uint8Array, at: number): number {
   const { out, rules } = encoder;
   rules.nodeBuffer(value);
-  if (isSharedMemory(value.buffer))
-    return encodeAttached(encoder, encoder.transfer(value.buffer), value.byteOffset, value.length, at);
-  encoder.memory.note(value.buffer, value.byteOffset, value.byteOffset + value.length);
+  const { buffer, byteOffset, length } = value;
+  if (isSharedMemory(buffer)) return encodeAttached(encoder, encoder.transfer(buffer), byteOffset, length, at);
+  encoder.memory.note(buffer, byteOffset, byteOffset + length);
+  const attached = encoder.attach(value);
+  if (attached !== -1) return encodeAttached(encoder, attached, 0, length, at);
   const start = out.openExt(Ext.NodeBuffer, at);
   return out.closeExt(start, out.binary(value, start));
 }

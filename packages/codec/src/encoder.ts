@@ -1,10 +1,13 @@
 /** Validation and encoding of messages that cross threads. */
 
 import { TroupeError } from '@troupe/protocol';
+import { Attachments } from './attachments.ts';
 import { ByteWriter, OVERFLOW } from './byte-writer.ts';
 import { type Parts, PartWriter } from './encode-in-parts.ts';
 import { encodeRare } from './encode-rare.ts';
 import { type AnnouncementLog, EncoderShapes } from './encoder-shapes.ts';
+import { FrameBuffers } from './frame-buffers.ts';
+import { hasBuffer } from './host-bytes.ts';
 import type { ReferenceHook, ValueInspector } from './inspector.ts';
 import { Kind } from './kinds.ts';
 import { MemoryRanges } from './memory-ranges.ts';
@@ -13,10 +16,11 @@ import { checkSize, DEPTH_MAX, REFERENCE_DEPTH_MAX, rejectDepth, rejectPrimitive
 import { SeenObjects } from './seen-objects.ts';
 import { generateWriter, type ShapeWriter, USES_BEFORE_CODE } from './shape-code.ts';
 import { type Shape, ShapeSite } from './shape-trie.ts';
+import { encodeStrings, STRINGS_MIN } from './string-lists.ts';
 import { takeAll } from './take-all.ts';
 import { MISS, Trees } from './tree-code.ts';
 import type { PathStep } from './value-path.ts';
-import { Ext, ONE_BYTE_SHAPES, Token } from './wire.ts';
+import { Ext, ONE_BYTE_SHAPES, SHAPE_KEYS_MAX, Token } from './wire.ts';
 
 /** Options for `Encoder`. */
 export interface EncoderOptions {
@@ -42,9 +46,7 @@ export interface EncoderOptions {
 export const ENCODER_DEFAULTS = { maxBytes: 256 * 1024 * 1024, root: 'value' } as const;
 
 const NUMBER_BYTES_MAX = 9;
-const SCRATCH_BYTES = 16 * 1024;
-/** A scratch buffer larger than this is released after use. */
-const SCRATCH_KEPT_BYTES = 1024 * 1024;
+const NOTHING = new Uint8Array(0);
 
 /** Thrown at the first repeated object in a value. The encoder then restarts the frame with numbered containers. */
 const OCCURS_TWICE: unique symbol = Symbol('occurs twice');
@@ -82,7 +84,9 @@ export class Encoder {
   /** Set when `encodeUsual` missed. The next call is probably for the same value, so it skips the fast path. */
   private hasMissed = false;
   private moved: ArrayBuffer[] = [];
-  private scratch: Uint8Array = new Uint8Array(0);
+  declare private readonly buffers: FrameBuffers;
+  /** Set during `encodeToPost`. */
+  private attachments: Attachments | undefined = undefined;
   private busy = false;
   private graph = false;
   private resetDue = false;
@@ -91,6 +95,7 @@ export class Encoder {
     this.rules = new ValueRules(options.inspector, options.references);
     this.trees = new Trees(this.rules);
     this.maxBytes = options.maxBytes ?? ENCODER_DEFAULTS.maxBytes;
+    this.buffers = new FrameBuffers(this.maxBytes);
     this.root = options.root ?? ENCODER_DEFAULTS.root;
   }
 
@@ -144,11 +149,12 @@ export class Encoder {
   }
 
   /**
-   * @internal Declares that the frames are decoded in this process and never stored. Shared memory is then accepted. It
-   * is listed in `transfers`, and must be posted with the frame but left out of the transfer list.
+   * @internal Declares that the frames are decoded in this process and never stored. Text then takes faster forms, and
+   * shared memory is accepted. It is listed in `transfers`: post it with the frame, but not in the transfer list.
    */
   stayInProcess(): void {
     this.rules.sharesMemory = true;
+    this.out.writesRawText = hasBuffer;
   }
 
   /**
@@ -211,6 +217,7 @@ export class Encoder {
     this.busy = true;
     const announced = this.shapes.size;
     this.graph = false;
+    this.seen.needsNumbers = false;
     try {
       const end = this.write(value, this.resetDue ? this.out.shortExt(Ext.Reset, 0, undefined, position) : position);
       this.resetDue = false;
@@ -252,8 +259,10 @@ export class Encoder {
     this.seen.clear();
     this.memory.clear();
     this.moved = [];
+    this.attachments?.clear();
     this.depth = 0;
     this.graph = true;
+    this.seen.needsNumbers = true;
     const { out } = this;
     try {
       let at = this.resetDue ? out.shortExt(Ext.Reset, 0, undefined, position) : position;
@@ -274,17 +283,47 @@ export class Encoder {
    * @throws TROUPE_VALUE_REFUSED if part of the value cannot be sent, or if the frame would exceed `maxBytes`.
    */
   encode(value: unknown): Uint8Array {
-    if (this.scratch.length === 0) this.scratch = new Uint8Array(Math.min(SCRATCH_BYTES, this.maxBytes));
-    for (;;) {
-      const { scratch } = this;
-      const end = this.encodeInto(value, scratch, 0, scratch.length);
-      if (end !== -1) {
-        if (scratch.length > SCRATCH_KEPT_BYTES) this.dropScratch();
-        return scratch.slice(0, end);
+    const { buffers, out, attachments } = this;
+    for (let buffer = buffers.first(); ; buffer = buffers.after(buffer, out.needed)) {
+      this.assertIdle();
+      attachments?.clear();
+      out.needed = 0;
+      try {
+        const end = this.encodeInto(value, buffer, 0, buffer.length);
+        if (end !== -1) return buffers.finish(buffer, end, attachments !== undefined);
+      } finally {
+        // Otherwise the writer would keep the buffer alive until the next frame.
+        if (!buffers.isReused(buffer)) out.bind(NOTHING, 0);
       }
-      if (scratch.length >= this.maxBytes) throw this.tooLarge();
-      this.scratch = new Uint8Array(Math.min(scratch.length * 4, this.maxBytes));
+      if (buffer.length >= this.maxBytes || out.needed > this.maxBytes) throw this.tooLarge();
     }
+  }
+
+  /**
+   * @internal Like `encode`, for a frame that is posted once to another thread. Each large binary is copied into a buffer
+   * of its own and added to `transfers`, and the receiver uses that copy. The frame may be a view of a larger buffer.
+   */
+  encodeToPost(value: unknown): Uint8Array {
+    this.assertIdle();
+    const { mark, resetDue } = this;
+    const attachments = (this.attachments = new Attachments());
+    try {
+      const frame = this.encode(value);
+      if (frame.length + attachments.byteLength > this.maxBytes) throw this.tooLarge();
+      attachments.copyInto(this.moved);
+      return frame;
+    } catch (thrown) {
+      this.rewind(mark);
+      this.resetDue = resetDue;
+      throw this.failure(thrown);
+    } finally {
+      this.attachments = undefined;
+    }
+  }
+
+  /** @internal Returns the index in `transfers` of a copy of `bytes`, or -1 if they belong in the frame. */
+  attach(bytes: Uint8Array): number {
+    return this.attachments?.add(bytes, this.moved) ?? -1;
   }
 
   /**
@@ -302,6 +341,7 @@ export class Encoder {
     let isWhole = false;
     this.busy = true;
     this.graph = true;
+    this.seen.needsNumbers = true;
     this.moved = [];
     this.seen.mark();
     try {
@@ -345,14 +385,8 @@ export class Encoder {
     this.busy = false;
   }
 
-  private dropScratch(): void {
-    this.scratch = new Uint8Array(0);
-    // Otherwise the writer would keep the old buffer alive until the next frame.
-    this.out.bind(this.scratch, 0);
-  }
-
   tooLarge(): TroupeError {
-    this.dropScratch();
+    this.out.bind(NOTHING, 0);
     const got = `more than ${this.maxBytes} bytes`;
     return validationError(new Refusal(got, 'Send it in parts.'), this.root, []);
   }
@@ -436,6 +470,7 @@ export class Encoder {
 
   writePlain(value: object, at: number, site: Site = this.site): number {
     const keys = this.rules.plainKeys(value);
+    if (keys.length > SHAPE_KEYS_MAX) return this.writeDictionary(value, keys, at);
     const shape = this.shapes.find(site, keys);
     if (shape.id >= 0) {
       shape.code?.model.listed(value);
@@ -499,10 +534,33 @@ export class Encoder {
     return at;
   }
 
+  /** Avoids the `for...in` of `writeFields`, which would collect and sort the keys of a hash table again. */
+  private writeDictionary(value: object, keys: readonly string[], start: number): number {
+    const { out, steps } = this;
+    let at = out.lengthHeader(0x80, Token.Map16, keys.length, start);
+    const level = this.enter();
+    try {
+      for (const key of keys) {
+        steps[level] = key;
+        at = this.write((value as Record<string, unknown>)[key], out.string(key, at));
+      }
+    } catch (thrown) {
+      throw this.located(thrown, value, level);
+    }
+    this.depth = level;
+    return at;
+  }
+
   private writeArray(value: readonly unknown[], at: number, site: Site): number {
     if (!this.rules.isDense(value)) return encodeRare(this, Kind.Array, value, at);
     const { out, steps } = this;
     const { length } = value;
+    if (length >= STRINGS_MIN) {
+      // Each element takes at least a byte.
+      out.require(at + length);
+      const end = encodeStrings(this, value, at);
+      if (end !== -1) return end;
+    }
     site.hasList = true;
     let end = out.lengthHeader(0x90, Token.Array16, length, at);
     const level = this.enter();

@@ -13,6 +13,13 @@ export interface HostBytes extends Uint8Array {
   fill(value: number | Uint8Array, start?: number, end?: number): this;
 }
 
+/** The methods that copy the characters of a string without transcoding them. Only a Buffer has them. */
+export interface RawTextBytes extends HostBytes {
+  latin1Write(text: string, offset: number, length: number): number;
+  ucs2Write(text: string, offset: number, length: number): number;
+  ucs2Slice(start: number, end: number): string;
+}
+
 interface BufferStatics {
   from(buffer: ArrayBufferLike, byteOffset: number, length: number): HostBytes;
   byteLength(text: string): number;
@@ -20,6 +27,7 @@ interface BufferStatics {
 }
 
 const HostBuffer = (globalThis as unknown as { Buffer?: BufferStatics }).Buffer;
+export const hasBuffer: boolean = HostBuffer !== undefined;
 const encoder = new TextEncoder();
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
@@ -38,12 +46,22 @@ export function putBytes(bytes: HostBytes, source: Uint8Array, at: number): void
   else bytes.fill(source, at, at + source.length);
 }
 
-/** Copies a range of bytes into a new, unshared ArrayBuffer. */
-export function copyOfBytes(bytes: HostBytes, start: number, end: number): ArrayBuffer {
+/** Allocates bytes in their own ArrayBuffer, without the cost of clearing them. */
+export function uninitializedBytes(length: number): Uint8Array {
+  return HostBuffer === undefined ? new Uint8Array(length) : new Uint8Array(HostBuffer.allocUnsafeSlow(length).buffer);
+}
+
+/** Copies a range of bytes into a Buffer, if the host has that class, with its own unshared ArrayBuffer. */
+export function ownBytes(bytes: HostBytes, start: number, end: number): Uint8Array {
   const length = end - start;
   const copy = HostBuffer === undefined ? new Uint8Array(length) : HostBuffer.allocUnsafeSlow(length);
   bytes.copy(copy, 0, start, end);
-  return copy.buffer as ArrayBuffer;
+  return copy;
+}
+
+/** Copies a range of bytes into a new, unshared ArrayBuffer. */
+export function copyOfBytes(bytes: HostBytes, start: number, end: number): ArrayBuffer {
+  return ownBytes(bytes, start, end).buffer as ArrayBuffer;
 }
 
 /** Returns the UTF-8 length in bytes of a well-formed string. */

@@ -54,7 +54,7 @@ export function valueInspector(util: InspectionUtil, setFlags?: SetFlags): Value
   let loaded: { readonly classes: HiddenClasses | undefined } | undefined;
   return {
     isProxy: util.types.isProxy,
-    // Comparing two views of the same memory is immediate, whereas inspecting a Buffer is slow.
+    // Comparing two views of the same memory is faster than inspecting a Buffer.
     hasExtraProperties: (value, clean) =>
       ArrayBuffer.isView(value)
         ? !isDeepStrictEqual(value, clean)

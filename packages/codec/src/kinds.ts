@@ -76,6 +76,12 @@ export const VIEW_CLASSES = [
   Float16ArrayClass ?? null,
 ] as unknown as readonly (ViewConstructor | null)[];
 
+/** Creates a view of any class, including Buffer, whose constructor is deprecated. */
+export function newView(view: ViewConstructor, buffer: ArrayBufferLike, byteOffset: number, length: number): object {
+  if (NodeBuffer?.prototype === view.prototype) return NodeBuffer.from(buffer, byteOffset, length);
+  return new view(buffer, byteOffset, length);
+}
+
 const getter = (prototype: object, name: string) =>
   Object.getOwnPropertyDescriptor(prototype, name)?.get as (this: unknown) => unknown;
 const mapSize = getter(Map.prototype, 'size');

@@ -6,6 +6,7 @@
 
 import type { HiddenClasses } from './hidden-classes.ts';
 import type { ValueInspector } from './inspector.ts';
+import { newView, type ViewConstructor } from './kinds.ts';
 import { sameKeys } from './shape-trie.ts';
 
 /** The number of values checked by listing before a model is built or rebuilt. Light use never loads hidden classes. */
@@ -120,5 +121,32 @@ export class ArrayModels {
     for (let index = 0; index < ARRAYS.length; index++)
       if (classes.areSame(value, ARRAYS[index] as object)) return true;
     return false;
+  }
+}
+
+/** Without a model, checking a view reads its bytes. This many of them count as one listing. */
+const BYTES_PER_LISTING = 4_096;
+
+/** The models for typed arrays and Buffers. */
+export class ViewModels {
+  declare private readonly inspector: ValueInspector;
+  private classes: HiddenClasses | undefined = undefined;
+  private readonly models = new Map<ViewConstructor, object>();
+  private listings = 0;
+
+  constructor(inspector: ValueInspector) {
+    this.inspector = inspector;
+  }
+
+  /** Returns true if a view of this class is known to have no added properties. False is inconclusive. */
+  isBare(value: ArrayBufferView, view: ViewConstructor): boolean {
+    if (this.listings < LISTINGS_PER_MODEL) {
+      this.listings += Math.ceil(value.byteLength / BYTES_PER_LISTING);
+      if (this.listings >= LISTINGS_PER_MODEL) this.classes = this.inspector.hiddenClasses?.();
+    }
+    if (this.classes === undefined) return false;
+    let model = this.models.get(view);
+    if (model === undefined) this.models.set(view, (model = newView(view, new ArrayBuffer(0), 0, 0)));
+    return this.classes.areSame(value, model);
   }
 }

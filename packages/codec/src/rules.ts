@@ -12,8 +12,8 @@ import { isPlaceholder } from '@troupe/protocol';
 import { localPrototypeOf } from '@troupe/protocol/internal';
 import type { ReferenceHook, ValueInspector } from './inspector.ts';
 import { OpenInstances } from './instances.ts';
-import { isSharedMemory, Kind, NodeBuffer, rareKind, VIEW_CLASSES, type ViewConstructor } from './kinds.ts';
-import { ArrayModels } from './models.ts';
+import { isSharedMemory, Kind, NodeBuffer, newView, rareKind, VIEW_CLASSES, type ViewConstructor } from './kinds.ts';
+import { ArrayModels, ViewModels } from './models.ts';
 import { Refusal } from './refusal.ts';
 import { shorten } from './value-path.ts';
 
@@ -49,6 +49,7 @@ export class ValueRules {
   declare readonly inspector: ValueInspector;
   declare readonly references: ReferenceHook | undefined;
   declare readonly arrays: ArrayModels;
+  declare private readonly views: ViewModels;
   readonly instances: OpenInstances = new OpenInstances();
   /** Whether the receiver is in this process, and can be given shared memory. */
   sharesMemory = false;
@@ -57,6 +58,7 @@ export class ValueRules {
     this.inspector = inspector;
     this.references = references;
     this.arrays = new ArrayModels(inspector);
+    this.views = new ViewModels(inspector);
   }
 
   /** Classifies an object without running user code. @throws Refusal */
@@ -162,16 +164,13 @@ export class ValueRules {
 
   /** Like `bare`, for a typed array, whose indices also count as keys. */
   private bareView(value: ArrayBufferView, view: ViewConstructor, length: number, keys: number): void {
+    if (this.views.isBare(value, view)) return;
     const { inspector } = this;
     if (keys > LISTED_LENGTH_MAX && inspector.hasExtraProperties !== undefined) {
-      const { buffer, byteOffset } = value;
-      const clean =
-        view === (NodeBuffer as unknown)
-          ? NodeBuffer?.from(buffer as ArrayBuffer, byteOffset, length)
-          : new view(buffer as ArrayBuffer, byteOffset, length);
+      const clean = newView(view, value.buffer, value.byteOffset, length);
       // The view may belong to another realm.
       if (!(value instanceof view)) Object.setPrototypeOf(clean, getPrototypeOf(value));
-      if (!inspector.hasExtraProperties(value, clean as object)) return;
+      if (!inspector.hasExtraProperties(value, clean)) return;
     }
     this.bare(value, `a ${view.name}`, keys);
   }

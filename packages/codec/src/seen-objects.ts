@@ -13,6 +13,9 @@ const NONE: (object | undefined)[] = [];
 
 export class SeenObjects {
   count = 0;
+  /** If false, `meet` may return any number for a repeat. A large value then takes one hash lookup per object. */
+  needsNumbers = true;
+  private unnumbered: Set<object | undefined> | undefined = undefined;
   private first: object | undefined = undefined;
   /** The containers after the first, up to `LINEAR_MAX` of them. */
   private few = NONE;
@@ -60,7 +63,14 @@ export class SeenObjects {
     this.first = first;
   }
 
+  private meetUnnumbered(value: object): number {
+    const objects = (this.unnumbered ??= new Set(this.few));
+    const { size } = objects;
+    return objects.add(value).size === size ? 0 : -1;
+  }
+
   private meetMany(value: object): number {
+    if (!this.needsNumbers) return this.meetUnnumbered(value);
     if (this.many === undefined) {
       this.many = this.recent === undefined ? new Map() : new ObjectNumbers();
       for (let index = 0; index < LINEAR_MAX; index++) this.many.set(this.few[index] as object, index + 1);
@@ -106,6 +116,7 @@ export class SeenObjects {
       this.few = NONE;
       this.laterMade = NONE;
       this.many = undefined;
+      this.unnumbered = undefined;
     }
     this.first = undefined;
     this.firstMade = undefined;

@@ -6,16 +6,42 @@
 import { truncate } from '@troupe/protocol';
 
 /** A path step that is not a property key, such as a Set member or a Map key. */
-export class PathNote {
+interface PathNote {
   readonly text: string;
-
-  constructor(text: string) {
-    this.text = text;
-  }
 }
 
 /** The step from an instance of a registered class to the data that its `encode` function returned. */
-export const ENCODED: PathNote = new PathNote('.<encoded>');
+export const ENCODED: PathNote = { text: '.<encoded>' };
+
+/** The step to the current entry of a Map or a Set. A traversal updates it, and it is formatted only for an error. */
+export class EntryStep {
+  part: 'key' | 'value' | 'member' = 'member';
+  /** The number of entries before the current one. */
+  index = 0;
+  key: unknown = undefined;
+
+  get text(): string {
+    const { part, key } = this;
+    if (part === 'value' && typeof key === 'string') return `.get(${JSON.stringify(shorten(key))})`;
+    if (part === 'value' && (typeof key === 'number' || typeof key === 'boolean')) return `.get(${key})`;
+    return `.<${part} ${this.index}>`;
+  }
+
+  atKey(key: unknown): void {
+    this.part = 'key';
+    this.key = key;
+  }
+
+  atValue(): void {
+    this.part = 'value';
+  }
+
+  next(): void {
+    this.index++;
+    // The step outlives the traversal, and must not keep the key alive.
+    this.key = undefined;
+  }
+}
 
 export type PathStep = string | number | PathNote;
 
@@ -44,11 +70,4 @@ function formatStep(step: PathStep): string {
   if (typeof step !== 'string') return step.text;
   const key = shorten(step);
   return IDENTIFIER.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
-}
-
-/** Returns the path step for a Map entry's value. */
-export function entryNote(key: unknown, index: number): PathNote {
-  if (typeof key === 'string') return new PathNote(`.get(${JSON.stringify(shorten(key))})`);
-  if (typeof key === 'number' || typeof key === 'boolean') return new PathNote(`.get(${key})`);
-  return new PathNote(`.<value ${index}>`);
 }

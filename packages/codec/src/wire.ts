@@ -67,6 +67,12 @@ export const Ext = {
   RegisteredError: 0x12,
   /** Only within a process. A Buffer whose memory is among the frame's transfers: its index, offset and length. */
   AttachedBuffer: 0x13,
+  /** Only within a process. A string with one byte per character. */
+  Latin1: 0x14,
+  /** Only within a process. Like `Utf16`, after one byte of padding that aligns the code units. */
+  PaddedUtf16: 0x15,
+  /** Only within a process. An array of strings. See `string-lists.ts`. */
+  Strings: 0x16,
 } as const;
 
 /** The length of an extension whose contents determine its end. Valid for Maps, Sets and null-prototype objects. */

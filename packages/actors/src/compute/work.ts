@@ -14,7 +14,7 @@ import { taskOf } from './task.ts';
 export interface WorkBytes {
   /** The encoded value. */
   readonly bytes: Uint8Array;
-  /** Buffers that were transferred with `move`. They are detached at the sender. Shared memory is listed too. */
+  /** The buffers that travel beside the bytes: those marked with `move`, copies of large ones, and shared memory. */
   readonly moved: readonly ArrayBuffer[];
 }
 
@@ -32,7 +32,7 @@ type Outcome = { readonly value: unknown } | { readonly error: unknown };
 export function encodeWork(value: unknown, root: string, inspector: ValueInspector): WorkBytes {
   const encoder = new Encoder({ inspector, root });
   encoder.stayInProcess();
-  const bytes = encoder.encode(value);
+  const bytes = encoder.encodeToPost(value);
   return { bytes, moved: encoder.takeTransfers() };
 }
 

@@ -84,7 +84,7 @@ export class LargeFrames {
 
   /** Encodes a frame's content. The encoder throws if it exceeds the absolute size limit. */
   encode(encoder: FrameEncoder, payload: unknown, extra: unknown): LargeFrame {
-    const bytes = payload === undefined ? undefined : encoder.encode(payload);
+    const bytes = payload === undefined ? undefined : this.#encodePayload(encoder, payload);
     const transfers = encoder.transfers ?? NO_TRANSFERS;
     return { payload: bytes, extra: extra === undefined ? undefined : encoder.encode(extra), transfers };
   }
@@ -131,6 +131,11 @@ export class LargeFrames {
       count++;
     }
     return count;
+  }
+
+  #encodePayload(encoder: FrameEncoder, payload: unknown): Uint8Array {
+    const isKept = this.#spilledParts !== undefined;
+    return isKept || encoder.encodeToPost === undefined ? encoder.encode(payload) : encoder.encodeToPost(payload);
   }
 
   #postPart(sender: OutOfBandSender, bytes: Uint8Array, transfers: readonly ArrayBuffer[], position: number): void {

@@ -47,9 +47,9 @@ export class PortSender implements OutOfBandSender {
 
   post(id: number, bytes: Uint8Array, transfers: readonly ArrayBuffer[]): void {
     const buffer = bytes.buffer;
-    const whole = bytes.byteOffset === 0 && bytes.byteLength === buffer.byteLength;
-    // Transferring a slice of a pool would detach the whole pool. Shared memory is not transferred either.
-    const list = (whole ? [buffer, ...transfers] : transfers).filter(isArrayBuffer);
+    // Transferring a slice of Node.js's pool, which is less than half of it, would detach the whole pool.
+    const isOwn = bytes.byteOffset === 0 && 2 * bytes.byteLength > buffer.byteLength;
+    const list = (isOwn ? [buffer, ...transfers] : transfers).filter(isArrayBuffer);
     this.#port.postMessage({ id, bytes, transfers }, list);
   }
 }

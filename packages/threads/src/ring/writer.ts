@@ -60,6 +60,9 @@ const USUAL_BYTES = 512;
 const LINE_BYTES = 64;
 const CLAIM_BYTES = 4_096;
 
+const NO_SPACE = -2;
+const PLACEHOLDER_FLAGS = frames.FLAG_LONG | frames.FLAG_OUT_OF_BAND;
+
 const NO_TRANSFERS: readonly ArrayBuffer[] = [];
 
 export class RingWriter {
@@ -184,35 +187,38 @@ export class RingWriter {
   ): frames.WriteResult {
     const long = correlation !== 0 || deadline !== 0 || extra !== undefined;
     const header = long ? frames.LONG_HEADER_BYTES : frames.SHORT_HEADER_BYTES;
+    const end = this.encodeAtTail(header, payload, extra);
+    if (end === NO_SPACE) return this.rejectAsFull();
+    const offset = this.tail & (this.size - 1);
+    const start = offset + header;
+    const word = type | (kind << 8) | (contentFlags(long, payload, extra) << 24);
+    if (end >= 0 && this.transfers.length === 0) {
+      if (long) this.writeLong(offset, correlation, deadline, this.payloadEnd - start);
+      return this.commit(offset, end - offset, word, target, sender);
+    }
+    if (!this.sendLarge(offset, start, end, payload, extra)) return this.rejectAsFull();
+    this.writeLong(offset, correlation, deadline, frames.PLACEHOLDER_BYTES - frames.LONG_HEADER_BYTES);
+    return this.commit(offset, frames.PLACEHOLDER_BYTES, word | (PLACEHOLDER_FLAGS << 24), target, sender);
+  }
+
+  /**
+   * Encodes the content of the next frame, and wraps around if it does not fit before the end of the memory.
+   *
+   * @returns The end offset, `NO_SPACE`, or -1 if the content exceeds a frame's share of the ring.
+   */
+  private encodeAtTail(header: number, payload: unknown, extra: unknown): number {
+    const { size, share } = this;
     for (;;) {
-      const offset = this.tail & (this.size - 1);
-      let free = this.size - ((this.tail - this.head) | 0);
-      if (free < this.share) {
-        this.refreshHead();
-        free = this.size - ((this.tail - this.head) | 0);
-      }
-      const toEnd = this.size - offset;
-      const room = Math.min(free, toEnd, this.share);
+      if (size - ((this.tail - this.head) | 0) < share) this.refreshHead();
+      const offset = this.tail & (size - 1);
+      const toEnd = size - offset;
+      const space = Math.min(size - ((this.tail - this.head) | 0), toEnd, share);
       // Any frame may turn out to need a placeholder, so there must be space for one.
-      if (room >= frames.PLACEHOLDER_BYTES) {
-        const start = offset + header;
-        const end = this.encode(start, offset + room, payload, extra);
-        if (end >= 0 && this.transfers.length === 0) {
-          let flags = payload === undefined ? 0 : frames.FLAG_PAYLOAD;
-          if (long) {
-            flags |= extra === undefined ? frames.FLAG_LONG : frames.FLAG_LONG | frames.FLAG_EXTRA;
-            this.writeLong(offset, correlation, deadline, this.payloadEnd - start);
-          }
-          return this.commit(offset, end - offset, type | (kind << 8) | (flags << 24), target, sender);
-        }
-        if (end >= 0 || room === this.share) {
-          const flags = this.sendLarge(offset, start, end, payload, extra);
-          if (flags === 0) return this.rejectAsFull();
-          this.writeLong(offset, correlation, deadline, frames.PLACEHOLDER_BYTES - frames.LONG_HEADER_BYTES);
-          return this.commit(offset, frames.PLACEHOLDER_BYTES, type | (kind << 8) | (flags << 24), target, sender);
-        }
+      if (space >= frames.PLACEHOLDER_BYTES) {
+        const end = this.encode(offset + header, offset + space, payload, extra);
+        if (end >= 0 || space === share) return end;
       }
-      if (room !== toEnd) return this.rejectAsFull();
+      if (space !== toEnd) return NO_SPACE;
       this.pad(offset, toEnd);
     }
   }
@@ -289,41 +295,36 @@ export class RingWriter {
     return end;
   }
 
-  /**
-   * Posts the content and fills in the placeholder. Returns the frame's flags, or 0 if the out-of-band limit is
-   * reached.
-   */
-  private sendLarge(offset: number, start: number, end: number, payload: unknown, extra: unknown): number {
+  /** Posts the content and fills in the placeholder. Returns false if the out-of-band limit is reached. */
+  private sendLarge(offset: number, start: number, end: number, payload: unknown, extra: unknown): boolean {
     const large = this.large;
-    let flags = 0;
+    let isPosted = false;
     try {
       this.refreshHead();
-      if (large.isFull) return 0;
+      if (large.isFull) return false;
       const frame = end >= 0 ? this.takeOut(start, end) : large.encode(this.encoder, payload, extra);
       const firstId = large.nextId;
       // Measure first, because posting may detach the buffers.
       const payloadBytes = frame.payload?.byteLength ?? 0;
       const extraBytes = frame.extra?.byteLength ?? 0;
-      if (!large.post(frame, (this.tail + frames.PLACEHOLDER_BYTES) | 0)) return 0;
+      if (!large.post(frame, (this.tail + frames.PLACEHOLDER_BYTES) | 0)) return false;
       const words = this.words;
       const at = (offset + frames.LONG_HEADER_BYTES) >> 2;
       words[at] = frame.payload === undefined ? 0 : firstId;
       words[at + 1] = payloadBytes;
       words[at + 2] = frame.extra === undefined ? 0 : large.lastId;
       words[at + 3] = extraBytes;
-      flags = frames.FLAG_LONG | frames.FLAG_OUT_OF_BAND;
-      if (frame.payload !== undefined) flags |= frames.FLAG_PAYLOAD;
-      if (frame.extra !== undefined) flags |= frames.FLAG_EXTRA;
-      return flags;
+      isPosted = true;
+      return true;
     } finally {
-      if (flags === 0) this.encoder.rewind?.(this.mark);
+      if (!isPosted) this.encoder.rewind?.(this.mark);
     }
   }
 
   /** Copies out content that was encoded in place but transfers buffers, which only a port can carry. */
   private takeOut(start: number, end: number): LargeFrame {
-    const payload = Uint8Array.from(this.bytes.subarray(start, this.payloadEnd));
-    const extra = end === this.payloadEnd ? undefined : Uint8Array.from(this.bytes.subarray(this.payloadEnd, end));
+    const payload = new Uint8Array(this.bytes.subarray(start, this.payloadEnd));
+    const extra = end === this.payloadEnd ? undefined : new Uint8Array(this.bytes.subarray(this.payloadEnd, end));
     return { payload, extra, transfers: this.transfers };
   }
 
@@ -390,4 +391,9 @@ export class RingWriter {
     this.head = head;
     this.large.free(head);
   }
+}
+
+function contentFlags(long: boolean, payload: unknown, extra: unknown): number {
+  const parts = (payload === undefined ? 0 : frames.FLAG_PAYLOAD) | (extra === undefined ? 0 : frames.FLAG_EXTRA);
+  return long ? parts | frames.FLAG_LONG : parts;
 }
