@@ -1,13 +1,14 @@
 /** One attempt of a step or a compensation. It runs as background work of its run, and reports its end with an ask. */
 
 import type { BareKernel } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
 import { isStopping } from '@troupe/entity/extension';
 import { isTroupeError } from '@troupe/protocol';
 import { JITTER_STEPS, RECOVERY_TIMING, type RetryPolicy, retryDelay, timeoutLeft } from '@troupe/protocol/internal';
 import { storeError } from './errors.ts';
 import type { StepContext } from './flow.ts';
-import { encode } from './limits.ts';
+import { encode, encodeThrown } from './limits.ts';
 import { type AttemptReport, type Pending, runRef, typeOf } from './run-state.ts';
 import { WorkflowNode } from './workflow-node.ts';
 
@@ -107,7 +108,10 @@ export class Attempt {
       task.signal.throwIfAborted();
       result = await run({ key, attempt: failures + 1, signal: task.signal, ctx: task });
     } catch (error) {
-      return this.failure(error, task.random());
+      const report = this.failure(error, task.random());
+      // A process of 0.2 would replay the run without the error's fields, and could take another branch.
+      const isKept = report.retryIn === undefined && clusterSupports(kernel, '0.3');
+      return isKept ? { ...report, thrown: encodeThrown(error) } : report;
     }
     try {
       return { index, failures, value: encode(`the result of '${name}'`, kind === 'step' ? result : undefined) };

@@ -83,3 +83,15 @@ export function restoreError({ name, message, code, stack, step, cause: stored }
   if (step !== undefined) steps.set(error, step);
   return error;
 }
+
+/** Like `restoreError`, but prefers the decoded copy of the error, which has its class and fields. */
+export function restoreThrown(stored: RunError, copy: unknown): Error {
+  const reduced = restoreError(stored);
+  if (!(copy instanceof Error)) return reduced;
+  // In both forms, a `StepRejection` has its class and a cause that was a string is an error.
+  if (reduced instanceof StepRejection && !(copy instanceof StepRejection))
+    Object.setPrototypeOf(copy, StepRejection.prototype);
+  if (typeof copy.cause === 'string') copy.cause = reduced.cause;
+  if (stored.step !== undefined) steps.set(copy, stored.step);
+  return copy;
+}

@@ -10,7 +10,7 @@ import { assert } from '@troupe/protocol';
 import type { RetryPolicy } from '@troupe/protocol/internal';
 import { mustBeInteger } from '@troupe/service-kit';
 import { retryPolicy } from '@troupe/service-kit/internal';
-import { restoreError, storeError, workflowError } from './errors.ts';
+import { restoreThrown, storeError, workflowError } from './errors.ts';
 import type { AnyWorkflow, ChildOptions, Flow, StepContext, StepOptions, UndoOptions } from './flow.ts';
 import type { Command, Decisions, Input, RunError, Turn } from './history.ts';
 import { encode, mustBeDuration, mustBeId, mustBeName } from './limits.ts';
@@ -109,7 +109,7 @@ export class Execution {
       const wait = this.waits.find(({ name }) => name === input.name);
       if (wait !== undefined) this.receive(wait.index, input.value);
       else if (RULES.keepsEarlyEvent()) this.events.push(input);
-    } else if (input.type === 'outcome') this.settle(input.index, input.value, input.error);
+    } else if (input.type === 'outcome') this.settle(input.index, input.value, input.error, input.thrown);
   }
 
   private receive(index: number, value: Uint8Array): void {
@@ -117,14 +117,14 @@ export class Execution {
     this.settle(index, value, undefined);
   }
 
-  private settle(index: number, value: Uint8Array | undefined, error: RunError | undefined): void {
+  private settle(index: number, value: Uint8Array | undefined, error: RunError | undefined, thrown?: Uint8Array): void {
     const promise = this.unsettled.get(index);
     this.unsettled.delete(index);
     if (this.waits.length > 0) this.waits = this.waits.filter((wait) => wait.index !== index);
     if (error === undefined) return promise?.resolve((value && this.surroundings.decode(value)) as never);
     // The function may await this operation after another one.
     promise?.promise.catch(ignore);
-    promise?.reject(restoreError(error));
+    promise?.reject(restoreThrown(error, thrown && this.surroundings.decode(thrown)));
   }
 
   private flow(): Flow {

@@ -66,6 +66,8 @@ export interface Outcome {
   readonly index: number;
   readonly value?: Uint8Array | undefined;
   readonly error?: RunError | undefined;
+  /** The error that a step threw, encoded with its class and fields. */
+  readonly thrown?: Uint8Array | undefined;
   readonly attempts?: number;
   readonly hasNoEffect?: boolean;
 }

@@ -6,6 +6,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { workflowError } from './errors.ts';
 
 const VALUE_BYTES_MAX = 2 ** 18;
+const THROWN_BYTES_MAX = 2 ** 14;
 const NAME_LENGTH_MAX = 128;
 /** In UTF-8. The ids of all pending children must fit in the state of their parent. */
 const ID_BYTES_MAX = 512;
@@ -26,6 +27,16 @@ export function encode(what: string, value: unknown): Uint8Array {
   }
   const message = `Cannot store ${what}: it has more than ${VALUE_BYTES_MAX} bytes. Store the data elsewhere, and pass a reference.`;
   throw workflowError('TROUPE_WORKFLOW_TOO_LARGE', message, { bytesMax: VALUE_BYTES_MAX });
+}
+
+/** Encodes the error of a step, or returns undefined if it is too large or cannot be stored. */
+export function encodeThrown(thrown: unknown): Uint8Array | undefined {
+  try {
+    const bytes = encodeValue('payload', thrown);
+    return bytes.length <= THROWN_BYTES_MAX ? bytes : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** @throws TROUPE_OPTION_INVALID */

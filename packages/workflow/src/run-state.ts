@@ -109,7 +109,7 @@ export interface RunState {
 }
 
 /** The end of an attempt. `retryIn` is the backoff delay, if the attempt failed and may be repeated. */
-export interface AttemptReport extends Pick<Outcome, 'index' | 'value' | 'error'> {
+export interface AttemptReport extends Pick<Outcome, 'index' | 'value' | 'error' | 'thrown'> {
   /** The number of failed attempts before it. */
   readonly failures: number;
   readonly retryIn?: number | undefined;
@@ -125,7 +125,7 @@ export interface RunProtocol {
   retry(): boolean;
   report(report: AttemptReport): void;
   admit(message: { readonly index: number; readonly isAlone: boolean }): void;
-  childEnded(message: Pick<Outcome, 'value' | 'error'> & { readonly parent: Parent }): void;
+  childEnded(message: Pick<Outcome, 'value' | 'error' | 'thrown'> & { readonly parent: Parent }): void;
   get(): RunState;
   items(after: string | undefined): [string, unknown][];
   /** Yields the state once the run has ended or is parked, or if there is no run. */

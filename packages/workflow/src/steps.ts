@@ -115,14 +115,17 @@ export function onReports(run: Run, first: AttemptReport): void {
   for (const attempt of run.attempts.values()) {
     const { report } = attempt;
     if (report === undefined) continue;
-    bytes += report.value?.length ?? ERROR_BYTES;
+    bytes += report.value?.length ?? ERROR_BYTES + (report.thrown?.length ?? 0);
     if (bytes > REPORTS_BYTES_MAX) return;
     attempt.report = undefined;
     onReport(run, report);
   }
 }
 
-function onReport(run: Run, { index, failures, value, error, retryIn, isRejected = false }: AttemptReport): void {
+function onReport(
+  run: Run,
+  { index, failures, value, error, thrown, retryIn, isRejected = false }: AttemptReport,
+): void {
   const pending = run.state.pending.find((each) => each.index === index && each.failures === failures);
   if (pending === undefined) return;
   if (run.attempts.get(index)?.isDone === false) abandon(run, pending, undefined);
@@ -132,7 +135,7 @@ function onReport(run: Run, { index, failures, value, error, retryIn, isRejected
   if (error === undefined) return run.settle({ type: 'outcome', index, value, attempts });
   if (pending.kind === 'step' && (retryIn === undefined || run.state.ending !== undefined)) {
     const hasNoEffect = !RULES.mayHaveEffect(pending.starts, isRejected);
-    return run.settle({ type: 'outcome', index, error, attempts, hasNoEffect });
+    return run.settle({ type: 'outcome', index, error, thrown, attempts, hasNoEffect });
   }
   const { name, message, code } = error;
   delete pending.progress;

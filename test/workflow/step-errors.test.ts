@@ -1,0 +1,40 @@
+import { registerClass } from 'troupe';
+import { StepRejection } from 'troupe/workflow';
+import { expect, it } from 'vitest';
+import { define, setUp } from './fixtures/kit.ts';
+
+class CardDeclined extends Error {
+  status = 402;
+  retry = () => {};
+}
+registerClass('test.CardDeclined', CardDeclined);
+
+const HOUR = 3_600_000;
+const declined = new CardDeclined('no');
+
+it.each([
+  ['its class and fields', declined, CardDeclined, { status: 402 }],
+  ['the fields of its cause', new StepRejection('no', { cause: declined }), StepRejection, { cause: { status: 402 } }],
+  [
+    'its message if it is too large',
+    Object.assign(new Error('no'), { body: 'x'.repeat(2 ** 21) }),
+    Error,
+    { message: 'no' },
+  ],
+])("a step's error keeps %s, also in a replay", async (_, error, type, fields) => {
+  const caught: unknown[] = [];
+  const kit = await setUp(
+    define(async (flow) => {
+      await flow
+        .step('charge', () => Promise.reject(error), { retry: { attempts: 1 } })
+        .catch((thrown) => caught.push(thrown));
+      await flow.sleep(HOUR);
+    }),
+  );
+  await kit.begin();
+  await kit.system.advance(5_000);
+  await kit.restart();
+  await kit.result(HOUR);
+  expect(caught).toEqual([expect.any(type), expect.any(type)]);
+  expect(caught).toMatchObject([fields, fields]);
+});
