@@ -168,7 +168,7 @@ function copyOfObject(value: object, depth: number): object {
   if (Array.isArray(value)) return [...value].map(part);
   if (isBuiltIn(value, Map)) return new Map(Array.from(value, ([key, item]) => [part(key), part(item)]));
   if (isBuiltIn(value, Set)) return new Set(Array.from(value, part));
-  if (isBuiltIn(value, ArrayBuffer)) return value.slice(0);
+  if (isBuiltIn(value, ArrayBuffer)) return new Uint8Array(value).slice().buffer;
   if (ArrayBuffer.isView(value)) return copyOfView(value);
   const { name, data } = partsOf(value);
   const copy = part(data);
