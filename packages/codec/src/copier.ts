@@ -231,7 +231,7 @@ export class Copier {
   private array(value: readonly unknown[], site: Site): object {
     if (!this.rules.isDense(value)) return copyRare(this, Kind.Array, value);
     // The `slice` of another realm's array would return an array of that realm.
-    const copy: unknown[] = this.made(Array.prototype.slice.call(value));
+    const copy = this.made(value.slice === Array.prototype.slice ? value.slice() : Array.from(value));
     const { steps } = this;
     const { length } = copy;
     const level = this.enter();
