@@ -1,9 +1,9 @@
 /** The examples and the manual's programs of every release, taken from Git, compile against this checkout. */
 import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { extract, hasCommit, type PublicNames, RELEASES, readPinned } from '@troupe/test/releases';
 import { expect, it } from 'vitest';
-import { compileSnippets, readSnippets, type Snippet } from '../../scripts/snippets.ts';
-import { extract, hasCommit, type PublicNames, RELEASES, readPinned } from './fixtures/releases.ts';
+import { compileSnippets, readSnippets, type Snippet } from './snippets.ts';
 
 /** The compiler reports these for a generic type without its arguments, which still shows that the name is a type. */
 const NEEDS_TYPE_ARGUMENTS = /^TS(2314|2707):/;
