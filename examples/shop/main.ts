@@ -2,12 +2,12 @@
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { createSystem } from 'troupe';
 import '../textbook/outlive-reader.ts';
 import { audit, readBooks } from './run/audit.ts';
 import { placeOrders } from './run/customers.ts';
 import { causeIncidents } from './run/incidents.ts';
+import { MailServer } from './run/mail-server.ts';
 import { parseOptions } from './run/options.ts';
 import { Progress } from './run/progress.ts';
 import { formatReport, type Report } from './run/report.ts';
@@ -26,9 +26,10 @@ process.once('exit', () => directory.remove());
 process.once('SIGINT', () => process.exit(130));
 process.once('SIGTERM', () => process.exit(143));
 
+const mail = new MailServer();
 // Logging is off because this program causes the failures, and reports them itself.
 await using system = await createSystem({ nodes: NODES, logLevel: 'fatal', handleSigterm: false });
-await using shop = await openShop(system, { directory: directory.path, products, clock: { now: Date.now, sleep } });
+await using shop = await openShop(system, { directory: directory.path, products, mailUrl: await mail.listen() });
 
 const alerts: string[] = [];
 using _alerts = system.subscribe(ALERTS, ({ rule, isFiring }) => {
@@ -44,7 +45,7 @@ const [{ statuses, failures }, killed] = await Promise.all([
 const seconds = (performance.now() - began) / 1_000;
 if (options.isTampering) await system.entity(Payment, 'none').ask.charge(1);
 
-const books = await readBooks(shop);
+const books = await readBooks(shop, mail);
 const findings = audit({ products, carts: options.orders, statuses }, books);
 const report: Report = {
   orders: options.orders,

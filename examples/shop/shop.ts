@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { isTroupeError, type System } from 'troupe';
 import * as cache from 'troupe/cache';
-import { type IdTime, SnowflakeIds } from 'troupe/clocks';
+import { SnowflakeIds } from 'troupe/clocks';
 import * as entity from 'troupe/entity';
 import * as lock from 'troupe/lock';
 import * as queue from 'troupe/queue';
@@ -13,7 +13,7 @@ import { Config, PAYMENT_LIMIT } from './services/config.ts';
 import { OrderEvents } from './services/events.ts';
 import { Gateway } from './services/gateway.ts';
 import { Inventory, type Product, type Stock } from './services/inventory.ts';
-import { Mail, Mailer } from './services/mailer.ts';
+import { Mailer } from './services/mailer.ts';
 import { Monitor } from './services/monitor.ts';
 import { Orders } from './services/orders.ts';
 import { Payment } from './services/payments.ts';
@@ -35,8 +35,8 @@ export interface ShopOptions {
   readonly directory: string;
   /** The products, each with its initial stock. */
   readonly products: readonly Product[];
-  /** The real clock, or that of a simulated process. */
-  readonly clock: IdTime;
+  /** The origin of the mail provider. */
+  readonly mailUrl: string;
   readonly rules?: typeof RULES;
 }
 
@@ -44,7 +44,7 @@ export interface ShopOptions {
  * Opens the shop whose data is in `directory`, or creates it. Orders that were in progress resume.
  * Disposing of it stops the services, except the entities, which stop with the system.
  */
-export async function openShop(system: System, { directory, products, clock, rules = RULES }: ShopOptions) {
+export async function openShop(system: System, { directory, products, mailUrl, rules = RULES }: ShopOptions) {
   await using resources = new AsyncDisposableStack();
   const on = (name: string) => ({ nodes: NODES, storage: { directory: join(directory, name) } });
   const replicate = async <C, Q, R, A>(machine: raft.RaftDefinition<C, Q, R, A>) => {
@@ -52,7 +52,7 @@ export async function openShop(system: System, { directory, products, clock, rul
     return resources.use(await raft.start(system, { machine, nodes, storage: { ...storage, create: true } }));
   };
 
-  const entities = await entity.start(system, { entities: [Orders, Payment, Mail], storage: on('entities').storage });
+  const entities = await entity.start(system, { entities: [Orders, Payment], storage: on('entities').storage });
   const config = resources.use(new raft.KeyValueStore(await replicate(Config)));
   const inventory = await replicate(Inventory);
   const queues = resources.use(await queue.start(system, { queues: [OrderEvents], storage: on('queues').storage }));
@@ -64,7 +64,7 @@ export async function openShop(system: System, { directory, products, clock, rul
   const registry = resources.use(await system.spawn(Registry, undefined, { node: 'main' }));
   for (const node of NODES) {
     resources.use(await system.spawn(Gateway, registry, { node, backoff: { min: 500 } }));
-    resources.use(await system.spawn(Mailer, undefined, { node }));
+    resources.use(await system.spawn(Mailer, mailUrl, { node }));
   }
   const sagas = resources.use(await saga.start(system, { saga: OrderSaga, env: { registry }, ...on('sagas') }));
   resources.use(await system.spawn(Monitor, registry, { node: 'main' }));
@@ -73,7 +73,7 @@ export async function openShop(system: System, { directory, products, clock, rul
 
   /** Returns the id for a customer's next order. */
   async function newOrderId(): Promise<string> {
-    return String(await ids.next(clock));
+    return String(await ids.next());
   }
 
   /**
@@ -92,6 +92,6 @@ export async function openShop(system: System, { directory, products, clock, rul
   }
 
   const owned = resources.move();
-  const services = { system, clock, config, inventory, entities, queues, catalog, sagas };
+  const services = { system, config, inventory, entities, queues, catalog, sagas };
   return { newOrderId, checkout, ...services, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }

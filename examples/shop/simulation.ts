@@ -4,19 +4,15 @@
  */
 import { createSystem, isTroupeError } from 'troupe';
 import type { SagaStatus } from 'troupe/saga';
-import {
-  defineProcessSimulation,
-  NO_BROKER_FAULTS,
-  type ProcessProperties,
-  type ProcessWorld,
-  type SimulatedProcess,
-} from 'troupe/sim';
+import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessProperties, type ProcessWorld } from 'troupe/sim';
 import type { Cart } from './order-saga.ts';
 import { audit, type Books, readBooks } from './run/audit.ts';
+import { MailServer } from './run/mail-server.ts';
 import type { Card } from './services/gateway.ts';
 import type { Product } from './services/inventory.ts';
 import { NODES, openShop, RULES, type Shop } from './shop.ts';
 
+const MAIL_URL = 'https://mail.test';
 const USERS = ['ann', 'bob'];
 const CARDS: readonly Card[] = ['good', 'good', 'good', 'declined', 'flaky'];
 /** Cake sells out, and its reservations expire before a slow customer has paid. */
@@ -37,8 +33,13 @@ interface Observed {
 type World = ProcessWorld<{ shop: Shop }, Observed>;
 
 function mainWith(rules: typeof RULES) {
-  return async (clock: SimulatedProcess): Promise<Shop> =>
-    await openShop(await createSystem({ nodes: NODES }), { directory: './data', products: PRODUCTS, clock, rules });
+  return async (): Promise<Shop> =>
+    await openShop(await createSystem({ nodes: NODES }), {
+      directory: './data',
+      products: PRODUCTS,
+      mailUrl: MAIL_URL,
+      rules,
+    });
 }
 
 function exited(reason: string): ProcessProperties<Observed>[string] {
@@ -59,9 +60,11 @@ const simulation = defineProcessSimulation({
   // The shop's actors poll and send heartbeats, which would fill the diagram.
   shownActors: [],
   async run(world) {
+    const mail = new MailServer();
+    world.serve(MAIL_URL, ({ url }) => new Response(null, { status: mail.accept(url) }));
     await Promise.all(USERS.map((user) => customer(world, user)));
     await world.whenUp('shop');
-    world.observed.books = await world.call('shop', readBooks, { label: 'read the books' });
+    world.observed.books = await world.call('shop', (shop) => readBooks(shop, mail), { label: 'read the books' });
   },
   always: {
     'the audit passes': ({ observed: { carts, statuses, books } }) => {

@@ -1,13 +1,14 @@
 /** Compares the records of the services with each other, and with the outcomes that the customers saw. */
 import { Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { SagaStatus } from 'troupe/saga';
 import { SPENDING_LIMIT_CENTS } from '../order-saga.ts';
 import { MailEvents } from '../services/events.ts';
 import type { Product, Stock } from '../services/inventory.ts';
-import { Mail } from '../services/mailer.ts';
 import { type Order, Orders } from '../services/orders.ts';
 import { Payment } from '../services/payments.ts';
 import type { Shop } from '../shop.ts';
+import type { MailServer } from './mail-server.ts';
 
 const READ = { timeout: 60_000 };
 
@@ -30,16 +31,13 @@ export interface Expectations {
 }
 
 /** Waits until the mailers have handled every event, or a minute has passed, and then reads every service. */
-export async function readBooks(shop: Shop): Promise<Books> {
-  const { system, clock } = shop;
-  const deadline = clock.now() + READ.timeout;
-  while ((await shop.queues.stats(MailEvents, READ)).depth > 0 && clock.now() < deadline) await clock.sleep(100);
+export async function readBooks(shop: Shop, mail: MailServer): Promise<Books> {
+  const { system } = shop;
+  const deadline = Date.now() + READ.timeout;
+  while ((await shop.queues.stats(MailEvents, READ)).depth > 0 && Date.now() < deadline) await sleep(100);
   const orders = await readEach(shop.entities.keys(Orders), (user) => system.entity(Orders, user).ask.list());
   const payments = await readEach(shop.entities.keys(Payment), async (id) => {
     return { id, ...(await system.entity(Payment, id).ask.read()) };
-  });
-  const mails = await readEach(shop.entities.keys(Mail), async (id) => {
-    return (await system.entity(Mail, id).ask.isSent()) ? [id] : [];
   });
   return {
     stock: await shop.inventory.read({}, READ),
@@ -47,7 +45,7 @@ export async function readBooks(shop: Shop): Promise<Books> {
     refunds: payments.filter(({ cents, isRefunded }) => isRefunded && cents > 0).length,
     orders: orders.flat(),
     redeliveredEvents: (await shop.queues.stats(MailEvents, READ)).retried,
-    mailed: new Set(mails.flat()),
+    mailed: new Set(mail.mailed),
   };
 }
 

@@ -1,33 +1,18 @@
 /** The consumer of the order events. An event is delivered again until the mail server has accepted its mail. */
 import { defineActor } from 'troupe';
-import { defineEntity } from 'troupe/entity';
 import * as queue from 'troupe/queue';
 import { MailEvents, type OrderPlaced } from './events.ts';
 
-const BOUNCE_RATE = 0.01;
-
-/**
- * Stands in for an external mail server, which outlives the shop's process. Its key is the order id. It sends one mail
- * for each order, and temporarily rejects some.
- */
-export const Mail = defineEntity(import.meta, 'Mail', {
-  init: () => ({ isSent: false }),
-  idle: 5_000,
-  on: {
-    /** Returns whether the mail was accepted. */
-    send: (state, _none: undefined, ctx) => (state.isSent ||= ctx.random() >= BOUNCE_RATE),
-    isSent: ({ isSent }) => isSent,
-  },
-});
-
 export const Mailer = defineActor(import.meta, 'Mailer', {
-  init: () => ({}),
+  init: (mailUrl: string) => ({ mailUrl }),
   hooks: {
-    async started(_state, ctx) {
+    async started({ mailUrl }, ctx) {
       const deliver = async ({ payload }: queue.Message<OrderPlaced>): Promise<void> => {
-        if (!(await ctx.entity(Mail, payload.order).ask.send())) throw new Error('The mail server is busy.');
+        const signal = AbortSignal.timeout(5_000);
+        const { ok, status } = await fetch(`${mailUrl}/mails/${payload.order}`, { method: 'PUT', signal });
+        if (!ok) throw new Error(`The mail server answered ${status}.`);
       };
-      (await queue.attach(ctx)).consume(MailEvents, deliver, { concurrency: 128 });
+      (await queue.attach(ctx)).consume(MailEvents, deliver, { concurrency: 32 });
     },
   },
   on: {},
