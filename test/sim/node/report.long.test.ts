@@ -17,4 +17,5 @@ it('draws HTTP requests and logs, and keeps the logs out of --json', () => {
   const page = readFileSync(html, 'utf8');
   for (const text of ['POST /orders/', '201 Created', 'connection reset: bank.test to api', 'info: charging in 2024'])
     expect(page.includes(text), text).toBe(true);
+  expect(new Set(page.match(/POST \/orders\/\d+/g)).size, 'the orders left after shrinking').toBe(1);
 });

@@ -4,6 +4,7 @@ import { simError } from '../errors.ts';
 import type { SimThread } from '../node/sim-thread.ts';
 import type { Environment } from '../processes/environment.ts';
 import type { FaultLimits } from '../processes/fault-limits.ts';
+import { PACKET_FAULT } from '../world/acts.ts';
 import { Endpoint } from './endpoint.ts';
 import { Wire } from './wire.ts';
 
@@ -106,7 +107,7 @@ export class Network {
   }
 
   /** Chooses the fault of a packet, if any. */
-  drawFault(): Fault | undefined {
+  drawFault(route: string): Fault | undefined {
     const { world, isHealed } = this.environment;
     if (isHealed) return undefined;
     const enable = (fault: Fault, isAllowed: boolean) =>
@@ -115,7 +116,10 @@ export class Network {
       enable('connection reset', this.limits.resets),
       enable('connection stalled', this.limits.stallMax > 0),
     ];
-    return this.faults.find(([fault, interval]) => interval > 0 && world.choose(fault, interval) === interval - 1)?.[0];
+    return this.faults.find(
+      ([fault, interval]) =>
+        interval > 0 && world.choose(`${PACKET_FAULT}${route}: ${fault}`, interval) === interval - 1,
+    )?.[0];
   }
 
   private find(host: string): string | undefined {

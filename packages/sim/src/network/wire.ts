@@ -40,7 +40,7 @@ export class Wire {
     const route = `${this.from} to ${this.to}`;
     this.send(arrive, world.choose(`${DELAY}${route}`, limits.delayMax + 1));
     const packet = this.packets.at(-1) as Packet;
-    const fault = this.network.drawFault();
+    const fault = this.network.drawFault(route);
     if (fault === undefined) return;
     const inject = (): void => {
       if (environment.isHealed) return;

@@ -15,7 +15,7 @@ import { ReplayingChooser } from '../choices/replaying-chooser.ts';
 import type { Choice, Span } from '../choices/schedule.ts';
 import { isSameFailure, type RunOutcome, type Violation } from '../outcome.ts';
 import { SWARM } from '../swarm.ts';
-import { FAULT_DRAW } from '../world/acts.ts';
+import { FAULT_DRAW, PACKET_FAULT } from '../world/acts.ts';
 import { isProgressFailure, ProgressControl } from './progress-control.ts';
 import type { Runnable } from './runnable.ts';
 import { ShrinkBudget } from './shrink-budget.ts';
@@ -96,6 +96,9 @@ class Shrinker {
       const at = (this.#kept.spans[0] as Span).choices.findIndex((choice) => choice.label === label);
       if (at >= 0) await this.#try(withValue(this.#kept.spans, [0, at], 0));
     }
+    // The fault of a packet depends on the number of packets before it, so it must move before calls can be left out.
+    await this.#change(({ choices }) => choices.some(isPacketFault), withoutPacketFaults);
+    await this.#moveForward(isPacketFault);
     for (const isKind of [isFault, isClientAction])
       await this.#change((span) => isKind(span) && this.#mayLeaveOut(span), skipped);
     // Leaving out a call shifts the later ones away from the fault that they must meet. An earlier fault needs fewer calls.
@@ -173,16 +176,16 @@ class Shrinker {
    * Moves faults earlier. If losing the first message fails as well as losing the seventh, the other six are not
    * needed.
    */
-  async #moveForward(): Promise<void> {
+  async #moveForward(isConcerned: (choice: Choice) => boolean = () => true): Promise<void> {
     for (let index = 1; index < this.#kept.resettable && !this.#isSpent; index++) {
       const length = this.#kept.spans[index]?.choices.length ?? 0;
       for (let at = 0; at < length && !this.#isSpent; at++) {
         const choice = this.#kept.spans[index]?.choices[at];
-        if (choice === undefined || choice.value === 0) continue;
+        if (choice === undefined || choice.value === 0 || !isConcerned(choice)) continue;
         const earlier = defaultPositions(this.#kept.spans, index, choice);
         // Try the earliest position first, then bisect toward the current one.
-        for (let place = 0; place < earlier.length && !this.#isSpent; place = Math.ceil((place + earlier.length) / 2))
-          if (await this.#try(moved(this.#kept.spans, [index, at], earlier[place] as Position))) break;
+        for (let next = 0; next < earlier.length && !this.#isSpent; next = Math.ceil((next + earlier.length) / 2))
+          if (await this.#try(moved(this.#kept.spans, [index, at], earlier[next] as Position))) break;
       }
     }
   }
@@ -268,6 +271,11 @@ function coarseSizeOf({ spans, violation }: Candidate): Size {
 
 const isFault = (span: Span): boolean => span.origin === 'fault' && span.skipped !== true && span.label !== FAULT_DRAW;
 const isClientAction = (span: Span): boolean => span.origin === 'client' && span.skipped !== true;
+const isPacketFault = ({ label, value, n }: Choice): boolean => label.startsWith(PACKET_FAULT) && value === n - 1;
+const withoutPacketFaults = (span: Span): Span => ({
+  ...span,
+  choices: span.choices.map((choice) => (isPacketFault(choice) ? { ...choice, value: 0 } : choice)),
+});
 const skipped = (span: Span): Span => ({ ...span, choices: [], skipped: true });
 
 /** The count includes the setup span. */
@@ -285,13 +293,14 @@ function isSmaller(a: Size, b: Size): boolean {
 /** The position of a choice: its span's index, and its index within the span. */
 type Position = readonly [span: number, at: number];
 
-/** Returns the earlier positions at which the same decision had its default value. */
+/** Returns the earlier positions at which the same decision had its default value, or spared a packet. */
 function defaultPositions(spans: readonly Span[], before: number, { label, n }: Choice): Position[] {
+  const defaultMax = label.startsWith(PACKET_FAULT) ? n - 2 : 0;
   return spans
     .slice(0, before)
     .flatMap(({ choices }, span) =>
       choices.flatMap((choice, at): Position[] =>
-        choice.label === label && choice.n === n && choice.value === 0 ? [[span, at]] : [],
+        choice.label === label && choice.n === n && choice.value <= defaultMax ? [[span, at]] : [],
       ),
     );
 }

@@ -35,6 +35,8 @@ export class FaultAct extends WorldEvent {
 }
 
 export const FAULT_DRAW = 'fault';
+/** The prefix of the labels that choose whether a fault hits a packet. The last value means that it does. */
+export const PACKET_FAULT = 'packet ';
 
 /** Chooses the next fault. The fault itself is a separate event. */
 export class FaultDraw extends FaultAct {
