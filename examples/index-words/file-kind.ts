@@ -14,16 +14,23 @@ const MINIFIABLE_NAME = /\.([cm]?js|css|json|svg)$/;
 /** Code with a longer average line is minified. */
 const LINE_LENGTH_MAX = 500;
 
+export function hasGeneratedName(path: string): boolean {
+  return GENERATED_NAME.test(path) || TOOL_CACHE.test(path);
+}
+
 /** @param isAll whether generated files are counted too */
 export function kindOf(path: string, bytes: Buffer, isAll: boolean): FileKind {
-  if (!isAll && (GENERATED_NAME.test(path) || TOOL_CACHE.test(path))) return 'generated';
   const head = bytes.subarray(0, HEAD_BYTES);
   const encoding = encodingOf(head);
   if (encoding === undefined) return 'binary';
   return !isAll && MINIFIABLE_NAME.test(path) && isMinified(head) ? 'generated' : encoding;
 }
 
-export function decode(bytes: Buffer, encoding: Encoding): string {
+export function toUtf8(bytes: Buffer, encoding: Encoding): Buffer {
+  return encoding === 'utf8' ? bytes : Buffer.from(decode(bytes, encoding));
+}
+
+function decode(bytes: Buffer, encoding: Encoding): string {
   if (encoding !== 'utf16be') return bytes.toString(encoding);
   return Buffer.from(bytes.subarray(0, bytes.length - (bytes.length % 2)))
     .swap16()

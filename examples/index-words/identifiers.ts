@@ -3,35 +3,40 @@
  * longer than 128 characters is ignored. The readers and the single-threaded count both use `countIdentifiers`.
  */
 
+import { hashByte, type WordCounts } from './word-counts.ts';
+
+const LENGTH_MAX = 128;
 const IDENTIFIERS = /(?<![\p{ID_Continue}$])[\p{ID_Start}_$][\p{ID_Continue}$]{0,127}(?![\p{ID_Continue}$])/gu;
-const NON_ASCII = /[\x80-\uffff]/;
-const ASCII_IDENTIFIER = /^\D.{0,127}$/;
-const SEPARATORS = Uint8Array.from({ length: 0x80 }, (_, code) => Number(/[^\w$]/.test(String.fromCharCode(code))));
+const SEPARATORS = Uint8Array.from({ length: 256 }, (_, code) => Number(/[^\w$\x80-\xff]/.test(String.fromCharCode(code))));
 
 /** Returns whether a byte or a UTF-16 code unit is an ASCII character that no identifier contains. */
 export function isSeparator(code: number): boolean {
-  return code < 0x80 && SEPARATORS[code] === 1;
+  return SEPARATORS[code] === 1;
 }
 
-/**
- * Adds the identifiers of a text to `counts`.
- *
- * @param keyOf returns the string to store for a new identifier
- */
-export function countIdentifiers(text: string, counts: Map<string, number>, keyOf = (word: string) => word): void {
-  let start = 0;
-  for (let end = 0; end <= text.length; end++) {
-    if (end < text.length && !isSeparator(text.charCodeAt(end))) continue;
-    if (end > start) countRun(text.slice(start, end), counts, keyOf);
-    start = end + 1;
+/** Adds the identifiers of a text in UTF-8 to `counts`. */
+export function countIdentifiers(text: Buffer, counts: WordCounts): void {
+  const { length } = text;
+  for (let end = 0; end < length; end++) {
+    const first = text[end]!;
+    if (SEPARATORS[first] === 1) continue;
+    const start = end;
+    let hash = 0;
+    let bits = 0;
+    for (; end < length && SEPARATORS[text[end]!] === 0; end++) {
+      hash = hashByte(hash, text[end]!);
+      bits |= text[end]!;
+    }
+    const startsWithDigit = first >= 0x30 && first <= 0x39;
+    if (bits >= 0x80) countUnicode(text, start, end, counts);
+    else if (!startsWithDigit && end - start <= LENGTH_MAX) counts.add(text, start, end, hash, 1);
   }
 }
 
-/** Counts the text between two separators. Regular expressions are slow, so a known identifier needs none. */
-function countRun(run: string, counts: Map<string, number>, keyOf: (word: string) => string): void {
-  const count = counts.get(run);
-  if (count !== undefined) counts.set(run, count + 1);
-  else if (NON_ASCII.test(run))
-    for (const [word] of run.matchAll(IDENTIFIERS)) counts.set(keyOf(word), (counts.get(word) ?? 0) + 1);
-  else if (ASCII_IDENTIFIER.test(run)) counts.set(keyOf(run), 1);
+/** Regular expressions are slow, so only text beyond ASCII uses one. */
+function countUnicode(text: Buffer, start: number, end: number, counts: WordCounts): void {
+  for (const word of text.toString('utf8', start, end).match(IDENTIFIERS) ?? []) {
+    const bytes = Buffer.from(word);
+    counts.add(bytes, 0, bytes.length, bytes.reduce(hashByte, 0), 1);
+  }
 }

@@ -3,8 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Progress } from './book.ts';
-import { buildIndex } from './indexing.ts';
+import { buildIndex, type Index } from './indexing.ts';
 import { differences, plainCount } from './plain-count.ts';
 
 const FILES = 400;
@@ -29,27 +28,28 @@ describe('the index of a folder', () => {
     await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
     let done = 0;
     let doneAtDeath = 0;
-    const onProgress = ({ confirmed, batches }: Progress) => {
-      done = confirmed / batches;
+    const onProgress = ({ pieces }: Index) => {
+      done = pieces.merged / pieces.listed;
     };
     system.onEvent(({ type }) => {
       if (type === 'node-down') doneAtDeath = done;
     });
     const options = { folder, isAll: false, pieceBytes: 4_096, kill: 'n2', signal: never, onProgress };
-    const { counts, files, passed, progress } = await buildIndex(system, options);
+    const index = await buildIndex(system, options);
+    const { files, passed, skipped, pieces } = index;
+    const counts = index.counts.toMap();
     const plain = await plainCount(options, Date.now() + 1_000, never, () => {});
-    expect(differences(counts, plain.counts, 10)).toEqual([]);
+    expect(differences(counts, plain.counts.toMap(), 10)).toEqual([]);
     expect(counts.get('shared')).toBe(FILES * 400);
     expect(counts.size).toBe(52);
-    expect({ files, links: passed.links, binary: progress.skipped.binary }).toEqual({
+    expect({ files, links: passed.links, binary: skipped.binary }).toEqual({
       files: 402,
       links: 1,
       binary: 1,
     });
     expect(plain).toMatchObject({ found: files, files: FILES, changed: 0 });
-    expect(progress.incarnations).toEqual([1, 2]);
-    expect(progress.skipped.generated).toBe(1);
-    expect(progress.lost).toBeGreaterThan(0);
+    expect(skipped.generated).toBe(1);
+    expect(pieces.retried).toBeGreaterThan(0);
     expect(doneAtDeath).toBeGreaterThanOrEqual(0.5);
     expect(done).toBe(1);
   });
@@ -65,7 +65,7 @@ describe('the index of a folder', () => {
 
   it.runIf(process.platform === 'linux')('treats files of size 0 as empty, even if they have content', async () => {
     const { counts, files } = await plainCount({ folder: '/proc/sys/kernel/random', isAll: false }, 0, never, () => {});
-    expect(counts.size).toBe(0);
+    expect(counts.toMap().size).toBe(0);
     expect(files).toBeGreaterThan(0);
   });
 

@@ -1,17 +1,13 @@
 /**
- * Indexes a folder with a ledger on `main`, and one reader and one shard on each worker node. One node is killed
- * halfway, and the data that it loses is read again.
+ * Indexes a folder with one reader on each worker node, and merges their answers as they arrive. One node is killed
+ * halfway. An ask either resolves once or rejects, so repeating the rejected asks counts every piece exactly once.
  */
 
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { isTroupeError, type OwnedRef, type ProtocolFrom, type Ref, type System } from 'troupe';
-import type { Progress } from './book.ts';
-import { Ledger } from './ledger.ts';
-import { cut } from './piece.ts';
-import { addEntries, type ShardProtocol } from './protocol.ts';
+import { isTroupeError, type RefOf, type System } from 'troupe';
+import { type Counted, cut, type Piece, type Skip } from './piece.ts';
 import { Reader } from './reader.ts';
-import { Shard } from './shard.ts';
 import { type Passed, walk } from './walk.ts';
+import { WordCounts } from './word-counts.ts';
 
 export interface IndexingOptions {
   readonly folder: string;
@@ -22,134 +18,78 @@ export interface IndexingOptions {
   /** The node to kill halfway. */
   readonly kill: string | undefined;
   readonly signal: AbortSignal;
-  readonly onProgress: (progress: Progress) => void;
+  readonly onProgress: (index: Index) => void;
 }
 
-export interface Index {
-  readonly counts: ReadonlyMap<string, number>;
-  readonly progress: Progress;
+export class Index {
+  readonly counts: WordCounts = new WordCounts();
+  readonly passed: Passed = { links: 0, unreadable: 0, tooLarge: 0 };
+  readonly skipped: Record<Skip, number> = { binary: 0, generated: 0, unreadable: 0, changed: 0 };
+  readonly pieces = { listed: 0, merged: 0, retried: 0 };
   /** Files found. */
-  readonly files: number;
-  readonly passed: Passed;
+  files = 0;
+  isListed = false;
+
+  merge({ counts, files, skipped }: Counted): void {
+    this.counts.merge(counts);
+    this.files += files;
+    for (const reason of skipped) this.skipped[reason]++;
+    this.pieces.merged++;
+  }
 }
 
-interface Crew {
-  readonly ledger: OwnedRef<ProtocolFrom<typeof Ledger>>;
-  readonly shards: readonly Ref<ShardProtocol>[];
-}
+/** The asks in flight to each reader, so that it never waits for its next piece. */
+const ASKS_PER_READER = 3;
+/** The folder is listed this many times as fast as it is read, so its size is known before half of it is read. */
+const LISTING_PACE = 2;
 
-/** The piece list is kept in memory, so its size is limited. */
-const PIECES_MAX = 250_000;
-/** How often the ledger is polled, in milliseconds. */
-const POLL_INTERVAL = 15;
-/**
- * Give up after this many polls without progress, about 30 seconds. Polls are counted instead of time, because time
- * also passes while the process is suspended.
- */
-const IDLE_POLLS_MAX = 2_000;
-
-/** @throws (rejects) if the signal aborts or progress stops. */
+/** @throws (rejects) if the signal aborts, or a node does not come back. */
 export async function buildIndex(system: System, options: IndexingOptions): Promise<Index> {
-  const crew = await spawnCrew(system, options.isAll);
-  const ending = new AbortController();
-  const signal = AbortSignal.any([options.signal, ending.signal]);
-  const passed: Passed = { links: 0, unreadable: 0, tooLarge: 0 };
-  try {
-    const [files, done] = await Promise.all([
-      listFiles(crew, options, passed, signal),
-      watch(system, crew, options, signal),
-    ]);
-    return { ...done, files, passed };
-  } finally {
-    ending.abort();
-  }
-}
+  const { isAll, kill, signal, onProgress } = options;
+  const index = new Index();
+  const pieces = listPieces(options, index);
+  let killing: Promise<unknown> | undefined;
 
-/** Spawns the actors. The system restarts each on the same node, and its name and refs stay valid. */
-async function spawnCrew(system: System, isAll: boolean): Promise<Crew> {
-  const workers = system.nodes.filter((node) => node !== 'main');
-  const ledger = await system.spawn(Ledger, workers.length, { node: 'main', name: 'ledger' });
-  const shards = await Promise.all(
-    workers.map((node, shard) => system.spawn(Shard, { shard, ledger }, { node, name: `shard-${shard}` })),
-  );
-  await Promise.all(
-    workers.map((node, reader) =>
-      system.spawn(Reader, { reader, ledger, shards, isAll }, { node, name: `reader-${reader}` }),
-    ),
-  );
-  return { ledger, shards };
-}
-
-/** @returns how many files there are */
-async function listFiles(
-  { ledger }: Crew,
-  options: IndexingOptions,
-  passed: Passed,
-  signal: AbortSignal,
-): Promise<number> {
-  let files = 0;
-  for (const piece of cut(walk(options.folder, passed), options.isAll, options.pieceBytes)) {
-    signal.throwIfAborted();
-    if (piece.id >= PIECES_MAX)
-      throw new RangeError(`${options.folder} has more than ${PIECES_MAX} pieces of work. Index a smaller folder.`);
-    files += piece.slices.filter(({ from }) => from === 0).length;
-    await ledger.room();
-    ledger.tell.list([piece]);
-    // The walk is synchronous, and the ledger runs on this thread.
-    await nextTurn();
-  }
-  await ledger.room();
-  ledger.tell.listed();
-  return files;
-}
-
-async function watch(
-  system: System,
-  { ledger, shards }: Crew,
-  { kill, onProgress }: IndexingOptions,
-  signal: AbortSignal,
-): Promise<Pick<Index, 'counts' | 'progress'>> {
-  let isKillDue = kill !== undefined;
-  let last = '';
-  let idlePolls = 0;
-  for (;;) {
-    signal.throwIfAborted();
-    const progress = await ledger.ask.progress();
-    onProgress(progress);
-    if (isKillDue && progress.isListed && progress.confirmed >= progress.batches / 2) {
-      isKillDue = false;
-      await system.kill(kill as string);
-    } else if (!isKillDue && progress.isComplete) {
-      const counts = await collect(shards, progress);
-      if (counts !== undefined) return { counts, progress };
+  async function count(reader: RefOf<typeof Reader>, piece: Piece): Promise<Counted> {
+    try {
+      return await reader.ask.count(piece, { timeout: 60_000 });
+    } catch (error) {
+      if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) throw error;
+      // The system restarts the node and its reader, and the ref stays valid.
+      await system.whenUp(reader.node);
+      index.pieces.retried++;
+      return await count(reader, piece);
     }
-    const state = JSON.stringify(progress);
-    idlePolls = state === last ? idlePolls + 1 : 0;
-    if (idlePolls > IDLE_POLLS_MAX) throw new Error(`Indexing made no progress in ${IDLE_POLLS_MAX} polls: ${state}`);
-    last = state;
-    await sleep(POLL_INTERVAL, undefined, { signal });
   }
+
+  async function feed(reader: RefOf<typeof Reader>): Promise<void> {
+    for (const piece of pieces) {
+      index.merge(await count(reader, piece));
+      onProgress(index);
+      signal.throwIfAborted();
+      if (index.isListed && index.pieces.merged >= index.pieces.listed / 2) killOnce();
+    }
+  }
+
+  function killOnce(): void {
+    if (kill !== undefined) killing ??= Promise.allSettled([system.kill(kill).then(() => system.whenUp(kill))]);
+  }
+
+  const nodes = system.nodes.filter((node) => node !== 'main');
+  const readers = await Promise.all(nodes.map((node, n) => system.spawn(Reader, isAll, { node, name: `reader-${n}` })));
+  await Promise.all(readers.flatMap((reader) => Array.from({ length: ASKS_PER_READER }, () => feed(reader))));
+  // An empty folder has no halfway point.
+  killOnce();
+  await killing;
+  return index;
 }
 
-/** Merges the counts of all shards. Returns undefined if a shard has restarted since the ledger reported completion. */
-async function collect(
-  shards: readonly Ref<ShardProtocol>[],
-  { incarnations }: Progress,
-): Promise<Map<string, number> | undefined> {
-  const all = new Map<string, number>();
-  try {
-    const areCurrent = await Promise.all(
-      shards.map(async (ref, shard) => {
-        for await (const entries of ref.stream.entries()) {
-          if (entries.incarnation !== incarnations[shard]) return false;
-          addEntries(all, entries);
-        }
-        return true;
-      }),
-    );
-    return areCurrent.includes(false) ? undefined : all;
-  } catch (error) {
-    if (isTroupeError(error)) return undefined;
-    throw error;
+function* listPieces({ folder, isAll, pieceBytes }: IndexingOptions, index: Index): Generator<Piece> {
+  const ahead: Piece[] = [];
+  for (const piece of cut(walk(folder, index.passed), isAll, pieceBytes)) {
+    ahead.push(piece);
+    if (index.pieces.listed++ % LISTING_PACE === 0) yield ahead.shift() as Piece;
   }
+  index.isListed = true;
+  yield* ahead;
 }

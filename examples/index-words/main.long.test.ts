@@ -61,7 +61,7 @@ describe('npm start', () => {
     const { code, stdout, stderr } = await run([folder, '--nodes', '2']);
     expect(stdout).toMatch(/Indexed 1 text files/);
     expect(stdout).toMatch(/n2 went down: it was killed/);
-    expect(stdout).toMatch(/Restarted with empty state: shard-1/);
+    expect(stdout).toMatch(/Restarted: reader-1/);
     expect(stdout).toMatch(/Proof: equal/);
     expect(stderr).toMatch(/n2 is up again/);
     expect(code).toBe(0);

@@ -85,8 +85,8 @@ async function run(system: System, options: Options, signal: AbortSignal): Promi
     isAll: options.isAll,
     kill: options.kill,
     signal,
-    onProgress: ({ confirmed, batches, isListed }) => {
-      heading = progressLine(isListed ? 'indexing' : 'listing ', confirmed, batches, 'batches confirmed');
+    onProgress: ({ pieces, isListed }) => {
+      heading = progressLine(isListed ? 'indexing' : 'listing ', pieces.merged, pieces.listed, 'pieces');
     },
   });
   const indexedAt = performance.now();

@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os';
 import { basename, dirname } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { readOptions, UsageError } from './options.ts';
@@ -7,10 +8,10 @@ const here = import.meta.dirname;
 describe('the options of npm start', () => {
   afterEach(() => vi.unstubAllEnvs());
 
-  it('default to four nodes and kill the second', () => {
+  it('default to one node per CPU core, and kill the second', () => {
     expect(readOptions([here])).toEqual({
       folder: here,
-      nodes: 4,
+      nodes: Math.min(Math.max(2, availableParallelism()), 64),
       kill: 'n2',
       top: 10,
       isAll: false,

@@ -1,6 +1,7 @@
 /** The command-line options of `npm start`. */
 
 import { opendirSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 
@@ -22,7 +23,7 @@ export const USAGE = `Usage: npm start [-- FOLDER] [--nodes N] [--kill NODE|none
 Counts the identifiers in the UTF-8 and UTF-16 files under FOLDER (default: this project's node_modules), using actors
 on several threads. Kills one thread halfway and recovers. Then checks the result against a single-threaded count.
 
-  --nodes N    The number of worker threads. Default: 4.
+  --nodes N    The number of worker threads. Default: one per CPU core, and at least 2.
   --kill NODE  The node to kill, or none. Default: n2, or n1 if there is only one node.
   --top N      How many of the most frequent identifiers to show. Default: 10.
   --all        Also counts generated files: source maps, minified code, tool caches and lock files.
@@ -34,6 +35,7 @@ Exit code: 0 if the counts are equal, 1 if they differ or an error occurs, 2 for
 
 /** Limited because every pair of nodes needs ring buffers in shared memory. */
 const NODES_MAX = 64;
+const NODES_DEFAULT = Math.min(Math.max(2, availableParallelism()), NODES_MAX);
 const TOP_MAX = 1_000;
 
 export class UsageError extends Error {
@@ -94,7 +96,7 @@ function parse(args: readonly string[]) {
       args: [...args],
       allowPositionals: true,
       options: {
-        nodes: { type: 'string', default: '4' },
+        nodes: { type: 'string', default: String(NODES_DEFAULT) },
         kill: { type: 'string' },
         top: { type: 'string', default: '10' },
         all: { type: 'boolean', default: false },

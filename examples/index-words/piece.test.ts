@@ -2,8 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, utimesSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Counted, countPiece, cut, type Piece } from './piece.ts';
+import { countPiece, cut, type Piece } from './piece.ts';
 import type { File } from './walk.ts';
+import { WordCounts } from './word-counts.ts';
 
 let folder: string;
 beforeAll(() => {
@@ -21,14 +22,14 @@ function write(name: string, text: string | Buffer): File {
 
 const pieces = (files: readonly File[], bytes: number, isAll = false): Piece[] => [...cut(files, isAll, bytes)];
 
-function countAll(all: readonly Piece[], isAll = false): Counted {
-  const counts = new Map<string, number>();
+function countAll(all: readonly Piece[], isAll = false) {
+  const counts = new WordCounts();
   const skipped = all.flatMap((piece) => {
     const counted = countPiece(piece, isAll);
-    for (const [word, count] of counted.counts) counts.set(word, (counts.get(word) ?? 0) + count);
+    counts.merge(counted.counts);
     return [...counted.skipped];
   });
-  return { counts, skipped };
+  return { counts: counts.toMap(), skipped };
 }
 
 const TEXT = `const größe = größe × 9x; // 名前。𝒳1 ab$ ${'m'.repeat(128)} ${'n'.repeat(129)} 9×tail`;

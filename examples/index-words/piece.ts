@@ -4,9 +4,10 @@
  */
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { decode, type Encoding, HEAD_BYTES, kindOf } from './file-kind.ts';
+import { type Encoding, HEAD_BYTES, hasGeneratedName, kindOf, toUtf8 } from './file-kind.ts';
 import { countIdentifiers, isSeparator } from './identifiers.ts';
 import type { File } from './walk.ts';
+import { type PackedCounts, WordCounts } from './word-counts.ts';
 
 /** The byte range of a file from `from` up to, but excluding, `to`. */
 export interface Slice {
@@ -16,7 +17,6 @@ export interface Slice {
 }
 
 export interface Piece {
-  readonly id: number;
   readonly slices: readonly Slice[];
 }
 
@@ -24,21 +24,21 @@ export interface Piece {
 export type Skip = 'binary' | 'generated' | 'unreadable' | 'changed';
 
 export interface Counted {
-  readonly counts: Map<string, number>;
+  readonly counts: PackedCounts;
+  /** The number of files that start in this piece. */
+  readonly files: number;
   /** One entry for each skipped file that starts in this piece. */
   readonly skipped: readonly Skip[];
 }
 
-/** A larger piece repeats more of its identifiers, so its batch is smaller in proportion. */
-export const PIECE_BYTES = 2 ** 20;
+/** A larger piece repeats more of its identifiers, so merging its counts costs less in proportion. */
+const PIECE_BYTES = 2 ** 21;
 /** The maximum slices per piece. Empty files would otherwise never fill one. */
-const SLICES_MAX = 256;
+const SLICES_MAX = 512;
 /** The number of bytes read at a time in the search for a separator. */
 const SEARCH_BYTES = 512;
 
-/** Yields pieces with consecutive ids starting at 0. */
 export function* cut(files: Iterable<File>, isAll: boolean, bytes: number = PIECE_BYTES): Generator<Piece> {
-  let id = 0;
   let slices: Slice[] = [];
   let free = bytes;
   for (const file of files) {
@@ -52,27 +52,28 @@ export function* cut(files: Iterable<File>, isAll: boolean, bytes: number = PIEC
       free -= to - from;
       from = to;
       if (free > 0 && slices.length < SLICES_MAX) continue;
-      yield { id: id++, slices };
+      yield { slices };
       slices = [];
       free = bytes;
     } while (from < size);
   }
-  if (slices.length > 0) yield { id, slices };
+  if (slices.length > 0) yield { slices };
 }
 
 /** Counts the identifiers of a piece. Reads synchronously, which is faster and blocks only a worker thread. */
 export function countPiece({ slices }: Piece, isAll: boolean): Counted {
-  const counts = new Map<string, number>();
+  const counts = new WordCounts();
   const skipped: Skip[] = [];
   for (const slice of slices) {
     const skip = readSlice(slice, isAll, (text) => countIdentifiers(text, counts));
     if (skip !== undefined && slice.from === 0) skipped.push(skip);
   }
-  return { counts, skipped };
+  return { counts: counts.pack(), files: slices.filter(({ from }) => from === 0).length, skipped };
 }
 
 /** Passes the text of a slice to `use`, or returns why its file is skipped. */
-function readSlice({ file, from, to }: Slice, isAll: boolean, use: (text: string) => void): Skip | undefined {
+function readSlice({ file, from, to }: Slice, isAll: boolean, use: (text: Buffer) => void): Skip | undefined {
+  if (!isAll && hasGeneratedName(file.path)) return 'generated';
   let descriptor: number | undefined;
   try {
     descriptor = openSync(file.path, 'r');
@@ -83,8 +84,8 @@ function readSlice({ file, from, to }: Slice, isAll: boolean, use: (text: string
     const kind = kindOf(file.path, head, isAll);
     if (kind === 'binary' || kind === 'generated') return kind;
     const start = from === 0 ? 0 : nextSeparator(descriptor, kind, from, to);
-    if (isWhole) use(decode(head, kind));
-    else if (start < to) use(decode(readBytes(descriptor, start, nextSeparator(descriptor, kind, to, size)), kind));
+    if (isWhole) use(toUtf8(head, kind));
+    else if (start < to) use(toUtf8(readBytes(descriptor, start, nextSeparator(descriptor, kind, to, size)), kind));
     return undefined;
   } catch {
     return 'unreadable';
@@ -106,13 +107,16 @@ function nextSeparator(descriptor: number, encoding: Encoding, from: number, end
   return end;
 }
 
+let scratch = Buffer.alloc(0);
+
+/** The result is valid until the next call. */
 function readBytes(descriptor: number, from: number, to: number): Buffer {
-  const buffer = Buffer.allocUnsafe(to - from);
+  if (scratch.length < to - from) scratch = Buffer.allocUnsafe(2 * (to - from));
   let filled = 0;
-  while (filled < buffer.length) {
-    const read = readSync(descriptor, buffer, filled, buffer.length - filled, from + filled);
+  while (filled < to - from) {
+    const read = readSync(descriptor, scratch, filled, to - from - filled, from + filled);
     if (read === 0) break;
     filled += read;
   }
-  return buffer.subarray(0, filled);
+  return scratch.subarray(0, filled);
 }

@@ -5,17 +5,16 @@
 
 import { closeSync, openSync, readSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { decode, HEAD_BYTES, kindOf } from './file-kind.ts';
+import { HEAD_BYTES, hasGeneratedName, kindOf, toUtf8 } from './file-kind.ts';
 import { countIdentifiers } from './identifiers.ts';
 import { type File, walk } from './walk.ts';
+import { WordCounts } from './word-counts.ts';
 
 /** How often the loop lets signal handlers and the progress line run, in milliseconds. */
 const PAUSE_INTERVAL = 50;
-/** V8 copies a shorter substring by itself. */
-const SLICED_MIN = 13;
 
 export interface PlainCount {
-  readonly counts: Map<string, number>;
+  readonly counts: WordCounts;
   /** Files found. */
   readonly found: number;
   /** Text files, which were counted. */
@@ -34,7 +33,7 @@ export async function plainCount(
   signal: AbortSignal,
   onFile: (files: number) => void,
 ): Promise<PlainCount> {
-  const counts = new Map<string, number>();
+  const counts = new WordCounts();
   let found = 0;
   let files = 0;
   let changed = 0;
@@ -51,18 +50,18 @@ export async function plainCount(
     if (file.modified >= since) changed++;
     const text = read(file);
     if (text === undefined) continue;
-    // Copy each new word. A match is a slice of the file's text, and as a key it would keep all that text in memory.
-    countIdentifiers(text, counts, (word) => (word.length < SLICED_MIN ? word : Buffer.from(word).toString()));
+    countIdentifiers(text, counts);
     files++;
   }
   return { counts, found, files, changed };
 }
 
 /** Returns a function that reads the text of a file, or returns undefined if the file is skipped or unreadable. */
-function textReader(isAll: boolean): (file: File) => string | undefined {
+function textReader(isAll: boolean): (file: File) => Buffer | undefined {
   let buffer = Buffer.allocUnsafe(HEAD_BYTES);
   // It reads at most the listed size. Files in `/proc` report size 0, and some never end.
   return ({ path, size }) => {
+    if (!isAll && hasGeneratedName(path)) return undefined;
     let descriptor: number | undefined;
     try {
       descriptor = openSync(path, 'r');
@@ -71,7 +70,7 @@ function textReader(isAll: boolean): (file: File) => string | undefined {
       if (kind === 'binary' || kind === 'generated') return undefined;
       if (size > buffer.length) buffer = Buffer.concat([buffer.subarray(0, head)], size);
       const rest = size > head ? readSync(descriptor, buffer, head, size - head, head) : 0;
-      return decode(buffer.subarray(0, head + rest), kind);
+      return toUtf8(buffer.subarray(0, head + rest), kind);
     } catch {
       return undefined;
     } finally {

@@ -1,20 +1,15 @@
 import { expect, it } from 'vitest';
-import { newBook, progressOf } from './book.ts';
+import { countIdentifiers } from './identifiers.ts';
+import { Index } from './indexing.ts';
+import { WordCounts } from './word-counts.ts';
 import { makeReport, renderReport } from './report.ts';
 import { Timeline } from './timeline.ts';
 
 it('the report ranks names separately, and mentions deleted files if the counts differ', () => {
-  const index = {
-    counts: new Map([
-      ['word', 2],
-      ['const', 9],
-      ['i', 5],
-    ]),
-    progress: progressOf(newBook(1)),
-    files: 2,
-    passed: { links: 0, unreadable: 0, tooLarge: 0 },
-  };
-  const plain = { counts: new Map([['word', 1]]), found: 1, files: 1, changed: 0 };
+  const index = Object.assign(new Index(), { files: 2 });
+  countIdentifiers(Buffer.from('word '.repeat(2) + 'const '.repeat(9) + 'i '.repeat(5)), index.counts);
+  const plain = { counts: new WordCounts(), found: 1, files: 1, changed: 0 };
+  countIdentifiers(Buffer.from('word'), plain.counts);
   const options = {
     folder: 'folder',
     nodes: 1,

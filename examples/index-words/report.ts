@@ -17,10 +17,13 @@ export interface Seconds {
 }
 
 export function makeReport(options: Options, index: Index, plain: PlainCount, seconds: Seconds, timeline: Timeline) {
-  const { counts, files, passed, progress } = index;
-  const { binary, generated, unreadable, changed } = progress.skipped;
+  const { files, passed, pieces } = index;
+  const [counts, plainCounts] = [index.counts.toMap(), plain.counts.toMap()];
+  const startsOf = (node: string): number => 1 + timeline.restarts.filter((other) => other === node).length;
+  const starts = Array.from({ length: options.nodes }, (_, at) => startsOf(`n${at + 1}`));
+  const { binary, generated, unreadable, changed } = index.skipped;
   const indexed = files - binary - generated - unreadable - changed;
-  const different = differences(counts, plain.counts, DIFFERENCES_MAX);
+  const different = differences(counts, plainCounts, DIFFERENCES_MAX);
   const ranked = [...counts].sort(([a, m], [b, n]) => n - m || (a < b ? -1 : 1));
   const topOf = (isShown: (word: string) => boolean) =>
     ranked
@@ -37,24 +40,26 @@ export function makeReport(options: Options, index: Index, plain: PlainCount, se
     top: topOf(() => true),
     topNames: topOf(isName),
     seconds,
+    // A batch is the answer for one piece. Each lost one is asked for again, and none can arrive twice.
     batches: {
-      confirmed: progress.confirmed,
-      lost: progress.lost,
-      deliveredAgain: progress.retries,
-      repeatsNotCounted: progress.repeats,
+      confirmed: pieces.merged,
+      lost: pieces.retried,
+      deliveredAgain: pieces.retried,
+      repeatsNotCounted: 0,
     },
     supervision: {
       killed: options.kill ?? null,
-      shardIncarnations: progress.incarnations,
-      readerStarts: progress.readerStarts,
+      /** @deprecated Use `readerStarts`. */
+      shardIncarnations: starts,
+      readerStarts: starts,
       happenings: timeline.happenings,
       notKept: timeline.dropped,
     },
     proof: {
       isEqual: different.length === 0 && indexed === plain.files,
       plainFiles: plain.files,
-      plainTotal: sum(plain.counts),
-      plainDifferent: plain.counts.size,
+      plainTotal: sum(plainCounts),
+      plainDifferent: plainCounts.size,
       differences: different,
       changedSinceStart: plain.changed,
       filesAtFirst: files,
@@ -74,11 +79,9 @@ export function renderReport(report: Report): string {
     '',
     'What the supervisor did',
     ...supervision.happenings.map(({ at, what }) => `  ${at.toFixed(2).padStart(6)} s  ${what}`),
-    ...restarts('shard', supervision.shardIncarnations),
-    ...restarts('reader', supervision.readerStarts),
+    ...restarts(supervision.readerStarts),
     ...(supervision.happenings.length === 0 ? ['  Nothing: no node went down and no actor failed.'] : []),
-    `  ${n(batches.lost)} of ${n(batches.confirmed)} batches were lost with their shards and read again.`,
-    `  ${n(batches.deliveredAgain)} deliveries were retried, and ${n(batches.repeatsNotCounted)} duplicate batches were ignored.`,
+    `  ${n(batches.lost)} of ${n(batches.confirmed)} pieces were in flight to a node that went down, and were read again.`,
     '',
     ...renderProof(proof, identifiers),
   ];
@@ -118,9 +121,9 @@ function renderProof(proof: Report['proof'], identifiers: Report['identifiers'])
   ];
 }
 
-function restarts(what: string, starts: readonly number[]): string[] {
-  const again = starts.flatMap((times, at) => (times > 1 ? [`${what}-${at} (incarnation ${times})`] : []));
-  return again.length === 0 ? [] : [`  Restarted with empty state: ${again.join(', ')}`];
+function restarts(starts: readonly number[]): string[] {
+  const again = starts.flatMap((times, at) => (times > 1 ? [`reader-${at} (incarnation ${times})`] : []));
+  return again.length === 0 ? [] : [`  Restarted: ${again.join(', ')}`];
 }
 
 function sum(counts: ReadonlyMap<string, number>): number {

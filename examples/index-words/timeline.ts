@@ -13,6 +13,8 @@ const HAPPENINGS_MAX = 100;
 
 export class Timeline {
   readonly happenings: Happening[] = [];
+  /** The node of each restart. */
+  readonly restarts: string[] = [];
   dropped = 0;
   private readonly startedAt = performance.now();
   private readonly tell: (happening: Happening) => void;
@@ -22,6 +24,7 @@ export class Timeline {
   }
 
   add(event: SystemEvent): void {
+    if (event.type === 'node-up') this.restarts.push(event.node);
     const what = describe(event);
     if (what === undefined) return;
     const happening = { at: Math.round(performance.now() - this.startedAt) / 1_000, what };

@@ -1,7 +1,7 @@
 /** Lists the files under a folder in a deterministic order, without following symbolic links. */
 
 import { type Dirent, lstatSync, readdirSync, type Stats } from 'node:fs';
-import { join } from 'node:path';
+import { sep } from 'node:path';
 
 export interface File {
   readonly path: string;
@@ -32,7 +32,7 @@ export function* walk(folder: string, passed: Passed): Generator<File> {
   }
   entries.sort((a, b) => (a.name < b.name ? -1 : 1));
   for (const entry of entries) {
-    const path = join(folder, entry.name);
+    const path = folder.endsWith(sep) ? folder + entry.name : folder + sep + entry.name;
     if (entry.isDirectory()) yield* walk(path, passed);
     else if (entry.isSymbolicLink()) passed.links++;
     else if (entry.isFile()) {
