@@ -10,12 +10,13 @@ export const subjects: readonly Subject[] = [
   {
     name: 'erlang',
     kind: 'peer',
-    note: 'Erlang/OTP processes, which copy messages; one scheduler for local and spawn, and one per side for threads',
+    note: 'Erlang/OTP processes, which copy messages; one scheduler for local and spawn, one per side for threads, and two for savina',
     unavailable: () => (erlangRelease() === undefined ? '`erl` and `erlc` are not on the PATH' : undefined),
     suites: {
       local: all('local', 1, ''),
       spawn: all('spawn', 1, ''),
       threads: all('threads', 2, 'threads/'),
+      savina: all('savina', 2, 'savina/'),
     },
   },
 ];

@@ -31,6 +31,8 @@ async function loaded(settings: Settings, keys: number, spareNodes: readonly str
   for (let first = 0; first < keys; first += LOADED_AT_ONCE) {
     await Promise.all(Array.from({ length: LOADED_AT_ONCE }, (_, n) => store.put(`key-${first + n}`, VALUE)));
   }
+  // Members keep read tables only once a client reads, and the puts must pay for them.
+  await store.getMany(KEYS.slice(0, LOADED_AT_ONCE));
   return { store, close: () => store.close().then(() => system[Symbol.asyncDispose]()) };
 }
 

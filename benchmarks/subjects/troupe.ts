@@ -20,6 +20,7 @@ import { pbft } from './troupe.pbft.ts';
 import { queue } from './troupe.queue.ts';
 import { raft } from './troupe.raft.ts';
 import { saga } from './troupe.saga.ts';
+import { savina } from './troupe.savina.ts';
 import { sim } from './troupe.sim.ts';
 import { snapshot } from './troupe.snapshot.ts';
 import { packedFirstReply, start, stopOnThreads } from './troupe.start.ts';
@@ -40,6 +41,7 @@ export const subjects: readonly Subject[] = [
       threads,
       payloads,
       codec,
+      savina,
       sim: { ...sim, ...explorer },
       check,
       clocks,

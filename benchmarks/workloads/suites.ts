@@ -16,6 +16,7 @@ import { PBFT } from './pbft.ts';
 import { QUEUE } from './queue.ts';
 import { RAFT } from './raft.ts';
 import { SAGA } from './saga.ts';
+import { SAVINA } from './savina.ts';
 import { SIM } from './sim.ts';
 import { SNAPSHOT } from './snapshot.ts';
 import { SPAWN } from './spawn.ts';
@@ -31,6 +32,7 @@ export const SUITES: Readonly<Record<SuiteName, readonly Workload[]>> = {
   threads: THREADS,
   payloads: PAYLOADS,
   codec: CODEC,
+  savina: SAVINA,
   sim: SIM,
   check: CHECK,
   clocks: CLOCKS,

@@ -38,6 +38,7 @@ export type SuiteName =
   | 'threads'
   | 'payloads'
   | 'codec'
+  | 'savina'
   | 'sim'
   | 'check'
   | 'clocks'

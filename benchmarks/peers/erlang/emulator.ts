@@ -11,7 +11,9 @@ import { createInterface } from 'node:readline';
 import type { Outcome } from '../../harness/outcome.ts';
 
 const MODULE = 'troupe_peer';
-const SOURCE = path.join(import.meta.dirname, `${MODULE}.erl`);
+/** The main module is last, so that its compiled file marks a complete build. */
+const MODULES = ['troupe_savina', MODULE];
+const SOURCES = MODULES.map((name) => path.join(import.meta.dirname, `${name}.erl`));
 
 export interface Emulator {
   /** Runs one workload once. */
@@ -54,13 +56,14 @@ export async function startEmulator(schedulers: number): Promise<Emulator> {
 
 /** Compiles into a temporary folder named after the source, so that a run compiles once; the rename is atomic. */
 function compiled(): string {
-  const digest = createHash('sha256').update(readFileSync(SOURCE)).digest('hex').slice(0, 16);
+  const text = SOURCES.map((source) => readFileSync(source, 'utf8')).join('');
+  const digest = createHash('sha256').update(text).digest('hex').slice(0, 16);
   const folder = path.join(os.tmpdir(), `${MODULE}-${digest}`);
   if (existsSync(path.join(folder, `${MODULE}.beam`))) return folder;
   const building = path.join(folder, `building-${process.pid}`);
   mkdirSync(building, { recursive: true });
-  execFileSync('erlc', ['-o', building, SOURCE], { stdio: ['ignore', 'inherit', 'inherit'] });
-  renameSync(path.join(building, `${MODULE}.beam`), path.join(folder, `${MODULE}.beam`));
+  execFileSync('erlc', ['-o', building, ...SOURCES], { stdio: ['ignore', 'inherit', 'inherit'] });
+  for (const name of MODULES) renameSync(path.join(building, `${name}.beam`), path.join(folder, `${name}.beam`));
   return folder;
 }
 

@@ -2,7 +2,7 @@
 %% Reads "WORKLOAD COUNT" lines, answers each with "ok SENT HANDLED NANOSECONDS [NAME=MICROSECONDS ...]",
 %% and ends when its input does. HANDLED is always what the receiving processes counted.
 -module(troupe_peer).
--export([main/0]).
+-export([main/0, call/2, timed/2]).
 
 -define(RING_ACTORS, 100).
 -define(FORK_JOIN_ACTORS, 60).
@@ -34,6 +34,8 @@ workload("big", N) -> big(N);
 workload("ask", N) -> asks(N, 1, any, any);
 workload("create", N) -> create(N);
 workload("idle-actor-bytes", N) -> idle(N);
+%% Two schedulers.
+workload("savina/" ++ Name, N) -> troupe_savina:workload(Name, N);
 %% Two schedulers; each side is bound to its own.
 workload("threads/counting-small", N) -> counting(N, 1, 1, 2, fun small/1);
 workload("threads/counting-realistic", N) -> counting(N, 1, 1, 2, fun realistic/1);
