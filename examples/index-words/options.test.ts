@@ -19,6 +19,7 @@ describe('the options of npm start', () => {
       isInspected: false,
     });
     expect(readOptions([here, '--nodes', '1'])?.kill).toBe('n1');
+    expect(readOptions([here, '--kill', 'n64'])?.nodes).toBe(64);
     expect(readOptions([here, '--kill', 'none', '--json', '--all', '--top', '3'])).toMatchObject({
       kill: undefined,
       top: 3,

@@ -35,7 +35,6 @@ Exit code: 0 if the counts are equal, 1 if they differ or an error occurs, 2 for
 
 /** Limited because every pair of nodes needs ring buffers in shared memory. */
 const NODES_MAX = 64;
-const NODES_DEFAULT = Math.min(Math.max(2, availableParallelism()), NODES_MAX);
 const TOP_MAX = 1_000;
 
 export class UsageError extends Error {
@@ -57,7 +56,10 @@ export function readOptions(args: readonly string[]): Options | undefined {
       ? join(import.meta.dirname, '..', '..', 'node_modules')
       : resolve(callerDirectory(), positionals[0]);
   mustBeFolder(folder);
-  const nodes = integer('--nodes', values.nodes, NODES_MAX);
+  // The default grows to include the node to kill, so that a command works on any machine.
+  const nodesMin = Number(values.kill?.match(/^n(\d+)$/)?.[1] ?? 0);
+  const nodesDefault = Math.min(Math.max(2, nodesMin, availableParallelism()), NODES_MAX);
+  const nodes = integer('--nodes', values.nodes ?? String(nodesDefault), NODES_MAX);
   const kill = values.kill ?? (nodes === 1 ? 'n1' : 'n2');
   const names = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
   if (kill !== 'none' && !names.includes(kill))
@@ -96,7 +98,7 @@ function parse(args: readonly string[]) {
       args: [...args],
       allowPositionals: true,
       options: {
-        nodes: { type: 'string', default: String(NODES_DEFAULT) },
+        nodes: { type: 'string' },
         kill: { type: 'string' },
         top: { type: 'string', default: '10' },
         all: { type: 'boolean', default: false },
