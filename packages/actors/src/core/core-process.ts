@@ -289,6 +289,7 @@ export class CoreProcess<S extends CoreShape> {
   end(reason?: Error): void {
     if (this.isOver) return;
     this.isOver = true;
+    this.settings.onStop?.(this.driver.state);
     this.commit.close();
     this.links.close();
     for (const timer of this.timers.values()) this.ctx.cell.kernel.timers.cancel(timer);

@@ -62,6 +62,8 @@ export interface CoreSettings<S extends CoreShape> {
    * out would otherwise never be released.
    */
   readonly unheard?: (reply: S['Reply']) => S['Request'] | undefined;
+  /** @internal Called when an incarnation stops running the core, before another one starts. */
+  readonly onStop?: (state: S['State']) => void;
 }
 
 /** The default values of `CoreSettings`. */
@@ -73,6 +75,7 @@ const SETTINGS: { readonly [K in keyof Required<CoreSettings<CoreShape>>]: true 
   startsAlone: true,
   memberEnded: true,
   unheard: true,
+  onStop: true,
 };
 
 /** A deterministic, synchronous state machine to which a group member applies its core's commands. */

@@ -97,6 +97,7 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     changedAt: 0,
     isQuiescent: false,
     peerTurn: 0,
+    accessed: undefined,
     counters: {
       reads: 0,
       writes: 0,

@@ -53,6 +53,7 @@ export function onFetch(step: Step, id: RequestId | null, request: FetchRequest)
     versions.push(versionOf(entry));
   }
   const compared = request.compared.map((key, i) => versionOf(currentEntry(step, key, comparedHashes[i])));
+  if (state.accessed !== undefined) state.accessed.fetched = request.keys.concat(request.compared);
   state.counters.reads += values.length;
   const reply = { kind: 'fetched', values, versions, compared, token: state.clock } as const;
   if (request.durable) replyWhenDurable(step, id, reply);

@@ -31,6 +31,7 @@ export function mergeKey(
   const merged = merge(ours, entry);
   if (merged === ours) return false;
   setEntry(state.store, key, merged, hash);
+  state.accessed?.changed.push(key);
   state.hasChanged = true;
   if (state.settings.durable) state.journal.open.keys.add(key);
   return true;
@@ -38,6 +39,7 @@ export function mergeKey(
 
 export function removeKey(state: DhtState, key: string): void {
   setEntry(state.store, key, null);
+  state.accessed?.changed.push(key);
   // The actor's count is gone with the entry. If it restarted at 1, a tombstone elsewhere would cover the next write.
   state.actors.delete(key);
   if (state.settings.durable) state.journal.open.keys.add(key);
@@ -101,7 +103,7 @@ export function onPersistFailed({ state: { journal } }: Step, reason: string): v
   journal.failure = reason;
 }
 
-function isEmpty({ keys, hasMeta }: Changes): boolean {
+export function isEmpty({ keys, hasMeta }: Changes): boolean {
   return keys.size === 0 && !hasMeta;
 }
 

@@ -57,6 +57,6 @@ export class Routes {
   }
 }
 
-function hasOptions({ level, n, r, w }: Operation): boolean {
+export function hasOptions({ level, n, r, w }: Operation): boolean {
   return level !== undefined || n !== undefined || r !== undefined || w !== undefined;
 }

@@ -74,6 +74,14 @@ export interface DhtState {
   /** Selects the peer for the next anti-entropy exchange. */
   peerTurn: number;
   readonly counters: DhtCounters;
+  /** A host that keeps a copy of the store sets this for the duration of a step. */
+  accessed: AccessedKeys | undefined;
+}
+
+/** The keys that one step has changed, and those that it has read for a client. */
+export interface AccessedKeys {
+  readonly changed: string[];
+  fetched: readonly string[];
 }
 
 /** A ring and everything that a member derives from it. */

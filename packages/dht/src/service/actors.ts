@@ -18,6 +18,8 @@ import {
   type Ring,
 } from '../index.ts';
 import { memberStorage, type VolumeLocation } from './member-storage.ts';
+import { closeReadTable, withReadTable } from './shared-reads/publisher.ts';
+import { TableRegistry } from './shared-reads/table-registry.ts';
 
 /** What a client needs to know about a store. */
 export interface StoreDescription {
@@ -26,6 +28,8 @@ export interface StoreDescription {
   readonly w: number;
   /** Absent if the store runs a release whose members do not serve clients directly. */
   readonly quorums?: DirectHost['settings'];
+  /** Whether all members run in the directory's process, so that clients can read from shared memory. */
+  readonly isOnThreads?: boolean;
   readonly partitionStrategy: PartitionStrategy;
   readonly timeout: number;
   readonly waitTimeout: number;
@@ -40,16 +44,22 @@ export interface MemberEvent {
 export type ControlHandle = RaftHandle<ControlCommand, ControlQuery, ControlResult, ControlResult>;
 export type MemberRef = Ref<CoreProtocol<Dht>>;
 
+const member = withReadTable(dht);
+
 /** One member. Its options also hold `volume`, which the core ignores. */
-export const DhtMember = defineCore(import.meta, 'DhtMember', dht, {
+export const DhtMember = defineCore(import.meta, 'DhtMember', member, {
+  onStop: closeReadTable,
   startsAlone: true,
   storage: ({ options }, { disk }) => memberStorage((options as { readonly volume?: VolumeLocation }).volume, disk),
 });
 
-const { fold: _fold, ...withoutRecords } = dht;
+const { fold: _fold, ...withoutRecords } = member;
 
 /** A member in memory, on a thread. It has no storage of its own, so a system snapshot records and restores its keys. */
-export const DhtMemoryMember = defineCore(import.meta, 'DhtMemoryMember', withoutRecords, { startsAlone: true });
+export const DhtMemoryMember = defineCore(import.meta, 'DhtMemoryMember', withoutRecords, {
+  onStop: closeReadTable,
+  startsAlone: true,
+});
 
 /** The Raft group that orders ring changes and stores the `strong` keys. It stops its heartbeats while it is idle. */
 export const DhtControl = defineRaft(import.meta, 'DhtControl', controlMachine(), {
@@ -60,7 +70,11 @@ export const DhtControl = defineRaft(import.meta, 'DhtControl', controlMachine()
 export const DhtDirectory = defineActor(import.meta, 'DhtDirectory', {
   init: (store: string) => ({ store, description: undefined as StoreDescription | undefined, clients: 0 }),
   on: {
-    describe: (state) => state.description && { ...state.description, serial: state.clients++ },
+    describe(state, _none: undefined, ctx) {
+      // The client may ask this node for tables next, also in a system that was restored from a snapshot.
+      ctx.cell.kernel.use(TableRegistry);
+      return state.description && { ...state.description, serial: state.clients++ };
+    },
     set(state, description: StoreDescription) {
       state.description = description;
     },
@@ -68,6 +82,7 @@ export const DhtDirectory = defineActor(import.meta, 'DhtDirectory', {
       ctx.publish(memberTopic(state.store), event);
     },
   },
+  hooks: { stopped: (_state, _reason, ctx) => ctx.cell.kernel.use(TableRegistry).releaseClosed() },
 });
 
 /** Passes on the id of each SWIM member whose view has changed. */

@@ -323,7 +323,8 @@ export class Controller {
     const { core, waitTimeout } = this.#settings;
     const { level, r, w, wMin = 1, sloppy, partitionStrategy, timeoutTicks: timeout } = core;
     const quorums = { level, r, w, wMin, sloppy };
-    await this.#directory.ask.set({ ring: this.#ring, level, w, quorums, partitionStrategy, timeout, waitTimeout });
+    const description = { ring: this.#ring, level, w, quorums, partitionStrategy, timeout, waitTimeout };
+    await this.#directory.ask.set({ ...description, isOnThreads: this.#settings.process === undefined });
   }
 
   /** A member that the options do not list runs on the node of the same name. */

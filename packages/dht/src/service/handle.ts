@@ -17,6 +17,7 @@ import type { Call, HandleCalls } from './handle-calls.ts';
 import { compareReplicas, type ReplicaReport, type StoreStatus, storeStatus } from './inspect.ts';
 import type { Merge } from './options.ts';
 import { type KeyPage, listKeys, scanKeys } from './scan.ts';
+import { SharedReads } from './shared-reads/shared-reads.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 /** Overrides the store's defaults for one operation. Without `timeout`, the store's own timeouts bound the wait. */
@@ -78,6 +79,7 @@ const UNCHANGED = Symbol('unchanged');
 export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
   readonly #calls: HandleCalls;
   readonly #connection: Connection;
+  readonly #sharedReads: SharedReads;
   readonly #merge: Merge<V> | undefined;
 
   /** @internal */
@@ -85,6 +87,7 @@ export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
     super(calls.lifetime);
     this.#calls = calls;
     this.#connection = calls.connection;
+    this.#sharedReads = SharedReads.of(calls.connection);
     this.#merge = merge;
   }
 
@@ -258,7 +261,7 @@ export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
     if (options === undefined) {
       checkCaller();
       calls.mustBeOpen();
-      return this.#connection.run(operation, calls.isClosed);
+      return this.#submit(operation, calls.isClosed);
     }
     return calls.limited(`store.${method}`, options, (call) => this.#send(call, operation, options), known);
   }
@@ -266,7 +269,12 @@ export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
   #send(call: Call, operation: Operation, options: WriteOptions): Promise<Success> {
     const { timeout: _timeout, signal: _signal, ...overrides } = options;
     call.mayHaveEffect = operation.kind !== 'get';
-    return this.#connection.run({ ...overrides, ...operation }, call.isAbandoned);
+    return this.#submit({ ...overrides, ...operation }, call.isAbandoned);
+  }
+
+  #submit(operation: Operation, isAbandoned: () => boolean): Promise<Success> {
+    const read = this.#sharedReads.read(operation);
+    return read === undefined ? this.#connection.run(operation, isAbandoned) : Promise.resolve(read);
   }
 
   /** A read-modify-write cycle that starts again whenever the write was rejected because of a concurrent one. */

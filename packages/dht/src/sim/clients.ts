@@ -12,23 +12,31 @@ import { Operator } from './operator.ts';
 import { isSloppy, Remote } from './remote.ts';
 import { FAMILIES, newClient, Session, type Workload } from './session.ts';
 import { mergedSet, SetSession, type Writers } from './set-session.ts';
+import { type OpenTable, openTable } from './shared-memory.ts';
 
 export const SAFETY_TICKS = 900;
 const SESSIONS = 3;
 const POLL_TICKS = 40;
 
-/** Creates the source of one session's CRDT writer ids. */
-type NewWriters = (newId: () => string) => Writers;
+/** The parts of a client that an injected bug can replace. */
+export interface ClientParts {
+  /** Creates the source of one session's CRDT writer ids. */
+  readonly newWriters: (newId: () => string) => Writers;
+  /** Without it, clients only send messages. */
+  readonly openTable: OpenTable | undefined;
+}
 
-export function useStore(world: ClientWorld<Node>, newWriters: NewWriters = (newId) => new CrdtWriters(newId)): void {
+const PARTS: ClientParts = { newWriters: (newId) => new CrdtWriters(newId), openTable };
+
+export function useStore(world: ClientWorld<Node>, replaced: Partial<ClientParts> = {}): void {
   const remote = new Remote(world);
   remote.member(remote.pick('first contact', world.nodes), { kind: 'status' }, (status) => {
-    if (typeof status === 'string' || status.kind !== 'status') useStore(world, newWriters);
-    else runWorkload(remote, status.ring, newWriters);
+    if (typeof status === 'string' || status.kind !== 'status') useStore(world, replaced);
+    else runWorkload(remote, status.ring, { ...PARTS, ...replaced });
   });
 }
 
-function runWorkload(remote: Remote, ring: Ring, newWriters: NewWriters): void {
+function runWorkload(remote: Remote, ring: Ring, { newWriters, openTable }: ClientParts): void {
   const { world } = remote;
   const families = [remote.pick('first key family', FAMILIES), remote.pick('second key family', FAMILIES)];
   const losesData = world.choose('data loss', 2) === 1;
@@ -45,7 +53,7 @@ function runWorkload(remote: Remote, ring: Ring, newWriters: NewWriters): void {
   };
   const usesSets = ring.layout.conflicts === 'siblings' && world.choose('merge function', 3) === 2;
   const clients: { run(done: () => void): void }[] = Array.from({ length: SESSIONS }, (_, id) =>
-    usesSets ? new SetSession(id, workload, newWriters) : new Session(id, workload),
+    usesSets ? new SetSession(id, workload, newWriters) : new Session(id, workload, openTable),
   );
   if (!usesSets && world.choose('eviction', 3) === 2) clients.push(new Evictor(workload));
   let running = clients.length + 1;

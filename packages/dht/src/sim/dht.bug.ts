@@ -5,11 +5,16 @@
 
 import type { InjectedBug } from '@troupe/sim';
 import { dhtWith, RULES, type Rules, STAMPS_PER_TICK } from '../core/testing/index.ts';
-import type { Column } from '../index.ts';
+import { type Column, dht } from '../index.ts';
+import { withReadTable } from '../service/shared-reads/publisher.ts';
+import { ReadTable, type TableRecord } from '../service/shared-reads/read-table.ts';
 import { useStore } from './clients.ts';
 import { type Node, nodeOf } from './node.ts';
 import type { DhtObserved } from './observer.ts';
 import type { Writers } from './set-session.ts';
+
+/** Bugs outside the read tables are injected with clients that send every read to the members. */
+const MESSAGES_ONLY = { openTable: undefined };
 
 export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
   bug('dht-1', 'tombstones are purged although one member has not acknowledged them', {
@@ -44,12 +49,36 @@ export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
   {
     id: 'dht-19',
     what: 'a CRDT writer keeps its id after its key was deleted',
-    inject: (simulation) => ({ ...simulation, clients: (world) => useStore(world, oneWriter) }),
+    inject: (simulation) => ({
+      ...simulation,
+      clients: (world) => useStore(world, { ...MESSAGES_ONLY, newWriters: oneWriter }),
+    }),
   },
   bug('dht-20', 'the hints of a fallback that becomes an owner are not copied to the other owners', {
     transferSources: ({ owners }) => owners,
   }),
+  {
+    id: 'dht-21',
+    what: 'the read table of a crashed member stays open after its restart',
+    inject: (simulation) => ({ ...simulation, core: nodeOf(withReadTable(dht)) }),
+  },
+  {
+    id: 'dht-22',
+    what: 'a read from shared memory does not compare the versions of the replicas',
+    inject: (simulation) => ({
+      ...simulation,
+      clients: (world) => useStore(world, { openTable: (buffer) => new UnversionedTable(buffer) }),
+    }),
+  },
 ];
+
+class UnversionedTable extends ReadTable {
+  override read(key: string, hash: number, epoch: number, needsValue: boolean, into: TableRecord): boolean {
+    const isFound = super.read(key, hash, epoch, needsValue, into);
+    Object.assign(into, { stamp: 0, writer: 0 });
+    return isFound;
+  }
+}
 
 function oneWriter(newId: () => string): Writers {
   const id = newId();
@@ -57,5 +86,13 @@ function oneWriter(newId: () => string): Writers {
 }
 
 function bug(id: string, what: string, rules: Partial<Rules>): InjectedBug<Node, DhtObserved> {
-  return { id, what, inject: (simulation) => ({ ...simulation, core: nodeOf(dhtWith({ ...RULES, ...rules })) }) };
+  return {
+    id,
+    what,
+    inject: (simulation) => ({
+      ...simulation,
+      core: nodeOf(dhtWith({ ...RULES, ...rules })),
+      clients: (world) => useStore(world, MESSAGES_ONLY),
+    }),
+  };
 }

@@ -1,7 +1,7 @@
 /**
  * The DHT under message loss, partitions, crashes, failing disks and clocks that jump, while members join, leave, are removed
  * and lose their data. Raft orders the ring changes and the `strong` operations. Clients use every consistency level,
- * write keys that expire, update sets with a merge function, and list and evict keys.
+ * write keys that expire, update sets with a merge function, and list and evict keys. Some read from shared memory.
  */
 
 import { fingerprint, type NodeId, ticks } from '@troupe/protocol';
@@ -14,13 +14,14 @@ import { memberOf, type Node, nodeOf } from './node.ts';
 import { type DhtObserved, observer, SITUATIONS } from './observer.ts';
 import { isSloppy, VOTERS } from './remote.ts';
 import { STRONG_PREFIX } from './session.ts';
+import { withSharedMemory } from './shared-memory.ts';
 
 type DhtView = View<Node, DhtObserved>;
 
 /** The simulation of the DHT that `troupe sim dht` runs. */
 export default defineSimulation<Node, DhtObserved>({
   name: 'dht',
-  core: nodeOf(dht),
+  core: nodeOf(withSharedMemory(dht)),
   nodes: [4, 6],
   options,
   machine: () => {

@@ -12,6 +12,7 @@ export interface Logged {
   readonly ended: number;
   /** For a write, the `began` of each write that it must replace. */
   readonly replaces: readonly number[];
+  readonly isFromSharedMemory?: boolean;
 }
 
 /** A complete scan of the store. */

@@ -29,6 +29,8 @@ export const SITUATIONS = [
   'a write has an unknown outcome',
   'a minority rejects an operation',
   'a client writes straight to a replica',
+  'a client reads from shared memory',
+  'a causal read is served from shared memory',
   'a value expires',
   'a listed key is evicted',
   'a set is changed and deleted',
@@ -83,7 +85,10 @@ function inReply(reply: DhtReply | RaftReply): Situations {
 
 function inReport({ log, setChanges }: Report): Situations {
   const codes = log.map(({ result }) => (result.kind === 'failed' ? result.code : result.kind));
+  const shared = log.filter(({ isFromSharedMemory }) => isFromSharedMemory);
   return {
+    'a client reads from shared memory': shared.length > 0,
+    'a causal read is served from shared memory': shared.some(({ operation }) => operation.level === 'causal'),
     'a read returns siblings': log.some(({ result }) => result.kind === 'read' && result.values.length > 1),
     'a value expires': log.some((put) => expiresSoon(put) && isAcknowledged(put)),
     'a listed key is evicted': log.some((write) => write.client === EVICTOR && isAcknowledged(write)),

@@ -28,6 +28,11 @@ export function isSloppy({ store }: Pick<Layout, 'store'>): boolean {
   return store === 'sloppy';
 }
 
+export function quorumSettingsOf({ layout }: Ring): DirectHost['settings'] {
+  const quorum = (layout.n >> 1) + 1;
+  return { level: 'eventual', r: quorum, w: quorum, sloppy: isSloppy(layout) };
+}
+
 type Outcome<Reply> = Reply | 'not-sent' | 'no-reply';
 
 export class Remote {
@@ -61,11 +66,10 @@ export class Remote {
   }
 
   /** @param isDirect whether the client contacts replicas itself */
-  clientHost({ layout }: Ring, isDirect: boolean): DhtClientHost {
+  clientHost(ring: Ring, isDirect: boolean): DhtClientHost {
     const { world } = this;
-    const quorum = (layout.n >> 1) + 1;
     const direct: DirectHost = {
-      settings: { level: 'eventual', r: quorum, w: quorum, sloppy: isSloppy(layout) },
+      settings: quorumSettingsOf(ring),
       send: (member, request, done) => {
         const send = (): void => this.member(member, request, (reply) => done(reply as DirectOutcome));
         // A late write must not undo a delete that has been purged in the meantime.

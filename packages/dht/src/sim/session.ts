@@ -1,8 +1,10 @@
 /** A client that runs random operations at every level, one at a time, through the real `DhtClient`. */
 import { STAMPS_PER_TICK } from '../core/testing/index.ts';
 import { type Context, DhtClient, type Level, type Result, type Ring } from '../index.ts';
+import type { QuorumReader } from '../service/shared-reads/quorum-reader.ts';
 import { isAcknowledged, type Listing, type Logged, REGISTER, type SetChange, SHORT_TTL_MAX } from './history.ts';
 import type { Remote } from './remote.ts';
+import { newReader, type OpenTable } from './shared-memory.ts';
 
 /** The state that the sessions of one run share. */
 export interface Workload {
@@ -55,13 +57,18 @@ export class Session {
   readonly #id: number;
   readonly #workload: Workload;
   readonly #client: DhtClient;
+  readonly #reader: QuorumReader | undefined;
   /** For each key, the last context and value read, and the writes that the next write must replace. */
   readonly #known = new Map<string, { context: Context | null; value: string | null; writes: readonly number[] }>();
 
-  constructor(id: number, workload: Workload) {
+  constructor(id: number, workload: Workload, openTable?: OpenTable) {
     this.#id = id;
     this.#workload = workload;
     this.#client = newClient(workload);
+    const { remote, ring } = workload;
+    const mayShare = openTable !== undefined && ring.layout.conflicts === 'last-writer';
+    if (mayShare && remote.world.choose('shared memory', 3) > 0)
+      this.#reader = newReader(remote, this.#client, openTable);
   }
 
   run(done: () => void): void {
@@ -81,9 +88,10 @@ export class Session {
     const known = this.#known.get(key) ?? { context: null, value: null, writes: [] };
     const hasSiblings = ring.layout.conflicts === 'siblings';
     const began = workload.events++;
-    this.#client.submit(operation, (result) => {
+    const shared = this.#reader?.read(operation, workload.remote.world.now);
+    const finish = (result: Result): void => {
       const logged = { client: this.#id, operation, result, began, ended: workload.events++, replaces: known.writes };
-      log.push(logged);
+      log.push({ ...logged, isFromSharedMemory: shared !== undefined });
       if (result.kind !== 'failed') workload.remote.world.completed();
       if (result.kind === 'read') {
         const seen = result.values.map((value) => Number(value.slice(1)));
@@ -97,7 +105,9 @@ export class Session {
         this.#known.set(key, { ...known, writes: [...known.writes, began] });
       }
       done(result);
-    });
+    };
+    if (shared === undefined) this.#client.submit(operation, finish);
+    else finish(shared);
   }
 
   #draw(): Logged['operation'] {
