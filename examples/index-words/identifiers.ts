@@ -7,7 +7,9 @@ import { hashByte, type WordCounts } from './word-counts.ts';
 
 const LENGTH_MAX = 128;
 const IDENTIFIERS = /(?<![\p{ID_Continue}$])[\p{ID_Start}_$][\p{ID_Continue}$]{0,127}(?![\p{ID_Continue}$])/gu;
-const SEPARATORS = Uint8Array.from({ length: 256 }, (_, code) => Number(/[^\w$\x80-\xff]/.test(String.fromCharCode(code))));
+const SEPARATORS = Uint8Array.from({ length: 256 }, (_, code) =>
+  Number(/[^\w$\x80-\xff]/.test(String.fromCharCode(code))),
+);
 
 /** Returns whether a byte or a UTF-16 code unit is an ASCII character that no identifier contains. */
 export function isSeparator(code: number): boolean {

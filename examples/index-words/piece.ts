@@ -32,9 +32,9 @@ export interface Counted {
 }
 
 /** A larger piece repeats more of its identifiers, so merging its counts costs less in proportion. */
-const PIECE_BYTES = 2 ** 21;
+const PIECE_BYTES = 2 ** 22;
 /** The maximum slices per piece. Empty files would otherwise never fill one. */
-const SLICES_MAX = 512;
+const SLICES_MAX = 1_024;
 /** The number of bytes read at a time in the search for a separator. */
 const SEARCH_BYTES = 512;
 
@@ -60,9 +60,15 @@ export function* cut(files: Iterable<File>, isAll: boolean, bytes: number = PIEC
   if (slices.length > 0) yield { slices };
 }
 
-/** Counts the identifiers of a piece. Reads synchronously, which is faster and blocks only a worker thread. */
+/** A thread reuses one table, because large allocations cause full garbage collections. */
+const counts = new WordCounts();
+
+/**
+ * Counts the identifiers of a piece. Reads synchronously, which is faster and blocks only a worker thread. The result
+ * must be sent or merged before the next call.
+ */
 export function countPiece({ slices }: Piece, isAll: boolean): Counted {
-  const counts = new WordCounts();
+  counts.clear();
   const skipped: Skip[] = [];
   for (const slice of slices) {
     const skip = readSlice(slice, isAll, (text) => countIdentifiers(text, counts));

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { countIdentifiers } from './identifiers.ts';
 import { Index } from './indexing.ts';
-import { WordCounts } from './word-counts.ts';
 import { makeReport, renderReport } from './report.ts';
 import { Timeline } from './timeline.ts';
+import { WordCounts } from './word-counts.ts';
 
 it('the report ranks names separately, and mentions deleted files if the counts differ', () => {
   const index = Object.assign(new Index(), { files: 2 });

@@ -50,6 +50,13 @@ export class WordCounts {
       this.add(text, entries[at + START]!, entries[at + END]!, entries[at]!, entries[at + COUNT]!);
   }
 
+  clear(): void {
+    this.#slots.fill(0);
+    this.#entriesEnd = FIELDS;
+    this.#textEnd = 0;
+  }
+
+  /** The result is a view, which is valid until the table changes. */
   pack(): PackedCounts {
     return { entries: this.#entries.subarray(FIELDS, this.#entriesEnd), text: this.#text.subarray(0, this.#textEnd) };
   }
