@@ -85,11 +85,9 @@ export function differences(
   plain: ReadonlyMap<string, number>,
   most: number,
 ): { readonly word: string; readonly index: number; readonly plain: number }[] {
-  const found: { word: string; index: number; plain: number }[] = [];
-  for (const word of new Set([...index.keys(), ...plain.keys()])) {
-    if (found.length === most) break;
-    const counted = { word, index: index.get(word) ?? 0, plain: plain.get(word) ?? 0 };
-    if (counted.index !== counted.plain) found.push(counted);
-  }
-  return found;
+  const wrong = index.keys().filter((word) => index.get(word) !== plain.get(word));
+  const missing = plain.keys().filter((word) => !index.has(word));
+  return [...wrong, ...missing]
+    .slice(0, most)
+    .map((word) => ({ word, index: index.get(word) ?? 0, plain: plain.get(word) ?? 0 }));
 }

@@ -17,7 +17,6 @@ import type { Call, HandleCalls } from './handle-calls.ts';
 import { compareReplicas, type ReplicaReport, type StoreStatus, storeStatus } from './inspect.ts';
 import type { Merge } from './options.ts';
 import { type KeyPage, listKeys, scanKeys } from './scan.ts';
-import { SharedReads } from './shared-reads/shared-reads.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 /** Overrides the store's defaults for one operation. Without `timeout`, the store's own timeouts bound the wait. */
@@ -79,7 +78,6 @@ const UNCHANGED = Symbol('unchanged');
 export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
   readonly #calls: HandleCalls;
   readonly #connection: Connection;
-  readonly #sharedReads: SharedReads;
   readonly #merge: Merge<V> | undefined;
 
   /** @internal */
@@ -87,7 +85,6 @@ export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
     super(calls.lifetime);
     this.#calls = calls;
     this.#connection = calls.connection;
-    this.#sharedReads = SharedReads.of(calls.connection);
     this.#merge = merge;
   }
 
@@ -261,7 +258,7 @@ export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
     if (options === undefined) {
       checkCaller();
       calls.mustBeOpen();
-      return this.#submit(operation, calls.isClosed);
+      return this.#connection.run(operation, calls.isClosed);
     }
     return calls.limited(`store.${method}`, options, (call) => this.#send(call, operation, options), known);
   }
@@ -269,12 +266,7 @@ export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
   #send(call: Call, operation: Operation, options: WriteOptions): Promise<Success> {
     const { timeout: _timeout, signal: _signal, ...overrides } = options;
     call.mayHaveEffect = operation.kind !== 'get';
-    return this.#submit({ ...overrides, ...operation }, call.isAbandoned);
-  }
-
-  #submit(operation: Operation, isAbandoned: () => boolean): Promise<Success> {
-    const read = this.#sharedReads.read(operation);
-    return read === undefined ? this.#connection.run(operation, isAbandoned) : Promise.resolve(read);
+    return this.#connection.run({ ...overrides, ...operation }, call.isAbandoned);
   }
 
   /** A read-modify-write cycle that starts again whenever the write was rejected because of a concurrent one. */
