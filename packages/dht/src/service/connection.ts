@@ -22,6 +22,7 @@ import { BatchSender } from './batch-sender.ts';
 import { CrdtWriters } from './crdt-writers.ts';
 import { handleClosed, notRunning } from './errors.ts';
 import { MemberRefs } from './member-refs.ts';
+import { SharedReads } from './shared-reads/shared-reads.ts';
 
 /** The result of an operation that did not fail. */
 export type Success = Exclude<Result, Failure>;
@@ -67,6 +68,7 @@ export class Connection {
   readonly writer: string;
   /** Identifies this session in updates of other keys. */
   readonly writers: CrdtWriters = new CrdtWriters(() => this.#newWriter());
+  readonly #sharedReads: SharedReads;
   readonly #serial: number;
   readonly #askOptions: { readonly timeout: number };
   readonly #cleanups = new Set<() => void>();
@@ -107,6 +109,7 @@ export class Connection {
       },
       { preferred, partitionStrategy, waitTicks: waitTimeout },
     );
+    this.#sharedReads = new SharedReads(this);
     void this.#drained.promise.then(() => members.close());
     this.onClose(forget);
     this.onClose(
@@ -130,7 +133,7 @@ export class Connection {
         else reject(errorOf(result));
         if (--this.#inFlight === 0 && this.#closed) this.#drained.resolve();
       };
-      this.client.submit(operation, done, isAbandoned);
+      if (!this.#sharedReads.serve(operation, done)) this.client.submit(operation, done, isAbandoned);
     });
   }
 

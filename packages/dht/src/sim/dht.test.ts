@@ -32,6 +32,8 @@ const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string
   'dht-18': [32, ORDER],
   'dht-19': [44, SET],
   'dht-20': [9130, LOST],
+  'dht-21': [0, RETURNS],
+  'dht-22': [13, RETURNS],
 };
 
 describe('the DHT simulation', { timeout: 60_000 }, () => {

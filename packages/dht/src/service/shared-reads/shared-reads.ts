@@ -2,16 +2,14 @@
 import { memberName, System } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { NodeId } from '@troupe/protocol';
-import type { Operation } from '../../core/operations.ts';
-import type { Connection, Success } from '../connection.ts';
+import type { Operation, Result } from '../../core/operations.ts';
+import type { Connection } from '../connection.ts';
 import { type MemberTable, QuorumReader } from './quorum-reader.ts';
 import { ReadBudget } from './read-budget.ts';
 import { OPEN_TIMEOUT, TableRegistry } from './table-registry.ts';
 
 /** Getting the tables costs about as much as this many reads, so a client that reads less does without them. */
 const READS_BEFORE_SHARING = 4;
-
-const byConnection = new WeakMap<Connection, SharedReads>();
 
 export class SharedReads {
   readonly #connection: Connection;
@@ -20,13 +18,7 @@ export class SharedReads {
   #reader: QuorumReader | undefined;
   #reads = 0;
 
-  static of(connection: Connection): SharedReads {
-    const reads = byConnection.get(connection) ?? new SharedReads(connection);
-    byConnection.set(connection, reads);
-    return reads;
-  }
-
-  private constructor(connection: Connection) {
+  constructor(connection: Connection) {
     const { host, client, description } = connection;
     this.#connection = connection;
     this.#kernel = host.owner instanceof System ? host.owner.kernel : host.owner.cell.kernel;
@@ -39,12 +31,14 @@ export class SharedReads {
     });
   }
 
-  /** Returns the result of a `get`, or `undefined` if the operation must be sent to the members. */
-  read(operation: Operation): Success | undefined {
-    if (operation.kind !== 'get' || this.#reader === undefined || ++this.#reads <= READS_BEFORE_SHARING)
-      return undefined;
+  /** Calls `done` with the result of a `get`, or returns false if the operation must be sent to the members. */
+  serve(operation: Operation, done: (result: Result) => void): boolean {
+    if (operation.kind !== 'get' || this.#reader === undefined) return false;
+    if (++this.#reads <= READS_BEFORE_SHARING || !this.#budget.admits()) return false;
     const now = this.#connection.host.now();
-    return this.#budget.take(now) ? this.#reader.read(operation, now) : undefined;
+    const result = this.#reader.read(operation, now);
+    if (result !== undefined) this.#budget.complete(done, result, now);
+    return result !== undefined;
   }
 
   /** A member that is down has no table. Its reads are sent as messages, which report the failure. */
