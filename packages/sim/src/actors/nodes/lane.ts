@@ -102,6 +102,7 @@ export class Lane {
       references: from.kernel.refs,
       root: kind === DATA ? 'payload' : 'value',
     });
+    this.encoder.stayInProcess();
   }
 
   /** The number of unread frames in shared memory. */
@@ -289,7 +290,7 @@ export class Lane {
       return { value, encoded: undefined, moved: NOTHING_MOVED };
     const encoded = this.encoder.encode(value);
     const { transfers } = this.encoder;
-    const moved = transfers.length === 0 ? NOTHING_MOVED : transfers.map((buffer) => buffer.transfer());
+    const moved = transfers.length === 0 ? NOTHING_MOVED : this.encoder.takeTransfers();
     return { value: undefined, encoded, moved };
   }
 
