@@ -32,7 +32,7 @@ const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string
   'dht-18': [32, ORDER],
   'dht-19': [44, SET],
   'dht-20': [9130, LOST],
-  'dht-21': [0, RETURNS],
+  'dht-21': [330, ORDER],
   'dht-22': [13, RETURNS],
 };
 
