@@ -8,6 +8,7 @@ import axios from 'axios';
 import { createSystem } from 'troupe';
 import { afterAll, expect, it } from 'vitest';
 import { z } from 'zod';
+import { simulateActors } from '../simulate.ts';
 import { Client } from './fixtures/libraries.ts';
 
 const system = await createSystem({ nodes: 1, askTimeout: 60_000, logLevel: 'fatal' });
@@ -46,6 +47,14 @@ it('a worker and its compute task share memory with the caller', async () => {
   const counter = new Int32Array(new SharedArrayBuffer(4));
   Atomics.add(await client.ask.delegate(await client.ask.increment(counter)), 0, 1);
   expect(counter[0]).toBe(3);
+});
+
+it('simulated nodes share memory too', async () => {
+  await simulateActors({ nodes: 1 }, async (simulated) => {
+    const counter = new Int32Array(new SharedArrayBuffer(4));
+    await (await simulated.spawn(Client, undefined, { node: 'n1' })).ask.increment(counter);
+    expect(counter[0]).toBe(1);
+  });
 });
 
 it('Temporal values can be sent where the runtime has them', () => {
