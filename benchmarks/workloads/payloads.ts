@@ -44,6 +44,7 @@ export const PAYLOADS: readonly Workload[] = Object.entries(VALUES).map(([name, 
   about: `Requests that carry ${what} to another thread, with ${inFlight} in flight.`,
   results: [rate(name, 'asks/s')],
   count,
+  warmsAfter: 10 * count,
   alternates: true,
 }));
 

@@ -5,7 +5,7 @@
  */
 import * as frames from './frame.ts';
 import type { FrameView } from './frame-view.ts';
-import { movedBytes, type OutOfBandReceiver } from './out-of-band.ts';
+import { freeDecoded, movedBytes, type OutOfBandReceiver } from './out-of-band.ts';
 
 /** The outcome for a malformed frame, which is not offered to the sink. */
 export const REFUSED = 3;
@@ -143,6 +143,7 @@ export class FrameParser {
       if (payloadPart?.bytes.byteLength !== payloadBytes) throw BAD_PART;
       this.bytes += payloadBytes + movedBytes(payloadPart.transfers);
       payload = this.decoder.decode(payloadPart.bytes, 0, payloadBytes, payloadPart.transfers);
+      freeDecoded(payloadPart.bytes);
     }
     if (hasExtra) {
       if (extraPart?.bytes.byteLength !== extraBytes) throw BAD_PART;

@@ -137,3 +137,11 @@ export function movedBytes(transfers: readonly ArrayBuffer[]): number {
   for (const buffer of transfers) if (isArrayBuffer(buffer)) bytes += buffer.byteLength;
   return bytes;
 }
+
+/** Smaller content is left to the garbage collector. */
+const FREED_BYTES_MIN = 256 * 1024;
+
+/** Frees content that has been decoded. V8 runs a full collection whenever enough such memory has accumulated. */
+export function freeDecoded({ buffer, byteLength }: Uint8Array): void {
+  if (byteLength >= FREED_BYTES_MIN && isArrayBuffer(buffer)) buffer.transfer(0);
+}
