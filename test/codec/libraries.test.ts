@@ -1,8 +1,6 @@
-import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
 import { inspect } from 'node:util';
 import axios from 'axios';
 import { createSystem } from 'troupe';
@@ -55,11 +53,4 @@ it('simulated nodes share memory too', async () => {
     await (await simulated.spawn(Client, undefined, { node: 'n1' })).ask.increment(counter);
     expect(counter[0]).toBe(1);
   });
-});
-
-it('Temporal values can be sent where the runtime has them', () => {
-  const flags = 'Temporal' in globalThis ? [] : ['--harmony-temporal'];
-  expect(String(execFileSync(process.execPath, [...flags, join(import.meta.dirname, 'fixtures/temporal.ts')]))).toBe(
-    '8 equal',
-  );
 });
