@@ -15,11 +15,13 @@ import { checkManifests } from './manifests.ts';
 import { checkPublicApi } from './public-api.ts';
 import { checkSignatures } from './signatures.ts';
 import { checkSnippets } from './snippets.ts';
+import { checkTestLayout } from './test-layout.ts';
 import {
   type Manifest,
   ROOT,
   readJson,
   readMember,
+  readPackageIds,
   readPackages,
   readReferences,
   readSources,
@@ -45,6 +47,7 @@ export const CHECKS: readonly Check[] = [
   },
   { name: 'format', commands: [['biome', 'check', '--error-on-warnings', '.']] },
   { name: 'layering', find: findLayering },
+  { name: 'test-layout', find: () => checkTestLayout(readCommitted(), readPackageIds()) },
   { name: 'manifests', find: findManifests },
   { name: 'errors', find: findErrors },
   { name: 'snippets', find: () => checkSnippets(readUtf8().filter(({ path }) => path.endsWith('.md'))) },

@@ -48,9 +48,11 @@ export function readMember(folder: string, root: string = ROOT): Member {
 }
 
 export function readPackages(root: string = ROOT): Package[] {
-  return foldersOf(join(root, 'packages'))
-    .filter((id) => existsSync(join(root, 'packages', id, 'package.json')))
-    .map((id) => readPackage(root, id));
+  return readPackageIds(root).map((id) => readPackage(root, id));
+}
+
+export function readPackageIds(root: string = ROOT): string[] {
+  return foldersOf(join(root, 'packages')).filter((id) => existsSync(join(root, 'packages', id, 'package.json')));
 }
 
 export function readSources(folder: string, root: string = ROOT): SourceFile[] {

@@ -1,0 +1,11 @@
+/** `npm test` and `npm run test:long`: runs Vitest, with the name of a package standing for all of its tests. */
+import { runTool } from './run-tool.ts';
+import { planRuns, SHARED_SUITES } from './test-layout.ts';
+import { readPackageIds, readSources } from './workspace.ts';
+
+/** On Windows, the `vitest` command can only be started through a shell. */
+const VITEST = [process.execPath, 'node_modules/vitest/vitest.mjs', 'run'] as const;
+
+const shared = SHARED_SUITES.flatMap((suite) => readSources(`test/${suite}`));
+for (const args of planRuns(process.argv.slice(2), readPackageIds(), shared))
+  if (!(await runTool([...VITEST, ...args]))) process.exitCode = 1;
