@@ -1,8 +1,10 @@
 /**
  * `npm run test:long`: the `*.long.test.ts` files. With `TROUPE_LONG=short`, as in CI, the tests that have a size run a
- * small one. The files listed below and the tests tagged `full` are left out.
+ * small one. The files listed below and the tests tagged `full` are left out. The full form also runs the fast tests
+ * that use `test/repetitions.ts`, with all of their repetitions.
  */
 import { testConfig } from './scripts/test-config.ts';
+import { readSources } from './scripts/workspace.ts';
 
 const SHORT_SIZES = {
   TROUPE_SOAK_SECONDS: '10',
@@ -39,7 +41,18 @@ const STRESS = [
   'test/threads/{compute,ends,ids}.long.test.ts',
 ];
 
-const isShort = process.env['TROUPE_LONG'] === 'short';
-if (isShort) for (const [name, size] of Object.entries(SHORT_SIZES)) process.env[name] ??= size;
+function shortForm() {
+  for (const [name, size] of Object.entries(SHORT_SIZES)) process.env[name] ??= size;
+  return testConfig('*.long.test.ts', [...SEED_RUNS, ...STRESS], { isolate: true });
+}
 
-export default testConfig('*.long.test.ts', isShort ? [...SEED_RUNS, ...STRESS] : []);
+function fullForm() {
+  process.env['TROUPE_LONG'] = 'full';
+  const fastOnly = ['packages', 'test', 'examples', 'benchmarks', 'scripts']
+    .flatMap((folder) => readSources(folder))
+    .filter(({ path, text }) => /(?<!\.long)\.test\.ts$/.test(path) && !/\/repetitions(\.ts)?';/.test(text))
+    .map(({ path }) => path);
+  return testConfig('*.test.ts', fastOnly, { isolate: true });
+}
+
+export default process.env['TROUPE_LONG'] === 'short' ? shortForm() : fullForm();

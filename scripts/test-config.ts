@@ -1,31 +1,41 @@
-/** The vitest configuration that `npm test` and `npm run test:long` share. `--project codec` selects one package. */
+/** The vitest configuration that `npm test` and `npm run test:long` share. */
 import { randomInt } from 'node:crypto';
-import { existsSync, readdirSync } from 'node:fs';
 import { matchesGlob } from 'node:path';
 import type { TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
 import { COMPILE_CACHE } from './run-tool.ts';
 
-/** Packages without process-wide state outside `service/` and `sim/`. Their test files share a process, which saves a start and the imports per file. */
-const STATELESS = new Set([
-  'broadcast',
-  'check',
-  'clocks',
-  'commit',
-  'dht',
-  'hash-ring',
-  'lock',
-  'membership',
-  'paxos',
-  'pbft',
-  'protocol',
-  'quorum',
-  'raft',
-  'saga',
-  'snapshot',
-  'state-machine',
-]);
-/** Packages whose tests start no threads and never wait for real time. */
-const SINGLE_THREADED = new Set([...STATELESS, 'actors', 'codec', 'simulations']);
+/** Packages whose tests, outside `service/`, start no threads and never wait for real time. */
+const SINGLE_THREADED = [
+  'packages/{actors,broadcast,check,clocks,codec,hash-ring,protocol,quorum,simulations,state-machine}/src',
+  'packages/*/src/{core,sim}',
+];
+
+/**
+ * Fast test files share processes, because loading and optimizing Troupe costs more than most tests do. These files
+ * need a new process, or change theirs permanently.
+ */
+const OWN_PROCESS = [
+  // They depend on the code that the codec has generated so far.
+  'packages/codec/src/{code-generation,decoder,shape-trie,text-site}.test.ts',
+  'test/cluster/code-generation.test.ts',
+  // It writes to Array.prototype, which slows all later code.
+  'packages/codec/src/models.test.ts',
+  // They set a V8 flag, as the compute pool and the simulator's workers do. V8 then rejects all cached code.
+  'packages/sim/src/guards/{core-code,guards}.test.ts',
+  'packages/sim/src/run/explore-in-sandbox.test.ts',
+  'packages/threads/src/thread-gate.test.ts',
+  'test/actors/{placements,registered-classes}.test.ts',
+  'test/codec/libraries.test.ts',
+  'test/sim/{sim-test,processes/tickets}.test.ts',
+  'test/threads/documents.test.ts',
+  // They load libraries that keep timers and connections between calls.
+  'examples/webhooks/*.test.ts',
+  'test/sim/node/*.test.ts',
+  // They install a global tracer, or count the timers and listeners of the process.
+  'packages/troupe/src/create-system.test.ts',
+  'test/actors/shutdown.test.ts',
+  'test/telemetry/{request-context,spans}.test.ts',
+];
 
 /**
  * These files replace or reload modules, which needs Vite's module runner. Node.js loads all other files itself. That
@@ -39,6 +49,9 @@ const MOCK_MODULES = [
   'test/entity/stores.test.ts',
   'test/lock/connect.test.ts',
 ];
+
+/** These files keep every CPU core busy. */
+const ALONE = ['test/soak/*.long.test.ts', 'test/compatibility/rolling-upgrade.long.test.ts'];
 
 /** Watch mode needs the import graph, which `scripts/test-resolver.ts` hides from Vitest. */
 const IS_WATCHING = process.argv.some((argument) => ['watch', '--watch', '-w'].includes(argument));
@@ -54,11 +67,13 @@ const GROUPS = {
 const TIMEOUT_MILLISECONDS = 300_000;
 
 /**
- * Returns a configuration with one project per package and per top-level folder.
+ * Returns a configuration with one project for each way to run a file.
  *
  * @param files a glob for the names of the test files
+ * @param exclude globs for the paths to leave out
+ * @param isolate whether every file gets a process of its own
  */
-export function testConfig(files: string, exclude: readonly string[]): ViteUserConfig {
+export function testConfig(files: string, exclude: readonly string[], { isolate = IS_WATCHING } = {}): ViteUserConfig {
   // Printed before any test runs, because a test that hangs prints nothing.
   if (process.env['TROUPE_PROPERTY_SEED'] === undefined) {
     process.env['TROUPE_PROPERTY_SEED'] = String(randomInt(2 ** 31));
@@ -76,39 +91,33 @@ export function testConfig(files: string, exclude: readonly string[]): ViteUserC
     tags: [{ name: 'full', description: 'Too slow for the short form.', skip: process.env['TROUPE_LONG'] === 'short' }],
   };
   const excluded = ['**/node_modules/**', '**/dist/**', ...exclude, ...MOCK_MODULES];
-  const project = (
-    name: string,
-    folder: string,
-    group: keyof typeof GROUPS,
-    others: readonly string[] = [],
-  ): TestProjectInlineConfiguration => ({
-    test: {
-      ...common,
-      ...GROUPS[group],
-      name,
-      include: [`${folder}/**/${files}`],
-      exclude: [...excluded, ...others.map((other) => `${folder}/${other}/**`)],
-      ...(IS_WATCHING ? {} : { setupFiles: ['scripts/test-resolver.setup.js'] }),
-      isolate: !STATELESS.has(name),
-      experimental: { viteModuleRunner: false, nodeLoader: false },
+  const inFolders = (folders: readonly string[]): string[] => folders.map((folder) => `${folder}/**/${files}`);
+  const among = (paths: readonly string[]): string[] => paths.filter((path) => matchesGlob(path, `**/${files}`));
+  // A file belongs to the first project that includes it.
+  const native = [
+    { name: 'alone', include: among(ALONE), ...GROUPS.alone },
+    { name: 'isolated', include: among(OWN_PROCESS), ...GROUPS.threaded, isolate: true },
+    { name: 'single-threaded', include: inFolders(SINGLE_THREADED), ...GROUPS.singleThreaded },
+    {
+      name: 'modules',
+      include: inFolders(['packages/*/src', 'scripts', 'benchmarks', 'examples']),
+      ...GROUPS.threaded,
     },
-  });
-  const packages = readdirSync(new URL('../packages/', import.meta.url), { withFileTypes: true })
-    .filter((entry) => entry.isDirectory())
-    .flatMap(({ name }) => {
-      const folder = `packages/${name}/src`;
-      const hosted = ['service', 'sim'].filter((part) => existsSync(new URL(`../${folder}/${part}`, import.meta.url)));
-      return [
-        project(name, folder, SINGLE_THREADED.has(name) ? 'singleThreaded' : 'threaded', hosted),
-        ...hosted.map((part) =>
-          project(`${name}-${part}`, `${folder}/${part}`, part === 'sim' ? 'singleThreaded' : 'threaded'),
-        ),
-      ];
-    });
-  const folders = ['scripts', 'benchmarks', 'examples', 'test'].map((name) =>
-    project(name, name, 'threaded', ['soak']),
+    { name: 'integration', include: inFolders(['test']), ...GROUPS.threaded },
+  ].map(
+    (project, index, all): TestProjectInlineConfiguration => ({
+      test: {
+        ...common,
+        isolate,
+        ...project,
+        exclude: [...excluded, ...all.slice(0, index).flatMap(({ include }) => include)],
+        ...(IS_WATCHING ? {} : { setupFiles: ['scripts/test-file.setup.js'] }),
+        experimental: { viteModuleRunner: false, nodeLoader: false },
+      },
+    }),
   );
-  const include = MOCK_MODULES.filter((file) => matchesGlob(file, `**/${files}`));
-  const mocks = { test: { ...common, ...GROUPS.threaded, name: 'mocks', include } };
-  return { test: { watch: false, projects: [...packages, ...folders, mocks, project('soak', 'test/soak', 'alone')] } };
+  const mocks = {
+    test: { ...common, ...GROUPS.threaded, name: 'mocks', include: among(MOCK_MODULES), exclude: [...exclude] },
+  };
+  return { test: { watch: false, projects: [...native, mocks] } };
 }

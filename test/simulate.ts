@@ -22,7 +22,8 @@ import { expect } from 'vitest';
 type Setup<Simulation> = Omit<Simulation, 'name' | 'run'> & { readonly seed?: number; readonly chooser?: Chooser };
 
 /**
- * Runs a scenario against simulated processes. The scenario starts before they do.
+ * Runs a scenario against simulated processes. The scenario starts before they do. Node's timers, clocks and sockets
+ * are rejected by default, because Troupe's own code must take them from its host.
  *
  * @example
  * ```ts
@@ -37,7 +38,7 @@ export function simulateProcesses<P>(
   scenario: (world: ProcessWorld<NoInfer<P>>) => Promise<unknown>,
 ): Promise<ProcessRunOutcome> {
   return expectToPass(seed, scenario, (run) =>
-    runProcesses<P, undefined>({ name: 'test', faults: false, ...setup, run }, chooser),
+    runProcesses<P, undefined>({ name: 'test', faults: false, nodeApis: 'reject', ...setup, run }, chooser),
   );
 }
 

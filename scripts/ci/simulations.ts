@@ -28,6 +28,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'examples/conversation/simulation.ts': 20,
   // About 15 seconds, because each seed starts the whole shop.
   'examples/shop/simulation.ts': 13,
+  'examples/webhooks/simulation.ts': 20,
 };
 
 /**

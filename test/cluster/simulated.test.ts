@@ -6,10 +6,11 @@ import { createSystem } from 'troupe';
 import { clusterStatus, nats } from 'troupe/nats';
 import { type ProcessSimulationFaults, RandomChooser, runProcesses } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { repetitions, sweep } from '../repetitions.ts';
 import mesh, { isConnected, type MeshWorld, type Name, untilConnected, withWipes } from './fixtures/mesh.sim.ts';
 import type { Mesh } from './fixtures/mesh.ts';
 
-const SEEDS = [0, 1, 2];
+const SEEDS = sweep([0, 1, 2]);
 const EVICT_AFTER = 10_000;
 /** Random latency and small payloads, but only the faults that a scenario requests. */
 const ONLY_DELAYS: ProcessSimulationFaults = {
@@ -45,12 +46,13 @@ const tellAll = (world: MeshWorld, process: Name, bytes = 0) =>
 describe('a simulated cluster', { timeout: 120_000 }, () => {
   it('keeps its promises under random faults', async () => {
     const faults = new Set<string>();
-    for (let seed = 0; seed < 12; seed++) {
+    const expected = ['kill', 'thread crash', 'cut off from the broker'];
+    for (let seed = 0; seed < 12 && (seed < repetitions(12) || !expected.every((fault) => faults.has(fault))); seed++) {
       const outcome = await runProcesses(seed % 2 === 0 ? mesh : withWipes, new RandomChooser(seed));
       expect(outcome.violation && `seed ${seed}: ${outcome.violation.message}`).toBeUndefined();
       for (const fault of Object.keys(outcome.faults)) faults.add(fault);
     }
-    expect([...faults]).toEqual(expect.arrayContaining(['kill', 'thread crash', 'cut off from the broker']));
+    expect([...faults]).toEqual(expect.arrayContaining(expected));
   });
 
   it('repeats a run exactly', async () => {

@@ -7,6 +7,7 @@ import { decodeSnapshot, encodeSnapshot } from 'troupe/snapshot';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
+import { repetitions } from '../repetitions.ts';
 import { handles, Quick, Writer } from './fixtures/writer.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
@@ -121,7 +122,7 @@ describe('actors in the simulator', () => {
   });
 
   it('have each write applied once while leaders are paused', { timeout: 120_000 }, async () => {
-    for (let seed = 0; seed < 8; seed++)
+    for (let seed = 0; seed < repetitions(8); seed++)
       expect((await runActors(simulation, new RandomChooser(seed))).violation, `seed ${seed}`).toBeUndefined();
   });
 

@@ -1,5 +1,6 @@
 /** What every durable service promises about backups. The shipped code runs in simulated processes. */
 import { describe, expect, it } from 'vitest';
+import { sweep } from '../repetitions.ts';
 import { forEachService, membersOf, onDisk, onNodes, replicatedOnDisk } from './fixtures/scenarios.ts';
 import { holds, mainOf, simulate, startError, use, type World, writeTwice } from './fixtures/simulated.ts';
 import { type Any, Cell, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
@@ -122,7 +123,7 @@ describe('in one process', () => {
         const begin = world.now;
         await restart(restoring());
         const duration = world.now - begin;
-        for (let step = 1; step <= 7; step++) {
+        for (const step of sweep([1, 2, 3, 4, 5, 6, 7])) {
           const directory = `/killed-${step}`;
           await world.stop('a');
           void world.upgrade('a', mainOf(subject, { ...onNodes(subject), ...restoring(FILE, directory) }));

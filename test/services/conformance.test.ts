@@ -1,12 +1,12 @@
 /** What every service promises in one process, on a real disk. */
 import { cpSync, existsSync, globSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type CreateOptions, createSystem } from 'troupe';
+import { type CreateOptions, createSystem, type System } from 'troupe';
 import * as entity from 'troupe/entity';
 import * as lock from 'troupe/lock';
 import * as saga from 'troupe/saga';
 import { openVolume } from 'troupe/storage';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import {
   all,
@@ -114,12 +114,22 @@ describe('the common form', () => {
       await expect(call({ signal: AbortSignal.abort() })).rejects.toMatchObject({ kind: 'cancelled' });
     }
   });
+});
 
-  forEachService('serves the ctx of an actor and of an entity on another thread', all, async (subject, id) => {
-    const system = await newSystem({ nodes: 1 });
+describe('on another thread', () => {
+  // The services share the thread, which takes much longer to load them than to test one.
+  let system: System;
+  beforeAll(async () => {
+    system = await createSystem({ nodes: 1, logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 });
+    return () => system[Symbol.asyncDispose]();
+  });
+
+  forEachService('serves the ctx of an actor and of an entity', all, async (subject, id) => {
     await using service = await start(subject, system);
-    if (!id.startsWith('entity')) await entity.start(system, { entities: [Caller], storage: 'memory' });
+    await using callers = new AsyncDisposableStack();
+    if (!id.startsWith('entity')) callers.use(await entity.start(system, { entities: [Caller], storage: 'memory' }));
     const writer = await system.spawn(Writer, [id, ''], { node: 'n1' });
+    callers.defer(() => system.stop(writer));
     expect(await subject.holds(service, await writer.ask.write(1), system)).toBe(true);
     const [closing, writing] = ['x', 'y'].map((key) => system.entity(Caller, key));
     const [receipt] = await Promise.all([writing?.ask.write([id, 2]), closing?.ask.close(id)]);

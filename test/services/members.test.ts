@@ -2,6 +2,7 @@
 import { AdminClient } from '@troupe/service-kit';
 import { allowAdmin } from 'troupe/service';
 import { describe, expect, it } from 'vitest';
+import { sweep } from '../repetitions.ts';
 import { forEachService, onNodes } from './fixtures/scenarios.ts';
 import { holds, mainOf, simulate, startError, use, type World, writeTwice } from './fixtures/simulated.ts';
 import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
@@ -69,7 +70,7 @@ describe('in a cluster', () => {
       await Promise.all(processes.map(world.whenUp));
       world.disk('b').slow(3);
       let duration = 0;
-      for (let step = 0; step < 7; step++) {
+      for (const step of sweep([0, 1, 2, 3, 4, 5, 6])) {
         world.kill('b');
         world.disk('b').wipe();
         const begin = world.now;

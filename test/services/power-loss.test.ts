@@ -1,10 +1,11 @@
 import { createSystem } from 'troupe';
 import type { ProcessProperties, ProcessWorld } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { repetitions } from '../repetitions.ts';
 import { simulateProcesses } from '../simulate.ts';
 import { NODES, SERVICES, type StartService, startPaxos } from './fixtures/durable-services.ts';
 
-const SEEDS = Number(process.env['TROUPE_POWER_SEEDS'] ?? 3);
+const SEEDS = Number(process.env['TROUPE_POWER_SEEDS'] ?? repetitions(3));
 /** A power loss undoes an unsynced change in half of the seeds. */
 const MARKER_SEEDS = 6;
 /** Added to each disk step, so that a sync takes much longer than a message. @units ticks */

@@ -1,5 +1,6 @@
 /** What every service promises when processes die and return. The shipped code runs in simulated processes. */
 import { describe, expect, it } from 'vitest';
+import { sweep } from '../repetitions.ts';
 import { forEachService, membersOf, onDisk, onNodes, replicatedOnDisk } from './fixtures/scenarios.ts';
 import { holds, mainOf, simulate, startError, use, writeTwice } from './fixtures/simulated.ts';
 import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
@@ -15,14 +16,15 @@ describe('in one process', () => {
     });
     expect(duration).toBeGreaterThan(4);
     const step = Math.max(1, Math.floor(duration / 12));
-    for (let at = 1; at <= duration; at += step)
+    const times = Array.from({ length: Math.ceil(duration / step) }, (_, index) => 1 + index * step);
+    for (const [index, at] of sweep(times).entries())
       await simulate(
         ['a'],
         main,
         async (world) => {
           world.disk('a').slow(2);
           await world.sleep(at);
-          world.kill('a', { powerLoss: at % 3 === 0 });
+          world.kill('a', { powerLoss: index % 3 === 1 });
           await world.start('a');
           const receipt = await writeTwice(world, subject);
           world.kill('a', { powerLoss: true });

@@ -1,11 +1,12 @@
 import { pathToFileURL } from 'node:url';
 import { runSeeds, simTest } from 'troupe/vitest';
 import { expect, it } from 'vitest';
+import { repetitions } from '../repetitions.ts';
 
 const MUTEX = pathToFileURL('examples/mutual-exclusion/simulation.ts');
 
-simTest('runs a built-in simulation by name', { seeds: 200 }, 'commit');
-simTest('runs a simulation module by URL', { seeds: 100, workers: 1, strategy: 'random' }, MUTEX);
+simTest('runs a built-in simulation by name', { seeds: repetitions(200) }, 'commit');
+simTest('runs a simulation module by URL', { seeds: repetitions(100), workers: 1, strategy: 'random' }, MUTEX);
 
 it('fails with the seed, the violation, the diagram and the replay command', async () => {
   const failing = runSeeds({ seeds: 200, bug: 'wrong-tie', workers: 1 }, MUTEX);

@@ -33,7 +33,7 @@ const nodes: readonly NodeOptions[] = (['none', 'unbegun', 'begun'] as const).ma
 }));
 
 it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
-  console.log(`TROUPE_SOAK_SEED=${SEED} TROUPE_SOAK_SECONDS=${SECONDS} npx vitest run --project soak`);
+  console.log(`TROUPE_SOAK_SEED=${SEED} TROUPE_SOAK_SECONDS=${SECONDS} npm run test:long -- test/soak`);
   const folder = testDirectory();
   const system = await createSystem({
     nodes,

@@ -1,5 +1,6 @@
 import { type AnyShape, type Core, EffectRecorder, isTroupeError, nodeId, type Ticks } from '@troupe/protocol';
 import { Random } from '@troupe/protocol/testing';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import { bestEffortBroadcast } from './best-effort-broadcast.ts';
 import { causalBroadcast } from './causal-broadcast.ts';
@@ -97,7 +98,7 @@ function junk(random: Random, depth = 0): unknown {
 describe('arbitrary input from a peer does not crash a layer', () => {
   it.each(raw)('$name', (core) => {
     const step = start(core);
-    for (let seed = 0; seed < 3_000; seed++) {
+    for (let seed = 0; seed < repetitions(3_000); seed++) {
       const random = new Random(seed);
       const from = [a, b, stranger][random.below(3)];
       step({ kind: 'message', from, message: junk(random) });
@@ -107,7 +108,7 @@ describe('arbitrary input from a peer does not crash a layer', () => {
 
   it.each(above)('$name', (core) => {
     const step = start(core);
-    for (let seed = 0; seed < 3_000; seed++) {
+    for (let seed = 0; seed < repetitions(3_000); seed++) {
       const random = new Random(seed);
       const from = [a, b, stranger][random.below(3)];
       step({ kind: 'indication', indication: { kind: 'deliver', from, message: junk(random) } });
@@ -119,7 +120,7 @@ describe('arbitrary input from a peer does not crash a layer', () => {
 
   it('lazy-reliable-broadcast', () => {
     const step = start(lazyReliableBroadcast());
-    for (let seed = 0; seed < 3_000; seed++) {
+    for (let seed = 0; seed < repetitions(3_000); seed++) {
       step({
         kind: 'indication',
         indication: { side: 'left', indication: { kind: 'deliver', from: b, message: junk(new Random(seed)) } },

@@ -1,5 +1,6 @@
 import { type Core, type Effect, EffectRecorder, isTroupeError, nodeId, type Ticks } from '@troupe/protocol';
 import { checkCore, Random, TestNetwork } from '@troupe/protocol/testing';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import { type PerfectLink, perfectLink, RETRANSMIT_BATCH, UNACKNOWLEDGED_MAX, WINDOW_MAX } from './perfect-link.ts';
 import { SEEDS } from './testing/scenario.fixture.ts';
@@ -20,7 +21,7 @@ function violations(core: Core<Link>, seed: number, { restarts }: { restarts: bo
       delayMax: 1 + random.below(15),
       persistDelayMax: 1 + random.below(8),
     },
-    record: seed < 20,
+    record: seed < repetitions(20),
   });
   const victim = nodeId(`n${1 + random.below(3)}`);
   const crashAt = random.below(60);
@@ -70,18 +71,18 @@ function firstViolation(core: Core<Link>, property: keyof typeof none, restarts 
   return undefined;
 }
 
-describe(`the perfect link over a network that loses, duplicates and reorders, ${SEEDS} seeds`, () => {
+describe(`the perfect link over a network that loses, duplicates and reorders, ${repetitions(SEEDS)} seeds`, () => {
   it.each([{ restarts: false }, { restarts: true }])(
     'delivers every message exactly once and invents none: %o',
     (options) => {
       let delivered = 0;
-      for (let seed = 0; seed < SEEDS; seed++) {
+      for (let seed = 0; seed < repetitions(SEEDS); seed++) {
         const run = violations(link, seed, options);
         expect({ seed, ...run }).toMatchObject({ seed, ...none });
         delivered += run.delivered;
         checkCore(link, run.runs);
       }
-      expect(delivered).toBeGreaterThan(8 * SEEDS);
+      expect(delivered).toBeGreaterThan(8 * repetitions(SEEDS));
     },
   );
 

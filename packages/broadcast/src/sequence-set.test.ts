@@ -1,10 +1,11 @@
 import { Random } from '@troupe/protocol/testing';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import { AHEAD_MAX, addSequence, createSequenceSet, hasSequence, raiseFloor } from './sequence-set.ts';
 
 describe('the sequence set', () => {
   it('behaves like a plain set for any insertion order', () => {
-    for (let seed = 0; seed < 300; seed++) {
+    for (let seed = 0; seed < repetitions(300); seed++) {
       const random = new Random(seed);
       const set = createSequenceSet();
       const oracle = new Set<number>();

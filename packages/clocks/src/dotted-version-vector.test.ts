@@ -1,4 +1,5 @@
 import { type NodeId, nodeId } from '@troupe/protocol';
+import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -71,7 +72,7 @@ describe('dotted version vectors', () => {
           replica.check();
         }
       }),
-      { numRuns: 2_000 },
+      { numRuns: repetitions(2_000) },
     );
   });
 

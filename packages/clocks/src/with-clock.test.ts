@@ -1,5 +1,6 @@
 import { nodeId, type Ticks } from '@troupe/protocol';
 import { type Chatter, chatter, checkCore, TestNetwork } from '@troupe/protocol/testing';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import { boundedClock } from './bounded-clock.ts';
 import type { Clock } from './clock.ts';
@@ -32,7 +33,7 @@ function play<S extends Chatter | WithClock<Chatter, unknown, unknown>>(network:
 
 describe.each(clocks.map((clock) => [clock.name, clock] as const))('a core with a %s', (_name, clock) => {
   it('behaves like the core without a clock', () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (let seed = 0; seed < repetitions(20); seed++) {
       const plain = new TestNetwork<Chatter>(chatter('c'), { seed, nodes: 3, options, machine, faults });
       const clocked = new TestNetwork(withClock(chatter('c'), clock), { seed, nodes: 3, options, machine, faults });
       play(plain);

@@ -1,3 +1,4 @@
+import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Decoder } from './decoder.ts';
@@ -28,7 +29,7 @@ test('a value round-trips with any part size, interleaved with ordinary frames',
         expect(difference(decoder.decode(whole, 0, whole.length), value)).toBeUndefined();
       }
     }),
-    { numRuns: 500 },
+    { numRuns: repetitions(500) },
   );
 });
 
@@ -46,7 +47,7 @@ test('encodeInParts rejects the same values as encode, and leaves the stream int
       const next = joined(encoder.encodeInParts({ next: [1] }, partBytes));
       expect(decoder.decode(next, 0, next.length)).toEqual({ next: [1] });
     }),
-    { numRuns: 1_000 },
+    { numRuns: repetitions(1_000) },
   );
 });
 

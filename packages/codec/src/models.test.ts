@@ -1,5 +1,6 @@
 /** Checks that comparing hidden classes accepts and rejects the same values as listing properties. */
 import * as util from 'node:util';
+import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Copier } from './copier.ts';
@@ -118,7 +119,7 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
       );
     };
     for (const change of CHANGES) for (const part of [0, 1, 2]) agree([[part, change]]);
-    fc.assert(fc.property(changes, agree), { numRuns: 2_000 });
+    fc.assert(fc.property(changes, agree), { numRuns: repetitions(2_000) });
   });
 
   test('accepts and rejects the same mutated flat messages as the listing path', () => {

@@ -1,3 +1,4 @@
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import { nodeId, type Ticks } from './brand.ts';
 import type { Core } from './core.ts';
@@ -41,7 +42,7 @@ function start(bounds?: Parameters<typeof keyed>[1]) {
 
 describe('keyed', () => {
   it('isolates instances: each does exactly what it would do alone', () => {
-    for (let seed = 0; seed < 100; seed++) {
+    for (let seed = 0; seed < repetitions(100); seed++) {
       const random = new Random(seed);
       const { state, step } = start();
       const alone = new Map<string, ReturnType<typeof one.init>>();
@@ -303,7 +304,7 @@ describe('keyed', () => {
 
   it('is a conforming core, through crashes and restarts', () => {
     const core = keyed(chatter('c'));
-    for (let seed = 0; seed < 30; seed++) {
+    for (let seed = 0; seed < repetitions(30); seed++) {
       const network = new TestNetwork(core, {
         seed,
         nodes: 3,

@@ -1,3 +1,4 @@
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { nodeId, type Ticks } from './brand.ts';
 import type { Core } from './core.ts';
@@ -43,7 +44,7 @@ function chat<S extends CoreShape & { Request: { kind: 'chat'; word: string } }>
 
 describe('stack', () => {
   it('is associative: both nestings produce the same log and states', () => {
-    for (let seed = 0; seed < 50; seed++) {
+    for (let seed = 0; seed < repetitions(50); seed++) {
       const left = chat(stack(stack(A, B), C), seed);
       const right = chat(stack(A, stack(B, C)), seed);
       expect(fingerprint(left.log)).toBe(fingerprint(right.log));
@@ -58,7 +59,8 @@ describe('stack', () => {
   });
 
   it('is a conforming core', () => {
-    for (let seed = 0; seed < 20; seed++) checkCore(stack(stack(A, B), C), chat(stack(stack(A, B), C), seed).runs);
+    for (let seed = 0; seed < repetitions(20); seed++)
+      checkCore(stack(stack(A, B), C), chat(stack(stack(A, B), C), seed).runs);
   });
 
   it('routes requests down from the top layer, and replies and indications up', () => {

@@ -1,9 +1,10 @@
+import { repetitions } from '@troupe/test/repetitions';
 import { expect, it } from 'vitest';
 import { Random } from './testing/random.ts';
 import { type Scheduled, TimeHeap } from './time-heap.ts';
 
 it('returns items by time and then in insertion order, after any additions, moves and removals', () => {
-  for (let seed = 0; seed < 200; seed++) {
+  for (let seed = 0; seed < repetitions(200); seed++) {
     const random = new Random(seed);
     const heap = new TimeHeap<Scheduled>();
     const oracle: Scheduled[] = [];

@@ -1,3 +1,4 @@
+import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Block, BlockReader, BlockWriter, sizeOfBlock } from './block.ts';
@@ -75,7 +76,7 @@ describe('a block of values', () => {
         const { values: some, isWhole } = read(old, bytes);
         expect(read(new BlockReader(), bytes)).toMatchObject({ values: some, isWhole });
       }),
-      { numRuns: 2_000 },
+      { numRuns: repetitions(2_000) },
     );
   });
 

@@ -1,5 +1,6 @@
 import { defineModel, ILLEGAL, register } from '@troupe/check';
 import type { Core, NodeId, RequestId, Shape } from '@troupe/protocol';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import { type ClientHistory, clientHistory, isLinearizable, newHistory } from './client-history.ts';
 import { coreRunnable, defineSimulation, explore, RandomChooser } from './index.ts';
@@ -103,7 +104,7 @@ describe('client histories', () => {
   it('reveal stale reads in seeded runs', async () => {
     const [right, wrong] = [coreRunnable(simulated('of the first')), coreRunnable(simulated('of copies'))];
     const found: (string | undefined)[] = [];
-    for (let seed = 0; seed < 50; seed++) {
+    for (let seed = 0; seed < repetitions(50); seed++) {
       expect((await right.run(new RandomChooser(seed))).violation).toBeUndefined();
       found.push((await wrong.run(new RandomChooser(seed))).violation?.property);
     }

@@ -7,10 +7,11 @@ import { vectorClock } from 'troupe/clocks';
 import { isTroupeError } from 'troupe/protocol';
 import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { expect, it } from 'vitest';
+import { repetitions } from '../../repetitions.ts';
 import { Gossip } from './fixtures/gossip.ts';
 import { HappenedBefore } from './happened-before.ts';
 
-const SEEDS = 25;
+const SEEDS = repetitions(25);
 
 interface Seen {
   system: System | undefined;

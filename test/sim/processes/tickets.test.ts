@@ -1,9 +1,10 @@
 import { runSeeds, simTest } from 'troupe/vitest';
 import { expect, it } from 'vitest';
+import { repetitions } from '../../repetitions.ts';
 
 const TICKETS = new URL('./tickets.fixture.ts', import.meta.url);
 
-simTest('a counter that waits for its write issues no ticket twice', { seeds: 10, workers: 1 }, TICKETS);
+simTest('a counter that waits for its write issues no ticket twice', { seeds: repetitions(10), workers: 1 }, TICKETS);
 
 it('a planted bug is found, shrunk to a few calls, and drawn without internal traffic', {
   timeout: 120_000,

@@ -1,5 +1,6 @@
 import { nodeId } from '@troupe/protocol';
 import { MemoryDisk } from '@troupe/storage';
+import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { createRing, type DhtDurable, type DhtRecord, dht } from '../index.ts';
@@ -34,7 +35,7 @@ it('replays to the same state as the uncleaned records, across reopenings', asyn
     }
     expect(await new RecordLog(store).load(pause)).toEqual(expected);
   });
-  await fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: repetitions(40) });
 });
 
 it('stays within a small multiple of the live data when one key is overwritten beside many cold ones', () => {

@@ -1,5 +1,6 @@
 import { coreRunnable, RandomChooser } from '@troupe/sim';
 import { injectBug, loadSimulation } from '@troupe/simulations';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import type { Level, Result } from '../index.ts';
 import { bugs } from './dht.bug.ts';
@@ -40,7 +41,7 @@ describe('the DHT simulation', { timeout: 60_000 }, () => {
   it('keeps every promise and reaches every situation in a few seeds', async () => {
     const runnable = coreRunnable(loaded.simulation);
     const reached = new Set<string>();
-    for (let seed = 0; seed < 200 && (seed < 20 || reached.size < SITUATIONS.length); seed++) {
+    for (let seed = 0; seed < 200 && (seed < repetitions(20) || reached.size < SITUATIONS.length); seed++) {
       const outcome = await runnable.run(new RandomChooser(seed));
       expect(outcome.violation, `seed ${seed}`).toBeUndefined();
       for (const situation of outcome.reached) reached.add(situation);

@@ -29,20 +29,36 @@ function runIn(deployment: string, tested: typeof simulation, seed: number) {
   return runProcesses({ ...tested, observed }, new RandomChooser(seed));
 }
 
-/** A stale read is rare among faults and pauses, so this scenario has neither. */
-function busyJournals(tested: typeof simulation): typeof simulation {
+type Scenario = typeof simulation.run;
+
+/** Random faults rarely expose these bugs, so each has a scenario that makes it likely. */
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  // Power is lost just after a reply.
+  async 'entity-1'(world) {
+    for (const process of ['b', 'c']) world.kill(process);
+    await world.whenUp('a');
+    world.disk('a').slow(30);
+    for (let count = 0; count < 8; count++) {
+      await useJournal(world);
+      world.kill('a', { powerLoss: true });
+      await world.start('a');
+    }
+    await readJournals(world);
+  },
+  // Two systems keep taking the store from each other.
+  async 'entity-3'(world) {
+    world.kill('c');
+    await Promise.all(['a', 'b'].map(world.whenUp));
+    for (let count = 0; count < 20; count++) await useJournal(world);
+    await readJournals(world);
+  },
+};
+
+function withScenario(tested: typeof simulation, run: Scenario | undefined): typeof simulation {
+  if (run === undefined) return tested;
   const property = 'the history of every key is linearizable';
-  return {
-    ...tested,
-    faults: false,
-    finally: { [property]: JOURNAL_PROPERTIES[property] ?? (() => 'The property is missing.') },
-    async run(world) {
-      world.kill('c');
-      await Promise.all(['a', 'b'].map(world.whenUp));
-      for (let count = 0; count < 40; count++) await useJournal(world);
-      await readJournals(world);
-    },
-  };
+  const holds = JOURNAL_PROPERTIES[property] ?? (() => 'The property is missing.');
+  return { ...tested, faults: false, finally: { [property]: holds }, run };
 }
 
 describe('the entity simulation', { timeout: 120_000 }, () => {
@@ -54,7 +70,7 @@ describe('the entity simulation', { timeout: 120_000 }, () => {
 
   it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
     const [first, deployment] = FOUND_AT[id] ?? [0, SINGLE];
-    const scenario = id === 'entity-3' ? busyJournals : (tested: typeof simulation) => tested;
+    const scenario = (tested: typeof simulation) => withScenario(tested, SCENARIOS[id]);
     let seed = first;
     while ((await runIn(deployment, scenario(inject()), seed)).violation?.kind !== 'finally')
       expect(++seed).toBeLessThan(first + SEEDS_MAX);

@@ -1,4 +1,5 @@
 import { coreRunnable, RandomChooser } from '@troupe/sim';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import { PROPERTIES, SITUATIONS } from './audit.ts';
 import { bugs } from './lock.bug.ts';
@@ -25,7 +26,7 @@ describe('the lock simulation', () => {
   it('keeps every property and reaches every situation in a few seeds', async () => {
     const runnable = coreRunnable(simulation);
     const reached = new Set<string>();
-    for (let seed = 0; seed < 200 && (seed < 20 || reached.size < SITUATIONS.length); seed++) {
+    for (let seed = 0; seed < 200 && (seed < repetitions(20) || reached.size < SITUATIONS.length); seed++) {
       const outcome = await runnable.run(new RandomChooser(seed));
       expect(outcome.violation, `seed ${seed}`).toBeUndefined();
       for (const situation of outcome.reached) reached.add(situation);

@@ -1,9 +1,11 @@
 import { coreRunnable, RandomChooser } from '@troupe/sim';
+import { repetitions } from '@troupe/test/repetitions';
 import { expect, it } from 'vitest';
 import { bugs } from './membership.bug.ts';
 import simulation from './membership.ts';
 
 const SEEDS = 150;
+const GOALS = new Set(Object.keys(simulation.sometimes ?? {}));
 
 /** For each bug, a seed that finds it and the property that it breaks. */
 const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>> = {
@@ -16,12 +18,12 @@ const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>>
 it(`keeps every property and reaches every goal in ${SEEDS} seeds`, async () => {
   const runnable = coreRunnable(simulation);
   const reached = new Set<string>();
-  for (let seed = 0; seed < SEEDS; seed++) {
+  for (let seed = 0; seed < SEEDS && (seed < repetitions(SEEDS) || reached.size < GOALS.size); seed++) {
     const outcome = await runnable.run(new RandomChooser(seed));
     expect(outcome.violation, `seed ${seed}`).toBeUndefined();
     for (const goal of outcome.reached) reached.add(goal);
   }
-  expect(reached).toEqual(new Set(Object.keys(simulation.sometimes ?? {})));
+  expect(reached).toEqual(GOALS);
 });
 
 it.each(bugs)('finds $id: $what', async ({ id, inject }) => {

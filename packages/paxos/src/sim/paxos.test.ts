@@ -1,6 +1,7 @@
 import { coreRunnable, RandomChooser } from '@troupe/sim';
 import { firstViolation } from '@troupe/sim/testing';
 import { injectBug, loadSimulation } from '@troupe/simulations';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 
 const loaded = await loadSimulation('paxos');
@@ -21,7 +22,7 @@ const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>>
 
 describe('Paxos, simulated', () => {
   it.each(['paxos', 'paxos-single'])('%s violates no property', async (name) => {
-    expect(await firstViolation((await loadSimulation(name)).simulation, 30)).toBeUndefined();
+    expect(await firstViolation((await loadSimulation(name)).simulation, repetitions(30))).toBeUndefined();
   });
 
   it('elects a leader although its promises take longer than the election timeout (seed 8275)', async () => {

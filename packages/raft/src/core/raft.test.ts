@@ -1,5 +1,6 @@
 import { type NodeId, nodeId, type Ticks } from '@troupe/protocol';
 import { checkCore, type NetworkFaults, TestNetwork } from '@troupe/protocol/testing';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import type { MembershipChange } from './log/entry.ts';
 import type { RaftOptions } from './options.ts';
@@ -90,7 +91,7 @@ describe('raft', () => {
   });
 
   it('continues under another leader, and loses nothing that was acknowledged', () => {
-    for (let seed = 0; seed < 6; seed++) {
+    for (let seed = 0; seed < repetitions(6); seed++) {
       const net = network(
         seed,
         { snapshotEntries: 8, retainedEntries: 2 },
@@ -124,7 +125,7 @@ describe('raft', () => {
       const acknowledged = [...sent].filter(([id]) => replyTo(net, id)?.kind === 'committed').map(([, word]) => word);
       expect(acknowledged.length).toBeGreaterThan(10);
       for (const word of acknowledged) expect(list.filter((other) => other === word)).toEqual([word]);
-      if (seed < 2) checkCore(raft, net.runs);
+      if (seed < repetitions(2)) checkCore(raft, net.runs);
     }
   });
 

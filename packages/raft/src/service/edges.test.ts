@@ -1,11 +1,10 @@
 import { inspect } from 'node:util';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { loggerOf, type OwnedRef, type System } from '@troupe/actors';
 import { nodeId, TroupeError, ticks } from '@troupe/protocol';
 import { currentDisk, locationOf, type OpenVolume } from '@troupe/service-kit';
 import { MemoryDisk, VOLUME_BOUNDS, type Volume } from '@troupe/storage';
 import { testDirectory } from '@troupe/test/directories';
+import { collectGarbage } from '@troupe/test/garbage';
 import { createSystem } from 'troupe';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { KEY_VALUE_DEFAULTS, keyValue, type LogIndex, type RaftRecord, type RaftStatus, type Term } from '../index.ts';
@@ -244,8 +243,6 @@ describe('a handle', () => {
   });
 
   it('is garbage collected after it closes, while its system runs', async () => {
-    setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as () => void;
     const options = { machine: Store, nodes: three, storage: 'memory' } as const;
     await using _running = await startLed(system, options);
     const closed = async () => {
@@ -255,7 +252,7 @@ describe('a handle', () => {
     };
     const handles = [await closed(), await closed(), await closed()];
     await vi.waitFor(() => {
-      collect();
+      collectGarbage();
       expect(handles.filter((handle) => handle.deref() !== undefined)).toHaveLength(0);
     }, 5_000);
   });

@@ -1,3 +1,4 @@
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import type { Simulation } from '../simulation.ts';
 import { type Mutex, mutexSimulation } from '../testing/mutual-exclusion.fixture.ts';
@@ -27,7 +28,7 @@ describe('the same seed', () => {
     ['mutual exclusion', coreRunnable(mutexSimulation())],
     ['the probe', coreRunnable(probeSimulation)],
   ])('produces identical runs (%s)', async (_, runnable) => {
-    for (let seed = 0; seed < 12; seed++) {
+    for (let seed = 0; seed < repetitions(12); seed++) {
       expect(await runnable.run(chooserOf(seed, 'mixed'))).toEqual(await runnable.run(chooserOf(seed, 'mixed')));
       if (seed < 4) expect(await firstDifference(runnable, () => chooserOf(seed, 'mixed'))).toBeUndefined();
     }

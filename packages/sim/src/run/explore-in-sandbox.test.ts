@@ -1,3 +1,4 @@
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import { EXPLORE_SANDBOX_DEFAULTS, exploreInSandbox } from './explore-in-sandbox.ts';
 import type { SandboxOptions } from './sandbox-options.ts';
@@ -34,7 +35,7 @@ describe('an exploration in a worker thread', () => {
   });
 
   it('reliably reports an unhandled rejection from a step, as seeded runs do', async () => {
-    for (let time = 0; time < 5; time++)
+    for (let time = 0; time < repetitions(5); time++)
       await expect(exploreInSandbox(options('rejects'), {})).rejects.toMatchObject({
         code: 'TROUPE_SIM_ENDED',
         message: expect.stringContaining('nobody cares'),

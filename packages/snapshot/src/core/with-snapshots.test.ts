@@ -1,5 +1,6 @@
 import { type Core, keyed, type NodeId, nodeId, type Ticks } from '@troupe/protocol';
 import { type Chatter, chatter, checkCore, TestNetwork } from '@troupe/protocol/testing';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { isConsistentCut, messagesInFlight } from './global-snapshot.ts';
 import { core, network, type Passing, passing, repliesOf, TAKE, takenBy, tokensIn } from './passing.fixture.ts';
@@ -35,7 +36,7 @@ describe('a core with snapshots', () => {
 
   it('records exactly one token in each of several concurrent snapshots', () => {
     let inFlight = 0;
-    for (let seed = 0; seed < 200; seed++) {
+    for (let seed = 0; seed < repetitions(200); seed++) {
       const system = network(seed);
       for (const id of system.ids) system.after(50 + (seed % 5), () => system.request(id, TAKE));
       system.run(300);
@@ -47,11 +48,11 @@ describe('a core with snapshots', () => {
         inFlight += messagesInFlight(snapshot).length;
       }
     }
-    expect(inFlight).toBeGreaterThan(50);
+    expect(inFlight).toBeGreaterThan(repetitions(50));
   });
 
   it('records exactly one token over channels that reorder messages', () => {
-    for (let seed = 0; seed < 200; seed++) {
+    for (let seed = 0; seed < repetitions(200); seed++) {
       const system = network(seed, { order: 'any' }, 4, 20);
       for (const id of system.ids) system.after(50, () => system.request(id, TAKE));
       system.run(600);
@@ -110,7 +111,7 @@ describe('a core with snapshots', () => {
   });
 
   it('discards the snapshots of a crashed initiator, and can take new ones', () => {
-    for (let seed = 0; seed < 30; seed++) {
+    for (let seed = 0; seed < repetitions(30); seed++) {
       const system = network(seed, { snapshotTicks: 50 as Ticks }, 4, 1 + (seed % 6));
       const [n1, n2] = system.ids as [NodeId, NodeId];
       system.after(5, () => {

@@ -1,4 +1,5 @@
 import { compareIds, fingerprint, type Ticks } from '@troupe/protocol';
+import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { LogIndex } from '../state-machine.ts';
@@ -146,7 +147,7 @@ describe('the key-value machine', () => {
           after: oracle.revision,
         });
       }),
-      { numRuns: 500 },
+      { numRuns: repetitions(500) },
     );
   });
 

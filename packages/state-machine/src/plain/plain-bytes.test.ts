@@ -1,4 +1,5 @@
 import { clonePlain, fingerprint } from '@troupe/protocol';
+import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { plainFromBytes, plainToBytes } from './plain-bytes.ts';
@@ -32,7 +33,7 @@ describe('plain data as bytes', () => {
         expect(fingerprint(back)).toBe(fingerprint(value));
         expect(plainToBytes(back)).toEqual(plainToBytes(value));
       }),
-      { numRuns: 500 },
+      { numRuns: repetitions(500) },
     );
   });
 
@@ -48,7 +49,7 @@ describe('plain data as bytes', () => {
         expect([...bytes.subarray(bytes.length - units.length)]).toEqual(units);
         expect(plainFromBytes(plainToBytes([text, 1]))).toEqual([text, 1]);
       }),
-      { numRuns: 500 },
+      { numRuns: repetitions(500) },
     );
   });
 
@@ -126,7 +127,7 @@ describe('plain data as bytes', () => {
           expect(error).toMatchObject({ code: 'TROUPE_RAFT_SNAPSHOT_MALFORMED' });
         }
       }),
-      { numRuns: 500 },
+      { numRuns: repetitions(500) },
     );
   });
 

@@ -1,3 +1,4 @@
+import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Replies } from './replies.ts';
@@ -39,7 +40,7 @@ describe('replies', () => {
             expect(replies.get(each)).toBe(naive.kept.get(each));
         }
       }),
-      { numRuns: 200 },
+      { numRuns: repetitions(200) },
     );
   });
 

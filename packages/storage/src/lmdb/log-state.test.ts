@@ -1,4 +1,5 @@
 import { Random } from '@troupe/protocol/testing';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import { BLOCKS_REMOVED_MAX, LogState, type TakenLog } from './log-state.ts';
 import { blockCount, firstKey, parseKey, readFirst, unseal } from './record.ts';
@@ -109,7 +110,7 @@ describe('the log of a store', () => {
   });
 
   it('stores the log as it was when the last flush began, in random histories', () => {
-    for (let seed = 1; seed <= 300; seed++) {
+    for (let seed = 1; seed <= repetitions(300); seed++) {
       const history = new RandomHistory(seed);
       for (let step = 0; step < 60; step++) {
         history.step();

@@ -2,6 +2,7 @@ import { closeSync, openSync, readFileSync, readSync, writeSync } from 'node:fs'
 import { join } from 'node:path';
 import { Random } from '@troupe/protocol/testing';
 import { suiteDirectory } from '@troupe/test/directories';
+import { repetitions } from '@troupe/test/repetitions';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { LmdbVolume } from './lmdb-volume.ts';
 import { openVolume } from './open-volume.ts';
@@ -9,7 +10,7 @@ import { PageDamage, PageFile } from './page-file.ts';
 import { dataFile } from './read-volume.ts';
 import { FENCE_KEY, unseal } from './record.ts';
 
-const ROUNDS = 1_500;
+const ROUNDS = repetitions(1_500);
 const PAGE = 4_096;
 const root = suiteDirectory();
 let file: number;

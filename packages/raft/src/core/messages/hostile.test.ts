@@ -1,5 +1,6 @@
 /** Tests a member against peers that send arbitrary well-formed messages, true or false, in any order. */
 import { CoreDriver, type DriverHost, type NodeId, nodeId, type Ticks } from '@troupe/protocol';
+import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { A, B, C, Group } from '../by-hand.fixture.ts';
@@ -219,7 +220,7 @@ describe('a member that receives arbitrary messages', () => {
         fc.boolean(),
         (happenings, checkQuorum) => live([...begun, ...happenings], checkQuorum),
       ),
-      { numRuns: 1_500 },
+      { numRuns: repetitions(1_500) },
     );
   });
 });

@@ -1,4 +1,6 @@
 /** Checks ask deadlines and mailbox overflow rules over many seeds. */
+
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, test } from 'vitest';
 import { type ActorSimulation, defineActorSimulation } from '../actor-simulation.ts';
 import { type HostDefect, losing } from '../nodes/host-defect.ts';
@@ -61,7 +63,7 @@ const overflowing = (rule: keyof typeof SLOW, handled: readonly number[], defect
 
 describe('asks', () => {
   test('settle by their deadline, even when nodes crash', async () => {
-    const { violation, reached } = await manySeeds(asking(), SEEDS);
+    const { violation, reached } = await manySeeds(asking(), repetitions(SEEDS));
     expect(violation).toBeUndefined();
     for (const name of ['answered', 'timed out', 'crash']) expect(reached.get(name), name).toBeGreaterThan(0);
   });

@@ -1,5 +1,6 @@
 /** Checks the delivery guarantees over many seeds, with nodes that crash, pause and slow down. */
 import type { System } from '@troupe/actors';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, test } from 'vitest';
 import { type ActorSimulation, type ActorWorld, defineActorSimulation } from '../actor-simulation.ts';
 import { duplicating, type HostDefect, losing, reordering } from '../nodes/host-defect.ts';
@@ -56,7 +57,7 @@ const withDefect = (defect: () => HostDefect): ActorSimulation<Account> => ({ ..
 
 describe('messages between actors', () => {
   test('arrive in order and at most once, or are counted as dead letters', async () => {
-    const { violation, reached } = await manySeeds(delivery, SEEDS);
+    const { violation, reached } = await manySeeds(delivery, repetitions(SEEDS));
     expect(violation).toBeUndefined();
     for (const name of ['a message is lost', 'a node is down', 'crash', 'pause', 'slow'])
       expect(reached.get(name), name).toBeGreaterThan(0);

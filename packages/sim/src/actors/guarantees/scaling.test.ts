@@ -1,5 +1,6 @@
 /** Checks adding and removing nodes under load over many seeds. */
 import type { System } from '@troupe/actors';
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, test } from 'vitest';
 import { type ActorSimulation, defineActorSimulation } from '../actor-simulation.ts';
 import { journal, Sink, Source } from './delivery.fixture.ts';
@@ -78,13 +79,13 @@ const withoutCrashes: ActorSimulation<Observed> = {
 
 describe('nodes that are added and removed under load', () => {
   test('lose no message: each is handled or becomes a dead letter with its content', async () => {
-    const { violation, reached } = await manySeeds(withoutCrashes, SEEDS);
+    const { violation, reached } = await manySeeds(withoutCrashes, repetitions(SEEDS));
     expect(violation).toBeUndefined();
     for (const name of ['a dead letter', 'pause', 'slow']) expect(reached.get(name), name).toBeGreaterThan(0);
   });
 
   test('account for every message when nodes also crash', async () => {
-    const { violation, reached } = await manySeeds(scaling, SEEDS);
+    const { violation, reached } = await manySeeds(scaling, repetitions(SEEDS));
     expect(violation).toBeUndefined();
     expect(reached.get('crash')).toBeGreaterThan(0);
   });

@@ -1,4 +1,6 @@
 /** Checks that a stream closes on both sides whenever its reader is cancelled. */
+
+import { repetitions } from '@troupe/test/repetitions';
 import { expect, test } from 'vitest';
 import { defineActorSimulation } from '../actor-simulation.ts';
 import { manySeeds } from './many-seeds.fixture.ts';
@@ -33,7 +35,7 @@ const cancelling = defineActorSimulation({
 });
 
 test('a stream closes whenever its reader is cancelled, even while it is being opened', async () => {
-  const { violation, reached } = await manySeeds(cancelling, SEEDS);
+  const { violation, reached } = await manySeeds(cancelling, repetitions(SEEDS));
   expect(violation).toBeUndefined();
   for (const name of ['read to the end', 'cancelled']) expect(reached.get(name), name).toBeGreaterThan(0);
 });

@@ -1,4 +1,6 @@
 /** Checks the supervision guarantees over many seeds, with random child failures and node crashes. */
+
+import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, test } from 'vitest';
 import { type ActorSimulation, defineActorSimulation } from '../actor-simulation.ts';
 import { manySeeds, spawnOn } from './many-seeds.fixture.ts';
@@ -57,9 +59,9 @@ describe('supervisors', () => {
     ['one for all', OneForAll],
     ['rest for one', RestForOne],
   ])('%s: keep the start order and restart intensity, even when nodes crash', async (_name, definition) => {
-    const together = await manySeeds(supervising(definition, TOGETHER), SEEDS);
+    const together = await manySeeds(supervising(definition, TOGETHER), repetitions(SEEDS));
     expect(together.violation).toBeUndefined();
-    const { violation, reached } = await manySeeds(supervising(definition, SPREAD), SEEDS);
+    const { violation, reached } = await manySeeds(supervising(definition, SPREAD), repetitions(SEEDS));
     expect(violation).toBeUndefined();
     for (const name of ['a child is restarted', 'the intensity is used up', 'a node is down'])
       expect(reached.get(name), name).toBeGreaterThan(0);

@@ -1,6 +1,8 @@
 /**
  * Checks that every permanent child that was not stopped is eventually running, whatever happens to siblings and nodes.
  */
+
+import { repetitions } from '@troupe/test/repetitions';
 import { expect, test } from 'vitest';
 import { type ActorSimulation, type ActorWorld, defineActorSimulation } from '../actor-simulation.ts';
 import { manySeeds } from './many-seeds.fixture.ts';
@@ -65,6 +67,6 @@ const simulation: ActorSimulation<Observed> = defineActorSimulation({
 });
 
 test('every permanent child that was not stopped is running at the end', async () => {
-  const { violation } = await manySeeds(simulation, SEEDS);
+  const { violation } = await manySeeds(simulation, repetitions(SEEDS));
   expect(violation).toBeUndefined();
 });
