@@ -111,7 +111,10 @@ export class RedeliveryLane extends Lane {
 
   /** Transferred buffers are lost with their owner, and out-of-band frames are lost with their writer. */
   private isKept(frame: Frame): boolean {
-    return frame.payload.moved.every((buffer) => buffer instanceof SharedArrayBuffer) && (this.from.isAlive || !this.isLarge(frame.bytes));
+    return (
+      frame.payload.moved.every((buffer) => buffer instanceof SharedArrayBuffer) &&
+      (this.from.isAlive || !this.isLarge(frame.bytes))
+    );
   }
 
   /** Replays the encoder's earlier announcements into a new decoder. */
