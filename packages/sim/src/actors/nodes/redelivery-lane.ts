@@ -111,10 +111,9 @@ export class RedeliveryLane extends Lane {
 
   /** Transferred buffers are lost with their owner, and out-of-band frames are lost with their writer. */
   private isKept(frame: Frame): boolean {
-    return (
-      frame.payload.moved.every((buffer) => buffer instanceof SharedArrayBuffer) &&
-      (this.from.isAlive || !this.isLarge(frame.bytes))
-    );
+    const { moved } = frame.payload;
+    if (this.from.isAlive) return moved.every((buffer) => buffer instanceof SharedArrayBuffer);
+    return moved.length === 0 && !this.isLarge(frame.bytes);
   }
 
   /** Replays the encoder's earlier announcements into a new decoder. */
