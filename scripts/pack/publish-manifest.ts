@@ -7,6 +7,9 @@ export interface PublishedEntry {
 
 export interface PublishedManifest extends Omit<Manifest, 'exports' | 'scripts' | 'devDependencies' | 'private'> {
   readonly exports: Readonly<Record<string, PublishedEntry | null>>;
+  /** For TypeScript 5 with `module: commonjs`, which ignores `exports`. */
+  readonly types: string;
+  readonly typesVersions: { readonly '*': Readonly<Record<string, readonly string[]>> };
   readonly publishConfig: { readonly access: 'public' };
 }
 
@@ -18,10 +21,15 @@ export function publishManifest(manifest: Manifest): PublishedManifest {
   const { scripts: _scripts, devDependencies: _tools, private: _private, exports, bin, ...rest } = manifest;
   const entries = Object.entries(exports ?? {}).map(([name, source]) => [name, source && publishEntry(source)]);
   const programs = Object.entries(bin ?? {}).map(([name, source]) => [name, builtPath(source, '.js')]);
+  const subpaths = Object.entries(exports ?? {}).flatMap(([name, source]) =>
+    name === '.' || source === null ? [] : [[name.slice('./'.length), [builtPath(source, '.d.ts')]]],
+  );
   return {
     ...rest,
     engines: { node: '>=24' },
     exports: Object.fromEntries(entries),
+    types: './dist/index.d.ts',
+    typesVersions: { '*': Object.fromEntries(subpaths) },
     ...(bin === undefined ? {} : { bin: Object.fromEntries(programs) }),
     publishConfig: { access: 'public' },
   };

@@ -1,8 +1,8 @@
-/** These tests are skipped unless `bun` or `deno` is on the PATH. */
+/** Bun and the next Node.js come from their npm packages. The test of Deno is skipped unless it is on the PATH. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, inject, test } from 'vitest';
-import { OUTPUT, Project, program } from './project.fixture.ts';
+import { NPM_INSTALL, OUTPUT, Project, program, WITH_RAFT } from './project.fixture.ts';
 
 const has = (runtime: string): boolean => spawnSync(runtime, ['--version']).status === 0;
 
@@ -16,10 +16,17 @@ const HANG = `
     console.log(await spinner.ask.spin(undefined, { timeout: 30_000 }).catch((error) => error.code));
   }`;
 
-test.runIf(has('bun'))('Bun runs actors and tasks, and terminates a hung node', async () => {
-  const project = new Project(join(inject('installed'), 'bun'), { ...program('.ts'), 'hang.ts': HANG });
-  expect(await project.run('bun', 'src/main.ts')).toBe(OUTPUT);
-  expect(await project.run('bun', 'hang.ts')).toBe('TROUPE_NODE_DOWN\n');
+test.each([
+  { name: 'bun', version: '1.5.0', files: program('.ts') },
+  { name: 'node', version: '26.15.1', files: WITH_RAFT },
+])('$name $version runs actors and tasks, and terminates a hung node', async ({ name, version, files }) => {
+  const manifest = JSON.stringify({ type: 'module', allowScripts: { [name]: true } });
+  const project = new Project(join(inject('installed'), name), { ...files, 'hang.ts': HANG, 'package.json': manifest });
+  await project.run(...NPM_INSTALL, `${name}@${version}`);
+  const runtime = join(project.folder, 'node_modules/.bin', name);
+  expect(await project.run(runtime, '--version')).toContain(version);
+  expect(await project.run(runtime, 'src/main.ts', '--no-url')).toBe(OUTPUT);
+  expect(await project.run(runtime, 'hang.ts')).toBe('TROUPE_NODE_DOWN\n');
 });
 
 test.runIf(has('deno'))('Deno gets a clear message', async () => {
