@@ -8,9 +8,9 @@ beforeAll(async () => {
   await tools.run(...NPM_INSTALL, '--ignore-scripts', 'jest@30.5.2', 'ts-jest@29.4.15', 'typescript@5.9.3');
 }, 600_000);
 
-const META = "{ url: require('node:url').pathToFileURL(__filename).href, dirname: __dirname }";
+const META = "const meta = { url: require('node:url').pathToFileURL(__filename).href, dirname: __dirname };";
 const COMMONJS: Files = Object.fromEntries(
-  Object.entries(program('')).map(([name, text]) => [name, text.replace('import.meta', META)]),
+  Object.entries(program('')).map(([name, text]) => [name, META + text.replace('import.meta', 'meta')]),
 );
 
 const TESTS = `
@@ -32,28 +32,28 @@ function tsconfig(module: string): string {
   });
 }
 
-test.each([
-  { type: 'module', module: 'esnext', preset: 'ts-jest/presets/default-esm', files: program('') },
-  { type: 'commonjs', module: 'commonjs', preset: 'ts-jest', files: COMMONJS },
-])('Jest runs the test kit and threads in a project of type $type', async ({ type, module, preset, files }) => {
-  const project = new Project(join(tools.folder, type), {
-    ...files,
+const JEST = ['--experimental-vm-modules', '../node_modules/jest/bin/jest.js', '--json'];
+const PASSED = { numPassedTests: 2, numFailedTests: 0 };
+
+test('Jest runs the test kit and threads with ts-jest', async () => {
+  const project = new Project(join(tools.folder, 'module'), {
+    ...program(''),
     'a.test.ts': TESTS,
-    'package.json': JSON.stringify({ type, jest: { preset } }),
-    'tsconfig.json': tsconfig(module),
+    'package.json': JSON.stringify({ type: 'module', jest: { preset: 'ts-jest/presets/default-esm' } }),
+    'tsconfig.json': tsconfig('esnext'),
   });
-  const flags = ['--experimental-vm-modules', '--import', 'tsx'];
-  const report = await project.run('node', ...flags, '../node_modules/jest/bin/jest.js', '--json');
-  expect(JSON.parse(report)).toMatchObject({ numPassedTests: 2, numFailedTests: 0 });
+  expect(JSON.parse(await project.run('node', '--import', 'tsx', ...JEST))).toMatchObject(PASSED);
 });
 
-test('TypeScript 5 finds the types with module: commonjs, and its output runs', async () => {
-  const project = new Project(join(tools.folder, 'tsc'), {
+test('TypeScript 5 compiles with module: commonjs, and its output runs in Node.js and Jest', async () => {
+  const project = new Project(join(tools.folder, 'commonjs'), {
     ...COMMONJS,
+    'a.test.ts': TESTS,
     'src/subpath.ts': "export { defineEntity } from 'troupe/entity';",
-    'package.json': '{}',
+    'package.json': JSON.stringify({ jest: { roots: ['dist'] } }),
     'tsconfig.json': tsconfig('commonjs'),
   });
   await project.run('node', '../node_modules/typescript/bin/tsc');
-  expect(await project.run('node', 'dist/main.js')).toBe(OUTPUT);
+  expect(await project.run('node', 'dist/src/main.js')).toBe(OUTPUT);
+  expect(JSON.parse(await project.run('node', ...JEST))).toMatchObject(PASSED);
 });
