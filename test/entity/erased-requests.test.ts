@@ -41,3 +41,41 @@ it.each([
     expect(await cart.ask.items()).toEqual([]);
   });
 });
+
+const Till = defineEntity(import.meta, 'Till', {
+  idle: 100,
+  init: () => ({ total: 0 }),
+  on: {
+    add: (state, _details: object) => ++state.total,
+    close({ total }, _time: number, ctx) {
+      ctx.erase();
+      return total;
+    },
+  },
+});
+
+it('answers a retry of the erasing call that has a new timestamp', () =>
+  simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system, world) => {
+    await start(system, { entities: [Till], storage: 'memory' });
+    const till = system.entity(Till, 'a');
+    await till.ask.add({});
+    expect(await till.ask.close(1, { requestId: 'r' })).toBe(1);
+    await world.sleep(2_000);
+    expect(await till.ask.close(2, { requestId: 'r' })).toBe(1);
+  }));
+
+it.each(['ask', 'send'] as const)('%s recognizes a retry with reordered keys, copied parts or a cycle', (method) =>
+  simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system) => {
+    await start(system, { entities: [Till], storage: 'memory' });
+    const till = system.entity(Till, 'a');
+    const address = { city: 'Oslo', zip: 1 };
+    const cycle: unknown[] = [];
+    cycle.push(cycle, cycle);
+    await till[method].add({ from: address, to: address }, { requestId: 'r' });
+    await till[method].add(cycle, { requestId: 'cycle' });
+    expect(await till.ask.close(1)).toBe(2);
+    await till[method].add({ to: { zip: 1, city: 'Oslo' }, from: address }, { requestId: 'r' });
+    await till[method].add(cycle, { requestId: 'cycle' });
+    expect(await till.ask.close(2)).toBe(0);
+  }),
+);

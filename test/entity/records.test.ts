@@ -29,8 +29,8 @@ const split = ({ name }: { name: string }, version: number) => ({ names: [...nam
 
 const RECORD =
   '9601a45573657201c41381a46e616d65ac416461204c6f76656c6163659196a56772656574a56772656574cb4278cc251f7e8000cdea6000c406a568656c6c6f9192a27231c4010c';
-/** The same record with the handler and the time of its request, which earlier releases ignore. */
-const CURRENT = `${RECORD.replace('9192a27231', '9194a27231')}a672656e616d65cb4278cc251f400000`;
+/** The same record with the handler, the time and the payload's digest of its request, which earlier releases ignore. */
+const CURRENT = `${RECORD.replace('9192a27231', '9195a27231')}a672656e616d65cb4278cc251f400000cb42d50d383a2bef80`;
 const ADA = { type: 'User', key: 'ada' };
 const stored = async (disk: Disk) => Buffer.from((await disk.load([ADA]))[0] ?? []).toString('hex');
 const UNREADABLE = { code: 'TROUPE_ENTITY_UNREADABLE' };

@@ -340,7 +340,7 @@ export class Activation implements Sender, Receiver<CallContext> {
       // Nothing can fail from here on.
       ctx.commit();
       if (requestId !== undefined) contents.remember(kind, requestId, step.digest, kept as Uint8Array);
-      if (ctx.isErased) contents.requests?.onErased();
+      if (ctx.isErased) contents.requests?.onErased(kind, requestId);
       if (requestId !== undefined && !ctx.isErased) contents.onChanged();
       this.post(gate);
       // The application's background work may have captured the state, so later handlers get another copy.
@@ -408,7 +408,7 @@ export class Activation implements Sender, Receiver<CallContext> {
     if (origin?.chain !== undefined) this.surroundings.deadlocks.unwatch(this, work);
     if (work.isCancelled()) return;
     const digest = requestId === undefined ? undefined : digestOf(payload);
-    const reply = requestId === undefined ? undefined : this.contents.requests?.find(kind, requestId, digest);
+    const reply = requestId === undefined ? undefined : this.contents.replyTo(kind, requestId, digest);
     if (reply === undefined)
       return this.write(work, { kind, digest, run: (state, ctx) => this.handlerOf(kind)(state, payload, ctx) });
     if (reply.length > 0) return this.output(work, [Outcome.Value, this.decode(reply)]);

@@ -88,6 +88,20 @@ export class Contents {
     this.onActivity();
   }
 
+  /** Returns the earlier reply if a call is a retry. It is empty if it has been discarded. */
+  replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | undefined {
+    const request = this.requests?.find(kind, requestId);
+    if (request === undefined) return undefined;
+    const [, reply, , , earlier, erased] = request;
+    // While there is nothing new to erase, the erasing call is a retry even with another timestamp in its payload.
+    if (erased === undefined || earlier === digest || (erased === 'by-this-call' && this.isBlank)) return reply;
+    this.activation.log.warn(
+      { kind, requestId },
+      'a requestId from before an erase has another payload, so it is applied as a new call',
+    );
+    return undefined;
+  }
+
   remember(kind: string, id: string, digest: number | undefined, reply: Uint8Array): void {
     const now = this.activation.now();
     const requests = (this.requests ??= new Requests(NONE));

@@ -33,7 +33,7 @@ export type Request = readonly [
   kind?: string | undefined,
   at?: number | undefined,
   digest?: number | undefined,
-  isErased?: true,
+  erased?: 'by-this-call' | 'later',
 ];
 
 /** Orders the messages of one shard: the epoch of its owner, and a counter of that owner. */

@@ -117,7 +117,7 @@ export class Inbox {
     const { activation } = this;
     const { contents, type, key } = activation;
     const { kind, payload, context } = message;
-    const digest = work.requestId === undefined ? undefined : digestOfEncoded(payload);
+    const digest = work.requestId === undefined ? undefined : digestOfEncoded(payload, activation.surroundings.refs);
     const answer = (receipt: Receipt): void => activation.output(work, [Outcome.Value, receipt]);
     if (message.op === 'deliver') {
       const marks = (this.marks ??= new Marks({}));
@@ -125,7 +125,7 @@ export class Inbox {
       const receipt = marks.check(message) ?? (this.isFull ? 'retry' : undefined);
       if (receipt !== undefined) return answer(receipt);
       marks.set(message.from, message.sequence);
-    } else if (work.requestId !== undefined && contents.requests?.find(kind, work.requestId, digest))
+    } else if (work.requestId !== undefined && contents.replyTo(kind, work.requestId, digest))
       return answer('accepted');
     else if (this.isFull) {
       const text = `Cannot send '${kind}' to ${nameOf(type.name, key)}: its inbox is full. Try again later.`;

@@ -5,7 +5,6 @@ import type { Collection } from '../data/collection.ts';
 import type { RefResolver } from '../data/values.ts';
 import type { Answer } from '../routing/protocol.ts';
 import type { Outbox } from './outbox.ts';
-import type { Requests } from './requests.ts';
 import type { Step, Work } from './work.ts';
 
 interface Party {
@@ -37,7 +36,7 @@ export interface Receiver<Context = unknown> extends Party {
     findDone(senders: readonly string[], receiver: string): Promise<readonly string[]>;
   };
   readonly contents: {
-    readonly requests: Requests | undefined;
+    replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | undefined;
     remember(kind: string, requestId: string, digest: number | undefined, reply: Uint8Array): void;
     onActivity(): void;
   };

@@ -30,13 +30,10 @@ export class Requests {
     for (const row of rows) this.loaded.set(keyOf(row[2], row[0]), row);
   }
 
-  /** Returns the reply of a call that has been applied. It is empty if it has been discarded. */
-  find(kind: string, id: string, digest: number | undefined): Uint8Array | undefined {
+  /** Returns the call that has been applied with this id. */
+  find(kind: string, id: string): Request | undefined {
     const key = keyOf(kind, id);
-    const row = this.recent.get(key) ?? this.loaded.get(key) ?? this.loaded.get(keyOf(undefined, id));
-    if (row === undefined) return undefined;
-    const [, reply, , , earlier, isErased] = row;
-    return isErased && earlier !== digest ? undefined : reply;
+    return this.recent.get(key) ?? this.loaded.get(key) ?? this.loaded.get(keyOf(undefined, id));
   }
 
   add(kind: string, id: string, digest: number | undefined, reply: Uint8Array, now: number): void {
@@ -49,11 +46,13 @@ export class Requests {
   }
 
   /** Frees the ids for calls with other payloads. An id without a digest is treated as the release that stored it did. */
-  onErased(): void {
+  onErased(byKind: string, byId: string | undefined): void {
+    const eraser = byId === undefined ? undefined : keyOf(byKind, byId);
     for (const rows of [this.loaded, this.recent])
-      for (const [key, [id, reply, kind, at, digest, isErased]] of rows) {
+      for (const [key, [id, reply, kind, at, digest]] of rows) {
         if (kind === undefined) rows.delete(key);
-        else if (digest !== undefined && !isErased) rows.set(key, [id, reply, kind, at, digest, true]);
+        else if (digest !== undefined)
+          rows.set(key, [id, reply, kind, at, digest, key === eraser ? 'by-this-call' : 'later']);
       }
   }
 
