@@ -57,12 +57,15 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('%s.attach', (protocol) => {
     }));
 });
 
-it.each(['7', 1.5, Number.NaN, null])('a definition rejects the setting %j', (value) => {
+it.each(['7', 1.5, Number.NaN, null])('a definition validates the setting %j', (value) => {
   const machine = raft.keyValue();
   const wrong = value as never;
   expect(() => raft.defineRaft(import.meta, 'R', machine, { raft: { snapshotEntries: wrong } })).toThrow('an integer');
   expect(() => paxos.definePaxos(import.meta, 'X', machine, { paxos: { windowSlots: wrong } })).toThrow('an integer');
-  expect(() => pbft.definePbft(import.meta, 'B', machine, { pbft: { logWindow: wrong } })).toThrow('an integer');
+  const definePbft = () => pbft.definePbft(import.meta, 'B', machine, { pbft: { logWindow: wrong } });
+  // In PBFT, null selects the default.
+  if (value === null) expect(definePbft).not.toThrow();
+  else expect(definePbft).toThrow('an integer');
 });
 
 describe('the default keys of PBFT', () => {
