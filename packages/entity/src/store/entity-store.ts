@@ -15,10 +15,6 @@ export const SHARDS = 256;
 export const KEY_LENGTH_MAX = 512;
 /** The most UTF-16 code units in an item's key. */
 export const ITEM_KEY_LENGTH_MAX = 512;
-/** The most bytes in an item's value. */
-export const ITEM_BYTES_MAX: number = 2 ** 20;
-/** The most that the `itemSize` of all items in one `EntityChange` may add up to. */
-export const CHANGE_ITEMS_BYTES_MAX: number = 2 ** 23;
 
 /** Returns an upper estimate of the bytes that an item takes in a message. */
 export const itemSize = (key: string, value: Uint8Array | undefined): number =>
@@ -44,7 +40,10 @@ export interface EntityChange extends EntityId {
   readonly dueAt: number | undefined;
   /** Whether to empty the collection before `items` are written. The save must not take longer for a large one. */
   readonly clearItems?: boolean | undefined;
-  /** The items to put, or to delete if the value is undefined. Each key occurs at most once. */
+  /**
+   * The items to put, or to delete if the value is undefined. Each key occurs at most once. A value has at most 1 MiB,
+   * and all items together at most 8 MiB.
+   */
   readonly items?: readonly ItemChange[] | undefined;
 }
 
