@@ -115,7 +115,11 @@ describe.skipIf(!hasNatsServer())('processes under load (needs nats-server)', { 
       (await a.command('measure')).memory,
       (await c.command('measure')).memory,
     ];
+    // Up to 64 MiB of messages wait for each process before a sender is rejected.
+    const full = () => Promise.all([a, c].map(async (each) => (await each.command('report')).full));
+    await expect.poll(full, { timeout: 45_000, interval: 200 }).toEqual([['b', 'c'], ['b']]);
     const before = await memory();
+    expect(Math.max(...before)).toBeLessThan(256 * 2 ** 20);
     // Without backpressure, each sender would add up to 20 MB per second for each consumer.
     await sleep(IS_SHORT ? 2_000 : 15_000);
     const growth = (await memory()).map((bytes, at) => bytes - (before[at] as number));
