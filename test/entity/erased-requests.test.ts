@@ -54,15 +54,16 @@ const Till = defineEntity(import.meta, 'Till', {
   },
 });
 
-it('answers a retry of the erasing call that has a new timestamp', () =>
-  simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system, world) => {
+it('answers a retry of the erasing call that has a new timestamp', async () => {
+  await simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system, world) => {
     await start(system, { entities: [Till], storage: 'memory' });
     const till = system.entity(Till, 'a');
     await till.ask.add({});
     expect(await till.ask.close(1, { requestId: 'r' })).toBe(1);
     await world.sleep(2_000);
     expect(await till.ask.close(2, { requestId: 'r' })).toBe(1);
-  }));
+  });
+});
 
 it.each(['ask', 'send'] as const)('%s recognizes a retry with reordered keys, copied parts or a cycle', (method) =>
   simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system) => {
