@@ -65,18 +65,21 @@ it('answers a retry of the erasing call that has a new timestamp', async () => {
   });
 });
 
-it.each(['ask', 'send'] as const)('%s recognizes a retry with reordered keys, copied parts or a cycle', (method) =>
-  simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system) => {
-    await start(system, { entities: [Till], storage: 'memory' });
-    const till = system.entity(Till, 'a');
-    const address = { city: 'Oslo', zip: 1 };
-    const cycle: unknown[] = [];
-    cycle.push(cycle, cycle);
-    await till[method].add({ from: address, to: address }, { requestId: 'r' });
-    await till[method].add(cycle, { requestId: 'cycle' });
-    expect(await till.ask.close(1)).toBe(2);
-    await till[method].add({ to: { zip: 1, city: 'Oslo' }, from: address }, { requestId: 'r' });
-    await till[method].add(cycle, { requestId: 'cycle' });
-    expect(await till.ask.close(2)).toBe(0);
-  }),
+it.each(['ask', 'send'] as const)(
+  '%s recognizes a retry with reordered keys, copied parts or a cycle',
+  async (method) => {
+    await simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system) => {
+      await start(system, { entities: [Till], storage: 'memory' });
+      const till = system.entity(Till, 'a');
+      const address = { city: 'Oslo', zip: 1 };
+      const cycle: unknown[] = [];
+      cycle.push(cycle, cycle);
+      await till[method].add({ from: address, to: address }, { requestId: 'r' });
+      await till[method].add(cycle, { requestId: 'cycle' });
+      expect(await till.ask.close(1)).toBe(2);
+      await till[method].add({ to: { zip: 1, city: 'Oslo' }, from: address }, { requestId: 'r' });
+      await till[method].add(cycle, { requestId: 'cycle' });
+      expect(await till.ask.close(2)).toBe(0);
+    });
+  },
 );
