@@ -95,7 +95,9 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
   });
 
   test('skips listing properties for a value like many earlier ones', () => {
-    expect(practised().spared(message())).toBe(3);
+    // Other tests put holes in the arrays of `message`, after which V8 may create all of them in that form.
+    const order = () => ({ customer: 'ada', total: 1, lines: [{ quantity: 1, article: 'x' }] });
+    expect(practised(order).spared(order())).toBe(3);
   });
 
   test('rebuilds its model after an integer field starts holding fractions', () => {
