@@ -1,0 +1,159 @@
+/** A pool of connections. Each new one is set up, and its server's settings are checked. */
+
+import { clearTimeout, setTimeout } from 'node:timers';
+import type { Pool } from 'pg';
+import {
+  checkConnectionOptions,
+  ignoredOptions,
+  isPool,
+  type PostgresClient,
+  type PostgresConnectionOptions,
+} from './options.ts';
+import { queryOn } from './values.ts';
+
+const TIMEOUT = 5_000;
+const POOL_DEFAULTS = { max: 4, connectionTimeoutMillis: TIMEOUT, query_timeout: TIMEOUT };
+
+/**
+ * A pooler rejects `statement_timeout` as a startup parameter, and would pass a session's setting on to other clients. It
+ * reports a process id of its own, so $1 limits the setting to direct connections.
+ */
+const SET_UP = `SELECT current_setting('fsync') AS fsync, current_setting('synchronous_commit') AS synchronous_commit,
+  (SELECT set_config(name, $2, false) FROM pg_settings
+    WHERE name = 'statement_timeout' AND source <> 'client' AND pg_backend_pid() = $1)`;
+
+const UNSAFE_SETTINGS = {
+  fsync: 'PostgreSQL runs with fsync=off, so a crash of its machine can lose acknowledged changes. Set fsync=on.',
+  synchronous_commit:
+    'PostgreSQL runs with synchronous_commit=off, which would lose acknowledged changes in a crash. Troupe turns it on for its own writes.',
+} as const;
+
+const ignore = (): void => {};
+
+/** The service that uses a pool. */
+export interface ConnectionsOwner {
+  /** Receives warnings about options and about the server's settings. */
+  readonly log: { warn(fields: Record<string, unknown>, message: string): void };
+  /** Creates the service's error for a missing `pg` package. */
+  clientMissing(message: string, cause: unknown): Error;
+}
+
+/** A connection that has been taken from a pool. */
+export interface PooledConnection {
+  readonly client: PostgresClient;
+  /** Returns the connection to the pool, or closes it. Only the first call has an effect. */
+  release(mustClose: boolean): void;
+}
+
+/** Connections to one database, in a pool of their own or in the application's. Methods reject with the errors of `pg`. */
+export class Connections {
+  private readonly pool: Pool;
+  private readonly owner: ConnectionsOwner;
+  private readonly isBorrowed: boolean;
+  private readonly setsTimeout: boolean;
+  private readonly timeout: number;
+  private readonly ready = new WeakSet<PostgresClient>();
+  /** The settings that were off on the latest connection, and have been reported. */
+  private readonly reported = new Set<string>();
+  private closing: Promise<void> | undefined;
+
+  /** Creates the pool, which connects on first use. @throws TROUPE_OPTION_INVALID, and the owner's `clientMissing` */
+  static async open(options: PostgresConnectionOptions, owner: ConnectionsOwner): Promise<Connections> {
+    checkConnectionOptions(options);
+    const ignored = ignoredOptions(options);
+    if (ignored.length > 0) {
+      const reason = isPool(options.pool) ? 'the given pool has its own settings' : 'pg.Pool does not have them';
+      const message = `These PostgreSQL options are ignored, because ${reason}: ${ignored.join(', ')}. Correct or remove them.`;
+      owner.log.warn({ options: ignored }, message);
+    }
+    if (isPool(options.pool)) return new Connections(options.pool as Pool, options, owner);
+    const pg = await import('pg').catch((cause: unknown) => {
+      throw owner.clientMissing('Cannot load the pg package. Run npm install pg.', cause);
+    });
+    return new Connections(new pg.default.Pool({ ...POOL_DEFAULTS, ...options }), options, owner);
+  }
+
+  private constructor(pool: Pool, options: PostgresConnectionOptions, owner: ConnectionsOwner) {
+    this.pool = pool;
+    this.owner = owner;
+    this.isBorrowed = pool === options.pool;
+    this.setsTimeout = !this.isBorrowed && !('statement_timeout' in options);
+    this.timeout = Number({ ...POOL_DEFAULTS, ...pool.options, ...options }.query_timeout) || 0;
+    // An idle connection that breaks is replaced. Without a listener, its error would end the process.
+    pool.on('error', ignore);
+  }
+
+  /** The most connections in the pool. */
+  get size(): number {
+    return this.pool.options.max;
+  }
+
+  /** Runs one statement, as `queryOn` does. A failure closes its connection, so the next one finds a new primary. */
+  async query<Row>(text: string, ...values: unknown[]): Promise<Row[]> {
+    const { client, release } = await this.take();
+    try {
+      if (!this.ready.has(client)) await this.setUp(client);
+      const rows = await queryOn<Row>(client, text, values, this.timeout);
+      release(false);
+      return rows;
+    } finally {
+      release(true);
+    }
+  }
+
+  /** Takes a connection for a transaction. */
+  async take(): Promise<PooledConnection> {
+    if (this.closing !== undefined) throw new Error('The connections are closed.');
+    const connecting = this.pool.connect().then((client): PooledConnection => {
+      let isTaken = true;
+      client.on('error', ignore);
+      const release = (mustClose: boolean): void => {
+        if (!isTaken) return;
+        isTaken = false;
+        client.release(mustClose);
+        if (!mustClose) client.off('error', ignore);
+      };
+      return { client, release };
+    });
+    return await (this.isBorrowed && this.timeout > 0 ? inTime(connecting, this.timeout) : connecting);
+  }
+
+  /** Returns the settings for a `pg.Client` or `pg.Pool` outside this pool, such as one for LISTEN. */
+  settings(): Record<string, unknown> {
+    // The password is not enumerable.
+    return { ...this.pool.options, password: this.pool.options.password };
+  }
+
+  /** Ends the pool, unless it is the application's. */
+  close(): Promise<void> {
+    this.closing ??= this.isBorrowed ? Promise.resolve(void this.pool.off('error', ignore)) : this.pool.end();
+    return this.closing;
+  }
+
+  private async setUp(client: PostgresClient): Promise<void> {
+    const { processID = null } = client as { readonly processID?: number };
+    const values = [this.setsTimeout ? processID : null, this.timeout];
+    const [settings] = await queryOn<Record<string, string>>(client, SET_UP, values, this.timeout);
+    for (const [setting, message] of Object.entries(UNSAFE_SETTINGS)) {
+      if (settings?.[setting] !== 'off') this.reported.delete(setting);
+      else if (!this.reported.has(setting)) {
+        this.reported.add(setting);
+        this.owner.log.warn({ setting }, message);
+      }
+    }
+    this.ready.add(client);
+  }
+}
+
+/** The application may hold all of its pool's connections while it waits for Troupe, and its pool may have no timeout. */
+function inTime(connecting: Promise<PooledConnection>, timeout: number): Promise<PooledConnection> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      reject(
+        new Error(`The given pool had no connection for ${timeout} ms. Check the server, or raise the pool's max.`),
+      );
+      connecting.then(({ release }) => release(false), ignore);
+    }, timeout);
+    connecting.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}

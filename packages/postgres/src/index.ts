@@ -1,0 +1,1 @@
+export type { PostgresClient, PostgresConnectionOptions, PostgresPool } from './options.ts';
