@@ -177,7 +177,7 @@ describe('a simulated cluster', { timeout: 120_000 }, () => {
   it('does not load the NATS client', () => {
     const program = fileURLToPath(new URL('./fixtures/list-modules.ts', import.meta.url));
     const modules: string[] = JSON.parse(execFileSync(process.execPath, [program], { encoding: 'utf8' }));
-    expect(modules).toContainEqual(expect.stringContaining('nats/src/main/main-network.ts'));
+    expect(modules).toContainEqual(expect.stringContaining('cluster/src/service/main/main-network.ts'));
     expect(modules.filter((url) => url.includes('@nats-io'))).toEqual([]);
   });
 });

@@ -30,7 +30,14 @@ export type {
   BrokerStream,
   BrokerStreamOptions,
 } from './cluster/broker.ts';
-export type { Cluster, ClusterMember, ClusterView, GroupAnnouncement, GroupStatus } from './cluster/cluster.ts';
+export type {
+  Cluster,
+  ClusterMember,
+  ClusterRole,
+  ClusterView,
+  GroupAnnouncement,
+  GroupStatus,
+} from './cluster/cluster.ts';
 export { ConnectionTiming } from './cluster/connection-timing.ts';
 export type { FailureDetector, ProcessState } from './cluster/failure-detector.ts';
 export type {

@@ -12,7 +12,7 @@ export {
   type Segment,
   tick,
   write,
-} from './association.ts';
+} from './core/association.ts';
 export {
   abandon,
   createMembership,
@@ -27,4 +27,4 @@ export {
   onTick,
   PROCESSES_MAX,
   type View,
-} from './membership.ts';
+} from './core/membership.ts';

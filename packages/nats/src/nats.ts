@@ -1,8 +1,20 @@
 /** The `cluster` option for NATS. */
 
 import type { ClusterOption } from '@troupe/actors';
-import { connectMain } from './main/main-network.ts';
-import { type NatsOptions, settingsOf } from './options.ts';
+import {
+  type ClusterProcessOptions,
+  type ClusterStatus,
+  CLUSTER_ERRORS as COMMON_ERRORS,
+  clusterOption,
+  readStatus,
+} from '@troupe/cluster/internal';
+import { natsBroker } from './client/nats-broker.ts';
+import { NATS_ERRORS } from './errors.ts';
+import { type NatsConnectionOptions, type NatsOptions, settingsOf } from './options.ts';
+import { WORKER_MODULE } from './worker-network.ts';
+
+/** The error codes of a cluster on NATS, each with its cause and remedy. */
+export const CLUSTER_ERRORS: typeof COMMON_ERRORS & typeof NATS_ERRORS = { ...COMMON_ERRORS, ...NATS_ERRORS };
 
 /**
  * Makes a system one process of a cluster that communicates over NATS. Pass the result to `createSystem` as `cluster`.
@@ -20,8 +32,24 @@ import { type NatsOptions, settingsOf } from './options.ts';
  * for (const counter of await system.find(Counter)) console.log(counter.node);
  * ```
  */
-export function nats(options: NatsOptions): ClusterOption {
-  // The settings stay in this closure, so logging the options of `createSystem` does not reveal credentials.
+export function nats(options: Omit<NatsOptions, 'process'> & ClusterProcessOptions): ClusterOption {
   const settings = settingsOf(options);
-  return { connect: (definitions, load, broker) => connectMain(settings, definitions, load, broker) };
+  return clusterOption(settings, natsBroker(settings), WORKER_MODULE);
+}
+
+/**
+ * Reads the membership view and asks every process for its protocol groups, without joining the cluster. This is what
+ * `troupe cluster status` shows.
+ *
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_VERSION,
+ * TROUPE_CLUSTER_MISMATCH
+ * @example
+ * ```ts
+ * const { processes } = await clusterStatus({ servers: '127.0.0.1:4222', name: 'shop' });
+ * for (const { process, state } of processes) console.log(process, state);
+ * ```
+ */
+export async function clusterStatus(options: NatsConnectionOptions): Promise<ClusterStatus> {
+  const settings = settingsOf({ ...options, process: 'status' });
+  return await readStatus(settings, natsBroker(settings));
 }

@@ -41,6 +41,7 @@ export {
   type ClockOption,
   type Cluster,
   type ClusterMember,
+  type ClusterRole,
   type ClusterView,
   type ConsistentHashing,
   type Context,

@@ -1,9 +1,12 @@
-/** The application's view of the cluster that a system has joined. `@troupe/nats` implements it. */
+/** The application's view of the cluster that a system has joined. `@troupe/cluster` implements it. */
 
 import type { AnyDefinition } from '../api/definition.ts';
 import type { Subscription, SubscriptionOptions } from '../observers/subscription.ts';
 import type { AnyRef } from '../send/ref.ts';
 import type { FailureDetector } from './failure-detector.ts';
+
+/** A `host` takes a share of the shards of entities, queues and workflows. A `client` only calls them. */
+export type ClusterRole = 'host' | 'client';
 
 /** One process in a cluster. */
 export interface ClusterMember {
@@ -53,9 +56,11 @@ export interface Cluster {
   readonly name: string;
   /** The name of this process. */
   readonly process: string;
+  /** Whether this process hosts shards. */
+  readonly role: ClusterRole;
   /** The latest view that this process has read. */
   readonly view: ClusterView;
-  /** Reports failed processes sooner than the view, and without JetStream. For use by services. */
+  /** Reports failed processes sooner than the view, and without the view log. For use by services. */
   readonly detector: FailureDetector;
   /** Calls a listener with the current view, and again after each change. Views that change quickly may be skipped. */
   watch(listener: (view: ClusterView) => void, options?: SubscriptionOptions): Subscription;

@@ -1,4 +1,4 @@
-/** What a process can tell about the other processes without a view. `@troupe/nats` implements it. */
+/** What a process can tell about the other processes without a view. `@troupe/cluster` implements it. */
 
 import type { AnyRef } from '../send/ref.ts';
 

@@ -1,3 +1,3 @@
 /** The parts of the JetStream client that Troupe uses. Only main nodes import this module, when they open a stream. */
 
-export { JetStreamApiCodes, JetStreamApiError, jetstreamManager, StorageType } from '@nats-io/jetstream';
+export { JetStreamApiError, jetstreamManager, StorageType } from '@nats-io/jetstream';

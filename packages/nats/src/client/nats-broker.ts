@@ -14,10 +14,9 @@ import {
   ConnectionTiming,
   plainError,
 } from '@troupe/actors';
+import { clusterError, subjectsOf } from '@troupe/cluster/internal';
 import { keepTextOutOfCode } from '@troupe/codec';
-import { subjectsOf } from '../broker/subjects.ts';
-import { clusterError } from '../errors.ts';
-import type { Settings } from '../options.ts';
+import type { NatsSettings } from '../options.ts';
 import { CLIENT_PING_INTERVAL, monitor } from './connection-monitor.ts';
 import { ClientConnection } from './nats-connection.ts';
 
@@ -27,14 +26,14 @@ type Client = typeof import('./core-library.ts');
 const RETRY_DELAY_MS = 50;
 
 /** Returns the broker that consists of the NATS servers in the settings. */
-export function natsBroker(settings: Settings): Broker {
+export function natsBroker(settings: NatsSettings): Broker {
   return {
     connect: (options) => openConnection(settings, options),
     newId: (bytes) => randomBytes(bytes).toString('hex'),
   };
 }
 
-async function openConnection(settings: Settings, connectOptions: BrokerConnectOptions): Promise<BrokerConnection> {
+async function openConnection(settings: NatsSettings, connectOptions: BrokerConnectOptions): Promise<BrokerConnection> {
   // This precedes the first await, because another thread may forward a value from the network before then.
   keepTextOutOfCode();
   const client = await import('./core-library.ts');
@@ -90,12 +89,13 @@ function isReset(error: unknown): boolean {
 }
 
 /** @throws TROUPE_CLUSTER_AUTH */
-function authenticatorOf(client: Client, { nkey, credsFile }: Settings): Authenticator | undefined {
+function authenticatorOf(client: Client, { nkey, credsFile }: NatsSettings): Authenticator | undefined {
   if (nkey === undefined && credsFile === undefined) return undefined;
   let content: Uint8Array = Buffer.from(nkey ?? '');
   const readCreds = (): Uint8Array => {
     try {
-      content = readFileSync(credsFile as string);
+      // The client's parser accepts only Unix line ends, and needs one after the last line.
+      content = Buffer.from(`${readFileSync(credsFile as string, 'utf8').replaceAll('\r\n', '\n')}\n`);
     } catch {
       // Keep the last content while the file is being replaced. The first read is checked below.
     }
@@ -113,7 +113,7 @@ function authenticatorOf(client: Client, { nkey, credsFile }: Settings): Authent
   }
 }
 
-function permissionError(client: Client, error: unknown, { name }: Settings): Error | undefined {
+function permissionError(client: Client, error: unknown, { name }: NatsSettings): Error | undefined {
   if (!(error instanceof client.PermissionViolationError)) return undefined;
   return clusterError(
     'TROUPE_CLUSTER_AUTH',

@@ -10,6 +10,9 @@ import type { BrokerStream, BrokerStreamOptions } from '@troupe/actors';
 
 /** The server's code for an account that accepts only streams with `max_bytes`. */
 const MAX_BYTES_REQUIRED = 10_113;
+/** The codes for an append at the wrong position. Newer servers use the second while another append is in flight. */
+const WRITE_CONFLICTS = [10_071, 10_164];
+const STREAM_NOT_FOUND = 10_059;
 /** The size to request from such an account, which reserves it. It holds several of the largest messages. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
@@ -34,7 +37,7 @@ export class NatsStream implements BrokerStream {
       const message = await manager.streams.getMessage(name, { last_by_subj: subject });
       return message === null ? undefined : { position: message.seq, data: message.data };
     } catch (error) {
-      if (hasCode(error, 'StreamNotFound')) return undefined;
+      if (hasCode(error, STREAM_NOT_FOUND)) return undefined;
       throw error;
     }
   }
@@ -59,7 +62,7 @@ export class NatsStream implements BrokerStream {
       const ack = await manager.jetstream().publish(subject, data, condition);
       return ack.duplicate ? undefined : ack.seq;
     } catch (error) {
-      if (hasCode(error, 'StreamWrongLastSequence')) return undefined;
+      if (WRITE_CONFLICTS.some((code) => hasCode(error, code))) return undefined;
       throw error;
     }
   }
@@ -79,7 +82,7 @@ async function openClient(connection: NatsConnection, { timeout, domain }: Broke
       ...(domain && { domain }),
     }),
     storage: library.StorageType.File,
-    hasCode: (error: unknown, code: 'StreamNotFound' | 'StreamWrongLastSequence'): boolean =>
-      error instanceof library.JetStreamApiError && error.code === library.JetStreamApiCodes[code],
+    hasCode: (error: unknown, code: number): boolean =>
+      error instanceof library.JetStreamApiError && error.code === code,
   };
 }

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { clusterError } from '../errors.ts';
+import { TroupeError } from '@troupe/protocol';
 import { freePorts } from './free-ports.ts';
 import { type LoopbackProxy, startProxy } from './proxy.ts';
 
@@ -95,7 +95,7 @@ export async function startNats(options: NatsBrokerOptions = {}): Promise<NatsBr
   const { servers: count = 1, jetStream = true, config = '', proxyRoutes = false } = options;
   const command = executable();
   if (command === undefined)
-    throw clusterError(
+    throw new TroupeError(
       'TROUPE_NATS_SERVER',
       'nats-server is not installed. Install it with "apt install nats-server" or "brew install nats-server".',
     );
@@ -182,7 +182,7 @@ class Server implements NatsServer {
     const until = performance.now() + START_TIMEOUT;
     while (!this.log.includes(text)) {
       if (this.child?.exitCode !== null || performance.now() > until)
-        throw clusterError('TROUPE_NATS_SERVER', `nats-server did not start. Its log ends with:\n${this.log}`);
+        throw new TroupeError('TROUPE_NATS_SERVER', `nats-server did not start. Its log ends with:\n${this.log}`);
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
   }
@@ -201,7 +201,7 @@ class Server implements NatsServer {
 
   cut(): void {
     if (this.proxies.length === 0)
-      throw clusterError('TROUPE_NATS_SERVER', 'Cannot cut off this server. Start several with proxyRoutes: true.');
+      throw new TroupeError('TROUPE_NATS_SERVER', 'Cannot cut off this server. Start several with proxyRoutes: true.');
     for (const proxy of this.proxies) proxy.cut();
   }
 

@@ -7,7 +7,7 @@
  */
 
 import { FrameType, type Kernel, Verdict } from '@troupe/actors';
-import type { Segment } from '@troupe/cluster';
+import type { Segment } from '../../core/association.ts';
 import { malformed } from '../broker/records.ts';
 import { FrameReader } from '../wire/frames.ts';
 import type { Addresses } from './addresses.ts';

@@ -1,24 +1,23 @@
 /** The main node's side of the cluster: it joins and leaves, informs the workers, and implements `system.cluster`. */
 
+import { hostname } from 'node:os';
 import type * as actors from '@troupe/actors';
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { listening, mustBeFunction, mustBeRef, subscription } from '@troupe/actors/host';
 import { connectOptionsOf } from '../broker/connect-options.ts';
 import { encodeRecord } from '../broker/records.ts';
 import { subjectsOf } from '../broker/subjects.ts';
-import { natsBroker } from '../client/nats-broker.ts';
 import { clusterError } from '../errors.ts';
 import { type Allowed, readDefinitions } from '../node/allow-list.ts';
-import { BrokerBus } from '../node/broker-bus.ts';
+import { BrokerBus, workerNode } from '../node/broker-bus.ts';
 import { monitorView } from '../node/broker-health.ts';
 import { ClusterNode, type LocalMessage, type NodeSetup } from '../node/cluster-node.ts';
 import { ClusterTimers } from '../node/cluster-timers.ts';
 import { LEFT } from '../node/link.ts';
 import { createNodeTableMemory } from '../node/node-table.ts';
-import type { Settings } from '../options.ts';
+import type { Settings } from '../settings.ts';
 import { groupsOf } from '../status.ts';
 import { HEADER_BYTES_MAX } from '../wire/packet.ts';
-import { WORKER_MODULE, workerNetwork } from '../worker-network.ts';
 import { Directory } from './directory.ts';
 import { BrokerFailureDetector } from './failure-detector.ts';
 import { MembershipDriver } from './membership-driver.ts';
@@ -33,20 +32,42 @@ const FLUSH_TIMEOUT = 1_000;
 const SIMULATED_NODES_MAX = 4_096;
 const ENDED = { unresponsive: undefined, left: LEFT, replaced: 'its process was restarted' } as const;
 
+/** A real broker, and the URL of the `NetworkModule` that connects a worker thread to it. */
+interface Adapter {
+  readonly broker: actors.Broker;
+  readonly workerModule: string;
+}
+
+/** Returns the `cluster` option for a broker. @param workerModule The URL of the broker's `NetworkModule`. */
+export function clusterOption(settings: Settings, broker: actors.Broker, workerModule: string): actors.ClusterOption {
+  // The settings stay in this closure, so logging the options of `createSystem` does not reveal credentials.
+  return { connect: (...args) => connectMain(settings, { broker, workerModule }, ...args) };
+}
+
 /**
  * Connects to the broker and claims the process name.
  *
- * @param simulated The broker of a simulated process, which replaces the NATS servers.
+ * @param simulated The broker of a simulated process, which replaces the real one.
  * @throws (rejects) TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_NAME_TAKEN
  */
-export async function connectMain(
-  settings: Settings,
+async function connectMain(
+  given: Settings,
+  adapter: Adapter,
   definitions: actors.ClusterDefinitions | undefined,
   load: actors.Host['load'],
-  simulated: actors.Broker | undefined,
+  simulated?: actors.Broker,
 ): Promise<actors.ClusterConnection> {
   const { allowed, topics } = await readDefinitions(definitions, load);
-  const broker = simulated ?? natsBroker(settings);
+  const broker = simulated ?? adapter.broker;
+  const newName = (): string =>
+    `${
+      simulated
+        ? 'process'
+        : hostname()
+            .replace(/[^\w-].*/, '')
+            .slice(0, 47)
+    }-${broker.newId(8)}`;
+  const settings = { ...given, process: given.process || newName() };
   const connection = await broker.connect(connectOptionsOf(settings, `${settings.process}/main`));
   const segmentBytes = Math.min(SEGMENT_BYTES_MAX, connection.info.maxPayload - HEADER_BYTES_MAX);
   try {
@@ -59,6 +80,7 @@ export async function connectMain(
   const table = createNodeTableMemory(simulated && SIMULATED_NODES_MAX);
   const featureLevel = new Int32Array(new SharedArrayBuffer(4));
   return new MainNetwork(
+    adapter,
     connection,
     { settings, self, table, featureLevel, segmentBytes, allowed: allowed.entries, peers: [] },
     topics,
@@ -81,6 +103,7 @@ function nameTaken({ name, process }: Settings): Error {
 }
 
 class MainNetwork implements actors.ClusterConnection {
+  private readonly adapter: Adapter;
   private readonly connection: actors.BrokerConnection;
   private readonly setup: NodeSetup;
   private readonly topics: ReadonlySet<string>;
@@ -93,11 +116,12 @@ class MainNetwork implements actors.ClusterConnection {
   private timers!: ClusterTimers;
   private membership: MembershipDriver | undefined = undefined;
 
-  constructor(connection: actors.BrokerConnection, setup: NodeSetup, topics: ReadonlySet<string>) {
+  constructor(adapter: Adapter, connection: actors.BrokerConnection, setup: NodeSetup, topics: ReadonlySet<string>) {
     this.connection = connection;
+    this.adapter = adapter;
     this.setup = setup;
     this.topics = topics;
-    this.node = new ClusterNode(setup, 1, new BrokerBus(setup.settings, connection));
+    this.node = new ClusterNode(setup, 1, new BrokerBus(setup.settings, adapter.broker, connection));
     this.node.onAllow = (entry) => this.allow(entry);
   }
 
@@ -120,11 +144,11 @@ class MainNetwork implements actors.ClusterConnection {
   }
 
   workerSetup(): actors.NetworkSetup {
-    return { module: WORKER_MODULE, data: this.currentSetup() };
+    return { module: this.adapter.workerModule, data: this.currentSetup() };
   }
 
   workerInThread(life: number): actors.NodeNetwork {
-    return workerNetwork(this.currentSetup(), life);
+    return workerNode(this.currentSetup(), life, this.adapter.broker);
   }
 
   around(host: actors.SystemHost): actors.SystemHost {
@@ -176,7 +200,7 @@ class MainNetwork implements actors.ClusterConnection {
       },
     );
     this.membership = membership;
-    monitorView(kernel, () => membership.state.phase === 'joined');
+    monitorView(kernel, settings.broker.viewStore, () => membership.state.phase === 'joined');
     const nodesUp = (): string[] => [kernel.index, ...kernel.nodes.othersUp()].map((index) => kernel.nodeName(index));
     const report = async (): Promise<Uint8Array> =>
       encodeRecord(settings.name, {
@@ -207,6 +231,7 @@ class MainNetwork implements actors.ClusterConnection {
     return {
       name: this.setup.settings.name,
       process: node.process,
+      role: this.setup.settings.role,
       detector: this.detector,
       get view() {
         return currentView();

@@ -2,7 +2,7 @@
 
 import { actorError, FrameType, plainError } from '@troupe/actors';
 import { Backlog, ITEM, NEWS } from '@troupe/actors/host';
-import * as core from '@troupe/cluster';
+import * as core from '../../core/association.ts';
 import { type Frame, FrameWriter, timeLeftAt } from '../wire/frames.ts';
 import { Inbox, type InboxSetup } from './inbox.ts';
 

@@ -1,4 +1,4 @@
-/** The NATS subjects and the JetStream stream of a cluster. */
+/** The subjects and the stream of a cluster. */
 
 /**
  * Escapes a name for use as one token of a subject, or as part of a stream name. Every byte other than a lower-case
@@ -11,6 +11,7 @@ export function escapeName(name: string): string {
 
 export type Subjects = ReturnType<typeof subjectsOf>;
 
+/** Returns the names that a cluster uses in its broker. */
 export function subjectsOf(cluster: string) {
   const prefix = `troupe.${escapeName(cluster)}`;
   return {

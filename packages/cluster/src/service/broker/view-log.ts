@@ -1,8 +1,8 @@
 /** The log of membership views: a stream in the broker with one view per entry. */
 
 import type { BrokerConnection, BrokerStream } from '@troupe/actors';
-import type { LogEntry } from '@troupe/cluster';
-import type { Settings } from '../options.ts';
+import type { LogEntry } from '../../core/membership.ts';
+import type { Settings } from '../settings.ts';
 import type { FeatureLevels } from './feature-levels.ts';
 import { decodeRecord, encodeRecord, VIEW_VERSION, viewOf, WIRE_VERSION } from './records.ts';
 import { subjectsOf } from './subjects.ts';
@@ -11,6 +11,7 @@ import { subjectsOf } from './subjects.ts';
 const VIEWS_KEPT = 100;
 const EMPTY: LogEntry = { position: 0, view: { number: 0, members: [] } };
 
+/** Reads and appends the views of one cluster. */
 export class ViewLog {
   /** Whether the view that was last read has members, and a process of another wire version wrote it. */
   hasForeignMembers = false;
@@ -24,17 +25,18 @@ export class ViewLog {
    */
   constructor(
     connection: BrokerConnection,
-    { name: cluster, replicas, jetStreamDomain: domain }: Settings,
+    { name: cluster, streams }: Settings,
     timeout: number,
     levels?: FeatureLevels,
   ) {
     const { stream: name, views: subject } = subjectsOf(cluster);
+    const { replicas, domain } = streams ?? {};
     this.cluster = cluster;
     this.levels = levels;
     this.stream = connection.stream({ name, subject, entriesMax: VIEWS_KEPT, replicas, domain, timeout });
   }
 
-  /** Returns the last entry. @throws (rejects) if JetStream is unavailable, or the entry is invalid */
+  /** Returns the last entry. @throws (rejects) if the stream is unavailable, or the entry is invalid */
   async read(): Promise<LogEntry> {
     const last = await this.stream.last();
     if (last === undefined) return EMPTY;
@@ -53,7 +55,7 @@ export class ViewLog {
     if (appended !== undefined) return { position: appended, view: viewOf({ ...view }) };
     const last = await this.read();
     // Without this check, the caller would repeat the same append without a pause.
-    if (last.position === position) throw new Error('JetStream rejected a view, although the log has not changed.');
+    if (last.position === position) throw new Error('The broker rejected a view, although the log has not changed.');
     return last;
   }
 }

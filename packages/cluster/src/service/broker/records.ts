@@ -4,10 +4,10 @@
  */
 
 import { isCount } from '@troupe/actors';
-import { type Heartbeat, type Member, PROCESSES_MAX, type View } from '@troupe/cluster';
 import { TroupeError } from '@troupe/protocol';
+import { type Heartbeat, type Member, PROCESSES_MAX, type View } from '../../core/membership.ts';
 import { clusterError } from '../errors.ts';
-import { isName } from '../options.ts';
+import { isName } from '../settings.ts';
 
 /** The version of records, packets and frames. Processes with different versions cannot form a cluster. */
 export const WIRE_VERSION = 2;

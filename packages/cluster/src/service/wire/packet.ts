@@ -1,12 +1,12 @@
 /**
- * The binary form of an association's packets. Each is one NATS message.
+ * The binary form of an association's packets. Each is one message in the broker.
  *
  * The header has the wire version (1 byte), flags (1 byte), five counters (float64, little-endian), and the sending
  * node's id with its length (1 byte). The body is a segment, a handshake record, or empty.
  */
 
 import { isCount } from '@troupe/actors';
-import type { Packet } from '@troupe/cluster';
+import type { Packet } from '../../core/association.ts';
 import { malformed, WIRE_VERSION, wrongVersion } from '../broker/records.ts';
 
 const CONTROL = 1;

@@ -2,11 +2,11 @@
 
 import util from 'node:util';
 import { defineActor, FrameType, type Kernel, loggerOf, type Ref, type System } from '@troupe/actors';
-import type { Packet } from '@troupe/cluster';
 import { keepTextOutOfCode, type ReferenceHook, valueInspector } from '@troupe/codec';
+import type { Packet } from '../../core/association.ts';
 import { encodeRecord } from '../broker/records.ts';
 import { Directory } from '../main/directory.ts';
-import { settingsOf } from '../options.ts';
+import { clusterSettings } from '../settings.ts';
 import { type Frame, FrameReader, FrameWriter } from '../wire/frames.ts';
 import { decodePacket, encodePacket } from '../wire/packet.ts';
 import { allowedOf } from './allow-list.ts';
@@ -67,7 +67,10 @@ export async function startVictim(createSystem: (options: object) => Promise<Sys
   const logger = loggerOf(() => (fields) => void (errors.length < 100 && errors.push(fields['err'])));
   const peer = new RawPeer((packet) => node.receive(packet));
   const setup = {
-    settings: settingsOf({ servers: '127.0.0.1', name: 'shop', process: 'a', peerTimeout: 600_000 }),
+    settings: clusterSettings(
+      { name: 'shop', process: 'a', peerTimeout: 600_000 },
+      { name: 'the bus', viewStore: 'the log' },
+    ),
     self: { process: 'a', incarnation: 'a'.repeat(16), secret: 'secret' },
     table: createNodeTableMemory(),
     featureLevel: new Int32Array(1),

@@ -1,14 +1,14 @@
 /** Runs the membership core over the broker: heartbeats on subjects, and views in a stream. */
 
 import { type BrokerConnection, type Kernel, plainError } from '@troupe/actors';
-import * as core from '@troupe/cluster';
 import { isTroupeError } from '@troupe/protocol';
+import * as core from '../../core/membership.ts';
 import { FeatureLevels } from '../broker/feature-levels.ts';
 import { decodeRecord, encodeRecord, type Fields, heartbeatOf } from '../broker/records.ts';
 import { type Subjects, subjectsOf } from '../broker/subjects.ts';
 import { ViewLog } from '../broker/view-log.ts';
 import { ClusterTimers } from '../node/cluster-timers.ts';
-import type { Settings } from '../options.ts';
+import type { Settings } from '../settings.ts';
 
 export interface MembershipEvents extends Pick<core.MembershipEffects, 'view' | 'peerUp' | 'peerDown' | 'ended'> {
   /** A peer has sent a heartbeat. The record has its further fields. */
@@ -80,7 +80,7 @@ export class MembershipDriver {
   }
 
   /**
-   * Starts to send heartbeats, and waits for a view with this process. If JetStream is unavailable, it logs a warning
+   * Starts to send heartbeats, and waits for a view with this process. If the view log is unavailable, it logs a warning
    * and joins later, because actors and protocols do not need the view.
    *
    * @throws (rejects) TROUPE_CLUSTER_VERSION, TROUPE_CLUSTER_MISMATCH
@@ -94,7 +94,7 @@ export class MembershipDriver {
       core.onTick(state, this.effects);
     });
     core.onTick(state, this.effects);
-    const timeout = this.hasJetStream ? this.settings.connectTimeout : GREETING_TIMEOUT;
+    const timeout = this.hasViewLog ? this.settings.connectTimeout : GREETING_TIMEOUT;
     const isPeer = ({ incarnation }: core.Member): boolean =>
       incarnation === state.self.incarnation || state.contacts.get(incarnation)?.isPeer === true;
     await timers.pollUntil(() => state.phase !== 'joining' || this.incompatibility !== undefined, timeout);
@@ -103,12 +103,10 @@ export class MembershipDriver {
     this.hasGreeted = true;
     this.updateLevels(0);
     if (state.phase !== 'joining') return;
-    const reason = this.hasJetStream
-      ? plainError(this.logError ?? 'timeout').message
-      : 'it is not enabled on the server';
+    const reason = this.hasViewLog ? plainError(this.logError ?? 'timeout').message : 'it is not enabled on the server';
     this.kernel.host.log.warn(
       { reason },
-      'JetStream is unavailable, so this process is not in the membership view yet',
+      `${this.settings.broker.viewStore} is unavailable, so this process is not in the membership view yet`,
     );
   }
 
@@ -128,8 +126,8 @@ export class MembershipDriver {
     this.publish({ ...fields, process, incarnation, view: view.number, isLast: phase === 'ended' }, undefined);
   }
 
-  private get hasJetStream(): boolean {
-    return this.connection.info.hasStreams || this.settings.jetStreamDomain !== undefined;
+  private get hasViewLog(): boolean {
+    return this.connection.info.hasStreams || this.settings.streams?.domain !== undefined;
   }
 
   private updateLevels(elapsed: number): void {
@@ -137,7 +135,7 @@ export class MembershipDriver {
     const { self, view, contacts } = this.state;
     const present = new Set([self, ...view.members].map(({ incarnation }) => incarnation));
     for (const [incarnation, { isPeer }] of contacts) if (isPeer) present.add(incarnation);
-    this.knowsLevels ||= view.number > 0 || present.size > 1 || !this.hasJetStream;
+    this.knowsLevels ||= view.number > 0 || present.size > 1 || !this.hasViewLog;
     this.levels.update(present, elapsed);
     this.reportLevel();
   }

@@ -1,13 +1,12 @@
 /** The status of a cluster: each process reports its protocol groups, and a client collects the reports. */
 
-import type { ClusterMember, GroupAnnouncement, GroupStatus, Kernel } from '@troupe/actors';
+import type { Broker, ClusterMember, GroupAnnouncement, GroupStatus, Kernel } from '@troupe/actors';
 import { currentProcess, Receptionist } from '@troupe/actors/host';
 import { compareIds, isTroupeError } from '@troupe/protocol';
 import { connectOptionsOf } from './broker/connect-options.ts';
 import { decodeRecord, isFields, memberOf } from './broker/records.ts';
 import { subjectsOf } from './broker/subjects.ts';
 import { ViewLog } from './broker/view-log.ts';
-import { natsBroker } from './client/nats-broker.ts';
 import {
   type GroupWithoutMajority,
   type Majority,
@@ -16,7 +15,7 @@ import {
   withoutMajority,
 } from './majorities.ts';
 import { ClusterTimers } from './node/cluster-timers.ts';
-import { type NatsConnectionOptions, settingsOf } from './options.ts';
+import type { Settings } from './settings.ts';
 
 /** A process's part in a protocol group. */
 export interface GroupReport {
@@ -42,7 +41,7 @@ export interface ProcessStatus extends ClusterMember {
 export interface ClusterStatus {
   /** The name of the cluster. */
   readonly cluster: string;
-  /** The number of the latest view, or null if JetStream is unavailable. */
+  /** The number of the latest view, or null if the view log is unavailable. */
   readonly view: number | null;
   /** The processes, sorted by name. */
   readonly processes: readonly ProcessStatus[];
@@ -59,21 +58,9 @@ const REPORT_TIMEOUT = 1_500;
 /** The earliest wire version whose reports are read, so that an operator can inspect a cluster before an upgrade. */
 const OLDEST_REPORT = 1;
 
-/**
- * Reads the membership view and asks every process for its protocol groups, without joining the cluster. This is what
- * `troupe cluster status` shows.
- *
- * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_VERSION,
- * TROUPE_CLUSTER_MISMATCH
- * @example
- * ```ts
- * const { processes } = await clusterStatus({ servers: '127.0.0.1:4222', name: 'shop' });
- * for (const { process, state } of processes) console.log(process, state);
- * ```
- */
-export async function clusterStatus(options: NatsConnectionOptions): Promise<ClusterStatus> {
-  const settings = settingsOf({ ...options, process: 'status' });
-  const broker = currentProcess()?.host.broker ?? natsBroker(settings);
+/** Reads the membership view and asks every process for its protocol groups, without joining the cluster. */
+export async function readStatus(settings: Settings, real: Broker): Promise<ClusterStatus> {
+  const broker = currentProcess()?.host.broker ?? real;
   const connection = await broker.connect(connectOptionsOf(settings, 'status'));
   const readView = new ViewLog(connection, settings, REPORT_TIMEOUT).read().then(
     ({ view }) => view,

@@ -12,17 +12,19 @@ function addCheck(kernel: Kernel, name: string, assess: () => readonly [HealthSt
 }
 
 /** Each node has a connection of its own. */
-export function monitorConnection(kernel: Kernel, isConnected: () => boolean): void {
+export function monitorConnection(kernel: Kernel, broker: string, isConnected: () => boolean): void {
   addCheck(kernel, 'connection', () =>
-    isConnected() ? ['ok', 'The node is connected to NATS.'] : ['not-ready', 'The node is not connected to NATS.'],
+    isConnected()
+      ? ['ok', `The node is connected to ${broker}.`]
+      : ['not-ready', `The node is not connected to ${broker}.`],
   );
 }
 
 /** Actors and protocols work without the view, so a process that is not in it stays ready. */
-export function monitorView(kernel: Kernel, isInView: () => boolean): void {
+export function monitorView(kernel: Kernel, viewStore: string, isInView: () => boolean): void {
   addCheck(kernel, 'view', () =>
     isInView()
       ? ['ok', 'The process is in the membership view.']
-      : ['degraded', 'The process is not in the membership view. JetStream may be unavailable.'],
+      : ['degraded', `The process is not in the membership view. ${viewStore} may be unavailable.`],
   );
 }

@@ -1,14 +1,12 @@
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
+import { connectOptionsOf, subjectsOf, ViewLog } from '@troupe/cluster/internal';
 import { createSystem } from 'troupe';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { natsBroker } from '../client/nats-broker.ts';
 import { nats } from '../index.ts';
 import { settingsOf } from '../options.ts';
 import { hasNatsServer, type NatsBroker, startNats } from '../testing/index.ts';
-import { connectOptionsOf } from './connect-options.ts';
-import { subjectsOf } from './subjects.ts';
-import { ViewLog } from './view-log.ts';
+import { natsBroker } from './nats-broker.ts';
 
 describe.skipIf(!hasNatsServer())('the view log (needs nats-server)', { timeout: 60_000 }, () => {
   let broker: NatsBroker;

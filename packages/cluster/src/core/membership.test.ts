@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import * as core from './index.ts';
+import * as core from '../index.ts';
 
 const EVICT_TICKS = 4;
 const member = (process: string, life = 1): core.Member => ({

@@ -1,7 +1,7 @@
 /** The timing of a cluster's connections to the broker. */
 
 import type { BrokerConnectOptions } from '@troupe/actors';
-import type { Settings } from '../options.ts';
+import type { Settings } from '../settings.ts';
 
 /**
  * Returns options with which a connection leaves an unresponsive server well within `peerTimeout`.

@@ -5,9 +5,9 @@
 
 import { type AnyDefinition, FrameType, type Kernel, type NodeNetwork, type Transport } from '@troupe/actors';
 import { type Channel, REMOTE_FIRST, type RemoteNodes } from '@troupe/actors/host';
-import { tick } from '@troupe/cluster';
+import { tick } from '../../core/association.ts';
 import { decodeRecord, encodeRecord, type Fields } from '../broker/records.ts';
-import type { Settings } from '../options.ts';
+import type { Settings } from '../settings.ts';
 import { timeLeftAt } from '../wire/frames.ts';
 import { decodePacket, encodePacket } from '../wire/packet.ts';
 import { Addresses, type Identity } from './addresses.ts';

@@ -1,26 +1,32 @@
 /** Carries a node's packets through the broker, with one subject per node. */
 
-import type { BrokerConnection, Kernel, Logger } from '@troupe/actors';
+import type { Broker, BrokerConnection, Kernel, Logger, NodeNetwork } from '@troupe/actors';
 import { connectOptionsOf } from '../broker/connect-options.ts';
 import { type Subjects, subjectsOf } from '../broker/subjects.ts';
-import { natsBroker } from '../client/nats-broker.ts';
-import type { Settings } from '../options.ts';
+import type { Settings } from '../settings.ts';
 import { monitorConnection } from './broker-health.ts';
-import type { Bus, BusState } from './cluster-node.ts';
+import { type Bus, type BusState, ClusterNode, type NodeSetup } from './cluster-node.ts';
 import { ClusterTimers } from './cluster-timers.ts';
 
 /** The delay before a worker node tries to connect again, in milliseconds. */
 const RETRY = 500;
 
+/** Creates a worker thread's side of the cluster. In a simulation, the host's broker replaces `broker`. */
+export function workerNode(setup: NodeSetup, life: number, broker: Broker): NodeNetwork {
+  return new ClusterNode(setup, life, new BrokerBus(setup.settings, broker));
+}
+
 export class BrokerBus implements Bus {
   state: BusState = 'connecting';
   private readonly settings: Settings;
+  private readonly broker: Broker;
   private readonly subjects: Subjects;
   private connection: BrokerConnection | undefined;
   private kernel!: Kernel;
 
   /** Without a connection, the bus opens its own, and drops packets until then. */
-  constructor(settings: Settings, connection?: BrokerConnection) {
+  constructor(settings: Settings, broker: Broker, connection?: BrokerConnection) {
+    this.broker = broker;
     this.settings = settings;
     this.subjects = subjectsOf(settings.name);
     this.connection = connection;
@@ -28,7 +34,7 @@ export class BrokerBus implements Bus {
 
   listen(kernel: Kernel, id: string, receive: (packet: Uint8Array) => void): void {
     this.kernel = kernel;
-    monitorConnection(kernel, () => this.state === 'connected');
+    monitorConnection(kernel, this.settings.broker.name, () => this.state === 'connected');
     const subscribe = (connection: BrokerConnection): void => {
       this.connection = connection;
       this.state = 'connected';
@@ -36,7 +42,7 @@ export class BrokerBus implements Bus {
         if (type !== 'error') this.state = type === 'reconnect' ? 'connected' : 'connecting';
       });
       connection.subscribe(this.subjects.node(id), receive);
-      logStatus(connection, kernel.host.log);
+      logStatus(connection, this.settings.broker.name, kernel.host.log);
     };
     if (this.connection !== undefined) subscribe(this.connection);
     else this.connect(subscribe, true);
@@ -54,25 +60,26 @@ export class BrokerBus implements Bus {
   /** A worker's connection closes with its thread. */
   private connect(onOpen: (connection: BrokerConnection) => void, isFirstAttempt: boolean): void {
     const { kernel, settings } = this;
-    const broker = kernel.host.broker ?? natsBroker(settings);
+    const broker = kernel.host.broker ?? this.broker;
     broker
       .connect(connectOptionsOf(settings, `${settings.process}/${kernel.name}`))
       .then(onOpen)
       .catch((error) => {
         this.state = 'failed';
-        if (isFirstAttempt) kernel.host.log.warn({ err: error }, 'a node cannot connect to NATS, and will retry');
+        if (isFirstAttempt)
+          kernel.host.log.warn({ err: error }, `a node cannot connect to ${settings.broker.name}, and will retry`);
         kernel.use(ClusterTimers).after(RETRY, () => this.connect(onOpen, false));
       });
   }
 }
 
-function logStatus(connection: BrokerConnection, log: Logger): void {
+function logStatus(connection: BrokerConnection, broker: string, log: Logger): void {
   let lastError = '';
   connection.onStatus((status) => {
     if (status.type === 'error') {
-      if (status.reason !== lastError) log.error({ reason: status.reason }, 'NATS reported an error');
+      if (status.reason !== lastError) log.error({ reason: status.reason }, `${broker} reported an error`);
       lastError = status.reason;
-    } else if (status.type === 'disconnect') log.warn({ server: status.server }, 'lost the connection to NATS');
-    else log.info({ server: status.server }, 'reconnected to NATS');
+    } else if (status.type === 'disconnect') log.warn({ server: status.server }, `lost the connection to ${broker}`);
+    else log.info({ server: status.server }, `reconnected to ${broker}`);
   });
 }

@@ -2,12 +2,12 @@
 
 import type { AnyRef, BrokerConnection, FailureDetector, Kernel, ProcessState } from '@troupe/actors';
 import { mustBeRef } from '@troupe/actors/host';
-import type { Heartbeat } from '@troupe/cluster';
+import type { Heartbeat } from '../../core/membership.ts';
 import type { Fields } from '../broker/records.ts';
 import type { ClusterNode } from '../node/cluster-node.ts';
 import { ClusterTimers } from '../node/cluster-timers.ts';
 import { incarnationOf } from '../node/node-table.ts';
-import type { Settings } from '../options.ts';
+import type { Settings } from '../settings.ts';
 import { ProcessDetector } from './process-detector.ts';
 import { WORKER_CHECKS, WorkerConnections } from './worker-connections.ts';
 

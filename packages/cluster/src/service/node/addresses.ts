@@ -11,7 +11,7 @@ import { contextIn, innerExtra, isCount, type Kernel, withContext } from '@troup
 import { type ActorRef, EntityAddress, UNKNOWN } from '@troupe/actors/host';
 import type { ReferenceHook } from '@troupe/codec';
 import { isFields, malformed } from '../broker/records.ts';
-import { isName } from '../options.ts';
+import { isName } from '../settings.ts';
 import type { AllowList } from './allow-list.ts';
 import { incarnationOf, type NodeTable } from './node-table.ts';
 

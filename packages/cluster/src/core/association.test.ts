@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import * as core from './index.ts';
+import * as core from '../index.ts';
 
 const OPTIONS = { segmentBytes: 100, windowBytes: 1_000, retransmitTicks: 3, keepAliveTicks: 10, timeoutTicks: 50 };
 

@@ -11,7 +11,7 @@
 
 import { isCount } from '@troupe/actors';
 import { FEATURE_LEVEL } from '@troupe/actors/internal';
-import { type Member, PROCESSES_MAX } from '@troupe/cluster';
+import { type Member, PROCESSES_MAX } from '../../core/membership.ts';
 import type { Fields } from './records.ts';
 
 /** How long an absent process of an earlier release is expected back, in milliseconds. */

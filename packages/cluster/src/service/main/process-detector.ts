@@ -8,11 +8,11 @@
  */
 
 import type { BrokerConnection, ProcessState } from '@troupe/actors';
-import { type Heartbeat, PROCESSES_MAX } from '@troupe/cluster';
+import { type Heartbeat, PROCESSES_MAX } from '../../core/membership.ts';
 import { connectOptionsOf } from '../broker/connect-options.ts';
 import { subjectsOf } from '../broker/subjects.ts';
 import type { ClusterTimers } from '../node/cluster-timers.ts';
-import type { Settings } from '../options.ts';
+import type { Settings } from '../settings.ts';
 
 /** The checks per `evictAfter`. A heartbeat is due after four of them, and overdue after five. */
 const CHECKS = 40;
