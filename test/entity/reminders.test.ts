@@ -144,6 +144,32 @@ it('follows a cron expression across a change to summer time, and lists it', asy
   ]);
 });
 
+const EVERY_MINUTE: [CronSchedule | number, ReminderOptions][] = [
+  [{ cron: '* * * * *' }, {}],
+  [60_000, { every: 60_000 }],
+];
+
+it.each(EVERY_MINUTE)('fires the schedule %j that each activation declares again', async (when, options) => {
+  const Digest = defineEntity(import.meta, 'Digest', {
+    init: () => ({ sent: 0 }),
+    idle: 500,
+    hooks: { activated: (_state, ctx) => ctx.remind('send', when, options) },
+    on: { send: (state) => void state.sent++, sent: (state) => state.sent },
+  });
+  const { system } = await start([Digest]);
+  await system.entity(Digest, 'a').ask.sent();
+  await system.advance(330_000);
+  expect(await system.entity(Digest, 'a').ask.sent()).toBe(5);
+});
+
+it.each(EVERY_MINUTE)('retries the schedule %j no later than its next time', async (when, options) => {
+  const { system, ref } = await alarm();
+  Object.assign(calls, { attempts: [], failures: 9 });
+  await ref.ask.set(['flaky', when, options]);
+  await system.advance(400_000);
+  expect(calls.attempts.map((at) => at / 1_000)).toEqual([60, 61, 63, 67, 75, 91, 120, 180, 240, 300, 360]);
+});
+
 it('fires on time beside slow reminders', async () => {
   const { system, ref } = await alarm();
   await Promise.all(Array.from({ length: 200 }, (_, key) => system.entity(Alarm, `${key}`).ask.set(['stall', 0])));

@@ -37,7 +37,12 @@ export interface ReminderOptions {
   readonly payload?: unknown;
   /** Repeats the reminder with this period, in milliseconds. Periods that were missed fire once in total. */
   readonly every?: number;
-  /** The reminder's name. Setting a reminder replaces one with the same name. @default the kind */
+  /**
+   * The reminder's name. Setting a reminder replaces one with the same name. If both have the same cron schedule or period,
+   * an occurrence that is already due still fires.
+   *
+   * @default the kind
+   */
   readonly name?: string;
 }
 
@@ -67,14 +72,29 @@ export function withReminder(
   if (others.length >= REMINDERS_MAX)
     throw optionInvalid('the number of reminders', `at most ${REMINDERS_MAX}`, others.length + 1);
   const bytes = encodeValue('payload', payload);
+  const former = reminders.find(([other]) => other === name);
   if (typeof when === 'object' && when !== null) {
     if (every !== undefined) throw optionInvalid('the period of a reminder', 'absent with a cron expression', every);
     const [dueAt, cron] = parseCron(when, now);
-    return [...others, [name, kind, dueAt, 0, 0, bytes, dueAt, cron]];
+    return [...others, redeclared(former, [name, kind, dueAt, 0, 0, bytes, dueAt, cron], now)];
   }
   if (typeof when !== 'number' || !(when <= DELAY_MAX))
     throw optionInvalid('the delay of a reminder', `at most ${DELAY_MAX} ms`, when);
-  return [...others, [name, kind, now + Math.ceil(Math.max(0, when)), Math.ceil(every ?? 0), 0, bytes]];
+  const dueAt = now + Math.ceil(Math.max(0, when));
+  return [...others, redeclared(former, [name, kind, dueAt, Math.ceil(every ?? 0), 0, bytes], now)];
+}
+
+/**
+ * A schedule that is declared again keeps the occurrence that is due or is being retried. Otherwise a declaration in the
+ * `activated` hook would replace the very occurrence that woke the entity.
+ */
+function redeclared(former: Reminder | undefined, next: Reminder, now: number): Reminder {
+  if (former === undefined) return next;
+  const [name, kind, dueAt, period, failures, , scheduledAt = dueAt, cron] = former;
+  const repeats = cron !== undefined || period > 0;
+  const isSame = kind === next[1] && period === next[3] && cron?.join() === next[7]?.join();
+  if (!repeats || !isSame || scheduledAt > now) return next;
+  return [name, kind, Math.min(dueAt, next[2]), period, failures, next[5], scheduledAt, cron];
 }
 
 export const without = (reminders: readonly Reminder[], name: string): readonly Reminder[] =>
@@ -94,26 +114,32 @@ export function nextDue(reminders: readonly Reminder[]): number {
 
 /** Removes a reminder that has fired, or moves it to the next time on its schedule. Missed times are skipped. */
 export function afterFiring(reminders: readonly Reminder[], fired: Reminder, now: number): readonly Reminder[] {
-  const [name, kind, dueAt, period, , payload, scheduledAt = dueAt, cron] = fired;
+  const [name, kind, , period, , payload, , cron] = fired;
   const others = without(reminders, name);
-  if (cron !== undefined) {
-    const next = nextMatch(cron, Math.max(now, scheduledAt));
-    return next === undefined ? others : [...others, [name, kind, next, 0, 0, payload, next, cron]];
-  }
-  if (period === 0) return others;
-  const periods = Math.floor(Math.max(0, now - scheduledAt) / period) + 1;
-  return [...others, [name, kind, scheduledAt + periods * period, period, 0, payload]];
+  const next = nextOccurrence(fired, now);
+  if (next === undefined) return others;
+  return [...others, cron ? [name, kind, next, 0, 0, payload, next, cron] : [name, kind, next, period, 0, payload]];
 }
 
-/** Counts a failed attempt and postpones the reminder, by at least `delayMin`. Its schedule stays as it was. */
+function nextOccurrence([, , dueAt, period, , , scheduledAt = dueAt, cron]: Reminder, now: number): number | undefined {
+  if (cron !== undefined) return nextMatch(cron, Math.max(now, scheduledAt));
+  return period === 0 ? undefined : scheduledAt + (Math.floor(Math.max(0, now - scheduledAt) / period) + 1) * period;
+}
+
+/**
+ * Counts a failed attempt and postpones the reminder, at most until the next time on its schedule.
+ *
+ * @param crashDelay The least delay if the attempt may end its thread. The backoff can then outgrow the period.
+ */
 export function afterFailure(
   reminders: readonly Reminder[],
   failed: Reminder,
   now: number,
-  delayMin = 0,
+  crashDelay?: number,
 ): readonly Reminder[] {
   const [name, kind, dueAt, period, failures, payload, scheduledAt = dueAt, cron] = failed;
-  const retryAt = now + Math.max(delayMin, Math.min(RETRY.min * 2 ** failures, RETRY.max));
+  const latest = (crashDelay === undefined ? nextOccurrence(failed, now) : undefined) ?? Infinity;
+  const retryAt = now + Math.max(crashDelay ?? RETRY.min, Math.min(RETRY.min * 2 ** failures, RETRY.max, latest - now));
   return [...without(reminders, name), [name, kind, retryAt, period, failures + 1, payload, scheduledAt, cron]];
 }
 
