@@ -37,6 +37,7 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/testkit': ['Tests actors with virtual time and probes.', 'guides/testing', ['testSystem', 'TestSystem', 'Probe']],
   'troupe/transactions': ['A key-value store with serializable transactions across Raft groups.', 'guides/transactions', ['start', 'attach']],
   'troupe/vitest': ['Runs simulations as tests.', 'guides/simulation', ['simTest', 'runSeeds']],
+  'troupe/durable': ['Starts entities, queues and workflows on one store.', 'guides/durable', ['start', 'attach']],
   'troupe/workflow': ['Runs async functions whose steps, timers and events survive restarts.', 'guides/workflows', ['defineWorkflow', 'start', 'attach', 'beginWorkflow', 'StepRejection']],
 };
 

@@ -16,6 +16,7 @@ export { ENTITY_ERRORS } from './errors.ts';
 export type { Namespace } from './namespaces.ts';
 export type { NodeLoad, StuckHandler } from './routing/protocol.ts';
 export type { Entities, SetAsideOptions, StuckOptions } from './service/handle.ts';
+export type { RuntimeOptions } from './service/runtime.ts';
 export {
   type AttachOptions,
   attach,

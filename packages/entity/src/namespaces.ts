@@ -1,7 +1,7 @@
 /**
- * A system runs up to one entity service for each namespace: the application's own entities, and the services that are
- * built on entities. Each has its own store, shards and router. The name of a type tells its namespace, so a ref or a
- * stored message finds its service without a lookup.
+ * The entity runtime has three namespaces: the application's own entities, and the two services that are built on
+ * entities. A service with its store and shards serves one of them, or all three. The name of a type tells its namespace,
+ * and each namespace has a router, so a ref or a stored message finds its service without a lookup.
  */
 
 import type { BareKernel, Channel } from '@troupe/actors/host';
@@ -12,8 +12,16 @@ export const NAMESPACES = ['entity', 'workflow', 'queue'] as const;
 /** The services that run on entities. `entity` is the namespace of the application's own definitions. */
 export type Namespace = (typeof NAMESPACES)[number];
 
-/** The default name of each namespace's service. */
-export const DEFAULT_NAMES: Readonly<Record<Namespace, string>> = {
+/** The owner of a store and its shards. `durable` serves all namespaces. */
+export type ServiceKind = Namespace | 'durable';
+
+/** Returns the namespaces that a service serves. Its hosts and its coordinator are parts of the first. */
+export const namespacesOf = (kind: ServiceKind): readonly [Namespace, ...Namespace[]] =>
+  kind === 'durable' ? NAMESPACES : [kind];
+
+/** The default name of each service. */
+export const DEFAULT_NAMES: Readonly<Record<ServiceKind, string>> = {
+  durable: 'durable',
   entity: 'entities',
   workflow: 'workflows',
   queue: 'queues',

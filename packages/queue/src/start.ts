@@ -3,10 +3,12 @@
 import { optionInvalid, type System } from '@troupe/actors';
 import type { StartOptions as EntityOptions } from '@troupe/entity';
 import { describeNamespace, startNamespace } from '@troupe/entity/extension';
+import type { Part } from '@troupe/entity/internal';
 import {
   attachService,
   type ClientOwner,
   createError,
+  type Lifetime,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   type ShutdownPhase,
@@ -54,13 +56,19 @@ export async function start(system: System, options: StartOptions): Promise<Queu
   serviceName('queue.start', options, ['queues', 'storage', ...PLACEMENT_OPTIONS], NAME_DEFAULT);
   const { queues, ...rest } = options;
   const entities = entitiesOf(queues);
-  const { storage } = rest;
-  if (typeof storage === 'object' && storage !== null && 'claim' in storage && storage.listItems === undefined)
+  return await startNamespace(system, 'queue', { ...rest, entities }, queuePart(system, queues, rest.storage).open);
+}
+
+/** Prepares queues and topics for the entity runtime. The list may be empty. @throws TROUPE_OPTION_INVALID */
+export function queuePart(system: System, queues: QueueDefinitions, storage: unknown): Part<Queues> {
+  const entities = queues?.length === 0 ? [] : entitiesOf(queues);
+  const has = (key: string): boolean => (storage as Record<string, unknown> | undefined)?.[key] !== undefined;
+  if (entities.length > 0 && has('claim') && !has('listItems'))
     throw optionInvalid('storage', 'a store with loadItems and listItems', storage);
   const consumers = system.kernel.use(NodeConsumers);
-  return await startNamespace(system, 'queue', { ...rest, entities }, (lifetime) => {
+  const open = (lifetime: Lifetime): Queues => {
     const { host } = lifetime;
-    consumers.isStoreShared = typeof storage === 'object' && ('postgres' in storage || 'claim' in storage);
+    consumers.isStoreShared = has('postgres') || has('claim');
     const handle = new Queues(lifetime, entities);
     const beforeShutdown = async (phase: ShutdownPhase): Promise<void> => {
       const closing = consumers.closeAll(host);
@@ -70,9 +78,10 @@ export async function start(system: System, options: StartOptions): Promise<Queu
     lifetime.onClose(host.beforeShutdown(beforeShutdown));
     lifetime.onClose(host.beforeNodeRemoval((node) => consumers.closeAll(host, node)));
     lifetime.defer(() => (host.isEnded ? undefined : consumers.closeAll(host)));
-    monitorQueues(lifetime, queues);
+    if (queues.length > 0) monitorQueues(lifetime, queues);
     return handle;
-  });
+  };
+  return { entities, open };
 }
 
 /**

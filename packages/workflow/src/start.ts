@@ -3,6 +3,7 @@
 import { optionInvalid, type System } from '@troupe/actors';
 import type { AnyEntityDefinition, StartOptions as EntityOptions } from '@troupe/entity';
 import { describeNamespace, startNamespace } from '@troupe/entity/extension';
+import type { Part } from '@troupe/entity/internal';
 import { attachService, type ClientOwner, PLACEMENT_OPTIONS, serviceName } from '@troupe/service-kit';
 import { entityOf } from './define-workflow.ts';
 import { workflowError } from './errors.ts';
@@ -46,13 +47,14 @@ export async function start(system: System, options: StartOptions): Promise<Work
   );
   const { workflows, ...others } = options;
   const entities = entitiesOf(workflows);
+  return await startNamespace(system, 'workflow', { ...others, entities }, workflowPart(workflows).open);
+}
+
+/** Prepares workflows for the entity runtime. The list may be empty. @throws TROUPE_OPTION_INVALID */
+export function workflowPart(workflows: readonly AnyWorkflow[]): Part<Workflows> {
+  const entities = workflows?.length === 0 ? [] : entitiesOf(workflows);
   const names = workflows.map(({ name }) => name);
-  return await startNamespace(
-    system,
-    'workflow',
-    { ...others, entities },
-    (lifetime) => new Workflows(lifetime, names),
-  );
+  return { entities, open: (lifetime) => new Workflows(lifetime, names) };
 }
 
 /** The same function as `start`, for a program that imports it by name. */

@@ -2,13 +2,14 @@
 
 import type { MessageContext, Ref } from '@troupe/actors';
 import type { Sequence } from '../data/record.ts';
-import type { Namespace } from '../namespaces.ts';
+import type { Namespace, ServiceKind } from '../namespaces.ts';
 import {
   type EntityChange,
   type EntityId,
   type ItemId,
   type ItemRange,
   KEY_LENGTH_MAX,
+  type StoreIdentity,
 } from '../store/entity-store.ts';
 
 /** A message for an entity. The host accepts it only while it serves the shard with this epoch. */
@@ -176,7 +177,7 @@ export type CoordinatorMessage =
 
 /** From the main node to a node that hosts entities. */
 export type HostMessage =
-  | { readonly op: 'entity-assign'; readonly leases: readonly Lease[] }
+  | { readonly op: 'entity-assign'; readonly leases: readonly Lease[]; readonly identity: StoreIdentity | undefined }
   /** Answered with the leases that the node has released, at least one, when their calls are answered. */
   | { readonly op: 'entity-release'; readonly leases: readonly Lease[]; readonly timeout: number }
   /** Another system has claimed these shards. */
@@ -193,12 +194,16 @@ export type HostMessage =
 export interface Description {
   /** The name of the service. */
   readonly name: string;
+  /** The name of the `durable` service that this one is a part of. */
+  readonly partOf?: string;
   /** The module and the stored name of each definition. */
   readonly definitions: readonly { readonly url: string; readonly name: string }[];
 }
 
 /** What each node needs to host entities. */
 export interface HostSettings extends Description {
+  readonly kind: ServiceKind;
+  /** The first namespace of `kind`. */
   readonly namespace: Namespace;
   readonly activeMax: number;
   readonly handoffTimeout: number;

@@ -32,7 +32,7 @@ export interface Coordinating extends PeerProtocol {
   /** Checks the process of a host that is slow to answer. @returns whether it is gone */
   suspect(host: HostRef): boolean;
   /** Returns undefined once the entities have stopped. */
-  describe(): Description | undefined;
+  describe(namespace: Namespace): Description | undefined;
   nodeLoads(timeout: number | undefined): Promise<ReadonlyMap<string, NodeLoad | Error>>;
   save(changes: readonly EntityChange[]): Promise<readonly number[]>;
   stuck(longerThan: number): Promise<readonly StuckHandler[]>;
@@ -52,7 +52,7 @@ export class CoordinatorLink {
     this.namespace = namespace;
     const list = Array.isArray;
     register<CoordinatorMessage>(kernel, namespace, {
-      'entity-describe': { fields: [], handle: () => this.coordinator?.describe() },
+      'entity-describe': { fields: [], handle: () => this.coordinator?.describe(namespace) },
       'entity-status': { fields: [], handle: (_from, { timeout }) => this.started.nodeLoads(timeout) },
       'entity-stuck': { fields: [], handle: (_from, { longerThan }) => this.started.stuck(longerThan) },
       'entity-keys': { fields: [], handle: (_from, query) => this.keys(query) },

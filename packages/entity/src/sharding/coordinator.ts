@@ -8,6 +8,7 @@
 import type { Context } from '@troupe/actors';
 import type { BareKernel, KernelListener, Timer } from '@troupe/actors/host';
 import { stopped } from '../errors.ts';
+import { DEFAULT_NAMES, type Namespace, namespaceOf } from '../namespaces.ts';
 import { ALL_SHARDS, type Member, processOf } from '../routing/placement.ts';
 import type {
   Description,
@@ -19,7 +20,7 @@ import type {
   StuckHandler,
 } from '../routing/protocol.ts';
 import { RULES } from '../rules.ts';
-import type { EntityChange, EntityStore } from '../store/entity-store.ts';
+import type { EntityChange, OpenEntityStore } from '../store/entity-store.ts';
 import { within } from '../waiting.ts';
 import type { PeerProtocol, PeerStatus } from './actors.ts';
 import { Claims } from './claims.ts';
@@ -48,7 +49,7 @@ interface Wanted {
 }
 
 export class Coordinator implements Coordinating, KernelListener {
-  readonly store: EntityStore;
+  readonly store: OpenEntityStore;
   readonly local: LocalShards;
   private readonly kernel: BareKernel;
   private readonly settings: HostSettings;
@@ -73,7 +74,7 @@ export class Coordinator implements Coordinating, KernelListener {
 
   constructor(
     kernel: BareKernel,
-    store: EntityStore,
+    store: OpenEntityStore,
     settings: HostSettings,
     peers: Peers | undefined,
     pollsEpochs: boolean,
@@ -132,9 +133,13 @@ export class Coordinator implements Coordinating, KernelListener {
     this.onStopping();
   }
 
-  describe(): Description | undefined {
-    const { name, definitions } = this.settings;
-    return this.closingStore === undefined ? { name, definitions } : undefined;
+  describe(namespace: Namespace): Description | undefined {
+    if (this.closingStore !== undefined) return undefined;
+    const { kind, name, definitions } = this.settings;
+    return {
+      ...(kind === namespace ? { name } : { name: DEFAULT_NAMES[namespace], partOf: name }),
+      definitions: definitions.filter((each) => namespaceOf(each.name) === namespace),
+    };
   }
 
   nodeLoads(timeout: number | undefined): Promise<ReadonlyMap<string, NodeLoad | Error>> {
@@ -327,7 +332,7 @@ export class Coordinator implements Coordinating, KernelListener {
     if (shards.length === 0 || this.phase !== 'running' || this.local.awaitsWorker) return;
     const leases = await this.claims.claim(shards);
     if (leases.length === 0) return;
-    if (!(await this.local.assign(leases))) this.queueRound();
+    if (!(await this.local.assign(leases, this.store.identity))) this.queueRound();
     this.reminders.expect(RULES.scanAfterClaim());
   }
 

@@ -13,6 +13,7 @@ import type {
   NodeLoad,
   StuckHandler,
 } from '../routing/protocol.ts';
+import type { StoreIdentity } from '../store/entity-store.ts';
 import { EntityHost, type HostProtocol } from './actors.ts';
 import { CrashPauses, mayBlameEntities } from './crash-pauses.ts';
 
@@ -150,11 +151,11 @@ export class LocalShards {
   }
 
   /** Gives newly claimed shards to their nodes. Resolves with false if a node exited in the meantime. */
-  async assign(all: readonly Lease[]): Promise<boolean> {
+  async assign(all: readonly Lease[], identity: StoreIdentity | undefined): Promise<boolean> {
     if (this.awaitsWorker) return false;
     const assignments = [...Map.groupBy(all, ([shard]) => this.nodeOf(shard))].map(async ([node, leases]) => {
       const host = this.hosts.get(node);
-      const isAssigned = await this.channel.call(node, { op: 'entity-assign', leases }).then(
+      const isAssigned = await this.channel.call(node, { op: 'entity-assign', leases, identity }).then(
         () => this.hosts.get(node) === host,
         () => false,
       );

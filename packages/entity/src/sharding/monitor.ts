@@ -5,7 +5,7 @@ import { type BareKernel, type Findings, Monitor, type Series, stuckFindings } f
 import { addCheck, type Lifetime, seriesOf, watchStoreSize, withinLimits } from '@troupe/service-kit';
 import type { Invoker } from '../activation/invoker.ts';
 import { nameOf } from '../errors.ts';
-import type { Namespace } from '../namespaces.ts';
+import type { ServiceKind } from '../namespaces.ts';
 import type { RouteTable } from '../routing/protocol.ts';
 import { type EntityStore, SHARDS } from '../store/entity-store.ts';
 import type { EntityStoreOption } from '../store/open-store.ts';
@@ -13,7 +13,12 @@ import type { EntityStoreOption } from '../store/open-store.ts';
 const ALL_SHARDS = Array.from({ length: SHARDS }, (_, shard) => shard);
 
 /** Watches the writes of an open store, by replacing its `save` and `claim`, and adds its checks. */
-export function monitorStore(lifetime: Lifetime, store: EntityStore, option: EntityStoreOption, kind: Namespace): void {
+export function monitorStore(
+  lifetime: Lifetime,
+  store: EntityStore,
+  option: EntityStoreOption,
+  kind: ServiceKind,
+): void {
   const { host, name } = lifetime;
   const latency = seriesOf(lifetime, kind, 'troupe.commit.duration');
   // After a failed save the shards are claimed again, so this clears without new calls.
@@ -56,7 +61,7 @@ export function monitorStore(lifetime: Lifetime, store: EntityStore, option: Ent
 }
 
 /** Reports the shards that have no owner. Their owner may have been another process, so they only degrade this one. */
-export function monitorShards(lifetime: Lifetime, coordinator: { routes(): RouteTable }, kind: Namespace): void {
+export function monitorShards(lifetime: Lifetime, coordinator: { routes(): RouteTable }, kind: ServiceKind): void {
   const labels = { kind, name: lifetime.name };
   addCheck(lifetime, kind, () => {
     const { hosts, failure } = coordinator.routes();
@@ -88,13 +93,13 @@ function limited<T>({ host }: Lifetime, read: () => Promise<T>): (timeout: numbe
 export class NodeMonitor {
   private readonly monitor: Monitor;
   private readonly delays = new Map<string, Series>();
-  private readonly kind: Namespace;
+  private kind: ServiceKind;
   private name = '';
   private definitions: readonly string[] = [];
 
   constructor(
     kernel: BareKernel,
-    kind: Namespace,
+    kind: ServiceKind,
     activations: ReadonlyMap<string, { readonly type: { readonly name: string } }>,
     invoker: Invoker,
   ) {
@@ -106,13 +111,13 @@ export class NodeMonitor {
         handler: kind,
         milliseconds,
       }));
-      const { parts = [], samples = [] } = stuckFindings(kind, stuck);
+      const { parts = [], samples = [] } = stuckFindings(this.kind, stuck);
       if (!wantsMetrics) return { parts };
       const counts = new Map(this.definitions.map((definition) => [definition, 0]));
       for (const { type } of activations.values()) counts.set(type.name, (counts.get(type.name) ?? 0) + 1);
       const active = [...counts].map(([definition, value]) => ({
         metric: 'troupe.entity.active',
-        labels: { kind, name: this.name, definition },
+        labels: { kind: this.kind, name: this.name, definition },
         value,
       }));
       return { parts, samples: [...samples, ...active] };
@@ -120,9 +125,10 @@ export class NodeMonitor {
   }
 
   /** Called each time that the entities start. */
-  configure(name: string, definitions: readonly string[]): void {
+  configure(kind: ServiceKind, name: string, definitions: readonly string[]): void {
     for (const series of this.delays.values()) series.holders--;
     this.delays.clear();
+    this.kind = kind;
     this.name = name;
     this.definitions = definitions;
     for (const definition of definitions) {

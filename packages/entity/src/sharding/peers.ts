@@ -9,12 +9,12 @@
 import type { AnyRef, Cluster, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { clientHost } from '@troupe/service-kit';
-import { DEFAULT_NAMES, type Namespace } from '../namespaces.ts';
+import { DEFAULT_NAMES, type ServiceKind } from '../namespaces.ts';
 import type { Lease } from '../routing/protocol.ts';
 import type { PeerProtocol, PeerRef, PeerStatus } from './actors.ts';
 
 /** Returns the receptionist's key for the coordinators of a namespace. */
-export const peerKey = (namespace: Namespace): string => `troupe/${DEFAULT_NAMES[namespace]}`;
+export const peerKey = (namespace: ServiceKind): string => `troupe/${DEFAULT_NAMES[namespace]}`;
 const STATUS_TIMEOUT = 1_000;
 
 interface Peer {
@@ -41,7 +41,7 @@ export class Peers {
   private readonly waits = new Map<() => void, PeerRef>();
   private readonly subscriptions: (() => void)[] = [];
 
-  constructor(system: System, cluster: Cluster, namespace: Namespace) {
+  constructor(system: System, cluster: Cluster, namespace: ServiceKind) {
     this.key = peerKey(namespace);
     this.system = system;
     this.cluster = cluster;

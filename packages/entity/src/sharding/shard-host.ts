@@ -16,7 +16,7 @@ import { enableEntityRefs } from '../definition/ref.ts';
 import { currentGate } from '../delivery/output-gate.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, nameOf, uncertain } from '../errors.ts';
-import { type Namespace, namespaceOf, partOf, register } from '../namespaces.ts';
+import { type Namespace, namespaceOf, namespacesOf, partOf, register, type ServiceKind } from '../namespaces.ts';
 import { shardOfId } from '../routing/placement.ts';
 import {
   type Answer,
@@ -30,6 +30,7 @@ import {
   Outcome,
 } from '../routing/protocol.ts';
 import { Router } from '../routing/router.ts';
+import type { StoreIdentity } from '../store/entity-store.ts';
 import { until, within } from '../waiting.ts';
 import { NodeMonitor } from './monitor.ts';
 import { Saver } from './saver.ts';
@@ -46,7 +47,8 @@ interface Shard {
 
 export class ShardHost implements Surroundings, KernelListener {
   readonly kernel: BareKernel;
-  private readonly namespace: Namespace;
+  private kind: ServiceKind;
+  private identity: StoreIdentity | undefined = undefined;
   private readonly router: Router;
   readonly streams: EntityStreams;
   readonly invoker: Invoker;
@@ -76,7 +78,7 @@ export class ShardHost implements Surroundings, KernelListener {
 
   constructor(kernel: BareKernel, namespace: Namespace) {
     this.kernel = kernel;
-    this.namespace = namespace;
+    this.kind = namespace;
     this.saver = new Saver(kernel, (lease, error) => this.lose(lease, error));
     this.streams = new EntityStreams(kernel, answer);
     this.invoker = new Invoker(kernel);
@@ -89,10 +91,13 @@ export class ShardHost implements Surroundings, KernelListener {
     this.monitor = new NodeMonitor(kernel, namespace, this.table.active, this.invoker);
     kernel.outputGate = currentGate;
     enableEntityRefs();
-    const router = (this.router = partOf(kernel, Router, namespace));
+    this.router = partOf(kernel, Router, namespace);
     const list = Array.isArray;
     register<HostMessage>(kernel, namespace, {
-      'entity-assign': { fields: [['leases', list]], handle: (_from, { leases }) => this.assign(leases) },
+      'entity-assign': {
+        fields: [['leases', list]],
+        handle: (_from, { leases, identity }) => this.assign(leases, identity),
+      },
       'entity-release': {
         fields: [['leases', list]],
         handle: (_from, { leases, timeout }) => this.releaseSome(leases, timeout),
@@ -103,10 +108,10 @@ export class ShardHost implements Surroundings, KernelListener {
           for (const lease of leases) this.drop(lease, 'lost');
         },
       },
-      'entity-reroute': { fields: [], handle: () => router.reroute() },
+      'entity-reroute': { fields: [], handle: () => Promise.all(this.routers.map((each) => each.reroute())) },
       'entity-running': { fields: [], handle: (_from, { longerThan }) => this.invoker.stuck(longerThan) },
-      'entity-stopping': { fields: [], handle: () => void (router.isStopping = true) },
-      'entity-end-streams': { fields: [], handle: () => router.endStreams() },
+      'entity-stopping': { fields: [], handle: () => this.routers.forEach((each) => void (each.isStopping = true)) },
+      'entity-end-streams': { fields: [], handle: () => this.routers.forEach((each) => void each.endStreams()) },
     });
   }
 
@@ -116,17 +121,31 @@ export class ShardHost implements Surroundings, KernelListener {
 
   configure(
     types: readonly EntityType[],
-    { name, activeMax, handoffTimeout, isExclusive, hasCollections }: HostSettings,
+    { kind, name, activeMax, handoffTimeout, isExclusive, hasCollections }: HostSettings,
   ): void {
+    this.kind = kind;
     this.name = name;
     this.types = new Map(types.map((type) => [type.name, type]));
+    // Refs are resolved through the host of their own namespace.
+    for (const namespace of namespacesOf(kind)) partOf(this.kernel, ShardHost, namespace).types = this.types;
     const idle = Math.min(...types.map((type) => type.idle));
-    this.table.configure({ activeMax, idle, backsOff: this.namespace !== 'entity', hookTimeout: handoffTimeout });
-    this.monitor.configure(name, [...this.types.keys()]);
+    this.table.configure({ activeMax, idle, backsOff: this.kind !== 'entity', hookTimeout: handoffTimeout });
+    this.monitor.configure(kind, name, [...this.types.keys()]);
     this.saver.isExclusive = isExclusive;
     this.hasCollections = hasCollections;
-    this.router.readers ??= new Set();
-    this.router.isStopping = false;
+    for (const router of this.routers) {
+      router.readers ??= new Set();
+      router.isStopping = false;
+    }
+  }
+
+  /** Returns the id of the store that numbers the messages of a type's entities. */
+  storeIdOf(type: string): string {
+    return this.identity?.merged?.[namespaceOf(type)] ?? this.identity?.id ?? '';
+  }
+
+  private get routers(): Router[] {
+    return namespacesOf(this.kind).map((namespace) => partOf(this.kernel, Router, namespace));
   }
 
   isBusy(): boolean {
@@ -138,7 +157,7 @@ export class ShardHost implements Surroundings, KernelListener {
     const [epoch, name, key, kind, payload, requestId, origin] = call;
     const isWakeUp = kind === null && payload === undefined;
     if (!isCall(call) || !(isWakeUp || this.types.has(name)))
-      return answer(reply, [Outcome.Error, notListed(name, this.namespace)]);
+      return answer(reply, [Outcome.Error, notListed(name, this.kind)]);
     const id = `${name}/${key}`;
     const number = shardOfId(id);
     const shard = this.shards.get(number);
@@ -244,10 +263,11 @@ export class ShardHost implements Surroundings, KernelListener {
   }
 
   private typeOf(name: string): EntityType {
-    return this.types.get(name) ?? unlistedType(name, notListed(name, this.namespace));
+    return this.types.get(name) ?? unlistedType(name, notListed(name, this.kind));
   }
 
-  private assign(leases: readonly Lease[]): void {
+  private assign(leases: readonly Lease[], identity: StoreIdentity | undefined): void {
+    this.identity = identity;
     for (const [number, epoch] of leases) {
       this.drop([number, this.shards.get(number)?.epoch ?? 0], 'lost');
       this.shards.set(number, { epoch, isOpen: true, activations: new Set() });
@@ -306,7 +326,7 @@ export class ShardHost implements Surroundings, KernelListener {
       );
     };
     if (this.types.has(name)) activation.start(record, onFailed);
-    else onFailed(notListed(name, this.namespace));
+    else onFailed(notListed(name, this.kind));
   }
 
   /** Rejects the calls of an entity that could not be activated. The next call tries again. */
@@ -349,10 +369,10 @@ export class ShardHost implements Surroundings, KernelListener {
   }
 }
 
-const notListed = (name: unknown, namespace: Namespace): Error =>
+const notListed = (name: unknown, kind: ServiceKind): Error =>
   entityError(
     'TROUPE_ENTITY_NOT_STARTED',
-    `The entity type ${String(name).slice(0, 128)} was not passed to ${namespace}.start in the process that owns its shard.`,
+    `The entity type ${String(name).slice(0, 128)} was not passed to ${kind}.start in the process that owns its shard.`,
   );
 
 function outcomeUnknown({ type, key }: Activation, work: Work): Error {

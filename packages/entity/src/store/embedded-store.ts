@@ -15,7 +15,7 @@ import {
   type StorageOption,
 } from '@troupe/service-kit';
 import type { Table, TableChange } from '@troupe/storage';
-import { DEFAULT_NAMES, type Namespace } from '../namespaces.ts';
+import { DEFAULT_NAMES, type ServiceKind } from '../namespaces.ts';
 import { RULES } from '../rules.ts';
 import { CollectionWriter, checkCollections, hasDropped, listItems, loadItem } from './embedded-collections.ts';
 import { DUE_MAX, dueKey, dueOf, entityKey, epochKey, FLOAT_BYTES, nextKey, Tag, withFloat } from './embedded-rows.ts';
@@ -28,8 +28,10 @@ import {
   type ItemRange,
   type OpenEntityStore,
   SHARDS,
+  type StoreIdentity,
 } from './entity-store.ts';
 import { available } from './errors.ts';
+import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
 import { textOf } from './text-bytes.ts';
 
 /** Sorts after every key that starts with the same bytes, because it is longer than any of them. */
@@ -60,14 +62,14 @@ export async function embeddedStore(
   host: ClientHost,
   storage: Exclude<StorageOption, 'memory'>,
   name = 'entities',
-  namespace: Namespace = 'entity',
+  kind: ServiceKind = 'entity',
 ): Promise<OpenEntityStore> {
-  const subject = { service: namespace, definition: 'local store' };
+  const subject = { service: kind, definition: 'local store' };
   const { table, reopen, unlock } = await lockTable(host, {
-    protocol: namespace,
-    group: DEFAULT_NAMES[namespace],
+    protocol: kind,
+    group: DEFAULT_NAMES[kind],
     storage,
-    owner: `${DEFAULT_NAMES[namespace]} 1`,
+    owner: `${DEFAULT_NAMES[kind]} 1`,
     restore: await openBackup({ host, name }, storage, subject),
     raise: (restored, margin) =>
       restored.commit(epochsIn(restored as Table).map((epoch, shard) => [epochKey(shard), withFloat(epoch + margin)])),
@@ -120,6 +122,13 @@ class EmbeddedStore implements OpenEntityStore {
   sweep(): void {
     this.needsSweep = true;
     this.committing ??= this.commitAll();
+  }
+
+  async identify(proposed: StoreIdentity): Promise<StoreIdentity> {
+    const [record] = await this.load([IDENTITY]);
+    if (record !== undefined) return decodeIdentity(record);
+    await this.enqueue(({ rows }) => [rows.push(identityRow(proposed))]);
+    return proposed;
   }
 
   claim(shards: readonly number[]): Promise<readonly number[]> {
@@ -255,6 +264,11 @@ class EmbeddedStore implements OpenEntityStore {
     for (const [index, { resolve }] of queued.entries()) resolve(results[index] as readonly number[]);
   }
 }
+
+const identityRow = (identity: StoreIdentity): TableChange => [
+  entityKey(IDENTITY),
+  withFloat(Number.NaN, encodeIdentity(identity)),
+];
 
 function epochsIn(table: Table): number[] {
   return Array.from({ length: SHARDS }, (_, shard) => table.get(epochKey(shard))?.readDoubleBE() ?? 0);

@@ -115,6 +115,16 @@ export interface EntityStore {
   close(): Promise<void>;
 }
 
+/** @internal Identifies a store, and the service that first opened it. A backup keeps the ids. */
+export interface StoreIdentity {
+  /** A random string, or the empty string for a store that an earlier release has used. */
+  readonly id: string;
+  readonly kind: string;
+  readonly name: string;
+  /** The ids of the stores that were merged into this one, by namespace. Their senders keep using them. */
+  readonly merged?: Readonly<Record<string, string>>;
+}
+
 /** A store that `openStore` has opened. */
 export interface OpenEntityStore extends EntityStore {
   /**
@@ -122,6 +132,10 @@ export interface OpenEntityStore extends EntityStore {
    * until `epochs` has confirmed its shard's epoch.
    */
   readonly isExclusive: boolean;
+  /** @internal Atomically records `proposed` unless the store has an identity, and resolves with the recorded one. */
+  identify?(proposed: StoreIdentity): Promise<StoreIdentity>;
+  /** @internal The checked result of `identify`. It is set before the first claim resolves. */
+  identity?: StoreIdentity;
   /** @internal Absent if Troupe cannot back the store up. */
   readonly backup?: BackupSource;
   /** @internal The Raft group of a replicated store. */

@@ -2,7 +2,7 @@
 
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { checkStorage, clientHost, PLACEMENT_OPTIONS, type StorageOption } from '@troupe/service-kit';
-import { DEFAULT_NAMES, type Namespace } from '../namespaces.ts';
+import { DEFAULT_NAMES, type ServiceKind } from '../namespaces.ts';
 import { embeddedStore } from './embedded-store.ts';
 import type { EntityChange, EntityStore, OpenEntityStore } from './entity-store.ts';
 import { available } from './errors.ts';
@@ -15,7 +15,7 @@ export type EntityStoreOption =
   | 'memory'
   | Exclude<StorageOption, 'memory'>
   | { readonly raft: RaftStoreOptions }
-  | { readonly postgres: PostgresStoreOptions }
+  | { readonly postgres: PostgresStoreOptions; readonly create?: boolean }
   | EntityStore;
 
 const METHODS = ['claim', 'epochs', 'load', 'save', 'due', 'keys', 'close'] as const;
@@ -31,24 +31,26 @@ export async function openStore(
   system: System,
   option: EntityStoreOption,
   name: string = DEFAULT_NAMES.entity,
-  namespace: Namespace = 'entity',
+  kind: ServiceKind = 'entity',
 ): Promise<OpenEntityStore> {
   if (option === 'memory') return memoryStore();
   if (typeof option === 'object' && option !== null && 'claim' in option) return customStore(option);
   if (typeof option !== 'object' || option === null) throw optionInvalid('the entity store', EXPECTED, option);
   if ('directory' in option) {
     checkStorage(option);
-    return await embeddedStore(clientHost(system), option, name, namespace);
+    return await embeddedStore(clientHost(system), option, name, kind);
   }
-  if (Object.keys(option).length !== 1) throw optionInvalid('the entity store', EXPECTED, option);
-  if ('raft' in option) {
-    mustHaveOnly('the Raft store', option.raft, [...PLACEMENT_OPTIONS, 'storage', 'cluster']);
-    return await raftStore(system, { cluster: DEFAULT_NAMES[namespace], ...option.raft }, name, namespace);
+  if ('postgres' in option) {
+    mustHaveOnly('the PostgreSQL storage', option, ['postgres', 'create']);
+    const { postgres, ...common } = option;
+    mustBeObject('the options of the PostgreSQL store', postgres);
+    const { table = `troupe_${DEFAULT_NAMES[kind]}` } = postgres;
+    return await postgresStore({ ...postgres, ...common, table }, clientHost(system).log);
   }
-  if (!('postgres' in option)) throw optionInvalid('the entity store', EXPECTED, option);
-  mustBeObject('the options of the PostgreSQL store', option.postgres);
-  const { table = `troupe_${DEFAULT_NAMES[namespace]}` } = option.postgres;
-  return await postgresStore({ ...option.postgres, table }, clientHost(system).log);
+  if (Object.keys(option).length !== 1 || !('raft' in option))
+    throw optionInvalid('the entity store', EXPECTED, option);
+  mustHaveOnly('the Raft store', option.raft, [...PLACEMENT_OPTIONS, 'storage', 'cluster']);
+  return await raftStore(system, { cluster: DEFAULT_NAMES[kind], ...option.raft }, name, kind);
 }
 
 /**

@@ -1,6 +1,7 @@
 /** An entity store in a Raft group. Every member keeps all records in memory, and its log on its own storage. */
 
 import type { System } from '@troupe/actors';
+import { clusterSupports } from '@troupe/actors/internal';
 import { defineRaft, type RaftDefinition, start } from '@troupe/raft/service';
 import { machineBackup, STATE } from '@troupe/replication';
 import {
@@ -13,7 +14,7 @@ import {
   type StorageOption,
 } from '@troupe/service-kit';
 import { atOnce, join, type StateMachine } from '@troupe/state-machine';
-import type { Namespace } from '../namespaces.ts';
+import type { ServiceKind } from '../namespaces.ts';
 import {
   type DueEntity,
   type EntityChange,
@@ -26,6 +27,7 @@ import {
 } from './entity-store.ts';
 import { type EntityData, EntityTables } from './entity-tables.ts';
 import { available } from './errors.ts';
+import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
 import { restored, snapshotOf } from './raft-snapshot.ts';
 
 /** Options of the Raft store: where its members run, and where they keep their logs. */
@@ -38,7 +40,8 @@ export interface RaftStoreOptions extends PlacementOptions {
 
 type Command =
   | { readonly kind: 'claim'; readonly shards: readonly number[] }
-  | { readonly kind: 'save'; readonly changes: readonly EntityChange[] }
+  /** With `ifAbsent`, it overwrites no record. */
+  | { readonly kind: 'save'; readonly changes: readonly EntityChange[]; readonly ifAbsent?: boolean }
   /** A member that predates collections would apply a `save` without its items. It fails on this command instead. */
   | { readonly kind: 'save-items'; readonly writes: readonly EntityChange[] };
 type Query =
@@ -70,6 +73,7 @@ const machine: StateMachine<EntityData, Command, Query, readonly number[], Answe
   create: () => new EntityTables().data,
   apply(data, command) {
     if (command.kind === 'claim') return tablesOf(data).claim(command.shards);
+    if (command.kind === 'save' && command.ifAbsent && tablesOf(data).load(command.changes).some(Boolean)) return [];
     return tablesOf(data).save(command.kind === 'save-items' ? command.writes : command.changes);
   },
   query(data, query) {
@@ -102,9 +106,9 @@ export async function raftStore(
   system: System,
   options: RaftStoreOptions & { readonly cluster: string },
   name: string = options.cluster,
-  namespace: Namespace = 'entity',
+  kind: ServiceKind = 'entity',
 ): Promise<OpenEntityStore> {
-  const subject = { service: namespace, definition: 'Raft store' };
+  const subject = { service: kind, definition: 'Raft store' };
   const { cluster } = options;
   const storage = createdOnFirstUse(options.storage, true);
   const backup = await openBackup({ host: clientHost(system), name }, storage, subject);
@@ -125,6 +129,16 @@ export async function raftStore(
     isExclusive: system.cluster === undefined,
     backup: machineBackup(subject, group.copySource),
     group: group.memberGroup,
+    async identify(proposed) {
+      for (;;) {
+        const [record] = await read<Values>({ kind: 'load', ids: [IDENTITY] });
+        if (record !== undefined) return decodeIdentity(record);
+        const [epoch = 0] = await read<readonly number[]>({ kind: 'epochs', shards: [0] });
+        const change = { ...IDENTITY, shard: 0, epoch, record: encodeIdentity(proposed), dueAt: undefined };
+        // A member of 0.2 ignores the flag. While there is one, all processes propose the same, empty id.
+        await propose({ kind: 'save', changes: [change], ifAbsent: clusterSupports(system, '0.3') });
+      }
+    },
     claim: (shards) => propose({ kind: 'claim', shards }),
     epochs: (shards) => read<readonly number[]>({ kind: 'epochs', shards }),
     load: (ids) => readAll(ids, (rest) => ({ kind: 'load', ids: rest })),

@@ -1,0 +1,3 @@
+export { DEFAULT_NAMES } from './namespaces.ts';
+export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
+export { entityPart } from './service/start.ts';

@@ -1,0 +1,1 @@
+export { queuePart } from './start.ts';
