@@ -3,9 +3,7 @@ import Fastify from 'fastify';
 import pLimit from 'p-limit';
 import { pino } from 'pino';
 import { createSystem, isTroupeError } from 'troupe';
-import * as entity from 'troupe/entity';
-import * as queue from 'troupe/queue';
-import * as workflow from 'troupe/workflow';
+import * as durable from 'troupe/durable';
 import { z } from 'zod';
 import { Deliveries, deliver, idempotencyKey } from './deliveries.ts';
 import { Subscription, Verification } from './subscription.ts';
@@ -26,10 +24,12 @@ export async function startService(keyOf = idempotencyKey): Promise<{ url: strin
   const settings = Settings.parse(process.env);
   const log = pino({ level: settings.LOG_LEVEL });
   const system = await createSystem({ nodes: 2, logger: log, handleSigterm: false });
-  const storage = (name: string) => ({ directory: `${settings.DATA}/${name}` });
-  await entity.start(system, { entities: [Subscription], storage: storage('entities') });
-  await workflow.start(system, { workflows: [Verification], storage: storage('workflows') });
-  const queues = await queue.start(system, { queues: [Deliveries], storage: storage('queues') });
+  const { queues } = await durable.start(system, {
+    entities: [Subscription],
+    queues: [Deliveries],
+    workflows: [Verification],
+    storage: { directory: settings.DATA },
+  });
 
   const limit = pLimit(4);
   queues.consume(Deliveries, ({ payload, signal }) => limit(deliver, payload, { keyOf, log, signal }), {
