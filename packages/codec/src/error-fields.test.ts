@@ -21,6 +21,17 @@ describe.each([...IN_PROCESS, ...PORTABLE])('in %s, an error', (_, send) => {
     }
   });
 
+  test('keeps the status and headers of a response object, without its cookies', () => {
+    const response = new Response(null, { status: 429, headers: { 'retry-after': '3', 'set-cookie': 'id=1' } });
+    expect(send(failure({ response })).response).toEqual({
+      status: 429,
+      statusText: '',
+      ok: false,
+      headers: { 'retry-after': '3' },
+      body: null,
+    });
+  });
+
   test('keeps the sendable parts of a field, with their cycles', () => {
     const data = { list: [{ id: 1, socket: new Socket() }], self: {}, error: {} };
     data.self = data;

@@ -21,6 +21,8 @@ export interface ErrorField {
 /** The keys under which HTTP clients keep a request or its options. */
 const REQUEST_KEY = /^_?(?:config|options|opts|req|request|requestOptions)$/;
 const REQUEST_FIELDS = ['headers', 'auth', 'url', 'baseURL'];
+/** What is sent of a response object of got, ky or `fetch`. Its URL may contain a credential. */
+const RESPONSE_FIELDS = ['status', 'statusCode', 'statusText', 'statusMessage', 'ok', 'headers', 'body'];
 const CREDENTIAL_KEY = /^auth$|authorization$|cookie$|password$|secret|^credentials$|api[-_]?key$|token$/i;
 /** Below this depth, an object with an unsendable part is left out whole. */
 const LEVELS_MAX = 4;
@@ -100,7 +102,12 @@ class FieldFilter {
     if (REQUEST_KEY.test(key) && (isUnsendable || isRequest(value) || this.hasCredentials(value)))
       return this.omit(path, 'a request or its options');
     if (key === 'headers' && (isUnsendable || this.hasCredentials(value))) return this.copy(headerFields(value), path);
-    return isUnsendable && path.length <= LEVELS_MAX && isClassless(value) ? this.copy(value, path) : undefined;
+    if (!isUnsendable || path.length > LEVELS_MAX) return undefined;
+    if (isClassless(value)) return this.copy(value, path);
+    if (key !== 'response' || !isResponse(value)) return undefined;
+    const fields = RESPONSE_FIELDS.filter((field) => field in value).map((field) => [field, readField(value, field)]);
+    this.omit(path, 'a response, of which only the status, headers and body are sent');
+    return this.copy(Object.fromEntries(fields), path);
   }
 
   private copy(value: object, path: readonly PathStep[]): object {
@@ -132,6 +139,8 @@ class FieldFilter {
   }
 }
 
+const isResponse = (value: object): boolean =>
+  ['status', 'statusCode'].some((key) => typeof readField(value, key) === 'number');
 const isRequest = (value: object): boolean => REQUEST_FIELDS.some((key) => Object.hasOwn(value, key));
 
 /** Returns the entries of a `Headers` or a `Map` as an object. Other kinds of headers have them as properties. */

@@ -158,6 +158,8 @@ function describeUnsupported(value: object, prototype: object): [got: string, ad
   if (isGenerator(value))
     return ['an async generator', 'To return a stream, declare the handler as `async *name(…) { … }`.'];
   if (prototype === Promise.prototype) return ['a promise', 'Await it and send the result.'];
+  if (name === 'Blob' || name === 'File')
+    return [`an instance of class ${name}`, 'Send its contents: `await value.arrayBuffer()`.'];
   if (Array.isArray(value)) return [`an array of class ${name}`, 'Send a plain array: `Array.from(value)`.'];
   return [`an instance of class ${name}`, 'Send plain data, such as `{ ...value }`, or call registerClass.'];
 }
