@@ -12,7 +12,7 @@ export function cyclePath(pending: PendingAsk, caller: Cell): string[] | undefin
   if (waitsForEndOf(caller, target.cell)) return [target.toString(), caller.toString(), target.toString()];
   let askRequest = pending.parent;
   if (askRequest === undefined) return undefined;
-  const path = [caller.toString()];
+  const path = [caller];
   // The chain ends at a settled ask, because its caller is no longer waiting.
   while (askRequest !== undefined && !askRequest.settled) {
     const local: PendingAsk | undefined = askRequest.local;
@@ -20,11 +20,11 @@ export function cyclePath(pending: PendingAsk, caller: Cell): string[] | undefin
       const round = remotePath(target, askRequest.chain);
       return round === undefined
         ? undefined
-        : [target.toString(), ...round.reverse(), ...path.reverse(), target.toString()];
+        : [target.toString(), ...round.reverse(), ...path.reverse().map(String), target.toString()];
     }
     if (local.caller === undefined) return undefined;
-    if (local.caller.ref === target) return [target.toString(), ...path.reverse(), target.toString()];
-    path.push(local.caller.toString());
+    if (local.caller.ref === target) return [target, ...path.reverse(), target].map(String);
+    path.push(local.caller);
     askRequest = local.parent;
   }
   return undefined;

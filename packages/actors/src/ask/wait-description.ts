@@ -5,6 +5,7 @@ import { Flag, KIND_MASK } from '../cell/cell.ts';
 import { clause } from '../diagnostics/plain-error.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
+import type { Timer } from '../kernel/timers.ts';
 import type { ActorRef } from '../send/ref.ts';
 
 interface WaitDescription {
@@ -14,6 +15,12 @@ interface WaitDescription {
 
 /** How long to wait for another node to describe its actor. A hung node never replies. */
 const GRACE: Milliseconds = 50;
+/**
+ * The description arrives behind the replies that the node has already sent, which may include the ask's own. While
+ * such replies keep arriving, the wait is extended by this much, a limited number of times.
+ */
+const EXTENSION: Milliseconds = 250;
+const EXTENSIONS_MAX = 20;
 
 /** The description of an actor that is waiting to be restarted after its node restarted. */
 export const NOT_STARTED_AGAIN: WaitDescription = {
@@ -34,7 +41,15 @@ export function describeWait(kernel: Kernel, target: ActorRef, done: (wait: Wait
     done(wait);
   };
   const silent = { text: `its node ${node} is up but did not respond within ${GRACE} ms`, data: { node } };
-  const timer = kernel.timers.after(GRACE, () => once(silent));
+  const { replies } = kernel.arrivals;
+  const arm = (extensions: number): Timer => {
+    const before = replies[target.nodeIndex];
+    return kernel.timers.after(extensions === 0 ? GRACE : EXTENSION, () => {
+      if (replies[target.nodeIndex] === before || extensions === EXTENSIONS_MAX) once(silent);
+      else timer = arm(extensions + 1);
+    });
+  };
+  let timer = arm(0);
   waitOf(kernel, target).then(
     (wait) => once(wait === undefined ? { text: 'it has stopped', data: { node } } : (wait as WaitDescription)),
     () => once({ text: `its node ${node} is down`, data: { node, isUp: false } }),

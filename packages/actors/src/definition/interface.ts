@@ -50,7 +50,7 @@ export class Interface {
       'tell',
       (kind) =>
         function (this: Facade, payload: unknown) {
-          tell(this[TARGET], kind, payload);
+          tell(targetOf(this), kind, payload);
         },
     );
     this.Ask = facade(
@@ -58,7 +58,7 @@ export class Interface {
       'ask',
       (kind) =>
         function (this: Facade, payload: unknown, options: unknown) {
-          const ref = this[TARGET];
+          const ref = targetOf(this);
           return ref.kernel.asks.ask(ref, kind, payload, options as never);
         },
     );
@@ -67,7 +67,7 @@ export class Interface {
       'stream',
       (kind) =>
         function (this: Facade, payload: unknown, options: unknown) {
-          const ref = this[TARGET];
+          const ref = targetOf(this);
           return ref.kernel.ports.streams.read(ref, kind, payload, options as never);
         },
     );
@@ -108,6 +108,15 @@ export class Interface {
   get name(): string {
     return this.key.slice(this.key.lastIndexOf('#') + 1);
   }
+}
+
+const targetOf = (facade: Facade | undefined): ActorRef => facade?.[TARGET] ?? detached();
+
+function detached(): never {
+  throw actorError(
+    'TROUPE_OPTION_INVALID',
+    'Cannot send a message: the method was called without its ref. Pass `(payload) => ref.ask.kind(payload)` instead of `ref.ask.kind`.',
+  );
 }
 
 function sameItems(a: readonly unknown[], b: readonly unknown[]): boolean {

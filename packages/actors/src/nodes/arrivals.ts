@@ -34,6 +34,8 @@ interface HeldUp {
 }
 
 export class Arrivals {
+  /** The number of replies from each node, modulo 2^30. */
+  readonly replies: number[] = [];
   declare protected readonly kernel: Kernel;
   /** Asks from other nodes, by node. */
   private readonly remoteAsks: (RemoteAsks | undefined)[] = [];
@@ -111,6 +113,7 @@ export class Arrivals {
     const { kernel } = this;
     if (type === FrameType.Control) return kernel.control.receive(from, payload);
     if (type !== FrameType.Reply && type !== FrameType.Failure) return this.reject(from, 'unknown type');
+    this.replies[from] = ((this.replies[from] ?? 0) + 1) & 0x3fff_ffff;
     const ask = kernel.departures.pending.get(correlation);
     // The ask has already timed out or been cancelled.
     if (ask === undefined || ask.target.nodeIndex !== from) return;
