@@ -1,9 +1,10 @@
 /** Programs that hand documents and images to worker threads. */
 
+import { runInNewContext } from 'node:vm';
 import { createSystem, move, type System } from 'troupe';
 import { startEntities } from 'troupe/entity';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Archive, convert, Folder } from './fixtures/documents.ts';
+import { Archive, convert, Folder, Printer } from './fixtures/documents.ts';
 
 const OPTIONS = { compute: { threads: 1 }, askTimeout: 50_000, logLevel: 'fatal', handleSigterm: false } as const;
 const PAGE = 'x'.repeat(20_000);
@@ -15,6 +16,34 @@ describe('on a worker', { timeout: 60_000 }, () => {
     await startEntities(system, { entities: [Folder], storage: 'memory' });
   }, 60_000);
   afterAll(() => system[Symbol.asyncDispose]());
+
+  /** Makes asks, and blocks this thread until their handlers have run. */
+  async function askAndBlock(count: number) {
+    const printed = new Int32Array(new SharedArrayBuffer(4));
+    const printer = await system.spawn(Printer, printed);
+    const replies = Array.from({ length: count }, () => printer.ask.print());
+    for (let waits = 0; waits < 4_000 && Atomics.load(printed, 0) < count; waits++)
+      Atomics.wait(printed, 0, Atomics.load(printed, 0), 10);
+    return { handled: Atomics.load(printed, 0), replies: await Promise.all(replies) };
+  }
+
+  it('asks are handled while the program that made them keeps computing', async () => {
+    expect(await askAndBlock(3)).toEqual({ handled: 3, replies: [0, 1, 2] });
+  });
+
+  it('a method that is called without its ref names the fix', async () => {
+    const { add } = (await system.spawn(Archive)).ask;
+    expect(() => add(PAGE)).toThrow('without its ref');
+  });
+
+  it('buffers arrive intact while earlier ones are collected, and gc stays hidden', async () => {
+    const archive = await system.spawn(Archive);
+    const wasExposed = runInNewContext('typeof gc');
+    const images = [];
+    for (let n = 0; n < 12; n++) images.push(await archive.ask.passBack(new Uint8Array(2 ** 23).fill(n).buffer));
+    expect(images.map((image) => new Uint8Array(image).at(-1))).toEqual([...images.keys()]);
+    expect(runInNewContext('typeof gc')).toBe(wasExposed);
+  });
 
   const targets = {
     actor: () => system.spawn(Archive),

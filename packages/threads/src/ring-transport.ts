@@ -66,6 +66,9 @@ interface RingTransportOptions {
 /** The batch size for reading a dead node's frames. */
 const DEAD_LANE_FRAMES = 4_096;
 const NO_LANE = -1;
+/** The program's asks are published one by one, up to this many in each period. Further asks are batched. */
+const UNBATCHED_ASKS = 1_024;
+const UNBATCHED_PERIOD: Milliseconds = 250;
 
 export class RingTransport implements Transport {
   declare private readonly options: RingTransportOptions;
@@ -83,7 +86,9 @@ export class RingTransport implements Transport {
    * flush.
    */
   private readonly flushes = new FlushQueue((flush) => {
-    if (!this.kernel.dispatcher.isServing && !this.pump.flushesSoon) soon(flush);
+    if (this.kernel.dispatcher.isServing) return;
+    if (!this.hasReceived) this.renewUnbatched();
+    if (!this.pump.flushesSoon) soon(flush);
   });
   private kernel!: Kernel;
   private rings = 0;
@@ -92,6 +97,8 @@ export class RingTransport implements Transport {
   private lastLane: OutboundLane | undefined = undefined;
   /** Whether frames have arrived since the last one was written. */
   private hasReceived = false;
+  private unbatchedLeft = 0;
+  private unbatchedUntil: Milliseconds = 0;
 
   constructor(options: RingTransportOptions) {
     this.options = options;
@@ -128,6 +135,7 @@ export class RingTransport implements Transport {
   /** Publishes the frames written in the current turn. */
   flush(): void {
     this.flushes.flush();
+    this.pump.interleave();
   }
 
   send(
@@ -148,19 +156,32 @@ export class RingTransport implements Transport {
       return true;
     }
     const hasRoom = lane.send(type, kind, target, sender, correlation, deadline, payload, extra);
-    if (this.hasReceived) this.flushEarly(type, sender);
-    if (type === FrameType.Ask) this.pump.expectAnswer();
+    if (type === FrameType.Ask) {
+      if (sender === 0) this.flushEarly();
+      this.pump.expectAnswer();
+    }
+    this.hasReceived = false;
     return hasRoom;
   }
 
   /**
-   * Flushes the program's first ask after it receives replies, so that the other thread works while the program makes
-   * more asks. An actor's frames are not flushed early, because a caller could then get the reply before the handler is
-   * counted as finished.
+   * Flushes an ask of the program, so that the other thread works while the program computes or makes more asks. Under
+   * heavy traffic, only the first ask after replies is flushed. An actor's frames are not flushed early, because a
+   * caller could then get the reply before the handler is counted as finished.
    */
-  private flushEarly(type: FrameType, sender: number): void {
-    this.hasReceived = false;
-    if (type === FrameType.Ask && sender === 0) this.flushes.flush();
+  private flushEarly(): void {
+    if (!this.hasReceived) {
+      if (this.unbatchedLeft === 0) return;
+      this.unbatchedLeft--;
+    }
+    this.flushes.flush();
+  }
+
+  private renewUnbatched(): void {
+    const now = this.kernel.host.clock.now();
+    if (now < this.unbatchedUntil) return;
+    this.unbatchedUntil = now + UNBATCHED_PERIOD;
+    this.unbatchedLeft = UNBATCHED_ASKS;
   }
 
   hasRoom(node: number, target?: number): boolean {

@@ -3,6 +3,7 @@
  * fields are passed straight to the sink, and stored only if the frame is left or rejected. A normal in-ring frame
  * therefore allocates nothing but its payload.
  */
+import { countReceived } from '../buffer-collector.ts';
 import * as frames from './frame.ts';
 import type { FrameView } from './frame-view.ts';
 import { freeDecoded, movedBytes, type OutOfBandReceiver } from './out-of-band.ts';
@@ -22,6 +23,9 @@ class Fault {
     this.reason = reason;
   }
 }
+
+/** Smaller frames allocate enough on the heap to cause minor collections. */
+const COUNTED_BYTES_MIN = 2_048;
 
 const BAD_HEADER = new Fault('header');
 const BAD_PART = new Fault('out-of-band');
@@ -95,6 +99,7 @@ export class FrameParser {
           : ['payload', type, kind, target, sender, correlation, thrown];
       return REFUSED;
     }
+    if (this.bytes >= COUNTED_BYTES_MIN) countReceived(this.bytes);
     const verdict = sink.frame(type, kind, target, sender, correlation, deadline, payload, extra, handle);
     if (verdict === frames.LEAVE) this.left = [type, kind, target, sender, correlation, deadline, payload, extra];
     return verdict;

@@ -92,6 +92,26 @@ class Node {
 }
 
 describe('a pump', () => {
+  it('delivers frames between the turns of busy local actors, until the event loop is overdue', () => {
+    const node = new Node();
+    const { pump, scheduler } = node;
+    const ring = node.ring();
+    pump.add(ring.reader, ring.sink);
+    pump.start();
+    scheduler.runAll();
+    const deliveredAfter = (milliseconds: number) => {
+      scheduler.time += milliseconds;
+      ring.send(1);
+      for (let turn = 0; turn < 4; turn++) pump.interleave();
+      scheduler.runMicrotasks();
+      return ring.sink.payloads.length;
+    };
+    expect([0, 1, 10].map(deliveredAfter)).toEqual([1, 2, 2]);
+    pump.wake();
+    scheduler.runAll();
+    expect(deliveredAfter(0)).toBe(4);
+  });
+
   it('delivers frames from a ring and from the ring it stays behind in the same turn', () => {
     const node = new Node();
     const [behind, ahead] = [node.ring(), node.ring()];

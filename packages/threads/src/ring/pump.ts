@@ -62,6 +62,10 @@ const POLLS_PER_SPIN = 32;
 const FRAMES_PER_RING_MIN = 16;
 /** The number of small turns between clock reads. */
 const TURNS_PER_CLOCK = 16;
+/** The number of calls to `interleave` between checks of the rings. */
+const LOCAL_TURNS_PER_CHECK = 4;
+/** `interleave` delivers frames for this many slices' time. It then lets the event loop run first. */
+const INTERLEAVED_SLICES_MAX = 4;
 
 interface Inbound {
   readonly reader: RingReader;
@@ -104,6 +108,10 @@ export class Pump {
   private partner: RingReader | undefined = undefined;
   private turns = 0;
   private sleeps = 0;
+  /** The calls to `interleave` since the rings were last checked. */
+  private localTurns = 0;
+  /** When `interleave` stops delivering, or 0 if it has delivered nothing since the last slice began. */
+  private interleavesUntil = 0;
 
   constructor(doorbell: Doorbell, scheduler: PumpScheduler, options: PumpOptions) {
     const chosen = { ...PUMP_DEFAULTS, ...options };
@@ -203,6 +211,28 @@ export class Pump {
     this.turn();
   };
 
+  /**
+   * Called after each turn of the node's actors. Local actors that keep each other busy hold up the event loop for
+   * milliseconds, and with it the pump's wake-up or next slice. This delivers frames in the meantime.
+   */
+  interleave(): void {
+    if (++this.localTurns < LOCAL_TURNS_PER_CHECK) return;
+    this.localTurns = 0;
+    if (this.scheduled === 'microtask' || (this.state === 'asleep' && this.doorbell.activity !== AWAKE)) return;
+    if (!this.isIdle()) this.outside(() => this.scheduler.microtask(this.drainOnce));
+  }
+
+  private readonly drainOnce = (): void => {
+    const now = this.scheduler.now();
+    this.interleavesUntil ||= now + INTERLEAVED_SLICES_MAX * this.sliceMs;
+    if (this.state === 'stopped' || now > this.interleavesUntil) return;
+    try {
+      this.drain(now);
+    } finally {
+      if (this.arriving) this.handle();
+    }
+  };
+
   private kick(): void {
     if (this.state !== 'asleep') return;
     this.awaken();
@@ -223,6 +253,7 @@ export class Pump {
 
   private startSlice(): void {
     this.sliceFrames = 0;
+    this.interleavesUntil = 0;
     this.sliceStart = this.scheduler.now();
     this.lastCheck = this.sliceStart;
   }
@@ -242,6 +273,7 @@ export class Pump {
 
   private turn(): void {
     this.turns++;
+    this.localTurns = 0;
     let next: 'microtask' | 'slice' | 'no' = 'slice';
     try {
       let moved = this.drain(0) + this.serveWaiting();

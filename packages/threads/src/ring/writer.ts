@@ -53,6 +53,8 @@ interface RingWriterCounters {
   readonly outOfBandBytes: number;
 }
 
+/** A longer request is published immediately, so that the reader copies it while the next one is written. */
+const UNBATCHED_BYTES_MIN = 8_192;
 const WRITER_DEFAULTS = { batchFrames: 32, outOfBandBytesMax: 1 << 26 } as const;
 
 /** The fast path needs this much known free space. With less, the slow path re-reads the head. */
@@ -194,7 +196,9 @@ export class RingWriter {
     const word = type | (kind << 8) | (contentFlags(long, payload, extra) << 24);
     if (end >= 0 && this.transfers.length === 0) {
       if (long) this.writeLong(offset, correlation, deadline, this.payloadEnd - start);
-      return this.commit(offset, end - offset, word, target, sender);
+      this.commit(offset, end - offset, word, target, sender);
+      if (deadline !== 0 && end - offset >= UNBATCHED_BYTES_MIN) this.flush();
+      return frames.SENT;
     }
     if (!this.sendLarge(offset, start, end, payload, extra)) return this.rejectAsFull();
     this.writeLong(offset, correlation, deadline, frames.PLACEHOLDER_BYTES - frames.LONG_HEADER_BYTES);

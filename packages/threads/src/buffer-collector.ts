@@ -1,0 +1,38 @@
+/**
+ * Frees received buffers with a minor garbage collection. Buffers lie outside the heap, so they do not fill the young
+ * generation. V8 would instead run a full collection for every 30 to 60 MB of them, at a cost that grows with the heap.
+ */
+import { setFlags } from './v8-flags.ts';
+
+type Collect = (options: { readonly type: 'minor' }) => void;
+
+/** Light use changes no V8 flag. */
+const BYTES_BEFORE_FIRST = 64 * 2 ** 20;
+const BYTES_PER_COLLECTION = 8 * 2 ** 20;
+
+// The state belongs to the thread, as the heap does.
+let bytesLeft = BYTES_BEFORE_FIRST;
+let collect: Collect | undefined;
+
+/** Counts a large frame that this thread has received, and collects the buffers of earlier ones when that is due. */
+export function countReceived(bytes: number): void {
+  bytesLeft -= bytes;
+  if (bytesLeft > 0) return;
+  collect ??= loadCollect();
+  bytesLeft = collect === undefined ? Number.POSITIVE_INFINITY : BYTES_PER_COLLECTION;
+  collect?.({ type: 'minor' });
+}
+
+function loadCollect(): Collect | undefined {
+  if (setFlags === undefined || process.versions['bun'] !== undefined) return undefined;
+  const find = (): Collect | undefined => process.getBuiltinModule('node:vm').runInNewContext('globalThis.gc');
+  // The program may have set the flag itself, and then it must stay set.
+  const exposed = find();
+  if (exposed !== undefined) return exposed;
+  setFlags('--expose-gc');
+  try {
+    return find();
+  } finally {
+    setFlags('--no-expose-gc');
+  }
+}
