@@ -459,7 +459,7 @@ describe('bad input', () => {
     await expect(startEntities(system, { entities: ALL, store: 'memory', ...options })).rejects.toMatchObject(INVALID);
   });
 
-  it.each<object>([{ timeout: -1 }, { requestId: 'x'.repeat(129) }, { signal: 1 }])(
+  it.each<object>([{ timeout: -1 }, { requestId: 7 }, { signal: 1 }])(
     'rejects invalid options of an ask (%#)',
     async (options) => {
       const { system } = await start(ALL);

@@ -127,7 +127,7 @@ export class Copier {
       if (code?.matches(value) === true) return this.before(value) ?? this.shaped(value, code);
     }
     const kind = rules.kindOf(value);
-    if (kind === Kind.Reference) return value;
+    if (kind === Kind.Reference) return rules.references?.copy?.(value) ?? value;
     return kind === Kind.Plain ? (this.before(value) ?? this.plain(value, site)) : copyRare(this, kind, value);
   }
 

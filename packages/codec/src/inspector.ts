@@ -74,6 +74,8 @@ export interface ReferenceHook {
    * Returns `undefined` if the reference can be sent. Otherwise returns a noun phrase for it and a sentence of advice.
    */
   refusal?(value: object): readonly [got: string, advice: string] | undefined;
+  /** Returns the object that stands for the reference in a copy. By default, it is the reference itself. */
+  copy?(value: object): object;
   /** Returns plain data that identifies the reference. */
   encode(value: object): unknown;
   /** Returns the object that `data` identifies. It must throw if there is none. */

@@ -11,6 +11,7 @@ export {
 export { Revocable } from './activation/revocable.ts';
 export { encodeValue } from './data/values.ts';
 export { defineEntityIn } from './definition/define-entity.ts';
+export { isTroupeFailure } from './delivery/blame.ts';
 export type { Namespace } from './namespaces.ts';
 export type { Description } from './routing/protocol.ts';
 export { decodeOn, describeNamespace, EntityServiceHandle, isStopping, kernelOf } from './service/service-handle.ts';

@@ -1,3 +1,5 @@
+export { bindHandle } from './bound-handles.ts';
+export { Caller } from './caller.ts';
 export { nextPause } from './calls/backoff.ts';
 export { CallRecord, hadNoEffect } from './calls/call-record.ts';
 export { isLoss, isLostTooOften } from './calls/losses.ts';

@@ -1,5 +1,6 @@
 import { type Logger, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
+import { unbindHandle } from './bound-handles.ts';
 import type { Cancel, ClientHost } from './client-host.ts';
 
 /** @internal The part of a host that a lifetime needs. A client of an external server has one without a system. */
@@ -63,7 +64,7 @@ export class Lifetime<Host extends LifetimeHost = ClientHost> {
   ownAttached<T extends AsyncDisposable & { onClose(listener: () => void): Disposable }>(this: Lifetime, handle: T): T {
     const link = handle.onClose(() => void this.close().catch(() => {}));
     this.onClose(() => link[Symbol.dispose]());
-    return this.host.owner instanceof System ? this.own(handle) : handle;
+    return this.host.owner instanceof System ? this.own(handle) : unbindHandle(handle);
   }
 
   /** Calls `listener` as soon as closing begins, before any resource is released. */

@@ -24,7 +24,7 @@ export const TIMEOUT_DEFAULT = 10_000;
  * @throws TROUPE_OPTION_INVALID, TROUPE_REVOKED
  */
 export function checkRequestOptions(what: string, options: RequestOptions, others: readonly string[] = []): void {
-  checkCaller();
+  checkCaller(options?.signal);
   checkReleaseOptions(what, options, others);
 }
 

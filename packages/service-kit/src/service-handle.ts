@@ -1,6 +1,8 @@
 /** The life cycle that every service shares: `start`, `attach`, `status` and `close`. */
+
 import { isRef, optionInvalid, type Ref, System } from '@troupe/actors';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
+import { bindHandle } from './bound-handles.ts';
 import { cachedClient } from './client-cache.ts';
 import { type ClientHost, type ClientOwner, clientHost, isEntityOwner } from './client-host.ts';
 import { type GroupName, watchMembers } from './groups/member-actors.ts';
@@ -70,8 +72,8 @@ export async function startService<H extends Pick<ServiceHandle, 'status'>>(
 }
 
 /**
- * Opens a handle to a running service. A system gets a new handle from each call. An actor or an entity gets the same
- * one until it closes, so it can attach in every handler and keeps no handle in its state.
+ * Opens a handle to a running service. A system gets a new handle from each call. An actor gets the same one until
+ * it closes, and each handler of an entity gets a view of the same one. They can therefore attach in every handler.
  *
  * @param variant the definition and the options that distinguish handles to the same service, as JSON values
  * @param isCached gives a system the same handle too, for a released call whose handle needed no closing
@@ -84,12 +86,13 @@ export async function attachService<H>(
 ): Promise<H> {
   const host = clientHost(owner);
   if (owner instanceof System && isCached !== true) return await opened(new Lifetime(host, group), open);
-  return await cachedClient(host, JSON.stringify([protocol, group, variant]), (forget) => {
+  const handle = await cachedClient(host, JSON.stringify([protocol, group, variant]), (forget) => {
     const lifetime = new Lifetime(host, group, host.sharesHandles);
     lifetime.onClose(forget);
     // The handle outlives the handler that attaches first, and must keep working if that handler is abandoned.
     return isEntityOwner(owner) ? host.detached(() => opened(lifetime, open)) : opened(lifetime, open);
   });
+  return handle instanceof ServiceHandle ? bindHandle(owner, handle) : handle;
 }
 
 /**

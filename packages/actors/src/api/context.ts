@@ -46,7 +46,7 @@ export class Context extends KernelContext {
    * @throws TROUPE_OPTION_INVALID if the key is not a string of at most 512 characters.
    */
   entity<R>(definition: EntitySource<R>, key: string): R {
-    return entityRef(this.cell.kernel, definition, key);
+    return entityRef(this.cell.kernel, definition, key, this);
   }
 
   /**

@@ -55,7 +55,7 @@ export class Asks {
     let caller = kernel.running;
     let parent: AskRequest | undefined;
     if (caller !== undefined) parent = kernel.isOutsideHandler ? undefined : caller.ctx?.askRequest;
-    else if (kernel.outputGate?.()?.isRevoked === true) {
+    else if (kernel.outputGate?.(options?.signal)?.isRevoked === true) {
       reject(revoked());
       return false;
     } else if (kernel.hasCarried) {

@@ -148,8 +148,9 @@ export class Kernel {
    * Consulted when code outside any actor sends a message. If it returns a function, that function defers a tell. If the
    * function is marked `isRevoked`, an ask is rejected.
    */
-  outputGate: (() => (((send: () => void) => void) & { readonly isRevoked?: boolean }) | undefined) | undefined =
-    undefined;
+  outputGate:
+    | ((signal?: AbortSignal) => (((send: () => void) => void) & { readonly isRevoked?: boolean }) | undefined)
+    | undefined = undefined;
   declare private readonly copier: Copier;
   private readonly extensions = new Map<Extension<object>, object>();
 

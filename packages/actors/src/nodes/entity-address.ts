@@ -31,9 +31,11 @@ export class EntityAddress {
   static methods: EntityMethods | undefined = undefined;
   readonly #kernel: Kernel;
   readonly #definition: EntityInterface;
+  readonly #owner: object | undefined;
   readonly key: string;
 
-  constructor(kernel: Kernel, definition: EntityInterface, key: string) {
+  constructor(kernel: Kernel, definition: EntityInterface, key: string, owner?: object) {
+    this.#owner = owner;
     this.#kernel = kernel;
     this.#definition = definition;
     this.key = key;
@@ -57,6 +59,11 @@ export class EntityAddress {
 
   get definition(): EntityInterface {
     return this.#definition;
+  }
+
+  /** Identifies the actor or handler that got this ref. A ref in a message has no owner. */
+  get owner(): object | undefined {
+    return this.#owner;
   }
 
   get tell(): object {

@@ -50,6 +50,10 @@ export class RefTable implements ReferenceHook {
   private readonly firstId: number;
   /** The next id for an actor whose serial number exceeds `SERIAL_MAX`. */
   private nextId: number;
+  /** Whether any message on this node has contained the ref of an entity. */
+  private hasEntityRefs = false;
+  /** The owner of the entity refs in the copy that is being made. */
+  private receiver: object | undefined = undefined;
 
   constructor(kernel: Kernel, firstId: number) {
     this.kernel = kernel;
@@ -177,6 +181,25 @@ export class RefTable implements ReferenceHook {
     return [`a ref of another system, ${ref}`, 'Use a single system, or send the data instead of the ref.'];
   }
 
+  /** The ref of an entity leaves its owner behind, as it does between nodes. */
+  copy(value: object): object {
+    if (!(value instanceof EntityAddress)) return value;
+    this.hasEntityRefs = true;
+    const { kernel, definition, key, owner } = value;
+    return owner === this.receiver ? value : new EntityAddress(kernel, definition, key, this.receiver);
+  }
+
+  /** Returns a received value in which the refs of entities belong to `owner`. */
+  ownedBy<T>(owner: object, value: T): T {
+    if (!this.hasEntityRefs) return value;
+    this.receiver = owner;
+    try {
+      return this.kernel.copy(value, 'payload');
+    } finally {
+      this.receiver = undefined;
+    }
+  }
+
   encode(value: object): readonly unknown[] {
     return value instanceof EntityAddress ? value.toData() : this.encodeActor(value as ActorRef);
   }
@@ -191,7 +214,9 @@ export class RefTable implements ReferenceHook {
 
   /** @throws TROUPE_FRAME_MALFORMED */
   decode(data: unknown): object {
-    return EntityAddress.isData(data) ? EntityAddress.decode(this.kernel, data) : this.decodeActor(data);
+    if (!EntityAddress.isData(data)) return this.decodeActor(data);
+    this.hasEntityRefs = true;
+    return EntityAddress.decode(this.kernel, data);
   }
 
   /** @throws TROUPE_FRAME_MALFORMED */

@@ -1,6 +1,8 @@
 /** Opens a handle to a store that is already running. */
+
 import { optionInvalid } from '@troupe/actors';
 import { attachService, type ClientOwner, serviceName } from '@troupe/service-kit';
+import { bindHandle } from '@troupe/service-kit/internal';
 import { groupName } from './actors.ts';
 import { connectionTo } from './connection.ts';
 import { DhtHandle } from './handle.ts';
@@ -62,5 +64,5 @@ async function open<V>(
   });
   const handle = handles.get(merge ?? calls) ?? new DhtHandle(calls, merge);
   handles.set(merge ?? calls, handle);
-  return handle;
+  return bindHandle(owner, handle);
 }

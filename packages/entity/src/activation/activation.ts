@@ -4,15 +4,15 @@
  */
 
 import { actorError } from '@troupe/actors';
-import { type ActorLogger, actorLogger, type BareKernel } from '@troupe/actors/host';
+import { type ActorLogger, actorLogger, type BareKernel, EntityAddress } from '@troupe/actors/host';
 import { assert } from '@troupe/protocol';
 import { Collection } from '../data/collection.ts';
 import { digestOf } from '../data/payload-digest.ts';
-import { decodeValue, encodeValue } from '../data/values.ts';
+import { decodeValue, encodeState, encodeValue, type RefResolver } from '../data/values.ts';
 import type { EntityType, Handler } from '../definition/define-entity.ts';
 import { Inbox } from '../delivery/inbox.ts';
 import { Outbox } from '../delivery/outbox.ts';
-import { OutputGate } from '../delivery/output-gate.ts';
+import { OutputGate, StateOwner } from '../delivery/output-gate.ts';
 import type { Receiver, Sender } from '../delivery/parties.ts';
 import { encodeReply } from '../delivery/requests.ts';
 import { job, type Output, type Step, type Work, WorkQueue } from '../delivery/work.ts';
@@ -54,6 +54,7 @@ export class Activation implements Sender, Receiver<CallContext> {
   live: LiveParts | undefined = undefined;
   private currentPhase: Phase = 'loading';
   private state: unknown = undefined;
+  private stateOwner = new StateOwner();
   /** The work that waits for the running handler. */
   private queue: WorkQueue | undefined = undefined;
   /** The number of calls in `arrived` that are known to wait for the `activated` hook. */
@@ -111,8 +112,16 @@ export class Activation implements Sender, Receiver<CallContext> {
     return Math.floor(this.kernel.host.clock.wall());
   }
 
-  decode(bytes: Uint8Array): unknown {
-    return decodeValue(bytes, this.surroundings.refs);
+  /** @param owner The owner of the refs in the value. */
+  decode(bytes: Uint8Array, owner?: OutputGate | StateOwner): unknown {
+    return decodeValue(bytes, this.refsOf(owner));
+  }
+
+  refsOf(owner: OutputGate | StateOwner | undefined): RefResolver {
+    return (type, key) => {
+      const { kernel, definition } = this.surroundings.refs(type, key) as EntityAddress;
+      return new EntityAddress(kernel, definition, key, owner);
+    };
   }
 
   /** @throws TROUPE_UNKNOWN_HANDLER */
@@ -128,7 +137,7 @@ export class Activation implements Sender, Receiver<CallContext> {
 
   /** Calls the handler of a stored message. */
   handle(kind: string, state: unknown, payload: Uint8Array, ctx: CallContext): unknown {
-    return this.handlerOf(kind)(state, this.decode(payload), ctx);
+    return this.handlerOf(kind)(state, this.decode(payload, ctx.caller), ctx);
   }
 
   /** Returns undefined if the entity cannot have a collection. */
@@ -153,7 +162,7 @@ export class Activation implements Sender, Receiver<CallContext> {
     const { contents } = this;
     try {
       contents.load(record);
-      this.state = this.decode(contents.state);
+      this.resetState();
     } catch (error) {
       return onFailed(error);
     }
@@ -328,15 +337,17 @@ export class Activation implements Sender, Receiver<CallContext> {
     if (this.checksState) this.checkState();
     const { contents, state } = this;
     const { kind, isMessage = false } = step;
-    const gate = (this.writer = new OutputGate(this, true, work.origin?.chain));
+    const gate = (this.writer = this.stateOwner.gate = new OutputGate(this, true, work.origin?.chain));
     const ctx = new CallContext(gate, 'write', step.reminders, step.reminder);
     const commit = (value: unknown): unknown => {
       const reply = step.finish === undefined ? this.kernel.copy(value, 'reply') : undefined;
       const { requestId } = work;
       const kept = requestId === undefined ? undefined : encodeReply(value);
       if (gate.messages !== undefined) contents.outbox?.mustHaveRoom(gate.messageBytes);
+      let hasNewRefs = false;
+      const visit = ({ owner }: EntityAddress): unknown => (hasNewRefs ||= owner !== this.stateOwner);
       if (ctx.isErased) contents.erase(contents.initialState());
-      else contents.update(encodeValue('state', state), ctx.pendingReminders);
+      else contents.update(encodeState(state, visit), ctx.pendingReminders);
       // Nothing can fail from here on.
       ctx.commit();
       if (requestId !== undefined) contents.remember(kind, requestId, step.digest, kept as Uint8Array);
@@ -345,17 +356,23 @@ export class Activation implements Sender, Receiver<CallContext> {
       this.post(gate);
       // The application's background work may have captured the state, so later handlers get another copy.
       const isCaptured = ctx.hasStartedWork && namespaceOf(this.id) === 'entity';
-      if (ctx.isErased || isCaptured) this.state = this.decode(contents.state);
+      if (ctx.isErased || isCaptured || hasNewRefs) this.resetState();
       if (isCaptured && !ctx.isErased) ctx.leftState = [state, contents.state];
       return reply;
     };
     const finish = (answer: Answer): Answer => {
       assert(this.writer === gate, 'the finishing handler to have the working state');
-      if (answer[0] === Outcome.Error) this.state = this.decode(contents.state);
-      this.writer = this.attempt = undefined;
+      if (answer[0] === Outcome.Error) this.resetState();
+      this.writer = this.attempt = this.stateOwner.gate = undefined;
       return step.finish === undefined ? answer : step.finish(answer);
     };
     this.surroundings.invoker.invoke({ work, gate, kind, isMessage, run: () => step.run(state, ctx), commit, finish });
+  }
+
+  /** Replaces the working state with a copy of the committed one. The refs in the old one keep their last handler. */
+  private resetState(): void {
+    this.stateOwner = new StateOwner();
+    this.state = this.decode(this.contents.state, this.stateOwner);
   }
 
   private become(phase: Phase): void {
@@ -385,7 +402,7 @@ export class Activation implements Sender, Receiver<CallContext> {
     if (handler?.mode === 'stream')
       this.read(work, kind, () => this.surroundings.streams.open(this, kind, handler, work));
     else if (handler?.mode === 'read')
-      this.read(work, kind, (ctx) => this.onCopy(kind, handler)(undefined, payload, ctx));
+      this.read(work, kind, (ctx) => this.onCopy(kind, handler)(undefined, ctx.own(payload), ctx));
     else if (this.queue === undefined && this.canWrite) this.execute(work);
     else {
       this.enqueue(work);
@@ -410,7 +427,11 @@ export class Activation implements Sender, Receiver<CallContext> {
     const digest = requestId === undefined ? undefined : digestOf(payload);
     const reply = requestId === undefined ? undefined : this.contents.replyTo(kind, requestId, digest);
     if (reply === undefined)
-      return this.write(work, { kind, digest, run: (state, ctx) => this.handlerOf(kind)(state, payload, ctx) });
+      return this.write(work, {
+        kind,
+        digest,
+        run: (state, ctx) => this.handlerOf(kind)(state, ctx.own(payload), ctx),
+      });
     if (reply.length > 0) return this.output(work, [Outcome.Value, this.decode(reply)]);
     const { type, key } = this;
     const message = `${nameOf(type.name, key)} has already applied the request ${JSON.stringify(requestId)}, but its reply was too large to keep. Read the state instead.`;
@@ -424,7 +445,7 @@ export class Activation implements Sender, Receiver<CallContext> {
   private onCopy(kind: string, { run }: Handler): Handler['run'] {
     return (_state, payload, ctx) => {
       const bytes = this.contents.state;
-      const copy = this.decode(bytes);
+      const copy = this.decode(bytes, (ctx as CallContext).caller);
       (ctx as CallContext).makeReadOnly();
       const result = run(copy, payload, ctx);
       const check = (): unknown => this.reportChange(copy, bytes, 'a read-only handler', kind);

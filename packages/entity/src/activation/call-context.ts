@@ -61,8 +61,14 @@ export class CallContext implements EntityContext {
     return this.#reminders ?? this.#activation.contents.reminders;
   }
 
-  get gate(): OutputGate<Activation> {
+  /** `attach` binds its handles to it. */
+  get caller(): OutputGate<Activation> {
     return this.#gate;
+  }
+
+  /** Makes the entity refs in a payload this handler's own. */
+  own(payload: unknown): unknown {
+    return this.#activation.kernel.refs.ownedBy(this.#gate, payload);
   }
 
   makeReadOnly(): void {
@@ -115,7 +121,7 @@ export class CallContext implements EntityContext {
           `Cannot put an item of ${nameOf(activation.type.name, activation.key)} after ctx.erase(), which would delete it. Tell the entity to put it in a later handler.`,
         );
     };
-    return (this.#items ??= new ItemsView(activation.collection(), activation.surroundings.refs, isSavedOnly, check));
+    return (this.#items ??= new ItemsView(activation.collection(), activation.refsOf(this.#gate), isSavedOnly, check));
   }
 
   get reminder(): ReminderInfo | undefined {
@@ -146,11 +152,11 @@ export class CallContext implements EntityContext {
   }
 
   entity<R>(definition: EntitySource<R>, key: string): R {
-    return definition.refOn(this.#activation.kernel as never, key);
+    return definition.refOn(this.#activation.kernel as never, key, this.#gate);
   }
 
   resource<R>(resource: Resource<R>, key = ''): R {
-    if (this.#gate.isRevoked) this.signal.throwIfAborted();
+    if (this.#gate.isAbandoned) this.signal.throwIfAborted();
     return this.#activation.liveParts.resource(resource, key);
   }
 
@@ -163,7 +169,7 @@ export class CallContext implements EntityContext {
   emit(event: unknown): void {
     const { kernel, live } = this.#activation;
     const copy = kernel.copy(event, 'event');
-    if (!this.#gate.isRevoked) for (const stream of live?.streams ?? []) stream.onEvent(copy);
+    if (!this.#gate.isAbandoned) for (const stream of live?.streams ?? []) stream.onEvent(copy);
   }
 
   remind(kind: string, when: number | CronSchedule, options: ReminderOptions = {}): void {
@@ -234,7 +240,7 @@ export class CallContext implements EntityContext {
   }
 
   #describe(reminder: Reminder): ReminderInfo {
-    return describeReminder(reminder, this.#activation.decode(reminder[5]));
+    return describeReminder(reminder, this.#activation.decode(reminder[5], this.#gate));
   }
 
   #mustBeWritable(action: string): void {

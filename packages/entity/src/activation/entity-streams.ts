@@ -50,11 +50,11 @@ export class EntityStreams {
     ctx.feeds = { changes: () => this.changes(id, stream), events: () => this.events(id, stream) };
     const start = (): AsyncGenerator<unknown> => {
       const bytes = activation.contents.savedState;
-      const state = activation.decode(bytes);
+      const state = activation.decode(bytes, gate);
       stream.check = () => {
         if (activation.reportChange(state, bytes, 'a stream', kind)) stream.check = undefined;
       };
-      return handler.run(state, payload, ctx) as AsyncGenerator<unknown>;
+      return handler.run(state, ctx.own(payload), ctx) as AsyncGenerator<unknown>;
     };
     const step = (): Promise<IteratorResult<unknown>> => (stream.generator ??= start()).next();
     const stream: Stream = {
@@ -106,6 +106,7 @@ export class EntityStreams {
     this.streams.delete(id);
     activation.live?.streams.delete(stream);
     stream.gate.abort(reason);
+    stream.gate.end();
     stream.check?.();
     for (const reply of reads) this.answer(reply, [Outcome.Moved]);
     reads.clear();

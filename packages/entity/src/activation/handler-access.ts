@@ -8,7 +8,7 @@ import type { OutputGate } from '../delivery/output-gate.ts';
 import { entityError } from '../errors.ts';
 import type { CallContext } from './call-context.ts';
 
-const gateOf = (ctx: BackgroundContext): CallContext['gate'] => (ctx as CallContext).gate;
+const gateOf = (ctx: BackgroundContext): CallContext['caller'] => (ctx as CallContext).caller;
 
 /** Returns an object that identifies one stay of an entity in memory, as the key of a `WeakMap`. */
 export const activationOf = (ctx: BackgroundContext): object => gateOf(ctx).activation;

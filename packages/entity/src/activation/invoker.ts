@@ -3,7 +3,7 @@
 import type { InterceptedMessage } from '@troupe/actors';
 import type { BareKernel, Timer } from '@troupe/actors/host';
 import type { EntityType } from '../definition/define-entity.ts';
-import { gates, type OutputGate } from '../delivery/output-gate.ts';
+import type { OutputGate } from '../delivery/output-gate.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, moved, nameOf } from '../errors.ts';
 import { type Answer, Outcome, type StuckHandler } from '../routing/protocol.ts';
@@ -54,7 +54,7 @@ export class Invoker {
     const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
     let result: unknown;
     try {
-      result = gates.run(gate, handling === undefined ? run : () => handling.run(run));
+      result = gate.run(handling === undefined ? run : () => handling.run(run));
     } catch (error) {
       return this.settle(invocation, true, error, handling?.end);
     }
@@ -68,7 +68,7 @@ export class Invoker {
     return [...activation.awaiting].map((running) => {
       const reason = moved(activation);
       this.forget(running);
-      running.gate.revoke(reason);
+      running.gate.abandon(reason);
       running.end?.(true, reason);
       return running.work;
     });
@@ -95,14 +95,14 @@ export class Invoker {
     const { type, key } = activation;
     const resume = (hasFailed: boolean, value: unknown): void => {
       // A handler that has been abandoned was answered then.
-      if (!this.forget(running)) return;
+      if (!this.forget(running)) return gate.end();
       this.settle(running, hasFailed, value, end);
       activation.run();
     };
     const timeOut = (): void => {
       const message = `The handler '${kind}' of ${nameOf(type.name, key)} did not finish within ${type.timeout} ms, and its changes were discarded.`;
       const error = entityError('TROUPE_ENTITY_HANDLER_TIMEOUT', message, { type: type.name, key, kind });
-      gate.revoke(error);
+      gate.abandon(error);
       resume(true, error);
     };
     const timer =
@@ -145,6 +145,8 @@ export class Invoker {
       answer = [Outcome.Error, error];
     }
     const isCommitted = answer[0] === Outcome.Value;
+    gate.hasFailed = !isCommitted;
+    if (!gate.isAbandoned) gate.end();
     end?.(!isCommitted, answer[1]);
     gate.activation.output(work, finish === undefined ? answer : finish(answer), isCommitted ? gate.sends : undefined);
   }

@@ -3,7 +3,7 @@
 import { optionInvalid, type Resource } from '@troupe/actors';
 import { checkResource, ResourceSet, Shutdown } from '@troupe/actors/host';
 import type { PassivationReason } from '../definition/define-entity.ts';
-import { gates, OutputGate } from '../delivery/output-gate.ts';
+import { OutputGate } from '../delivery/output-gate.ts';
 import { moved } from '../errors.ts';
 import type { Activation } from './activation.ts';
 import { CallContext } from './call-context.ts';
@@ -51,13 +51,14 @@ export class LiveParts {
       } catch (err) {
         if (!gate.signal.aborted) activation.log.error({ name, err }, 'background work of an entity failed');
       }
+      gate.end();
       if (this.tasks.get(name) === gate) this.tasks.delete(name);
       this.unfinished.delete(gate);
       if (starter.leftState !== undefined) activation.reportChange(...starter.leftState, 'background work', name);
     };
     const { current } = activation.kernel;
     const traced = (): unknown => (context && current.interceptor ? current.interceptor.resume(context, run) : run());
-    return () => void current.as(undefined, () => gates.run(gate, traced));
+    return () => void current.as(undefined, () => gate.run(traced));
   }
 
   /** @throws TROUPE_OPTION_INVALID */
@@ -81,13 +82,13 @@ export class LiveParts {
     if (gate === undefined) return;
     this.tasks.delete(name);
     this.unfinished.delete(gate);
-    gate.revoke(reason);
+    gate.abandon(reason);
   }
 
   /** Abandons all background work. */
   abort(): void {
     this.tasks.clear();
-    for (const gate of this.unfinished) gate.revoke(moved(this.activation));
+    for (const gate of this.unfinished) gate.abandon(moved(this.activation));
   }
 
   resource<R>(resource: Resource<R>, key: string): R {
@@ -111,17 +112,20 @@ export class LiveParts {
     if (passivated !== undefined && wasActive) {
       const gate = new OutputGate(activation, false);
       // Another activation may already be running.
-      gate.isRevoked = reason === 'lost';
+      if (reason === 'lost') gate.revoke();
       const bytes = activation.contents.savedState;
       const run = async (): Promise<void> => {
-        const state = activation.decode(bytes);
+        const state = activation.decode(bytes, gate);
         await passivated(state, reason, new CallContext(gate, 'background'));
         activation.reportChange(state, bytes, 'the passivated hook');
       };
       await limit(
-        gates.run(gate, run).catch((err: unknown) => activation.log.error({ err }, 'the passivated hook failed')),
+        gate
+          .run(run)
+          .catch((err: unknown) => activation.log.error({ err }, 'the passivated hook failed'))
+          .then(() => gate.end()),
       );
-      gate.revoke(undefined);
+      gate.abandon(undefined);
     }
     await limit((this.resources ??= new ResourceSet(() => {})).close() ?? Promise.resolve());
   }

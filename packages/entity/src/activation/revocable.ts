@@ -1,6 +1,7 @@
+import type { EntitySource } from '@troupe/actors';
 import { actorLogger, type BareKernel } from '@troupe/actors/host';
 import { addCallerCheck } from '@troupe/service-kit';
-import { currentGate, gates, mustNotBeAbandoned, OutputGate } from '../delivery/output-gate.ts';
+import { currentGate, mustNotBeAbandoned, OutputGate } from '../delivery/output-gate.ts';
 import type { Sender } from '../delivery/parties.ts';
 
 /** Runs the application's code outside an entity, and can abandon it as a handler is abandoned at its timeout. */
@@ -22,12 +23,24 @@ export class Revocable {
 
   /** Calls `code`. Everything that it starts belongs to it, also after an `await`. */
   run<A, R>(code: (argument: A) => R, argument: A): R {
-    return gates.run(this.gate, code, argument);
+    const end = (): void => this.gate.end();
+    let result: R | undefined;
+    try {
+      return (result = this.gate.run(() => code(argument)));
+    } finally {
+      if (result instanceof Promise) result.then(end, end);
+      else end();
+    }
+  }
+
+  /** Returns a ref whose calls belong to this code in any async context. */
+  entity<R>(definition: EntitySource<R>, key: string): R {
+    return definition.refOn(this.gate.activation.kernel as never, key, this.gate);
   }
 
   /** Drops the code's later tells, and rejects its later asks and requests to services with TROUPE_REVOKED. */
   revoke(reason: unknown): void {
-    this.gate.revoke(reason);
+    this.gate.abandon(reason);
   }
 }
 

@@ -12,11 +12,16 @@ export const VALUE_BYTES_MAX = 2 ** 20;
 /** Returns the ref of an entity that a stored value mentions. */
 export type RefResolver = (type: string, key: string) => object;
 
+let onRef: ((ref: EntityAddress) => void) | undefined;
 let resolver: RefResolver | undefined;
 /** The ref of an entity is stored as its type and key. The ref of an actor cannot be stored. */
 const references: ReferenceHook = {
   is: (value) => value instanceof EntityAddress,
-  encode: (value) => [(value as EntityAddress).definition.name, (value as EntityAddress).key],
+  encode(value) {
+    const ref = value as EntityAddress;
+    onRef?.(ref);
+    return [ref.definition.name, ref.key];
+  },
   decode: (data) => (resolver as RefResolver)(...(data as [string, string])),
 };
 const inspector = valueInspector(util);
@@ -33,6 +38,16 @@ export function encodeValue(root: 'state' | 'payload' | 'reply' | 'item', value:
   if (end === -1) throw tooLarge(`the ${root}`, VALUE_BYTES_MAX);
   if (encoder.transfers.length > 0) throw optionInvalid(`the ${root}`, 'free of buffers marked with move()', value);
   return buffer.slice(0, end);
+}
+
+/** Encodes a state, and calls `visit` with each ref in it. */
+export function encodeState(state: unknown, visit: (ref: EntityAddress) => void): Uint8Array {
+  onRef = visit;
+  try {
+    return encodeValue('state', state);
+  } finally {
+    onRef = undefined;
+  }
 }
 
 export function decodeValue(bytes: Uint8Array, resolve: RefResolver): unknown {

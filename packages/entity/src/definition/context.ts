@@ -27,7 +27,7 @@ export interface BackgroundContext extends EntityOwner {
   random(): number;
   /** Resolves after `delay` milliseconds. In background work, it rejects when `signal` aborts. */
   sleep(delay: number): Promise<void>;
-  /** Returns the ref of an entity. */
+  /** Returns the ref of an entity. Its calls belong to this handler, even in a callback that a shared limiter runs. */
   entity<R>(definition: EntitySource<R>, key: string): R;
   /**
    * Returns a resource, and opens it on first use. With the scope `actor`, each entity has its own instance, which is

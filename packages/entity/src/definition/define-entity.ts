@@ -8,7 +8,6 @@ import {
   optionInvalid,
   type ProtocolOf,
 } from '@troupe/actors';
-import type { BareKernel } from '@troupe/actors/host';
 import { type Namespace, qualified } from '../namespaces.ts';
 import type { BackgroundContext, EntityContext } from './context.ts';
 import { type EntityRef, refMaker } from './ref.ts';
@@ -205,7 +204,7 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S>>>(
       mode: run instanceof AsyncGeneratorFunction ? 'stream' : readOnly.includes(kind) ? 'read' : 'write',
     });
   const stored = qualified(namespace, name);
-  const refOn: (kernel: BareKernel, key: string) => never = refMaker(stored, handlers, durable);
+  const refOn = refMaker(stored, handlers, durable);
   const type: EntityType = {
     name: stored,
     url: meta.url,

@@ -1,5 +1,6 @@
 /** References to entities. */
 
+import { hash } from 'node:crypto';
 import {
   actorError,
   mustBeObject,
@@ -12,7 +13,7 @@ import {
 import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/actors/host';
 import { encodeValue, tooLarge } from '../data/values.ts';
 import { HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, messageSize, type Outgoing } from '../delivery/outbox.ts';
-import { gates, mustNotBeAbandoned, type OutputGate } from '../delivery/output-gate.ts';
+import { callerGate, type OutputGate, ownerGate, revoked } from '../delivery/output-gate.ts';
 import { nameOf } from '../errors.ts';
 import type { DurableSend } from '../routing/protocol.ts';
 import { type Request, routerFor } from '../routing/router.ts';
@@ -28,7 +29,7 @@ export interface EntityAskOptions {
   readonly signal?: AbortSignal;
   /**
    * Makes the call safe to repeat. An entity saves the id and the reply, and answers a repeated call to the same handler
-   * without running it. It keeps its last 64 ids, and those of the last ten minutes up to 1,024. At most 128 characters.
+   * without running it. It keeps its last 64 ids, and those of the last ten minutes up to 1,024.
    * Beyond 256 KiB of replies, repeating an older call rejects with TROUPE_ENTITY_REPLY_DISCARDED.
    */
   readonly requestId?: string;
@@ -112,14 +113,14 @@ export function refMaker(
   name: string,
   handlers: ReadonlyMap<string, Handler>,
   isDurable: boolean,
-): (kernel: BareKernel, key: string) => never {
+): (kernel: BareKernel, key: string, owner?: object) => never {
   const kindsOf = (isStream: boolean): string[] =>
     [...handlers].flatMap(([kind, { mode }]) => ((mode === 'stream') === isStream ? [kind] : []));
   const definition: EntityInterface = { name, kinds: kindsOf(false), streams: kindsOf(true), isDurable };
   enableEntityRefs();
-  return (kernel, key) => {
+  return (kernel, key, owner) => {
     mustBeKey(key);
-    return new EntityAddress(kernel, definition, key) as never;
+    return new EntityAddress(kernel, definition, key, owner) as never;
   };
 }
 
@@ -185,7 +186,9 @@ function encodeMessage(payload: unknown): Uint8Array {
 
 function tell(target: EntityAddress, kind: string, payload: unknown): void {
   const { kernel, definition, key } = target;
-  const gate = gates.getStore();
+  const gate = callerGate(undefined, target.owner);
+  if (gate !== undefined && (gate.hasFailed || gate.isAbandoned) && gate === ownerGate(target.owner))
+    return gate.warnOfLateSend();
   const isStorable =
     gate?.isHolding && definition.isDurable && gate.activation.type.durable && gate.activation.kernel === kernel;
   const problem = isStorable ? post(gate, target, kind, payload) : undefined;
@@ -200,7 +203,7 @@ function tell(target: EntityAddress, kind: string, payload: unknown): void {
       .catch((err: unknown) =>
         kernel.host.log.warn({ entity: definition.name, key, kind, err }, 'a tell to an entity failed'),
       );
-  if (gate?.isHolding || gate?.isRevoked) return gate.send(deliver);
+  if (gate?.isHolding || gate?.isAbandoned) return gate.send(deliver);
   router.mustHaveRoom(request);
   deliver();
 }
@@ -237,8 +240,9 @@ function warnOnce({ activation }: OutputGate, to: string, err: unknown): void {
 }
 
 /** Validates the options of a call, and returns its timeout. @throws TROUPE_OPTION_INVALID, TROUPE_REVOKED */
-export function timeoutOf(kernel: BareKernel, options: EntityAskOptions | undefined, gate = gates.getStore()): number {
-  mustNotBeAbandoned(gate);
+export function timeoutOf(kernel: BareKernel, options: EntityAskOptions | undefined, owner?: object): number {
+  const gate = callerGate(options?.signal, owner);
+  if (gate?.isAbandoned) throw revoked(gate);
   if (options === undefined) return kernel.options.askTimeout;
   mustBeObject('the options of an ask', options);
   mustHaveOnly('an ask to an entity', options, ['timeout', 'signal', 'requestId']);
@@ -246,12 +250,15 @@ export function timeoutOf(kernel: BareKernel, options: EntityAskOptions | undefi
   const { timeout = kernel.options.askTimeout, requestId } = options;
   if (typeof timeout !== 'number' || !(timeout >= 0))
     throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
-  if (
-    requestId !== undefined &&
-    (typeof requestId !== 'string' || requestId.length > REQUEST_ID_MAX || /\p{Cs}/u.test(requestId))
-  )
-    throw optionInvalid('requestId', `a well-formed string of at most ${REQUEST_ID_MAX} characters`, requestId);
+  if (requestId !== undefined && (typeof requestId !== 'string' || /\p{Cs}/u.test(requestId)))
+    throw optionInvalid('requestId', 'a well-formed string', requestId);
   return timeout;
+}
+
+/** Shortens a long id to its start and its SHA-256. The result is stored, and must not change. */
+function requestIdOf({ requestId }: EntityAskOptions = {}): string | undefined {
+  if (requestId === undefined || requestId.length <= REQUEST_ID_MAX) return requestId;
+  return `${requestId.slice(0, 32).toWellFormed()}#${hash('sha256', requestId, 'base64url')}`;
 }
 
 async function ask(
@@ -260,15 +267,16 @@ async function ask(
   payload: unknown,
   options?: EntityAskOptions,
 ): Promise<unknown> {
-  const gate = gates.getStore();
-  const timeout = timeoutOf(target.kernel, options, gate);
+  const gate = callerGate(options?.signal, target.owner);
+  const timeout = timeoutOf(target.kernel, options, target.owner);
   const waiter = gate?.isHolding ? gate : undefined;
-  const request = requestOf(target, kind, payload, timeout, options?.requestId, waiter?.chain);
+  const request = requestOf(target, kind, payload, timeout, requestIdOf(options), waiter?.chain);
   const router = routerFor(target.kernel, request.type);
   router.mustHaveRoom(request);
   if (waiter !== undefined) (waiter.asks ??= new Set()).add(request);
   try {
-    return (await router.call(request, options?.signal)).value;
+    const { value } = await router.call(request, options?.signal);
+    return target.owner === undefined ? value : target.kernel.refs.ownedBy(gate ?? target.owner, value);
   } finally {
     waiter?.asks?.delete(request);
   }
@@ -276,7 +284,7 @@ async function ask(
 
 async function send(target: EntityAddress, kind: string, value: unknown, options?: EntityAskOptions): Promise<void> {
   const { kernel, definition, key } = target;
-  const timeout = timeoutOf(kernel, options);
+  const timeout = timeoutOf(kernel, options, target.owner);
   if (!definition.isDurable) throw optionInvalid('the receiver of a durable send', 'a durable entity', definition.name);
   const payload: DurableSend = {
     op: 'send',
@@ -284,7 +292,7 @@ async function send(target: EntityAddress, kind: string, value: unknown, options
     payload: encodeMessage(value),
     context: kernel.current.interceptor?.capture(),
   };
-  const request = { type: definition.name, key, kind: null, payload, requestId: options?.requestId, timeout };
+  const request = { type: definition.name, key, kind: null, payload, requestId: requestIdOf(options), timeout };
   const router = routerFor(kernel, request.type);
   router.mustHaveRoom(request);
   if ((await router.call(request, options?.signal)).value === 'accepted') return;

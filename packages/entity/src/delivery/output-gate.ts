@@ -1,7 +1,7 @@
 /** Holds back the sends of an entity's handler until its changes are saved, and blocks them once it has been abandoned. */
 
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { actorError } from '@troupe/actors';
+import { Caller } from '@troupe/service-kit/internal';
 import { nameOf } from '../errors.ts';
 import type { EntityId } from '../store/entity-store.ts';
 import type { Outgoing } from './outbox.ts';
@@ -10,34 +10,31 @@ import type { Sender } from './parties.ts';
 /** The most handlers in the chain that an ask carries. */
 const CHAIN_MAX = 64;
 
-export const gates = new AsyncLocalStorage<OutputGate>();
+/** The owner of the refs in a working state, which passes from one handler to the next. */
+export class StateOwner {
+  gate: OutputGate | undefined = undefined;
+}
 
 /** The sends and the abort signal of one handler, stream or piece of background work. */
-export class OutputGate<Owner extends Sender = Sender> {
+export class OutputGate<Owner extends Sender = Sender> extends Caller {
   readonly activation: Owner;
   readonly sends: (() => void)[] = [];
   /** Cleared when the handler has returned. Work that it left running then sends immediately. */
   isHolding: boolean;
-  /** Set when the code has been abandoned. It can then send nothing. */
-  isRevoked = false;
   /** The tells for the outbox, and their total size. */
   messages: Outgoing[] | undefined = undefined;
   messageBytes = 0;
   /** The asks to entities that the handler is waiting for. */
   asks: Set<EntityId> | undefined = undefined;
   private readonly callers: readonly string[] | undefined;
-  private controller: AbortController | undefined = undefined;
   private name: string | undefined = undefined;
   private hasWarned = false;
 
   constructor(activation: Owner, isHolding: boolean, callers?: readonly string[]) {
+    super(activation.kernel);
     this.activation = activation;
     this.isHolding = isHolding;
     this.callers = callers;
-  }
-
-  get signal(): AbortSignal {
-    return (this.controller ??= new AbortController()).signal;
   }
 
   /** Identifies this run of the handler in the whole cluster. The entity's name follows the first space. */
@@ -53,39 +50,56 @@ export class OutputGate<Owner extends Sender = Sender> {
 
   /** Sends now, after the save, or never. */
   send(send: () => void): void {
-    if (this.isRevoked) this.warnOfLateSend();
+    if (this.isAbandoned) this.warnOfLateSend();
     else if (this.isHolding) this.sends.push(send);
     else send();
   }
 
-  abort(reason: unknown): void {
-    const controller = (this.controller ??= new AbortController());
-    gates.run(this, () => controller.abort(reason));
-  }
-
-  revoke(reason: unknown): void {
+  /** The code can send nothing from now on. */
+  override abandon(reason: unknown): void {
     this.isHolding = false;
-    this.isRevoked = true;
-    this.abort(reason);
+    super.abandon(reason);
   }
 
-  private warnOfLateSend(): void {
-    if (!this.hasWarned) this.activation.log.warn({}, 'dropped a message from an abandoned handler; check ctx.signal');
+  warnOfLateSend(): void {
+    const text = this.isAbandoned
+      ? 'dropped a message from an abandoned handler; check ctx.signal'
+      : 'dropped a message from a handler that had already failed; await all work that a handler starts';
+    if (!this.hasWarned) this.activation.log.warn({}, text);
     this.hasWarned = true;
   }
 }
 
+/** Returns the gate that a ref's `owner` stands for. An actor has none. */
+export const ownerGate = (owner: object | undefined): OutputGate | undefined =>
+  owner instanceof OutputGate ? owner : owner instanceof StateOwner ? owner.gate : undefined;
+
+/** Returns the gate of a call that has this signal, through a ref that has this owner. */
+export function callerGate(signal?: AbortSignal, owner?: object): OutputGate | undefined {
+  const gate = ownerGate(owner);
+  const isActor = owner !== undefined && gate === undefined && !(owner instanceof StateOwner);
+  const caller = isActor ? undefined : Caller.of(signal, gate);
+  return caller instanceof OutputGate ? caller : undefined;
+}
+
+/** Returns the error for a call of abandoned code. */
+export function revoked({ activation: { type, key } }: OutputGate): Error {
+  const handler = nameOf(type.name, key);
+  const message = `This code of ${handler} was abandoned after a timeout, a move or a stop, so it can no longer send or call a service. Check ctx.signal. If another handler made this call, it must use a ref from its own ctx, or pass its signal.`;
+  return actorError('TROUPE_REVOKED', message, { handler });
+}
+
 /** @throws TROUPE_REVOKED if the calling code has been abandoned */
-export function mustNotBeAbandoned(gate: OutputGate | undefined = gates.getStore()): void {
-  if (!gate?.isRevoked) return;
-  const { type, key } = gate.activation;
-  const message = `This code of ${nameOf(type.name, key)} was abandoned after a timeout, a move or a stop, so it can no longer send or call a service. Check ctx.signal.`;
-  throw actorError('TROUPE_REVOKED', message);
+export function mustNotBeAbandoned(signal?: AbortSignal): void {
+  const gate = callerGate(signal);
+  if (gate?.isAbandoned) throw revoked(gate);
 }
 
 /** Returns a function that takes over a send, if the calling code belongs to a handler that is running or abandoned. */
-export function currentGate(): (((send: () => void) => void) & { readonly isRevoked?: boolean }) | undefined {
-  const gate = gates.getStore();
-  if (gate === undefined || !(gate.isHolding || gate.isRevoked)) return undefined;
-  return Object.assign(gate.send.bind(gate), { isRevoked: gate.isRevoked });
+export function currentGate(
+  signal?: AbortSignal,
+): (((send: () => void) => void) & { readonly isRevoked?: boolean }) | undefined {
+  const gate = callerGate(signal);
+  if (gate === undefined || !(gate.isHolding || gate.isAbandoned)) return undefined;
+  return Object.assign(gate.send.bind(gate), { isRevoked: gate.isAbandoned });
 }

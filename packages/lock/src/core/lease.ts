@@ -55,7 +55,7 @@ export class Lease {
   readonly #host: LeaseHost;
   readonly #rules: LockRules;
   readonly #listener: LeaseListener;
-  readonly #autoRenew: boolean;
+  #autoRenew: boolean;
   readonly #ticket: Ticket;
   #phase: 'requesting' | 'waiting' | 'held' | 'ended' = 'requesting';
   /** Whether a notification arrived during the current request. */
@@ -103,6 +103,12 @@ export class Lease {
     if (phase !== 'held') return this.#listener.denied(error);
     this.#loss = error;
     this.#listener.lost(error);
+  }
+
+  /** Ends the automatic renewal, so that the lease expires unless it is released first. */
+  stopRenewing(): void {
+    this.#autoRenew = false;
+    if (this.#phase === 'held') this.#cancelStep?.();
   }
 
   /** Restarts the lease. */

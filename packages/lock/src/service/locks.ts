@@ -12,6 +12,7 @@ import {
   type RequestOptions,
   unsupported,
 } from '@troupe/service-kit';
+import { Caller } from '@troupe/service-kit/internal';
 import {
   type Absent,
   type Completion,
@@ -146,7 +147,10 @@ export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string
     checkLockOptions('lockAll', options);
     if (!Array.isArray(keys) || keys.length === 0) throw optionInvalid('keys', 'a list of one or more keys', keys);
     for (const key of keys) checkText('the key of a lock', key);
-    return await lockInOrder(keys, options, this.#host.scheduler, (key, limits) => this.lock(key, limits));
+    const caller = Caller.of(options.signal);
+    return await lockInOrder(keys, options, this.#host.scheduler, (key, limits) =>
+      caller === undefined ? this.lock(key, limits) : caller.run(() => this.lock(key, limits)),
+    );
   }
 
   /**
@@ -253,6 +257,8 @@ export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string
       let held: HeldLock | undefined;
       const { metrics, scheduler } = this.#connection;
       const onWaitEnded = metrics && beginWait(metrics, scheduler);
+      // Abandoned code may still be doing the protected work, so its lock is not released before the TTL ends.
+      const stopWatching = Caller.of(signal)?.onAbandoned(() => lease.stopRenewing());
       const lease: Lease = new Lease(this.#host, claim, autoRenew, {
         granted: () => {
           onWaitEnded?.('granted');
@@ -272,6 +278,7 @@ export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string
           held?.reportLoss(error);
         },
         finished: () => {
+          stopWatching?.();
           this.#leases.delete(lease);
           if (this.#leases.size === 0) this.#onDrained?.();
         },

@@ -96,7 +96,7 @@ export function settingsOf(options: LocksOptions, defaultOwner: string): Require
 
 /** @throws TROUPE_OPTION_INVALID */
 export function checkLockOptions(method: string, options: LockOptions): void {
-  checkCaller();
+  checkCaller(options?.signal);
   mustHaveOnly(method, options, LOCK_OPTIONS);
   const { ttl, owner, metadata, autoRenew, signal, timeout } = options;
   if (ttl !== undefined) checkDuration('ttl', ttl, TTL_MIN);

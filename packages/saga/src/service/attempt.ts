@@ -1,5 +1,7 @@
 /** Runs one attempt of an action or a compensation. */
+
 import type { Context } from '@troupe/actors';
+import { Caller } from '@troupe/service-kit/internal';
 import type { AttemptOutcome, Invocation, StepError } from '../index.ts';
 import type { CompensationContext, DefinedStep } from './steps.ts';
 import { decodeValue, encodeValue } from './values.ts';
@@ -19,16 +21,18 @@ export interface Surroundings {
 }
 
 export class Attempt {
-  readonly #controller = new AbortController();
+  readonly #caller: Caller;
   /** Never rejects. */
   readonly outcome: Promise<AttemptOutcome>;
 
   constructor(step: DefinedStep, invocation: Invocation, surroundings: Surroundings) {
-    this.outcome = run(step, invocation, surroundings, this.#controller);
+    const caller = (this.#caller = new Caller(surroundings.ctx.cell.kernel));
+    this.outcome = caller.run(() => run(step, invocation, surroundings, caller));
   }
 
+  /** Aborts the attempt's signal, and ends the renewal of its locks. */
   abort(reason: Error): void {
-    this.#controller.abort(reason);
+    this.#caller.abandon(reason);
   }
 }
 
@@ -36,7 +40,7 @@ async function run(
   { name, stage, functions }: DefinedStep,
   { saga, step, phase, key, attempt }: Invocation,
   { epoch, env, ctx }: Surroundings,
-  controller: AbortController,
+  caller: Caller,
 ): Promise<AttemptOutcome> {
   let result: unknown;
   try {
@@ -52,7 +56,7 @@ async function run(
       ctx,
       // A signal is slow to create, and many steps never use it.
       get signal() {
-        return controller.signal;
+        return caller.signal;
       },
     };
     if (phase === 'compensation') {
@@ -63,6 +67,8 @@ async function run(
   } catch (thrown) {
     const error = describe(thrown);
     return { kind: error.code === 'TROUPE_SAGA_STEP_REJECTED' ? 'rejected' : 'failed', error };
+  } finally {
+    caller.end();
   }
   try {
     return { kind: 'succeeded', result: result === undefined ? null : encodeValue(`the result of '${name}'`, result) };

@@ -1,0 +1,192 @@
+/** Handlers share a limiter, which runs each task in the async context of the task before it. */
+
+import { defineActor } from 'troupe';
+import { defineEntity, type EntityContext, type EntityRef } from 'troupe/entity';
+import * as lock from 'troupe/lock';
+import * as queue from 'troupe/queue';
+import * as saga from 'troupe/saga';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { start, watch } from './fixtures/kit.ts';
+
+type ShopRef = EntityRef<{ add(name: string): void; list(): string[] }>;
+type Script = (ctx: EntityContext, state: { shop?: ShopRef }, payload: ShopRef) => unknown;
+
+let waiting: (() => void)[] = [];
+let script: Script;
+beforeEach(() => void (waiting = []));
+
+function limited<T>(task: () => T): Promise<Awaited<T>> {
+  const { promise, resolve, reject } = Promise.withResolvers<Awaited<T>>();
+  const tasks = waiting;
+  const next = (): void => {
+    tasks.shift();
+    tasks[0]?.();
+  };
+  const run = (): void => void Promise.try(task).then(resolve, reject).then(next);
+  if (tasks.push(run) === 1) run();
+  return promise;
+}
+
+const never = (): Promise<never> => new Promise(() => {});
+
+const Shop = defineEntity(import.meta, 'Shop', {
+  init: () => ({ names: [] as string[] }),
+  on: {
+    add: (state, name: string): void => void state.names.push(name),
+    list: (state) => state.names,
+    self: (_state, _none: undefined, ctx): ShopRef => ctx.entity(Shop, ctx.key),
+    wait: (_state, delay: number, ctx) => ctx.sleep(delay),
+  },
+});
+
+const Buyer = defineEntity(import.meta, 'Buyer', {
+  init: (): { shop?: ShopRef } => ({}),
+  timeout: 1_000,
+  on: {
+    prepare(state, _none: undefined, ctx) {
+      state.shop = ctx.entity(Shop, 'shop');
+      ctx.items.put('shop', state.shop);
+    },
+    run: (state, shop: ShopRef, ctx) => script(ctx, state, shop),
+  },
+});
+
+const Clerk = defineActor(import.meta, 'Clerk', {
+  init: () => ({}),
+  on: { buy: (_state, _none: undefined, ctx) => limited(() => ctx.entity(Shop, 'shop').tell.add('clerk')) },
+});
+
+const Jobs = queue.defineQueue<number>(import.meta, 'Jobs', { timeout: 1_000, retry: { attempts: 1 } });
+
+const Hanging = saga.defineSaga(
+  import.meta,
+  'Hanging',
+  saga.steps().step('hold', {
+    timeout: 1_000,
+    retry: { attempts: 1 },
+    action: async ({ ctx }) => (await lock.attach(ctx)).withLock('report', never, { ttl: 600 }),
+  }),
+);
+
+async function setUp() {
+  const kit = await start([Shop, Buyer]);
+  const shop = kit.system.entity(Shop, 'shop');
+  return { ...kit, shop, run: (key: string) => watch(kit.system.entity(Buyer, key).ask.run(shop)) };
+}
+
+const SOURCES: Record<string, Script> = {
+  ctx: (ctx) => ctx.entity(Shop, 'shop'),
+  'the state': (_ctx, state) => state.shop,
+  'the payload': (_ctx, _state, payload) => payload,
+  'an item': (ctx) => ctx.items.get('shop'),
+  'a reply': (ctx) => ctx.entity(Shop, 'shop').ask.self(),
+};
+
+describe.each(Object.entries(SOURCES))('a tell through a ref from %s', (_name, source) => {
+  it.each([
+    ['throws', 'good'],
+    ['good', 'throws'],
+    ['hangs', 'good'],
+    ['good', 'hangs'],
+  ])('shares the fate of its own handler, among %s and %s', async (...keys) => {
+    const { system, shop, run } = await setUp();
+    script = async (ctx, state, payload) => {
+      const ref = (await source(ctx, state, payload)) as ShopRef;
+      await limited(() => ctx.sleep(10).then(() => ref.tell.add(ctx.key)));
+      await (ctx.key === 'hangs' ? never() : ctx.sleep(100));
+      if (ctx.key === 'throws') throw new Error('no');
+    };
+    for (const key of keys) await system.entity(Buyer, key).ask.prepare();
+    keys.forEach(run);
+    await system.advance(2_000);
+    expect(await shop.ask.list()).toEqual(['good']);
+  });
+});
+
+describe('a tell', () => {
+  it('is dropped if its handler has already failed in another branch', async () => {
+    const { system, shop, run } = await setUp();
+    script = (ctx) =>
+      Promise.all([
+        Promise.reject(new Error('no')),
+        ctx.sleep(5).then(() => ctx.entity(Shop, 'shop').tell.add('late')),
+      ]);
+    run('a');
+    await system.advance(100);
+    expect(await shop.ask.list()).toEqual([]);
+  });
+
+  it.each(['the system', 'a cache'])('through a ref from %s belongs to the running handler', async (source) => {
+    const { system, shop, run } = await setUp();
+    let ref = source === 'the system' ? shop : undefined;
+    script = (ctx) => {
+      (ref ??= ctx.entity(Shop, 'shop')).tell.add(ctx.key);
+      if (ctx.key === 'throws') throw new Error('no');
+    };
+    ['throws', 'good', 'throws'].forEach(run);
+    await system.advance(100);
+    expect(await shop.ask.list()).toEqual(['good']);
+  });
+
+  it('does not belong to the handler that sent the ref', async () => {
+    const { system, shop, run } = await setUp();
+    script = async (ctx, _state, payload) => {
+      if (ctx.key === 'inner') return payload.tell.add('inner');
+      await ctx.entity(Buyer, 'inner').ask.run(ctx.entity(Shop, 'shop'));
+      throw new Error('no');
+    };
+    run('outer');
+    await system.advance(100);
+    expect(await shop.ask.list()).toEqual(['inner']);
+  });
+
+  it('of an actor is not rolled back with an entity', async () => {
+    const { system, shop, run } = await setUp();
+    script = (ctx) => limited(() => ctx.sleep(10)).then(never);
+    run('a');
+    await system.advance(1);
+    (await system.spawn(Clerk)).tell.buy();
+    await system.advance(2_000);
+    expect(await shop.ask.list()).toEqual(['clerk']);
+  });
+});
+
+describe('an abandoned handler', () => {
+  it.each([true, false])('does not block the jobs after it (with their signals: %s)', async (hasSignal) => {
+    const { system, shop } = await setUp();
+    const queues = await queue.start(system, { queues: [Jobs], storage: 'memory' });
+    const job = async (delay: number, signal: AbortSignal): Promise<void> => {
+      await shop.ask.wait(delay, hasSignal ? { signal } : {});
+    };
+    queues.consume(Jobs, ({ payload, signal }) => limited(() => job(payload, signal)), { concurrency: 8 });
+    await queues.enqueue(Jobs, 1_200);
+    await system.advance(900);
+    for (let n = 0; n < 5; n++) await queues.enqueue(Jobs, 1);
+    await system.advance(5_000);
+    expect(await queues.stats(Jobs)).toMatchObject({ completed: 5, dead: 1 });
+  });
+
+  it('loses its lock after the TTL, while the handler behind it keeps its own', async () => {
+    const { system, run, after } = await setUp();
+    const locks = (await after(2_000, lock.start(system))) as lock.Locks;
+    script = async (ctx) => {
+      const own = await lock.attach(ctx);
+      await limited(() => own.lockAll([ctx.key], { ttl: 600 }));
+      if (ctx.key === 'hangs') await never();
+    };
+    ['hangs', 'good'].forEach(run);
+    const held = () => after(50, Promise.all(['hangs', 'good'].map((key) => locks.isLocked(key))));
+    await system.advance(1_050);
+    expect(await held()).toEqual([true, true]);
+    await system.advance(2_000);
+    expect(await held()).toEqual([false, true]);
+  });
+
+  it('of a saga loses its lock', async () => {
+    const { system, after } = await setUp();
+    const locks = (await after(2_000, lock.start(system))) as lock.Locks;
+    await after(900, (await saga.start(system, { saga: Hanging, storage: 'memory' })).run());
+    expect(await after(2_000, locks.isLocked('report'))).toBe(true);
+    expect(await after(50, locks.isLocked('report'))).toBe(false);
+  });
+});
