@@ -222,6 +222,7 @@ export function storeConformance(open: () => Promise<EntityStore>, isDurable = t
     expect(await store.due([9], 7, 10)).toEqual([{ type: 'reopened', key: 'a', dueAt: 7 }]);
     await store.save([{ ...change('b', ''), items: [put('2', 'later')] }]);
     expect([await list('reopened', 'a'), await list('reopened', 'b')]).toEqual([['1=kept'], ['2=later']]);
-    expect(await store.claim([9])).toEqual([change('', '').epoch + 1]);
+    expect(await store.epochs([9])).toEqual([change('', '').epoch]);
+    expect((await store.claim([9]))[0]).toBeGreaterThan(change('', '').epoch);
   });
 }

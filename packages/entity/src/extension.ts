@@ -1,5 +1,6 @@
 /** What Troupe's services on entities need besides the public API: `@troupe/entity/extension`. */
 
+export type { PostgresClient } from '@troupe/postgres';
 export {
   abandonBackground,
   activationOf,
@@ -15,5 +16,6 @@ export { isTroupeFailure } from './delivery/blame.ts';
 export type { Namespace } from './namespaces.ts';
 export type { Description } from './routing/protocol.ts';
 export { decodeOn, describeNamespace, EntityServiceHandle, isStopping, kernelOf } from './service/service-handle.ts';
+export { tellInTransaction } from './service/staged-messages.ts';
 export { startNamespace } from './service/start.ts';
 export { memoryStore } from './store/memory-store.ts';

@@ -1,3 +1,4 @@
+export type { PostgresClient, PostgresConnectionOptions, PostgresPool } from '@troupe/postgres';
 export type { EntityItems, RangeOptions } from './data/items.ts';
 export type { BackgroundContext, EntityContext } from './definition/context.ts';
 export {

@@ -11,6 +11,7 @@ import {
   KEY_LENGTH_MAX,
   type StoreIdentity,
 } from '../store/entity-store.ts';
+import type { StagingTarget } from '../store/postgres-staging.ts';
 
 /** A message for an entity. The host accepts it only while it serves the shard with this epoch. */
 export type Call = readonly [
@@ -196,6 +197,8 @@ export interface Description {
   readonly name: string;
   /** The name of the `durable` service that this one is a part of. */
   readonly partOf?: string;
+  /** @internal Set if the store takes messages from the application's SQL transactions. */
+  readonly staging?: StagingTarget | undefined;
   /** The module and the stored name of each definition. */
   readonly definitions: readonly { readonly url: string; readonly name: string }[];
 }

@@ -12,6 +12,7 @@ import {
 } from '@troupe/service-kit';
 import type { AnyEntityDefinition } from '../definition/define-entity.ts';
 import { namespacesOf, partOf, type ServiceKind } from '../namespaces.ts';
+import type { HostSettings } from '../routing/protocol.ts';
 import { EntityCoordinator, EntityHost } from '../sharding/actors.ts';
 import { Coordinator } from '../sharding/coordinator.ts';
 import { CoordinatorLink } from '../sharding/coordinator-link.ts';
@@ -23,6 +24,7 @@ import { memoryStore } from '../store/memory-store.ts';
 import { type EntityStoreOption, openStore } from '../store/open-store.ts';
 import type { PostgresStoreOptions } from '../store/postgres-store.ts';
 import type { EntityServiceHandle } from './service-handle.ts';
+import { relayStaged } from './staged-messages.ts';
 
 /** The options of a store and its shards. With `nodes` or `processes`, the store is a Raft group that has a member in each. */
 export interface RuntimeOptions extends PlacementOptions {
@@ -95,6 +97,7 @@ export async function startRuntime<H extends EntityServiceHandle>(
       handoffTimeout,
       isExclusive: store.isExclusive && cluster === undefined,
       hasCollections: store.listItems !== undefined,
+      ...(store.staging && { staging: store.staging.target }),
     };
     // A timer that never ends would keep a test with a custom store from running out of virtual time.
     const pollsEpochs = cluster === undefined && Object.hasOwn(option as object, 'postgres');
@@ -102,8 +105,24 @@ export async function startRuntime<H extends EntityServiceHandle>(
     const coordinator = new Coordinator(kernel, store, settings, peers, pollsEpochs);
     await run(lifetime, kind, links, coordinator, raft?.processes !== undefined);
     monitorShards(lifetime, coordinator, kind);
+    followServer(lifetime, settings, coordinator);
     return await open(lifetime);
   });
+}
+
+/** Follows what happens on a database server without this process: restarts, and the application's own transactions. */
+function followServer(lifetime: Lifetime, { kind, name, definitions }: HostSettings, coordinator: Coordinator): void {
+  const { store, local } = coordinator;
+  store.onRestart?.(() => {
+    const leases = [...local.owned.keys()].map(local.leaseOf);
+    if (leases.length === 0 || lifetime.isClosed) return;
+    const message = 'PostgreSQL has restarted or failed over; entities are loaded again in case it has lost commits';
+    lifetime.host.log.warn({ kind, name }, message);
+    local.revoke(leases).catch(() => {});
+    coordinator.onLost(leases, false);
+  });
+  const types = definitions.map((each) => each.name);
+  if (store.staging) relayStaged(lifetime, kind, store.staging, types, (shard) => local.owned.has(shard));
 }
 
 /** Reserves the namespaces of a service until it closes. */

@@ -21,6 +21,7 @@ import { Router } from '../routing/router.ts';
 import { CoordinatorLink } from '../sharding/coordinator-link.ts';
 import { ShardHost } from '../sharding/shard-host.ts';
 import type { OpenEntityStore } from '../store/entity-store.ts';
+import { StagingLink } from '../store/postgres-staging.ts';
 
 /** The base of a handle to the entity service of a namespace. It has the status, backups and member changes. */
 export abstract class EntityServiceHandle extends ReplicatedHandle<ReadonlyMap<string, NodeLoad | Error>> {
@@ -104,8 +105,12 @@ export const decodeOn = (kernel: BareKernel, namespace: Namespace, bytes: Uint8A
   decodeValue(bytes, partOf(kernel, ShardHost, namespace).refs);
 
 /** Resolves with the name and the definitions of a namespace's service in this process, or undefined if it is not running. */
-export function describeNamespace(owner: ClientOwner, namespace: Namespace): Promise<Description | undefined> {
-  return ask<Description | undefined>(owner, namespace, { op: 'entity-describe' }).catch(() => undefined);
+export async function describeNamespace(owner: ClientOwner, namespace: Namespace): Promise<Description | undefined> {
+  const running = await ask<Description | undefined>(owner, namespace, { op: 'entity-describe' }).catch(
+    () => undefined,
+  );
+  partOf(kernelOf(owner), StagingLink, namespace).target = running?.staging;
+  return running;
 }
 
 /** Whether a namespace's service, or its system, has begun to stop. Work that fails from then on may have failed for that reason. */

@@ -9,6 +9,7 @@ import { type Namespace, partOf } from '../namespaces.ts';
 import type { Member } from '../routing/placement.ts';
 import type { Answer, Call, HostSettings, HostShards, Lease } from '../routing/protocol.ts';
 import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
+import { withRelays } from './relay-entity.ts';
 import { ShardHost } from './shard-host.ts';
 
 export interface HostProtocol {
@@ -63,12 +64,10 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
         host.context = ctx;
         clientHost(ctx).sharesHandles = true;
         addCallerCheck(mustNotBeAbandoned);
-        return replyLater(ctx, async () =>
-          host.configure(
-            await Promise.all(settings.definitions.map(({ url, name }) => loadType(kernel, url, name))),
-            settings,
-          ),
-        );
+        return replyLater(ctx, async () => {
+          const types = await Promise.all(settings.definitions.map(({ url, name }) => loadType(kernel, url, name)));
+          host.configure(settings.staging === undefined ? types : withRelays(types), settings);
+        });
       },
       active: (settings, _none: undefined, ctx) => hostOf(settings, ctx).activeCount,
       call: (settings, call: Call, ctx) => deferred(ctx, (reply) => hostOf(settings, ctx).receive(call, reply)),

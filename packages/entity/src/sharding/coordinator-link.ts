@@ -2,7 +2,7 @@
 
 import type { Context } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
-import { peekRecord } from '../data/record.ts';
+import { pack, peekRecord } from '../data/record.ts';
 import { notStarted } from '../errors.ts';
 import { type Namespace, register } from '../namespaces.ts';
 import type {
@@ -16,16 +16,19 @@ import type {
   RouteTable,
   StuckHandler,
 } from '../routing/protocol.ts';
-import type { EntityChange, EntityId, EntityStore } from '../store/entity-store.ts';
+import type { EntityChange, EntityId, OpenEntityStore } from '../store/entity-store.ts';
 import type { PeerProtocol } from './actors.ts';
 
 /** The reply to a load ends after about this many bytes, so that it fits in a message. */
 const LOAD_BYTES = 2 ** 22;
 /** The most records that one page of keys examines. */
 const KEYS_PAGE = 128;
+/** A record's state begins within this many bytes. It is empty if the entity has been erased. */
+const HEADER_BYTES = 160;
+const EMPTY_STATE = pack(new Uint8Array(0));
 
 export interface Coordinating extends PeerProtocol {
-  readonly store: EntityStore;
+  readonly store: OpenEntityStore;
   /** Receives the context of the actor that is the parent of the hosts. */
   adopt(ctx: Context): void;
   routes(): RouteTable;
@@ -52,7 +55,7 @@ export class CoordinatorLink {
     this.namespace = namespace;
     const list = Array.isArray;
     register<CoordinatorMessage>(kernel, namespace, {
-      'entity-describe': { fields: [], handle: () => this.coordinator?.describe(namespace) },
+      'entity-describe': { fields: [], handle: () => this.describe() },
       'entity-status': { fields: [], handle: (_from, { timeout }) => this.started.nodeLoads(timeout) },
       'entity-stuck': { fields: [], handle: (_from, { longerThan }) => this.started.stuck(longerThan) },
       'entity-keys': { fields: [], handle: (_from, query) => this.keys(query) },
@@ -77,18 +80,30 @@ export class CoordinatorLink {
     return this.coordinator;
   }
 
-  /** An erased entity can still have a record, so the records must be read. */
+  private describe(): Description | undefined {
+    const description = this.coordinator?.describe(this.namespace);
+    const staging = this.coordinator?.store.staging?.target;
+    return description && staging ? { ...description, staging } : description;
+  }
+
+  /** An erased entity can still have a record, so a record must be read unless its start shows a state. */
   private async keys({ type, after, having }: KeysQuery): Promise<KeysPage> {
     const { store } = this.started;
     const all = await store.keys(type, after, KEYS_PAGE);
-    const records = all.length === 0 ? [] : await store.load(all.map((key) => ({ type, key })));
-    const keys = all.filter((_, index) => {
+    let ids = all.map((key) => ({ type, key }));
+    if (having === 'state' && store.loadStarts !== undefined && ids.length > 0) {
+      const starts = await store.loadStarts(ids, HEADER_BYTES);
+      ids = ids.filter((_, index) => Buffer.from(starts[index] ?? EMPTY_STATE).indexOf(EMPTY_STATE) >= 0);
+    }
+    const records = ids.length === 0 ? [] : await store.load(ids);
+    const keys = new Set(all);
+    for (const [index, { key }] of ids.entries()) {
       const record = records[index];
-      if (record === undefined) return false;
-      const extras = peekRecord(type, record)?.extras;
-      return having === 'state' ? extras?.expiresAt === undefined : extras?.setAside !== undefined;
-    });
-    return { keys, last: all.at(-1) };
+      const extras = record && peekRecord(type, record)?.extras;
+      const matches = having === 'state' ? extras?.expiresAt === undefined : extras?.setAside !== undefined;
+      if (record === undefined || !matches) keys.delete(key);
+    }
+    return { keys: [...keys], last: all.at(-1) };
   }
 
   private async states({ type, after }: Omit<KeysQuery, 'having'>): Promise<KeysPage> {
@@ -102,7 +117,8 @@ export class CoordinatorLink {
   }
 
   private async load(ids: readonly EntityId[]): Promise<readonly (Uint8Array | undefined)[]> {
-    const records = await this.started.store.load(ids);
+    const { store } = this.started;
+    const records = await (store.loadFirst?.(ids) ?? store.load(ids));
     let count = 0;
     for (let bytes = 0; count < records.length && bytes < LOAD_BYTES; count++) bytes += records[count]?.length ?? 0;
     return records.slice(0, count);

@@ -8,6 +8,7 @@
  */
 
 import type { BackupSource, MemberGroup } from '@troupe/service-kit';
+import type { Staging } from './postgres-staging.ts';
 
 /** The number of shards. It is part of the stored format. */
 export const SHARDS = 256;
@@ -38,6 +39,11 @@ export interface EntityChange extends EntityId {
   readonly record: Uint8Array | undefined;
   /** When the entity's next reminder is due, as an integer number of milliseconds since the Unix epoch. */
   readonly dueAt: number | undefined;
+  /**
+   * The last bytes of the record that this change replaces, which hold its version. It is empty if there was no record.
+   * A store that can lose commits treats the change as fenced off if its record ends differently. Others may ignore it.
+   */
+  readonly expected?: Uint8Array | undefined;
   /** Whether to empty the collection before `items` are written. The save must not take longer for a large one. */
   readonly clearItems?: boolean | undefined;
   /**
@@ -140,6 +146,14 @@ export interface OpenEntityStore extends EntityStore {
   readonly backup?: BackupSource;
   /** @internal The Raft group of a replicated store. */
   readonly group?: MemberGroup;
+  /** @internal The messages that applications have written in their own transactions. */
+  readonly staging?: Staging;
+  /** @internal Like `load`, but it leaves out the records after the first few megabytes. */
+  loadFirst?(ids: readonly EntityId[]): Promise<readonly (Uint8Array | undefined)[]>;
+  /** @internal Like `load`, for the first bytes of each record. */
+  loadStarts?(ids: readonly EntityId[], length: number): Promise<readonly (Uint8Array | undefined)[]>;
+  /** @internal Sets the listener for a restart or failover of the server. Saves reject until their shards are claimed again. */
+  onRestart?(listener: () => void): void;
 }
 
 /** Takes items until they reach the `limit` or the `bytes` of a range. */

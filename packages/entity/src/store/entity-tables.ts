@@ -54,10 +54,15 @@ export class EntityTables {
     return ids.map(({ type, key }) => this.data.types.get(type)?.get(key)?.record);
   }
 
-  save(changes: readonly EntityChange[]): number[] {
+  /** @param checksVersions False for replicas, because those of release 0.2 would decide differently. */
+  save(changes: readonly EntityChange[], checksVersions = false): number[] {
     const fenced: number[] = [];
     for (const [index, change] of changes.entries())
-      if (RULES.acceptsEpoch(change.epoch, this.data.epochs[change.shard] as number)) this.write(change);
+      if (
+        RULES.acceptsEpoch(change.epoch, this.data.epochs[change.shard] as number) &&
+        (!checksVersions || this.isExpected(change))
+      )
+        this.write(change);
       else fenced.push(index);
     return fenced;
   }
@@ -78,6 +83,13 @@ export class EntityTables {
   listItems(range: ItemRange): Item[] {
     const items = this.data.collections.get(nameOf(range));
     return pageOf(entriesBetween(items, range.start, range.end, range.reverse), range);
+  }
+
+  private isExpected({ type, key, expected }: EntityChange): boolean {
+    if (expected === undefined) return true;
+    const record = this.data.types.get(type)?.get(key)?.record;
+    if (record === undefined || expected.length === 0) return (record?.length ?? 0) === expected.length;
+    return expected.every((byte, index) => byte === record[record.length - expected.length + index]);
   }
 
   private write(change: EntityChange): void {

@@ -1,6 +1,7 @@
 /** Opens the entity store that an option describes. */
 
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { isPool } from '@troupe/postgres/internal';
 import { checkStorage, clientHost, PLACEMENT_OPTIONS, type StorageOption } from '@troupe/service-kit';
 import { DEFAULT_NAMES, type ServiceKind } from '../namespaces.ts';
 import { embeddedStore } from './embedded-store.ts';
@@ -44,6 +45,7 @@ export async function openStore(
     mustHaveOnly('the PostgreSQL storage', option, ['postgres', 'create']);
     const { postgres, ...common } = option;
     mustBeObject('the options of the PostgreSQL store', postgres);
+    if (isPool(postgres as unknown)) throw optionInvalid('postgres', 'options such as { pool }', 'a pool');
     const { table = `troupe_${DEFAULT_NAMES[kind]}` } = postgres;
     return await postgresStore({ ...postgres, ...common, table }, clientHost(system).log);
   }

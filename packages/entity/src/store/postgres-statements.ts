@@ -9,25 +9,25 @@
  * number to the table of dropped ones, and `sweep` deletes their items a few at a time.
  */
 
-import { SHARDS } from './entity-store.ts';
+import { DURABLY } from '@troupe/postgres/internal';
+import { SERVER } from './postgres-server.ts';
 
-/** The formats of the tables of records, and of the tables of collections. */
-export const FORMAT = 1;
-export const ITEMS_FORMAT = 1;
 const SWEEP_ROWS = 2_000;
-
-/** Makes the statement's own commit wait for the disk, even where `synchronous_commit` is off. */
-const DURABLY = `CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END`;
+/** The reply to a batch of reads ends after about this many bytes. */
+const REPLY_BYTES = 2 ** 22;
+/**
+ * The server's time in milliseconds. A counter alone could repeat a number: a failover can lose the last claim of a
+ * shard, and a copy of the tables, such as a logical replica, starts with a new sequence.
+ */
+const NOW = '(extract(epoch FROM clock_timestamp()) * 1000)::bigint';
 
 export type Statements = Readonly<
   Record<
-    | 'create'
-    | 'createItems'
-    | 'format'
-    | 'itemsFormat'
     | 'claim'
     | 'epochs'
     | 'load'
+    | 'loadStarts'
+    | 'insert'
     | 'save'
     | 'saveItems'
     | 'due'
@@ -44,20 +44,15 @@ export function statements(table: string): Statements {
   const [shards, collections, items, dropped] = ['shards', 'collections', 'items', 'dropped'].map(
     (suffix) => `${table}_${suffix}`,
   );
-  // The advisory lock keeps processes that start together from creating the tables twice.
-  const createOnce = (formatTable: string, format: number, tables: string): string => `DO $$ BEGIN
-      PERFORM pg_advisory_xact_lock(hashtext('${table}'));
-      IF to_regclass('${formatTable}') IS NULL THEN
-        CREATE TABLE ${formatTable} AS SELECT ${format} AS format;
-        ${tables}
-      END IF;
-    END $$`;
+  // `expected` is NULL for no check, and empty for no record.
   const save = (more: string): string => `WITH latest AS MATERIALIZED (
         SELECT shard, epoch, ${DURABLY} FROM ${shards} WHERE shard = ANY($3) ORDER BY shard FOR SHARE),
       change AS MATERIALIZED (
-        SELECT given.*, given.epoch = latest.epoch AS is_current
-        FROM unnest($1::bytea[], $2::bytea[], $3::integer[], $4::bigint[], $5::bytea[], $6::float8[])
-          WITH ORDINALITY AS given (type, key, shard, epoch, record, due_at, position)
+        SELECT given.*, given.epoch = latest.epoch AND (SELECT ${SERVER} = $8) AND (expected IS NULL OR expected = coalesce((
+          SELECT substring(old.record FROM octet_length(old.record) + 1 - greatest(octet_length(expected), 1))
+          FROM "${table}" AS old WHERE old.type = given.type AND old.key = given.key), '')) AS is_current
+        FROM unnest($1::bytea[], $2::bytea[], $3::integer[], $4::bigint[], $5::bytea[], $6::float8[], $7::bytea[])
+          WITH ORDINALITY AS given (type, key, shard, epoch, record, due_at, expected, position)
         JOIN latest USING (shard)),
       erased AS (
         DELETE FROM "${table}" AS old USING change
@@ -66,48 +61,45 @@ export function statements(table: string): Statements {
         INSERT INTO "${table}" SELECT type, key, shard, record, due_at FROM change WHERE is_current AND record IS NOT NULL
         ON CONFLICT (type, key) DO UPDATE SET record = excluded.record, due_at = excluded.due_at)
       ${more}
-      SELECT position FROM change WHERE NOT is_current ORDER BY position`;
-  // `octet_length` does not read a large value, so only the values of the page are fetched.
-  const list = (order: string): string => `SELECT key, value FROM (
-        SELECT key, value, sum(octet_length(value)) OVER (ORDER BY key ${order}) - octet_length(value) AS bytes_before
-        FROM (
-          SELECT key, value FROM ${items}
-          WHERE collection = (SELECT collection FROM ${collections} WHERE type = $1 AND key = $2) AND key >= $3 AND key < $4
-          ORDER BY key ${order} LIMIT $5) AS candidate) AS page
-      WHERE bytes_before < $6 ORDER BY key ${order}`;
+      SELECT position, ${SERVER} AS server FROM change WHERE NOT is_current ORDER BY position`;
+  // `octet_length` does not read a large value, so only the values of the reply are fetched.
+  const firstValues = (found: string): string => `SELECT value FROM (
+        SELECT position, value, sum(octet_length(value)) OVER (ORDER BY position) AS total FROM (${found} OFFSET 0) AS found
+      ) AS summed WHERE coalesce(total, 0) - coalesce(octet_length(value), 0) < ${REPLY_BYTES} ORDER BY position`;
+  // Unlike a join, a subquery uses the index even while the table's statistics are out of date.
+  const records = (value: string): string => `SELECT position,
+        (SELECT ${value} FROM "${table}" WHERE type = id.type AND key = id.key) AS value
+      FROM unnest($1::bytea[], $2::bytea[]) WITH ORDINALITY AS id (type, key, position)`;
+  const collectionOfId = `(SELECT collection FROM ${collections} WHERE type = id.type AND key = id.key)`;
+  // Each range that is answered has at least one row. That of an empty range has no key. $7 is the highest count,
+  // because the planner needs a constant limit to choose the index.
+  const list = (order: string): string => `SELECT position, key, value FROM (
+        SELECT position, page.key, value,
+          sum(octet_length(value)) OVER (ORDER BY position RANGE BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS total
+        FROM unnest($1::bytea[], $2::bytea[], $3::bytea[], $4::bytea[], $5::bigint[], $6::bigint[])
+          WITH ORDINALITY AS id (type, key, low, high, count, bytes, position)
+        LEFT JOIN LATERAL (
+          SELECT key, value, sum(octet_length(value)) OVER (ORDER BY key ${order}) - octet_length(value) AS bytes_before
+          FROM (
+            SELECT key, value FROM ${items} WHERE collection = ${collectionOfId} AND key >= low AND key < high
+            ORDER BY key ${order} LIMIT $7) AS candidate
+          ORDER BY key ${order} LIMIT count) AS page ON bytes_before < bytes) AS pages
+      WHERE coalesce(total, 0) < ${REPLY_BYTES} ORDER BY position, key ${order}`;
   return {
-    create: createOnce(
-      `${table}_format`,
-      FORMAT,
-      `CREATE TABLE ${shards} (shard integer PRIMARY KEY, epoch bigint NOT NULL);
-        INSERT INTO ${shards} SELECT generate_series(0, ${SHARDS - 1}), 0;
-        CREATE TABLE "${table}" (
-          type bytea, key bytea, shard integer NOT NULL, record bytea NOT NULL, due_at float8, PRIMARY KEY (type, key));
-        CREATE INDEX ON "${table}" (due_at) WHERE due_at IS NOT NULL;`,
-    ),
-    createItems: createOnce(
-      `${table}_item_version`,
-      ITEMS_FORMAT,
-      `CREATE TABLE ${collections} (type bytea, key bytea, collection bigint NOT NULL, PRIMARY KEY (type, key));
-        CREATE SEQUENCE ${table}_numbers OWNED BY ${collections}.collection;
-        CREATE TABLE ${items} (collection bigint, key bytea, value bytea NOT NULL, PRIMARY KEY (collection, key));
-        CREATE TABLE ${dropped} (collection bigint PRIMARY KEY);`,
-    ),
-    format: `SELECT format FROM ${table}_format`,
-    itemsFormat: `SELECT format FROM ${table}_item_version`,
-    claim: `UPDATE ${shards} SET epoch = epoch + 1
+    claim: `UPDATE ${shards} SET epoch = greatest(epoch + 1, ${NOW})
       WHERE shard IN (SELECT shard FROM ${shards} WHERE shard = ANY($1) ORDER BY shard FOR UPDATE)
-      RETURNING shard, epoch, ${DURABLY}`,
-    epochs: `SELECT shard, epoch FROM ${shards} WHERE shard = ANY($1)`,
-    load: `SELECT record FROM unnest($1::bytea[], $2::bytea[]) WITH ORDINALITY AS id (type, key, position)
-      LEFT JOIN "${table}" USING (type, key) ORDER BY position`,
+      RETURNING shard, epoch, ${SERVER} AS server, ${DURABLY}`,
+    epochs: `SELECT shard, epoch, ${SERVER} AS server FROM ${shards} WHERE shard = ANY($1)`,
+    load: firstValues(records('record')),
+    loadStarts: `${records('substring(record FOR $3)')} ORDER BY position`,
+    insert: `INSERT INTO "${table}" VALUES ($1, $2, 0, $3) ON CONFLICT DO NOTHING RETURNING ${DURABLY}`,
     save: save(''),
-    // $7 has the positions of the changes that clear a collection. $8 to $10 are the items, with their changes' positions.
+    // $9 has the positions of the changes that clear a collection. $10 to $12 are the items, with their changes' positions.
     saveItems: save(`,
       touched AS MATERIALIZED (
         SELECT position, type, key, collection AS before, CASE
-          WHEN collection IS NOT NULL AND position <> ALL($7::bigint[]) THEN collection
-          WHEN position IN (SELECT unnest($8::bigint[])) THEN nextval('${table}_numbers') END AS after
+          WHEN collection IS NOT NULL AND position <> ALL($9::bigint[]) THEN collection
+          WHEN position IN (SELECT unnest($10::bigint[])) THEN (${NOW} << 20) + nextval('${table}_numbers') % (1 << 20) END AS after
         FROM change LEFT JOIN ${collections} USING (type, key) WHERE is_current),
       drop_old AS (
         INSERT INTO ${dropped} SELECT before FROM touched WHERE before IS NOT NULL AND before IS DISTINCT FROM after),
@@ -119,7 +111,7 @@ export function statements(table: string): Statements {
         ON CONFLICT (type, key) DO UPDATE SET collection = excluded.collection),
       item AS MATERIALIZED (
         SELECT after AS collection, given.key, value
-        FROM unnest($8::bigint[], $9::bytea[], $10::bytea[]) AS given (position, key, value) JOIN touched USING (position)),
+        FROM unnest($10::bigint[], $11::bytea[], $12::bytea[]) AS given (position, key, value) JOIN touched USING (position)),
       delete_items AS (
         DELETE FROM ${items} AS old USING item
         WHERE item.value IS NULL AND old.collection = item.collection AND old.key = item.key),
@@ -128,9 +120,9 @@ export function statements(table: string): Statements {
         ON CONFLICT (collection, key) DO UPDATE SET value = excluded.value)`),
     due: `SELECT type, key, due_at FROM "${table}" WHERE shard = ANY($1) AND due_at <= $2 ORDER BY due_at LIMIT $3`,
     keys: `SELECT key FROM "${table}" WHERE type = $1 AND key >= $2 ORDER BY key LIMIT $3`,
-    loadItems: `SELECT value FROM unnest($1::bytea[], $2::bytea[], $3::bytea[]) WITH ORDINALITY AS id (type, key, item, position)
-      LEFT JOIN ${collections} AS owner USING (type, key)
-      LEFT JOIN ${items} AS stored ON stored.collection = owner.collection AND stored.key = id.item ORDER BY position`,
+    loadItems: firstValues(`SELECT position,
+        (SELECT value FROM ${items} WHERE collection = ${collectionOfId} AND key = id.item) AS value
+      FROM unnest($1::bytea[], $2::bytea[], $3::bytea[]) WITH ORDINALITY AS id (type, key, item, position)`),
     listItems: list('ASC'),
     listItemsReverse: list('DESC'),
     // It returns no row when nothing was left to do.

@@ -1,100 +1,185 @@
 /** An entity store in PostgreSQL, which any number of processes can share. */
 
 import { type Logger, optionInvalid } from '@troupe/actors';
+import type { PostgresConnectionOptions } from '@troupe/postgres';
+import { byteaArray, Connections, mustBeTableName, sqlStateOf } from '@troupe/postgres/internal';
+import { createError } from '@troupe/service-kit';
 import { RULES } from '../rules.ts';
 import {
   type EntityChange,
   type EntityId,
   type EntityStore,
   ITEM_KEY_LENGTH_MAX,
+  type Item,
+  type ItemId,
+  type ItemRange,
   type OpenEntityStore,
 } from './entity-store.ts';
-import { otherFormat } from './errors.ts';
-import { Connections } from './postgres-connections.ts';
-import { FORMAT, ITEMS_FORMAT, type Statements, statements } from './postgres-statements.ts';
-import { textBytes, textOf } from './text-bytes.ts';
+import { available, storeError } from './errors.ts';
+import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
+import { ServerWatch } from './postgres-server.ts';
+import { openStaging } from './postgres-staging.ts';
+import { type Statements, statements } from './postgres-statements.ts';
+import { findStore, prepareTables, type Query } from './postgres-tables.ts';
+import { ReadQueue } from './read-queue.ts';
+import { textBytes, textBytesAfter, textOf } from './text-bytes.ts';
 
 /** Options of the PostgreSQL store. Other properties are passed to `pg.Pool`. */
-export interface PostgresStoreOptions {
-  /** The server and database. By default, `pg` reads the `PG*` environment variables. */
-  readonly connectionString?: string;
+export interface PostgresStoreOptions extends PostgresConnectionOptions {
   /** The name of the table of records, and the prefix of the others. @default 'troupe_entities' */
   readonly table?: string;
-  readonly [poolOption: string]: unknown;
+  /** Whether to create the store if it does not exist. @default true */
+  readonly create?: boolean;
 }
 
-const INSUFFICIENT_PRIVILEGE = '42501';
+interface Database {
+  readonly sql: Statements;
+  readonly query: Query;
+  readonly reads: ReadQueue;
+  readonly server: ServerWatch;
+  close(): Promise<void>;
+}
+
+/** The most reads of each kind in one statement. */
+const BATCH_MAX = { records: 256, items: 1_024, ranges: 32 } as const;
+/** The role lacks a privilege, or the server is read-only. */
+const DENIALS = ['42501', '25006'];
 /** Sorts after every item key. */
 const LAST = Buffer.alloc(2 * ITEM_KEY_LENGTH_MAX + 1, 0xff);
 
-/** @throws TROUPE_ENTITY_STORE_CLIENT_MISSING, TROUPE_ENTITY_STORE_UNAVAILABLE, TROUPE_ENTITY_STORE_VERSION */
+/**
+ * @throws TROUPE_ENTITY_STORE_CLIENT_MISSING, TROUPE_ENTITY_STORE_UNAVAILABLE, TROUPE_ENTITY_STORE_VERSION,
+ * TROUPE_STORAGE_MISSING
+ */
 export async function postgresStore(
-  { table = 'troupe_entities', ...pooling }: PostgresStoreOptions,
+  { table = 'troupe_entities', create = true, ...pooling }: PostgresStoreOptions,
   log: Logger,
 ): Promise<OpenEntityStore> {
-  if (typeof table !== 'string' || !/^[a-z_][a-z0-9_]{0,47}$/.test(table))
-    throw optionInvalid(
-      'the table of the PostgreSQL store',
-      'up to 48 lowercase letters, digits or underscores',
-      table,
-    );
-  const db = await Connections.open(pooling, log);
-  const sql = statements(table);
-  const prepare = async (create: string, read: string, expected: number, name: string): Promise<void> => {
-    await db.query(create);
-    const [row] = await db.query<{ format: number }>(read);
-    if (row?.format !== expected) throw otherFormat(`The table ${name}`, row?.format, expected);
-  };
-  let records: OpenEntityStore | undefined;
+  mustBeTableName('the table of the PostgreSQL store', table);
+  if (typeof create !== 'boolean') throw optionInvalid('create', 'true or false', create);
+  const connections = await Connections.open(pooling, {
+    log,
+    clientMissing: (message, cause) => storeError('TROUPE_ENTITY_STORE_CLIENT_MISSING', message, {}, cause),
+  });
+  const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
   try {
-    await prepare(sql.create, sql.format, FORMAT, table);
-    records = recordStore(db, sql);
-    await prepare(sql.createItems, sql.itemsFormat, ITEMS_FORMAT, `${table}_items`);
-    return { ...records, ...itemMethods(db, sql, records, log) };
-  } catch (err) {
-    // A role that may only read and write the tables of records keeps working, without collections.
-    if (records !== undefined && (err as { cause?: { code?: string } }).cause?.code === INSUFFICIENT_PRIVILEGE) {
+    const server = await openRecords(query, table, create, log);
+    const reads = new ReadQueue(Math.ceil(connections.size / 2));
+    const db: Database = { sql: statements(table), query, reads, server, close: () => connections.close() };
+    // A role that may only use the tables of an earlier release keeps working, without the later features.
+    const staging = await openStaging(query, table, server).catch(mustBeDenial);
+    const store = { ...recordStore(db), ...(staging && { staging }) };
+    try {
+      await prepareTables(query, table, 'items');
+    } catch (err) {
+      mustBeDenial(err);
       const message = `Entities cannot use collections, because the PostgreSQL role may not create or read their tables. Start once with a role that may, and grant access to the tables and the sequence ${table}_*.`;
       log.warn({ err }, message);
-      return records;
+      return store;
     }
-    await db.close();
-    throw err;
+    return { ...store, ...itemReads(db), ...itemWrites(db, log) };
+  } catch (error) {
+    await connections.close();
+    throw error;
   }
 }
 
-function recordStore(db: Connections, sql: Statements): OpenEntityStore {
+function mustBeDenial(error: unknown): undefined {
+  if (!DENIALS.includes(sqlStateOf(error) ?? '')) throw error;
+}
+
+async function openRecords(query: Query, table: string, create: boolean, log: Logger): Promise<ServerWatch> {
+  const { isFound, database, server } = await findStore(query, table);
+  if (!isFound && !create) {
+    const message = `The PostgreSQL database '${database}' has no store '${table}', and create is false. Check the connection, the table and the search_path.`;
+    throw createError('TROUPE_STORAGE_MISSING', message, { database, table });
+  }
+  await prepareTables(query, table, 'records');
+  if (!isFound) log.info({ database, table }, 'created a new, empty store');
+  return new ServerWatch(server);
+}
+
+function recordStore(db: Database): OpenEntityStore {
+  const { sql, reads, server } = db;
+  const read: Query = (text, ...values) => reads.single(() => db.query(text, ...values));
+  const load = reads.batched(BATCH_MAX.records, (ids: readonly EntityId[]) => valuesOf(db.query, sql.load, ids));
   const epochs = async (text: string, shards: readonly number[]): Promise<number[]> => {
-    const rows = await db.query<{ shard: number; epoch: string }>(text, shards);
+    const rows = await db.query<{ shard: number; epoch: string; server: string }>(text, shards);
+    server.observe(rows[0]?.server);
+    if (text === sql.claim) for (const row of rows) server.onClaimed(row.shard, row.server);
     const byShard = new Map(rows.map(({ shard, epoch }) => [shard, Number(epoch)]));
     return shards.map((shard) => byShard.get(shard) as number);
   };
   return {
     isExclusive: false,
+    onRestart: (listener) => void (server.onChange = listener),
+    async identify(proposed) {
+      await db.query(sql.insert, textBytes(IDENTITY.type), textBytes(IDENTITY.key), encodeIdentity(proposed));
+      return decodeIdentity((await load(IDENTITY)) as Uint8Array);
+    },
     claim: (shards) => epochs(sql.claim, shards),
     epochs: (shards) => epochs(sql.epochs, shards),
-    load: async (ids) =>
-      (await db.query<{ record: Buffer | null }>(sql.load, ...idColumns(ids))).map(({ record }) => record ?? undefined),
+    load: (ids) => Promise.all(ids.map(load)),
+    loadFirst: (ids) => valuesOf(read, sql.load, ids),
+    loadStarts: (ids, length) => valuesOf(read, sql.loadStarts, ids, length),
     save: (changes) => save(db, sql.save, changes),
     async due(shards, until, limit) {
-      const rows = await db.query<{ type: Buffer; key: Buffer; due_at: number }>(sql.due, shards, until, limit);
+      const rows = await read<{ type: Buffer; key: Buffer; due_at: number }>(sql.due, shards, until, limit);
       return rows.map((row) => ({ type: textOf(row.type), key: textOf(row.key), dueAt: row.due_at }));
     },
     async keys(type, after, limit) {
       // A zero byte makes the smallest key that sorts after `after`.
       const first = after === undefined ? Buffer.alloc(0) : Buffer.concat([textBytes(after), Buffer.alloc(1)]);
-      return (await db.query<{ key: Buffer }>(sql.keys, textBytes(type), first, limit)).map(({ key }) => textOf(key));
+      return (await read<{ key: Buffer }>(sql.keys, textBytes(type), first, limit)).map(({ key }) => textOf(key));
     },
     close: () => db.close(),
   };
 }
 
-function itemMethods(
-  db: Connections,
-  sql: Statements,
-  records: EntityStore,
-  log: Logger,
-): Required<Pick<EntityStore, 'save' | 'loadItems' | 'listItems' | 'close'>> {
+function itemReads({ sql, query, reads }: Database): Required<Pick<EntityStore, 'loadItems' | 'listItems'>> {
+  const load = reads.batched(BATCH_MAX.items, (ids: readonly ItemId[]) =>
+    valuesOf(query, sql.loadItems, ids, textColumn(ids.map(({ item }) => item))),
+  );
+  const lister = (text: string): ((range: ItemRange) => Promise<Item[]>) =>
+    reads.batched(BATCH_MAX.ranges, (ranges: readonly ItemRange[]) => pagesOf(query, text, ranges));
+  const [list, listReverse] = [lister(sql.listItems), lister(sql.listItemsReverse)];
+  return {
+    loadItems: (ids) => Promise.all(ids.map(load)),
+    listItems: (range) => (range.reverse ? listReverse(range) : list(range)),
+  };
+}
+
+async function valuesOf(
+  query: Query,
+  text: string,
+  ids: readonly EntityId[],
+  ...more: unknown[]
+): Promise<(Uint8Array | undefined)[]> {
+  const rows = await query<{ value: Buffer | null }>(text, ...idColumns(ids), ...more);
+  return rows.map(({ value }) => value ?? undefined);
+}
+
+async function pagesOf(query: Query, text: string, ranges: readonly ItemRange[]): Promise<Item[][]> {
+  const limits = ranges.map(({ limit }) => limit);
+  const rows = await query<{ position: string; key: Buffer | null; value: Buffer }>(
+    text,
+    ...idColumns(ranges),
+    textColumn(ranges.map(({ start = '' }) => start)),
+    byteaArray(ranges.map(({ end }) => (end === undefined ? LAST : textBytes(end)))),
+    limits,
+    ranges.map(({ bytes }) => Math.max(bytes, 1)),
+    Math.max(...limits),
+  );
+  const pages: Item[][] = [];
+  for (const { position, key, value } of rows) {
+    const page = (pages[Number(position) - 1] ??= []);
+    if (key !== null) page.push([textOf(key), value]);
+  }
+  return pages;
+}
+
+function itemWrites(db: Database, log: Logger): Pick<EntityStore, 'save' | 'close'> {
+  const { sql } = db;
   let needsSweep = true;
   let isClosing = false;
   /** Deletes the items of dropped collections. After a failure, the next save starts it again. */
@@ -119,61 +204,52 @@ function itemMethods(
       );
       const columns = [
         items.map(({ position }) => position),
-        items.map(({ key }) => textBytes(key)),
-        items.map(({ value }) => bufferOf(value)),
+        textColumn(items.map(({ key }) => key)),
+        byteaArray(items.map(({ value }) => value)),
       ];
       const isPlain = cleared.length + items.length === 0;
       try {
-        return await (isPlain ? records.save(changes) : save(db, sql.saveItems, changes, cleared, ...columns));
+        return await (isPlain ? save(db, sql.save, changes) : save(db, sql.saveItems, changes, cleared, ...columns));
       } finally {
         needsSweep ||= cleared.length > 0;
         if (needsSweep && !isClosing) sweeping ??= sweep();
       }
     },
-    async loadItems(ids) {
-      const keys = ids.map(({ item }) => textBytes(item));
-      const rows = await db.query<{ value: Buffer | null }>(sql.loadItems, ...idColumns(ids), keys);
-      return rows.map(({ value }) => value ?? undefined);
-    },
-    async listItems({ type, key, start = '', end, reverse, limit, bytes }) {
-      const bounds = [textBytes(start), end === undefined ? LAST : textBytes(end)];
-      const values = [textBytes(type), textBytes(key), ...bounds, limit, Math.max(bytes, 1)];
-      const rows = await db.query<{ key: Buffer; value: Buffer }>(
-        reverse ? sql.listItemsReverse : sql.listItems,
-        ...values,
-      );
-      return rows.map((row) => [textOf(row.key), row.value]);
-    },
     async close() {
       isClosing = true;
       await sweeping;
-      await records.close();
+      await db.close();
     },
   };
 }
 
 async function save(
-  db: Connections,
+  db: Database,
   text: string,
   changes: readonly EntityChange[],
   ...more: unknown[]
 ): Promise<number[]> {
-  const fenced = await db.query<{ position: string }>(
+  const { server } = db;
+  server.mustBeUnchanged(changes);
+  const fenced = await db.query<{ position: string; server: string }>(
     text,
     ...idColumns(changes),
     changes.map(({ shard }) => shard),
     changes.map(({ epoch }) => epoch),
-    changes.map(({ record }) => bufferOf(record)),
+    byteaArray(changes.map(({ record }) => record)),
     changes.map(({ dueAt }) => dueAt ?? null),
+    byteaArray(changes.map(({ expected }) => expected)),
+    server.current,
     ...more,
   );
+  server.observe(fenced[0]?.server);
+  server.mustBeUnchanged(changes);
   return fenced.map(({ position }) => Number(position) - 1);
 }
 
-const idColumns = (ids: readonly EntityId[]): Buffer[][] => [
-  ids.map(({ type }) => textBytes(type)),
-  ids.map(({ key }) => textBytes(key)),
-];
+const textColumn = (texts: readonly string[]): Uint8Array => byteaArray(texts.map((text) => textBytesAfter(0, text)));
 
-const bufferOf = (bytes: Uint8Array | undefined): Buffer | null =>
-  bytes === undefined ? null : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+const idColumns = (ids: readonly EntityId[]): Uint8Array[] => [
+  textColumn(ids.map(({ type }) => type)),
+  textColumn(ids.map(({ key }) => key)),
+];

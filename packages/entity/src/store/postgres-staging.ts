@@ -1,0 +1,112 @@
+/** The table of messages that applications have written in their own SQL transactions. A relay moves them to entities. */
+
+import { optionInvalid } from '@troupe/actors';
+import type { PostgresClient } from '@troupe/postgres';
+import { sqlStateOf } from '@troupe/postgres/internal';
+import { SERVER, type ServerWatch } from './postgres-server.ts';
+import { prepareTables, type Query } from './postgres-tables.ts';
+
+/** The bounds on the messages that one read returns. A larger message is returned alone. */
+const READ_MAX = { messages: 256, bytes: 2 ** 18 } as const;
+const UNDEFINED_TABLE = '42P01';
+
+/** @internal Locates the table for a client that may have another `search_path`, or be connected to the wrong database. */
+export interface StagingTarget {
+  /** The table's name with its schema. */
+  readonly table: string;
+  /** A random value that only this store has. */
+  readonly token: string;
+}
+
+/** Positions can repeat after a failover or a copy of the table, so each message also has a random part. */
+export type StagedId = readonly [position: string, random: string];
+
+export interface StagedRow {
+  readonly id: StagedId;
+  readonly message: Uint8Array;
+}
+
+/** The messages that a relay has saved, with the lease under which it reports them. */
+export interface Forwarded {
+  readonly ids: readonly StagedId[];
+  readonly shard: number;
+  readonly epoch: number;
+}
+
+/** What one node knows about the staged messages of a namespace. */
+export class StagingLink {
+  target: StagingTarget | undefined = undefined;
+  /** Set on the node that polls. */
+  onStaged: (() => void) | undefined = undefined;
+}
+
+/** The staged messages of a store. */
+export interface Staging {
+  readonly target: StagingTarget;
+  /** Resolves with those of the entity types that have committed messages. */
+  pending(types: readonly string[]): Promise<string[]>;
+  /** Deletes forwarded messages, and resolves with the oldest of the others. It does neither if the lease has ended. */
+  advance(type: string, forwarded: Forwarded): Promise<StagedRow[]>;
+}
+
+export async function openStaging(query: Query, prefix: string, server: ServerWatch): Promise<Staging> {
+  await prepareTables(query, prefix, 'staged');
+  const [target] = (await query(`SELECT token, relnamespace::regnamespace || '.' || relname AS "table"
+    FROM ${prefix}_staged_format, pg_class WHERE pg_class.oid = '${prefix}_staged'::regclass`)) as [StagingTarget];
+  const { table } = target;
+  // The role may lack the privileges for this table alone.
+  await query(`SELECT FROM ${table} LIMIT 0`);
+  return {
+    target: { ...target },
+    async pending(types) {
+      const text = `SELECT type, ${SERVER} AS server FROM (SELECT) AS always LEFT JOIN unnest($1::text[]) AS wanted (type)
+        ON (SELECT min(position) FROM ${table} WHERE type = wanted.type) IS NOT NULL`;
+      const rows = await query<{ type: string | null; server: string }>(text, types);
+      server.observe(rows[0]?.server);
+      return rows.flatMap(({ type }) => type ?? []);
+    },
+    async advance(type, { ids, shard, epoch }) {
+      // After a failover, the relay's memory may be ahead of its record.
+      server.mustBeUnchanged([{ shard }]);
+      const text = `WITH lease AS (SELECT FROM ${prefix}_shards WHERE shard = $4 AND epoch = $5 AND ${SERVER} = $6),
+        deleted AS (
+          DELETE FROM ${table} WHERE EXISTS (TABLE lease) AND type = $1 AND position = ANY($2)
+            AND (position || ' ' || random) = ANY($3)),
+        oldest AS (
+          SELECT * FROM ${table} WHERE EXISTS (TABLE lease) AND type = $1 AND (position || ' ' || random) <> ALL($3)
+          ORDER BY position LIMIT ${READ_MAX.messages})
+        SELECT position, random, message FROM (
+          SELECT *, row_number() OVER so_far AS count, sum(octet_length(message)) OVER so_far AS bytes
+          FROM oldest WINDOW so_far AS (ORDER BY position)) AS summed
+        WHERE count = 1 OR bytes <= ${READ_MAX.bytes} ORDER BY position`;
+      const values = [
+        type,
+        ids.map(([position]) => position),
+        ids.map((id) => id.join(' ')),
+        shard,
+        epoch,
+        server.current,
+      ];
+      const rows = await query<{ position: string; random: string; message: Buffer }>(text, ...values);
+      return rows.map(({ position, random, message }) => ({
+        id: [position, random],
+        message: new Uint8Array(message),
+      }));
+    },
+  };
+}
+
+/** Inserts a message through the application's client. @throws (rejects) TROUPE_OPTION_INVALID, and the errors of `pg` */
+export async function stage(
+  client: PostgresClient,
+  { table, token }: StagingTarget,
+  row: readonly [type: string, random: string, message: Uint8Array],
+): Promise<void> {
+  const text = `INSERT INTO ${table} (type, random, message) SELECT $1, $2, $3 FROM ${table}_format WHERE token = $4`;
+  const { rowCount } = await client.query(text, [...row, token]).catch((error: unknown) => {
+    if (sqlStateOf(error) !== UNDEFINED_TABLE) throw error;
+    return { rowCount: 0 };
+  });
+  if (rowCount === 0)
+    throw optionInvalid('transaction', `a client of the database that has the service's ${table}`, 'another database');
+}
