@@ -1,7 +1,6 @@
 /**
- * The seeds that CI runs. Each count takes about five seconds of CPU time, and reaches every `sometimes` condition.
- * Seed 0 takes up to 20 seconds more, because it also compares every state of two runs. A change to a simulation
- * changes the course of its seeds. If `--strict` then fails, raise the count or make the condition more likely.
+ * The seeds that CI runs. Each count takes about five seconds of CPU time. A change to the simulated code changes the
+ * course of its seeds, so a simulation continues beyond its count until it has reached every `sometimes` condition.
  */
 const SEEDS: Readonly<Record<string, number>> = {
   broadcast: 400,
@@ -37,6 +36,9 @@ const SEEDS: Readonly<Record<string, number>> = {
  */
 const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, stack: 1_600, standalone: 539 };
 
+/** A condition that this multiple of the seeds does not reach fails CI. Make such a condition more likely. */
+const EXTENSION_MAX = 10;
+
 const PACKAGED_SEEDS_DEFAULT = 20;
 const EXAMPLE_SEEDS_DEFAULT = 200;
 
@@ -45,5 +47,12 @@ export function seedOptions(simulation: string): string[] {
   const seeds =
     SEEDS[simulation] ?? (simulation.startsWith('examples/') ? EXAMPLE_SEEDS_DEFAULT : PACKAGED_SEEDS_DEFAULT);
   const from = FIRST_SEEDS[simulation];
-  return [...(from === undefined ? [] : ['--from', String(from)]), '--seeds', String(seeds), '--strict'];
+  return [
+    ...(from === undefined ? [] : ['--from', String(from)]),
+    '--seeds',
+    String(seeds),
+    '--max-seeds',
+    String(EXTENSION_MAX * seeds),
+    '--strict',
+  ];
 }

@@ -308,6 +308,19 @@ describe('a run without a violation', () => {
     });
   });
 
+  test('--max-seeds continues until every condition is reached', async () => {
+    const rare = await module(
+      'rare.mjs',
+      `export default { name: 'rare', nodes: 0, observed: () => [], sometimes: { rare: ({ observed }) => observed[0] === 7 },
+        run(_, world) { world.observed.push(world.choose('value', 20)); } };`,
+    );
+    const upTo = (max: number) => json(rare, '--seeds', '1', '--max-seeds', String(max), '--strict');
+    const reached = await upTo(500);
+    expect(reached).toMatchObject({ code: 0, coverage: { sometimes: { rare: 1 } } });
+    const seeds = Number(reached.seeds) - 1;
+    expect(await upTo(seeds)).toMatchObject({ code: 1, seeds, inconclusive: 'never-reached' });
+  });
+
   test('reports the operations that the clients of cores or actors complete', async () => {
     const cores = await module(
       'cores.mjs',

@@ -70,6 +70,7 @@ to a minute and prints it, with a command that replays it. Logs from the simulat
   --seeds N       The number of seeds to run. Default: ${SEEDS_DEFAULT}, or ${BUG_SEEDS_DEFAULT} with --bug.
   --seconds S     Stops after this time, even if seeds remain. Without --seeds, it runs seeds until then.
   --strict        Also fails if a 'sometimes' condition was never reached.
+  --max-seeds N   Continues after --seeds until every 'sometimes' condition is reached, up to N seeds in total.
   --from N        The first seed. Default: 0.
   --seed N        Runs only this seed.
   --bug ID        Injects a known bug. Bugs for the built-in protocols are available only in Troupe's repository.
@@ -114,6 +115,7 @@ interface Arguments extends SimulationName {
   readonly strict: boolean;
   readonly from: number;
   readonly seeds: number;
+  readonly maxSeeds: number | undefined;
   readonly seconds: number | undefined;
   readonly strategy: Strategy;
   readonly replay: string | undefined;
@@ -137,6 +139,7 @@ async function runSeeds(parsed: Arguments): Promise<number> {
     ...inSandbox(parsed),
     from: parsed.from,
     seeds: parsed.seeds,
+    maxSeeds: parsed.maxSeeds,
     signal: AbortSignal.any([signal, timeLimit.signal]),
     ...(parsed.workers === undefined ? {} : { workers: parsed.workers }),
     onProgress(tally, found) {
@@ -297,6 +300,7 @@ function parse(args: readonly string[]): Arguments {
     options: {
       seed: text,
       seeds: text,
+      'max-seeds': text,
       seconds: text,
       from: text,
       bug: text,
@@ -321,9 +325,9 @@ function parse(args: readonly string[]): Arguments {
     );
   if (values.seed !== undefined && (values.seeds !== undefined || values.from !== undefined))
     throw new UsageError('sim', 'Expected --seed, or --seeds with --from, got both.');
-  const forSeeds = (['seed', 'seeds', 'seconds', 'from', 'strategy', 'schedule', 'strict'] as const).filter(
-    (name) => values[name] !== undefined,
-  );
+  const forSeeds = (
+    ['seed', 'seeds', 'max-seeds', 'seconds', 'from', 'strategy', 'schedule', 'strict'] as const
+  ).filter((name) => values[name] !== undefined);
   if (values.replay !== undefined && forSeeds.length > 0)
     throw new UsageError('sim', `Expected --replay, or seeds to run, got both: --${forSeeds.join(', --')}.`);
   assertWritable('sim', '--schedule', values.schedule);
@@ -338,6 +342,7 @@ function parse(args: readonly string[]): Arguments {
   const seed = count('seed', 0);
   const seconds = integerOption('sim', '--seconds', values.seconds, 1, SECONDS_MAX);
   const seedsDefault = values.bug === undefined ? SEEDS_DEFAULT : BUG_SEEDS_DEFAULT;
+  const seeds = seed === undefined ? (count('seeds', 1) ?? (seconds === undefined ? seedsDefault : COUNT_MAX)) : 1;
   return {
     simulation,
     bug: values.bug,
@@ -345,7 +350,8 @@ function parse(args: readonly string[]): Arguments {
     json: values.json === true,
     strict: values.strict === true,
     from: seed ?? count('from', 0) ?? 0,
-    seeds: seed === undefined ? (count('seeds', 1) ?? (seconds === undefined ? seedsDefault : COUNT_MAX)) : 1,
+    seeds,
+    maxSeeds: integerOption('sim', '--max-seeds', values['max-seeds'], seeds, COUNT_MAX),
     seconds,
     strategy,
     replay: values.replay,

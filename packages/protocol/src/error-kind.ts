@@ -41,8 +41,9 @@ const ENDINGS: readonly (readonly [ErrorKind, string])[] = [
   ['invalid', 'FOREIGN_STORE FOREIGN_DIRECTORY OTHER_MACHINE STORAGE_OWNER KEYS_FOREIGN KEYS_MISSING'],
 ];
 
+const PATTERNS = ENDINGS.map(([kind, endings]) => [kind, new RegExp(`_(?:${endings.replaceAll(' ', '|')})$`)] as const);
+
 /** Returns the kind that errors with this code have, unless they were created with another. */
 export function kindOfCode(code: string): ErrorKind {
-  const found = ENDINGS.find(([, endings]) => endings.split(' ').some((ending) => code.endsWith(`_${ending}`)));
-  return found?.[0] ?? 'failed';
+  return PATTERNS.find(([, pattern]) => pattern.test(code))?.[0] ?? 'failed';
 }

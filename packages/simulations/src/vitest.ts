@@ -13,6 +13,8 @@ const vitest = await import('vitest').catch((error: Error) => error);
 export interface SimTestOptions extends Partial<Watch> {
   /** The number of seeds to run. */
   readonly seeds: number;
+  /** While a `sometimes` condition has not been reached, further seeds run, up to this number in total. */
+  readonly maxSeeds?: number;
   /**
    * The first seed.
    *
@@ -53,9 +55,15 @@ export function simTest(name: string, options: SimTestOptions, simulation: URL |
 
 /** Runs the same check as `simTest`, for other test runners. Rejects with the report if the check fails. */
 export async function runSeeds(options: SimTestOptions, simulation: URL | string): Promise<void> {
-  const { seeds, from = 0, bug, workers, timeout: _ofTheTest, ...watch } = options;
+  const { seeds, maxSeeds, from = 0, bug, workers, timeout: _ofTheTest, ...watch } = options;
   const asked: Asked = { strategy: 'mixed', ...SANDBOX_DEFAULTS, ...watch, simulation: pathOf(simulation), bug };
-  const running = simulate({ ...inSandbox(asked), from, seeds, ...(workers === undefined ? {} : { workers }) });
+  const running = simulate({
+    ...inSandbox(asked),
+    from,
+    seeds,
+    maxSeeds,
+    ...(workers === undefined ? {} : { workers }),
+  });
   const report = await running.catch((error: unknown) => {
     if (!isTroupeError(error, 'TROUPE_SIM_DEFINITION')) throw error;
     throw new TroupeError(error.code, definitionErrorText(asked, error), { data: error.data });

@@ -24,8 +24,12 @@ export function actorStates<S>(hosts: readonly SimHost[], definition: unknown): 
 }
 
 /** Returns text that changes when a property mutates the history variable or the state of an actor. */
-export function fingerprint(observed: unknown, hosts: readonly SimHost[]): string {
-  const states = hosts.flatMap(({ actors }) => [...actors].map(({ state }) => state));
+export function fingerprint(
+  observed: unknown,
+  hosts: readonly SimHost[],
+  isIncluded: (actor: Cell) => boolean = () => true,
+): string {
+  const states = hosts.flatMap(({ actors }) => [...actors].filter(isIncluded).map(({ state }) => state));
   return [observed, ...states].map((shown) => inspect(shown, STATE_SHOWN)).join();
 }
 

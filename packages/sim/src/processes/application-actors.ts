@@ -11,6 +11,6 @@ export function shownActorFilter(definitions: readonly AnyDefinition[] | undefin
 }
 
 /** The members of a replicated group count as Troupe's, although the application's module defines them. */
-function isApplicationActor({ type: { core, url } }: Cell): boolean {
+export function isApplicationActor({ type: { core, url } }: Cell): boolean {
   return core === undefined && !url.startsWith(TROUPE) && !url.startsWith('troupe:');
 }

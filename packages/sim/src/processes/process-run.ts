@@ -22,7 +22,7 @@ import type { Tracer } from '../trace.ts';
 import { Buggify } from '../world/buggify.ts';
 import { checkChoiceCount } from '../world/choice-count.ts';
 import { World } from '../world/world.ts';
-import { shownActorFilter } from './application-actors.ts';
+import { isApplicationActor, shownActorFilter } from './application-actors.ts';
 import { checkProcessDefinition } from './check-definition.ts';
 import { type Environment, newThreads } from './environment.ts';
 import { faultLimits } from './fault-limits.ts';
@@ -121,7 +121,7 @@ class ProcessRun {
     const network = new Network(environment, Object.keys(simulation.processes), limits.connections);
     this.node = new VirtualNode(environment, network, this.clients);
     this.faults = new RandomFaults(environment, this.processes, limits, simulation.upgrades ?? {});
-    const print = tracer && (() => fingerprint(environment.observed, this.nodes));
+    const print = tracer && (() => fingerprint(environment.observed, this.nodes, isApplicationActor));
     this.checker = new PropertyChecker(this.view(), simulation, print);
   }
 

@@ -15,6 +15,7 @@ const AGAIN_EVERY = 50;
 const CLOSELY_EVERY = 1_000;
 /** The maximum number of lines compared in a detailed comparison. */
 const LINES_MAX = 200_000;
+const NOT_RECURRING = 'a difference that did not recur';
 
 /** Reruns the seed if it is due for a check. @returns the nondeterminism, mutation or definition error found, if any. */
 export async function checkAgain(
@@ -23,40 +24,50 @@ export async function checkAgain(
   chooser: () => Chooser,
   outcome: RunOutcome,
 ): Promise<Violation | undefined> {
-  const isClose = seed % CLOSELY_EVERY === 0;
+  if (seed % CLOSELY_EVERY === 0) return await quietly(() => compareClosely(runnable, chooser, outcome));
   // A property that mutates the view can cause a false violation, so rule that out first.
-  const mayBeSpoilt = isClose || outcome.violation !== undefined;
-  const spoilt = mayBeSpoilt ? await quietly(() => findMutation(runnable, chooser())) : undefined;
-  if (spoilt !== undefined || seed % AGAIN_EVERY !== 0) return spoilt;
-  return await quietly(() => compare(runnable, chooser, outcome, isClose));
+  const mutation = outcome.violation && (await quietly(() => findMutation(runnable, chooser())));
+  if (mutation !== undefined || seed % AGAIN_EVERY !== 0) return mutation;
+  return await quietly(async () => {
+    if (isSame(await runnable.run(chooser()), outcome)) return undefined;
+    return nondeterministic((await firstDifference(runnable, chooser)) ?? NOT_RECURRING, outcome);
+  });
 }
 
 /** Reruns with a tracer, which enables the checks for mutated views and messages. */
 export async function findMutation(runnable: Runnable, chooser: Chooser): Promise<Violation | undefined> {
-  const { violation } = await runnable.run(chooser, new Tracer());
+  return mutationIn(await runnable.run(chooser, new Tracer()));
+}
+
+function mutationIn({ violation }: RunOutcome): Violation | undefined {
   const { property } = violation ?? {};
   return property === 'TROUPE_SIM_DEFINITION' || property === 'TROUPE_SIM_MUTATED' ? violation : undefined;
 }
 
-async function compare(
+const isSame = (a: RunOutcome, b: RunOutcome): boolean =>
+  a.hash === b.hash && a.events === b.events && isSameFailure(a.violation, b.violation);
+
+async function compareClosely(
   runnable: Runnable,
   chooser: () => Chooser,
   outcome: RunOutcome,
-  isClose: boolean,
 ): Promise<Violation | undefined> {
-  const again = await runnable.run(chooser());
-  const isSame =
-    again.hash === outcome.hash && again.events === outcome.events && isSameFailure(again.violation, outcome.violation);
-  if (isSame && !isClose) return undefined;
-  const difference = await firstDifference(runnable, chooser);
-  if (difference === undefined && isSame) return undefined;
-  return nondeterministic(difference ?? 'a difference that did not recur', outcome);
+  const { traced, difference } = await traceTwice(runnable, chooser);
+  if (difference === undefined && isSame(traced, outcome)) return undefined;
+  return mutationIn(traced) ?? nondeterministic(difference ?? NOT_RECURRING, outcome);
 }
 
 /** Runs twice and compares every choice, event and state. @returns the first difference, if any. */
 export async function firstDifference(runnable: Runnable, chooser: () => Chooser): Promise<string | undefined> {
+  return (await traceTwice(runnable, chooser)).difference;
+}
+
+async function traceTwice(
+  runnable: Runnable,
+  chooser: () => Chooser,
+): Promise<{ readonly traced: RunOutcome; readonly difference: string | undefined }> {
   const first: string[] = [];
-  await watch(runnable, chooser(), (line) => first.push(line));
+  const traced = await watch(runnable, chooser(), (line) => first.push(line));
   let difference: string | undefined;
   let at = 0;
   // Compare line by line to avoid keeping the text of both runs in memory.
@@ -66,7 +77,7 @@ export async function firstDifference(runnable: Runnable, chooser: () => Chooser
   };
   await watch(runnable, chooser(), compared);
   if (at < first.length) compared('the end');
-  return difference;
+  return { traced, difference };
 }
 
 export function nondeterministic(
@@ -83,24 +94,26 @@ export function nondeterministic(
   };
 }
 
-async function watch(runnable: Runnable, chooser: Chooser, say: (line: string) => void): Promise<void> {
+async function watch(runnable: Runnable, chooser: Chooser, emit: (line: string) => void): Promise<RunOutcome> {
   const tracer = new Tracer();
-  const watching = new WatchingChooser(chooser, tracer, say);
-  const { violation } = await runnable.run(watching, tracer);
+  const watching = new WatchingChooser(chooser, tracer, emit);
+  const outcome = await runnable.run(watching, tracer);
+  const { violation } = outcome;
   watching.close();
-  say(violation === undefined ? 'no violation' : `${violation.kind} '${violation.property}'`);
+  emit(violation === undefined ? 'no violation' : `${violation.kind} '${violation.property}'`);
+  return outcome;
 }
 
 /** Emits a line for each choice and event, and for each event's result before the next one begins. */
 class WatchingChooser extends DelegatingChooser {
   readonly #tracer: Tracer;
-  readonly #say: (line: string) => void;
+  readonly #emit: (line: string) => void;
   #lines = 0;
 
-  constructor(inner: Chooser, tracer: Tracer, say: (line: string) => void) {
+  constructor(inner: Chooser, tracer: Tracer, emit: (line: string) => void) {
     super(inner);
     this.#tracer = tracer;
-    this.#say = say;
+    this.#emit = emit;
   }
 
   override choose(label: string, n: number): number {
@@ -123,6 +136,6 @@ class WatchingChooser extends DelegatingChooser {
   }
 
   #write(line: () => string): void {
-    if (this.#lines++ < LINES_MAX) this.#say(line());
+    if (this.#lines++ < LINES_MAX) this.#emit(line());
   }
 }

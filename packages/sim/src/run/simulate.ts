@@ -21,6 +21,8 @@ import type { OnShrink, ShrunkRun, SimulationWorker } from './worker.ts';
 export const WORKERS_MAX = 256;
 /** The maximum seeds per batch: large enough to amortize messaging, small enough for workers to finish together. */
 const BATCH_MAX = 20;
+/** Further seeds are added in steps of `seeds` divided by this number, so the total does not depend on the workers. */
+const EXTENSION_PARTS = 8;
 
 /** Options for `simulate`. */
 export interface SimulateOptions extends SandboxOptions {
@@ -28,6 +30,12 @@ export interface SimulateOptions extends SandboxOptions {
   readonly from: number;
   /** The number of consecutive seeds to run. */
   readonly seeds: number;
+  /**
+   * While a `sometimes` condition has not been reached, further seeds run, up to this number in total.
+   *
+   * @default seeds
+   */
+  readonly maxSeeds?: number | undefined;
   /**
    * The number of worker threads.
    *
@@ -79,20 +87,19 @@ type Ran = Awaited<ReturnType<SimulationWorker['run']>>;
  */
 export async function simulate(options: SimulateOptions): Promise<SimulateReport> {
   checkOptions(options);
-  const { from: first, seeds, onProgress, signal } = options;
+  const { from: first, seeds, maxSeeds = seeds, onProgress, signal } = options;
   const workers = Math.min(options.workers ?? availableParallelism(), seeds);
   const batch = Math.min(BATCH_MAX, Math.ceil(seeds / workers));
   await using pool = new AsyncDisposableStack();
   const sandboxes = Array.from({ length: workers }, () => pool.use(new Sandbox(options)));
   const about = await (sandboxes[0] as Sandbox).call((worker) => worker.about());
   if ('failure' in about) throw loadFailure(about.failure);
-  const end = first + seeds;
+  let end = first + seeds;
   const tally = emptyTally(about);
   let next = first;
   let found: Found | undefined;
   const cut = aborted(signal);
-  const work = async (begun: Sandbox): Promise<void> => {
-    let sandbox = begun;
+  const work = async (_sandbox: Sandbox, index: number): Promise<void> => {
     // An abort discards the running batch, so batches start small. Otherwise slow seeds might never be counted.
     let size = signal === undefined ? batch : 1;
     while (next < (found?.seed ?? end) && signal?.aborted !== true) {
@@ -100,13 +107,13 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
       next = Math.min(end, from + size);
       size = Math.min(batch, 2 * size);
       const to = next;
-      const running = sandbox
+      const running = (sandboxes[index] as Sandbox)
         .call((worker) => worker.run(from, to))
         .catch(async (error: unknown) => {
           // The whole simulation was aborted, so there is nothing to diagnose.
           if (signal?.aborted === true) throw error;
           const diagnosed = await diagnose(error, from, to, options, pool.use(new Sandbox(options, true)));
-          sandbox = pool.use(new Sandbox(options));
+          sandboxes[index] = pool.use(new Sandbox(options));
           return diagnosed;
         });
       const ran = await Promise.race([running, cut]);
@@ -117,6 +124,12 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
     }
   };
   await Promise.all(sandboxes.map(work));
+  const needsMore = (): boolean =>
+    found === undefined && signal?.aborted !== true && Object.values(tally.sometimes).includes(0);
+  while (end < first + maxSeeds && needsMore()) {
+    end = Math.min(first + maxSeeds, end + Math.ceil(seeds / EXTENSION_PARTS));
+    await Promise.all(sandboxes.map(work));
+  }
   const result = found as Found | undefined;
   rethrowDefinitionError(result?.violation, result?.seed);
   const shown = await shrinkFound(result, options, cut);
@@ -160,10 +173,12 @@ export async function replayInSandbox(
   }
 }
 
-function checkOptions({ from, seeds, workers }: SimulateOptions): void {
+function checkOptions({ from, seeds, maxSeeds = seeds, workers }: SimulateOptions): void {
   assertOption(Number.isSafeInteger(from) && from >= 0, 'from to be a non-negative integer', from);
   const isSeeds = Number.isSafeInteger(seeds) && seeds >= 1 && from + seeds <= SEEDS_MAX;
   assertOption(isSeeds, `seeds to be a positive integer, with from + seeds at most ${SEEDS_MAX}`, seeds);
+  const isMax = Number.isSafeInteger(maxSeeds) && maxSeeds >= seeds && from + maxSeeds <= SEEDS_MAX;
+  assertOption(isMax, `maxSeeds to be an integer from ${seeds} to ${SEEDS_MAX - from}`, maxSeeds);
   if (workers === undefined) return;
   const isWorkers = Number.isSafeInteger(workers) && workers >= 1 && workers <= WORKERS_MAX;
   assertOption(isWorkers, `workers to be an integer from 1 to ${WORKERS_MAX}`, workers);

@@ -141,7 +141,7 @@ export class SimHost implements Host {
         return true;
       },
       flush: () => {
-        if (this.isTurnOver) this.written.clear();
+        if (this.isTurnOver) this.published();
         this.isTurnOver = true;
       },
       hasRoom: (node, target) => this.dataLane(node)?.backlog.hasRoom(target) ?? true,
@@ -302,7 +302,8 @@ export class SimHost implements Host {
 
   /** Called when the node starts another event, by which time its last turn has been fully published. */
   published(): void {
-    this.written.clear();
+    // Clearing a map allocates, even if it is empty.
+    if (this.written.size > 0) this.written.clear();
     this.isTurnOver = false;
   }
 
