@@ -20,6 +20,7 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/live': ['Shows the activity of a running system in the terminal.', 'guides/operations', ['LiveView', 'NodeMeter']],
   'troupe/lock': ['Distributed locks with fencing tokens, on Raft, Redis, ZooKeeper or etcd.', 'guides/locks', ['start', 'attach', 'connect', 'FencingGuard']],
   'troupe/membership': ['Tracks the members of a group, and detects their failures.', 'guides/membership', ['start', 'attach', 'LoadBalancer']],
+  'troupe/postgres': ['Connects processes into a cluster through PostgreSQL.', 'guides/deployments', ['postgres', 'clusterStatus']],
   'troupe/nats': ['Connects processes into a cluster through NATS.', 'guides/cluster', ['nats', 'clusterStatus']],
   'troupe/nats/testing': ['Starts NATS servers and proxies for tests.', 'guides/cluster', ['startNats', 'hasNatsServer', 'startProxy']],
   'troupe/paxos': ['Replicates a state machine with Multi-Paxos.', 'guides/paxos', ['definePaxos', 'start', 'attach', 'keyValue', 'KeyValueStore']],

@@ -1,7 +1,7 @@
 /** What `troupe backup` and `troupe members` share: joining the cluster, and reporting errors. */
 
 import { randomBytes } from 'node:crypto';
-import type { NatsConnectionOptions } from '@troupe/nats';
+import type { ClusterAccess } from './connection.ts';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import type { AdminClient } from '@troupe/service-kit';
 import { UsageError } from './command.ts';
@@ -9,23 +9,22 @@ import { UsageError } from './command.ts';
 /** Joins the cluster as a short-lived process, runs `work` and returns its exit code. */
 export async function asAdministrator(
   command: string,
-  options: NatsConnectionOptions,
+  access: ClusterAccess,
   isJson: boolean,
   work: (client: AdminClient) => Promise<number>,
 ): Promise<number> {
-  const [{ clusterStatus, nats }, { createSystem }, kit] = await Promise.all([
-    import('@troupe/nats'),
+  const [{ createSystem }, kit] = await Promise.all([
     import('@troupe/threads'),
     import('@troupe/service-kit'),
   ]);
   try {
     // Joining under a mistyped name would create a new cluster.
-    const { processes } = await clusterStatus(options).catch((error: unknown) => {
+    const { processes } = await access.status().catch((error: unknown) => {
       throw isTroupeError(error, 'TROUPE_OPTION_INVALID') ? new UsageError(command, error.message) : error;
     });
     if (processes.length === 0)
-      throw new TroupeError('TROUPE_SERVICE_NOT_RUNNING', `No process of the cluster '${options.name}' is running.`);
-    const cluster = nats({ ...options, process: `troupe-${command}-${randomBytes(4).toString('hex')}` });
+      throw new TroupeError('TROUPE_SERVICE_NOT_RUNNING', `No process of the cluster '${access.name}' is running.`);
+    const cluster = await access.option(`troupe-${command}-${randomBytes(4).toString('hex')}`);
     await using system = await createSystem({ nodes: 'inline', cluster, logLevel: 'error', handleSigterm: false });
     return await work(await kit.AdminClient.connect(system));
   } catch (error) {

@@ -1,11 +1,11 @@
 /** `troupe cluster status`: shows the processes of a cluster, their versions and their protocol groups. */
 
-import type { ClusterStatus, NatsConnectionOptions } from '@troupe/nats';
+import type { ClusterStatus } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import { type Command, oneOf, parseArguments, UsageError } from './command.ts';
-import { CONNECTION_FLAGS, CONNECTION_HELP, connectionOf } from './connection.ts';
+import { CONNECTION_FLAGS, CONNECTION_HELP, type ClusterAccess, connectionOf } from './connection.ts';
 
-const HELP = `Usage: troupe cluster status --name CLUSTER [--servers HOST:PORT,…] [--strict] [--json]
+const HELP = `Usage: troupe cluster status --name CLUSTER [--postgres | --servers HOST:PORT,…] [--strict] [--json]
 
 Shows the processes of a cluster, their versions, their protocol groups, and the groups that have no majority. It does
 not join the cluster. Exits with code 1 if no process is running, a process is unresponsive or not in the view, or the
@@ -19,11 +19,10 @@ export const cluster: Command = {
   summary: 'Shows the members and protocol groups of a cluster.',
   help: HELP,
   async run(args) {
-    const { options, json, isStrict } = parse(args);
-    const { clusterStatus } = await import('@troupe/nats');
+    const { access, json, isStrict } = parse(args);
     let status: ClusterStatus;
     try {
-      status = await clusterStatus(options);
+      status = await access.status();
     } catch (error) {
       if (isTroupeError(error, 'TROUPE_OPTION_INVALID')) throw new UsageError('cluster', error.message);
       if (json || !isTroupeError(error)) throw error;
@@ -33,23 +32,23 @@ export const cluster: Command = {
     const { view, processes } = status;
     const areUp = view !== null && processes.length > 0 && processes.every(({ state }) => state === 'up');
     const ok = areUp && !(isStrict && status.groupsWithoutMajority !== undefined);
-    process.stdout.write(json ? `${JSON.stringify({ ok, ...status })}\n` : statusText(status));
+    process.stdout.write(json ? `${JSON.stringify({ ok, ...status })}\n` : statusText(status, access.viewStore));
     return ok ? 0 : 1;
   },
 };
 
-function parse(args: readonly string[]): { options: NatsConnectionOptions; json: boolean; isStrict: boolean } {
+function parse(args: readonly string[]): { access: ClusterAccess; json: boolean; isStrict: boolean } {
   const { values, positionals } = parseArguments('cluster', {
     args: [...args],
     allowPositionals: true,
     options: { ...CONNECTION_FLAGS, strict: { type: 'boolean' } },
   });
   oneOf('cluster', 'the action', positionals.join(' '), ['status']);
-  return { options: connectionOf('cluster', values), json: values.json === true, isStrict: values.strict === true };
+  return { access: connectionOf('cluster', values), json: values.json === true, isStrict: values.strict === true };
 }
 
-function statusText({ cluster: name, view, processes, groupsWithoutMajority = [] }: ClusterStatus): string {
-  const title = `Cluster ${name}: ${view === null ? 'no view, because JetStream is unavailable' : `view ${view}`}\n`;
+function statusText({ cluster: name, view, processes, groupsWithoutMajority = [] }: ClusterStatus, viewStore: string): string {
+  const title = `Cluster ${name}: ${view === null ? `no view, because ${viewStore} is unavailable` : `view ${view}`}\n`;
   if (processes.length === 0) return `${title}No process is running.\n`;
   const members = processes.map((each) => [
     each.process,

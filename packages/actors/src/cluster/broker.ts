@@ -1,6 +1,6 @@
 /**
- * The message broker that connects the processes of a cluster. `@troupe/nats` implements it with the NATS client, and
- * `@troupe/sim` in virtual time. One conformance suite runs against both.
+ * The message broker that connects the processes of a cluster. `@troupe/nats` and `@troupe/postgres` implement it on
+ * real servers, and `@troupe/sim` in virtual time. One conformance suite runs against all three.
  *
  * Delivery is at most once. Messages between two connections stay in order until either of them reconnects.
  */
@@ -94,7 +94,7 @@ export interface BrokerStreamOptions {
   readonly name: string;
   /** The subject of its entries. */
   readonly subject: string;
-  /** The number of entries that it keeps. */
+  /** The most entries that it keeps. */
   readonly entriesMax: number;
   /** The number of servers that store it. The default is 3 if there are several servers, and otherwise 1. */
   readonly replicas: number | undefined;

@@ -37,7 +37,7 @@ export interface NetworkModule {
   workerNetwork(data: unknown, life: number): NodeNetwork;
 }
 
-/** The value of the `cluster` option of `createSystem`. Create one with `nats` from `troupe/nats`. */
+/** The value of the `cluster` option of `createSystem`. Create one with `troupe/postgres` or `troupe/nats`. */
 export interface ClusterOption {
   /**
    * Connects to the broker, before the system starts. For use by `createSystem`.
