@@ -1,12 +1,9 @@
 import { defineActor, move, type Ref, type RefOf } from 'troupe';
-import { hasNatsServer } from 'troupe/nats/testing';
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { Agent, Counter, type CounterRef, gossip, news, Sink, type SinkRef } from './fixtures/actors.ts';
-import { eventually, first, newCluster, sharedBroker } from './fixtures/systems.ts';
+import { eventually, first, newCluster, onEachBroker } from './fixtures/systems.ts';
 
-describe.skipIf(!hasNatsServer())('actors across processes (needs nats-server)', { timeout: 60_000 }, () => {
-  const servers = sharedBroker();
-
+onEachBroker('actors across processes', (servers) => {
   /** Starts processes a and b. `counter` is a's ref to an actor of b. */
   async function pair() {
     const join = newCluster(servers);

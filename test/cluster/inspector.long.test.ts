@@ -1,13 +1,10 @@
 import { allowInspector, inspect } from 'troupe/inspector';
-import { hasNatsServer } from 'troupe/nats/testing';
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { clientOf } from '../inspector/fixtures/client.ts';
 import { Box } from '../inspector/fixtures/definitions.ts';
-import { eventually, newCluster, sharedBroker } from './fixtures/systems.ts';
+import { eventually, newCluster, onEachBroker } from './fixtures/systems.ts';
 
-describe.skipIf(!hasNatsServer())('an inspector in a cluster (needs nats-server)', () => {
-  const servers = sharedBroker();
-
+onEachBroker('an inspector in a cluster', (servers) => {
   it('shows the processes that have opted in, each with its own access', async () => {
     const join = newCluster(servers);
     const [a, b, c] = [

@@ -36,9 +36,10 @@ function temporaryHome() {
   return { ...user, cwd: data, env: { ...process.env, LC_ALL: 'C' } };
 }
 
-/** Starts PgBouncer in transaction mode, with its other settings at their defaults. */
+/** Starts PgBouncer in a pool mode, with its other settings at their defaults. */
 export async function startPgBouncer(
   postgres: Postgres,
+  mode: 'transaction' | 'session' = 'transaction',
 ): Promise<Pick<Postgres, 'connectionString'> & AsyncDisposable> {
   const options = temporaryHome();
   const [port] = await freePorts(1);
@@ -50,7 +51,7 @@ export async function startPgBouncer(
     `listen_port = ${port}`,
     'unix_socket_dir =',
     'auth_type = any',
-    'pool_mode = transaction',
+    `pool_mode = ${mode}`,
   ];
   writeFileSync(join(options.cwd, 'pgbouncer.ini'), `${settings.join('\n')}\n`);
   const server = spawn(pgBouncer ?? '', ['pgbouncer.ini'], { ...options, stdio: ['ignore', 'ignore', 'pipe'] });

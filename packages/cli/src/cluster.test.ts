@@ -1,13 +1,43 @@
 import { hasNatsServer, startNats } from '@troupe/nats/testing';
+import { hasPostgres, startPostgres } from '@troupe/test/postgres';
 import { createSystem } from 'troupe';
 import { nats } from 'troupe/nats';
+import { postgres } from 'troupe/postgres';
 import * as raft from 'troupe/raft';
-import { describe, expect, it } from 'vitest';
+import { allowAdmin } from 'troupe/service';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { troupe } from './troupe.fixture.ts';
 
 const Store = raft.defineRaft(import.meta, 'Store', raft.keyValue());
 
 describe('troupe cluster', { timeout: 60_000 }, () => {
+  it.skipIf(!hasPostgres)(
+    'shows and administers a cluster on PostgreSQL (needs PostgreSQL)',
+    { timeout: 180_000 },
+    async () => {
+      await using server = await startPostgres();
+      const { connectionString } = server;
+      vi.stubEnv('DATABASE_URL', connectionString);
+      onTestFinished(() => void vi.unstubAllEnvs());
+      await using system = await createSystem({
+        cluster: postgres({ connectionString, name: 'shop', process: 'a' }),
+        logLevel: 'fatal',
+      });
+      const store = await raft.start(system, { machine: Store, processes: ['a'], storage: 'memory' });
+      await allowAdmin(system, { services: [store], commands: ['members'] });
+      const run = (...args: string[]) => troupe([...args, '--name', 'shop', '--postgres']);
+      expect(await run('cluster', 'status')).toMatchObject({
+        code: 0,
+        stdout: expect.stringMatching(/^a +up .*^Store +raft/ms),
+      });
+      expect(await run('members', 'list')).toMatchObject({ code: 0, stdout: expect.stringContaining('Store') });
+      expect(await run('cluster', 'status', '--tls')).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining('is for NATS'),
+      });
+    },
+  );
+
   it('needs the name of the cluster', async () => {
     expect(await troupe(['cluster', 'status'])).toMatchObject({ code: 2, stderr: expect.stringContaining('--name') });
   });

@@ -34,13 +34,29 @@ function jwt(subject: KeyPair, issuer: KeyPair, claims: object): string {
 
 const UNLIMITED = { subs: -1, data: -1, payload: -1 };
 
-function credsFile(name: string, account: KeyPair): string {
+function credsFile(name: string, account: KeyPair, lineEnd: string): string {
   const user = nkeys.createUser();
   const block = (title: string, text: string): string =>
     `-----BEGIN ${title}-----\n${text}\n------END ${title}------\n`;
   const token = jwt(user, account, { type: 'user', ...UNLIMITED });
-  writeFileSync(join(directory, name), block('NATS USER JWT', token) + block('USER NKEY SEED', seedOf(user)));
+  writeFileSync(
+    join(directory, name),
+    (block('NATS USER JWT', token) + block('USER NKEY SEED', seedOf(user))).replaceAll('\n', lineEnd),
+  );
   return join(directory, name);
+}
+
+function withCredsFile(lineEnd: string) {
+  const [operator, account] = [nkeys.createOperator(), nkeys.createAccount()];
+  const accountJwt = jwt(account, operator, { type: 'account', limits: { ...UNLIMITED, conn: -1 } });
+  const config = `operator: ${jwt(operator, operator, { type: 'operator' })}
+      resolver: MEMORY
+      resolver_preload { ${account.getPublicKey()}: ${accountJwt} }`;
+  return [
+    config,
+    { credsFile: credsFile('right', account, lineEnd) },
+    { credsFile: credsFile('wrong', nkeys.createAccount(), lineEnd) },
+  ] as const;
 }
 
 /** Each returns the server's configuration, the right credentials and wrong ones. */
@@ -56,18 +72,8 @@ const METHODS: Record<string, () => readonly [string, Partial<NatsOptions>, Part
     const config = `authorization { users: [{ nkey: ${user.getPublicKey()} }] }`;
     return [config, { nkey: seedOf(user) }, { nkey: seedOf(nkeys.createUser()) }];
   },
-  credsFile() {
-    const [operator, account] = [nkeys.createOperator(), nkeys.createAccount()];
-    const accountJwt = jwt(account, operator, { type: 'account', limits: { ...UNLIMITED, conn: -1 } });
-    const config = `operator: ${jwt(operator, operator, { type: 'operator' })}
-      resolver: MEMORY
-      resolver_preload { ${account.getPublicKey()}: ${accountJwt} }`;
-    return [
-      config,
-      { credsFile: credsFile('right', account) },
-      { credsFile: credsFile('wrong', nkeys.createAccount()) },
-    ];
-  },
+  credsFile: () => withCredsFile('\n'),
+  'credsFile with Windows line ends': () => withCredsFile('\r\n'),
 };
 
 describe.skipIf(!hasNatsServer())('connections (needs nats-server)', { timeout: 60_000 }, () => {
