@@ -1,36 +1,10 @@
 /** Queues and topics on one thread, under virtual time. */
 import * as entity from 'troupe/entity';
 import * as queue from 'troupe/queue';
-import { testSystem } from 'troupe/testkit';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { Events, Jobs, Limited, QUEUES, Shop, Small, Unlisted, Worker, worker } from './fixtures/definitions.ts';
 import * as next from './fixtures/next-version.ts';
-
-const never = (): Promise<never> => new Promise(() => {});
-const range = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
-const failure = (call: Promise<unknown>): Promise<unknown> => call.catch((error: unknown) => error);
-
-async function setUp() {
-  const system = await testSystem();
-  onTestFinished(() => system[Symbol.asyncDispose]());
-  const store = await entity.openEntityStore(system, 'memory');
-  const queues = await queue.start(system, { queues: QUEUES, storage: store });
-  let now = 0;
-  const advance = async (milliseconds: number, step = milliseconds): Promise<void> => {
-    const end = now + milliseconds;
-    do {
-      now += step;
-      await system.advance(step);
-    } while (now < end);
-  };
-  const collect = <T>(source: queue.Subscription<T>, options?: queue.ConsumeOptions) => {
-    const seen: T[] = [];
-    return { seen, consumer: queues.consume(source, ({ payload }) => void seen.push(payload), options) };
-  };
-  const itemsOf = async (name: string) =>
-    (await store.listItems?.({ type: `queue:${name}`, key: '', limit: 1_000, bytes: 2 ** 22 }))?.map(([key]) => key);
-  return { system, store, queues, advance, collect, itemsOf, now: () => now };
-}
+import { failure, never, range, setUp } from './fixtures/set-up.ts';
 
 describe('a queue', () => {
   it('delivers small and large payloads in order, and then stores nothing', async () => {
@@ -171,13 +145,16 @@ describe('a queue', () => {
   });
 
   it('delivers the other messages if its store has lost a commit', async () => {
-    const { queues, store, advance, collect, itemsOf } = await setUp();
+    const { system, queues: first, store, advance, itemsOf } = await setUp();
     const { save } = store;
     for (const n of range(5)) {
       store.save = n % 2 === 0 ? save : async () => [];
-      await queues.enqueue(Jobs, n);
+      await first.enqueue(Jobs, n);
     }
-    const { seen } = collect(Jobs, { concurrency: 3 });
+    await first.close();
+    const queues = await queue.start(system, { queues: QUEUES, storage: store });
+    const seen: unknown[] = [];
+    queues.consume(Jobs, ({ payload }) => seen.push(payload), { concurrency: 3 });
     await advance(1);
     expect([seen, await queues.stats(Jobs), await itemsOf('Jobs')]).toMatchObject([[0, 2, 4], { depth: 0 }, []]);
   });
@@ -205,7 +182,13 @@ describe('a queue', () => {
     for (const size of [2 ** 18, 2 ** 21])
       await expect(queues.enqueue(Jobs, 'x'.repeat(size))).rejects.toMatchObject(invalid('TROUPE_QUEUE_TOO_LARGE'));
     await expect(queues.enqueue(Jobs, () => {})).rejects.toMatchObject(invalid('TROUPE_VALUE_REFUSED'));
-    const wrong = [{ delay: -1 }, { delay: Number.NaN }, { delay: '1' }, { orderingKey: '' }, { deduplicationId: 7 }];
+    const wrong = [
+      { delay: Infinity },
+      { delay: Number.NaN },
+      { delay: '1' },
+      { orderingKey: '' },
+      { deduplicationId: 7 },
+    ];
     for (const options of wrong)
       await expect(queues.enqueue(Jobs, 1, options as never)).rejects.toMatchObject(invalid('TROUPE_OPTION_INVALID'));
     await expect(queues.publish(Jobs as never, 1)).rejects.toMatchObject(invalid('TROUPE_OPTION_INVALID'));

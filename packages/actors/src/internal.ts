@@ -1,3 +1,4 @@
 /** Names for the other packages of Troupe. They may change in any release. */
 
 export { clusterSupports, FEATURE_LEVEL } from './nodes/feature-level.ts';
+export { BLOCKING_ALLOWANCE, DurableWork } from './system/durable-work.ts';

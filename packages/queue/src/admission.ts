@@ -1,9 +1,11 @@
 /** Stores new messages in every lane of a queue or topic, unless they are duplicates or a lane is full. */
 
 import type { EntityContext } from '@troupe/entity';
+import { kernelOf } from '@troupe/entity/extension';
 import { idConflict } from './errors.ts';
 import {
   type Chain,
+  depthOf,
   type Entry,
   INLINE_BYTES_MAX,
   KEYS,
@@ -12,18 +14,18 @@ import {
   type RememberedId,
   type Settings,
   type State,
-  storedError,
 } from './format.ts';
 import { Lane } from './lane.ts';
 import type { NewMessage } from './message.ts';
 import { RULES } from './rules.ts';
+import { storeError } from './stored-error.ts';
 
 /** The most messages in one call. */
 export const BATCH_MAX = 256;
 /** One call stores about this many bytes, which is within the limit on the writes of an entity's handler. */
 export const BATCH_BYTES = 2 ** 19;
 /** An upper bound on what a message takes in one lane without its payload, besides the text of its keys. */
-const OVERHEAD_BYTES = 256;
+const OVERHEAD_BYTES = 512;
 const READ_RETRY = 1_000;
 
 export interface Admitted {
@@ -35,14 +37,17 @@ export interface Admitted {
 
 /** The lanes of a batch, the items that decide about it, and the deduplication ids that have expired. */
 interface Known {
-  readonly lanes: ReadonlySet<string>;
+  readonly lanes: readonly Lane[];
   readonly items: Map<string, unknown>;
   readonly expired: readonly [key: string, id: string][];
   readonly purgeAt: number;
 }
 
 export const findFullLane = ({ lanes, maxDepth }: Settings, state: State): string | undefined =>
-  lanes.keys().find((name) => RULES.isFull(state.lanes.get(name)?.depth ?? 0, maxDepth));
+  lanes.keys().find((name) => {
+    const lane = state.lanes.get(name);
+    return lane !== undefined && RULES.isFull(depthOf(lane), maxDepth);
+  });
 
 /** Stores the messages of a producer, in order, as far as they fit. */
 export async function admit(
@@ -88,13 +93,16 @@ async function read(
   ctx: EntityContext,
 ): Promise<Known> {
   // During a deployment, the publisher can have a subscription that this process does not know yet.
-  const lanes = new Set([...settings.lanes.keys(), ...(messages[0]?.lanes ?? [])]);
-  const keys = new Set<string>();
+  const names = new Set([...settings.lanes.keys(), ...(messages[0]?.lanes ?? [])]);
+  // Adding a message does not depend on the settings of its lane.
+  const [any] = settings.lanes.values();
+  const lanes = [...names].map((name) => new Lane(any as LaneSettings, state, name, ctx));
+  const keys = new Map<string, { get(key: string): unknown }>();
   for (const { deduplicationId, key } of messages) {
-    if (deduplicationId !== undefined) keys.add(KEYS.id(deduplicationId));
-    if (key !== undefined) for (const lane of lanes) keys.add(KEYS.chain(lane, key));
+    if (deduplicationId !== undefined) keys.set(KEYS.id(deduplicationId), ctx.items);
+    if (key !== undefined) for (const lane of lanes) keys.set(KEYS.chain(lane.name, key), lane.items);
   }
-  const items = new Map(await Promise.all([...keys].map(async (key) => [key, await ctx.items.get(key)] as const)));
+  const items = new Map(await Promise.all([...keys].map(async ([key, from]) => [key, await from.get(key)] as const)));
   const now = queueTime(state, ctx.now());
   if (state.purgeAt > now) return { lanes, items, expired: [], purgeAt: state.purgeAt };
   const prefix = '#e/';
@@ -111,15 +119,15 @@ class Admission {
   private readonly ctx: EntityContext;
   private readonly lanes: readonly Lane[];
   private readonly now: number;
+  private readonly nonce: number;
 
   constructor(settings: Settings, state: State, { lanes, items, expired, purgeAt }: Known, ctx: EntityContext) {
     this.settings = settings;
     this.state = state;
     this.known = items;
     this.ctx = ctx;
-    // Adding a message does not depend on the settings of its lane.
-    const [any] = settings.lanes.values();
-    this.lanes = [...lanes].map((name) => new Lane(any as LaneSettings, state, name, ctx));
+    this.lanes = lanes;
+    this.nonce = Math.floor(ctx.random() * 2 ** 30);
     this.now = queueTime(state, ctx.now());
     state.purgeAt = purgeAt;
     for (const [key, id] of expired) for (const each of [key, KEYS.id(id)]) ctx.items.delete(each);
@@ -151,22 +159,27 @@ class Admission {
     const entry = this.entryOf(message);
     const err = idConflict(this.settings.name, message.deduplicationId);
     this.ctx.log.warn({ id: entry.id, err }, 'a message from an entity became a dead letter');
-    for (const lane of this.lanes) lane.bury(entry, storedError(err));
+    for (const lane of this.lanes) lane.bury(entry, storeError(kernelOf(this.ctx), err));
   }
 
-  private entryOf({ payload, key, delay }: NewMessage): Entry {
-    const { state, lanes, now, ctx } = this;
+  private entryOf({ payload, key, delay, runAt, priority, context }: NewMessage): Entry {
+    const { state, lanes, now, nonce, ctx } = this;
     const id = ++state.lastId;
-    const size = payload.length;
+    const size = payload.length + (context?.length ?? 0);
     const isInline = size <= INLINE_BYTES_MAX;
     state.time = now;
     this.bytes += lanes.length * (OVERHEAD_BYTES + 9 * (key?.length ?? 0)) + (isInline ? lanes.length * size : size);
     if (!isInline) {
       ctx.items.put(KEYS.payload(id), payload);
+      if (context !== undefined) ctx.items.put(KEYS.context(id), context);
       ctx.items.put(KEYS.references(id), lanes.length);
     }
-    const [enqueuedAt, dueAt] = [now - state.offset, delay === 0 ? 0 : now + delay];
-    return { id, payload: isInline ? payload : undefined, size, key, enqueuedAt, dueAt, attempts: 0, crashes: 0 };
+    const enqueuedAt = now - state.offset;
+    const wait = runAt === undefined ? delay : runAt - enqueuedAt;
+    const [inline, dueAt] = [isInline ? payload : undefined, wait > 0 ? now + wait : 0];
+    const entry = { id, payload: inline, size, key, enqueuedAt, dueAt, attempts: 0, crashes: 0, nonce };
+    if (!priority && context === undefined) return entry;
+    return { ...entry, ...(priority && { priority }), ...(context && { context: isInline ? context : true }) };
   }
 
   private remember(deduplicationId: string, id: number, digest: string): void {

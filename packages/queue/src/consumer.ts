@@ -1,20 +1,23 @@
 /** Runs a handler for the messages of one lane. One exchange with the queue is in flight, and an idle consumer waits on a stream. */
 
-import { mustHaveOnly, plainError } from '@troupe/actors';
+import { type Handling, mustHaveOnly } from '@troupe/actors';
 import { type BareKernel, mustBeFunction } from '@troupe/actors/host';
 import { decodeOn, isStopping, kernelOf, Revocable } from '@troupe/entity/extension';
 import { type Cancel, type ClientHost, mustBeInteger } from '@troupe/service-kit';
-import { DURATION_MAX, type Subscription } from './definitions.ts';
+import type { Subscription } from './definitions.ts';
 import { Delivery, type Message } from './delivery.ts';
 import { type Join, MOVES_MAX, type Outcome, type Reply } from './dispatch.ts';
-import { MessageRejection, queueError } from './errors.ts';
-import { type Entry, INLINE_BYTES_MAX, storedError } from './format.ts';
+import { DURATION_MAX } from './durations.ts';
+import { queueError } from './errors.ts';
+import { describeFailure, failureOf } from './failure.ts';
+import { type Entry, INLINE_BYTES_MAX } from './format.ts';
 import { isLastTrial } from './lane.ts';
 import { LeaseWatchdog } from './lease-watchdog.ts';
 import { NodeConsumers, SETTLE_TIME } from './node-consumers.ts';
 import { WATCH_MAX } from './producer.ts';
 import { firstOf, type QueueRef } from './queue-entity.ts';
 import { RULES } from './rules.ts';
+import { beginHandling } from './tracing.ts';
 
 /** The options of `consume`. */
 export interface ConsumeOptions {
@@ -34,9 +37,12 @@ interface Attempt {
   readonly code: Revocable;
   readonly cancelTimer: Cancel;
   readonly isOrdered: boolean;
+  readonly handling: Handling | undefined;
 }
 
 const EXCHANGE_TIMEOUT = 10_000;
+/** The most bytes of the errors' fields in one exchange, which bounds its writes. */
+const ERROR_BYTES_MAX = 2 ** 17;
 /** The delay after a failed exchange, in milliseconds. It doubles, and the failure is logged when it reaches `logged`. */
 const RETRY = { min: 25, logged: 800, max: 3_200 } as const;
 
@@ -114,6 +120,10 @@ export class RunningConsumer<T> implements Consumer {
       });
   }
 
+  get mayBlockFor(): number {
+    return this.running.size > 0 ? this.source.settings.lease : 0;
+  }
+
   close(): Promise<void> {
     return this.isClosing ? this.finished : this.closeWithin(this.grace);
   }
@@ -169,8 +179,11 @@ export class RunningConsumer<T> implements Consumer {
     limits: { timeout: number; signal: AbortSignal },
   ): Promise<Reply> {
     const completed = [...this.completed];
-    const outcomes = this.outcomes.slice(0, MOVES_MAX);
-    const kept = [...this.running.keys(), ...this.outcomes.slice(MOVES_MAX).map(({ position }) => position)];
+    let bytes = 0;
+    const outcomes = this.outcomes
+      .slice(0, MOVES_MAX)
+      .filter(({ error }) => (bytes += error?.fields?.length ?? 0) <= ERROR_BYTES_MAX);
+    const kept = [...this.running.keys(), ...this.outcomes.slice(outcomes.length).map(({ position }) => position)];
     const wanted = Math.max(0, this.capacity - kept.length);
     const wantsSuspect = wanted > 0 && this.expectsSuspect && !this.node.hasSuspect;
     const { lease } = this.source.settings;
@@ -195,7 +208,7 @@ export class RunningConsumer<T> implements Consumer {
     return reply;
   }
 
-  private onReply({ held, lost, positions, entries, hasSuspects }: Reply, sentAt: number): void {
+  private onReply({ held, lost, cancelled = [], positions, entries, hasSuspects }: Reply, sentAt: number): void {
     const [first = 0] = positions;
     this.watchdog.stop();
     this.mayHold = held > 0;
@@ -203,6 +216,7 @@ export class RunningConsumer<T> implements Consumer {
     if (first < 0) this.suspect = { position: first, runsAlone: isLastTrial(entries[0] as Entry) };
     this.hasSuspect = this.suspect !== undefined;
     for (const position of lost) this.abandon(position, 'lost its lease');
+    for (const position of cancelled) this.cancel(position);
     for (const [index, entry] of entries.entries()) {
       // After a pause, or handlers that block, the lease may be over. The next exchange returns the remaining messages.
       if (this.isClosing || this.host.now() - sentAt > this.watchdog.limit) return;
@@ -253,19 +267,20 @@ export class RunningConsumer<T> implements Consumer {
 
   private async attempt(position: number, entry: Entry): Promise<void> {
     const { host, kernel, source } = this;
-    const { id, key, enqueuedAt } = entry;
+    const { id, key } = entry;
     const { timeout, attempts } = source.settings.retry;
     const attempt = entry.attempts + 1;
     const code = new Revocable(kernel, source.name, String(id));
+    const handling = beginHandling(kernel, source, entry);
     const fail = (err: unknown): void => {
-      if (!this.end(position, code)) return;
-      const isFinal = err instanceof MessageRejection;
-      // The failure may be a consequence of the stop.
-      if (this.isClosing && !isFinal) return;
-      const isLast = isFinal || attempt >= attempts;
-      const text = isLast ? 'a message failed, and becomes a dead letter' : 'a message failed, and will be retried';
-      host.log[isLast ? 'error' : 'warn']({ queue: source.name, id, attempt, err }, text);
-      this.outcomes.push({ position, error: storedError(plainError(err)), isFinal });
+      if (!this.end(position, code, { error: err })) return;
+      const failure = failureOf(kernel, err, entry.deferrals);
+      // The failure may be a consequence of the stop, unless the handler has chosen it.
+      const isChosen = failure.isFinal || failure.delay !== undefined;
+      if (!isChosen && (this.isClosing || isStopping(host.owner, 'queue'))) return;
+      const [level, text] = describeFailure(failure, attempt >= attempts);
+      host.log[level]({ queue: source.name, id, attempt, err }, text);
+      this.outcomes.push({ position, ...failure });
     };
     const cancelTimer = host.after(timeout, () => {
       const text = `The handler of message ${id} of '${source.name}' did not finish within ${timeout} ms.`;
@@ -273,37 +288,50 @@ export class RunningConsumer<T> implements Consumer {
       fail(error);
       code.revoke(error);
     });
-    this.running.set(position, { code, cancelTimer, isOrdered: key !== undefined });
+    this.running.set(position, { code, cancelTimer, isOrdered: key !== undefined, handling });
+    if (this.running.size === 1) this.node.updateAllowance();
     try {
       const payload = decodeOn(kernel, 'queue', entry.payload as Uint8Array) as T;
-      await code.run(this.handler, new Delivery(code, id, payload, key, attempt, enqueuedAt));
+      const run = (): unknown => code.run(this.handler, new Delivery(code, source.name, entry, payload));
+      await (handling === undefined ? run() : handling.run(run));
     } catch (error) {
       return fail(error);
     }
     if (!this.end(position, code)) return;
     if (key === undefined && entry.size <= INLINE_BYTES_MAX) this.completed.push(position);
-    else this.outcomes.push({ position, error: undefined, isFinal: false });
+    else this.outcomes.push({ position, error: undefined });
   }
 
   /** Frees the slot of an attempt. Returns false if it has ended before. */
-  private end(position: number, code: Revocable): boolean {
+  private end(position: number, code: Revocable, failure?: { readonly error: unknown }): boolean {
     const attempt = this.running.get(position);
     // A store that has lost recent changes issues a position again.
     if (attempt?.code !== code) return false;
     attempt.cancelTimer();
+    attempt.handling?.end(failure !== undefined, failure?.error);
     this.running.delete(position);
+    if (this.running.size === 0) this.node.updateAllowance();
     this.notify();
     return true;
   }
 
   private abandon(position: number, reason: string): void {
-    const { code } = this.running.get(position) ?? {};
-    if (code === undefined) return;
+    if (!this.running.has(position)) return;
     const queue = this.source.name;
     const text = `A consumer of '${queue}' ${reason}, so the message is delivered again.`;
     if (!this.isClosing) this.host.log.warn({ queue }, `a consumer ${reason}, and abandoned a handler`);
-    this.end(position, code);
-    code.revoke(queueError('TROUPE_QUEUE_MESSAGE_RELEASED', text, { queue }));
+    this.abort(position, queueError('TROUPE_QUEUE_MESSAGE_RELEASED', text, { queue }));
+  }
+
+  private cancel(position: number): void {
+    const queue = this.source.name;
+    const text = `This message of '${queue}' was cancelled, and is not delivered again.`;
+    this.abort(position, queueError('TROUPE_QUEUE_MESSAGE_CANCELLED', text, { queue }));
+  }
+
+  private abort(position: number, error: Error): void {
+    const { code } = this.running.get(position) ?? {};
+    if (code !== undefined && this.end(position, code, { error })) code.revoke(error);
   }
 
   private abandonAll(): void {

@@ -4,6 +4,7 @@ import { backoffPolicy, mustBeObject, mustHaveOnly, optionInvalid } from '@troup
 import type { EntityDefinition } from '@troupe/entity';
 import { mustBeInteger } from '@troupe/service-kit';
 import { type RetryOptions, retryPolicy } from '@troupe/service-kit/internal';
+import { DURATION_MAX } from './durations.ts';
 import { unknownQueue } from './errors.ts';
 import type { LaneSettings, Settings } from './format.ts';
 import { nameOfLane } from './lane.ts';
@@ -15,7 +16,12 @@ export interface DeliveryOptions {
   readonly retry?: RetryOptions;
   /** How long one attempt may take. @default 300000 */
   readonly timeout?: number;
-  /** How long a consumer may be unresponsive before its messages go to others. It renews its lease by itself. @default 30000 */
+  /**
+   * How long a consumer may be unresponsive before its messages go to others. It renews its lease by itself.
+   * A handler may block a worker thread for this long, even if the node's `hangTimeout` is shorter.
+   *
+   * @default 30000
+   */
   readonly lease?: number;
   /** Delivers at most `max` messages in any period of `per`, to all consumers together. Retries count too. */
   readonly rateLimit?: { readonly max: number; readonly per: number };
@@ -72,8 +78,6 @@ export interface DurableTopic<T> extends Named<T> {
   subscription(name: string): Subscription<T>;
 }
 
-/** The longest delay or period: ten years. */
-export const DURATION_MAX: number = 3_650 * 24 * 3_600_000;
 const ADMISSION = ['maxDepth', 'deduplicationWindow'];
 const DELIVERY = ['retry', 'timeout', 'lease', 'rateLimit'];
 const SUBSCRIPTIONS_MAX = 32;

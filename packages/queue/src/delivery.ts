@@ -1,11 +1,19 @@
 /** The argument of a consumer's handler. */
 
+import { hash } from 'node:crypto';
+import type { EntitySource } from '@troupe/actors';
 import type { Revocable } from '@troupe/entity/extension';
+import type { Entry } from './format.ts';
 
 /** A message, as a consumer's handler gets it. */
 export interface Message<T> {
-  /** The id that `enqueue` or `publish` returned. It is the same in every delivery, so use it as an idempotency key. */
+  /** The id that `enqueue` or `publish` returned. It is unique within its queue or topic. */
   readonly id: number;
+  /**
+   * A UUID for use as an idempotency key or a `requestId`. It is the same in every delivery of this message, and differs
+   * between queues, subscriptions and stores. A restored backup does not issue it again.
+   */
+  readonly uniqueId: string;
   /** A copy of the payload. */
   readonly payload: T;
   /** The message's ordering key, if it has one. */
@@ -14,11 +22,13 @@ export interface Message<T> {
   readonly attempt: number;
   /** When the message was stored, in milliseconds since the Unix epoch. */
   readonly enqueuedAt: number;
-  /** Aborts when the handler is abandoned: at the queue's `timeout`, or when its consumer closes or loses its lease. */
+  /** Aborts when the handler is abandoned: at the queue's `timeout`, by `cancel`, or when its consumer closes or loses its lease. */
   readonly signal: AbortSignal;
+  /** Returns the ref of an entity. Its calls belong to this handler, even in a callback of a limiter that handlers share. */
+  readonly entity: <R>(definition: EntitySource<R>, key: string) => R;
 }
 
-/** A class, so that the signal is created only for a handler that reads it. */
+/** A class, so that the signal and the unique id are created only for a handler that reads them. */
 export class Delivery<T> implements Message<T> {
   readonly id: number;
   readonly payload: T;
@@ -26,17 +36,35 @@ export class Delivery<T> implements Message<T> {
   readonly attempt: number;
   readonly enqueuedAt: number;
   readonly #code: Revocable;
+  readonly #source: string;
+  readonly #entry: Entry;
 
-  constructor(code: Revocable, id: number, payload: T, key: string | undefined, attempt: number, enqueuedAt: number) {
+  constructor(code: Revocable, source: string, entry: Entry, payload: T) {
     this.#code = code;
-    this.id = id;
+    this.#source = source;
+    this.#entry = entry;
+    this.id = entry.id;
     this.payload = payload;
-    this.orderingKey = key;
-    this.attempt = attempt;
-    this.enqueuedAt = enqueuedAt;
+    this.orderingKey = entry.key;
+    this.attempt = entry.attempts + 1;
+    this.enqueuedAt = entry.enqueuedAt;
+  }
+
+  get uniqueId(): string {
+    return uniqueIdOf(this.#source, this.#entry);
+  }
+
+  get entity(): Message<T>['entity'] {
+    return (definition, key) => this.#code.entity(definition, key);
   }
 
   get signal(): AbortSignal {
     return this.#code.signal;
   }
+}
+
+/** Returns a UUID of version 8, whose bits the application defines. */
+export function uniqueIdOf(source: string, { id, enqueuedAt, nonce = 0 }: Entry): string {
+  const digest = hash('sha256', `${source} ${id} ${enqueuedAt} ${nonce}`);
+  return digest.replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*/, '$1-$2-8$3-8$4-$5');
 }

@@ -8,8 +8,10 @@
 import type { EntityContext } from '@troupe/entity';
 import { assert } from '@troupe/protocol';
 import { RECOVERY_TIMING } from '@troupe/protocol/internal';
-import type { Entry, LaneState, Lease, State, StoredError } from './format.ts';
-import { isLastTrial, type Lane, withPayloads } from './lane.ts';
+import { activeIn, type Entry, type LaneState, type Lease, type State } from './format.ts';
+import { type Failure, isLastTrial, type Lane } from './lane.ts';
+import { withPayloads } from './payloads.ts';
+import { peekRanked, takeRanked } from './priorities.ts';
 import { RULES } from './rules.ts';
 
 /** The most messages of each kind that one exchange moves, which bounds its writes. */
@@ -26,12 +28,7 @@ export interface Join extends Pick<Lease, 'thread' | 'incarnation'> {
   readonly lane: string;
 }
 
-export interface Outcome {
-  readonly position: number;
-  /** Undefined if the handler succeeded. */
-  readonly error: StoredError | undefined;
-  readonly isFinal: boolean;
-}
+export type Outcome = { readonly position: number } & (Failure | { readonly error: undefined });
 
 export interface Exchange extends Join {
   readonly consumer: number;
@@ -51,6 +48,8 @@ export interface Reply {
   readonly entries: readonly Entry[];
   /** Those of `kept` that were given to other consumers. */
   readonly lost: readonly number[];
+  /** Those of `kept` that have been cancelled. */
+  readonly cancelled?: readonly number[];
   /** The number of messages in the consumer's lease. */
   readonly held: number;
   /** When the consumer could get more, as a queue time and as a delay. */
@@ -61,9 +60,6 @@ export interface Reply {
   /** Whether a suspect is due now or soon. */
   readonly hasSuspects: boolean;
 }
-
-export const activeIn = ({ leases }: LaneState): number =>
-  leases.values().reduce((sum, { positions }) => sum + positions.length, 0);
 
 /** Returns when a message of the lane becomes available to a consumer without another call. */
 export function nextDue({ dueAt, leases }: LaneState, consumer: number): number {
@@ -110,7 +106,13 @@ export async function exchange(state: State, lane: Lane, request: Exchange, ctx:
   const vacant = ACTIVE_MAX - activeIn(lane.state) - held.size;
   const allowed = Math.min(vacant, allowance(lane));
   const canTakeSuspect = wantsSuspect && !held.values().some((position) => position < 0);
-  const { positions, entries } = await take(lane, Math.min(wanted, allowed, DELIVERIES_MAX), canTakeSuspect, ctx);
+  const isOpen = RULES.delivers(lane.state.isPaused);
+  const { positions, entries } = await take(
+    lane,
+    isOpen ? Math.min(wanted, allowed, DELIVERIES_MAX) : 0,
+    canTakeSuspect,
+    ctx,
+  );
   const all = [...held, ...positions];
   assert(positions.length <= Math.max(0, allowed), 'deliveries to stay within the rate limit and the active limit');
   assert(!positions.some((position) => held.has(position)), 'a position to be delivered once');
@@ -119,20 +121,30 @@ export async function exchange(state: State, lane: Lane, request: Exchange, ctx:
     leases.set(consumer, { thread, incarnation, positions: all, expiresAt, duration, canExtend: true });
   }
 
-  const isThrottled = positions.length >= allowed;
-  const { head, tail, grants } = lane.state;
+  const { head, tail, grants, aborting } = lane.state;
   assert(head <= tail, 'the head of a lane not to pass its tail');
   assert(
-    all.every((position) => position < head),
+    all.every((position) => lane.wasDelivered(position)),
     'a leased message to have left the ready messages',
   );
   const resumeAt = vacant > allowed ? (grants[0]?.[0] as number) : lane.now + SATURATED_DELAY;
-  const dueAt = isThrottled ? resumeAt : head < tail ? 0 : nextDue(lane.state, consumer);
+  const timing = isOpen ? timingOf(lane, request, positions.length >= allowed ? resumeAt : undefined) : PAUSED;
+  return { positions, entries, lost, cancelled: [...aborting.intersection(held)], held: all.length, ...timing };
+}
+
+type Timing = Pick<Reply, 'dueAt' | 'delay' | 'isThrottled' | 'hasSuspects'>;
+
+const PAUSED: Timing = { dueAt: Infinity, delay: Infinity, isThrottled: false, hasSuspects: false };
+
+/** @param resumeAt When the limit ends that keeps the consumer from getting more, if there is one. */
+function timingOf(lane: Lane, { consumer, wantsSuspect }: Exchange, resumeAt: number | undefined): Timing {
+  const isThrottled = resumeAt !== undefined;
+  const dueAt = resumeAt ?? (lane.state.head < lane.state.tail ? 0 : nextDue(lane.state, consumer));
   const suspectAt = lane.state.dueAt.suspect;
   const hasSuspects = suspectAt <= lane.now + RECOVERY_TIMING.suspectDelay;
   const isWithheld = !wantsSuspect && dueAt === suspectAt && dueAt <= lane.now;
   const delay = isWithheld ? SATURATED_DELAY : Math.max(0, dueAt - lane.now);
-  return { positions, entries, lost, held: all.length, dueAt, delay, isThrottled, hasSuspects };
+  return { dueAt, delay, isThrottled, hasSuspects };
 }
 
 /** Applies what a consumer reports, and removes those messages from `held`. */
@@ -140,7 +152,7 @@ function settle(lane: Lane, { completed, outcomes, kept }: Exchange, held: Set<n
   for (const position of completed) if (held.delete(position)) lane.completePlain(position);
   const moves = outcomes
     .filter(({ position }) => held.delete(position))
-    .map(({ position, error, isFinal }) => (error ? lane.fail(position, error, isFinal) : lane.complete(position)));
+    .map((outcome) => (outcome.error ? lane.fail(outcome.position, outcome) : lane.complete(outcome.position)));
   for (const position of held.difference(new Set(kept)).values().take(MOVES_MAX)) {
     held.delete(position);
     moves.push(lane.release(position));
@@ -190,8 +202,23 @@ async function take(
 ): Promise<Pick<Reply, 'positions' | 'entries'>> {
   const { state } = lane;
   const suspect = count > 0 && canTakeSuspect ? await lane.takeSuspect() : undefined;
-  const ready = suspect && isLastTrial(suspect[1]) ? [] : await lane.peek(count - (suspect ? 1 : 0));
-  const entries = await withPayloads(suspect ? [suspect[1], ...ready] : ready, ctx);
+  const left = suspect === undefined ? count : isLastTrial(suspect[1]) ? 0 : count - 1;
+  const early = await peekRanked(lane, 'early', left, ctx);
+  const log = await lane.peek(left - early.length);
+  const ready = log.filter(({ isCancelled }) => !isCancelled);
+  const isLogEmptied = state.head + log.length === state.tail;
+  const late = isLogEmptied ? await peekRanked(lane, 'late', left - early.length - ready.length, ctx) : [];
+  const entries = await withPayloads([...(suspect ? [suspect[1]] : []), ...early, ...ready, ...late], ctx);
+
+  const positions = suspect ? [suspect[0]] : [];
+  const drops: Promise<void>[] = [];
+  for (const entry of early.slice(0, entries.length - positions.length)) positions.push(takeRanked(lane, entry, ctx));
+  for (const entry of log)
+    if (entry.isCancelled) drops.push(lane.dropTombstone(entry));
+    else if (positions.length < entries.length) positions.push(lane.takeHead(entry));
+    else break;
+  for (const entry of late.slice(0, entries.length - positions.length)) positions.push(takeRanked(lane, entry, ctx));
+  await Promise.all(drops);
   grant(lane, entries.length);
-  return { entries, positions: entries.map((_, index) => (suspect && index === 0 ? suspect[0] : state.head++)) };
+  return { entries, positions };
 }

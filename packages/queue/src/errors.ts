@@ -1,5 +1,7 @@
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
 import { createError, type ErrorFactory } from '@troupe/service-kit';
+import { checkedDelay } from './durations.ts';
 
 /** The error codes of queues, with their meanings and remedies. */
 export const QUEUE_ERRORS = {
@@ -21,6 +23,10 @@ export const QUEUE_ERRORS = {
     'A message became a dead letter, because four consumers in a row crashed or hung while they had it. Check whether its handler ends or blocks its thread, and requeue it.',
   TROUPE_QUEUE_MESSAGE_REJECTED:
     'A handler threw a `MessageRejection`, so the message became a dead letter without further attempts.',
+  TROUPE_QUEUE_MESSAGE_RETRY:
+    'A handler threw a `MessageRetry` to choose the delay before its next attempt. In a dead letter, no attempt was left.',
+  TROUPE_QUEUE_MESSAGE_CANCELLED:
+    'A handler was aborted, because `queues.cancel` was called for its message. The message is not delivered again.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
 export const queueError: ErrorFactory<keyof typeof QUEUE_ERRORS> = createError;
@@ -36,6 +42,41 @@ export const queueError: ErrorFactory<keyof typeof QUEUE_ERRORS> = createError;
 export class MessageRejection extends TroupeError {
   constructor(message: string, options?: { readonly cause?: unknown }) {
     super('TROUPE_QUEUE_MESSAGE_REJECTED', message, options);
+  }
+}
+
+/** The options of a `MessageRetry`. */
+export interface MessageRetryOptions {
+  /** The milliseconds until the next delivery, up to ten years. A negative delay means now. */
+  readonly delay: number;
+  /** With false, the message is postponed without a failed attempt, however often that happens. @default true */
+  readonly usesAttempt?: boolean;
+  /** The error that led to the retry. */
+  readonly cause?: unknown;
+}
+
+/**
+ * Throw it from a consumer's handler to replace the backoff before the next attempt.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ * @example
+ * ```ts
+ * if (response.status === 429) throw new MessageRetry('rate limited', { delay: 60_000, usesAttempt: false });
+ * ```
+ */
+export class MessageRetry extends TroupeError {
+  /** The milliseconds until the next delivery. */
+  readonly delay: number;
+  /** Whether the delivery counts as a failed attempt. */
+  readonly usesAttempt: boolean;
+
+  constructor(message: string, options: MessageRetryOptions) {
+    mustHaveOnly('a MessageRetry', options, ['delay', 'usesAttempt', 'cause']);
+    const { delay, usesAttempt = true, ...details } = options;
+    if (typeof usesAttempt !== 'boolean') throw optionInvalid('usesAttempt', 'true or false', usesAttempt);
+    super('TROUPE_QUEUE_MESSAGE_RETRY', message, details);
+    this.delay = checkedDelay(delay);
+    this.usesAttempt = usesAttempt;
   }
 }
 

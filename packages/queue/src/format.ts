@@ -10,6 +10,25 @@ import type { RetryPolicy } from '@troupe/protocol/internal';
 export const FORMAT_VERSION = 1;
 /** A larger payload is an item of its own, so that moving its message writes little. */
 export const INLINE_BYTES_MAX = 512;
+export const PRIORITY_MAX: number = 2 ** 21;
+/** The rank of a message is its priority plus `RANK_ZERO`. Queue time starts at `RANK_END`. */
+export const RANK_ZERO: number = 2 * PRIORITY_MAX;
+export const RANK_END: number = 2 * RANK_ZERO;
+/** An active message with a priority has a position above this, which the ready log never reaches. */
+export const RANKED_POSITIONS = 1e15;
+
+/**
+ * The state of a message that is stored.
+ *
+ * - `ready`: it waits for a consumer.
+ * - `active`: a consumer has it.
+ * - `delayed`: it has a delay or a backoff, and no consumer has found it due yet.
+ * - `blocked`: it waits for an earlier message with its ordering key.
+ * - `dead`: it is a dead letter.
+ */
+export type MessageState = 'ready' | 'active' | 'delayed' | 'blocked' | 'dead';
+
+export const MESSAGE_STATES: readonly MessageState[] = ['ready', 'active', 'delayed', 'blocked', 'dead'];
 
 /** The options of a definition, with their defaults filled in. */
 export interface Settings {
@@ -45,7 +64,7 @@ export interface LaneState {
   lastSuspect: number;
   /** When the first message of each timed index is due. */
   readonly dueAt: Record<Index, number>;
-  /** The number of messages that are neither completed nor dead letters. */
+  /** The number of messages that are neither completed nor dead letters. It includes the tombstones. */
   depth: number;
   delayed: number;
   dead: number;
@@ -55,6 +74,16 @@ export interface LaneState {
   readonly leases: Map<number, Lease>;
   /** The recent deliveries, for the rate limit. */
   grants: [until: number, count: number][];
+  isPaused: boolean;
+  /** The ready messages with a negative and with a positive priority. `delayed` includes them. */
+  readonly ranked: Record<'early' | 'late', number>;
+  lastRanked: number;
+  /** The cancelled messages that are still stored. */
+  readonly tombstones: Record<'ready' | 'blocked', number>;
+  /** The positions of the active messages that have been cancelled. */
+  readonly aborting: Set<number>;
+  /** Set once a message has been looked up. `builtTo` is a key while the messages after it may lack their locators. */
+  locators: { builtTo: string | undefined; stamp: string } | undefined;
 }
 
 /** The indexes of messages that are ordered by due time. */
@@ -77,6 +106,7 @@ export interface Entry {
   readonly id: number;
   /** Undefined if the payload is an item of its own. */
   readonly payload: Uint8Array | undefined;
+  /** The bytes of the payload and the trace context. */
   readonly size: number;
   readonly key: string | undefined;
   /** The wall-clock time. */
@@ -85,20 +115,28 @@ export interface Entry {
   /** The failed attempts, and the crashes of consumers since the last one. */
   readonly attempts: number;
   readonly crashes: number;
+  /** A random number, which distinguishes it from a message with the same id in another store, or before a restore. */
+  readonly nonce?: number;
+  readonly priority?: number;
+  /** While `dueAt` is a rank: the time that it replaces. */
+  readonly wasDueAt?: number;
+  /** The producer's trace context, or true if that is an item of its own. */
+  readonly context?: Uint8Array | true;
+  /** The failures that have used no attempt. */
+  readonly deferrals?: number;
+  readonly isCancelled?: true;
 }
 
-/** The error of a dead letter. */
-export interface StoredError {
-  /** The error's name, such as `TypeError`. */
+export interface ErrorRecord {
   readonly name: string;
-  /** The first 300 characters of its message. */
   readonly message: string;
-  /** Its code, if that is a string. */
   readonly code: string | undefined;
+  /** The encoded object of its other fields. */
+  readonly fields?: Uint8Array | undefined;
 }
 
 export interface DeadEntry extends Entry {
-  readonly error: StoredError;
+  readonly error: ErrorRecord;
   readonly failedAt: number;
 }
 
@@ -117,6 +155,9 @@ export const KEYS = {
   chain: (lane: string, key: string): string => `${lane}/k/${key}`,
   blocked: (lane: string, key: string, number: number): string => `${lane}/b/${number}/${key}`,
   dead: (lane: string, id: number): string => `${lane}/x/${pad(id)}`,
+  locator: (lane: string, id: number): string => `${lane}/a/${id}`,
+  schedule: (name: string): string => `#s/${name}`,
+  context: (id: number): string => `#c/${pad(id)}`,
   payload: (id: number): string => `#p/${pad(id)}`,
   /** The number of lanes that still need a payload. */
   references: (id: number): string => `#n/${pad(id)}`,
@@ -128,7 +169,7 @@ export const newState = (): State => ({
   lastId: 0,
   lastConsumer: 0,
   offset: 0,
-  time: 0,
+  time: RANK_END,
   purgeAt: Infinity,
   lanes: new Map(),
 });
@@ -145,18 +186,32 @@ export const newLane = (): LaneState => ({
   retried: 0,
   leases: new Map(),
   grants: [],
+  isPaused: false,
+  ranked: { early: 0, late: 0 },
+  lastRanked: 0,
+  tombstones: { ready: 0, blocked: 0 },
+  aborting: new Set(),
+  locators: undefined,
 });
+
+export const activeIn = ({ leases }: LaneState): number =>
+  leases.values().reduce((sum, { positions }) => sum + positions.length, 0);
+
+export const depthOf = ({ depth, tombstones }: LaneState): number => depth - tombstones.ready - tombstones.blocked;
+
+/** Release 0.2 keeps the counters that it does not know, but does not lower them. This makes them reach 0 again. */
+export function boundCounts(lane: LaneState): void {
+  const { head, tail, depth, delayed, ranked, tombstones } = lane;
+  const rankedMax = lane.dueAt.delayed < RANK_END ? delayed : 0;
+  ranked.early = Math.min(ranked.early, rankedMax);
+  ranked.late = Math.min(ranked.late, rankedMax);
+  tombstones.ready = Math.max(0, Math.min(tombstones.ready, tail - head));
+  tombstones.blocked &&= Math.max(0, Math.min(tombstones.blocked, depth - (tail - head) - delayed - activeIn(lane)));
+  if (lane.leases.size === 0) lane.aborting.clear();
+}
 
 /** Returns the queue time. It never goes back, so a clock that is set back does not prolong delays and leases. */
 export function queueTime(state: State, wall: number): number {
   state.offset = Math.max(state.offset, state.time - wall);
   return wall + state.offset;
-}
-
-export function storedError({ name, message, code }: Error & { readonly code?: unknown }): StoredError {
-  return {
-    name: name.slice(0, 64),
-    message: message.slice(0, 300),
-    code: typeof code === 'string' ? code.slice(0, 64) : undefined,
-  };
 }

@@ -1,23 +1,43 @@
-import { optionInvalid } from '@troupe/actors';
-import { type Description, decodeOn, EntityServiceHandle, kernelOf } from '@troupe/entity/extension';
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import type { BareKernel } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
+import {
+  type Description,
+  decodeOn,
+  EntityServiceHandle,
+  kernelOf,
+  type PostgresClient,
+  tellInTransaction,
+} from '@troupe/entity/extension';
 import {
   checkRequestOptions,
   type Lifetime,
   mustBeInteger,
   type RequestOptions,
   TIMEOUT_DEFAULT,
+  unsupported,
 } from '@troupe/service-kit';
+import type { PurgeProgress } from './cancellation.ts';
 import { type ConsumeOptions, type Consumer, RunningConsumer } from './consumer.ts';
 import { type DurableTopic, defineQueue, type Named, type QueueDefinition, type Subscription } from './definitions.ts';
 import type { Message } from './delivery.ts';
 import { closed, unknownQueue } from './errors.ts';
-import type { StoredError } from './format.ts';
-import { MESSAGE_OPTIONS, type MessageOptions, newMessage } from './message.ts';
+import { MESSAGE_STATES, type MessageState } from './format.ts';
+import type { Cursor, Found } from './lookup.ts';
+import { MESSAGE_OPTIONS, type MessageOptions, mustBeKey, newMessage, storedId } from './message.ts';
 import { type Enqueued, Producer } from './producer.ts';
 import type { QueueRef, QueueStats } from './queue-entity.ts';
+import type { Schedule, ScheduleInfo } from './schedules.ts';
+import { type DeadLetter, deadLetterOf, type StoredMessage, storedMessageOf } from './stored-message.ts';
 
 /** The options of `enqueue` and `publish`. The timeout includes the wait for a full queue. */
 export interface EnqueueOptions extends MessageOptions, RequestOptions {}
+
+/** The options of `enqueue` and `publish` within the application's own SQL transaction. */
+export interface TransactionalEnqueueOptions extends MessageOptions {
+  /** A `pg` client with an open transaction on the store's database. The message is enqueued if and when that commits. */
+  readonly transaction: PostgresClient;
+}
 
 /** The options of `deadLetters`. */
 export interface DeadLetterOptions extends RequestOptions {
@@ -27,21 +47,29 @@ export interface DeadLetterOptions extends RequestOptions {
   readonly limit?: number;
 }
 
-/** A message that is no longer delivered. Times are in milliseconds since the Unix epoch. */
-export interface DeadLetter<T> extends Omit<Message<T>, 'attempt' | 'signal'> {
-  /** The number of failed attempts. */
-  readonly attempts: number;
-  /** When it became a dead letter. */
-  readonly failedAt: number;
-  /** The last error. */
-  readonly error: StoredError;
+/** The options of `messages`. The timeout applies to each page. */
+export interface MessagesOptions extends RequestOptions {
+  /** Lists only the messages in this state. */
+  readonly state?: MessageState | undefined;
 }
 
+/** The options of `purge`. The timeout applies to each page. */
+export interface PurgeOptions extends RequestOptions {
+  /** `waiting` deletes the ready, delayed and blocked messages, and `dead` the dead letters. @default 'waiting' */
+  readonly state?: 'waiting' | 'dead';
+}
+
+/** Identifies a message by its id, or by a deduplication id that is still remembered. */
+export type MessageSelector = number | { readonly deduplicationId: string };
+
+const SEND_OPTIONS = [...MESSAGE_OPTIONS, 'transaction'];
+const SCHEDULE_NAME_MAX = 100;
 const PREFIX = 'queue:';
 
 /** A handle to the queues and topics of a system, returned by `start` and `attach`. */
 export class Queues extends EntityServiceHandle {
   readonly #lifetime: Lifetime;
+  readonly #kernel: BareKernel;
   /** The URL of each definition that the service runs, by the name of its entity. */
   readonly #urls: ReadonlyMap<string, string>;
   readonly #refs = new Map<string, QueueRef>();
@@ -52,10 +80,13 @@ export class Queues extends EntityServiceHandle {
   constructor(lifetime: Lifetime, definitions: Description['definitions']) {
     super(lifetime, 'queue');
     this.#lifetime = lifetime;
+    this.#kernel = kernelOf(lifetime.host.owner);
     this.#urls = new Map(definitions.map(({ name, url }) => [name, url]));
     lifetime.defer(() => Promise.all([...this.#consumers].map((each) => each.close())));
   }
 
+  /** Enqueues a message when a SQL transaction commits. It has no id yet, and does not wait for the queue's `maxDepth`. */
+  enqueue<T>(queue: QueueDefinition<T>, payload: NoInfer<T>, options: TransactionalEnqueueOptions): Promise<void>;
   /**
    * Stores a message, and resolves when it is durable. While the queue is at its `maxDepth`, it waits. The messages of
    * one handle are stored in the order of the calls.
@@ -63,12 +94,16 @@ export class Queues extends EntityServiceHandle {
    * @throws (rejects) TROUPE_QUEUE_OVERLOADED, TROUPE_QUEUE_ID_CONFLICT, TROUPE_QUEUE_TOO_LARGE, TROUPE_QUEUE_UNKNOWN or
    * TROUPE_VALUE_REFUSED. After TROUPE_QUEUE_OUTCOME_UNKNOWN, repeat the call with the same `deduplicationId`.
    */
-  enqueue<T>(queue: QueueDefinition<T>, payload: NoInfer<T>, options: EnqueueOptions = {}): Promise<Enqueued> {
+  enqueue<T>(queue: QueueDefinition<T>, payload: NoInfer<T>, options?: EnqueueOptions): Promise<Enqueued>;
+  enqueue<T>(queue: QueueDefinition<T>, payload: T, options: EnqueueOptions = {}): Promise<unknown> {
     return this.#send('queue', queue, payload, options);
   }
 
+  /** Publishes a message when a SQL transaction commits. */
+  publish<T>(topic: DurableTopic<T>, payload: NoInfer<T>, options: TransactionalEnqueueOptions): Promise<void>;
   /** Like `enqueue`, for a topic. The message is stored for all its subscriptions, or for none. */
-  publish<T>(topic: DurableTopic<T>, payload: NoInfer<T>, options: EnqueueOptions = {}): Promise<Enqueued> {
+  publish<T>(topic: DurableTopic<T>, payload: NoInfer<T>, options?: EnqueueOptions): Promise<Enqueued>;
+  publish<T>(topic: DurableTopic<T>, payload: T, options: EnqueueOptions = {}): Promise<unknown> {
     return this.#send('topic', topic, payload, options);
   }
 
@@ -121,13 +156,9 @@ export class Queues extends EntityServiceHandle {
     const { after = 0, limit = 100 } = options;
     mustBeInteger('after', after, 0);
     mustBeInteger('limit', limit, 1, 1_000);
-    const { ref, lane } = this.#locate(source);
-    const kernel = kernelOf(this.#lifetime.host.owner);
+    const { ref, lane, name } = this.#locate(source);
     const entries = await ref.ask.deadLetters({ lane, after, limit }, limits);
-    return entries.map(({ id, payload: bytes, key: orderingKey, enqueuedAt, attempts, failedAt, error }) => {
-      const payload = decodeOn(kernel, 'queue', bytes as Uint8Array) as T;
-      return { id, payload, orderingKey, enqueuedAt, attempts, failedAt, error };
-    });
+    return entries.map((entry) => deadLetterOf(this.#kernel, name, entry));
   }
 
   /**
@@ -144,16 +175,189 @@ export class Queues extends EntityServiceHandle {
     return this.#resolve(source, id, false, options);
   }
 
+  /**
+   * Returns a message, or undefined if it has been completed or deleted. The first `get` or `cancel` on a queue indexes its
+   * waiting messages, which takes time in proportion to their number. The timeout applies to each page of that work.
+   */
+  async get<T = unknown>(
+    source: Subscription<T> | string,
+    message: MessageSelector,
+    options: RequestOptions = {},
+  ): Promise<StoredMessage<T> | undefined> {
+    const found = await this.#lookUp('get', source, message, options);
+    return found && storedMessageOf(this.#kernel, typeof source === 'string' ? source : source.name, found);
+  }
+
+  /**
+   * Deletes a message. If its handler is running, its signal aborts within a third of the `lease`, and it is not retried.
+   *
+   * @returns the state that it had, or undefined if it was not stored. After `active`, its handler may still succeed.
+   */
+  async cancel(
+    source: Subscription<unknown> | string,
+    message: MessageSelector,
+    options: RequestOptions = {},
+  ): Promise<MessageState | undefined> {
+    return (await this.#lookUp('cancel', source, message, options))?.state;
+  }
+
+  /**
+   * Lists the stored messages, page by page. Ready messages come in the order of their delivery. A message that changes its
+   * state meanwhile can be listed twice, or not at all.
+   *
+   * @example
+   * ```ts
+   * for await (const { id, runAt } of queues.messages(Emails, { state: 'delayed' })) console.log(id, runAt);
+   * ```
+   */
+  async *messages<T = unknown>(
+    source: Subscription<T> | string,
+    options: MessagesOptions = {},
+  ): AsyncIterable<StoredMessage<T>> {
+    const { ref, lane, name, limits } = this.#prepare('messages', source, options, ['state']);
+    const { state } = options;
+    if (state !== undefined && !MESSAGE_STATES.includes(state))
+      throw optionInvalid('state', `one of ${MESSAGE_STATES.join(', ')}`, state);
+    let cursor: Cursor | undefined;
+    do {
+      const page = await ref.ask.messages({ lane, states: state ? [state] : MESSAGE_STATES, cursor }, limits);
+      for (const found of page.found) yield storedMessageOf(this.#kernel, name, found);
+      cursor = page.cursor;
+    } while (cursor !== undefined);
+  }
+
+  /**
+   * Deletes the waiting messages, or the dead letters. Running handlers and messages that are enqueued meanwhile are not
+   * affected. It works page by page, so after an error some messages may be deleted.
+   *
+   * @returns the number of deleted messages
+   */
+  async purge(source: Subscription<unknown> | string, options: PurgeOptions = {}): Promise<number> {
+    const { ref, lane, limits } = this.#prepare('purge', source, options, ['state']);
+    const { state = 'waiting' } = options;
+    if (state !== 'waiting' && state !== 'dead') throw optionInvalid('state', "'waiting' or 'dead'", state);
+    const states: MessageState[] = state === 'dead' ? [state] : ['ready', 'delayed', 'blocked'];
+    let progress: PurgeProgress | undefined;
+    while (!progress?.isDone) progress = await ref.ask.purge({ lane, states, progress }, limits);
+    return progress.count;
+  }
+
+  /** Stops deliveries to all consumers until `resume`, also across restarts. Running handlers and producers continue. */
+  async pause(source: Subscription<unknown> | string, options: RequestOptions = {}): Promise<void> {
+    const { ref, lane, limits } = this.#prepare('pause', source, options);
+    await ref.ask.pause({ lane, isPaused: true }, limits);
+  }
+
+  /** Ends a pause. */
+  async resume(source: Subscription<unknown> | string, options: RequestOptions = {}): Promise<void> {
+    const { ref, lane, limits } = this.#prepare('resume', source, options);
+    await ref.ask.pause({ lane, isPaused: false }, limits);
+  }
+
+  /** Returns the milliseconds for which the messages at the front have been due without a consumer, or 0 if none is due. */
+  async oldestAge(source: Subscription<unknown> | string, options: RequestOptions = {}): Promise<number> {
+    const { ref, lane, limits } = this.#prepare('oldestAge', source, options);
+    return await ref.ask.oldestAge(lane, limits);
+  }
+
+  /**
+   * Stores a schedule, which enqueues a message at each time of a cron expression. It replaces the schedule with its name, so
+   * every process can call it at each start. The times that pass while the queue is stopped or full enqueue one message.
+   *
+   * @param name Up to 100 characters. A queue has at most 1,000 schedules.
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_QUEUE_TOO_LARGE, TROUPE_VALUE_REFUSED
+   * @example
+   * ```ts
+   * await queues.schedule(Reports, 'nightly', { cron: '0 3 * * *', timeZone: 'Europe/Berlin', payload: 'sales' });
+   * ```
+   */
+  async schedule<T>(
+    queue: QueueDefinition<T>,
+    name: string,
+    schedule: Schedule<NoInfer<T>>,
+    options: RequestOptions = {},
+  ): Promise<void> {
+    const { ref, limits } = this.#prepare('schedule', queue, options);
+    mustBeKey('the name of a schedule', name ?? null, SCHEDULE_NAME_MAX);
+    mustHaveOnly('a schedule', schedule, ['cron', 'timeZone', 'payload', 'priority', 'overlap']);
+    const { payload, priority = 0, overlap = 'skip', ...when } = schedule;
+    if (overlap !== 'skip' && overlap !== 'allow') throw optionInvalid('overlap', "'skip' or 'allow'", overlap);
+    const order = overlap === 'skip' && { orderingKey: `troupe:schedule:${name}` };
+    const message = newMessage(this.#kernel, 'queue', queue, payload, { priority, ...order });
+    await ref.ask.schedule({ name, when, message: { ...message, context: undefined } }, limits);
+  }
+
+  /** Deletes a schedule, but not the messages that it has enqueued. @returns whether it existed */
+  async unschedule(
+    queue: QueueDefinition<unknown> | string,
+    name: string,
+    options: RequestOptions = {},
+  ): Promise<boolean> {
+    const { ref, limits } = this.#prepare('unschedule', queue, options);
+    mustBeKey('the name of a schedule', name ?? null, SCHEDULE_NAME_MAX);
+    return await ref.ask.unschedule(name, limits);
+  }
+
+  /** Lists the schedules of a queue by name. */
+  async schedules<T = unknown>(
+    queue: QueueDefinition<T> | string,
+    options: RequestOptions = {},
+  ): Promise<ScheduleInfo<T>[]> {
+    const { ref, limits } = this.#prepare('schedules', queue, options);
+    const all: ScheduleInfo<T>[] = [];
+    for (;;) {
+      const page = await ref.ask.schedules(all.at(-1)?.name ?? '', limits);
+      if (page.length === 0) return all;
+      for (const each of page) all.push({ ...each, payload: decodeOn(this.#kernel, 'queue', each.payload) as T });
+    }
+  }
+
+  async #lookUp(
+    method: 'get' | 'cancel',
+    source: Subscription<unknown> | string,
+    message: MessageSelector,
+    options: RequestOptions,
+  ): Promise<Found | undefined> {
+    const { ref, lane, limits } = this.#prepare(method, source, options);
+    const byKey = typeof message === 'object' ? storedId(message?.deduplicationId) : undefined;
+    if (byKey === undefined) mustBeInteger('id', message as number, 1);
+    const lookup = { lane, target: byKey ?? (message as number), cancels: method === 'cancel' };
+    for (;;) {
+      const found = await ref.ask.lookUp(lookup, limits);
+      if (found !== 'again') return found;
+    }
+  }
+
+  /** Validates a call that release 0.2 does not have. */
+  #prepare(
+    method: string,
+    source: Subscription<unknown> | string,
+    options: RequestOptions,
+    others?: readonly string[],
+  ): { name: string; lane: string; ref: QueueRef; limits: RequestOptions } {
+    const call = { limits: this.#limits(`queues.${method}`, options, others), ...this.#locate(source) };
+    if (clusterSupports(this.#lifetime.host.owner, '0.3')) return call;
+    throw unsupported(
+      call.name,
+      `call ${method} on`,
+      'a process of the cluster runs Troupe 0.2. Finish the upgrade first',
+    );
+  }
+
   async #send(
     kind: 'queue' | 'topic',
     target: QueueDefinition<unknown> | DurableTopic<unknown>,
     payload: unknown,
-    options: EnqueueOptions,
-  ): Promise<Enqueued> {
-    checkRequestOptions(kind === 'queue' ? 'queues.enqueue' : 'queues.publish', options, MESSAGE_OPTIONS);
-    const message = newMessage(kind, target, payload, options);
+    options: EnqueueOptions & Partial<TransactionalEnqueueOptions>,
+  ): Promise<unknown> {
+    checkRequestOptions(kind === 'queue' ? 'queues.enqueue' : 'queues.publish', options, SEND_OPTIONS);
+    const message = newMessage(this.#kernel, kind, target, payload, options);
     this.#mustRun(target);
-    const { name } = target;
+    const { name, entity } = target;
+    if (options.transaction !== undefined) {
+      const tell = { type: entity.name, key: '', kind: 'addCommitted', payload: message };
+      return await tellInTransaction(this.#lifetime.host.owner, options.transaction, tell);
+    }
     if (!this.#producers.has(name))
       this.#producers.set(name, new Producer(this.#lifetime, name, this.#locate(name).ref));
     return await (this.#producers.get(name) as Producer).send(message, options);
@@ -190,7 +394,7 @@ export class Queues extends EntityServiceHandle {
     const name = typeof source === 'string' ? source : source.name;
     const [queue = '', ...lane] = name.split('/');
     if (!this.#urls.has(PREFIX + queue)) throw unknownQueue(name);
-    const kernel = kernelOf(this.#lifetime.host.owner) as never;
+    const kernel = this.#kernel as never;
     const ref = this.#refs.get(queue) ?? defineQueue({ url: 'troupe:queue' }, queue).entity.refOn(kernel, '');
     this.#refs.set(queue, ref);
     return { name, lane: lane.join('/'), ref };

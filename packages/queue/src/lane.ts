@@ -8,18 +8,39 @@ import {
   type Chain,
   type DeadEntry,
   type Entry,
+  type ErrorRecord,
   type Index,
   KEYS,
   type LaneSettings,
   type LaneState,
   newLane,
   queueTime,
+  RANK_END,
+  RANK_ZERO,
+  RANKED_POSITIONS,
   type State,
-  type StoredError,
 } from './format.ts';
+import { LaneItems } from './lane-items.ts';
+import { dropPayload } from './payloads.ts';
 import { RULES } from './rules.ts';
 
-const CRASHED: StoredError = {
+/** A failed attempt, as its consumer reports it. */
+export interface Failure {
+  readonly error: ErrorRecord;
+  readonly isFinal: boolean;
+  /** Replaces the backoff. */
+  readonly delay?: number | undefined;
+  /** Whether it uses no attempt. */
+  readonly isDeferral?: boolean;
+}
+
+/** The most entries that one read of the ready log returns while it has tombstones, which bounds the writes. */
+const TOMBSTONES_MAX = 64;
+
+/** Troupe's own failures have their own backoff, because that of a definition can be 0 or hours. */
+const deferralDelay = (deferrals: number): number => Math.min(500 * 2 ** deferrals, 30_000);
+
+const CRASHED: ErrorRecord = {
   name: 'TroupeError',
   message: QUEUE_ERRORS.TROUPE_QUEUE_CONSUMER_CRASHED,
   code: 'TROUPE_QUEUE_CONSUMER_CRASHED',
@@ -36,6 +57,9 @@ export class Lane {
   readonly state: LaneState;
   /** The queue time. */
   readonly now: number;
+  /** The difference between the queue time and the wall clock. */
+  readonly offset: number;
+  readonly items: LaneItems;
   private readonly ctx: EntityContext;
 
   constructor(settings: LaneSettings, queue: State, name: string, ctx: EntityContext) {
@@ -43,46 +67,60 @@ export class Lane {
     this.settings = settings;
     this.state = queue.lanes.get(name) ?? newLane();
     this.now = queueTime(queue, ctx.now());
+    this.offset = queue.offset;
+    this.items = new LaneItems(this.state, ctx);
     this.ctx = ctx;
     queue.lanes.set(name, this.state);
   }
 
+  wasDelivered(position: number): boolean {
+    return position > RANKED_POSITIONS || (position >= this.state.lastSuspect && position < this.state.head);
+  }
+
   /** Adds a message. `chain` is the stored chain of its ordering key. Returns the new chain. */
   add(entry: Entry, chain: Chain | undefined): Chain | undefined {
-    const { items } = this.ctx;
     this.state.depth++;
     assert(chain === undefined || chain[0] <= chain[1], 'the head of an ordering key not to pass its tail');
     if (entry.key === undefined || chain === undefined) this.schedule(entry);
-    else items.put(KEYS.blocked(this.name, entry.key, chain[1]), entry);
+    else this.items.put(this.locate(entry, KEYS.blocked(this.name, entry.key, chain[1])), entry);
     if (entry.key === undefined) return undefined;
     const next: Chain = chain === undefined ? [0, 0] : [chain[0], chain[1] + 1];
-    items.put(KEYS.chain(this.name, entry.key), next);
+    this.items.put(KEYS.chain(this.name, entry.key), next);
     return next;
   }
 
   /** Removes a delivered message that has no ordering key and no separate payload, without reading it. */
   completePlain(position: number): void {
-    this.ctx.items.delete(KEYS.ready(this.name, position));
+    this.items.delete(KEYS.ready(this.name, position));
+    this.state.aborting.delete(position);
     this.state.depth--;
     this.state.completed++;
   }
 
   async complete(position: number): Promise<void> {
+    this.state.aborting.delete(position);
     const entry = await this.remove(position);
     if (entry === undefined) return;
-    this.state.depth--;
     this.state.completed++;
-    await Promise.all([this.unblock(entry), this.dropPayload(entry)]);
+    await this.finish(entry);
   }
 
-  /** Counts a failed attempt. */
-  async fail(position: number, error: StoredError, isFinal: boolean): Promise<void> {
+  /** Frees the ordering key and the payload of a message that has been deleted. */
+  async finish(entry: Entry): Promise<void> {
+    this.state.depth--;
+    await Promise.all([this.unblock(entry), dropPayload(entry, this.ctx)]);
+  }
+
+  async fail(position: number, { error, isFinal, delay, isDeferral }: Failure): Promise<void> {
     const stored = await this.remove(position);
     if (stored === undefined) return;
+    const deferrals = (stored.deferrals ?? 0) + 1;
+    if (isDeferral)
+      return this.retry({ ...stored, deferrals, crashes: 0 }, deferrals, delay ?? deferralDelay(deferrals));
     const entry = { ...stored, attempts: stored.attempts + 1, crashes: 0 };
     const isDead = isFinal || entry.attempts >= this.settings.retry.attempts;
     if (isDead) this.bury(entry, error);
-    else this.retry(entry, entry.attempts);
+    else this.retry(entry, entry.attempts, delay);
     if (isDead) this.state.depth--;
     if (RULES.unblocksKey(isDead)) await this.unblock(entry);
   }
@@ -106,7 +144,7 @@ export class Lane {
   }
 
   /** Stores a dead letter. */
-  bury(entry: Entry, error: StoredError): void {
+  bury(entry: Entry, error: ErrorRecord): void {
     this.ctx.items.put(KEYS.dead(this.name, entry.id), {
       ...entry,
       error,
@@ -123,10 +161,10 @@ export class Lane {
     const { error: _error, failedAt: _failedAt, ...entry } = dead;
     items.delete(KEYS.dead(this.name, id));
     this.state.dead--;
-    if (!isRequeued) await this.dropPayload(entry);
+    if (!isRequeued) await dropPayload(entry, this.ctx);
     else {
-      const chain = entry.key === undefined ? undefined : await items.get<Chain>(KEYS.chain(this.name, entry.key));
-      this.add({ ...entry, attempts: 0, crashes: 0, dueAt: 0 }, chain);
+      const chain = entry.key === undefined ? undefined : await this.items.get<Chain>(KEYS.chain(this.name, entry.key));
+      this.add({ ...entry, attempts: 0, crashes: 0, deferrals: 0, dueAt: this.now }, RULES.chainOfRequeued(chain));
     }
     return true;
   }
@@ -136,11 +174,56 @@ export class Lane {
     for (const entry of await this.takeDue('delayed', limit)) this.schedule(entry);
   }
 
-  /** Returns up to `count` ready messages, with consecutive positions from the head. */
+  /** Returns up to `count` messages from the head of the ready log, and the tombstones before each of them. */
   async peek(count: number): Promise<Entry[]> {
+    if (count <= 0) return [];
+    const { ready } = this.state.tombstones;
+    const entries = await this.readLog(ready > 0 ? Math.min(count + ready, TOMBSTONES_MAX) : count);
+    let live = 0;
+    return entries.filter(({ isCancelled }) => (isCancelled ? live : live++) < count);
+  }
+
+  /** Makes the message at the head active, and returns its position. */
+  takeHead(entry: Entry): number {
+    if (entry.key !== undefined || entry.payload === undefined)
+      this.items.keep(KEYS.ready(this.name, this.state.head), entry);
+    this.dropLocator(entry);
+    return this.state.head++;
+  }
+
+  /** Deletes the tombstone at the head. */
+  dropTombstone(entry: Entry): Promise<void> {
+    this.items.delete(KEYS.ready(this.name, this.state.head++));
+    this.state.tombstones.ready--;
+    return this.finish(entry);
+  }
+
+  /** Stores an active message at a position outside the ready log. */
+  activate(position: number, entry: Entry): void {
+    this.items.put(KEYS.ready(this.name, position), entry);
+    this.dropLocator(entry);
+  }
+
+  dropLocator({ id }: Entry): void {
+    if (this.state.locators !== undefined) this.ctx.items.delete(KEYS.locator(this.name, id));
+  }
+
+  /** Records the key of a waiting message, and returns it. */
+  private locate({ id }: Entry, key: string): string {
+    if (this.state.locators !== undefined) this.ctx.items.put(KEYS.locator(this.name, id), key);
+    return key;
+  }
+
+  private async readLog(count: number): Promise<Entry[]> {
     const { name, state } = this;
     const end = Math.min(state.head + count, state.tail);
-    if (end <= state.head) return [];
+    const cached: Entry[] = [];
+    for (let position = state.head; position < end; position++) {
+      const entry = this.items.cached<Entry>(KEYS.ready(name, position));
+      if (entry === undefined) break;
+      cached.push(entry);
+    }
+    if (cached.length === end - state.head) return cached;
     let items = await this.ctx.items.range<Entry>({
       from: KEYS.ready(name, state.head),
       before: KEYS.ready(name, end),
@@ -156,7 +239,7 @@ export class Lane {
   async takeSuspect(): Promise<[position: number, entry: Entry] | undefined> {
     const [entry] = await this.takeDue('suspect', 1);
     if (entry === undefined) return undefined;
-    this.ctx.items.put(KEYS.ready(this.name, --this.state.lastSuspect), entry);
+    this.activate(--this.state.lastSuspect, entry);
     return [this.state.lastSuspect, entry];
   }
 
@@ -165,40 +248,48 @@ export class Lane {
     const { items } = this.ctx;
     if (state.dueAt[index] > now) return [];
     const prefix = `${name}/${index}/`;
-    const due = await items.range<Entry>({ prefix, before: KEYS.timed(name, index, now + 1), limit });
-    const [next] = await items.range<Entry>({ prefix, after: due.at(-1)?.[0], limit: 1 });
+    const from = KEYS.timed(name, index, index === 'delayed' ? RANK_END : 0);
+    const due = await items.range<Entry>({ from, before: KEYS.timed(name, index, now + 1), limit });
     for (const [key] of due) items.delete(key);
-    state.dueAt[index] = next?.[1].dueAt ?? Infinity;
+    if (index === 'suspect' || state.ranked.early + state.ranked.late === 0) {
+      const [next] = await items.range<Entry>({ prefix, after: due.at(-1)?.[0], limit: 1 });
+      state.dueAt[index] = next?.[1].dueAt ?? Infinity;
+    }
     state.delayed -= due.length;
     return due.map(([, entry]) => entry);
   }
 
-  private retry(entry: Entry, failures: number): void {
-    const delay = retryDelay(this.settings.retry, failures, Math.floor(this.ctx.random() * JITTER_STEPS));
+  private retry(entry: Entry, failures: number, delay?: number): void {
+    const backoff = retryDelay(this.settings.retry, failures, Math.floor(this.ctx.random() * JITTER_STEPS));
     this.state.retried++;
-    this.schedule({ ...entry, dueAt: this.now + delay });
+    this.schedule({ ...entry, dueAt: this.now + (delay ?? backoff) });
   }
 
   private schedule(entry: Entry): void {
     const { name, state } = this;
-    const { crashes, dueAt, id } = entry;
-    const index = crashes > 0 && isSuspect({ ...FIRST_PROGRESS, crashes }) ? 'suspect' : 'delayed';
-    if (index === 'delayed' && dueAt <= this.now) return this.ctx.items.put(KEYS.ready(name, state.tail++), entry);
-    this.ctx.items.put(KEYS.timed(name, index, dueAt, id), entry);
-    state.dueAt[index] = Math.min(state.dueAt[index], dueAt);
+    const { crashes, dueAt, priority = 0 } = entry;
+    if (crashes > 0 && isSuspect({ ...FIRST_PROGRESS, crashes })) return this.index('suspect', entry);
+    if (dueAt > this.now) return this.index('delayed', entry);
+    if (priority === 0) return this.items.put(this.locate(entry, KEYS.ready(name, state.tail++)), entry);
+    state.ranked[priority < 0 ? 'early' : 'late']++;
+    this.index('delayed', { ...entry, dueAt: RANK_ZERO + priority, wasDueAt: dueAt });
+  }
+
+  private index(index: Index, entry: Entry): void {
+    const { name, state } = this;
+    this.ctx.items.put(this.locate(entry, KEYS.timed(name, index, entry.dueAt, entry.id)), entry);
+    state.dueAt[index] = Math.min(state.dueAt[index], entry.dueAt);
     state.delayed++;
   }
 
+  /** Deletes an active message. Returns undefined if nothing more is to be done with it. */
   private async remove(position: number): Promise<Entry | undefined> {
-    assert(
-      position >= this.state.lastSuspect && position < this.state.head,
-      'a settled message to have been delivered',
-    );
+    assert(this.wasDelivered(position), 'a settled message to have been delivered');
     const key = KEYS.ready(this.name, position);
-    const entry = await this.ctx.items.get<Entry>(key);
-    if (entry === undefined) this.skipMissing(position);
-    this.ctx.items.delete(key);
-    return entry;
+    const entry = await this.items.get<Entry>(key);
+    this.items.delete(key);
+    if (entry === undefined) return void this.skipMissing(position);
+    return this.state.aborting.delete(position) ? void (await this.finish(entry)) : entry;
   }
 
   /** A database can lose commits, as in a failover to an asynchronous replica. That must not stop the other messages. */
@@ -209,39 +300,24 @@ export class Lane {
 
   /** Schedules the next message with the same ordering key. */
   private async unblock({ key }: Entry): Promise<void> {
-    const { items } = this.ctx;
+    const { name, items, state } = this;
     if (key === undefined) return;
-    const [head, tail] = (await items.get<Chain>(KEYS.chain(this.name, key))) ?? [0, 0];
-    if (head === tail) return items.delete(KEYS.chain(this.name, key));
-    const next = KEYS.blocked(this.name, key, head);
-    this.schedule((await items.get<Entry>(next)) as Entry);
-    items.delete(next);
-    items.put(KEYS.chain(this.name, key), [head + 1, tail] satisfies Chain);
-  }
-
-  private async dropPayload({ id, payload }: Entry): Promise<void> {
-    const { items } = this.ctx;
-    if (payload !== undefined) return;
-    const count = (await items.get<number>(KEYS.references(id))) as number;
-    if (count > 1) return items.put(KEYS.references(id), count - 1);
-    items.delete(KEYS.references(id));
-    items.delete(KEYS.payload(id));
+    const [first, tail] = (await items.get<Chain>(KEYS.chain(name, key))) ?? [0, 0];
+    for (let head = first; head < tail; head++) {
+      const next = await items.get<Entry>(KEYS.blocked(name, key, head));
+      if (next === undefined) {
+        this.skipMissing(head);
+        continue;
+      }
+      items.delete(KEYS.blocked(name, key, head));
+      items.put(KEYS.chain(name, key), [head + 1, tail] satisfies Chain);
+      if (!next.isCancelled) return this.schedule(next);
+      state.tombstones.blocked--;
+      state.tombstones.ready++;
+      return items.put(KEYS.ready(name, state.tail++), next);
+    }
+    items.delete(KEYS.chain(name, key));
   }
 }
 
 export const nameOfLane = (queue: string, lane: string): string => (lane === '' ? queue : `${queue}/${lane}`);
-
-/** The most bytes of payloads in one reply, unless the first is larger. */
-const REPLY_BYTES = 2 ** 19;
-
-/** Returns the entries that fit in a reply, from the first, with their payloads. */
-export async function withPayloads<E extends Entry>(entries: readonly E[], ctx: EntityContext): Promise<E[]> {
-  let bytes = 0;
-  const fitting = entries.filter(({ size }, index) => (bytes += size) <= REPLY_BYTES || index === 0);
-  if (fitting.every(({ payload }) => payload !== undefined)) return fitting;
-  const load = async (entry: E): Promise<E> => ({
-    ...entry,
-    payload: entry.payload ?? (await ctx.items.get<Uint8Array>(KEYS.payload(entry.id))),
-  });
-  return await Promise.all(fitting.map(load));
-}

@@ -1,21 +1,36 @@
 /** Validates and encodes new messages, and enqueues them from the handlers of entities. */
 
 import { createHash } from 'node:crypto';
+import { types } from 'node:util';
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import type { BareKernel } from '@troupe/actors/host';
 import type { EntityContext } from '@troupe/entity';
-import { encodeValue, tellReliably } from '@troupe/entity/extension';
+import { encodeValue, kernelOf, tellReliably } from '@troupe/entity/extension';
 import { isTroupeError } from '@troupe/protocol';
-import { mustBeInteger } from '@troupe/service-kit';
-import { DURATION_MAX, type DurableTopic, type QueueDefinition } from './definitions.ts';
+import { createError, mustBeInteger } from '@troupe/service-kit';
+import { isCompensationKey } from '@troupe/service-kit/internal';
+import type { DurableTopic, QueueDefinition } from './definitions.ts';
+import { checkedDelay, DURATION_MAX } from './durations.ts';
 import { queueError } from './errors.ts';
+import { PRIORITY_MAX } from './format.ts';
+import { captureContext } from './tracing.ts';
 
 /** The options of a new message. */
 export interface MessageOptions {
-  /** How long the message waits before its first delivery, in milliseconds. @default 0 */
+  /** How long the message waits before its first delivery, in milliseconds. A negative delay means now. @default 0 */
   readonly delay?: number;
+  /** The earliest time of its first delivery, instead of `delay`. A time in the past means now. At most ten years ahead. */
+  readonly runAt?: Date | number;
+  /**
+   * Among the ready messages, those with lower numbers are delivered first. It is an integer from -2,097,152 to 2,097,152.
+   * A message never overtakes another with its ordering key.
+   *
+   * @default 0
+   */
+  readonly priority?: number;
   /**
    * Makes the call safe to repeat. Within the `deduplicationWindow`, a second message with this id is not stored, even
-   * if the first has been completed. At most 128 characters.
+   * if the first has been completed or cancelled. At most 4,096 characters.
    */
   readonly deduplicationId?: string;
   /** Messages with the same key are handled one at a time, in the order in which they were stored. At most 128 characters. */
@@ -26,6 +41,10 @@ export interface MessageOptions {
 export interface NewMessage {
   readonly payload: Uint8Array;
   readonly delay: number;
+  /** Replaces `delay`, which does not count the time until the queue gets the message. */
+  readonly runAt?: number | undefined;
+  readonly priority?: number;
+  readonly context?: Uint8Array | undefined;
   readonly key: string | undefined;
   readonly deduplicationId: string | undefined;
   /** Identifies the payload and the ordering key, if there is a deduplication id. */
@@ -34,22 +53,25 @@ export interface NewMessage {
   readonly lanes: readonly string[] | undefined;
 }
 
-export const MESSAGE_OPTIONS: readonly string[] = ['delay', 'deduplicationId', 'orderingKey'];
+export const MESSAGE_OPTIONS: readonly string[] = ['delay', 'runAt', 'priority', 'deduplicationId', 'orderingKey'];
 const PAYLOAD_BYTES_MAX = 2 ** 18;
 const KEY_LENGTH_MAX = 128;
+const ID_LENGTH_MAX = 4_096;
 
 /** @throws TROUPE_OPTION_INVALID, TROUPE_VALUE_REFUSED, TROUPE_QUEUE_TOO_LARGE */
 export function newMessage(
+  kernel: BareKernel,
   kind: 'queue' | 'topic',
   target: QueueDefinition<unknown> | DurableTopic<unknown>,
   value: unknown,
-  { delay = 0, deduplicationId, orderingKey: key }: MessageOptions,
+  options: MessageOptions,
 ): NewMessage {
+  const { orderingKey: key, priority = 0 } = options;
   if (target?.kind !== kind)
     throw optionInvalid(`the ${kind}`, `made by ${kind === 'queue' ? 'defineQueue' : 'defineDurableTopic'}`, target);
-  if (delay !== 0)
-    mustBeInteger('delay', typeof delay === 'number' && delay > 0 ? Math.ceil(delay) : delay, 0, DURATION_MAX);
-  mustBeKey('deduplicationId', deduplicationId);
+  const { delay, runAt } = timingOf(kernel, options);
+  if (priority !== 0) mustBeInteger('priority', priority, -PRIORITY_MAX, PRIORITY_MAX);
+  const deduplicationId = storedId(options.deduplicationId, kernel);
   mustBeKey('orderingKey', key);
   const payload = encodePayload(target.name, value);
   const digest =
@@ -59,7 +81,18 @@ export function newMessage(
       .update(payload)
       .digest('base64');
   const lanes = target.kind === 'topic' ? target.lanes : undefined;
-  return { payload, delay: Math.ceil(delay), key, deduplicationId, digest: digest?.slice(0, 22), lanes };
+  const context = captureContext(kernel);
+  return { payload, delay, runAt, priority, context, key, deduplicationId, digest: digest?.slice(0, 22), lanes };
+}
+
+function timingOf(kernel: BareKernel, { delay, runAt }: MessageOptions): Pick<NewMessage, 'delay' | 'runAt'> {
+  if (runAt === undefined) return { delay: delay === undefined ? 0 : checkedDelay(delay), runAt };
+  if (delay !== undefined) throw optionInvalid('delay', 'absent with runAt', delay);
+  const time = types.isDate(runAt) ? runAt.getTime() : runAt;
+  const now = kernel.host.clock.wall();
+  if (!Number.isFinite(time) || time - now > DURATION_MAX)
+    throw optionInvalid('runAt', 'a Date or milliseconds since the Unix epoch, at most ten years ahead', runAt);
+  return { delay: checkedDelay(time - now), runAt: Math.ceil(time) };
 }
 
 /**
@@ -80,7 +113,7 @@ export function enqueue<T>(
   options: MessageOptions = {},
 ): void {
   mustHaveOnly('queue.enqueue', options, MESSAGE_OPTIONS);
-  const message = newMessage('queue', queue, payload, options);
+  const message = newMessage(kernelOfHandler(ctx), 'queue', queue, payload, options);
   tellReliably(ctx, ctx?.entity?.(queue.entity, ''), 'addCommitted', message);
 }
 
@@ -92,8 +125,15 @@ export function publish<T>(
   options: MessageOptions = {},
 ): void {
   mustHaveOnly('queue.publish', options, MESSAGE_OPTIONS);
-  const message = newMessage('topic', topic, payload, options);
+  const message = newMessage(kernelOfHandler(ctx), 'topic', topic, payload, options);
   tellReliably(ctx, ctx?.entity?.(topic.entity, ''), 'addCommitted', message);
+}
+
+function kernelOfHandler(ctx: EntityContext): BareKernel {
+  if (ctx?.hostContext !== undefined) return kernelOf(ctx);
+  const message =
+    "Cannot store a message with this ctx: only a running handler of a durable entity can. Use the service's handle elsewhere.";
+  throw createError('TROUPE_ENTITY_READ_ONLY', message);
 }
 
 function encodePayload(queue: string, value: unknown): Uint8Array {
@@ -107,7 +147,18 @@ function encodePayload(queue: string, value: unknown): Uint8Array {
   throw queueError('TROUPE_QUEUE_TOO_LARGE', message, { queue, bytesMax: PAYLOAD_BYTES_MAX });
 }
 
-function mustBeKey(option: string, key: unknown): void {
-  if (key !== undefined && (typeof key !== 'string' || key === '' || key.length > KEY_LENGTH_MAX))
-    throw optionInvalid(option, `a string of 1 to ${KEY_LENGTH_MAX} characters`, key);
+/**
+ * Returns the form in which a deduplication id is stored. A step and its compensation have the same key, so for a new
+ * message, `kernel` tells which of them is running.
+ */
+export function storedId(id: string | undefined, kernel?: BareKernel): string | undefined {
+  if (id === undefined) return undefined;
+  mustBeKey('deduplicationId', id, ID_LENGTH_MAX);
+  const short = id.length <= KEY_LENGTH_MAX ? id : `sha256:${createHash('sha256').update(id, 'utf16le').digest('hex')}`;
+  return kernel !== undefined && isCompensationKey(kernel, id) ? `${short} (compensation)` : short;
+}
+
+export function mustBeKey(option: string, key: unknown, lengthMax: number = KEY_LENGTH_MAX): void {
+  if (key !== undefined && (typeof key !== 'string' || key === '' || key.length > lengthMax))
+    throw optionInvalid(option, `a string of 1 to ${lengthMax} characters`, key);
 }

@@ -4,10 +4,11 @@ import type { MetricSample } from '@troupe/actors/host';
 import { kernelOf } from '@troupe/entity/extension';
 import { addCheck, type Lifetime, limitedCall } from '@troupe/service-kit';
 import type { Named } from './definitions.ts';
+import { MESSAGE_STATES } from './format.ts';
+import type { Queues } from './handle.ts';
+import type { QueueStats } from './queue-entity.ts';
 
-const STATES = ['ready', 'active', 'delayed', 'blocked', 'dead'] as const;
-
-export function monitorQueues(lifetime: Lifetime, definitions: readonly Named<unknown>[]): void {
+export function monitorQueues(lifetime: Lifetime, definitions: readonly Named<unknown>[], handle: Queues): void {
   const { host, name } = lifetime;
   const refs = definitions.map(({ entity }) => entity.refOn(kernelOf(host.owner) as never, ''));
   addCheck(lifetime, 'queue', async (query) => {
@@ -20,16 +21,22 @@ export function monitorQueues(lifetime: Lifetime, definitions: readonly Named<un
     const full = all.filter(({ depth, maxDepth }) => depth >= maxDepth).map((each) => each.name);
     const reason =
       full.length === 0 ? 'No queue is full.' : `Producers wait for these full queues: ${full.join(', ')}.`;
-    const samples = all.flatMap((stats): MetricSample[] => {
+    const ageOf = ({ name, ready, delayed }: QueueStats): number | Promise<number | undefined> =>
+      ready + delayed === 0 ? 0 : handle.oldestAge(name, { timeout: timeout / 2 }).catch(() => undefined);
+    const ages = query.wantsMetrics ? await Promise.all(all.map(ageOf)) : [];
+    const samples = all.flatMap((stats, index): MetricSample[] => {
+      const age = ages[index];
       const labels = { kind: 'queue', name, queue: stats.name };
       return [
-        ...STATES.map((state) => ({
+        ...MESSAGE_STATES.map((state) => ({
           metric: 'troupe.queue.messages',
           labels: { ...labels, state },
           value: stats[state],
         })),
         { metric: 'troupe.queue.completed', labels, value: stats.completed },
         { metric: 'troupe.queue.retried', labels, value: stats.retried },
+        { metric: 'troupe.queue.paused', labels, value: stats.isPaused ? 1 : 0 },
+        ...(age === undefined ? [] : [{ metric: 'troupe.queue.oldest_age', labels, value: age / 1_000 }]),
       ];
     });
     const state = full.length === 0 ? 'ok' : 'degraded';

@@ -1,6 +1,7 @@
 /** The consumers of one node. The main node closes those of all nodes before the queues stop, so a stop uses no attempt. */
 
 import type { BareKernel, Channel, KernelListener } from '@troupe/actors/host';
+import { BLOCKING_ALLOWANCE, DurableWork } from '@troupe/actors/internal';
 import { type ClientHost, withinLimits } from '@troupe/service-kit';
 import type { Lease } from './format.ts';
 
@@ -8,6 +9,8 @@ interface Closable {
   readonly grace: number;
   readonly isClosing: boolean;
   readonly hasSuspect: boolean;
+  /** Its lease while it runs handlers, and otherwise 0. */
+  readonly mayBlockFor: number;
   closeWithin(grace: number): Promise<void>;
 }
 
@@ -39,6 +42,7 @@ export class NodeConsumers implements KernelListener {
         fields: [['grace', Number.isSafeInteger]],
         handle: (from, { grace }) => {
           this.nodes.set(from, Math.max(grace, this.nodes.get(from) ?? 0));
+          kernel.use(DurableWork).drainOnSigint();
           // Systems that can run side by side need different names, or one would take the other for its crashed predecessor.
           return kernel.nodes.remote?.process ?? (this.isStoreShared ? this.incarnation : '');
         },
@@ -69,6 +73,13 @@ export class NodeConsumers implements KernelListener {
     this.consumers.add(consumer);
     const added = this.channel.call(0, { op: 'queue-consumer-added', grace: consumer.grace });
     return { thread: `${await added.catch(() => incarnation)}/${this.kernel.name}`, incarnation };
+  }
+
+  /** Tells the node's watchdog how long the running handlers may block the thread. */
+  updateAllowance(): void {
+    let allowance = 0;
+    for (const { mayBlockFor } of this.consumers) allowance = Math.max(allowance, mayBlockFor);
+    this.kernel.stats[BLOCKING_ALLOWANCE] = allowance;
   }
 
   remove(consumer: Closable): void {

@@ -78,7 +78,8 @@ export class Producer {
       const batch: Pending[] = [];
       for (const each of this.pending) {
         each.call.beginAttempt();
-        if (batch.push(each) === BATCH_MAX || (bytes += each.message.payload.length) >= BATCH_BYTES) break;
+        bytes += each.message.payload.length + (each.message.context?.length ?? 0);
+        if (batch.push(each) === BATCH_MAX || bytes >= BATCH_BYTES) break;
       }
       const fullLane = await this.sendBatch(batch);
       // The messages that are still pending were not stored.

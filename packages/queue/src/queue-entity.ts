@@ -3,11 +3,37 @@
 import type { EntityContext, EntityDefinition, EntityRef } from '@troupe/entity';
 import { defineEntityIn } from '@troupe/entity/extension';
 import { type Admitted, admit, admitCommitted, findFullLane } from './admission.ts';
-import { activeIn, type Exchange, exchange, extendLeases, type Join, join, nextDue, type Reply } from './dispatch.ts';
+import { cancel, type Purge, type PurgeProgress, purge, sweep } from './cancellation.ts';
+import { type Exchange, exchange, extendLeases, type Join, join, nextDue, type Reply } from './dispatch.ts';
 import { unknownQueue } from './errors.ts';
-import { type DeadEntry, FORMAT_VERSION, KEYS, newLane, newState, type Settings, type State } from './format.ts';
-import { Lane, nameOfLane, withPayloads } from './lane.ts';
+import {
+  activeIn,
+  boundCounts,
+  type DeadEntry,
+  depthOf,
+  type Entry,
+  FORMAT_VERSION,
+  KEYS,
+  type MessageState,
+  newLane,
+  newState,
+  type Settings,
+  type State,
+} from './format.ts';
+import { Lane, nameOfLane } from './lane.ts';
+import {
+  buildLocators,
+  type Cursor,
+  checkLocators,
+  type Found,
+  find,
+  listWithPayloads,
+  oldestAge,
+  stampLocators,
+} from './lookup.ts';
 import type { NewMessage } from './message.ts';
+import { withPayloads } from './payloads.ts';
+import { type Declaration, fireSchedule, listSchedules, type ScheduleInfo, schedule, unschedule } from './schedules.ts';
 
 /** The counts of a queue or of a subscription. */
 export interface QueueStats {
@@ -31,11 +57,20 @@ export interface QueueStats {
   readonly completed: number;
   /** The total of retries after a failure or a crash. */
   readonly retried: number;
+  /** Present while deliveries are paused. */
+  readonly isPaused?: true;
 }
 
 type Watch = { readonly lane: string; readonly consumer: number; readonly dueAt: number };
 type Page = { readonly lane: string; readonly after: number; readonly limit: number };
 type Resolution = { readonly lane: string; readonly id: number; readonly isRequeued: boolean };
+type Listing = { readonly lane: string; readonly states: readonly MessageState[]; readonly cursor: Cursor | undefined };
+/** The target is an id or a deduplication id. */
+type Lookup = { readonly lane: string; readonly target: number | string; readonly cancels: boolean };
+type Pause = { readonly lane: string; readonly isPaused: boolean };
+type Change<P, R> = (state: State, payload: P, ctx: EntityContext) => Promise<R>;
+
+const LIST_PAGE = 128;
 
 export interface QueueProtocol {
   add(messages: readonly NewMessage[]): Promise<Admitted>;
@@ -45,6 +80,15 @@ export interface QueueProtocol {
   stats(): QueueStats[];
   deadLetters(page: Page): Promise<DeadEntry[]>;
   resolve(resolution: Resolution): Promise<boolean>;
+  messages(listing: Listing): Promise<{ found: Found[]; cursor: Cursor | undefined }>;
+  /** Replies with `again` while it builds the locators. */
+  lookUp(lookup: Lookup): Promise<Found | undefined | 'again'>;
+  purge(request: Purge): Promise<PurgeProgress>;
+  pause(request: Pause): void;
+  oldestAge(lane: string): Promise<number>;
+  schedule(declaration: Declaration): void;
+  unschedule(name: string): boolean;
+  schedules(after: string): Promise<ScheduleInfo<Uint8Array>[]>;
   /** Yields when no lane is full. */
   capacity(): AsyncGenerator<null>;
   /** Yields when a message is ready, or becomes due earlier than the consumer expects. */
@@ -65,15 +109,21 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
     init: newState,
     hooks: {
       activated(state, ctx) {
+        // The lanes of release 0.2 lack some fields.
+        for (const [name, lane] of state.lanes) state.lanes.set(name, { ...newLane(), ...lane });
+        state.lanes.forEach(boundCounts);
+        checkLocators(state);
         for (const name of state.lanes.keys()) if (settings.lanes.has(name)) extendLeases(laneOf(state, name, ctx));
       },
     },
     readOnly: ['stats'],
     on: {
-      add: (state, messages: readonly NewMessage[], ctx) => admit(settings, state, messages, ctx),
-      addCommitted: (state, message: NewMessage, ctx) => admitCommitted(settings, state, message, ctx),
+      add: moving((state, messages: readonly NewMessage[], ctx) => admit(settings, state, messages, ctx)),
+      addCommitted: moving((state, message: NewMessage, ctx) => admitCommitted(settings, state, message, ctx)),
       join: (state, request: Join, ctx) => join(state, laneOf(state, request.lane, ctx), request),
-      exchange: (state, request: Exchange, ctx) => exchange(state, laneOf(state, request.lane, ctx), request, ctx),
+      exchange: moving((state, request: Exchange, ctx) =>
+        exchange(state, laneOf(state, request.lane, ctx), request, ctx),
+      ),
       stats: (state) => [...settings.lanes.keys()].map((lane) => statsOf(settings, state, lane)),
       async deadLetters(state, { lane, after, limit }: Page, ctx) {
         const { name } = laneOf(state, lane, ctx);
@@ -81,26 +131,81 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         const entries = page.map(([, entry]) => entry);
         return await withPayloads(entries, ctx);
       },
-      resolve: (state, { lane, id, isRequeued }: Resolution, ctx) => laneOf(state, lane, ctx).resolve(id, isRequeued),
+      resolve: moving((state, { lane, id, isRequeued }: Resolution, ctx) =>
+        laneOf(state, lane, ctx).resolve(id, isRequeued),
+      ),
+      messages: (state, { lane, states, cursor }: Listing, ctx) =>
+        listWithPayloads(laneOf(state, lane, ctx), states, cursor, LIST_PAGE, ctx),
+      lookUp: moving((state, lookup: Lookup, ctx) => lookUp(laneOf(state, lookup.lane, ctx), lookup, ctx)),
+      purge: moving((state, request: Purge, ctx) =>
+        purge(laneOf(state, request.lane, ctx), state.lastId, request, ctx),
+      ),
+      pause(state, { lane, isPaused }: Pause, ctx) {
+        laneOf(state, lane, ctx).state.isPaused = isPaused;
+      },
+      oldestAge: (state, lane: string, ctx) => oldestAge(laneOf(state, lane, ctx), ctx),
+      schedule: (_state, declaration: Declaration, ctx) => schedule(declaration, ctx),
+      unschedule: (_state, name: string, ctx) => unschedule(name, ctx),
+      schedules: (_state, after: string, ctx) => listSchedules(after, ctx),
+      fireSchedule: moving((state, name: string, ctx) => fireSchedule(settings, state, name, ctx)),
       async *capacity(_state, _none: undefined, ctx) {
         for await (const state of ctx.changes()) if (findFullLane(settings, state) === undefined) yield null;
       },
       async *available(_state, { lane, consumer, dueAt }: Watch, ctx) {
         for await (const { lanes } of ctx.changes()) {
           const state = lanes.get(lane);
-          if (state !== undefined && (state.head < state.tail || nextDue(state, consumer) < dueAt)) yield null;
+          if (state === undefined || state.isPaused) continue;
+          if (state.head < state.tail || nextDue(state, consumer) < dueAt) yield null;
         }
       },
     },
   }) as EntityDefinition<never>;
 }
 
+/** Wraps a handler that moves messages. */
+function moving<P, R>(change: Change<P, R>): Change<P, R> {
+  return async (state, payload, ctx) => {
+    const result = await change(state, payload, ctx);
+    state.lanes.forEach(boundCounts);
+    stampLocators(state);
+    return result;
+  };
+}
+
+async function lookUp(
+  lane: Lane,
+  { target, cancels }: Lookup,
+  ctx: EntityContext,
+): Promise<Found | undefined | 'again'> {
+  if (!(await buildLocators(lane, ctx))) return 'again';
+  const found = await find(lane, target, ctx);
+  if (found === undefined) return undefined;
+  if (!cancels) return { ...found, entry: (await withPayloads([found.entry], ctx))[0] as Entry };
+  await cancel(lane, found, ctx);
+  await sweep(lane);
+  return found;
+}
+
 function statsOf({ name: queue, maxDepth }: Settings, { lanes }: State, lane: string): QueueStats {
   const state = lanes.get(lane) ?? newLane();
-  const { depth, delayed, dead, completed, retried } = state;
-  const [name, ready, active] = [nameOfLane(queue, lane), state.tail - state.head, activeIn(state)];
+  const { head, tail, dead, completed, retried, isPaused } = state;
+  const ranked = state.ranked.early + state.ranked.late;
+  const [name, depth, active] = [nameOfLane(queue, lane), depthOf(state), activeIn(state)];
+  const [ready, delayed] = [tail - head - state.tombstones.ready + ranked, state.delayed - ranked];
   const blocked = depth - ready - active - delayed;
-  return { name, depth, maxDepth, ready, active, delayed, blocked, dead, completed, retried };
+  return {
+    name,
+    depth,
+    maxDepth,
+    ready,
+    active,
+    delayed,
+    blocked,
+    dead,
+    completed,
+    retried,
+    ...(isPaused && { isPaused }),
+  };
 }
 
 /** Waits for the first item of a stream. */

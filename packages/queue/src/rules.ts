@@ -11,6 +11,10 @@ export interface Rules {
   countsDelivery(until: number, now: number): boolean;
   /** The number of attempts of a message that a consumer has returned unfinished. */
   attemptsAfterRelease(attempts: number): number;
+  /** The chain of its ordering key that a requeued dead letter joins. */
+  chainOfRequeued<C>(stored: C | undefined): C | undefined;
+  /** Whether a lane gives out messages. */
+  delivers(isPaused: boolean): boolean;
   /** Whether a consumer may forget the outcomes that it has sent. */
   forgetsOutcomes(isConfirmed: boolean): boolean;
 }
@@ -21,5 +25,7 @@ export const RULES: Rules = {
   unblocksKey: (isDeadLetter) => isDeadLetter,
   countsDelivery: (until, now) => until > now,
   attemptsAfterRelease: (attempts) => attempts,
+  chainOfRequeued: (stored) => stored,
+  delivers: (isPaused) => !isPaused,
   forgetsOutcomes: (isConfirmed) => isConfirmed,
 };

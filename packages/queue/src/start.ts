@@ -78,7 +78,7 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
     lifetime.onClose(host.beforeShutdown(beforeShutdown));
     lifetime.onClose(host.beforeNodeRemoval((node) => consumers.closeAll(host, node)));
     lifetime.defer(() => (host.isEnded ? undefined : consumers.closeAll(host)));
-    if (queues.length > 0) monitorQueues(lifetime, queues);
+    if (queues.length > 0) monitorQueues(lifetime, queues, handle);
     return handle;
   };
   return { entities, open };

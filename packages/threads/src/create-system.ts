@@ -55,7 +55,8 @@ export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<
   readonly compute?: ComputePoolOptions;
   /**
    * Whether to drain the system on SIGTERM. The process then exits, unless the application has its own SIGTERM
-   * listener. Unless `drainTimeout` is set, the drain waits 3 s for queued messages and takes 6 s in total.
+   * listener. Unless `drainTimeout` is set, the drain waits 3 s for queued messages and takes 6 s in total. A system
+   * that consumes a queue is also drained on SIGINT, unless the application has its own SIGINT listener.
    *
    * @default true
    */

@@ -1,14 +1,17 @@
-/** Ends the process when it receives SIGTERM, or when its system has failed and the program does not handle that. */
+/** Ends the process when it receives a signal, or when its system has failed and the program does not handle that. */
 
 import { setTimeout } from 'node:timers';
 import { Worker } from 'node:worker_threads';
 import type { StopReason, System } from '@troupe/actors';
+import { DurableWork } from '@troupe/actors/internal';
 import { TroupeError } from '@troupe/protocol';
 
 /** How many milliseconds the application has to react by itself after its system has stopped. */
 const GRACE = 1_000;
 /** How many milliseconds after the limit of the drain the process is ended, whatever it is doing. */
 const OVERRUN_MAX = 2_500;
+/** npm and other launchers forward the SIGINT that the terminal has already sent. It arrives within this time. */
+const ECHO_TIME = 500;
 /** Node.js timers fire immediately for longer delays. */
 const DELAY_MAX = 2 ** 31 - 1;
 
@@ -43,6 +46,7 @@ export function drainOnSigterm(system: System): void {
   // Run before the application's listeners, so that `once` listeners are still registered when `drainAll` counts them.
   if (systems.size === 0) process.prependListener('SIGTERM', drainAll);
   systems.add(system);
+  system.kernel.use(DurableWork).drainOnSigint = () => drainOnSigint(system);
   void system.ended.then(() => {
     if (systems.delete(system) && systems.size === 0) process.off('SIGTERM', drainAll);
   });
@@ -61,6 +65,43 @@ function drainAll(): void {
   // actors.
   void Promise.all(drains.map(({ drained }) => drained)).then(() => setTimeout(endProcess, GRACE).unref());
   raiseFromThread(Math.max(...drains.map(({ limit }) => limit)) + OVERRUN_MAX);
+}
+
+/** The systems that run durable jobs. Others need no listener, which would keep Ctrl+C from ending a blocked main thread. */
+const interruptible = new Set<System>();
+
+function drainOnSigint(system: System): void {
+  if (interruptible.has(system)) return;
+  interruptible.add(system);
+  listenToSigint();
+  void system.ended.then(() => {
+    interruptible.delete(system);
+    listenToSigint();
+  });
+}
+
+function listenToSigint(): void {
+  process.off('SIGINT', onSigint);
+  if (interruptible.size > 0) process.prependListener('SIGINT', onSigint);
+}
+
+function onSigint(): void {
+  if (process.listenerCount('SIGINT') > 1) {
+    // The application decides what Ctrl+C means. Some listeners, such as signal-exit, act only if they are the only one.
+    process.off('SIGINT', onSigint);
+    return queueMicrotask(listenToSigint);
+  }
+  const ignore = (): void => {};
+  const end = (): void => {
+    process.off('SIGINT', ignore).kill(process.pid, 'SIGINT');
+    process.exit(128 + 2);
+  };
+  process.on('SIGINT', ignore).off('SIGINT', onSigint);
+  // A later SIGINT has its default action, and ends the process without waiting.
+  setTimeout(() => process.off('SIGINT', ignore), ECHO_TIME).unref();
+  const drains = [...interruptible].map((system) => system.drainToExit().drained);
+  interruptible.clear();
+  void Promise.allSettled(drains).then(end);
 }
 
 function endProcess(): void {

@@ -17,6 +17,7 @@ import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from 'node:timers';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, Stat, type StatsBlock, statsBlock } from '@troupe/actors';
+import { BLOCKING_ALLOWANCE } from '@troupe/actors/internal';
 
 /** The interval between checks while a node has work, in milliseconds. */
 const POLL_MILLISECONDS = 100;
@@ -114,8 +115,7 @@ export class Watchdog {
     this.watched.forEach((watched, node) => {
       if (watched.beat !== watched.stats[Stat.Heartbeat]) this.pingIfWorking(watched, now);
       else if (isOff) this.begin(watched, now);
-      else if (now - watched.since >= watched.timeout * (watched.periods + 1))
-        void this.checkUnresponsive(node, watched, now);
+      else if (now - watched.since >= limitOf(watched)) void this.checkUnresponsive(node, watched, now);
       delay = Math.min(delay, watched.beat === undefined ? watched.timeout * IDLE_POLL_SHARE : 0);
     });
     this.schedule(now, Math.max(delay, POLL_MILLISECONDS));
@@ -156,6 +156,10 @@ export class Watchdog {
     this.end(node, why).catch((error) => this.log.error({ node, err: error }, 'failed to terminate a hung node'));
   }
 }
+
+/** A node that runs the job of a queue may block for the job's lease. */
+const limitOf = ({ timeout, periods, stats }: Watched): number =>
+  Math.max(timeout * (periods + 1), stats[BLOCKING_ALLOWANCE] || 0);
 
 /** Bun cannot measure a worker's event loop, so there every node counts as busy. */
 function utilizationOf(worker: Worker, since?: Watched['utilization']): Watched['utilization'] {

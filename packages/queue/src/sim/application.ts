@@ -10,20 +10,23 @@ import * as queue from '../index.ts';
 import type { Run } from './run.ts';
 
 /** What a message makes its handler do. `fatal` ends a worker thread, and `stuck` never ends its first attempt. */
-export type Behavior = 'quick' | 'slow' | 'flaky' | 'failing' | 'rejected' | 'stuck' | 'fatal';
+export type Behavior = 'quick' | 'slow' | 'flaky' | 'postponing' | 'failing' | 'rejected' | 'stuck' | 'fatal';
 
 export interface Job {
   readonly number: number;
   readonly behavior: Behavior;
   readonly delay: number;
+  /** The entity replaces the delay with a time. */
+  readonly runAt?: number;
   readonly key: string | undefined;
+  readonly priority: number;
   /** Makes some payloads too large to be stored with their message. */
   readonly padding: string;
 }
 
-export const MAX_DEPTH = 4;
+export const MAX_DEPTH = 16;
 export const ATTEMPTS = 3;
-export const RATE_LIMIT = { max: 3, per: 320 } as const;
+export const RATE_LIMIT = { max: 8, per: 320 } as const;
 const DELIVERY = { retry: { attempts: ATTEMPTS, backoff: { min: 100, max: 200 } }, timeout: 3_000, lease: 6_000 };
 /** Longer than the grace of a consumer. */
 const SLOW = 600;
@@ -36,11 +39,18 @@ export const Jobs = queue.defineQueue<Job>(import.meta, 'Jobs', {
 export const Events = queue.defineDurableTopic<Job>(import.meta, 'Events', {
   subscriptions: { x: DELIVERY, y: DELIVERY },
 });
+/** The target of a schedule. It has no consumer. */
+export const Ticks = queue.defineQueue<null>(import.meta, 'Ticks');
 
 export const sourcesOf = ({ target }: Run): queue.Subscription<Job>[] =>
   target === 'queue' ? [Jobs] : ['x', 'y'].map(Events.subscription);
 
-export const optionsOf = ({ delay, key }: Job): queue.MessageOptions => ({ delay, ...(key && { orderingKey: key }) });
+export const optionsOf = ({ number, delay, runAt, key, priority }: Job): queue.MessageOptions => ({
+  deduplicationId: `job-${number}`,
+  priority,
+  ...(runAt === undefined ? { delay } : { runAt }),
+  ...(key && { orderingKey: key }),
+});
 
 /** Publishes with its change. */
 export const Ledger = entity.defineEntity(import.meta, 'Ledger', {
@@ -49,7 +59,8 @@ export const Ledger = entity.defineEntity(import.meta, 'Ledger', {
     record(state, job: Job, ctx) {
       if (state.numbers.includes(job.number)) return;
       state.numbers.push(job.number);
-      queue.publish(ctx, Events, job, optionsOf(job));
+      const timed = { ...job, runAt: ctx.now() + job.delay };
+      queue.publish(ctx, Events, timed, optionsOf(timed));
     },
   },
 });
@@ -77,7 +88,7 @@ export async function main({ observed: run }: SimulatedProcess<Run>): Promise<Ap
   const nodes = run.hasWorker ? [{ name: 'n1', restarts: 20 }] : 'inline';
   const system = await createSystem({ nodes, askTimeout: 2_000 });
   const storage = (name: 'queues' | 'entities') => run.stores?.[name] ?? { directory: name };
-  const queues = await queue.start(system, { queues: [Jobs, Events], storage: storage('queues') });
+  const queues = await queue.start(system, { queues: [Jobs, Events, Ticks], storage: storage('queues') });
   if (run.target === 'entity') await entity.start(system, { entities: [Ledger], storage: storage('entities') });
   if (run.hasWorker) await system.spawn(Worker, undefined, { node: 'n1' });
   if (!run.hasWorker || run.hasSecondConsumer) consume(system, queues);
@@ -104,6 +115,11 @@ function consume(owner: ClientOwner, queues: queue.Queues): void {
       if (behavior === 'fatal' && host.node !== 'main') await new Promise(() => (hasCrashed ||= run.crashWorker()));
       if (signal.aborted) return;
       run.countOperation();
+      if (behavior === 'postponing' && !history.wasPostponed) {
+        history.wasPostponed = true;
+        run.reached.add('a handler postpones its message');
+        throw new queue.MessageRetry('later', { delay: SLOW, usesAttempt: false });
+      }
       const isRejected = behavior === 'rejected' && !history.isRequeued;
       if (!isRejected && behavior !== 'failing' && !(behavior === 'flaky' && attempt === 1))
         return void history.successes++;

@@ -20,6 +20,8 @@ export const bugs: readonly Bug[] = [
   bug('queue-4', 'a consumer forgets an outcome that was not confirmed', { forgetsOutcomes: () => true }),
   bug('queue-5', 'a full queue accepts one more message', { isFull: (depth, maxDepth) => depth > maxDepth }),
   bug('queue-6', 'the rate limit applies to each exchange alone', { countsDelivery: () => false }),
+  bug('queue-7', "a requeued dead letter ignores its ordering key's chain", { chainOfRequeued: () => undefined }),
+  bug('queue-8', 'a paused queue gives messages to a consumer that asks', { delivers: () => true }),
 ];
 
 /** The rules of the simulated processes that have a bug. All other code keeps the original ones. */

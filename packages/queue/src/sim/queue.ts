@@ -1,45 +1,27 @@
 /**
  * Simulates queues and topics with the code that ships. One process is killed, stopped and paused, its worker thread
- * crashes, and its store fails. Handlers fail, hang and end their thread. Clusters are part of the `stack` simulation.
+ * crashes, and its store fails. Handlers fail, hang and end their thread. An operator cancels, pauses, purges and schedules.
+ * Clusters are part of the `stack` simulation.
  */
 import { isTroupeError } from '@troupe/protocol';
-import {
-  defineProcessSimulation,
-  NO_BROKER_FAULTS,
-  type ProcessProperties,
-  type ProcessSimulation,
-  type ProcessWorld,
-} from '@troupe/sim';
-import {
-  type Application,
-  type Behavior,
-  Events,
-  type Job,
-  Jobs,
-  Ledger,
-  main,
-  optionsOf,
-  sourcesOf,
-} from './application.ts';
+import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessProperties, type ProcessSimulation } from '@troupe/sim';
+import { type Application, Jobs, main, sourcesOf } from './application.ts';
+import { insist, newJob, send, submit, type World } from './clients.ts';
+import { OPERATIONS, releaseTogether, requeue } from './operator.ts';
 import { PROPERTIES } from './properties.ts';
 import { Run } from './run.ts';
 
-type World = ProcessWorld<{ a: Application }, Run>;
-
 const SAFETY_TICKS = 1_200;
 const BURSTS = 2;
-const ENQUEUE_TIMEOUT = 1_000;
-const BEHAVIORS: readonly Behavior[] = [
-  ...(['quick', 'quick', 'quick', 'quick', 'quick', 'quick', 'slow', 'slow', 'slow', 'flaky', 'flaky'] as const),
-  ...(['failing', 'rejected', 'stuck'] as const),
-];
-const NO_EFFECT = ['overloaded', 'timeout'];
 /** The time that the consumers get to finish all messages. It is shorter than an idle consumer's longest wait. */
 const SETTLE_TICKS = 55_000;
 
 const CONDITIONS = [
   ...['queue', 'topic', 'entity'].map((target) => `a client uses the ${target}`),
-  ...['the store is a directory', 'the store is external', 'a duplicate is recognized', 'a dead letter is requeued'],
+  ...['the store is a directory', 'the store is external', 'a duplicate is recognized'],
+  ...['ready', 'active', 'delayed', 'blocked'].map((state) => `a message is cancelled while it is ${state}`),
+  ...['a message is purged', 'a schedule fires', 'a handler postpones its message'],
+  ...['a dead letter is requeued behind another message', 'messages with priorities are ready together'],
   ...['TROUPE_QUEUE_OVERLOADED', 'TROUPE_QUEUE_OUTCOME_UNKNOWN', 'TROUPE_QUEUE_HANDLER_TIMEOUT'],
   ...['TROUPE_QUEUE_MESSAGE_RELEASED', 'TROUPE_QUEUE_CONSUMER_CRASHED'],
 ];
@@ -63,19 +45,20 @@ const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimu
   async run(world) {
     const { observed } = world;
     observed.drawFailure = (label, count) => (world.isHealed ? 0 : world.choose(label, count));
-    // An operation is an acknowledged message, or an attempt that runs to its end.
+    // An operation is an acknowledged message, an attempt that runs to its end, or a cancellation.
     observed.countOperation = () => world.completed();
     observed.crashWorker = () => {
       world.call('a', ({ system }) => system.kill('n1'), { label: 'a handler ends its thread' }).catch(() => {});
       return true;
     };
     await world.whenUp('a');
-    const sends: Promise<void>[] = [];
-    for (let burst = 0; burst < BURSTS; burst++) {
-      for (let count = world.choose('burst', 6); count >= 0; count--) sends.push(send(world, newJob(world)));
+    const operation = world.pick('operation', ['cancel', 'cancel', 'cancel', 'pause', 'pause', 'purge', 'schedule']);
+    const tasks = [world.sleep(world.choose('operator', SAFETY_TICKS / 2)).then(() => OPERATIONS[operation]?.(world))];
+    for (let count = 0; count < BURSTS; count++) {
+      tasks.push(burst(world));
       await world.sleep(world.choose('pause', SAFETY_TICKS / BURSTS));
     }
-    await Promise.all(sends);
+    await Promise.all(tasks);
     await settle(world);
   },
   always: {
@@ -92,81 +75,35 @@ const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimu
   } satisfies ProcessProperties<Run>,
 });
 
-function newJob(world: World): Job {
-  const number = ++world.observed.lastNumber;
-  return {
-    number,
-    behavior: number === 2 && world.choose('fatal', 2) === 1 ? 'fatal' : world.pick('behavior', BEHAVIORS),
-    delay: world.pick('delay', [0, 0, 0, 300]),
-    key: world.pick('ordering key', [undefined, undefined, 'k', 'k', 'l']),
-    padding: number % 4 === 0 ? 'x'.repeat(600) : '',
-  };
-}
-
-/** Repeats a job until it is acknowledged, or until it is rejected without any effect. */
-async function send(world: World, job: Job): Promise<void> {
+async function burst(world: World): Promise<void> {
   const { observed } = world;
-  const options = { ...optionsOf(job), deduplicationId: `job-${job.number}`, timeout: ENQUEUE_TIMEOUT };
-  const request = async ({ system, queues }: Application): Promise<number | undefined> => {
-    if (observed.target === 'entity') return void (await system.entity(Ledger, 'l').ask.record(job));
-    const isQueue = observed.target === 'queue';
-    const { id, isDuplicate } = await (isQueue
-      ? queues.enqueue(Jobs, job, options)
-      : queues.publish(Events, job, options));
-    if (isDuplicate) observed.reached.add('a duplicate is recognized');
-    return id;
-  };
-  for (let mayBeStored = false; ; await world.sleep(200)) {
-    await world.whenUp('a');
-    try {
-      observed.acknowledged.set(job.number, await world.call('a', request, { label: `send job ${job.number}` }));
-      break;
-    } catch (error) {
-      const { code, kind } = expected(error);
-      observed.reached.add(code);
-      if (!mayBeStored && observed.target === 'queue' && NO_EFFECT.includes(kind))
-        return void observed.rejected.add(job.number);
-      mayBeStored ||= code !== 'TROUPE_SIM_NOT_DELIVERED';
-    }
+  // Each job of a topic is handled twice.
+  const length = (observed.target === 'queue' ? 10 : 6) + world.choose('burst', 8);
+  const jobs = Array.from({ length }, () => newJob(world));
+  await send(world, jobs);
+  const [first] = jobs;
+  if (observed.target === 'queue') {
+    const { depth } = await insist(world, 'read the depth', ({ queues }) => queues.stats(Jobs));
+    observed.depthMax = Math.max(observed.depthMax, depth);
   }
-  world.completed();
-  if (job.number === 1) await world.call('a', request, { label: 'send job 1 again' }).catch(expected);
-  if (observed.target !== 'queue' || job.number % 3 !== 0) return;
-  const stats = await world.call('a', ({ queues }) => queues.stats(Jobs), { label: 'read the depth' }).catch(expected);
-  if ('depth' in stats) observed.depthMax = Math.max(observed.depthMax, stats.depth);
+  if (first?.number === 1 && observed.acknowledged.has(1))
+    await insist(world, 'send job 1 again', (application) => submit(observed, application, first));
 }
 
-/** Waits for the consumers, requeues the rejected messages that have no ordering key, and reads the final state. */
+/** Waits for the consumers, does what needs a quiet queue, and reads the final state. */
 async function settle(world: World): Promise<void> {
   const { observed } = world;
-  const call = async <T>(label: string, request: (application: Application) => Promise<T>): Promise<T> => {
-    for (; ; await world.sleep(1_000)) {
-      await world.whenUp('a');
-      const result = await world.call('a', request, { label }).then((value) => ({ value }), expected);
-      if ('value' in result) return result.value;
-    }
-  };
   await world.sleep(SETTLE_TICKS);
+  await releaseTogether(world);
+  await requeue(world);
+  await world.sleep(2_000);
   for (const source of sourcesOf(observed)) {
-    let dead = await call('list the dead letters', ({ queues }) => queues.deadLetters(source));
+    const [dead, stats] = await insist(world, 'read the final state', ({ queues }) =>
+      Promise.all([queues.deadLetters(source), queues.stats(source)]),
+    );
     for (const { error } of dead) observed.reached.add(error.code ?? '');
-    const letter = dead.find(({ payload }) => payload.behavior === 'rejected' && payload.key === undefined);
-    const history = observed.histories.get(`${source.name} ${letter?.payload.number}`);
-    if (letter !== undefined && history !== undefined) {
-      history.isRequeued = true;
-      if (await call('requeue', ({ queues }) => queues.requeue(source, letter.id)))
-        observed.reached.add('a dead letter is requeued');
-      await world.sleep(1_000);
-      dead = await call('list the dead letters', ({ queues }) => queues.deadLetters(source));
-    }
-    observed.final.push({ dead, stats: await call('read the counts', ({ queues }) => queues.stats(source)) });
+    observed.final.push({ dead, stats });
   }
-}
-
-/** @throws an error that no valid request should cause */
-function expected(error: unknown): { readonly code: string; readonly kind: string } {
-  if (!isTroupeError(error) || (error.kind === 'invalid' && !error.code.startsWith('TROUPE_SIM_'))) throw error;
-  return error;
 }
 
 /** The simulation of queues that `troupe sim queue` runs. */

@@ -10,19 +10,24 @@ type Choose = (label: string, n: number) => number;
 export interface History {
   readonly source: string;
   readonly job: Job;
-  readonly ids: Set<number>;
+  readonly uniqueIds: Set<string>;
   successes: number;
   failures: number;
   /** The highest attempt, and the deliveries that followed a success. */
   attempt: number;
   repeats: number;
   isRequeued: boolean;
+  wasPostponed?: true;
 }
 
 export interface Delivery extends Pick<Message<Job>, 'id' | 'attempt' | 'enqueuedAt'> {
   readonly history: History;
   readonly at: number;
   readonly earlierFailures: number;
+  /** Its position among the messages of its ordering key. A requeued message is the last. */
+  readonly order: number;
+  /** The operator's call that should have prevented it. */
+  readonly despite: 'pause' | 'removal' | undefined;
 }
 
 /** One in this many saves to an external store fails, before or after it has committed. */
@@ -33,6 +38,7 @@ export class Run {
   readonly target: 'queue' | 'topic' | 'entity';
   readonly hasWorker: boolean;
   readonly hasSecondConsumer: boolean;
+  readonly hasPriorities: boolean;
   readonly concurrency: number;
   /** Stores outside the process, as a database would be. Without them, the process uses its disk. */
   readonly stores: Readonly<Record<'queues' | 'entities', EntityStore>> | undefined;
@@ -51,6 +57,16 @@ export class Run {
   readonly histories: Map<string, History> = new Map();
   readonly deliveries: Delivery[] = [];
   depthMax = 0;
+  /** The queue or subscription that the operator works on. The next four fields are about it. */
+  readonly operated: string;
+  /** The jobs that may have been cancelled or purged, and those that certainly were. */
+  readonly mayBeRemoved: Set<number> = new Set();
+  readonly removed: Set<number> = new Set();
+  /** During a pause, the number of the last job that was sent before it. */
+  pausedAfter: number = Infinity;
+  releasedTogether: readonly Job[] = [];
+  /** The times at which a schedule has enqueued. */
+  ticks: { readonly overlap: string; readonly seconds: readonly number[] } | undefined = undefined;
   /** The state at the end of the run. */
   readonly final: { readonly stats: QueueStats; readonly dead: readonly DeadLetter<Job>[] }[] = [];
 
@@ -58,7 +74,9 @@ export class Run {
     this.target = (['queue', 'queue', 'queue', 'queue', 'topic', 'entity'] as const)[choose('target', 6)] ?? 'queue';
     this.hasWorker = choose('worker', 4) === 3;
     this.hasSecondConsumer = choose('second consumer', 2) === 1;
-    this.concurrency = 1 + choose('concurrency', 4);
+    this.hasPriorities = choose('priorities', 3) === 2;
+    this.operated = this.target === 'queue' ? 'Jobs' : 'Events/x';
+    this.concurrency = [8, 8, 8, 4, 2, 1][choose('concurrency', 6)] ?? 8;
     const isOnDisk = choose('store', 6) === 5;
     this.stores = isOnDisk ? undefined : { queues: this.failingStore(), entities: this.failingStore() };
     this.reached
@@ -66,13 +84,15 @@ export class Run {
       .add(isOnDisk ? 'the store is a directory' : 'the store is external');
   }
 
-  onDelivery(source: string, { id, payload: job, attempt, enqueuedAt }: Message<Job>, at: number): History {
+  onDelivery(source: string, { id, uniqueId, payload: job, attempt, enqueuedAt }: Message<Job>, at: number): History {
     const key = `${source} ${job.number}`;
     const counts = { successes: 0, failures: 0, attempt: 0, repeats: 0 };
-    const history = this.histories.get(key) ?? { source, job, ids: new Set(), isRequeued: false, ...counts };
+    const history = this.histories.get(key) ?? { source, job, uniqueIds: new Set(), isRequeued: false, ...counts };
     this.histories.set(key, history);
-    this.deliveries.push({ history, id, attempt, enqueuedAt, at, earlierFailures: history.failures });
-    history.ids.add(id);
+    const ban = this.removed.has(job.number) ? 'removal' : job.number > this.pausedAfter ? 'pause' : undefined;
+    const [order, despite] = [history.isRequeued ? Infinity : id, source === this.operated ? ban : undefined] as const;
+    this.deliveries.push({ history, id, attempt, enqueuedAt, at, order, despite, earlierFailures: history.failures });
+    history.uniqueIds.add(uniqueId);
     history.attempt = Math.max(history.attempt, attempt);
     if (history.successes > 0) history.repeats++;
     return history;

@@ -1,0 +1,37 @@
+/** Decides what a value that a handler throws means for its message. */
+
+import type { BareKernel } from '@troupe/actors/host';
+import { isTroupeFailure } from '@troupe/entity/extension';
+import { isTroupeError } from '@troupe/protocol';
+import { isServiceOutage } from '@troupe/service-kit/internal';
+import { MessageRejection, MessageRetry } from './errors.ts';
+import type { Failure } from './lane.ts';
+import { storeError } from './stored-error.ts';
+
+/** The entity that a job calls may end its thread every time, so only this many such failures use no attempt. */
+const LOST_CALLS_MAX = 4;
+
+const isLostCall = (error: unknown, causes = 4): boolean =>
+  isTroupeError(error, 'TROUPE_NODE_DOWN') ||
+  (causes > 0 && error instanceof Error && isLostCall(error.cause, causes - 1));
+
+/** @param deferrals The message's earlier failures that used no attempt. */
+export function failureOf(kernel: BareKernel, thrown: unknown, deferrals = 0): Failure {
+  const error = storeError(kernel, thrown);
+  if (thrown instanceof MessageRejection) return { error, isFinal: true };
+  if (thrown instanceof MessageRetry)
+    return { error, isFinal: false, delay: thrown.delay, isDeferral: !thrown.usesAttempt };
+  const isOutage = isTroupeFailure(thrown) || isServiceOutage(thrown);
+  return { error, isFinal: false, isDeferral: isOutage && (deferrals < LOST_CALLS_MAX || !isLostCall(thrown)) };
+}
+
+/** Returns the level and the text of the log record. */
+export function describeFailure(
+  { isFinal, isDeferral, delay }: Failure,
+  isLastAttempt: boolean,
+): [level: 'debug' | 'warn' | 'error', text: string] {
+  if (isDeferral && delay !== undefined) return ['debug', 'a handler postponed its message'];
+  if (isDeferral) return ['warn', 'a message failed because a service is unavailable, and used no attempt'];
+  if (isFinal || isLastAttempt) return ['error', 'a message failed, and becomes a dead letter'];
+  return ['warn', 'a message failed, and will be retried'];
+}
