@@ -21,6 +21,8 @@ export interface MembershipEvents extends Pick<core.MembershipEffects, 'view' | 
 const EVICT_TICKS = 10;
 /** How long a new process waits for the first heartbeats of the others, in milliseconds. */
 const GREETING_TIMEOUT = 250;
+/** The same, for members that are connected to the broker. */
+const BUSY_GREETING_TIMEOUT = 2_000;
 /** The same, if the view has members of another release. They answer only once per heartbeat interval. */
 const FOREIGN_GREETING_TIMEOUT = 1_250;
 /** The least time between two answers to incompatible heartbeats, in milliseconds. */
@@ -98,7 +100,15 @@ export class MembershipDriver {
     const isPeer = ({ incarnation }: core.Member): boolean =>
       incarnation === state.self.incarnation || state.contacts.get(incarnation)?.isPeer === true;
     await timers.pollUntil(() => state.phase !== 'joining' || this.incompatibility !== undefined, timeout);
-    await timers.pollUntil(() => state.view.members.every(isPeer), GREETING_TIMEOUT);
+    const haveGreeted = await timers.pollUntil(() => state.view.members.every(isPeer), GREETING_TIMEOUT);
+    if (!haveGreeted && this.settings.role === 'host') {
+      // A host would take the shards of a member that is only busy. That member greets before it answers this request,
+      // which ends immediately if the member has no connection.
+      const late = state.view.members.filter((member) => !isPeer(member));
+      await Promise.all(
+        late.map(({ process }) => connection.request(subjects.name(process), BUSY_GREETING_TIMEOUT, 1)),
+      );
+    }
     if (this.incompatibility !== undefined) throw this.incompatibility;
     this.hasGreeted = true;
     this.updateLevels(0);
