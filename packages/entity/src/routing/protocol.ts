@@ -140,6 +140,8 @@ export interface HostShards {
 export interface RouteTable {
   readonly hosts: readonly HostShards[];
   readonly failure?: unknown;
+  /** Why calls have to wait, if the cause is known. */
+  readonly waitReason?: string | undefined;
 }
 
 /** Asks for a page of the keys that have a state, or that have set-aside messages. */
@@ -166,7 +168,8 @@ export type CoordinatorMessage =
   | ({ readonly op: 'entity-states' } & Omit<KeysQuery, 'having'>)
   | { readonly op: 'entity-item'; readonly id: ItemId }
   | { readonly op: 'entity-items'; readonly range: ItemRange }
-  | { readonly op: 'entity-routes' }
+  /** `needed` lists the shards for which calls are waiting. */
+  | { readonly op: 'entity-routes'; readonly needed: readonly number[] }
   /** A host of another process is slow to answer. Answered with whether that process is gone. */
   | { readonly op: 'entity-suspect'; readonly host: HostRef }
   /** Answered with the records of the first ids, at least one. */

@@ -89,6 +89,7 @@ export class Router implements KernelListener {
   private readonly waiting = new Set<Lane>();
   private readonly remote: RemoteCalls<Sent>;
   private fetching: Promise<unknown> | undefined = undefined;
+  private waitReason: string | undefined = undefined;
   private isRetrying = false;
   private pending = 0;
   private serial = 0;
@@ -287,7 +288,11 @@ export class Router implements KernelListener {
       const now = this.kernel.timers.now();
       for (const lane of [...this.waiting]) {
         if (failure !== undefined && hasNoRoute(lane)) this.failQueued(lane, () => failure);
-        this.failQueued(lane, timedOut, ({ call }) => call.isOverdue(now));
+        this.failQueued(
+          lane,
+          (pending) => timedOut(pending, undefined, this.waitReason),
+          ({ call }) => call.isOverdue(now),
+        );
         this.pump(lane);
       }
       if (!needsRoutes) delay = 0;
@@ -310,7 +315,7 @@ export class Router implements KernelListener {
   /** Replaces the routes with the coordinator's. Resolves with the reason why shards have no owner, if there is one. */
   private fetch(): Promise<unknown> {
     return (this.fetching ??= this.coordinator
-      .call(0, { op: 'entity-routes' })
+      .call(0, { op: 'entity-routes', needed: Array.from(this.waiting, ({ shard }) => shard) })
       .then(
         (table) => this.learn(table as RouteTable),
         (error: unknown) => (isTroupeError(error, 'TROUPE_STOPPED') ? error : notStarted(undefined, this.namespace)),
@@ -318,7 +323,8 @@ export class Router implements KernelListener {
       .finally(() => (this.fetching = undefined)));
   }
 
-  private learn({ hosts, failure }: RouteTable): unknown {
+  private learn({ hosts, failure, waitReason }: RouteTable): unknown {
+    this.waitReason = waitReason;
     const routes = new Map<number, Route>();
     for (const { host, leases } of hosts)
       for (const [shard, epoch] of leases) {
@@ -344,9 +350,9 @@ function hostDown(request: Request, cause?: unknown): Error {
   return entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type, key }, cause);
 }
 
-function timedOut({ request, call }: Pending, cause?: unknown): Error {
+function timedOut({ request, call }: Pending, cause: unknown, reason?: string): Error {
   const { type, key, timeout } = request;
-  const message = `${nameOf(type, key)} did not answer '${kindOf(request)}' within ${timeout} ms. The call ${call.mayHaveEffect ? 'may still take' : 'had no'} effect.`;
+  const message = `${nameOf(type, key)} did not answer '${kindOf(request)}' within ${timeout} ms. The call ${call.mayHaveEffect ? 'may still take' : 'had no'} effect.${reason ? ` ${reason}` : ''}`;
   return createError('TROUPE_ASK_TIMEOUT', message, { type, key, timeout }, cause, call.kindFor('timeout'));
 }
 

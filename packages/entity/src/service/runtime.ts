@@ -154,7 +154,12 @@ async function run(
   lifetime.defer(() => coordinator.stop());
   for (const link of links) link.coordinator = coordinator;
   try {
-    const options = { node: host.node, offer: peerKey(kind), restart: 'temporary' } as const;
+    // Hosts do not find a client, so they neither give it shards nor wait for it.
+    const options = {
+      node: host.node,
+      ...(!coordinator.isClient && { offer: peerKey(kind) }),
+      restart: 'temporary',
+    } as const;
     host.runsUserCode(
       lifetime.own(await host.spawn(EntityCoordinator, namespace === 'entity' ? {} : { namespace }, options)),
     );

@@ -88,7 +88,8 @@ export interface PeerStatus extends Member {
 
 /** The requests between the coordinators of two processes. */
 export interface PeerProtocol {
-  status(): PeerStatus;
+  /** @param client The caller, if it is a client. It is then notified before a node or the process stops. */
+  status(client: PeerRef | undefined): PeerStatus;
   /** Releases the shards that should belong to the process `to`, and resolves with them. */
   release(request: { readonly to: string; readonly shards: readonly number[] }): Promise<readonly number[]>;
   /** Reports that the caller has released shards. Resolves when no node here has a call in flight to their old hosts. */
@@ -113,7 +114,7 @@ export const EntityCoordinator: Definition<[Scope], Scope, PeerProtocol> = defin
       stopped: (scope, _reason, ctx) => linkOf(scope, ctx).stop(),
     },
     on: {
-      status: (scope, _none: undefined, ctx) => replyLater(ctx, () => linkOf(scope, ctx).status()),
+      status: (scope, client: PeerRef | undefined, ctx) => replyLater(ctx, () => linkOf(scope, ctx).status(client)),
       release: (scope, request: Parameters<PeerProtocol['release']>[0], ctx) =>
         replyLater(ctx, () => linkOf(scope, ctx).release(request)),
       changed: (scope, _none: undefined, ctx) => replyLater(ctx, () => linkOf(scope, ctx).changed()),

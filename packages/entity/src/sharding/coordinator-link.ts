@@ -31,7 +31,7 @@ export interface Coordinating extends PeerProtocol {
   readonly store: OpenEntityStore;
   /** Receives the context of the actor that is the parent of the hosts. */
   adopt(ctx: Context): void;
-  routes(): RouteTable;
+  routes(needed: readonly number[]): RouteTable;
   /** Checks the process of a host that is slow to answer. @returns whether it is gone */
   suspect(host: HostRef): boolean;
   /** Returns undefined once the entities have stopped. */
@@ -62,7 +62,7 @@ export class CoordinatorLink {
       'entity-states': { fields: [], handle: (_from, query) => this.states(query) },
       'entity-item': { fields: [], handle: async (_from, { id }) => (await this.started.store.loadItems?.([id]))?.[0] },
       'entity-items': { fields: [], handle: (_from, { range }) => this.started.store.listItems?.(range) },
-      'entity-routes': { fields: [], handle: () => this.started.routes() },
+      'entity-routes': { fields: [], handle: (_from, { needed }) => this.started.routes(needed) },
       'entity-suspect': { fields: [], handle: (_from, { host }) => this.started.suspect(host) },
       'entity-load': { fields: [['ids', list]], handle: (_from, { ids }) => this.load(ids) },
       'entity-save': { fields: [['changes', list]], handle: (_from, { changes }) => this.started.save(changes) },

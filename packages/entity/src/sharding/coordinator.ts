@@ -5,7 +5,7 @@
  * Safety rests on that alone. The decisions here affect only availability and balance.
  */
 
-import type { Context } from '@troupe/actors';
+import { type Context, isRef } from '@troupe/actors';
 import type { BareKernel, KernelListener, Timer } from '@troupe/actors/host';
 import { stopped } from '../errors.ts';
 import { DEFAULT_NAMES, type Namespace, namespaceOf } from '../namespaces.ts';
@@ -22,8 +22,9 @@ import type {
 import { RULES } from '../rules.ts';
 import type { EntityChange, OpenEntityStore } from '../store/entity-store.ts';
 import { within } from '../waiting.ts';
-import type { PeerProtocol, PeerStatus } from './actors.ts';
+import type { PeerProtocol, PeerRef, PeerStatus } from './actors.ts';
 import { Claims } from './claims.ts';
+import { Contention } from './contention.ts';
 import type { Coordinating } from './coordinator-link.ts';
 import { LocalShards } from './local-shards.ts';
 import type { Peers } from './peers.ts';
@@ -51,6 +52,9 @@ interface Wanted {
 export class Coordinator implements Coordinating, KernelListener {
   readonly store: OpenEntityStore;
   readonly local: LocalShards;
+  readonly contention: Contention;
+  /** Whether this process only routes calls to the shards of others. */
+  readonly isClient: boolean;
   private readonly kernel: BareKernel;
   private readonly settings: HostSettings;
   private readonly peers: Peers | undefined;
@@ -60,6 +64,8 @@ export class Coordinator implements Coordinating, KernelListener {
   /** Rounds run one at a time. */
   private last: Promise<unknown> = Promise.resolve();
   private handedOver: (PeerStatus['handedOver'][number] & { readonly until: number })[] = [];
+  /** The shards that calls are waiting for, while this system claims on demand. */
+  private readonly needed = new Set<number>();
   private isRoundQueued = false;
   private timer: Timer | undefined = undefined;
   private failure: unknown = undefined;
@@ -84,6 +90,8 @@ export class Coordinator implements Coordinating, KernelListener {
     this.store = store;
     this.settings = settings;
     this.peers = peers;
+    this.isClient = peers?.cluster.role === 'client';
+    this.contention = new Contention(kernel, store.presence, peers?.cluster.name, () => this.queueRound());
     this.claims = new Claims(kernel, store, peers);
     const isReachable = (node: number): boolean => peers?.isReachable(node) ?? true;
     this.local = new LocalShards(kernel, settings, isReachable, () => this.queueRound());
@@ -105,10 +113,15 @@ export class Coordinator implements Coordinating, KernelListener {
     const parent = await this.parent.promise;
     this.kernel.events.listen(this);
     await Promise.all([0, ...this.kernel.nodes.othersUp()].map((node) => this.local.addHost(parent, node)));
-    await this.peers?.start(() => {
+    await this.peers?.start(parent.self as unknown as PeerRef, () => {
       this.local.replan();
       this.queueRound();
+      // A call that a client sends to a host that is exiting would have an unknown outcome.
+      if (this.isClient && this.phase === 'running') void this.changed();
     });
+    if (!this.isClient) await this.contention.start();
+    // The first claim checks that this is the right store.
+    if (!needsQuorum && (this.isClient || this.contention.claimsOnDemand)) await this.store.claim([]);
     this.phase = 'running';
     const round = this.inTurn(() => this.round());
     if (needsQuorum) return await within(this.kernel, QUORUM_WAIT, round);
@@ -119,7 +132,7 @@ export class Coordinator implements Coordinating, KernelListener {
   /** Called when the hosts have stopped. */
   async stop(): Promise<void> {
     this.onStopping();
-    await (this.closingStore ??= this.store.close());
+    await (this.closingStore ??= this.contention.stop().then(() => this.store.close()));
   }
 
   /** Notifies the nodes of a shutdown. Other services may stop before this one, and make its work fail. */
@@ -176,12 +189,19 @@ export class Coordinator implements Coordinating, KernelListener {
     return within(this.kernel, timeout, node === 0 ? (this.leaving ??= this.leave()) : this.vacate(node));
   }
 
-  routes(): RouteTable {
+  routes(needed: readonly number[] = []): RouteTable {
+    if (this.contention.claimsOnDemand)
+      for (const shard of needed) if (!this.local.owned.has(shard)) this.needed.add(shard);
+    if (this.needed.size > 0) this.queueRound();
     // Answer from what is known, so that an unresponsive peer delays no caller. The caller asks again if necessary.
     void this.peers?.refresh();
     const hosts = [...this.local.served(), ...(this.peers?.all.flatMap(({ status }) => status.hosts) ?? [])];
     const staying = this.members.filter(({ isLeaving }) => !isLeaving);
     if (this.phase === 'stopped' || staying.length === 0) return { hosts, failure: stopped() };
+    if (this.isClient && staying.length === 1) {
+      const waitReason = `No process of the cluster with the role 'host' is running ${this.settings.kind}.start.`;
+      return { hosts, waitReason };
+    }
     const hasNoHost = staying.every(({ cannotHost }) => cannotHost);
     return { hosts, failure: this.failure ?? (hasNoHost ? this.local.failure : undefined) };
   }
@@ -197,13 +217,17 @@ export class Coordinator implements Coordinating, KernelListener {
   }
 
   onLost(leases: readonly Lease[], isFenced: boolean): void {
-    this.checksEpochs ||= isFenced && this.peers === undefined;
+    if (isFenced && this.peers === undefined) {
+      this.checksEpochs = true;
+      this.contention.onTaken(leases.length);
+    }
     if (isFenced) this.claims.onFenced(leases);
     this.local.forget(leases);
     this.queueRound();
   }
 
-  status(): PeerStatus {
+  status(client: PeerRef | undefined): PeerStatus {
+    if (isRef(client)) this.peers?.onClientRequest(client);
     const now = this.kernel.timers.now();
     this.handedOver = this.handedOver.filter(({ until }) => until > now);
     return { ...this.member, hosts: this.local.served(), handedOver: this.handedOver };
@@ -287,11 +311,7 @@ export class Coordinator implements Coordinating, KernelListener {
     this.checksEpochs = false;
     const epochs = await this.store.epochs(leases.map(([shard]) => shard));
     const fenced = leases.filter(([, epoch], index) => epoch !== epochs[index]);
-    if (fenced.length > 0)
-      this.kernel.host.log.warn(
-        { shards: fenced.length },
-        'another system has used the entity store; run both in one cluster',
-      );
+    if (fenced.length > 0) this.contention.onTaken(fenced.length);
     await this.local.revoke(fenced);
   }
 
@@ -299,7 +319,12 @@ export class Coordinator implements Coordinating, KernelListener {
   private async wanted(): Promise<Wanted[]> {
     const { local, peers } = this;
     const missing = (): number[] => ALL_SHARDS.filter((shard) => !local.owned.has(shard));
-    if (peers === undefined) return missing().map((shard) => ({ shard, owner: undefined }));
+    if (this.isClient) return [];
+    if (peers === undefined) {
+      const shards = missing().filter((shard) => this.needed.has(shard) || !this.contention.claimsOnDemand);
+      this.needed.clear();
+      return shards.map((shard) => ({ shard, owner: undefined }));
+    }
     const owners = peers.owners();
     // A peer with a higher epoch has replaced this process.
     const isReplaced = (shard: number): boolean =>
@@ -344,10 +369,15 @@ export class Coordinator implements Coordinating, KernelListener {
 
   /** Moves all shards off a node that is being removed, and waits until no caller sends to it any more. */
   private async vacate(node: number): Promise<void> {
+    if (this.isClient) return;
     this.local.drain(node);
     do await this.inTurn(() => this.round());
     while (this.phase === 'running' && this.failure === undefined && this.local.on(node).length > 0);
-    await Promise.all([this.local.broadcast({ op: 'entity-reroute' }), this.notifyPeers()]);
+    await Promise.all([
+      this.local.broadcast({ op: 'entity-reroute' }),
+      this.notifyPeers(),
+      this.peers?.notifyClients(),
+    ]);
   }
 
   /** Hands all shards to the other processes. If there are none, the entities keep running until their hosts stop. */
@@ -355,7 +385,7 @@ export class Coordinator implements Coordinating, KernelListener {
     const { local } = this;
     this.reminders.stop();
     await Promise.all([local.broadcast({ op: 'entity-end-streams' }), this.peers?.refresh()]);
-    if (this.members.slice(1).every(({ isLeaving }) => isLeaving)) return;
+    if (this.isClient || this.members.slice(1).every(({ isLeaving }) => isLeaving)) return;
     // Finish the current round first. Otherwise a peer would claim the shards that this process is claiming.
     await this.inTurn(() => this.phase === 'running' && (this.phase = 'leaving'));
     const notified: Promise<void>[] = [];
@@ -364,6 +394,6 @@ export class Coordinator implements Coordinating, KernelListener {
       while ((await local.releaseSome(local.on(node))).length > 0) notified.push(this.notifyPeers());
     });
     await Promise.all(releases);
-    await Promise.all([...notified, this.notifyPeers()]);
+    await Promise.all([...notified, this.notifyPeers(), this.peers?.notifyClients()]);
   }
 }

@@ -9,6 +9,7 @@ import type { ServiceKind } from '../namespaces.ts';
 import type { RouteTable } from '../routing/protocol.ts';
 import { type EntityStore, SHARDS } from '../store/entity-store.ts';
 import type { EntityStoreOption } from '../store/open-store.ts';
+import type { Contention } from './contention.ts';
 
 const ALL_SHARDS = Array.from({ length: SHARDS }, (_, shard) => shard);
 
@@ -60,16 +61,25 @@ export function monitorStore(
   });
 }
 
-/** Reports the shards that have no owner. Their owner may have been another process, so they only degrade this one. */
-export function monitorShards(lifetime: Lifetime, coordinator: { routes(): RouteTable }, kind: ServiceKind): void {
+/** Reports contention, and shards without an owner. Their owner may have been another process, so they only degrade this one. */
+export function monitorShards(
+  lifetime: Lifetime,
+  coordinator: { readonly contention: Contention; routes(): RouteTable },
+  kind: ServiceKind,
+): void {
   const labels = { kind, name: lifetime.name };
   addCheck(lifetime, kind, () => {
-    const { hosts, failure } = coordinator.routes();
-    const value = SHARDS - new Set(hosts.flatMap(({ leases }) => leases.map(([shard]) => shard))).size;
+    const { hosts, waitReason, failure = waitReason } = coordinator.routes();
+    const { problem, claimsOnDemand } = coordinator.contention;
+    const value = claimsOnDemand
+      ? 0
+      : SHARDS - new Set(hosts.flatMap(({ leases }) => leases.map(([shard]) => shard))).size;
     const why = failure === undefined ? '' : ` ${plainError(failure).message}`;
     const reason = value === 0 ? 'Every shard has an owner.' : `${value} of ${SHARDS} shards have no owner.${why}`;
     return {
-      parts: [{ type: 'shards', ...labels, state: value === 0 ? 'ok' : 'degraded', reason }],
+      parts: [
+        { type: 'shards', ...labels, state: value === 0 && !problem ? 'ok' : 'degraded', reason: problem ?? reason },
+      ],
       samples: [{ metric: 'troupe.entity.shards.unowned', labels, value }],
     };
   });

@@ -1,5 +1,5 @@
 /**
- * One process's knowledge of the other processes that run entities.
+ * One process's knowledge of the other processes that host entities, and of the clients that call it.
  *
  * A peer counts even while it is unreachable, so two processes that cannot reach each other do not take each other's
  * shards. It stops counting when it is evicted from the view, or when the broker shows that it is gone. The view cannot
@@ -16,6 +16,8 @@ import type { PeerProtocol, PeerRef, PeerStatus } from './actors.ts';
 /** Returns the receptionist's key for the coordinators of a namespace. */
 export const peerKey = (namespace: ServiceKind): string => `troupe/${DEFAULT_NAMES[namespace]}`;
 const STATUS_TIMEOUT = 1_000;
+/** How long a client is remembered after its last request, in milliseconds. It sends one every second. */
+const CLIENT_EXPIRY = 10_000;
 
 interface Peer {
   readonly ref: PeerRef;
@@ -32,10 +34,14 @@ export class Peers {
   /** The highest epoch of each shard that any peer has reported, including peers that no longer count. */
   readonly epochs = new Map<number, number>();
   private readonly system: System;
-  private readonly cluster: Cluster;
+  readonly cluster: Cluster;
   private readonly key: string;
   private offered: readonly PeerRef[] = [];
   private readonly known = new Map<string, Peer>();
+  /** The time of each client's last request, oldest first. */
+  private readonly clientRequests = new Map<PeerRef, number>();
+  /** This process's coordinator, if the process is a client. */
+  private ownClient: PeerRef | undefined = undefined;
   private readonly asking = new Map<PeerRef, Promise<void>>();
   /** The functions that end the waits for a peer, with that peer. */
   private readonly waits = new Map<() => void, PeerRef>();
@@ -93,8 +99,9 @@ export class Peers {
   }
 
   /** Finds the running peers, and calls `onChange` whenever they, or the reachable nodes of this process, may have changed. */
-  async start(onChange: () => void): Promise<void> {
+  async start(self: PeerRef, onChange: () => void): Promise<void> {
     const { system, cluster } = this;
+    if (cluster.role === 'client') this.ownClient = self;
     this.subscriptions.push(
       system.watch<PeerProtocol>(this.key, (refs) => {
         this.offered = refs.filter((ref) => cluster.processOf(ref) !== this.process);
@@ -110,6 +117,22 @@ export class Peers {
     // older than the watch's latest list, and must not replace it.
     await system.find(this.key);
     await clientHost(system).nextTurn();
+  }
+
+  onClientRequest(client: PeerRef): void {
+    const now = this.system.kernel.timers.now();
+    this.clientRequests.delete(client);
+    this.clientRequests.set(client, now);
+    for (const [ref, time] of this.clientRequests) {
+      if (time > now - CLIENT_EXPIRY) break;
+      this.clientRequests.delete(ref);
+    }
+  }
+
+  /** Resolves when the clients have no call in flight to a former owner. An unresponsive client delays it only briefly. */
+  async notifyClients(): Promise<void> {
+    const clients = [...this.clientRequests.keys()].filter((ref) => !this.isGone(ref));
+    await Promise.allSettled(clients.map((ref) => ref.ask.changed(undefined, { timeout: STATUS_TIMEOUT })));
   }
 
   /** Asks every peer for its status. A request that is already in flight is shared. */
@@ -177,7 +200,7 @@ export class Peers {
 
   private ask(ref: PeerRef): Promise<void> {
     const process = this.cluster.processOf(ref);
-    const asking = this.unlessGone(ref, ref.ask.status(undefined, { timeout: STATUS_TIMEOUT }))
+    const asking = this.unlessGone(ref, ref.ask.status(this.ownClient, { timeout: STATUS_TIMEOUT }))
       .then((status) => status && this.record(ref, { ...status, process }))
       .catch((error: unknown) => {
         const peer = this.known.get(process);

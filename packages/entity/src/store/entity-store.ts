@@ -148,6 +148,8 @@ export interface OpenEntityStore extends EntityStore {
   readonly group?: MemberGroup;
   /** @internal The messages that applications have written in their own transactions. */
   readonly staging?: Staging;
+  /** @internal */
+  readonly presence?: Presence;
   /** @internal Like `load`, but it leaves out the records after the first few megabytes. */
   loadFirst?(ids: readonly EntityId[]): Promise<readonly (Uint8Array | undefined)[]>;
   /** @internal Like `load`, for the first bytes of each record. */
@@ -165,4 +167,18 @@ export function pageOf(items: Iterable<Item>, { limit, bytes }: Pick<ItemRange, 
     if (page.push(item) >= limit || size >= bytes) break;
   }
   return page;
+}
+
+/** @internal The running systems on a shared store that are not in the caller's cluster. */
+export interface OtherSystems {
+  readonly count: number;
+  /** Whether one of them is in a cluster, or has started before the caller. */
+  readonly havePriority: boolean;
+}
+
+/** @internal Lets the systems on a shared store find each other. */
+export interface Presence {
+  /** Records that this system is running, and counts the others that have done so within `expiry` milliseconds. */
+  announce(cluster: string | undefined, expiry: number): Promise<OtherSystems>;
+  withdraw(): Promise<void>;
 }

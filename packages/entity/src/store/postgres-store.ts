@@ -17,6 +17,7 @@ import {
 } from './entity-store.ts';
 import { available, storeError } from './errors.ts';
 import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
+import { openPresence } from './postgres-presence.ts';
 import { ServerWatch } from './postgres-server.ts';
 import { openStaging } from './postgres-staging.ts';
 import { type Statements, statements } from './postgres-statements.ts';
@@ -68,7 +69,8 @@ export async function postgresStore(
     const db: Database = { sql: statements(table), query, reads, server, close: () => connections.close() };
     // A role that may only use the tables of an earlier release keeps working, without the later features.
     const staging = await openStaging(query, table, server).catch(mustBeDenial);
-    const store = { ...recordStore(db), ...(staging && { staging }) };
+    const presence = await openPresence(query, table).catch(mustBeDenial);
+    const store = { ...recordStore(db), ...(staging && { staging }), ...(presence && { presence }) };
     try {
       await prepareTables(query, table, 'items');
     } catch (err) {

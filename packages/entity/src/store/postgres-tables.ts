@@ -29,6 +29,12 @@ const GROUPS = {
       CREATE TABLE ${table}_items (collection bigint, key bytea, value bytea NOT NULL, PRIMARY KEY (collection, key));
       CREATE TABLE ${table}_dropped (collection bigint PRIMARY KEY);`,
   },
+  systems: {
+    marker: 'systems_format',
+    create: (table: string) => `
+      CREATE UNLOGGED TABLE ${table}_systems (
+        id text PRIMARY KEY, cluster text, pid integer NOT NULL, started_at timestamptz NOT NULL, seen_at timestamptz NOT NULL);`,
+  },
   staged: {
     marker: 'staged_format',
     create: (table: string) => `
@@ -52,7 +58,11 @@ export async function findStore(query: Query, table: string): Promise<Found> {
 }
 
 /** Creates a group of tables if it is missing. @throws (rejects) TROUPE_ENTITY_STORE_VERSION */
-export async function prepareTables(query: Query, table: string, group: 'records' | 'items' | 'staged'): Promise<void> {
+export async function prepareTables(
+  query: Query,
+  table: string,
+  group: 'records' | 'items' | 'staged' | 'systems',
+): Promise<void> {
   const marker = `${table}_${GROUPS[group].marker}`;
   const create = `CREATE TABLE ${marker} AS SELECT ${FORMAT} AS format; ${GROUPS[group].create(table)}`;
   await query(createOnce(table, marker, create));

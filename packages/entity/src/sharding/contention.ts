@@ -1,0 +1,78 @@
+/**
+ * Detects systems that use this store without being in this process's cluster. They cannot call each other, so they take
+ * each other's shards. A cluster, or else the oldest system, keeps claiming all shards. The others claim only those that
+ * their own calls need.
+ */
+
+import type { BareKernel, Timer } from '@troupe/actors/host';
+import type { OtherSystems, Presence } from '../store/entity-store.ts';
+
+/** The time between two announcements, and the time for which one counts, in milliseconds. */
+const PERIOD = 3_000;
+const EXPIRY = 5 * PERIOD;
+/** How long the loss of a shard stays in the health report, in milliseconds. */
+const REPORT_DURATION = 60_000;
+const REMEDY =
+  "Give every process, including scripts, the same cluster option, such as postgres() from 'troupe/postgres'.";
+const IS_SHARED = `Another system is using this store, so calls can fail and work can be repeated. ${REMEDY}`;
+const WAS_TAKEN = `Another system has taken shards of this store from this one. ${REMEDY}`;
+
+export class Contention {
+  private readonly kernel: BareKernel;
+  private readonly presence: Presence | undefined;
+  private readonly cluster: string | undefined;
+  private readonly onChange: () => void;
+  private others: OtherSystems = { count: 0, havePriority: false };
+  private takenAt = Number.NEGATIVE_INFINITY;
+  private announcing: Promise<void> | undefined = undefined;
+  private timer: Timer | undefined = undefined;
+
+  constructor(kernel: BareKernel, presence: Presence | undefined, cluster: string | undefined, onChange: () => void) {
+    this.kernel = kernel;
+    this.presence = presence;
+    this.cluster = cluster;
+    this.onChange = onChange;
+  }
+
+  /** Whether this system leaves the shards to another one until it needs them. */
+  get claimsOnDemand(): boolean {
+    return this.cluster === undefined && this.others.havePriority;
+  }
+
+  /** Describes current or recent contention. */
+  get problem(): string | undefined {
+    return this.others.count > 0 ? IS_SHARED : this.wasTakenRecently ? WAS_TAKEN : undefined;
+  }
+
+  /** Announces this system now and periodically. Returns undefined for a store that cannot list its systems. */
+  start(): Promise<void> | undefined {
+    return (this.announcing = this.presence && this.announce(this.presence));
+  }
+
+  async stop(): Promise<void> {
+    if (this.announcing === undefined) return;
+    await this.announcing;
+    this.kernel.timers.cancel(this.timer);
+    await this.presence?.withdraw().catch(() => {});
+  }
+
+  onTaken(shards: number): void {
+    if (this.wasTakenRecently) return;
+    this.takenAt = this.kernel.timers.now();
+    this.kernel.host.log.warn({ shards }, WAS_TAKEN);
+  }
+
+  private get wasTakenRecently(): boolean {
+    return this.kernel.timers.now() - this.takenAt < REPORT_DURATION;
+  }
+
+  private async announce(presence: Presence): Promise<void> {
+    const before = this.others;
+    // The store's own health check reports a server that is down.
+    this.others = await presence.announce(this.cluster, EXPIRY).catch(() => before);
+    const { count, havePriority } = this.others;
+    if (count > before.count) this.kernel.host.log.warn({ systems: count }, IS_SHARED);
+    if (count !== before.count || havePriority !== before.havePriority) this.onChange();
+    this.timer = this.kernel.timers.after(PERIOD, () => void this.start());
+  }
+}
