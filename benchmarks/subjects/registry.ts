@@ -26,6 +26,7 @@ const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readon
   'limit:ed25519': () => import('./limit-ed25519.ts'),
   redlock: () => import('./redlock.ts'),
   bullmq: () => import('./bullmq.ts'),
+  'graphile-worker': () => import('./graphile-worker.ts'),
   moleculer: () => import('./moleculer.ts'),
   nats: () => import('./nats.ts'),
   'limit:async-queue': () => import('./limit-async-queue.ts'),

@@ -1,3 +1,4 @@
+import { withoutNats } from '../peers/nats/processes.ts';
 import { withoutPostgres } from '../peers/postgres/server.ts';
 import { installedRuntime } from './installed-runtime.ts';
 import type { Subject } from './subject.ts';
@@ -17,6 +18,7 @@ import { membership } from './troupe.membership.ts';
 import { paxos } from './troupe.paxos.ts';
 import { payloads } from './troupe.payloads.ts';
 import { pbft } from './troupe.pbft.ts';
+import { jobsInProcesses } from './troupe.queue.processes.ts';
 import { queue } from './troupe.queue.ts';
 import { raft } from './troupe.raft.ts';
 import { saga } from './troupe.saga.ts';
@@ -136,7 +138,14 @@ export const subjects: readonly Subject[] = [
     ...installed,
     note: 'on a PostgreSQL server with default settings behind a loopback socket, with four connections',
     unavailable: withoutPostgres,
-    suites: { workflow: postgresWorkflow },
+    suites: { workflow: postgresWorkflow, queue: { 'jobs-processes-64': () => jobsInProcesses('postgres') } },
+  },
+  {
+    name: 'troupe:nats',
+    ...installed,
+    note: 'with the store of troupe:postgres, and NATS between the processes',
+    unavailable: () => withoutPostgres() ?? withoutNats(),
+    suites: { queue: { 'jobs-processes-64': () => jobsInProcesses('nats') } },
   },
   { name: 'troupe:empty', ...installed, note: 'the conversations start empty', suites: { entities: emptyEntities } },
   { name: 'troupe:no-tell', ...installed, note: 'the debit without its tell', suites: { entities: noTellEntities } },

@@ -19,6 +19,13 @@ export const QUEUE: readonly Workload[] = [
     count: 200_000,
     warmsAfter: 20_000,
   },
+  {
+    name: 'jobs-processes-64',
+    about: 'The same jobs on one PostgreSQL server, with the producers in one process and the consumer in another.',
+    results: [rate('jobs-processes-64', 'jobs/s')],
+    count: 50_000,
+    warmsAfter: 10_000,
+  },
 ];
 
 /** A queue with a running consumer. */
