@@ -1,17 +1,17 @@
-/** The start-up code, for production and for the simulation. It reads HOST, PORT, DATA and LOG_LEVEL. */
+/** The start-up code, for production and for the simulation. It reads HOST, PORT, ROLE and LOG_LEVEL. */
 import Fastify from 'fastify';
 import pLimit from 'p-limit';
 import { pino } from 'pino';
-import { createSystem, isTroupeError } from 'troupe';
-import * as durable from 'troupe/durable';
+import { isTroupeError } from 'troupe';
+import { openStore } from './store.ts';
 import { z } from 'zod';
 import { Deliveries, deliver, idempotencyKey } from './deliveries.ts';
-import { Subscription, Verification } from './subscription.ts';
+import { Subscription } from './subscription.ts';
 
 const Settings = z.object({
   HOST: z.string().default('127.0.0.1'),
   PORT: z.coerce.number().default(8080),
-  DATA: z.string().default('data'),
+  ROLE: z.enum(['all', 'web', 'worker']).default('all'),
   LOG_LEVEL: z.string().default('warn'),
 });
 const Name = z.string().regex(/^[\w-]{1,64}$/);
@@ -20,19 +20,13 @@ const Target = z.object({ url: z.url({ protocol: /^https?$/ }), secret: z.string
 const Event = z.object({ id: Name, type: z.string() });
 
 /** @param keyOf The simulation replaces it to plant a bug. */
-export async function startService(keyOf = idempotencyKey): Promise<{ url: string; stop(): Promise<void> }> {
+export async function startService(keyOf = idempotencyKey): Promise<{ url: string | undefined; stop(): Promise<void> }> {
   const settings = Settings.parse(process.env);
   const log = pino({ level: settings.LOG_LEVEL });
-  const system = await createSystem({ nodes: 2, logger: log, handleSigterm: false });
-  const { queues } = await durable.start(system, {
-    entities: [Subscription],
-    queues: [Deliveries],
-    workflows: [Verification],
-    storage: { directory: settings.DATA },
-  });
+  const { system, queues } = await openStore(settings.ROLE === 'web' ? 'client' : 'host', log);
 
   const limit = pLimit(4);
-  queues.consume(Deliveries, ({ payload, signal }) => limit(deliver, payload, { keyOf, log, signal }), {
+  if (settings.ROLE !== 'web') queues.consume(Deliveries, ({ payload, signal }) => limit(deliver, payload, { keyOf, log, signal }), {
     concurrency: 16,
   });
 
@@ -51,7 +45,7 @@ export async function startService(keyOf = idempotencyKey): Promise<{ url: strin
     if (isTroupeError(error)) return reply.code(503).send({ error: error.code });
     throw error;
   });
-  const url = await app.listen({ host: settings.HOST, port: settings.PORT });
+  const url = settings.ROLE === 'worker' ? undefined : await app.listen({ host: settings.HOST, port: settings.PORT });
 
   async function stop(): Promise<void> {
     process.off('SIGTERM', stop);
