@@ -26,7 +26,7 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/paxos': ['Replicates a state machine with Multi-Paxos.', 'guides/paxos', ['definePaxos', 'start', 'attach', 'keyValue', 'KeyValueStore']],
   'troupe/pbft': ['Replicates a state machine with PBFT, which tolerates Byzantine replicas.', 'guides/pbft', ['definePbft', 'start', 'attach', 'readKeys', 'keyValue', 'KeyValueStore']],
   'troupe/pbft/testing': ['Byzantine replicas for tests and simulations.', 'guides/pbft', ['byzantine', 'counterMachine']],
-  'troupe/postgres': ['Connects processes into a cluster through PostgreSQL.', 'guides/cluster', ['postgres', 'clusterStatus']],
+  'troupe/postgres': ['Connects processes into a cluster through PostgreSQL.', 'guides/deployments', ['postgres', 'clusterStatus']],
   'troupe/protocol': ['Types and combinators for protocol cores, which are state machines without I/O.', 'guides/writing-a-protocol', ['Core', 'stack', 'beside']],
   'troupe/protocol/testing': ['Tests protocol cores without a system.', 'guides/writing-a-protocol', ['TestNetwork', 'checkCore']],
   'troupe/raft': ['Replicates a state machine with Raft.', 'guides/raft', ['defineRaft', 'start', 'attach', 'keyValue', 'KeyValueStore']],
