@@ -1,4 +1,4 @@
-/** Opens a handle to locks on Redis, ZooKeeper or etcd. */
+/** Opens a handle to locks on PostgreSQL, Redis, ZooKeeper or etcd. */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
@@ -9,28 +9,30 @@ import { openEtcd } from './etcd.ts';
 import type { ExternalBackend, ExternalSettings } from './external.ts';
 import { Locks } from './locks.ts';
 import { checkText, HANDLE_OPTIONS, type LocksOptions, settingsOf } from './options.ts';
+import { openPostgres } from './postgres.ts';
 import { RealTime } from './real-time.ts';
 import { openRedis } from './redis.ts';
 import { openZooKeeper } from './zookeeper.ts';
 
 /** The options of `connect`. Pass either `servers` or `client`. */
 export interface ConnectOptions extends LocksOptions {
-  /** The backend. Install its client yourself: `ioredis`, `node-zookeeper-client` or `etcd3`. */
-  readonly backend: 'redis' | 'redis-cluster' | 'zookeeper' | 'etcd';
+  /** The backend. Install its client yourself: `pg`, `ioredis`, `node-zookeeper-client` or `etcd3`. */
+  readonly backend: 'postgres' | 'redis' | 'redis-cluster' | 'zookeeper' | 'etcd';
   /**
    * The addresses, as `host:port`, or as URLs for Redis and etcd. Several `redis` servers must be independent of each
    * other, and a lock needs a majority of them. For the other backends, list the members of one cluster.
+   * PostgreSQL takes one connection string.
    */
   readonly servers?: string | readonly string[];
   /**
-   * An existing client, or a list of `ioredis` clients for a quorum. The handle opens its own connections with the
+   * An existing client or `pg.Pool`, or a list of `ioredis` clients for a quorum. The handle opens its own connections with the
    * client's addresses, credentials and options. It never changes or closes the client.
    */
   readonly client?: object | readonly object[];
   /**
-   * The start of all keys, paths and channels on the server. The handle needs no permission outside it.
+   * The start of all keys, paths, channels and tables on the server. The handle needs no permission outside it.
    *
-   * @default 'troupe:lock:' for Redis, '/troupe/lock' for ZooKeeper, 'troupe/lock/' for etcd
+   * @default 'troupe:lock:' for Redis, '/troupe/lock' for ZooKeeper, 'troupe/lock/' for etcd, 'troupe_locks' for PostgreSQL
    */
   readonly prefix?: string;
   /** Passed to the backend's client, for example for TLS and credentials. */
@@ -56,6 +58,7 @@ interface BackendType {
 }
 
 const BACKENDS: Readonly<Record<ConnectOptions['backend'], BackendType>> = {
+  postgres: { prefix: 'troupe_locks', open: openPostgres },
   redis: { prefix: 'troupe:lock:', open: (settings) => openRedis(settings, false) },
   'redis-cluster': { prefix: 'troupe:lock:', open: (settings) => openRedis(settings, true) },
   zookeeper: { prefix: '/troupe/lock', open: openZooKeeper },

@@ -1,4 +1,4 @@
-/** The parts that the Redis, ZooKeeper and etcd backends share. */
+/** The parts that the PostgreSQL, Redis, ZooKeeper and etcd backends share. */
 
 import { optionInvalid } from '@troupe/actors';
 import type { TroupeError } from '@troupe/protocol';

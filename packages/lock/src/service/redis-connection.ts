@@ -17,6 +17,9 @@ const MISMATCHES: readonly (readonly [RegExp, string])[] = [
   [/cluster support disabled/, "Use the backend 'redis'."],
   [/\bWRONGTYPE\b|value is not an integer/, 'Other data uses the same keys. Choose another prefix.'],
   [/unknown command .eval/i, 'Enable the commands EVAL and EVALSHA.'],
+  [/DB index|SELECT is not allowed|unknown command .select/i, 'Check the number of the database.'],
+  [/\bOOM\b/, "It is out of memory. Free some, or raise 'maxmemory'."],
+  [/^MISCONF\b/, 'It cannot write to its disk.'],
   [/certificate/i, "Check the TLS settings in 'clientOptions'."],
 ];
 
@@ -25,6 +28,8 @@ export class RedisConnection {
   readonly client: RedisClient;
   /** The start of all keys. In a cluster it has a hash tag, because every script uses the one token counter. */
   readonly prefix: string;
+  /** Set if the connection could not select its database. ioredis would then use database 0. */
+  selectError: Error | undefined;
   readonly #settings: ExternalSettings;
   #subscriber: Redis | undefined;
   /** Explains a failed command better than the "stream is not writable" error that the command gets. */
@@ -45,7 +50,11 @@ export class RedisConnection {
     this.prefix = isCluster(client) && !hasTag ? `${prefix}{${prefix}}` : prefix;
     const onError = (error: Error): void => {
       if (!isPermanent(this.#connectionError)) this.#connectionError = this.#classify(error);
+      if ((error as { command?: { name: string } }).command?.name !== 'select' || isCluster(client)) return;
+      this.selectError = this.#connectionError;
+      this.#drop([client], new Error(error.message));
     };
+    client.on('connect', () => (this.selectError = undefined));
     client.on('error', onError);
     client.on('node error', onError);
     client.on('ready', () => this.onAnswer());
@@ -101,7 +110,7 @@ export class RedisConnection {
 
   onAnswer(): void {
     this.#isOverdue = false;
-    this.#connectionError = undefined;
+    this.#connectionError = this.selectError;
   }
 
   /** Reconnects if that can help, and returns the error to report. */

@@ -88,6 +88,7 @@ class RedisServer implements LockServer {
     reply.then(
       (value) => {
         connection.onAnswer();
+        if (connection.selectError !== undefined) return done({ kind: 'failed', error: connection.selectError });
         const result = resultOf(command, value);
         const isCapped = this.#mustPoll && result.kind === 'busy' && result.retryAfter > POLL_MILLISECONDS;
         done(isCapped ? { ...result, retryAfter: POLL_MILLISECONDS } : result);
