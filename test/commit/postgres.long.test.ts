@@ -72,10 +72,44 @@ describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { t
   it('rejects statements that begin or end the transaction, but allows savepoints', async () => {
     await using program = await startProgram(directory);
     const run = (...database: string[]) => program.coordinator.run({ database });
-    for (const statement of ['begin', ' COMMIT', 'END;', 'ROLLBACK AND CHAIN'])
-      await expect(run(ADD, statement)).rejects.toThrow(/already runs in a transaction/);
-    await expect(run('SELECT 1; COMMIT')).rejects.toThrow(/may have committed/);
+    const scripts = [`${ADD}; COMMIT;`, '/* */ COMMIT AND CHAIN', `ROLLBACK; ${ADD}`, "PREPARE TRANSACTION 'own'"];
+    for (const statement of ['begin', ' COMMIT', 'END;', 'ROLLBACK AND CHAIN', 'COMMIT -- ignored', ...scripts])
+      await expect(run(ADD, statement, ADD)).rejects.toThrow(/already runs in a transaction/);
+    await run('SAVEPOINT s', 'SELECT 1 / 0 -- ignored', "ROLLBACK TO s; SELECT 'COMMIT'");
+    await settled(program);
     await run(ADD, 'SAVEPOINT s', ADD, 'ROLLBACK TO s', ADD, 'ROLLBACK WORK TO SAVEPOINT s');
+    expect(await valuesOf('SELECT n FROM counter')).toEqual([1]);
+  });
+
+  it('passes no setting on to later transactions', async () => {
+    await using program = await startProgram(directory);
+    const run = (...database: string[]) => program.coordinator.run({ database });
+    await run('SET search_path = elsewhere', "SELECT set_config('app.tenant', 'ann', false)");
+    await run("INSERT INTO names SELECT 'tenant:' || coalesce(current_setting('app.tenant', true), '')");
+    expect(await valuesOf('SELECT name FROM names')).toEqual(['tenant:']);
+  });
+
+  it.each(['COMMIT', 'ROLLBACK'])('learns that another session has run %s PREPARED', async (verb) => {
+    let name: unknown;
+    const lossReported = ({ system }: Awaited<ReturnType<typeof startProgram>>) =>
+      until(async () => JSON.stringify(await system.health()).includes('rolled it back or lost it'));
+    {
+      await using program = await startProgram(directory);
+      const open = closeGate();
+      const wait = new AbortController();
+      const running = program.coordinator.run({ database: [ADD], gated: null }, { signal: wait.signal });
+      await until(async () => ([name] = await prepared()).length === 1);
+      await until(() => pool.query(`${verb} PREPARED '${name}'`).catch(() => false));
+      open();
+      if (verb === 'COMMIT') return expect(await running).toMatchObject({ pending: [] });
+      await lossReported(program);
+      wait.abort();
+      expect((await running).pending).toContain('database');
+    }
+    await using program = await startProgram(directory);
+    await lossReported(program);
+    await pool.query(`BEGIN; ${ADD}; PREPARE TRANSACTION '${name}'`);
+    await settled(program);
     expect(await valuesOf('SELECT n FROM counter')).toEqual([1]);
   });
 

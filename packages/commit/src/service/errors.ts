@@ -9,7 +9,7 @@ export const COMMIT_ERRORS = {
   TROUPE_COMMIT_OUTCOME_UNKNOWN:
     'The transaction may have committed. Recovery completes it either way. Pass `data.id` to `outcome` to learn the result.',
   TROUPE_COMMIT_SPLIT:
-    'Participants reached different outcomes, because three-phase commit met a partition or a participant lost its log. Repair those in `data.participants` by hand.',
+    'Participants reached different outcomes, because three-phase commit met a partition, a participant lost its log, or PostgreSQL lost a prepared transaction. Repair those in `data.participants` by hand.',
   TROUPE_COMMIT_PARTICIPANT_UNKNOWN:
     'A transaction names a participant that was not started. Nothing was sent. Check the name against `participants`.',
   TROUPE_COMMIT_VALUE_INVALID:

@@ -1,5 +1,6 @@
 /** Calls the hooks of one incarnation of a participant, one at a time for each transaction, and times them out. */
 import type { Context } from '@troupe/actors';
+import { type Findings, Monitor } from '@troupe/actors/host';
 import { type ClientHost, clientHost } from '@troupe/service-kit';
 import { plainFromBytes } from '@troupe/state-machine';
 import type { TransactionId, TransactionParticipant } from '../index.ts';
@@ -20,6 +21,8 @@ export interface TransactionContext {
   readonly signal: AbortSignal;
   /** The participant's actor, for finding other actors and attaching to services. */
   readonly ctx: Context;
+  /** @internal Values that `prepare` adds are logged with its vote, and passed to the other hooks. */
+  readonly memo?: string[];
 }
 
 /** The functions with which a resource takes part in transactions. Hooks of different transactions run concurrently. */
@@ -45,7 +48,7 @@ export interface ParticipantSettings {
   readonly timeout?: number;
 }
 
-type HookCall = TransactionParticipant['LowerRequest'];
+type HookCall = TransactionParticipant['LowerRequest'] & { readonly memo: string[] };
 /** Why a hook failed, or null if it succeeded. */
 type Failure = string | null;
 
@@ -65,7 +68,10 @@ export class HookRunner {
   readonly #participant: string;
   readonly #hooks: ParticipantHooks<never>;
   readonly #timeout: number | undefined;
-  readonly #controllers = new Set<AbortController>();
+  /** The calls in flight, oldest first. */
+  readonly #controllers = new Map<AbortController, { readonly call: HookCall; readonly since: number }>();
+  /** Describes the last failure of each `commit` or `abort` that is being retried. */
+  readonly #failures = new Map<TransactionId, string>();
   /** The functions that abort each `prepare` in flight. */
   readonly #preparing = new Map<TransactionId, () => void>();
   /** For each `prepare` that has timed out and is still running, whether `abort` has been called since. */
@@ -86,8 +92,15 @@ export class HookRunner {
     this.#participant = participant;
     this.#hooks = hooks;
     this.#timeout = settings.timeout;
+    const part = { type: 'handlers', name: `${group}/${participant}` } as const;
+    const check = ({ stuckAfter }: { readonly stuckAfter: number }): Findings => {
+      const reason = this.#problem(stuckAfter);
+      return { parts: reason === undefined ? [] : [{ ...part, state: 'degraded', reason }] };
+    };
+    this.#host.onEnd(ctx.cell.kernel.use(Monitor).add(part, check));
     this.#host.onEnd(() => {
-      for (const each of this.#controllers) each.abort(new Error(`The participant '${participant}' has stopped.`));
+      for (const each of this.#controllers.keys())
+        each.abort(new Error(`The participant '${participant}' has stopped.`));
     });
   }
 
@@ -112,7 +125,8 @@ export class HookRunner {
       if (running.get(key) === promise) running.delete(key);
       this.#controllers.delete(controller);
       if (hook === 'prepare') this.#preparing.delete(id);
-      else if (failure === null) this.#timeouts.delete(id);
+      else if (failure === null) for (const each of [this.#timeouts, this.#failures]) each.delete(id);
+      else this.#failures.set(id, `The ${hook} hook of transaction ${id} is being retried: ${failure}`);
       resolve(failure);
     };
     const onTimeout = (): void => {
@@ -125,7 +139,7 @@ export class HookRunner {
     const startTimer = (): void => {
       if (timeout !== Infinity) cancelTimer ??= this.#host.after(timeout, onTimeout);
     };
-    this.#controllers.add(controller);
+    this.#controllers.set(controller, { call, since: this.#host.now() });
     if (this.#overtaken.has(id)) this.#overtaken.set(id, true);
     if (hook !== 'prepare' || this.#timeout !== undefined) startTimer();
     if (hook === 'prepare')
@@ -144,13 +158,22 @@ export class HookRunner {
     return promise;
   }
 
+  /** Describes a hook that holds up its transaction, for the health report. */
+  #problem(stuckAfter: number): string | undefined {
+    const [oldest] = this.#controllers.values();
+    const age = this.#host.now() - (oldest?.since ?? 0);
+    if (oldest === undefined || age < stuckAfter) return this.#failures.values().next().value;
+    const advice = this.#timeout === undefined ? " Pass its signal to its I/O, or set the participant's timeout." : '';
+    return `The ${oldest.call.hook} hook of transaction ${oldest.call.id} has been running for ${Math.round(age)} ms.${advice}`;
+  }
+
   async #invoke(call: HookCall, signal: AbortSignal, previous: Promise<unknown> | undefined): Promise<Failure> {
     // Release 0.1 logged no global id, and its hooks named the transaction by its number.
-    const { hook, id, globalId = String(id), payload } = call;
+    const { hook, id, globalId = String(id), payload, memo } = call;
     await previous;
     try {
       signal.throwIfAborted();
-      const context = { id, globalId, participant: this.#participant, signal, ctx: this.#ctx };
+      const context = { id, globalId, participant: this.#participant, signal, ctx: this.#ctx, memo };
       const result = await this.#hooks[hook](plainFromBytes(payload as Uint8Array) as never, context);
       return hook === 'prepare' && result === false ? 'prepare returned false' : null;
     } catch (error) {

@@ -1,5 +1,6 @@
 /** Distributed transactions, and the cores of atomic commitment. `import * as commit from 'troupe/commit'`. */
 
+export type { PostgresConnectionOptions, PostgresPool } from '@troupe/postgres';
 export * from '../index.ts';
 export type { Committed, Coordinator, RunDefaults, RunOptions } from './coordinator.ts';
 export { defineParticipant, type ParticipantDefinition } from './define-participant.ts';

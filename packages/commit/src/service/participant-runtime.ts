@@ -123,10 +123,12 @@ export class ParticipantRuntime {
           this.#replies.delete(id);
         },
         indicate: ({ id }) => runner.cancel(id),
-        request: (call) =>
+        request: (call) => {
+          const memo = [...(call.memo ?? [])];
           void host
-            .detached(() => runner.call(call))
-            .then((failure) => this.#driver.step((driver, now) => driver.replied(now, call.id, { failure }))),
+            .detached(() => runner.call({ ...call, memo }))
+            .then((failure) => this.#driver.step((driver, now) => driver.replied(now, call.id, { failure, memo })));
+        },
       },
       durable,
     );

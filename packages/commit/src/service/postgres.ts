@@ -8,47 +8,56 @@
  * a transaction that is gone from one whose session has outlived its client and may still prepare.
  */
 import { type Context, mustBeObject, optionInvalid } from '@troupe/actors';
+import type { PostgresClient, PostgresConnectionOptions } from '@troupe/postgres';
+import {
+  Connections,
+  checkConnectionOptions,
+  isPool,
+  type PooledConnection,
+  quoted,
+  sqlStateOf,
+} from '@troupe/postgres/internal';
 import { clientHost } from '@troupe/service-kit';
-import type { Pool, PoolClient, QueryResult } from 'pg';
 import { commitError } from './errors.ts';
 import type { ParticipantHooks, TransactionContext } from './hook-runner.ts';
+import { lockKeyOf, SERVER, Session } from './postgres-session.ts';
 
-/** The part of a `pg` client that a transaction uses. */
-export interface PostgresClient {
-  // biome-ignore lint/suspicious/noExplicitAny: as in `pg`, the caller knows the type of its rows
-  query<Row = any>(text: string, values?: unknown[]): Promise<{ rows: Row[]; rowCount: number | null }>;
-}
+export type { PostgresClient };
 
 /** The options of `postgresHooks`. Other properties are passed to `pg.Pool`. */
-export interface PostgresOptions<Payload> {
+export interface PostgresOptions<Payload> extends PostgresConnectionOptions {
   /** Runs the statements of one transaction, without `BEGIN` or `COMMIT`. Throw or return false to vote no. */
   prepare(client: PostgresClient, payload: Payload, transaction: TransactionContext): unknown;
-  /** The server and database. By default, `pg` reads the `PG*` environment variables. */
-  readonly connectionString?: string;
   /** How many transactions run their statements concurrently. Two more connections finish them. @default 10 */
   readonly max?: number;
-  readonly [poolOption: string]: unknown;
 }
 
 interface Pools {
-  readonly preparing: Pool;
-  readonly finishing: Pool;
+  readonly preparing: Connections;
+  readonly finishing: Connections;
+  /** False if the application sets up its connections, because resetting a session undoes that too. */
+  readonly reusesConnections: boolean;
+  /** The transactions that were prepared through these pools, and that no COMMIT PREPARED can have reached. */
+  readonly uncommitted: Set<string>;
   /** Whether the server is known to allow prepared transactions. */
   isChecked: boolean;
 }
 
 /** These connections stay open, so that a server that has reached `max_connections` can still finish transactions. */
-const FINISHING = { max: 2, idleTimeoutMillis: 0, connectionTimeoutMillis: 10_000, query_timeout: 10_000 };
+const FINISHING = {
+  max: 2,
+  idleTimeoutMillis: 0,
+  connectionTimeoutMillis: 10_000,
+  query_timeout: 10_000,
+  statement_timeout: undefined,
+};
+/** The hook's signal limits the user's statements. */
+const PREPARING = { max: 10, connectionTimeoutMillis: 0, query_timeout: 0 };
 const UNDEFINED_OBJECT = '42704';
-const IN_FAILED_TRANSACTION = '25P02';
-const LOCK_KEY = 'hashtextextended($1, 0)';
-const END_SESSION = `SELECT pg_terminate_backend(pid) FROM pg_locks
+const endSession = (name: string): string => `SELECT pg_terminate_backend(pid) FROM pg_locks
   WHERE locktype = 'advisory' AND objsubid = 1 AND granted AND pid IS NOT NULL
     AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-    AND (classid::bigint << 32 | objid::bigint) = ${LOCK_KEY}`;
-/** The statements that begin or end a transaction. A rollback to a savepoint does neither. */
-const TRANSACTION_CONTROL =
-  /^\s*(?:BEGIN|START|COMMIT|END|ABORT|PREPARE\s+TRANSACTION|ROLLBACK(?!\s+(?:\w+\s+)?TO\b))\b/i;
+    AND (classid::bigint << 32 | objid::bigint) = ${lockKeyOf(name)}`;
 const END_SESSION_TRIES = 20;
 const END_SESSION_PAUSE_MILLISECONDS = 25;
 
@@ -70,10 +79,9 @@ export function postgresHooks<Payload>(options: PostgresOptions<Payload>): Parti
   mustBeObject('the options of postgresHooks', options);
   const { prepare, ...pooling } = options;
   if (typeof prepare !== 'function') throw optionInvalid('prepare', 'a function', prepare);
-  const { max = 10, connectionString = '' } = pooling;
+  const { max = 10 } = pooling;
   if (!Number.isSafeInteger(max) || max < 1) throw optionInvalid('max', 'a positive integer', max);
-  if (typeof connectionString !== 'string')
-    throw optionInvalid('connectionString', 'a string', typeof connectionString);
+  checkConnectionOptions(pooling);
   const opened = new WeakMap<Context, Promise<Pools>>();
   const poolsOf = ({ ctx }: TransactionContext): Promise<Pools> => {
     if (!opened.has(ctx)) opened.set(ctx, openPools(ctx, pooling));
@@ -83,30 +91,30 @@ export function postgresHooks<Payload>(options: PostgresOptions<Payload>): Parti
     async prepare(payload, transaction) {
       const pools = await poolsOf(transaction);
       if (!pools.isChecked) await checkServer(pools);
-      return await prepareWith(pools.preparing, transaction, (client) => prepare(client, payload, transaction));
+      return await prepareWith(pools, transaction, (client) => prepare(client, payload, transaction));
     },
-    commit: async (_payload, transaction) => finish((await poolsOf(transaction)).finishing, 'COMMIT', transaction),
-    abort: async (_payload, transaction) => abort((await poolsOf(transaction)).finishing, transaction),
+    commit: async (_payload, transaction) => commit(await poolsOf(transaction), transaction),
+    abort: async (_payload, transaction) => abort(await poolsOf(transaction), transaction),
   };
 }
 
-async function openPools(ctx: Context, pooling: object): Promise<Pools> {
-  const pg = await import('pg').catch((cause: unknown) => {
-    const message = `Cannot load the pg package (${String(cause)}). Run npm install pg.`;
-    throw commitError('TROUPE_COMMIT_POSTGRES_SETUP', message);
-  });
-  const [preparing, finishing] = [new pg.default.Pool(pooling), new pg.default.Pool({ ...pooling, ...FINISHING })];
-  for (const pool of [preparing, finishing]) {
-    // A connection that breaks is replaced. Without these listeners, its error would end the thread.
-    pool.on('error', () => {}).on('connect', (client) => client.on('error', () => {}));
-    clientHost(ctx).onEnd(() => void pool.end().catch(() => {}));
-  }
-  return { preparing, finishing, isChecked: false };
+async function openPools(ctx: Context, pooling: PostgresConnectionOptions): Promise<Pools> {
+  const host = clientHost(ctx);
+  const owner = {
+    log: host.log,
+    clientMissing: (message: string) => commitError('TROUPE_COMMIT_POSTGRES_SETUP', message),
+  };
+  const isBorrowed = isPool(pooling.pool);
+  const preparing = await Connections.open({ ...(isBorrowed ? { query_timeout: 0 } : PREPARING), ...pooling }, owner);
+  const finishing = await Connections.open({ ...preparing.settings(), ...FINISHING }, owner);
+  for (const each of [preparing, finishing]) host.onEnd(() => void each.close().catch(() => {}));
+  const reusesConnections = !isBorrowed && ['onConnect', 'verify', 'Client'].every((name) => !pooling[name]);
+  return { preparing, finishing, reusesConnections, uncommitted: new Set(), isChecked: false };
 }
 
 async function checkServer(pools: Pools): Promise<void> {
-  const { rows } = await pools.finishing.query('SHOW max_prepared_transactions');
-  pools.isChecked = Number(rows[0]?.max_prepared_transactions) > 0;
+  const [row] = await pools.finishing.query<{ max_prepared_transactions: string }>('SHOW max_prepared_transactions');
+  pools.isChecked = Number(row?.max_prepared_transactions) > 0;
   if (pools.isChecked) return;
   const message = 'PostgreSQL does not allow prepared transactions. Raise max_prepared_transactions and restart it';
   throw commitError('TROUPE_COMMIT_POSTGRES_SETUP', message);
@@ -117,107 +125,86 @@ function nameOf({ globalId, participant }: TransactionContext): string {
   return `troupe:${globalId}:${participant}`;
 }
 
-/** These statements take no parameters. */
-function quoted(name: string): string {
-  return `E'${name.replaceAll(/['\\]/g, '\\$&')}'`;
-}
-
 async function prepareWith(
-  pool: Pool,
+  pools: Pools,
   transaction: TransactionContext,
   work: (client: PostgresClient) => unknown,
 ): Promise<boolean> {
-  const { signal } = transaction;
+  const { signal, memo } = transaction;
   const name = nameOf(transaction);
-  let client: PoolClient | undefined = await connect(pool, signal);
+  const { client, release } = await connect(pools.preparing, signal);
   /** Closing a connection rolls back its transaction, and fails the statement in flight. */
-  const release = (mustClose: boolean): void => {
-    client?.release(mustClose);
-    client = undefined;
-  };
   const close = (): void => release(true);
-  // A late statement must not reach the next transaction on this connection.
-  let isWorking = true;
-  const query = async (text: string, values?: unknown[]) => {
-    if (client === undefined) throw signal.reason ?? new Error('The transaction has ended.');
-    return await client.query(text, values);
-  };
-  const guardedQuery = async (text: string, values?: unknown[]) => {
-    if (!isWorking) throw new Error('Await all statements before prepare returns.');
-    mustNotControlTransaction(text);
-    return await query(text, values);
-  };
   signal.addEventListener('abort', close);
   try {
     signal.throwIfAborted();
-    const lock = `pg_advisory_xact_lock(${LOCK_KEY.replace('$1', quoted(name))})`;
-    const begun = await query(`BEGIN; SELECT current_setting('role') AS role, ${lock}`);
-    const vote = await work({ query: guardedQuery });
-    isWorking = false;
-    if (vote !== false) await restoreRole(query, (begun as unknown as QueryResult[])[1]?.rows[0].role);
-    const { command } = await query(vote === false ? 'ROLLBACK' : `PREPARE TRANSACTION ${quoted(name)}`);
-    release(false);
-    // PostgreSQL reports no error if there is no transaction to prepare.
-    if (vote !== false && command !== 'PREPARE')
-      throw new Error(
-        'A statement has ended the PostgreSQL transaction, and may have committed it. Remove that statement',
-      );
-    return vote !== false;
+    const session = await Session.begin(client, name);
+    const vote = await session.run(work);
+    release(!pools.reusesConnections);
+    if (vote) memo?.push(`postgres ${session.begun.xid} ${session.begun.server}`);
+    if (vote) pools.uncommitted.add(name);
+    return vote;
   } finally {
-    isWorking = false;
     signal.removeEventListener('abort', close);
     close();
   }
 }
 
-/** Query builders send these statements by themselves. A COMMIT would take effect even if the transaction aborts. */
-function mustNotControlTransaction(statement: string | { readonly text?: string }): void {
-  const keyword = TRANSACTION_CONTROL.exec(typeof statement === 'string' ? statement : (statement.text ?? ''))?.[0];
-  if (keyword === undefined) return;
-  throw new Error(`Cannot run ${keyword.trim()}: prepare already runs in a transaction. Use a savepoint instead`);
-}
-
-/**
- * Undoes a `SET ROLE`, because only the role that prepares a transaction may finish it. Deferred triggers run first,
- * so that they still have the role that the user chose.
- */
-async function restoreRole(query: PostgresClient['query'], role: string): Promise<void> {
-  try {
-    const { rows } = await query("SELECT current_setting('role') AS role");
-    if (rows[0].role !== role)
-      await query(`SET CONSTRAINTS ALL IMMEDIATE; SELECT set_config('role', ${quoted(role)}, false)`);
-  } catch (error) {
-    if ((error as { code?: unknown } | undefined)?.code !== IN_FAILED_TRANSACTION) throw error;
-    throw new Error('PostgreSQL rolled back, because a statement had failed');
-  }
-}
-
 /** Waits for a free connection until the signal aborts. */
-function connect(pool: Pool, signal: AbortSignal): Promise<PoolClient> {
+function connect(pool: Connections, signal: AbortSignal): Promise<PooledConnection> {
   signal.throwIfAborted();
   return new Promise((resolve, reject) => {
     const onAbort = (): void => reject(signal.reason);
     signal.addEventListener('abort', onAbort);
     pool
-      .connect()
-      .then((client) => (signal.aborted ? client.release() : resolve(client)), reject)
+      .take()
+      .then((taken) => (signal.aborted ? taken.release(false) : resolve(taken)), reject)
       .finally(() => signal.removeEventListener('abort', onAbort));
   });
 }
 
 /** Returns false if there is no such prepared transaction, as when a hook is repeated. */
-async function finish(pool: Pool, verb: 'COMMIT' | 'ROLLBACK', transaction: TransactionContext): Promise<boolean> {
-  const client = await connect(pool, transaction.signal);
+async function finish(
+  { client, release }: PooledConnection,
+  verb: 'COMMIT' | 'ROLLBACK',
+  name: string,
+): Promise<boolean> {
   try {
-    await client.query(`${verb} PREPARED ${quoted(nameOf(transaction))}`);
-    client.release();
+    await client.query(`${verb} PREPARED ${quoted(name)}`);
+    release(false);
     return true;
   } catch (error) {
-    const isMissing = (error as { code?: unknown }).code === UNDEFINED_OBJECT;
-    client.release(!isMissing);
+    const isMissing = sqlStateOf(error) === UNDEFINED_OBJECT;
+    release(!isMissing);
     if (isMissing) return false;
     throw error;
   }
+}
+
+/** A missing prepared transaction has either been committed by an earlier call, or been lost. Its id tells which. */
+async function commit({ finishing, uncommitted }: Pools, transaction: TransactionContext): Promise<void> {
+  const { signal, memo = [], id, participant } = transaction;
+  const name = nameOf(transaction);
+  const connection = await connect(finishing, signal);
+  const isFirstAttempt = uncommitted.delete(name);
+  if (await finish(connection, 'COMMIT', name)) return;
+  if (isFirstAttempt) uncommitted.add(name);
+  // Release 0.2 logged no id. A participant that wraps the hooks of several databases has logged several.
+  const isCommitted =
+    memo.length === 1 ? await hasCommitted(finishing, memo[0] as string, isFirstAttempt) : !isFirstAttempt;
+  if (isCommitted) return void uncommitted.delete(name);
+  const message = `Cannot commit transaction ${id} in '${participant}': PostgreSQL has rolled it back or lost it. Repeat its statements by hand, between BEGIN and PREPARE TRANSACTION '${name}'`;
+  throw commitError('TROUPE_COMMIT_SPLIT', message, { id, participants: [participant] });
+}
+
+async function hasCommitted(pool: Connections, memo: string, isFirstAttempt: boolean): Promise<boolean> {
+  const [, xid, preparedOn] = memo.split(' ');
+  // A server that has lost the transaction may not have reached its id yet. The status of a very old id is NULL.
+  const text = `SELECT ${SERVER} AS server,
+    CASE WHEN $1 < txid_snapshot_xmax(txid_current_snapshot()) THEN txid_status($1) ELSE 'unknown' END AS status`;
+  const [row] = await pool.query<{ server: string; status: string | null }>(text, xid);
+  // Another server may have given the same id to another transaction.
+  return (row?.status ?? 'committed') === 'committed' && !(isFirstAttempt && row?.server !== preparedOn);
 }
 
 /**
@@ -227,13 +214,14 @@ async function finish(pool: Pool, verb: 'COMMIT' | 'ROLLBACK', transaction: Tran
  * 2. Its successor finds nothing to roll back.
  * 3. The old session finishes, and the prepared transaction keeps its locks permanently.
  */
-async function abort(pool: Pool, transaction: TransactionContext): Promise<void> {
+async function abort({ finishing, uncommitted }: Pools, transaction: TransactionContext): Promise<void> {
   const name = nameOf(transaction);
+  uncommitted.delete(name);
   for (let tries = 0; tries < END_SESSION_TRIES; tries++) {
-    if (await finish(pool, 'ROLLBACK', transaction)) return;
-    const { rows } = await pool.query(`SELECT pg_try_advisory_xact_lock(${LOCK_KEY}) AS is_free`, [name]);
-    if (rows[0]?.is_free === true) return;
-    await pool.query(END_SESSION, [name]);
+    if (await finish(await connect(finishing, transaction.signal), 'ROLLBACK', name)) return;
+    const text = `SELECT pg_try_advisory_xact_lock(${lockKeyOf(name)}) AS is_free`;
+    if ((await finishing.query<{ is_free: boolean }>(text))[0]?.is_free) return;
+    await finishing.query(endSession(name));
     await clientHost(transaction.ctx).sleep(END_SESSION_PAUSE_MILLISECONDS);
   }
   throw new Error(`The PostgreSQL session of '${name}' has not ended yet.`);

@@ -32,6 +32,8 @@ type Prepare = Extract<ParticipantRequest, { kind: 'prepare' }>;
 interface Entry extends Pick<Prepare, 'id' | 'globalId' | 'payload' | 'threePhase'> {
   readonly phase: Phase;
   readonly reason: string | null;
+  /** The values that the `prepare` hook has left for the other hooks. */
+  readonly memo?: readonly string[];
 }
 
 interface Transaction {
@@ -73,9 +75,9 @@ export type TransactionParticipant = Shape<{
   Reply: ParticipantReply;
   /** The transaction was aborted while its `prepare` hook is running. */
   Indication: { readonly kind: 'cancel'; readonly id: TransactionId };
-  LowerRequest: { readonly hook: Hook } & Pick<Prepare, 'id' | 'globalId' | 'payload'>;
+  LowerRequest: { readonly hook: Hook } & Pick<Entry, 'id' | 'globalId' | 'payload' | 'memo'>;
   /** Null if the hook succeeded. A failure of `prepare` is a no vote. */
-  LowerReply: { readonly failure: string | null };
+  LowerReply: { readonly failure: string | null } & Pick<Entry, 'memo'>;
 }>;
 
 type Out = Effects<TransactionParticipant>;
@@ -110,7 +112,7 @@ export const transactionParticipant: Core<TransactionParticipant> = {
     const id = event.kind === 'timeout' ? Number(event.timer.split(' ')[1]) : event.token;
     const transaction = state.transactions.get(id);
     if (transaction === undefined) return;
-    if (event.kind === 'replied') return onReturned(state, transaction, event.reply.failure, out);
+    if (event.kind === 'replied') return onReturned(state, transaction, event.reply, out);
     if (event.kind === 'timeout' && event.timer.startsWith('terminate')) return terminate(transaction, out);
     if (event.kind === 'timeout' && event.timer.startsWith('vote')) return voteNo(transaction, out);
     if (event.kind !== 'timeout' && --transaction.writes > 0) return;
@@ -214,7 +216,13 @@ function decide(transaction: Transaction, decision: Decision, out: Out): void {
   become(transaction, decision === 'commit' && phase !== 'preparing' ? 'committing' : 'aborting', out);
 }
 
-function onReturned(state: State, transaction: Transaction, failure: string | null, out: Out): void {
+function onReturned(
+  state: State,
+  transaction: Transaction,
+  reply: TransactionParticipant['LowerReply'],
+  out: Out,
+): void {
+  const { failure, memo } = reply;
   const { calling, entry } = transaction;
   const { id, phase, threePhase } = entry;
   transaction.calling = null;
@@ -224,6 +232,7 @@ function onReturned(state: State, transaction: Transaction, failure: string | nu
     return become(transaction, calling === 'commit' ? 'committed' : 'aborted', out);
   }
   if (phase !== 'preparing') return proceed(transaction, out);
+  if (memo?.length) transaction.entry = { ...entry, memo };
   become(transaction, failure === null ? 'prepared' : 'aborting', out, failure);
   if (failure !== null || threePhase === null) return;
   transaction.termination = terminationOf(state.self, threePhase.participants);
@@ -246,13 +255,14 @@ function retryLater({ retryTicks }: State, transaction: Transaction, out: Out): 
 
 /** Does what the current phase requires next, unless a write or a hook is in flight. */
 function proceed(transaction: Transaction, out: Out): void {
-  const { id, globalId, phase, payload } = transaction.entry;
+  const { id, globalId, phase, payload, memo } = transaction.entry;
   if (transaction.writes > 0 || transaction.calling !== null) return;
   if (transaction.durable !== phase) return write(transaction, out);
   if (phase !== 'preparing' && phase !== 'committing' && phase !== 'aborting') return answer(transaction, out);
   transaction.calling = DECISIONS[phase] ?? 'prepare';
   const hook = transaction.calling;
-  out.request(globalId === undefined ? { hook, id, payload } : { hook, id, globalId, payload }, id);
+  const call = globalId === undefined ? { hook, id, payload } : { hook, id, globalId, payload };
+  out.request(memo === undefined ? call : { ...call, memo }, id);
 }
 
 function answer({ entry: { id, phase, reason }, durable, waiting }: Transaction, out: Out): void {
