@@ -42,6 +42,7 @@ export interface ParticipantSettings {
    * retried, with twice the time after each timeout. A call that ignores its signal can then overlap the next call.
    *
    * Without this option, calls never overlap. The signal aborts after 30 seconds, but the next call waits for this one.
+   * For `prepare`, that time counts from the abort of its transaction.
    *
    * @units milliseconds
    */

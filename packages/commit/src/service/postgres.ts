@@ -65,6 +65,11 @@ const END_SESSION_PAUSE_MILLISECONDS = 25;
  * Returns the hooks of a participant that runs SQL statements in a PostgreSQL database. It needs the package `pg`, and
  * a server with `max_prepared_transactions` above 0. The connections close when the participant stops.
  *
+ * A transaction is prepared as `troupe:GLOBAL_ID:PARTICIPANT`. The role must be allowed to call `pg_terminate_backend`
+ * on its own sessions. With `pool`, `onConnect`, `verify` or `Client`, each transaction closes its connection, because
+ * resetting the session would undo their setup. Behind a pooler, statements that follow a `ROLLBACK` within one query
+ * cannot be kept from committing.
+ *
  * @throws TROUPE_OPTION_INVALID
  * @example
  * ```ts
