@@ -149,7 +149,7 @@ describe('a queue', () => {
     const { save } = store;
     for (const n of range(5)) {
       store.save = n % 2 === 0 ? save : async () => [];
-      await first.enqueue(Jobs, n);
+      await Promise.all([first.enqueue(Jobs, n), advance(100)]);
     }
     await first.close();
     const queues = await queue.start(system, { queues: QUEUES, storage: store });

@@ -11,6 +11,10 @@ export interface Rules {
   holdsOutput(isUnsaved: boolean): boolean;
   /** Whether a reply that saves nothing must wait until the store has confirmed its shard's epoch. */
   confirmsEpoch(isExclusive: boolean): boolean;
+  /** Whether each save makes the store compare the record that it replaces. */
+  checksRevision(isExclusive: boolean): boolean;
+  /** The owner that decides which handler a tell belongs to. Without one, the async context decides. */
+  ownerOfTell(ownerOfRef: object | undefined): object | undefined;
   /** Whether a node gives up a shard after a save has failed. The save may or may not commit. */
   losesShardAfterFailedSave(): boolean;
   /** The wall-clock time by which the reminders of a shard must be read from the store, after a claim. */
@@ -25,6 +29,8 @@ export const RULES: Rules = {
   clearsItems: ({ record, clearItems }) => record === undefined || clearItems === true,
   holdsOutput: (isUnsaved) => isUnsaved,
   confirmsEpoch: (isExclusive) => !isExclusive,
+  checksRevision: (isExclusive) => !isExclusive,
+  ownerOfTell: (ownerOfRef) => ownerOfRef,
   losesShardAfterFailedSave: () => true,
   scanAfterClaim: () => 0,
   isDuplicate: (sequence, last) => sequence <= last,

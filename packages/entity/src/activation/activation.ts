@@ -10,12 +10,12 @@ import { Collection } from '../data/collection.ts';
 import { digestOf } from '../data/payload-digest.ts';
 import { decodeValue, encodeState, encodeValue, type RefResolver } from '../data/values.ts';
 import type { EntityType, Handler } from '../definition/define-entity.ts';
+import { isTroupeFailure, type ReadHealth } from '../delivery/blame.ts';
 import { Inbox } from '../delivery/inbox.ts';
-import { Outbox } from '../delivery/outbox.ts';
 import { OutputGate, StateOwner } from '../delivery/output-gate.ts';
-import type { Receiver, Sender } from '../delivery/parties.ts';
+import type { Receiver, Refund, Sender } from '../delivery/parties.ts';
 import { encodeReply } from '../delivery/requests.ts';
-import { job, type Output, type Step, type Work, WorkQueue } from '../delivery/work.ts';
+import { Fifo, job, type Output, type Step, type Work } from '../delivery/work.ts';
 import { entityError, moved, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { type Answer, type Command, Outcome } from '../routing/protocol.ts';
@@ -52,16 +52,19 @@ export class Activation implements Sender, Receiver<CallContext> {
   checksState = false;
   /** The streams, background work and resources. */
   live: LiveParts | undefined = undefined;
+  reads: ReadHealth | undefined = undefined;
+  /** For the last attempts that were counted. If the store fails, the next activation on this node gets them. */
+  refunds: readonly Refund[] = NONE;
   private currentPhase: Phase = 'loading';
   private state: unknown = undefined;
   private stateOwner = new StateOwner();
   /** The work that waits for the running handler. */
-  private queue: WorkQueue | undefined = undefined;
+  private queue: Fifo<Work> | undefined = undefined;
   /** The number of calls in `arrived` that are known to wait for the `activated` hook. */
   private blockedByHook = 0;
   private wakeUps: WakeUps | undefined = undefined;
   /** Set while a counted attempt is being saved or is running. `waiting` is the work that waits for the save. */
-  private attempt: { readonly undo: () => void; waiting: Work | undefined } | undefined = undefined;
+  private attempt: { readonly refund: Refund; waiting: Work | undefined } | undefined = undefined;
 
   constructor(surroundings: Surroundings, type: EntityType, key: string, id: string, shard: number, epoch: number) {
     this.surroundings = surroundings;
@@ -104,7 +107,7 @@ export class Activation implements Sender, Receiver<CallContext> {
 
   /** Whether the entity can be passivated. */
   get isIdle(): boolean {
-    const isBusy = this.live?.isBusy || this.contents.outbox?.isSending;
+    const isBusy = this.live?.isBusy || this.contents.isBusy;
     return this.arrived.length === 0 && this.queue === undefined && this.isSettled && !isBusy;
   }
 
@@ -159,17 +162,29 @@ export class Activation implements Sender, Receiver<CallContext> {
 
   /** Loads the entity and starts its calls. `onFailed` gets the error of loading, of `init` or of the `activated` hook. */
   start(record: Uint8Array | undefined, onFailed: (error: unknown) => void): void {
-    const { contents } = this;
+    let loading: Promise<void> | undefined;
     try {
-      contents.load(record);
+      loading = this.contents.load(record);
       this.resetState();
     } catch (error) {
       return onFailed(error);
     }
+    if (loading === undefined) return this.activate(onFailed);
+    loading.then(
+      () => this.isClosed || this.activate(onFailed),
+      (error: unknown) => this.isClosed || onFailed(error),
+    );
+  }
+
+  private activate(onFailed: (error: unknown) => void): void {
+    const { contents } = this;
+    if (this.refunds.length > 0) this.refunds = this.refunds.filter((refund) => refund(contents, true));
     this.become('activating');
     const begin = (): void => {
       this.become('active');
       for (const work of this.arrived.slice(0, this.blockedByHook)) this.surroundings.deadlocks.unwatch(this, work);
+      // A save deletes the attachments that a crash has left behind, and stores the refunds.
+      if (contents.isBusy || this.refunds.length > 0) this.saveLater();
       contents.outbox?.resend();
       contents.inbox?.schedule();
       // The store's index may have been postponed while the entity could not be activated.
@@ -205,7 +220,7 @@ export class Activation implements Sender, Receiver<CallContext> {
   }
 
   enqueue(work: Work): void {
-    if (!this.isClosed) (this.queue ??= new WorkQueue()).push(work);
+    if (!this.isClosed) (this.queue ??= new Fifo()).push(work);
   }
 
   /** Runs the queued work until a handler awaits. */
@@ -239,13 +254,14 @@ export class Activation implements Sender, Receiver<CallContext> {
     this.surroundings.saveLater(this);
   }
 
-  /** Calls `run` once the caller's count of an attempt is durable. A graceful stop calls `undo`, so it uses no attempt. */
-  saveAttempt(run: () => void, undo: () => void, work: Work = job(undefined)): void {
-    const attempt = (this.attempt = { undo, waiting: work as Work | undefined });
+  /** Calls `run` once the caller's count of an attempt is durable. A graceful stop or a failed save leads to `refund`. */
+  saveAttempt(run: () => void, refund: Refund, work: Work = job(undefined)): void {
+    this.refunds = [...this.refunds.slice(-2), refund];
+    const attempt = (this.attempt = { refund, waiting: work as Work | undefined });
     this.save(() => {
       if (this.isClosed) return;
       attempt.waiting = undefined;
-      (this.queue ??= new WorkQueue()).unshift(job(run, work.answer));
+      (this.queue ??= new Fifo()).unshift(job(run, work.answer));
       this.resume();
     });
   }
@@ -267,7 +283,7 @@ export class Activation implements Sender, Receiver<CallContext> {
     ];
     if (!this.isClosed) this.become(this.phase === 'active' ? 'closing' : 'aborting');
     this.queue = this.attempt = undefined;
-    attempt?.undo();
+    attempt?.refund(this.contents, false);
     if (attempt !== undefined || this.contents.postponedTo !== 0) this.saveLater();
     this.contents.postponedTo = 0;
     for (const { gate } of [...this.awaiting]) gate.abort(moved(this));
@@ -315,8 +331,8 @@ export class Activation implements Sender, Receiver<CallContext> {
     const ctx = new CallContext(gate, 'read');
     const commit = (value: unknown): unknown => {
       const reply = this.kernel.copy(value, 'reply');
-      this.contents.outbox?.mustHaveRoom(gate.messageBytes);
-      this.post(gate);
+      this.contents.mustHaveRoomForTells(gate);
+      this.contents.commitTells(gate);
       return reply;
     };
     this.surroundings.invoker.invoke({
@@ -343,7 +359,7 @@ export class Activation implements Sender, Receiver<CallContext> {
       const reply = step.finish === undefined ? this.kernel.copy(value, 'reply') : undefined;
       const { requestId } = work;
       const kept = requestId === undefined ? undefined : encodeReply(value);
-      if (gate.messages !== undefined) contents.outbox?.mustHaveRoom(gate.messageBytes);
+      contents.mustHaveRoomForTells(gate);
       let hasNewRefs = false;
       const visit = ({ owner }: EntityAddress): unknown => (hasNewRefs ||= owner !== this.stateOwner);
       if (ctx.isErased) contents.erase(contents.initialState());
@@ -353,20 +369,28 @@ export class Activation implements Sender, Receiver<CallContext> {
       if (requestId !== undefined) contents.remember(kind, requestId, step.digest, kept as Uint8Array);
       if (ctx.isErased) contents.requests?.onErased(kind, requestId);
       if (requestId !== undefined && !ctx.isErased) contents.onChanged();
-      this.post(gate);
+      contents.commitTells(gate);
       // The application's background work may have captured the state, so later handlers get another copy.
       const isCaptured = ctx.hasStartedWork && namespaceOf(this.id) === 'entity';
       if (ctx.isErased || isCaptured || hasNewRefs) this.resetState();
       if (isCaptured && !ctx.isErased) ctx.leftState = [state, contents.state];
       return reply;
     };
+    const failedReads = this.reads?.failures ?? 0;
     const finish = (answer: Answer): Answer => {
       assert(this.writer === gate, 'the finishing handler to have the working state');
-      if (answer[0] === Outcome.Error) this.resetState();
+      if (gate.hasFailed) this.resetState();
+      if (gate.hasFailed && ctx.hasUsedItems) contents.suspectStore();
       this.writer = this.attempt = this.stateOwner.gate = undefined;
-      return step.finish === undefined ? answer : step.finish(answer);
+      return step.finish?.(answer, gate.hasFailed && this.isBlameless(gate, answer[1], failedReads)) ?? answer;
     };
     this.surroundings.invoker.invoke({ work, gate, kind, isMessage, run: () => step.run(state, ctx), commit, finish });
+  }
+
+  /** @param failedReads The number of reads that had failed when the handler started. */
+  private isBlameless(gate: OutputGate, error: unknown, failedReads: number): boolean {
+    const { failures = 0, stall = 0 } = this.reads ?? {};
+    return failures > failedReads || (gate.isAbandoned ? stall >= this.type.timeout / 2 : isTroupeFailure(error));
   }
 
   /** Replaces the working state with a copy of the committed one. The refs in the old one keep their last handler. */
@@ -453,13 +477,5 @@ export class Activation implements Sender, Receiver<CallContext> {
       check();
       return result;
     };
-  }
-
-  /** Moves a handler's tells to the outbox. */
-  private post({ messages }: OutputGate): void {
-    if (messages === undefined) return;
-    const outbox = (this.contents.outbox ??= new Outbox(this, undefined));
-    for (const message of messages) outbox.add(message);
-    this.contents.isDirty = true;
   }
 }

@@ -71,6 +71,10 @@ export class CallContext implements EntityContext {
     return this.#activation.kernel.refs.ownedBy(this.#gate, payload);
   }
 
+  get hasUsedItems(): boolean {
+    return this.#items !== undefined;
+  }
+
   makeReadOnly(): void {
     this.#mode = 'read';
   }

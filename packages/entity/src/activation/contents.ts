@@ -1,13 +1,17 @@
 /** Everything that is stored for one entity, as the handlers that have finished left it. Rarely used parts are created on demand. */
 
+import { isTroupeError } from '@troupe/protocol';
+import { Attachments } from '../data/attachments.ts';
 import type { Collection } from '../data/collection.ts';
-import { decodeRecord, type Extras, encodeRecord, type Reminder } from '../data/record.ts';
+import { decodeRecord, type Extras, encodeRecord, endOf, type Reminder, type Sequence } from '../data/record.ts';
 import { encodeValue, tooLarge, VALUE_BYTES_MAX } from '../data/values.ts';
 import { Inbox } from '../delivery/inbox.ts';
-import { Outbox } from '../delivery/outbox.ts';
+import { Outbox, RECOVERY_DELAY } from '../delivery/outbox.ts';
+import type { OutputGate } from '../delivery/output-gate.ts';
 import { nextDue } from '../delivery/reminders.ts';
 import { Requests } from '../delivery/requests.ts';
 import { entityError, nameOf } from '../errors.ts';
+import { RULES } from '../rules.ts';
 import type { EntityChange } from '../store/entity-store.ts';
 import type { Activation } from './activation.ts';
 
@@ -15,8 +19,8 @@ const NONE: readonly never[] = [];
 const EMPTY = new Uint8Array(0);
 /** How long an entity without a state keeps its request ids and marks, in milliseconds. */
 const RETENTION = 24 * 3_600_000;
-/** Handlers wait for the next save while it already has this many bytes of items, or this many request ids. */
-const UNSAVED_MAX = { itemBytes: 2 ** 20, requests: 8_192 } as const;
+/** Handlers wait for the next save while it already has this many bytes of items. */
+const UNSAVED_BYTES_MAX = 2 ** 20;
 
 export class Contents {
   /** The encoded state. It is empty until `load` has been called. */
@@ -38,6 +42,10 @@ export class Contents {
   postponedTo = 0;
   /** The `dueAt` of this activation's last save, or 0 before the first. */
   dueAt = 0;
+  /** How the stored record ends, if the store could lose a commit. */
+  private expected: Uint8Array | undefined = undefined;
+  private attached: Attachments | undefined = undefined;
+  private hasWarnedOfReuse = false;
   private readonly activation: Activation;
 
   constructor(activation: Activation) {
@@ -48,23 +56,66 @@ export class Contents {
   get isCongested(): boolean {
     const { collection, requests, outbox } = this;
     return (
-      (collection !== undefined && collection.unsavedBytes >= UNSAVED_MAX.itemBytes) ||
-      (requests !== undefined && requests.unsaved >= UNSAVED_MAX.requests) ||
+      (collection !== undefined && collection.unsavedBytes >= UNSAVED_BYTES_MAX) ||
+      requests?.isCongested === true ||
       outbox?.isCongested === true
     );
   }
 
-  /** @throws TROUPE_ENTITY_UNREADABLE, or the error of `init` */
-  load(record: Uint8Array | undefined): void {
-    if (record !== undefined) this.restore(record);
+  get attachments(): Attachments {
+    return (this.attached ??= new Attachments(this.activation, this.activation.surroundings.partsOf(this.activation)));
+  }
+
+  /** Whether messages are in flight, or attachments are being written or deleted. */
+  get isBusy(): boolean {
+    return this.outbox?.isSending === true || this.attached?.isChanging === true;
+  }
+
+  /**
+   * Returns a promise if attachments must still be read.
+   *
+   * @throws TROUPE_ENTITY_UNREADABLE, or the error of `init`
+   */
+  load(record: Uint8Array | undefined): Promise<void> | undefined {
+    const extras = record && this.restore(record);
+    if (RULES.checksRevision(this.activation.surroundings.isExclusive)) this.expected = endOf(record);
     if (this.isBlank) this.state = this.initialState();
     this.savedState = this.state;
+    return extras?.attachments && this.loadAttachments(extras);
   }
 
   /** @throws the error of `init`, TROUPE_VALUE_REFUSED */
   initialState(): Uint8Array {
     const { type, key } = this.activation;
     return encodeValue('state', type.init(key));
+  }
+
+  /** Writes a handler's tells to an attachment. @throws (rejects) TROUPE_MAILBOX_FULL */
+  async attachTells(gate: OutputGate): Promise<void> {
+    const outbox = (this.outbox ??= new Outbox(this.activation, undefined));
+    outbox.mustHaveRoom(gate.messageBytes, true);
+    gate.messages = await outbox.attached.write(gate.messages ?? []);
+  }
+
+  /** @throws TROUPE_MAILBOX_FULL */
+  mustHaveRoomForTells({ messages, messageBytes, needsAttachment }: OutputGate): void {
+    if (messages !== undefined && !needsAttachment) this.outbox?.mustHaveRoom(messageBytes, false);
+  }
+
+  /** Moves the tells of a handler that has succeeded to the outbox. */
+  commitTells({ messages }: OutputGate): void {
+    if (messages === undefined) return;
+    const outbox = (this.outbox ??= new Outbox(this.activation, undefined));
+    for (const message of messages) outbox.add(message);
+    this.isDirty = true;
+  }
+
+  /** Deletes the attachment of a handler that could not commit. */
+  discardTells({ messages }: OutputGate): void {
+    const [attachment] = messages?.[0]?.position ?? [];
+    if (attachment === undefined) return;
+    this.attachments.release(attachment);
+    this.isDirty = true;
   }
 
   /** Takes a handler's state and reminders. It changes nothing if it throws. @throws TROUPE_ENTITY_TOO_LARGE */
@@ -93,6 +144,7 @@ export class Contents {
     const request = this.requests?.find(kind, requestId);
     if (request === undefined) return undefined;
     const [, reply, , , earlier, erased] = request;
+    if (erased === undefined && earlier !== undefined && earlier !== digest) this.warnOfReuse(kind, requestId);
     // While there is nothing new to erase, the erasing call is a retry even with another timestamp in its payload.
     if (erased === undefined || earlier === digest || (erased === 'by-this-call' && this.isBlank)) return reply;
     this.activation.log.warn(
@@ -103,11 +155,7 @@ export class Contents {
   }
 
   remember(kind: string, id: string, digest: number | undefined, reply: Uint8Array): void {
-    const now = this.activation.now();
-    const requests = (this.requests ??= new Requests(NONE));
-    requests.add(kind, id, digest, reply, now);
-    // Without a store, no save trims the ids.
-    if (!this.activation.type.durable && requests.unsaved >= 64) requests.rows(now);
+    (this.requests ??= new Requests(this.activation, NONE)).add(kind, id, digest, reply);
     this.onActivity();
   }
 
@@ -131,6 +179,7 @@ export class Contents {
     await inbox?.marks?.prune((senders) => activation.surroundings.findDone(senders, activation.id), 0);
     if (activation.isClosed || !this.isBlank || this.expiresAt !== expiresAt || inbox?.marks?.size) return;
     if (inbox !== undefined) inbox.marks = undefined;
+    this.requests?.archive?.trim(Number.POSITIVE_INFINITY);
     this.requests = undefined;
     activation.save();
   }
@@ -139,7 +188,8 @@ export class Contents {
   takeChange(): EntityChange {
     const { activation, collection, inbox, outbox, reminders, isBlank } = this;
     const { type, key, shard, epoch } = activation;
-    const isPlain = !isBlank && collection === undefined && inbox === undefined && outbox === undefined;
+    const isPlain =
+      !isBlank && collection === undefined && inbox === undefined && outbox === undefined && !this.attached;
     const now = isPlain && this.requests === undefined ? 0 : activation.now();
     const requests = this.requests?.rows(now) ?? NONE;
     let dueAt = nextDue(reminders);
@@ -150,8 +200,9 @@ export class Contents {
       extras = {};
       if (collection?.hasItems) extras.hasItems = true;
       if (inbox !== undefined) dueAt = Math.min(dueAt, inbox.writeTo(extras, now));
-      if (outbox?.isEmpty === false) extras.outbox = outbox.rows(now);
-      const hasMessages = extras.inbox !== undefined || extras.outbox !== undefined || extras.setAside !== undefined;
+      outbox?.writeTo(extras, now);
+      dueAt = Math.min(dueAt, this.writeAttachmentsTo(extras, now));
+      const hasMessages = (extras.inbox ?? extras.outbox ?? extras.setAside ?? extras.attachments) !== undefined;
       isEmpty = isBlank && !hasMessages && requests.length === 0 && marks === undefined;
       if (isBlank) extras.expiresAt = this.expiresAt ||= now + RETENTION;
       else if (!hasMessages && marks === undefined && !extras.hasItems) extras = undefined;
@@ -165,13 +216,67 @@ export class Contents {
     const state = isBlank ? EMPTY : this.state;
     const record = isEmpty
       ? undefined
-      : encodeRecord(type.name, { version: type.version, state, reminders, requests, extras }, marks);
+      : encodeRecord(
+          type.name,
+          { version: type.version, state, reminders, requests, extras },
+          marks,
+          this.nextRevision(),
+        );
     const change = { type: type.name, key, shard, epoch, record, dueAt: Number.isFinite(dueAt) ? dueAt : undefined };
     const items = collection?.take();
-    return items === undefined ? change : { ...change, ...items };
+    return this.withExpected(items === undefined ? change : { ...change, ...items });
   }
 
-  private restore(record: Uint8Array): void {
+  /** Called when the last change that was taken is durable. */
+  onSaved(): void {
+    this.collection?.onSaved();
+    this.attached?.onSaved();
+    this.requests?.archiveOldest();
+  }
+
+  /** Makes the next save check the store, whose items may have failed a handler because a commit was lost. */
+  suspectStore(): void {
+    if (this.expected?.length && this.activation.phase === 'active') this.isDirty = true;
+  }
+
+  /** A first record needs no revision, because no earlier one could be mistaken for it. */
+  private nextRevision(): Sequence | undefined {
+    return this.expected?.length ? [this.activation.epoch, this.activation.surroundings.nextSerial()] : undefined;
+  }
+
+  private withExpected(change: EntityChange): EntityChange {
+    const { expected } = this;
+    if (expected === undefined) return change;
+    this.expected = endOf(change.record);
+    return { ...change, expected };
+  }
+
+  /** Returns when the entity must be woken to delete attachments. */
+  private writeAttachmentsTo(extras: Extras, now: number): number {
+    const archive = this.requests?.archive;
+    archive?.writeTo(extras);
+    this.attached?.writeTo(extras);
+    return this.attached?.isChanging ? now + RECOVERY_DELAY : (archive?.expiresAt ?? Number.POSITIVE_INFINITY);
+  }
+
+  private warnOfReuse(kind: string, requestId: string): void {
+    const text = 'a requestId was reused with another payload, so the call was not applied; give each call its own id';
+    if (!this.hasWarnedOfReuse) this.activation.log.warn({ kind, requestId }, text);
+    this.hasWarnedOfReuse = true;
+  }
+
+  private async loadAttachments({ attachments, outbox, archive }: Extras): Promise<void> {
+    const { activation } = this;
+    this.attached = new Attachments(activation, activation.surroundings.partsOf(activation), attachments);
+    try {
+      if (outbox?.attached) await this.outbox?.load(outbox);
+      if (archive) await this.requests?.loadArchive(archive);
+    } catch (cause) {
+      throw isTroupeError(cause) ? cause : this.unreadable(cause);
+    }
+  }
+
+  private restore(record: Uint8Array): Extras {
     const { activation } = this;
     const { name, version, migrate } = activation.type;
     try {
@@ -188,13 +293,19 @@ export class Contents {
         this.state = encodeValue('state', stored < version ? migrate?.(value, stored) : value);
       }
       this.reminders = reminders;
-      if (requests.length > 0) this.requests = new Requests(requests);
+      if (requests.length > 0) this.requests = new Requests(activation, requests);
       if (extras.hasItems) activation.collection(true);
       if (extras.inbox ?? extras.marks ?? extras.setAside) this.inbox = new Inbox(activation, extras);
       if (extras.outbox) this.outbox = new Outbox(activation, extras.outbox);
+      return extras;
     } catch (cause) {
-      const message = `Cannot load ${nameOf(name, activation.key)}, and its record was not changed: ${(cause as Error)?.message ?? cause}`;
-      throw entityError('TROUPE_ENTITY_UNREADABLE', message, { type: name, key: activation.key }, cause);
+      throw this.unreadable(cause);
     }
+  }
+
+  private unreadable(cause: unknown): Error {
+    const { type, key } = this.activation;
+    const message = `Cannot load ${nameOf(type.name, key)}, and its record was not changed: ${(cause as Error)?.message ?? cause}`;
+    return entityError('TROUPE_ENTITY_UNREADABLE', message, { type: type.name, key }, cause);
   }
 }

@@ -3,7 +3,7 @@
 import type { EntityAddress } from '@troupe/actors/host';
 import type { BackgroundContext, EntityContext } from '../definition/context.ts';
 import { post } from '../definition/ref.ts';
-import { MESSAGE_BYTES_MAX } from '../delivery/outbox.ts';
+import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import { entityError } from '../errors.ts';
 import type { CallContext } from './call-context.ts';
@@ -47,6 +47,6 @@ export function tellReliably(ctx: EntityContext, target: object, kind: string, p
       'TROUPE_ENTITY_READ_ONLY',
       `Cannot store the message '${kind}' for ${target}: only a running handler of a durable entity can. Use the service's handle elsewhere.`,
     );
-  const problem = post(gate, target as EntityAddress, kind, payload);
+  const problem = post(gate, target as EntityAddress, kind, payload, MESSAGE_BYTES_MAX);
   if (problem !== undefined) throw problem;
 }

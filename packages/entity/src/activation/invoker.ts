@@ -60,7 +60,7 @@ export class Invoker {
     }
     if (typeof (result as PromiseLike<unknown> | undefined)?.then === 'function')
       this.await(invocation, result, handling?.end);
-    else this.settle(invocation, false, result, handling?.end);
+    else this.succeed(invocation, result, handling?.end);
   }
 
   /** Gives up the awaiting handlers of an entity, and returns their calls. */
@@ -88,6 +88,18 @@ export class Invoker {
     });
   }
 
+  /** Commits a handler that has returned. Tells that are too large for the record are stored first. */
+  private succeed(invocation: Invocation, value: unknown, end: Running['end']): void {
+    const { gate } = invocation;
+    if (!gate.needsAttachment || !gate.isHolding) return this.settle(invocation, false, value, end);
+    gate.isHolding = false;
+    this.await(
+      invocation,
+      gate.activation.contents.attachTells(gate).then(() => value),
+      end,
+    );
+  }
+
   private await(invocation: Invocation, result: unknown, end: Running['end']): void {
     const { timers, current } = this.kernel;
     const { work, gate, kind } = invocation;
@@ -96,7 +108,8 @@ export class Invoker {
     const resume = (hasFailed: boolean, value: unknown): void => {
       // A handler that has been abandoned was answered then.
       if (!this.forget(running)) return gate.end();
-      this.settle(running, hasFailed, value, end);
+      if (hasFailed) this.settle(running, true, value, end);
+      else this.succeed(running, value, end);
       activation.run();
     };
     const timeOut = (): void => {
@@ -106,7 +119,9 @@ export class Invoker {
       resume(true, error);
     };
     const timer =
-      type.timeout === Infinity ? undefined : timers.after(type.timeout, () => current.as(undefined, timeOut));
+      type.timeout === Infinity || !gate.isHolding
+        ? undefined
+        : timers.after(type.timeout, () => current.as(undefined, timeOut));
     const running: Running = { ...invocation, startedAt: timers.now(), timer, end };
     activation.awaiting.push(running);
     this.running.add(running);
@@ -145,6 +160,7 @@ export class Invoker {
       answer = [Outcome.Error, error];
     }
     const isCommitted = answer[0] === Outcome.Value;
+    if (!isCommitted) gate.activation.contents.discardTells(gate);
     gate.hasFailed = !isCommitted;
     if (!gate.isAbandoned) gate.end();
     end?.(!isCommitted, answer[1]);

@@ -1,5 +1,6 @@
 import type { Context } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
+import type { StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
 import type { RefResolver } from '../data/values.ts';
 import type { EntityType } from '../definition/define-entity.ts';
@@ -14,6 +15,8 @@ export interface Surroundings {
   readonly name: string;
   readonly types: ReadonlyMap<string, EntityType>;
   readonly kernel: BareKernel;
+  /** Whether no other system can reach the store. */
+  readonly isExclusive: boolean;
   readonly context: Context | undefined;
   readonly refs: RefResolver;
   readonly invoker: Invoker;
@@ -32,6 +35,8 @@ export interface Surroundings {
   servedSince(shard: number): number;
   /** Returns undefined if the store has no collections. */
   itemsOf(activation: Activation): StoredItems | undefined;
+  partsOf(activation: Activation): StoredParts;
+  storeIdOf(type: string): string;
   /** Resolves with those of the senders whose stored outbox has no message for `receiver`. Never rejects. */
   findDone(senders: readonly string[], receiver: string): Promise<readonly string[]>;
 }

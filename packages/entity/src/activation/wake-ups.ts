@@ -1,7 +1,9 @@
 /** What an entity does when the reminder clock finds it due: it resends messages, resumes its inbox and fires a reminder. */
 
-import { CRASH_DELAY } from '../delivery/inbox.ts';
+import type { Reminder } from '../data/record.ts';
+import { BLAMELESS_DELAY, CRASH_DELAY } from '../delivery/inbox.ts';
 import { RECOVERY_DELAY } from '../delivery/outbox.ts';
+import type { Refund } from '../delivery/parties.ts';
 import { afterFailure, afterFiring, firstDue, nextDue, without } from '../delivery/reminders.ts';
 import { job, type Work } from '../delivery/work.ts';
 import { type Answer, Outcome } from '../routing/protocol.ts';
@@ -71,12 +73,14 @@ export class WakeUps {
         reminder,
         reminders: afterFiring(contents.reminders, reminder, activation.now()),
         run: (state, ctx) => activation.handle(kind, state, payload, ctx),
-        finish: ([outcome, err]) => {
+        finish: ([outcome, err], isBlameless) => {
           this.onFinished();
           // A handler that was aborted by a move or a stop has not used an attempt.
           if (outcome === Outcome.Value || activation.isClosed) return HANDLED;
           activation.log.warn({ reminder: name, err }, 'a reminder failed, and will be retried');
-          contents.reminders = afterFailure(contents.reminders, reminder, activation.now());
+          contents.reminders = isBlameless
+            ? postponed(contents.reminders, reminder, activation.now() + BLAMELESS_DELAY)
+            : afterFailure(contents.reminders, reminder, activation.now());
           contents.isDirty = true;
           return HANDLED;
         },
@@ -84,7 +88,18 @@ export class WakeUps {
     // A reminder that was due before this node got the shard may have ended the thread of the previous owner.
     if (failures === 0 && dueAt >= activation.surroundings.servedSince(activation.shard)) return run();
     contents.reminders = afterFailure(contents.reminders, reminder, now, CRASH_DELAY);
-    const undo = (): unknown => (contents.reminders = [...without(contents.reminders, name), reminder]);
-    activation.saveAttempt(run, undo, work);
+    const retryAt = contents.reminders.at(-1)?.[2] as number;
+    const refund: Refund = (later, keepsDelay) => {
+      const isCounted = later.reminders.some((each) => each[0] === name && each[2] === retryAt && each[4] > failures);
+      if (isCounted) later.reminders = postponed(later.reminders, reminder, keepsDelay ? retryAt : dueAt);
+      return isCounted;
+    };
+    activation.saveAttempt(run, refund, work);
   }
+}
+
+/** Moves a reminder to another time, without counting an attempt. */
+function postponed(reminders: readonly Reminder[], reminder: Reminder, until: number): readonly Reminder[] {
+  const [name, kind, dueAt, period, failures, payload, scheduledAt = dueAt, cron] = reminder;
+  return [...without(reminders, name), [name, kind, until, period, failures, payload, scheduledAt, cron]];
 }

@@ -1,7 +1,8 @@
 /**
  * The stored form of an entity: the MessagePack array `[format, type, version, state, reminders, requests]`. Format 2
  * appends a map with the fields of `Extras`. A record that needs none of them and has no cron reminder is written in
- * format 1, so that a rollback can still read it.
+ * format 1, so that a rollback can still read it. Format 3 is format 2 with tells in attachments, which release 0.2
+ * would lose. In any format, an eighth element may hold the record's revision.
  */
 
 import type { MessageContext } from '@troupe/actors';
@@ -39,6 +40,11 @@ export type Request = readonly [
 /** Orders the messages of one shard: the epoch of its owner, and a counter of that owner. */
 export type Sequence = readonly [epoch: number, serial: number];
 
+export const compareSequences = (a: Sequence, b: Sequence): number => a[0] - b[0] || a[1] - b[1];
+
+/** Consecutive messages of an outbox that are in an attachment, with the sequence of the first. */
+export type OutboxRange = readonly [attachment: string, first: number, count: number, epoch: number, serial: number];
+
 /** A message in an outbox. `to` is the receiver's `type/key`. */
 export type OutboxRow = readonly [
   to: string,
@@ -64,7 +70,15 @@ export interface Extras {
   expiresAt?: number;
   /** Whether the collection may have items. */
   hasItems?: boolean;
-  outbox?: { readonly retryAt: number; readonly failures: number; readonly messages: readonly OutboxRow[] };
+  outbox?: {
+    readonly retryAt: number;
+    readonly failures: number;
+    readonly messages: readonly OutboxRow[];
+    readonly attached?: readonly OutboxRange[];
+  };
+  attachments?: readonly (readonly [id: string, parts: number])[];
+  /** The attachments with older request ids, newest first. */
+  archive?: readonly (readonly [attachment: string, expiresAt: number, isErased: boolean])[];
   inbox?: readonly InboxRow[];
   /** The last message that was accepted from each sender. */
   marks?: readonly (readonly [from: string, epoch: number, serial: number])[];
@@ -82,7 +96,10 @@ export interface EntityRecord {
   readonly extras: Extras | undefined;
 }
 
-const FORMAT = 2;
+const FORMATS: readonly unknown[] = [1, 2, 3];
+/** A revision is a MessagePack array of two 64-bit floats. */
+const REVISION = { bytes: 19, array: 0x92, float: 0xcb } as const;
+const NO_RECORD = new Uint8Array(0);
 const packr = new Packr({ useRecords: false, copyBuffers: true, variableMapSize: true });
 const SLAB_BYTES = 2 ** 16;
 let slab = new Uint8Array(0);
@@ -102,19 +119,37 @@ export function unpack(bytes: Uint8Array): unknown {
  * Returns a view of a shared buffer. Copy it to keep it for longer than a save.
  *
  * @param marks The value of `extras.marks`, already encoded.
+ * @param revision Distinguishes this save from all others of the entity.
  */
-export function encodeRecord(type: string, fields: EntityRecord, marks?: Uint8Array): Uint8Array {
+export function encodeRecord(type: string, fields: EntityRecord, marks?: Uint8Array, revision?: Sequence): Uint8Array {
   const { version, state, reminders, requests, extras } = fields;
   const isPlain = extras === undefined && marks === undefined && !reminders.some((each) => each[7] !== undefined);
-  const row: unknown[] = [isPlain ? 1 : FORMAT, type, version, state, reminders, requests];
+  const row: unknown[] = [isPlain ? 1 : extras?.outbox?.attached ? 3 : 2, type, version, state, reminders, requests];
   // The placeholder for the marks is the last byte.
   if (!isPlain) row.push(Object.assign({}, mapIds(extras ?? {}, escapeId), marks && { marks: 0 }));
+  else if (revision !== undefined) row.push(undefined);
   const head = packr.pack(row);
-  const record = allocate(marks === undefined ? head.length : head.length - 1 + marks.length);
+  const length = marks === undefined ? head.length : head.length - 1 + marks.length;
+  const record = allocate(revision === undefined ? length : length + REVISION.bytes);
   record.set(head);
   if (marks !== undefined) record.set(marks, head.length - 1);
+  if (revision !== undefined) appendRevision(record, length, revision);
   return record;
 }
+
+function appendRevision(record: Uint8Array, at: number, [epoch, serial]: Sequence): void {
+  const view = new DataView(record.buffer, record.byteOffset + at);
+  // The first byte counts the elements.
+  (record[0] as number)++;
+  record[at] = REVISION.array;
+  record[at + 1] = record[at + 10] = REVISION.float;
+  view.setFloat64(2, epoch);
+  view.setFloat64(11, serial);
+}
+
+/** Returns the `expected` of the change that replaces a record. */
+export const endOf = (record: Uint8Array | undefined): Uint8Array =>
+  record === undefined ? NO_RECORD : new Uint8Array(record.subarray(-16));
 
 /** Allocating a buffer costs more than encoding a small record, so records share buffers. */
 function allocate(length: number): Uint8Array {
@@ -127,8 +162,8 @@ function allocate(length: number): Uint8Array {
 export function decodeRecord(type: string, record: Uint8Array): EntityRecord {
   const fields = unpack(record);
   const [format, stored, version, state, reminders, requests, extras] = Array.isArray(fields) ? fields : [];
-  if (format !== 1 && format !== FORMAT)
-    throw new Error(`Its record has format ${format}, but this version reads formats 1 and ${FORMAT}.`);
+  if (!FORMATS.includes(format))
+    throw new Error(`Its record has format ${format}, but this version reads formats ${FORMATS.join(', ')}.`);
   const isValid =
     stored === type &&
     Number.isInteger(version) &&
@@ -171,10 +206,13 @@ function mapIds(extras: Extras, convert: (id: string) => string): Extras {
 
 function areExtras(extras: Extras | undefined): boolean {
   if (typeof extras !== 'object' || extras === null) return false;
-  const { outbox, inbox = [], marks = [], floors = [], setAside } = extras;
+  const { outbox, inbox = [], marks = [], floors = [], setAside, attachments = [], archive = [] } = extras;
   const message = ['string', 'string', 'number', 'number', 'bytes'];
   return (
     (outbox === undefined || areRows(outbox.messages, message)) &&
+    areRows(outbox?.attached ?? [], ['string', 'number', 'number', 'number', 'number']) &&
+    areRows(attachments, ['string', 'number']) &&
+    areRows(archive, ['string', 'number', 'boolean']) &&
     areRows(inbox, message) &&
     areRows(marks, ['string', 'number', 'number']) &&
     areRows(floors, ['number', 'number', 'number']) &&

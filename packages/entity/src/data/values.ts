@@ -30,12 +30,16 @@ const decoder = new Decoder({ references });
 let buffer: Uint8Array | undefined;
 
 /** @param root Names the value in errors. @throws TROUPE_VALUE_REFUSED, TROUPE_ENTITY_TOO_LARGE */
-export function encodeValue(root: 'state' | 'payload' | 'reply' | 'item', value: unknown): Uint8Array {
+export function encodeValue(
+  root: 'state' | 'payload' | 'reply' | 'item',
+  value: unknown,
+  bytesMax: number = VALUE_BYTES_MAX,
+): Uint8Array {
   const encoder = encoders.get(root) ?? newEncoder(root);
-  buffer ??= new Uint8Array(VALUE_BYTES_MAX);
   encoder.assertIdle();
-  const end = encoder.encodeInto(value, buffer, 0, buffer.length);
-  if (end === -1) throw tooLarge(`the ${root}`, VALUE_BYTES_MAX);
+  if (buffer === undefined || buffer.length < bytesMax) buffer = new Uint8Array(bytesMax);
+  const end = encoder.encodeInto(value, buffer, 0, bytesMax);
+  if (end === -1) throw tooLarge(`the ${root}`, bytesMax);
   if (encoder.transfers.length > 0) throw optionInvalid(`the ${root}`, 'free of buffers marked with move()', value);
   return buffer.slice(0, end);
 }

@@ -98,10 +98,6 @@ const types = new Map<string, EntityType>();
 
 export const findEntityType = (url: string, name: string): EntityType | undefined => types.get(`${url}#${name}`);
 
-/** Returns the latest definition with this name that this thread has loaded. */
-export const findLoadedType = (name: string): EntityType | undefined =>
-  [...types.values()].findLast((type) => type.name === name);
-
 /** Stands for a definition that this process does not run. Its entities fail to activate with `error`. */
 export function unlistedType(name: string, error: Error): EntityType {
   const handlers = new Map<string, Handler>();

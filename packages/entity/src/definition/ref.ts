@@ -11,13 +11,15 @@ import {
   type Tell,
 } from '@troupe/actors';
 import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
 import { encodeValue, tooLarge } from '../data/values.ts';
-import { HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, messageSize, type Outgoing } from '../delivery/outbox.ts';
+import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from '../delivery/outgoing.ts';
 import { callerGate, type OutputGate, ownerGate, revoked } from '../delivery/output-gate.ts';
-import { nameOf } from '../errors.ts';
+import { entityError, nameOf } from '../errors.ts';
 import type { DurableSend } from '../routing/protocol.ts';
 import { type Request, routerFor } from '../routing/router.ts';
 import { StreamReader } from '../routing/stream-reader.ts';
+import { RULES } from '../rules.ts';
 import { KEY_LENGTH_MAX } from '../store/entity-store.ts';
 import type { Handler } from './define-entity.ts';
 
@@ -29,7 +31,7 @@ export interface EntityAskOptions {
   readonly signal?: AbortSignal;
   /**
    * Makes the call safe to repeat. An entity saves the id and the reply, and answers a repeated call to the same handler
-   * without running it. It keeps its last 64 ids, and those of the last ten minutes up to 1,024.
+   * without running it. It keeps each id for ten minutes, and its last 64 ids without a time limit.
    * Beyond 256 KiB of replies, repeating an older call rejects with TROUPE_ENTITY_REPLY_DISCARDED.
    */
   readonly requestId?: string;
@@ -70,6 +72,7 @@ export interface EntityRef<P> {
    * once and in order. From elsewhere it is not saved, and a warning is logged if it fails.
    *
    * @throws TROUPE_VALUE_REFUSED, or TROUPE_MAILBOX_FULL if 65,536 calls from this thread are pending.
+   * @throws TROUPE_ENTITY_TOO_LARGE beyond a million tells, or 256 MiB of them, from one handler.
    */
   readonly tell: Tell<P>;
   /**
@@ -108,6 +111,27 @@ const prototypes = new WeakMap<EntityInterface, Readonly<Record<Verb, object>>>(
 /** The kinds of tells that each node has warned about. */
 const warned = new WeakMap<BareKernel, Set<string>>();
 
+/** For each name, the handlers of all definitions that this thread has loaded. */
+const loaded = new Map<string, EntityInterface>();
+
+/**
+ * Returns a ref for a stored value on a node that does not host its definition. Systems on one thread may have different
+ * definitions with the same name, so the ref has the methods of all. The receiver rejects those that it lacks.
+ */
+export function refByName(kernel: BareKernel, name: string, key: string): object {
+  return new EntityAddress(kernel, loaded.get(name) ?? { name, kinds: [], streams: [], isDurable: true }, key);
+}
+
+function addLoaded({ name, kinds, streams, isDurable }: EntityInterface): void {
+  const known = loaded.get(name);
+  loaded.set(name, {
+    name,
+    kinds: [...new Set([...(known?.kinds ?? []), ...kinds])],
+    streams: [...new Set([...(known?.streams ?? []), ...streams])],
+    isDurable: isDurable || known?.isDurable === true,
+  });
+}
+
 /** Returns the function that creates the refs of one definition. */
 export function refMaker(
   name: string,
@@ -117,6 +141,7 @@ export function refMaker(
   const kindsOf = (isStream: boolean): string[] =>
     [...handlers].flatMap(([kind, { mode }]) => ((mode === 'stream') === isStream ? [kind] : []));
   const definition: EntityInterface = { name, kinds: kindsOf(false), streams: kindsOf(true), isDurable };
+  if (handlers.size > 0) addLoaded(definition);
   enableEntityRefs();
   return (kernel, key, owner) => {
     mustBeKey(key);
@@ -177,21 +202,14 @@ function requestOf(
   return { type: definition.name, key, kind, payload: kernel.copy(payload, 'payload'), requestId, timeout, origin };
 }
 
-/** @throws TROUPE_VALUE_REFUSED, TROUPE_ENTITY_TOO_LARGE */
-function encodeMessage(payload: unknown): Uint8Array {
-  const bytes = encodeValue('payload', payload);
-  if (bytes.length > MESSAGE_BYTES_MAX) throw tooLarge('a message', MESSAGE_BYTES_MAX);
-  return bytes;
-}
-
 function tell(target: EntityAddress, kind: string, payload: unknown): void {
   const { kernel, definition, key } = target;
-  const gate = callerGate(undefined, target.owner);
+  const gate = callerGate(undefined, RULES.ownerOfTell(target.owner));
   if (gate !== undefined && (gate.hasFailed || gate.isAbandoned) && gate === ownerGate(target.owner))
     return gate.warnOfLateSend();
   const isStorable =
     gate?.isHolding && definition.isDurable && gate.activation.type.durable && gate.activation.kernel === kernel;
-  const problem = isStorable ? post(gate, target, kind, payload) : undefined;
+  const problem = isStorable ? post(gate, target, kind, payload, ATTACHED_MAX.payloadBytes) : undefined;
   if (isStorable && problem === undefined) return;
   // A tell has no deadline, because its entity may be making progress with earlier ones.
   const request = requestOf(target, kind, payload, Number.POSITIVE_INFINITY);
@@ -208,28 +226,43 @@ function tell(target: EntityAddress, kind: string, payload: unknown): void {
   deliver();
 }
 
-/** Adds a tell to those that are saved with a handler's changes. Returns the reason if it cannot be stored. */
+/**
+ * Adds a tell to those that are saved with a handler's changes. Returns the reason if it cannot be stored.
+ *
+ * @throws TROUPE_ENTITY_TOO_LARGE if the handler has reached its limit
+ */
 export function post(
   gate: OutputGate,
   { kernel, definition, key }: EntityAddress,
   kind: string,
   value: unknown,
+  bytesMax: number,
 ): unknown {
   let payload: Uint8Array;
   try {
-    payload = encodeMessage(value);
+    payload = encodeValue('payload', value, bytesMax);
   } catch (error) {
     return error;
   }
-  const to = `${definition.name}/${key}`;
-  const context = kernel.current.interceptor?.capture();
-  const bytes = gate.messageBytes + messageSize(to, kind, payload, context);
-  if (bytes > HANDLER_MESSAGE_BYTES_MAX) return tooLarge('the tells of one handler', HANDLER_MESSAGE_BYTES_MAX);
-  const message: Outgoing = { to, kind, payload, context, sequence: [0, 0], previous: undefined, status: 'unsaved' };
+  const message = new Outgoing(`${definition.name}/${key}`, kind, payload, kernel.current.interceptor?.capture());
+  const bytes = gate.messageBytes + message.size;
+  const index = gate.messages?.length ?? 0;
+  if (bytes > HANDLER_MESSAGE_BYTES_MAX || payload.length > MESSAGE_BYTES_MAX) {
+    if (!clusterSupports(kernel, '0.3')) return tooLarge('the tells of one handler', HANDLER_MESSAGE_BYTES_MAX);
+    if (bytes > ATTACHED_MAX.bytes || index >= ATTACHED_MAX.messages) throw tooManyTells(gate);
+    gate.needsAttachment = true;
+  }
   gate.messageBytes = bytes;
   (gate.messages ??= []).push(message);
-  gate.sends.push(() => gate.activation.contents.outbox?.send(message));
+  // Writing an attachment reorders the tells to different receivers.
+  gate.sends.push(() => gate.activation.contents.outbox?.send(gate.messages?.[index] as Outgoing));
   return undefined;
+}
+
+function tooManyTells({ activation: { type, key } }: OutputGate): Error {
+  const { messages, bytes } = ATTACHED_MAX;
+  const text = `A handler of ${nameOf(type.name, key)} cannot save more than ${messages} tells, or ${bytes} bytes of them. Tell the entity to send the rest in a later handler.`;
+  return entityError('TROUPE_ENTITY_TOO_LARGE', text, { bytesMax: bytes });
 }
 
 function warnOnce({ activation }: OutputGate, to: string, err: unknown): void {
@@ -289,7 +322,7 @@ async function send(target: EntityAddress, kind: string, value: unknown, options
   const payload: DurableSend = {
     op: 'send',
     kind,
-    payload: encodeMessage(value),
+    payload: encodeValue('payload', value, MESSAGE_BYTES_MAX),
     context: kernel.current.interceptor?.capture(),
   };
   const request = { type: definition.name, key, kind: null, payload, requestId: requestIdOf(options), timeout };

@@ -18,3 +18,33 @@ export function isTroupeFailure(thrown: unknown): boolean {
   }
   return false;
 }
+
+/** Watches one entity's reads of items, because a handler may replace their error, or time out while it waits. */
+export class ReadHealth {
+  failures = 0;
+  private readonly clock: { now(): number };
+  private pending = 0;
+  private progressAt = 0;
+
+  constructor(clock: { now(): number }) {
+    this.clock = clock;
+  }
+
+  /** How long the store has answered none of the pending reads, in milliseconds. */
+  get stall(): number {
+    return this.pending === 0 ? 0 : this.clock.now() - this.progressAt;
+  }
+
+  track<T>(read: Promise<T>): Promise<T> {
+    if (this.pending++ === 0) this.progressAt = this.clock.now();
+    const end = (failures: number): void => {
+      this.failures += failures;
+      if (--this.pending > 0) this.progressAt = this.clock.now();
+    };
+    read.then(
+      () => end(0),
+      () => end(1),
+    );
+    return read;
+  }
+}

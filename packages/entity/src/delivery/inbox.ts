@@ -13,8 +13,9 @@ import type { Extras, InboxRow } from '../data/record.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { type Delivery, type DurableSend, Outcome, type Receipt, type SetAsideCommand } from '../routing/protocol.ts';
-import { Marks } from './marks.ts';
-import { messageSize, RECOVERY_DELAY } from './outbox.ts';
+import { Marks, senderOf } from './marks.ts';
+import { RECOVERY_DELAY } from './outbox.ts';
+import { messageSize } from './outgoing.ts';
 import type { Receiver } from './parties.ts';
 import { encodeReply } from './requests.ts';
 import { SetAside } from './set-aside.ts';
@@ -26,6 +27,8 @@ export const CRASH_DELAY = 5_000;
 const ATTEMPTS_MAX = 5;
 /** The delay before a failed message is run again if there is no space to set it aside. */
 const BLOCKED_DELAY = 10_000;
+/** The delay before a message or a reminder is run again after a failure that was not its own. */
+export const BLAMELESS_DELAY = 1_000;
 
 const sizeOf = ([from, kind, , , payload, context]: InboxRow): number => messageSize(from, kind, payload, context);
 
@@ -122,9 +125,10 @@ export class Inbox {
     if (message.op === 'deliver') {
       const marks = (this.marks ??= new Marks({}));
       if (marks.shouldPrune) void marks.prune((senders) => activation.surroundings.findDone(senders, activation.id));
-      const receipt = marks.check(message) ?? (this.isFull ? 'retry' : undefined);
+      const sender = senderOf(message);
+      const receipt = marks.check(sender, message) ?? (this.isFull ? 'retry' : undefined);
       if (receipt !== undefined) return answer(receipt);
-      marks.set(message.from, message.sequence);
+      marks.set(sender, message.sequence);
     } else if (work.requestId !== undefined && contents.replyTo(kind, work.requestId, digest))
       return answer('accepted');
     else if (this.isFull) {
@@ -155,17 +159,40 @@ export class Inbox {
         kind,
         isMessage: true,
         run: (state, ctx) => activation.handle(kind, state, payload, ctx),
-        finish: (answer) => {
+        finish: (answer, isBlameless) => {
           // A handler that was aborted by a move or a stop runs again later.
           if (answer[0] === Outcome.Value) this.shift(message);
-          else if (!activation.isClosed) this.onFailed(message, answer[1]);
+          else if (activation.isClosed) return answer;
+          else if (isBlameless) {
+            activation.log.warn(
+              { kind, err: answer[1] },
+              'a message to an entity was interrupted, and will be retried',
+            );
+            this.retryAfter(message, BLAMELESS_DELAY);
+          } else this.onFailed(message, answer[1]);
           return answer;
         },
       });
     if (!this.suspects.has(message)) return run();
     const delay = CRASH_DELAY * 2 ** Math.min(attempts, ATTEMPTS_MAX - 1);
-    messages[0] = [from, kind, attempts + 1, activation.now() + delay, payload, context];
-    activation.saveAttempt(run, () => (messages[0] = message));
+    const retryAt = activation.now() + delay;
+    messages[0] = [from, kind, attempts + 1, retryAt, payload, context];
+    activation.saveAttempt(run, ({ inbox }, keepsDelay) => inbox?.refund(attempts + 1, retryAt, keepsDelay) ?? false);
+  }
+
+  private refund(count: number, retryAt: number, keepsDelay: boolean): boolean {
+    const [first] = this.messages;
+    if (first?.[2] !== count || first[3] !== retryAt) return false;
+    const [from, kind, , , payload, context] = first;
+    this.suspects.add((this.messages[0] = [from, kind, count - 1, keepsDelay ? retryAt : 0, payload, context]));
+    return true;
+  }
+
+  /** Keeps a message first in the inbox, without counting an attempt. */
+  private retryAfter([from, kind, attempts, , payload, context]: InboxRow, delay: number): void {
+    this.messages[0] = [from, kind, attempts, this.activation.now() + delay, payload, context];
+    this.turns--;
+    this.activation.contents.onActivity();
   }
 
   private shift(message: InboxRow): void {
@@ -180,7 +207,7 @@ export class Inbox {
 
   private onFailed(message: InboxRow, err: unknown): void {
     const { activation } = this;
-    const [from, kind, attempts, , payload, context] = message;
+    const [, kind] = message;
     const now = activation.now();
     this.setAside ??= new SetAside(undefined, activation.optionalCollection());
     const id = this.setAside.add(message, err, now, [activation.epoch, activation.surroundings.nextSerial()]);
@@ -189,9 +216,7 @@ export class Inbox {
       return this.shift(message);
     }
     activation.log.error({ kind, err }, 'a failed message blocks its inbox: retry or discard the set-aside messages');
-    this.messages[0] = [from, kind, attempts, now + BLOCKED_DELAY, payload, context];
-    this.turns--;
-    activation.contents.onActivity();
+    this.retryAfter(message, BLOCKED_DELAY);
   }
 
   /** Removes a message that was set aside, after its handler has succeeded if it is retried. */

@@ -5,9 +5,12 @@
  * accumulate, it drops one when the sender's stored outbox has no message for it. A former owner of the sender could still
  * resend such a message, so the receiver keeps the highest dropped mark of each shard, its floor. A message at or below the
  * floor is stale. If it is in fact new, its sender gives it a new sequence, which requires a fenced save.
+ *
+ * Sequences are comparable only within one store. A sender in another store is therefore named `type@store/key`.
  */
 
-import { type Extras, escapeId, type Sequence } from '../data/record.ts';
+import { hashKey } from '@troupe/hash-ring';
+import { compareSequences as compare, type Extras, escapeId, type Sequence } from '../data/record.ts';
 import { NAMESPACES, namespaceOf } from '../namespaces.ts';
 import { shardOfId } from '../routing/placement.ts';
 import type { Delivery, Receipt } from '../routing/protocol.ts';
@@ -19,9 +22,22 @@ const PRUNING = { step: 96, kept: 32 } as const;
 /** Beyond this size, new senders have to retry. */
 const BYTES_MAX = 2 ** 20;
 
-const compare = (a: Sequence, b: Sequence): number => a[0] - b[0] || a[1] - b[1];
-/** Each namespace has its own store, and therefore its own epochs. */
-const floorOf = (from: string): number => shardOfId(from) + SHARDS * NAMESPACES.indexOf(namespaceOf(from));
+/** The floors of senders without a store id have the numbers below this one. */
+const FLOORS_PER_STORE = SHARDS * NAMESPACES.length;
+/** Beyond this number, the least recently raised floors of other stores are dropped. A store in memory is new at each start. */
+const FLOORS_MAX = 4 * FLOORS_PER_STORE;
+const STORE_ID = /^([^/@]*)@([^/]*)/;
+
+/** Returns the name under which the mark of a message's sender is kept. */
+export const senderOf = ({ from, store }: Delivery): string => (store ? from.replace('/', `@${store}/`) : from);
+const idOf = (sender: string): string => sender.replace(STORE_ID, '$1');
+
+function floorOf(sender: string): number {
+  const store = STORE_ID.exec(sender)?.[2];
+  const first = store === undefined ? 0 : FLOORS_PER_STORE * (1 + (hashKey(store) >>> 0));
+  return first + shardOfId(idOf(sender)) + SHARDS * NAMESPACES.indexOf(namespaceOf(sender));
+}
+
 const sizeOf = (from: string): number => 16 + 3 * from.length;
 
 /** MessagePack's type codes. */
@@ -61,7 +77,7 @@ export class Marks {
   }
 
   /** Returns undefined if the message is the next one from its sender. */
-  check({ from, sequence, previous }: Delivery): Receipt | undefined {
+  check(from: string, { sequence, previous }: Delivery): Receipt | undefined {
     const mark = this.marks.get(from)?.sequence;
     if (mark !== undefined && RULES.isDuplicate(compare(sequence, mark), 0)) return 'accepted';
     if (previous !== undefined && (mark === undefined || compare(previous, mark) > 0)) return 'retry';
@@ -94,11 +110,10 @@ export class Marks {
     const oldest = [...this.marks].sort((a, b) => a[1].use - b[1].use).slice(0, Math.max(0, this.marks.size - kept));
     const candidates = new Map(oldest.map(([from, { sequence }]) => [from, sequence]));
     this.isPruning = true;
-    for (const from of await findDone([...candidates.keys()])) {
-      const mark = candidates.get(from) as Sequence;
-      if (this.marks.get(from)?.sequence !== mark) continue;
-      const shard = floorOf(from);
-      if (compare(mark, this.floors.get(shard) ?? [0, 0]) > 0) this.floors.set(shard, mark);
+    const done = new Set(await findDone([...candidates.keys()].map(idOf)));
+    for (const [from, mark] of candidates) {
+      if (!done.has(idOf(from)) || this.marks.get(from)?.sequence !== mark) continue;
+      this.raiseFloor(floorOf(from), mark);
       this.marks.delete(from);
       this.bytes -= sizeOf(from);
       this.packed = this.floorRows = undefined;
@@ -115,6 +130,14 @@ export class Marks {
   writeFloorsTo(extras: Extras): void {
     if (this.floors.size === 0) return;
     extras.floors = this.floorRows ??= [...this.floors].map(([shard, floor]) => [shard, ...floor] as const);
+  }
+
+  private raiseFloor(number: number, mark: Sequence): void {
+    const { floors } = this;
+    if (compare(mark, floors.get(number) ?? [0, 0]) <= 0) return;
+    floors.delete(number);
+    floors.set(number, mark);
+    if (floors.size > FLOORS_MAX) floors.delete(floors.keys().find((each) => each >= FLOORS_PER_STORE) as number);
   }
 
   private pack(): Buffer {

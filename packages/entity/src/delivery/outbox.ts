@@ -7,20 +7,24 @@
  * mechanism resumes an outbox after a restart.
  */
 
-import { actorError, type MessageContext } from '@troupe/actors';
+import { actorError } from '@troupe/actors';
 import { share } from '@troupe/codec';
-import { assert, assertDefined } from '@troupe/protocol';
-import type { Extras, OutboxRow, Sequence } from '../data/record.ts';
+import { assert } from '@troupe/protocol';
+import { compareSequences, type Extras, type OutboxRow } from '../data/record.ts';
 import { nameOf } from '../errors.ts';
+import { namespaceOf } from '../namespaces.ts';
 import { splitId } from '../routing/placement.ts';
 import type { Delivery } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
+import { AttachedTells } from './attached-tells.ts';
+import { ATTACHED_MAX, Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
+import { Fifo } from './work.ts';
 
-/** The most bytes in one message's payload, and in the messages of one handler. */
-export const MESSAGE_BYTES_MAX = 2 ** 19;
-export const HANDLER_MESSAGE_BYTES_MAX = 3 * 2 ** 19;
-const OUTBOX_BYTES_MAX = 2 ** 21;
+/** The most bytes of messages in the record, and in attachments. */
+const OUTBOX_BYTES_MAX = { record: 2 ** 21, attached: 2 * ATTACHED_MAX.bytes } as const;
+/** Beyond this many unanswered deliveries, further ones wait, so that other callers can still use the router. */
+const IN_FLIGHT_MAX = { messages: 32_768, bytes: 2 ** 24 } as const;
 /** From this size, handlers wait for the outbox to shrink, as long as a message was accepted in the last `stall` ms. */
 const BACKPRESSURE = { bytes: 2 ** 19, stall: 1_000 } as const;
 /** The delay before messages are resent, in milliseconds. It doubles with each failure. */
@@ -28,38 +32,20 @@ const RETRY = { min: 50, max: 30_000 } as const;
 /** How long after a save pending messages are resumed, if the entity is lost in the meantime. */
 export const RECOVERY_DELAY = 2_000;
 const DELIVERY_TIMEOUT = 60_000;
-
-export interface Outgoing {
-  /** The receiver's `type/key`. */
-  readonly to: string;
-  readonly kind: string;
-  readonly payload: Uint8Array;
-  readonly context: MessageContext | undefined;
-  sequence: Sequence;
-  /** The message to the same receiver that was last in the outbox when this one was added. */
-  previous: Sequence | undefined;
-  status: 'unsaved' | 'in-flight' | 'waiting' | 'removed';
-}
-
-export function messageSize(
-  name: string,
-  kind: string,
-  payload: Uint8Array,
-  context: MessageContext | undefined,
-): number {
-  const contextSize = context === undefined ? 0 : JSON.stringify(context).length;
-  return 16 + Buffer.byteLength(name) + kind.length + payload.length + contextSize;
-}
-
-const sizeOf = ({ to, kind, payload, context }: Outgoing): number => messageSize(to, kind, payload, context);
+const STALE = 'The receiver has seen higher epochs from this shard. Check whether the store was replaced.';
 
 export class Outbox {
   retryAt: number;
-  /** The size of all messages. */
+  /** The size of the messages in the record. */
   bytes = 0;
   private readonly activation: Sender;
-  /** The messages for each receiver, in order. */
-  private readonly lanes = new Map<string, Outgoing[]>();
+  /** The last message for each receiver. */
+  private readonly lanes = new Map<string, Outgoing>();
+  /** The messages in the record, oldest first. */
+  private readonly inRecord = new Set<Outgoing>();
+  private attachedTells: AttachedTells | undefined = undefined;
+  private readonly inFlight = { messages: 0, bytes: 0 };
+  private backlog: Fifo<Outgoing> | undefined = undefined;
   private failures: number;
   private isRetryPending = false;
   private progressAt = 0;
@@ -68,8 +54,17 @@ export class Outbox {
     this.activation = activation;
     this.retryAt = stored?.retryAt ?? 0;
     this.failures = stored?.failures ?? 0;
-    for (const [to, kind, epoch, serial, payload, context] of stored?.messages ?? [])
-      this.append({ to, kind, payload, context, sequence: [epoch, serial], previous: undefined, status: 'waiting' });
+    if (stored !== undefined && stored.attached === undefined) this.restore(stored.messages.map(fromRow));
+  }
+
+  get attached(): AttachedTells {
+    return (this.attachedTells ??= new AttachedTells(this.activation.contents.attachments));
+  }
+
+  /** Completes the loading of an outbox that has attachments. */
+  async load({ messages, attached = [] }: NonNullable<Extras['outbox']>): Promise<void> {
+    const all = messages.map(fromRow).concat(await this.attached.read(attached));
+    this.restore(all.sort((a, b) => compareSequences(a.sequence, b.sequence)));
   }
 
   get isEmpty(): boolean {
@@ -85,16 +80,17 @@ export class Outbox {
 
   /** Whether a message is waiting for its receipt. */
   get isSending(): boolean {
-    return this.lanes.values().some((lane) => lane.at(-1)?.status === 'in-flight');
+    return this.inFlight.messages > 0;
   }
 
   /** @throws TROUPE_MAILBOX_FULL */
-  mustHaveRoom(bytes: number): void {
-    if (this.bytes + bytes <= OUTBOX_BYTES_MAX) return;
+  mustHaveRoom(bytes: number, isAttached: boolean): void {
+    const limit = isAttached ? OUTBOX_BYTES_MAX.attached : OUTBOX_BYTES_MAX.record;
+    if ((isAttached ? this.attached.bytes : this.bytes) + bytes <= limit) return;
     const { type, key } = this.activation;
     throw actorError(
       'TROUPE_MAILBOX_FULL',
-      `The outbox of ${nameOf(type.name, key)} has reached ${OUTBOX_BYTES_MAX} bytes, because its receivers are not accepting messages. The call changed nothing. Try again later.`,
+      `The outbox of ${nameOf(type.name, key)} has reached ${limit} bytes, because its receivers are not accepting messages. The call changed nothing. Try again later.`,
     );
   }
 
@@ -109,87 +105,131 @@ export class Outbox {
 
   send(message: Outgoing): void {
     if (message.status === 'removed') return;
-    const isRepeated = message.status === 'waiting';
+    message.isRepeated = message.status === 'waiting';
     message.status = 'in-flight';
-    const { to, kind, payload, context, sequence, previous } = message;
-    const { kernel, id } = this.activation;
-    const { type, key } = splitId(to);
-    const delivery: Delivery = {
-      op: 'deliver',
-      from: id,
-      kind,
-      payload: share(payload),
-      context,
-      sequence,
-      previous,
-      isRepeated,
-    };
-    routerFor(kernel, type)
-      .call({ type, key, kind: null, payload: delivery, requestId: undefined, timeout: DELIVERY_TIMEOUT })
-      .then(
-        ({ value }) => this.onReceipt(message, value, undefined),
-        (error: unknown) => this.onReceipt(message, 'retry', error),
-      );
+    if (this.backlog === undefined && this.canTransmit) this.transmit(message);
+    else (this.backlog ??= new Fifo()).push(message);
   }
 
   /** Sends the messages that are waiting for another attempt. */
   resend(): void {
     this.isRetryPending = false;
-    for (const lane of this.lanes.values())
-      for (const message of lane) if (message.status === 'waiting') this.send(message);
+    for (const last of this.lanes.values())
+      for (const message of upTo(last)) if (message.status === 'waiting') this.send(message);
   }
 
-  /** Returns the stored form. It moves `retryAt` rarely, because each move changes the store's index. */
-  rows(now: number): NonNullable<Extras['outbox']> {
+  /** Adds the stored form. It moves `retryAt` rarely, because each move changes the store's index. */
+  writeTo(extras: Extras, now: number): void {
+    const attached = this.attachedTells?.ranges();
+    if (this.isEmpty) return;
     if (!this.isRetryPending && this.retryAt < now + RECOVERY_DELAY / 2) this.retryAt = now + RECOVERY_DELAY;
     const messages: OutboxRow[] = [];
-    for (const lane of this.lanes.values())
-      for (const { to, kind, sequence, payload, context } of lane)
-        messages.push([to, kind, sequence[0], sequence[1], payload, context]);
-    return { retryAt: this.retryAt, failures: this.failures, messages };
+    for (const { to, kind, sequence, payload, context } of this.inRecord)
+      messages.push([to, kind, sequence[0], sequence[1], payload, context]);
+    const stored = { retryAt: this.retryAt, failures: this.failures, messages };
+    extras.outbox = attached?.length ? { ...stored, attached } : stored;
+  }
+
+  private get canTransmit(): boolean {
+    return this.inFlight.messages < IN_FLIGHT_MAX.messages && this.inFlight.bytes < IN_FLIGHT_MAX.bytes;
+  }
+
+  private transmit(message: Outgoing): void {
+    const { to, kind, payload, context, sequence, isRepeated } = message;
+    const { kernel, id, surroundings } = this.activation;
+    const { type, key } = splitId(to);
+    const delivery: Delivery = {
+      op: 'deliver',
+      from: id,
+      store: namespaceOf(to) === namespaceOf(id) ? '' : surroundings.storeIdOf(id),
+      kind,
+      payload: share(payload),
+      context,
+      sequence,
+      previous: message.previous?.sequence,
+      isRepeated,
+    };
+    this.inFlight.messages++;
+    this.inFlight.bytes += message.size;
+    routerFor(kernel, type)
+      .call({ type, key, kind: null, payload: delivery, requestId: undefined, timeout: DELIVERY_TIMEOUT })
+      .then(
+        ({ value }) => this.onAnswer(message, value, undefined),
+        (error: unknown) => this.onAnswer(message, 'retry', error),
+      );
+  }
+
+  private restore(messages: readonly Outgoing[]): void {
+    for (const message of messages) {
+      message.status = 'waiting';
+      this.append(message);
+    }
   }
 
   private append(message: Outgoing): void {
-    const lane = this.lanes.get(message.to);
-    message.previous = lane?.at(-1)?.sequence;
-    if (lane === undefined) this.lanes.set(message.to, [message]);
-    else lane.push(message);
-    this.bytes += sizeOf(message);
+    message.previous = this.lanes.get(message.to);
+    if (message.previous !== undefined) message.previous.next = message;
+    this.lanes.set(message.to, message);
+    if (message.position !== undefined) return this.attached.add(message.position[0], message);
+    this.inRecord.add(message);
+    this.bytes += message.size;
   }
 
-  /** Removes the messages to a receiver up to and including `last`, or all of them. */
-  private remove(to: string, last?: Outgoing): readonly Outgoing[] {
-    const lane = assertDefined(this.lanes.get(to), 'the receiver of an acknowledged message');
-    const removed = lane.splice(0, last === undefined ? lane.length : lane.indexOf(last) + 1);
-    if (lane.length === 0) this.lanes.delete(to);
+  /** Removes the messages to a receiver up to and including `last`. */
+  private remove(last: Outgoing): readonly Outgoing[] {
+    const removed = upTo(last);
+    if (last.next === undefined) this.lanes.delete(last.to);
+    else last.next.previous = undefined;
     for (const message of removed) {
       message.status = 'removed';
-      this.bytes -= sizeOf(message);
+      message.next = undefined;
+      if (message.position !== undefined) this.attached.delete(message.position[0], message);
+      else if (this.inRecord.delete(message)) this.bytes -= message.size;
     }
-    assert(removed.length > 0, 'an acknowledged message to be in the outbox');
-    assert(this.isEmpty === (this.bytes === 0), 'the size of an outbox to match its messages');
+    const bytes = this.bytes + (this.attachedTells?.bytes ?? 0);
+    assert(this.isEmpty === (bytes === 0), 'the size of an outbox to match its messages');
     return removed;
+  }
+
+  private onAnswer(message: Outgoing, receipt: unknown, err: unknown): void {
+    this.inFlight.messages--;
+    this.inFlight.bytes -= message.size;
+    if (this.activation.isClosed) return;
+    if (message.status !== 'removed') this.onReceipt(message, receipt, err);
+    while (this.backlog !== undefined && this.canTransmit) {
+      const next = this.backlog.shift();
+      if (next === undefined) this.backlog = undefined;
+      else if (next.status !== 'removed') this.transmit(next);
+    }
   }
 
   private onReceipt(message: Outgoing, receipt: unknown, err: unknown): void {
     const { activation } = this;
-    if (message.status === 'removed' || activation.isClosed) return;
     if (receipt === 'accepted') {
-      this.remove(message.to, message);
+      this.remove(message);
       this.progressAt = activation.kernel.timers.now();
       if (this.isEmpty) [this.failures, this.isRetryPending] = [0, false];
       activation.saveLater();
       activation.resume();
-    } else if (receipt === 'stale') {
-      const renewed = this.remove(message.to).map((each): Outgoing => ({ ...each, status: 'unsaved' }));
-      for (const each of renewed) this.add(each);
-      activation.save(() => {
-        for (const each of renewed) this.send(each);
-      });
-    } else {
+    } else if (receipt === 'stale') this.renumber(message);
+    else {
       message.status = 'waiting';
       if (!this.isRetryPending) this.retryLater(message, err);
     }
+  }
+
+  private renumber(stale: Outgoing): void {
+    const { to } = stale;
+    const renewed = this.remove(this.lanes.get(to) as Outgoing).map(({ kind, payload, context, position }) =>
+      Object.assign(new Outgoing(to, kind, payload, context), { position, isRenumbered: true }),
+    );
+    for (const each of renewed) this.add(each);
+    this.activation.save(() => {
+      // Every sequence is stale if a store without an id has replaced one with higher epochs, so back off.
+      for (const each of renewed)
+        if (stale.isRenumbered) this.onReceipt(each, 'retry', STALE);
+        else this.send(each);
+    });
   }
 
   private retryLater({ to, kind }: Outgoing, err: unknown): void {
@@ -201,4 +241,17 @@ export class Outbox {
     this.retryAt = activation.now() + delay;
     activation.save();
   }
+}
+
+function fromRow([to, kind, epoch, serial, payload, context]: OutboxRow): Outgoing {
+  const message = new Outgoing(to, kind, payload, context);
+  message.sequence = [epoch, serial];
+  return message;
+}
+
+/** Returns the messages to one receiver that end with `last`, oldest first. */
+function upTo(last: Outgoing): Outgoing[] {
+  const messages = [last];
+  for (let each = last.previous; each !== undefined; each = each.previous) messages.push(each);
+  return messages.reverse();
 }

@@ -4,7 +4,7 @@ import { actorError } from '@troupe/actors';
 import { Caller } from '@troupe/service-kit/internal';
 import { nameOf } from '../errors.ts';
 import type { EntityId } from '../store/entity-store.ts';
-import type { Outgoing } from './outbox.ts';
+import type { Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
 
 /** The most handlers in the chain that an ask carries. */
@@ -24,6 +24,8 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
   /** The tells for the outbox, and their total size. */
   messages: Outgoing[] | undefined = undefined;
   messageBytes = 0;
+  /** Whether the tells are too large for the record. */
+  needsAttachment = false;
   /** The asks to entities that the handler is waiting for. */
   asks: Set<EntityId> | undefined = undefined;
   private readonly callers: readonly string[] | undefined;

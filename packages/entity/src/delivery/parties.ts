@@ -1,11 +1,20 @@
 /** What delivery needs from the entity that sends or receives a message. An activation provides it. */
 
 import type { ActorLogger, BareKernel } from '@troupe/actors/host';
+import type { Attachments } from '../data/attachments.ts';
 import type { Collection } from '../data/collection.ts';
+import type { Reminder } from '../data/record.ts';
 import type { RefResolver } from '../data/values.ts';
 import type { Answer } from '../routing/protocol.ts';
+import type { Inbox } from './inbox.ts';
 import type { Outbox } from './outbox.ts';
 import type { Step, Work } from './work.ts';
+
+/** Takes back the count of an attempt, in this activation or a later one. @returns whether the count was there */
+export type Refund = (
+  contents: { readonly inbox: Inbox | undefined; reminders: readonly Reminder[] },
+  keepsDelay: boolean,
+) => boolean;
 
 interface Party {
   readonly kernel: BareKernel;
@@ -22,8 +31,8 @@ interface Party {
 
 /** The owner of an outbox and of output gates. */
 export interface Sender extends Party {
-  readonly surroundings: { nextSerial(): number };
-  readonly contents: { readonly outbox: Outbox | undefined };
+  readonly surroundings: { nextSerial(): number; storeIdOf(type: string): string };
+  readonly contents: { readonly outbox: Outbox | undefined; readonly attachments: Attachments };
   saveLater(): void;
   resume(): void;
 }
@@ -43,7 +52,7 @@ export interface Receiver<Context = unknown> extends Party {
   optionalCollection(): Collection | undefined;
   enqueue(work: Work): void;
   output(work: Work, answer: Answer): void;
-  saveAttempt(run: () => void, undo: () => void): void;
+  saveAttempt(run: () => void, refund: Refund): void;
   read(work: Work, kind: string, run: () => unknown): void;
   write(work: Work, step: Step<Context>): void;
   handle(kind: string, state: unknown, payload: Uint8Array, ctx: Context): unknown;

@@ -1,20 +1,23 @@
 /**
  * The calls with a `requestId` that an entity remembers, so that a repeated one is not applied twice.
  *
- * The calls whose outcome can be unknown are those of the last save before the entity was lost. That save therefore
- * contains all of its ids, however many. The next activation keeps the ids that it has loaded apart from new ones, so
- * that new calls cannot push them out before the retries arrive.
+ * An id is kept for ten minutes, however many follow it. The newest ids are in the record, and older ones move to the
+ * archive. An id leaves the record only when its page of the archive is durable.
  *
  * An erase frees the ids for new calls. Only a call that also has the same payload is then a retry.
  */
 
 import { isTroupeError } from '@troupe/protocol';
-import type { Request } from '../data/record.ts';
+import type { Extras, Request } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
+import type { Sender } from './parties.ts';
+import { RETENTION, RequestArchive } from './request-archive.ts';
 
-/** The last `always` ids never expire. Others are kept for `RETENTION` ms, up to `recent` new and `loaded` loaded ones. */
-const KEPT = { always: 64, recent: 1_024, loaded: 16_384 } as const;
-const RETENTION = 600_000;
+/**
+ * The last `always` ids never expire. The last `inRecord` are never archived, because release 0.2 looks for them in the
+ * record. Others move at least a `page` at a time. Handlers wait while the record has `max`.
+ */
+const KEPT = { always: 64, inRecord: 1_024, page: 512, max: 16_384 } as const;
 const REPLY_BYTES_MAX = 2 ** 18;
 const DISCARDED = new Uint8Array(0);
 
@@ -23,60 +26,102 @@ const keyOf = (kind: string | undefined, id: string): string => `${kind?.length}
 export class Requests {
   /** The number of ids that have been added since `rows` was called. */
   unsaved = 0;
-  private readonly loaded = new Map<string, Request>();
+  archive: RequestArchive | undefined = undefined;
+  private readonly activation: Sender;
+  /** The ids in the record, oldest first. */
   private readonly recent = new Map<string, Request>();
+  private isArchiving = false;
+  private hasWarned = false;
 
-  constructor(rows: readonly Request[]) {
-    for (const row of rows) this.loaded.set(keyOf(row[2], row[0]), row);
+  constructor(activation: Sender, rows: readonly Request[]) {
+    this.activation = activation;
+    for (const row of rows) this.recent.set(keyOf(row[2], row[0]), row);
+  }
+
+  /** Whether handlers should wait for the next save, or for the archive. */
+  get isCongested(): boolean {
+    return this.unsaved >= KEPT.max / 2 || (this.isArchiving && this.recent.size >= KEPT.max);
+  }
+
+  loadArchive(pages: NonNullable<Extras['archive']>): Promise<void> {
+    return this.openArchive().load(pages, this.activation.now());
   }
 
   /** Returns the call that has been applied with this id. */
   find(kind: string, id: string): Request | undefined {
-    const key = keyOf(kind, id);
-    return this.recent.get(key) ?? this.loaded.get(key) ?? this.loaded.get(keyOf(undefined, id));
+    return this.recent.get(keyOf(kind, id)) ?? this.recent.get(keyOf(undefined, id)) ?? this.archive?.find(kind, id);
   }
 
-  add(kind: string, id: string, digest: number | undefined, reply: Uint8Array, now: number): void {
+  add(kind: string, id: string, digest: number | undefined, reply: Uint8Array): void {
     const key = keyOf(kind, id);
+    const now = this.activation.now();
     // An id that is used again after an erase becomes the newest.
-    this.loaded.delete(key);
     this.recent.delete(key);
     this.recent.set(key, digest === undefined ? [id, reply, kind, now] : [id, reply, kind, now, digest]);
-    this.unsaved++;
+    // Without a store, no save trims the ids.
+    if (++this.unsaved < KEPT.always || this.activation.type.durable) return;
+    this.rows(now);
+    this.archiveOldest();
   }
 
   /** Frees the ids for calls with other payloads. An id without a digest is treated as the release that stored it did. */
   onErased(byKind: string, byId: string | undefined): void {
+    const { recent } = this;
     const eraser = byId === undefined ? undefined : keyOf(byKind, byId);
-    for (const rows of [this.loaded, this.recent])
-      for (const [key, [id, reply, kind, at, digest]] of rows) {
-        if (kind === undefined) rows.delete(key);
-        else if (digest !== undefined)
-          rows.set(key, [id, reply, kind, at, digest, key === eraser ? 'by-this-call' : 'later']);
-      }
+    this.archive?.onErased();
+    for (const [key, [id, reply, kind, at, digest]] of recent) {
+      if (kind === undefined) recent.delete(key);
+      else if (digest !== undefined)
+        recent.set(key, [id, reply, kind, at, digest, key === eraser ? 'by-this-call' : 'later']);
+    }
   }
 
-  /** Forgets old ids and replies, and returns the rest, oldest first. */
+  /** Forgets old ids and replies, and returns those for the record, oldest first. */
   rows(now: number): readonly Request[] {
-    const { loaded, recent } = this;
-    const trim = (rows: Map<string, Request>, limit: number): void => {
-      for (const [key, [, , , at = 0]] of rows) {
-        if (rows.size <= limit && (loaded.size + recent.size <= KEPT.always || now - at < RETENTION)) return;
-        rows.delete(key);
-      }
-    };
-    trim(loaded, KEPT.loaded);
-    trim(recent, Math.max(KEPT.recent, this.unsaved));
+    const { recent } = this;
+    for (const [key, [, , , at = 0]] of recent) {
+      if (recent.size <= KEPT.always || now - at < RETENTION) break;
+      recent.delete(key);
+    }
+    if (this.archive?.trim(now) && !this.hasWarned) {
+      this.hasWarned = true;
+      const text = 'an entity has too many request ids to keep each for ten minutes; spread its calls over more keys';
+      this.activation.log.warn({}, text);
+    }
     this.unsaved = 0;
     let excess = -REPLY_BYTES_MAX;
-    for (const rows of [loaded, recent]) for (const row of rows.values()) excess += row[1].length;
-    for (const rows of excess > 0 ? [loaded, recent] : [])
-      for (const [key, [id, { length }, ...rest]] of rows) {
-        if (excess <= 0) break;
-        excess -= length;
-        if (length > 0) rows.set(key, [id, DISCARDED, ...rest]);
-      }
-    return [...loaded.values(), ...recent.values()];
+    for (const row of recent.values()) excess += row[1].length;
+    for (const [key, [id, { length }, ...rest]] of recent) {
+      if (excess <= 0) break;
+      excess -= length;
+      if (length > 0) recent.set(key, [id, DISCARDED, ...rest]);
+    }
+    return [...recent.values()];
+  }
+
+  /** Starts to move ids to the archive, if the record has too many. */
+  archiveOldest(): void {
+    const { recent, activation } = this;
+    const count = recent.size - Math.max(KEPT.inRecord, this.unsaved);
+    if (this.isArchiving || count < KEPT.page || activation.isClosed) return;
+    const oldest = new Map(recent.entries().take(count));
+    const onDurable = (): void => {
+      // An id with another digest has been used again after an erase.
+      for (const [key, row] of oldest) if (recent.get(key)?.[4] === row[4]) recent.delete(key);
+      this.isArchiving = false;
+      activation.saveLater();
+      activation.resume();
+    };
+    this.isArchiving = true;
+    // After a failed write, the entity has lost its shard.
+    this.openArchive()
+      .add([...oldest.values()])
+      .then(onDurable, () => {});
+  }
+
+  private openArchive(): RequestArchive {
+    const { type, contents } = this.activation;
+    return (this.archive ??= new RequestArchive(type.durable ? contents.attachments : undefined));
   }
 }
 

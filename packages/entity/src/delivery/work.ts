@@ -30,8 +30,12 @@ export interface Step<Context> {
   readonly reminder?: Reminder;
   readonly reminders?: readonly Reminder[];
   run(state: unknown, ctx: Context): unknown;
-  /** Called after the commit or the rollback, in the same save. Its result replaces the handler's. */
-  finish?(answer: Answer): Answer;
+  /**
+   * Called after the commit or the rollback, in the same save. Its result replaces the handler's.
+   *
+   * @param isBlameless Whether the code failed because Troupe or its store did.
+   */
+  finish?(answer: Answer, isBlameless: boolean): Answer;
 }
 
 /** A call whose handler has finished, and which waits for the save. */
@@ -60,24 +64,24 @@ export function job(run: Work['run'], answer: Work['answer'] = ignore, context?:
 }
 
 /** A first-in, first-out queue. `next` is in reverse order, and `later` follows it. */
-export class WorkQueue {
-  private next: Work[] = [];
-  private later: Work[] = [];
+export class Fifo<T> {
+  private next: T[] = [];
+  private later: T[] = [];
 
-  push(work: Work): void {
-    this.later.push(work);
+  push(item: T): void {
+    this.later.push(item);
   }
 
-  unshift(work: Work): void {
-    this.next.push(work);
+  unshift(item: T): void {
+    this.next.push(item);
   }
 
-  shift(): Work | undefined {
+  shift(): T | undefined {
     if (this.next.length === 0) [this.next, this.later] = [this.later.reverse(), this.next];
     return this.next.pop();
   }
 
-  toArray(): Work[] {
+  toArray(): T[] {
     return [...this.next.toReversed(), ...this.later];
   }
 }

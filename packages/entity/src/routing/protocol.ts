@@ -46,6 +46,8 @@ export interface Delivery extends Omit<DurableSend, 'op'> {
   readonly op: 'deliver';
   /** The sender's `type/key`. */
   readonly from: string;
+  /** The id of the sender's store, if it has one and the receiver is in another namespace. Release 0.2 sends none. */
+  readonly store?: string;
   readonly sequence: Sequence;
   /** The message that must have been accepted before this one. */
   readonly previous: Sequence | undefined;
@@ -90,6 +92,7 @@ function isCommand(command: Command): boolean {
     case 'deliver':
       return (
         typeof command.from === 'string' &&
+        typeof (command.store ?? '') === 'string' &&
         isSequence(command.sequence) &&
         (command.previous === undefined || isSequence(command.previous)) &&
         isMessage(command)

@@ -12,7 +12,7 @@ import { isPool } from '@troupe/postgres/internal';
 import { addCheck, type ClientOwner, clientHost, type Lifetime } from '@troupe/service-kit';
 import { encodeValue, tooLarge } from '../data/values.ts';
 import { mustBeKey } from '../definition/ref.ts';
-import { MESSAGE_BYTES_MAX } from '../delivery/outbox.ts';
+import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import { namespaceOf, namespacesOf, partOf, type ServiceKind } from '../namespaces.ts';
 import { shardOf } from '../routing/placement.ts';
 import { routerFor } from '../routing/router.ts';

@@ -12,7 +12,8 @@ import { assert } from '@troupe/protocol';
 import type { Activation } from '../activation/activation.ts';
 import { RECOVERY_DELAY } from '../delivery/outbox.ts';
 import type { Output } from '../delivery/work.ts';
-import type { Lease } from '../routing/protocol.ts';
+import { namespaceOf } from '../namespaces.ts';
+import { type Lease, Outcome } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
 import { RULES } from '../rules.ts';
 import { type EntityChange, itemSize } from '../store/entity-store.ts';
@@ -45,12 +46,15 @@ export class Saver {
   private readonly kernel: BareKernel;
   /** Stops serving a shard. `error` is undefined if another owner has claimed it. */
   private readonly lose: (lease: Lease, error: unknown) => void;
+  /** Stops serving all shards, because the store has lost a commit. */
+  private readonly onLostCommit: (witness: Activation) => void;
   private readonly writes: Pipeline = { waiting: new Set(), isRunning: false };
   private readonly reads: Pipeline = { waiting: new Set(), isRunning: false };
   private readonly lazy = new Set<Activation>();
   private lazyTimer: Timer | undefined = undefined;
 
-  constructor(kernel: BareKernel, lose: Saver['lose']) {
+  constructor(kernel: BareKernel, lose: Saver['lose'], onLostCommit: Saver['onLostCommit']) {
+    this.onLostCommit = onLostCommit;
     this.kernel = kernel;
     this.lose = lose;
   }
@@ -105,8 +109,8 @@ export class Saver {
     while (pipeline.waiting.size > 0) {
       const entries = this.takeBatch(pipeline.waiting);
       try {
-        for (const { activation } of await this.fencedAmong(entries))
-          this.lose([activation.shard, activation.epoch], undefined);
+        const rejected = await this.fencedAmong(entries);
+        if (rejected.length > 0) await this.onRejected(rejected.map(({ activation }) => activation));
       } catch (error) {
         // The save may still commit, so the shards must be claimed and loaded again.
         if (RULES.losesShardAfterFailedSave())
@@ -115,13 +119,27 @@ export class Saver {
       for (const { activation, state, outputs } of entries) {
         if (!activation.isSaving) continue;
         activation.savingOutputs = undefined;
-        activation.contents.collection?.onSaved();
+        activation.contents.onSaved();
         this.release(activation, state, outputs);
         if (activation.outputs.length > 0 || activation.contents.isDirty) this.add(activation);
         activation.resume();
       }
     }
     pipeline.isRunning = false;
+  }
+
+  /** If no other owner has claimed the shard of a rejected entity, the store no longer has a commit that it acknowledged. */
+  private async onRejected(rejected: readonly Activation[]): Promise<void> {
+    const { coordinator } = routerFor(this.kernel, (rejected[0] as Activation).type.name);
+    const shards = rejected.map(({ shard }) => shard);
+    const epochs = (await coordinator.call(0, { op: 'entity-epochs', shards })) as readonly number[];
+    const witness = rejected.find(({ epoch, isSaving }, index) => isSaving && (epochs[index] as number) <= epoch);
+    // Nothing was written, and the handlers of a queue have no other effect, so their calls can be sent again.
+    for (const activation of rejected)
+      if (witness !== undefined && namespaceOf(activation.id) === 'queue')
+        for (const { work } of this.abandon(activation)) work.answer([Outcome.Moved]);
+    if (witness !== undefined) this.onLostCommit(witness);
+    for (const { shard, epoch } of rejected) this.lose([shard, epoch], undefined);
   }
 
   private takeBatch(waiting: Set<Activation>): Entry[] {

@@ -9,11 +9,13 @@ import { Deadlocks } from '../activation/deadlocks.ts';
 import { EntityStreams } from '../activation/entity-streams.ts';
 import { Invoker } from '../activation/invoker.ts';
 import type { Surroundings } from '../activation/surroundings.ts';
+import type { StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
 import type { RefResolver } from '../data/values.ts';
-import { type EntityType, findLoadedType, type PassivationReason, unlistedType } from '../definition/define-entity.ts';
-import { enableEntityRefs } from '../definition/ref.ts';
+import { type EntityType, type PassivationReason, unlistedType } from '../definition/define-entity.ts';
+import { enableEntityRefs, refByName } from '../definition/ref.ts';
 import { currentGate } from '../delivery/output-gate.ts';
+import type { Refund } from '../delivery/parties.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, nameOf, uncertain } from '../errors.ts';
 import { type Namespace, namespaceOf, namespacesOf, partOf, register, type ServiceKind } from '../namespaces.ts';
@@ -31,6 +33,7 @@ import {
 } from '../routing/protocol.ts';
 import { Router } from '../routing/router.ts';
 import type { StoreIdentity } from '../store/entity-store.ts';
+import { storeError } from '../store/errors.ts';
 import { until, within } from '../waiting.ts';
 import { NodeMonitor } from './monitor.ts';
 import { Saver } from './saver.ts';
@@ -38,6 +41,8 @@ import { LOAD_MAX, StoreClient } from './store-client.ts';
 
 /** After a pause of this many milliseconds, an entity checks that no unawaited work has changed its state. */
 const STATE_CHECK_PAUSE = 100;
+/** The most entities whose attempts are refunded after a failure of the store. The oldest keep their count. */
+const REFUNDS_MAX = 10_000;
 
 interface Shard {
   readonly epoch: number;
@@ -58,8 +63,7 @@ export class ShardHost implements Surroundings, KernelListener {
   context: Context | undefined = undefined;
   readonly refs: RefResolver = (name, key) => {
     const host = partOf(this.kernel, ShardHost, namespaceOf(name));
-    // A node that hosts no entities, as the main node usually does, can still use the definitions that it has loaded.
-    return (host.types.get(name) ?? findLoadedType(name) ?? host.typeOf(name)).refOn(this.kernel as never, key);
+    return host.types.get(name)?.refOn(this.kernel as never, key) ?? refByName(this.kernel, name, key);
   };
   name = '';
   types: ReadonlyMap<string, EntityType> = new Map();
@@ -68,6 +72,7 @@ export class ShardHost implements Surroundings, KernelListener {
   private hasCollections = false;
   private readonly shards = new Map<number, Shard>();
   private readonly assignedAt = new Map<number, number>();
+  private readonly refunds = new Map<string, readonly Refund[]>();
   private readonly table: ActivationTable;
   private readonly saver: Saver;
   private readonly store: StoreClient;
@@ -79,7 +84,11 @@ export class ShardHost implements Surroundings, KernelListener {
   constructor(kernel: BareKernel, namespace: Namespace) {
     this.kernel = kernel;
     this.kind = namespace;
-    this.saver = new Saver(kernel, (lease, error) => this.lose(lease, error));
+    this.saver = new Saver(
+      kernel,
+      (lease, error) => this.lose(lease, error),
+      (witness) => this.onLostCommit(witness),
+    );
     this.streams = new EntityStreams(kernel, answer);
     this.invoker = new Invoker(kernel);
     this.deadlocks = new Deadlocks(kernel);
@@ -113,6 +122,10 @@ export class ShardHost implements Surroundings, KernelListener {
       'entity-stopping': { fields: [], handle: () => this.routers.forEach((each) => void (each.isStopping = true)) },
       'entity-end-streams': { fields: [], handle: () => this.routers.forEach((each) => void each.endStreams()) },
     });
+  }
+
+  get isExclusive(): boolean {
+    return this.saver.isExclusive;
   }
 
   get activeCount(): number {
@@ -214,6 +227,10 @@ export class ShardHost implements Surroundings, KernelListener {
     return this.hasCollections ? this.store.itemsOf(activation) : undefined;
   }
 
+  partsOf(activation: Activation): StoredParts {
+    return this.store.partsOf(activation, (lease, error) => this.lose(lease, error));
+  }
+
   findDone(senders: readonly string[], receiver: string): Promise<readonly string[]> {
     return this.store.findDone(senders, receiver);
   }
@@ -309,6 +326,8 @@ export class ShardHost implements Surroundings, KernelListener {
   private activate(activation: Activation, record: Uint8Array | undefined): void {
     if (activation.isClosed) return;
     const { name } = activation.type;
+    activation.refunds = this.refunds.get(activation.id) ?? activation.refunds;
+    this.refunds.delete(activation.id);
     const onFailed = (err: unknown): void => {
       if (!this.orphans.has(name)) activation.log.error({ err }, 'an entity could not be activated');
       if (!this.types.has(name)) this.orphans.add(name);
@@ -348,6 +367,16 @@ export class ShardHost implements Surroundings, KernelListener {
     for (const activation of shard.activations) for (const work of activation.close()) work.answer([Outcome.Moved]);
   }
 
+  /** Any entity in memory may have had a part in the lost commit, so all are loaded again. */
+  private onLostCommit({ log, type, key }: Activation): void {
+    const message = `The entity store no longer has changes that it had acknowledged, as a call to ${nameOf(type.name, key)} showed. The entities continue from the stored state. Repeat the call, and use synchronous replication.`;
+    const err = storeError('TROUPE_ENTITY_STORE_UNAVAILABLE', message, { type: type.name, key });
+    log.error({ err }, 'the entity store has lost a commit');
+    const leases = [...this.shards].map(([number, { epoch }]): Lease => [number, epoch]);
+    for (const lease of leases) this.drop(lease, 'lost', err);
+    this.router.coordinator.call(0, { op: 'entity-lost', leases, isFenced: false }).catch(() => {});
+  }
+
   private lose(lease: Lease, error: unknown): void {
     if (!this.drop(lease, 'lost', error)) return;
     const message = { op: 'entity-lost', leases: [lease], isFenced: error === undefined } as const;
@@ -364,6 +393,8 @@ export class ShardHost implements Surroundings, KernelListener {
       for (const work of [...unsaved, ...this.invoker.abandon(activation)])
         work.answer([Outcome.Error, error === undefined ? outcomeUnknown(activation, work) : uncertain(error)]);
       this.remove(activation, reason);
+      if (reason === 'lost' && activation.refunds.length > 0) this.refunds.set(activation.id, activation.refunds);
+      if (this.refunds.size > REFUNDS_MAX) this.refunds.delete(this.refunds.keys().next().value as string);
     }
     return this.shards.delete(lease[0]);
   }

@@ -1,13 +1,17 @@
-/** One node's reads from the store, which is on the main node. */
+/** One node's calls to the store, which is on the main node, except for the batches of the saver. */
 
+import { hash } from 'node:crypto';
 import type { BareKernel } from '@troupe/actors/host';
 import type { Activation } from '../activation/activation.ts';
+import type { StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
-import { peekRecord } from '../data/record.ts';
+import { endOf, escapeId, peekRecord } from '../data/record.ts';
+import { ReadHealth } from '../delivery/blame.ts';
 import { nextDue } from '../delivery/reminders.ts';
-import { namespaceOf } from '../namespaces.ts';
+import { moved } from '../errors.ts';
+import { namespaceOf, qualified } from '../namespaces.ts';
 import { splitId } from '../routing/placement.ts';
-import type { CoordinatorMessage } from '../routing/protocol.ts';
+import type { CoordinatorMessage, Lease } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
 import type { EntityId } from '../store/entity-store.ts';
 
@@ -28,10 +32,43 @@ export class StoreClient {
     return this.call((ids[0] as EntityId).type, { op: 'entity-load', ids: ids.slice(0, LOAD_MAX) });
   }
 
-  itemsOf({ type: { name: type }, key }: Activation): StoredItems {
+  itemsOf(activation: Activation): StoredItems {
+    const [type, key] = [activation.type.name, activation.key];
+    const read = <T>(message: CoordinatorMessage): Promise<T> =>
+      (activation.reads ??= new ReadHealth(this.kernel.timers)).track(this.call<T>(type, message));
     return {
-      get: (item) => this.call(type, { op: 'entity-item', id: { type, key, item } }),
-      list: (range) => this.call(type, { op: 'entity-items', range: { ...range, type, key } }),
+      get: (item) => read({ op: 'entity-item', id: { type, key, item } }),
+      list: (range) => read({ op: 'entity-items', range: { ...range, type, key } }),
+    };
+  }
+
+  /** Parts are written under their entity's lease, so a former owner can neither add nor delete one. */
+  partsOf(activation: Activation, lose: (lease: Lease, error: unknown) => void): StoredParts {
+    const { shard, epoch, surroundings } = activation;
+    const type = qualified(namespaceOf(activation.id), '#attachment');
+    const owner = hash('sha256', escapeId(activation.id), 'base64url').slice(0, 22);
+    const idOf = (id: string, index: number): EntityId => ({ type, key: `${owner}.${id}.${index}` });
+    const save = async (ids: readonly EntityId[], record?: Uint8Array): Promise<void> => {
+      if (activation.phase === 'removed') throw moved(activation);
+      const changes = ids.map((id) => ({ ...id, shard, epoch, record, dueAt: undefined }));
+      let error: unknown;
+      try {
+        if ((await this.call<readonly number[]>(type, { op: 'entity-save', changes })).length === 0) return;
+      } catch (thrown) {
+        error = thrown;
+      }
+      lose([shard, epoch], error);
+      throw moved(activation);
+    };
+    return {
+      newId: () => `${epoch.toString(36)}-${surroundings.nextSerial().toString(36)}`,
+      write: (id, index, part) => save([idOf(id, index)], part),
+      delete: (id, length) => save(Array.from({ length }, (_, index) => idOf(id, index))),
+      read: async (id, index) => {
+        const [part] = await this.load([idOf(id, index)]);
+        if (part === undefined) throw new Error(`Part ${index} of its attachment ${id} is missing.`);
+        return part;
+      },
     };
   }
 
@@ -51,7 +88,8 @@ export class StoreClient {
       for (const bytes of records) {
         const sender = senders[at++] as string;
         const record = bytes && peekRecord(splitId(sender).type, bytes);
-        const isPending = record?.extras?.outbox?.messages.some(([to]) => to === receiver);
+        const outbox = record?.extras?.outbox;
+        const isPending = outbox?.attached !== undefined || outbox?.messages.some(([to]) => to === receiver);
         if (bytes === undefined || (record !== undefined && !isPending)) done.push(sender);
       }
     }
@@ -71,7 +109,7 @@ export class StoreClient {
     const since = Math.min(nextDue(reminders), extras?.outbox?.retryAt ?? Infinity);
     const dueAt =
       now + Math.min(Math.max(since === Infinity ? POSTPONE.max / 10 : now - since, POSTPONE.min), POSTPONE.max);
-    const changes = [{ type: type.name, key, shard, epoch, record, dueAt }];
+    const changes = [{ type: type.name, key, shard, epoch, record, dueAt, expected: endOf(record) }];
     return (await this.call<readonly number[]>(type.name, { op: 'entity-save', changes })).length === 0;
   }
 

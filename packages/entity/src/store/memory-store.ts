@@ -13,6 +13,7 @@ export function memoryStore(epoch = 0): OpenEntityStore {
   tables.data.epochs.fill(epoch);
   return {
     isExclusive: true,
+    identity: { id: `memory-${epoch.toString(36)}`, kind: '', name: '' },
     claim: async (shards) => tables.claim(shards),
     epochs: async (shards) => tables.epochs(shards),
     load: async (ids) => tables.load(ids),

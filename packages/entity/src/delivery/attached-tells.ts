@@ -1,0 +1,85 @@
+/**
+ * The stored form of tells that do not fit in their sender's record. They are written to an attachment before their
+ * handler commits. The record then lists the ranges of those that are still unacknowledged.
+ */
+
+import type { MessageContext } from '@troupe/actors';
+import { type Attachments, PART_BYTES } from '../data/attachments.ts';
+import { escapeId, type OutboxRange, pack, unescapeId, unpack } from '../data/record.ts';
+import { shardOfId } from '../routing/placement.ts';
+import { Outgoing } from './outgoing.ts';
+
+type Row = readonly [to: string, kind: string, payload: Uint8Array, context: MessageContext | undefined];
+
+export class AttachedTells {
+  bytes = 0;
+  private readonly attachments: Attachments;
+  /** The unacknowledged messages of each attachment. */
+  private readonly messages = new Map<string, Set<Outgoing>>();
+  private cached: readonly OutboxRange[] | undefined = undefined;
+
+  constructor(attachments: Attachments) {
+    this.attachments = attachments;
+  }
+
+  /** Stores the tells of a handler, and resolves with them in the order in which they must be added and sent. */
+  async write(tells: readonly Outgoing[]): Promise<Outgoing[]> {
+    // A receiver or a shard that is down then leaves few ranges behind.
+    const byReceiver = [...Map.groupBy(tells, ({ to }) => to).values()].flat();
+    const messages = [...Map.groupBy(byReceiver, ({ to }) => shardOfId(to)).values()].flat();
+    let bytes = 0;
+    const parts = [...Map.groupBy(messages, ({ size }) => Math.floor((bytes += size) / PART_BYTES)).values()];
+    const rowOf = ({ to, kind, payload, context }: Outgoing): Row => [escapeId(to), kind, payload, context];
+    const id = await this.attachments.write(parts.length, (index) => pack(parts[index]?.map(rowOf)));
+    for (const [index, message] of messages.entries()) message.position = [id, index];
+    return messages;
+  }
+
+  async read(ranges: readonly OutboxRange[]): Promise<Outgoing[]> {
+    const messages: Outgoing[] = [];
+    for (const [id, some] of Map.groupBy(ranges, ([attachment]) => attachment)) {
+      const rows: Row[] = [];
+      for await (const part of this.attachments.read(id)) for (const row of unpack(part) as Row[]) rows.push(row);
+      for (const [, first, count, epoch, serial] of some)
+        for (let offset = 0; offset < count; offset++) {
+          const [to, kind, payload, context] = rows[first + offset] as Row;
+          const message = new Outgoing(unescapeId(to), kind, payload, context);
+          message.sequence = [epoch, serial + offset];
+          message.position = [id, first + offset];
+          messages.push(message);
+        }
+    }
+    return messages;
+  }
+
+  add(id: string, message: Outgoing): void {
+    this.messages.set(id, (this.messages.get(id) ?? new Set()).add(message));
+    this.bytes += message.size;
+    this.cached = undefined;
+  }
+
+  delete(id: string, message: Outgoing): void {
+    this.messages.get(id)?.delete(message);
+    this.bytes -= message.size;
+    this.cached = undefined;
+  }
+
+  /** Returns the ranges for a save, and releases the attachments that have none. */
+  ranges(): readonly OutboxRange[] {
+    for (const [id, { size }] of this.messages)
+      if (size === 0 && this.messages.delete(id)) this.attachments.release(id);
+    return (this.cached ??= [...this.messages].flatMap(([id, messages]) => rangesOf(id, messages)));
+  }
+}
+
+function rangesOf(id: string, messages: Iterable<Outgoing>): OutboxRange[] {
+  const ranges: { first: number; count: number; epoch: number; serial: number }[] = [];
+  for (const { position, sequence } of messages) {
+    const index = position?.[1] as number;
+    const [epoch, serial] = sequence;
+    const last = ranges.at(-1);
+    if (last?.epoch === epoch && last.first + last.count === index && last.serial + last.count === serial) last.count++;
+    else ranges.push({ first: index, count: 1, epoch, serial });
+  }
+  return ranges.map(({ first, count, epoch, serial }) => [id, first, count, epoch, serial]);
+}

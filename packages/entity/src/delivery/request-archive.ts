@@ -1,0 +1,111 @@
+/**
+ * The request ids of a busy entity that no longer fit in its record. Each page is one attachment. In memory it stays
+ * encoded, with the sorted hashes of its ids.
+ */
+
+import { hashKey } from '@troupe/hash-ring';
+import type { Attachments } from '../data/attachments.ts';
+import { type Extras, pack, type Request, unpack } from '../data/record.ts';
+
+/** How long a request id is kept, in milliseconds. */
+export const RETENTION = 600_000;
+/** Beyond this size, which is about 400,000 UUIDs with small replies, the oldest page is dropped early. */
+const BYTES_MAX = 2 ** 25;
+
+interface Page {
+  /** Undefined until the page is durable. */
+  attachment: string | undefined;
+  readonly bytes: Uint8Array;
+  readonly hashes: Uint32Array;
+  readonly expiresAt: number;
+  /** Whether the entity has been erased since the page was written. */
+  isErased: boolean;
+}
+
+export class RequestArchive {
+  /** Undefined if the entity is not durable. */
+  private readonly attachments: Attachments | undefined;
+  /** Newest first. */
+  private readonly pages: Page[] = [];
+  private bytes = 0;
+
+  constructor(attachments: Attachments | undefined) {
+    this.attachments = attachments;
+  }
+
+  /** When the last page can be deleted. */
+  get expiresAt(): number {
+    return this.pages[0]?.expiresAt ?? Number.POSITIVE_INFINITY;
+  }
+
+  async load(rows: NonNullable<Extras['archive']>, now: number): Promise<void> {
+    for (const [attachment, expiresAt, isErased] of rows.toReversed()) {
+      if (expiresAt <= now) continue;
+      for await (const bytes of this.attachments?.read(attachment) ?? [])
+        Object.assign(this.addPage(unpack(bytes) as Request[], bytes), { attachment, isErased });
+    }
+  }
+
+  /** Resolves when the requests are durable. */
+  async add(requests: readonly Request[]): Promise<void> {
+    const page = this.addPage(requests, pack(requests));
+    page.attachment = (await this.attachments?.write(1, () => page.bytes)) ?? '';
+  }
+
+  find(kind: string, id: string): Request | undefined {
+    const hash = hashKey(id) >>> 0;
+    for (const { hashes, bytes, isErased } of this.pages) {
+      if (!includes(hashes, hash)) continue;
+      const row = (unpack(bytes) as Request[]).find((each) => each[0] === id && each[2] === kind);
+      if (row !== undefined)
+        return isErased && row[4] !== undefined ? [id, row[1], kind, row[3], row[4], 'later'] : row;
+    }
+    return undefined;
+  }
+
+  onErased(): void {
+    for (const page of this.pages) page.isErased = true;
+  }
+
+  /** Drops the pages that have expired or exceed the limit. @returns whether one was dropped early */
+  trim(now: number): boolean {
+    let isEarly = false;
+    for (let page = this.pages.at(-1); page?.attachment !== undefined; page = this.pages.at(-1)) {
+      if (page.expiresAt > now && this.bytes <= BYTES_MAX) break;
+      isEarly ||= page.expiresAt > now;
+      this.pages.pop();
+      this.bytes -= page.bytes.length;
+      this.attachments?.release(page.attachment);
+    }
+    return isEarly;
+  }
+
+  writeTo(extras: Extras): void {
+    const durable = this.pages.filter(({ attachment }) => attachment !== undefined);
+    if (durable.length > 0)
+      extras.archive = durable.map(({ attachment, expiresAt, isErased }) => [
+        attachment as string,
+        expiresAt,
+        isErased,
+      ]);
+  }
+
+  private addPage(requests: readonly Request[], bytes: Uint8Array): Page {
+    const hashes = Uint32Array.from(requests, ([id]) => hashKey(id)).sort();
+    const expiresAt = requests.reduce((latest, [, , , at = 0]) => Math.max(latest, at), 0) + RETENTION;
+    const page = { attachment: undefined, bytes, hashes, expiresAt, isErased: false };
+    this.pages.unshift(page);
+    this.bytes += bytes.length;
+    return page;
+  }
+}
+
+function includes(sorted: Uint32Array, value: number): boolean {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((sorted[middle] as number) < value) low = middle + 1;
+    else high = middle;
+  }
+  return sorted[low] === value;
+}
