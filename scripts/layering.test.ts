@@ -123,7 +123,7 @@ describe('layering', () => {
 
   it('limits a package to its allowed siblings', () => {
     const broadcast = pack('broadcast', { 'a.ts': "import '@troupe/codec';" }, on('@troupe/codec'));
-    expect(check([broadcast, pack('codec', {})])).toEqual([expect.stringContaining('broadcast imports protocol only')]);
+    expect(check([broadcast, pack('codec', {})])).toEqual([expect.stringContaining('broadcast imports protocol')]);
   });
 
   it('rejects a package without a layer', () => {

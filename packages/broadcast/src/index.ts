@@ -1,6 +1,21 @@
 export { type BestEffortBroadcast, bestEffortBroadcast } from './best-effort-broadcast.ts';
 export { type CausalBroadcast, type CausalEnvelope, causalBroadcast } from './causal-broadcast.ts';
 export type { ConsensusIndication, ConsensusRequest } from './consensus.ts';
+export type {
+  BroadcastRejection,
+  DurableBroadcastIndication,
+  DurableBroadcastOptions,
+  DurableBroadcastReply,
+  DurableBroadcastRequest,
+  DurableDelivery,
+} from './durable/interface.ts';
+export { durableCausal, durableFifo, durableReliable, type LoggedBroadcast } from './durable/logged-broadcast.ts';
+export {
+  type DurableLeadership,
+  type DurableLeadershipOptions,
+  durableLeadership,
+} from './durable/lowest-epoch-leader.ts';
+export { type DurableTotalOrder, type DurableTotalOrderOptions, durableTotalOrder } from './durable/raft-broadcast.ts';
 export { type EagerReliableBroadcast, eagerReliableBroadcast } from './eager-reliable-broadcast.ts';
 export { type EventualLeaderDetector, eventualLeaderDetector } from './eventual-leader-detector.ts';
 export {

@@ -25,7 +25,7 @@ const consensusLayers = <V>() =>
  * Creates a reliable broadcast stack. All correct nodes deliver the same messages, in any order.
  *
  * Like the other ready-made stacks, it needs lossless links and excludes restarted nodes. Add a `perfectLink` on a
- * lossy network.
+ * lossy network. For members that restart, use `durableReliable`.
  *
  * @example
  * const overThreads = reliable<string>();

@@ -5,7 +5,8 @@ import type { Effects } from './effects.ts';
 import type { Event } from './event.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
-const IGNORED = 'an event at a node that has crashed before';
+/** The reason with which a restarted node ignores its events. A host can watch for it, and report the node. */
+export const CRASH_STOPPED = 'an event at a node that has crashed before';
 
 /** The shape of the core that `crashStop` returns. */
 export type CrashStop<S extends CoreShape> = Omit<S, 'State' | 'Layers'> & {
@@ -47,7 +48,7 @@ class CrashStopCore implements Core<AnyShape> {
 
   step(state: CrashStopState, event: Event<AnyShape>, out: Effects<AnyShape>): void {
     if (event.kind === 'start') state.crashed = event.restarted;
-    if (state.crashed) out.ignore(IGNORED);
+    if (state.crashed) out.ignore(CRASH_STOPPED);
     else assertSynchronous(this.#core.step(state.core, event, out), this.#core.name);
   }
 }

@@ -1,5 +1,6 @@
 /** Exports for other Troupe packages. They may change in any release. */
 
+export { CRASH_STOPPED } from './crash-stop.ts';
 export { isBuiltIn, localPrototypeOf } from './realms.ts';
 export {
   type AttemptProgress,

@@ -24,6 +24,8 @@ export const SERVICE_ERRORS = {
     'A read-only request failed, because the member’s core or machine threw, or its reply is not data. See the cause.',
   TROUPE_SERVICE_FOREIGN_STORE:
     'The path holds other files, or a store of another service, version or format. Use the original definition and name, or another directory.',
+  TROUPE_SERVICE_MEMBER_LEFT:
+    'The member has restarted, so its crash-stop layer ignored the request. The layers above it may have changed their state. Use another member, or a stack that recovers, such as durableReliable.',
   TROUPE_SERVICE_NOT_RUNNING:
     'No member of a service with that name is running. Start it first, or check the `name` option.',
   TROUPE_SERVICE_OUTCOME_UNKNOWN:

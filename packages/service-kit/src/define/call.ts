@@ -8,6 +8,8 @@ import { askMember, type Outcome } from '../ask-member.ts';
 import { CallRecord } from '../calls/call-record.ts';
 import { serviceError } from '../errors.ts';
 import type { Lifetime } from '../lifetime.ts';
+import { HAS_LEFT } from './crash-stop-watch.ts';
+import { LEFT } from './member-core.ts';
 import type { Members } from './members.ts';
 
 /** The pause after every member has failed. */
@@ -34,6 +36,8 @@ export class Call {
   /** Cancels the ask in flight when the signal aborts or the handle closes. */
   readonly #controller = new AbortController();
   #attemptTimeout: number;
+  /** The members that have replied that they have left the protocol. */
+  #left: readonly NodeId[] = [];
   #hasFailed = false;
   #isLostTooOften = false;
 
@@ -73,16 +77,26 @@ export class Call {
       for (const id of candidates) {
         const ref = this.#members.reachable(id);
         const timeout = Math.min(this.#timeLeft, this.#attemptTimeout);
-        if (ref === undefined || timeout === 0) continue;
+        if (ref === undefined || timeout === 0 || this.#left.includes(id)) continue;
         const sentAt = host.now();
         this.#record.beginAttempt();
-        const outcome = await askMember(host, ref, { kind: 'request', request }, { timeout, signal });
-        if (outcome.kind === 'replied') return outcome.reply;
-        this.#onFailure(id, outcome, candidates.length, sentAt);
+        const outcome = await askMember(host, ref, { kind: 'request', request, readsLeft: true }, { timeout, signal });
+        if (outcome.kind !== 'replied') this.#onFailure(id, outcome, candidates.length, sentAt);
+        else if ((outcome.reply as { readonly kind?: unknown } | null)?.kind === LEFT) this.#onLeft(id, candidates);
+        else return outcome.reply;
       }
       await this.#record.pause(this.#lifetime, PAUSE);
     }
     throw this.#error();
+  }
+
+  /** Throws unless the request can go to another member. The layers above the stopped one have handled it. */
+  #onLeft(member: NodeId, candidates: readonly NodeId[]): void {
+    this.#record.endAttempt(false);
+    this.#members.failed(member);
+    this.#left = [...this.#left, member];
+    if (this.#plan.isRepeatable && candidates.some((id) => !this.#left.includes(id))) return;
+    throw this.#unanswered('TROUPE_SERVICE_MEMBER_LEFT', `the member ${member} ${HAS_LEFT}`, undefined);
   }
 
   /** Throws if the request must not be sent again. */
@@ -139,8 +153,9 @@ export class Call {
     const { member } = this.#plan;
     const { name } = this.#lifetime;
     const data = { name, ...(member !== undefined && { member }) };
+    const result = this.#left.length > 0 ? 'did not reach the group' : 'had no effect';
     if (!this.#record.mayHaveEffect)
-      return serviceError(code, `A request to '${name}' had no effect: ${reason}`, data, cause);
+      return serviceError(code, `A request to '${name}' ${result}: ${reason}`, data, cause);
     const message = `A request to '${name}' may have taken effect, so read the state before you repeat it. It has no reply because ${reason}`;
     return serviceError('TROUPE_SERVICE_OUTCOME_UNKNOWN', message, data, cause);
   }

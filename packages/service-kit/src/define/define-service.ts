@@ -28,6 +28,7 @@ import { addCheck, watchStoreSize } from '../monitoring/service-monitor.ts';
 import { createdOnFirstUse, serviceName } from '../options.ts';
 import { attachService, mustRunDefinition, startService } from '../service-handle.ts';
 import { CoreHandle, type RepeatSettings } from './core-handle.ts';
+import { HAS_LEFT } from './crash-stop-watch.ts';
 import { isOwnReply, type Member, type MemberRef, memberCore } from './member-core.ts';
 import { memberStorage, raiseRestored, restoreLog, volumes, writeIdentity } from './member-storage.ts';
 import { Members, PROTOCOL } from './members.ts';
@@ -163,7 +164,12 @@ export function defineService<S extends GroupShape, Details = undefined>(
         const handle = new CoreHandle<S, Details>(lifetime, members, handleSettings, name);
         watchStoreSize(lifetime, name, storage);
         addCheck(lifetime, name, async ({ timeout }) => {
-          const view = { isClustered: placement.isClustered, members: membersIn(await handle.status({ timeout })) };
+          const view = {
+            isClustered: placement.isClustered,
+            members: membersIn(await handle.status({ timeout }), ({ hasLeft }) =>
+              hasLeft ? { problem: `It ${HAS_LEFT}` } : {},
+            ),
+          };
           return groupFindings(lifetime, name, view);
         });
         return handle;

@@ -2,14 +2,24 @@
 import type { CoreProtocol, GroupShape, Ref } from '@troupe/actors';
 import type { AnyShape, Core, Event, NodeId, Shape, Ticks } from '@troupe/protocol';
 import type { StoreLocation } from '../volumes/location.ts';
+import { CrashStopWatch } from './crash-stop-watch.ts';
 import { type CopyRequest, copiers, serveCopy } from './member-copy.ts';
 
 /** The shape of a wrapped core. `storeLocation` is null for a member in memory. */
 export type Member = Shape<
   Omit<AnyShape, 'Options' | 'State' | 'Request' | `Lower${string}`> & {
     Options: GroupShape['Options'] & { readonly storeLocation: StoreLocation | null };
-    State: { readonly members: readonly NodeId[]; readonly core: unknown; readonly location?: StoreLocation | null };
-    Request: { readonly kind: 'status' } | CopyRequest | { readonly kind: 'request'; readonly request: unknown };
+    State: {
+      readonly members: readonly NodeId[];
+      readonly core: unknown;
+      readonly location?: StoreLocation | null;
+      hasLeft?: boolean;
+    };
+    /** `readsLeft` means that the caller knows the reply `LEFT`. Release 0.2 would take it for the core's. */
+    Request:
+      | { readonly kind: 'status' }
+      | CopyRequest
+      | { readonly kind: 'request'; readonly request: unknown; readonly readsLeft?: true };
   }
 >;
 
@@ -19,15 +29,19 @@ const STATUS = 'troupe/status';
 /** The kind of a `CopyReply`, and the timer that ends a pause. */
 const COPY = 'troupe/copy';
 
+/** The kind of the reply to a request that a crash-stop layer has ignored. */
+export const LEFT = 'troupe/left';
+
 export interface StatusReply {
   readonly kind: typeof STATUS;
   readonly members: readonly NodeId[];
   readonly status: unknown;
+  readonly hasLeft?: boolean;
 }
 
 /** Whether a reply is the wrapper's and not the core's. */
 export const isOwnReply = (reply: unknown): boolean =>
-  [STATUS, COPY].includes((reply as StatusReply | undefined)?.kind as string);
+  [STATUS, COPY, LEFT].includes((reply as StatusReply | undefined)?.kind as string);
 
 /** The durable state of a member that has run and stored no record. Unlike undefined, it makes `restarted` true. */
 export const NO_RECORDS: unique symbol = Symbol('no records');
@@ -48,16 +62,28 @@ export function memberCore(
     step(state, event, out) {
       const { location = null } = state;
       if (event.kind === 'timeout' && event.timer === COPY) return void (location && copiers.get(location)?.expire());
+      if (event.kind === 'start' && event.restarted) {
+        const watch = new CrashStopWatch(out as never, null);
+        const result = core.step(state.core, event, watch);
+        state.hasLeft = watch.isIgnored;
+        return result;
+      }
       if (event.kind !== 'request') return core.step(state.core, event as Event<AnyShape>, out as never);
       const { now, id, request } = event;
-      if (request.kind === 'request')
-        return core.step(state.core, { kind: 'request', now, id, request: request.request }, out as never);
+      if (request.kind === 'request') {
+        const inner = { kind: 'request', now, id, request: request.request } as const;
+        if (!state.hasLeft || !request.readsLeft) return core.step(state.core, inner, out as never);
+        const watch = new CrashStopWatch(out as never, id);
+        core.step(state.core, inner, watch);
+        for (const reply of watch.isIgnored ? [{ kind: LEFT }] : watch.replies) out.reply(id, reply);
+        return;
+      }
       if (request.kind === 'copy') {
         if (request.step === 'pause') out.setTimer(COPY, pauseTicks);
         return out.reply(id, serveCopy(location, request));
       }
       const reply: StatusReply = { kind: STATUS, members: state.members, status: statusOf?.(state.core as never) };
-      out.reply(id, reply);
+      out.reply(id, state.hasLeft ? { ...reply, hasLeft: true } : reply);
     },
     ...(core.fold !== undefined && { fold: core.fold.bind(core) }),
   };

@@ -17,6 +17,8 @@ export interface MemberStatus<Details> {
   readonly node: string;
   /** The result of the definition's `status` function. */
   readonly details: Details;
+  /** Set if the member has restarted on a crash-stop stack, and so takes no more part in the protocol. */
+  readonly hasLeft?: true;
 }
 
 /** Identifies the actor definition that runs the members. */
@@ -89,7 +91,7 @@ export class Members {
     try {
       const reply: StatusReply = await this.#host.detached(() => ref.ask.request({ kind: 'status' }, { timeout }));
       this.listed = reply.members;
-      return { node: ref.node, details: reply.status };
+      return { node: ref.node, details: reply.status, ...(reply.hasLeft && { hasLeft: true }) };
     } catch (error) {
       return unwrapRejection(error) as Error;
     }

@@ -1,0 +1,186 @@
+/**
+ * A member's messages in the order of delivery, and the latest checkpoint of the layer above. Both are kept as bytes, so
+ * their size is known and no other layer can change them.
+ */
+import {
+  assertOption,
+  type Effects,
+  isTroupeError,
+  type NodeId,
+  type RequestEvent,
+  type RequestId,
+  type Shape,
+  type Ticks,
+} from '@troupe/protocol';
+import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
+import { isSequence } from '../group.ts';
+import type {
+  BroadcastRejection,
+  DurableBroadcastIndication,
+  DurableBroadcastOptions,
+  DurableBroadcastReply,
+  DurableBroadcastRequest,
+} from './interface.ts';
+
+const DEFAULTS = { logEntriesMax: 65_536, logBytesMax: 64 << 20, retransmitTicks: 50 } as const;
+const MESSAGE_BYTES_MAX = 4 << 20;
+/** A checkpoint is due after this many deliveries, or after a quarter of either limit of the log. */
+const CHECKPOINT_ENTRIES = 1_024;
+/** A page of messages ends when it has reached either limit. */
+const PAGE = { entries: 1_024, bytes: 256 << 10 } as const;
+
+type Upward = Pick<
+  Effects<Shape<{ Reply: DurableBroadcastReply; Indication: DurableBroadcastIndication<unknown> }>>,
+  'reply' | 'indicate'
+>;
+
+/** @internal */
+export interface LogEntry {
+  readonly origin: NodeId;
+  readonly data: Uint8Array;
+}
+
+/** @internal */
+export interface Checkpoint {
+  readonly index: number;
+  readonly data: Uint8Array;
+}
+
+/** @internal */
+export interface Size {
+  entries: number;
+  bytes: number;
+}
+
+/** @internal */
+export interface DeliveryLog<E extends LogEntry = LogEntry> {
+  readonly limits: Readonly<Size>;
+  readonly retransmitTicks: Ticks;
+  /** The index before that of the first entry. */
+  base: number;
+  readonly entries: E[];
+  bytes: number;
+  /** The index of the latest delivery in this incarnation. */
+  delivered: number;
+  checkpoint: Checkpoint | null;
+  /** The deliveries since a checkpoint was last due. */
+  recent: Size;
+}
+
+/** @throws TROUPE_CORE_OPTIONS */
+export function createLog<E extends LogEntry>(options: DurableBroadcastOptions): DeliveryLog<E> {
+  const positive = (name: keyof typeof DEFAULTS): number => {
+    const value = options[name] ?? DEFAULTS[name];
+    assertOption(isSequence(value) && value > 0, `options.${name} to be a positive integer`, value);
+    return value;
+  };
+  return {
+    limits: { entries: positive('logEntriesMax'), bytes: positive('logBytesMax') },
+    retransmitTicks: positive('retransmitTicks') as Ticks,
+    base: 0,
+    entries: [],
+    bytes: 0,
+    delivered: 0,
+    checkpoint: null,
+    recent: { entries: 0, bytes: 0 },
+  };
+}
+
+export const lastIndex = ({ base, entries }: DeliveryLog): number => base + entries.length;
+
+export function append<E extends LogEntry>(log: DeliveryLog<E>, entry: E): void {
+  log.entries.push(entry);
+  log.bytes += entry.data.length;
+}
+
+/** Drops the entries up to `index`. */
+export function compact(log: DeliveryLog, index: number): void {
+  if (index <= log.base) return;
+  for (const { data } of log.entries.splice(0, index - log.base)) log.bytes -= data.length;
+  log.base = index;
+}
+
+/** Delivers the entries up to `index`, beginning with the checkpoint if the layer above has not reached it. */
+export function deliverUpTo(log: DeliveryLog, index: number, out: Upward): void {
+  const { checkpoint, limits } = log;
+  if (checkpoint !== null && checkpoint.index > log.delivered) {
+    log.delivered = checkpoint.index;
+    out.indicate({ kind: 'restore', index: checkpoint.index, state: plainFromBytes(checkpoint.data) });
+  }
+  while (log.delivered < index) {
+    const { origin, data } = log.entries[log.delivered++ - log.base] as LogEntry;
+    log.recent.bytes += data.length;
+    const isCheckpointDue =
+      ++log.recent.entries >= Math.min(CHECKPOINT_ENTRIES, limits.entries / 4) || log.recent.bytes >= limits.bytes / 4;
+    if (isCheckpointDue) log.recent = { entries: 0, bytes: 0 };
+    out.indicate({
+      kind: 'deliver',
+      from: origin,
+      message: plainFromBytes(data),
+      index: log.delivered,
+      isCheckpointDue,
+    });
+  }
+}
+
+/**
+ * Handles a checkpoint or an unacceptable request completely. For a valid broadcast, returns the message to send.
+ *
+ * @param queued messages outside the log that count against its limits
+ */
+export function admit(
+  log: DeliveryLog,
+  { id, request }: RequestEvent<DurableBroadcastRequest<unknown>>,
+  out: Upward,
+  queued: Size = { entries: 0, bytes: 0 },
+): Uint8Array | undefined {
+  const isCheckpoint = request?.kind === 'checkpoint' && isSequence(request.index) && request.index <= log.delivered;
+  if (!isCheckpoint && request?.kind !== 'broadcast')
+    return reject(out, id, 'invalid', `Expected a broadcast, or a checkpoint with an index up to ${log.delivered}.`);
+  let data: Uint8Array;
+  try {
+    data = plainToBytes(request.kind === 'checkpoint' ? request.state : request.message);
+  } catch (error) {
+    if (!isTroupeError(error)) throw error;
+    return reject(out, id, 'invalid', error.message);
+  }
+  if (request.kind === 'checkpoint') {
+    if (request.index > (log.checkpoint?.index ?? 0)) log.checkpoint = { index: request.index, data };
+    return void out.reply(id, { kind: 'accepted' });
+  }
+  if (data.length > MESSAGE_BYTES_MAX)
+    return reject(out, id, 'invalid', `The message has ${data.length} bytes, and the limit is ${MESSAGE_BYTES_MAX}.`);
+  const [entries, bytes] = [log.entries.length + queued.entries, log.bytes + queued.bytes];
+  if (entries < log.limits.entries && bytes < log.limits.bytes) return data;
+  const detail = `The log is full, with ${entries} messages of ${bytes} bytes in total. Check that the members are up, and request a checkpoint when one is due.`;
+  return reject(out, id, 'log-full', detail);
+}
+
+function reject(out: Upward, id: RequestId | null, reason: BroadcastRejection['reason'], detail: string): undefined {
+  if (id === null) out.indicate({ kind: 'rejected', reason, detail });
+  else out.reply(id, { kind: 'rejected', reason, detail });
+}
+
+/** Returns whether a peer's bytes can be delivered. Once stored, other bytes would fail every restart. */
+export function isMessageData(data: unknown): data is Uint8Array {
+  try {
+    plainFromBytes(data as Uint8Array);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Splits entries into pages that each fit in one message. */
+export function* pagesOf<E extends Pick<LogEntry, 'data'>>(entries: Iterable<E>): Generator<E[], undefined> {
+  let page: E[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    bytes += entry.data.length;
+    if (page.push(entry) < PAGE.entries && bytes < PAGE.bytes) continue;
+    yield page;
+    page = [];
+    bytes = 0;
+  }
+  if (page.length > 0) yield page;
+}

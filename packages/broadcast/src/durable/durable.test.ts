@@ -1,0 +1,89 @@
+import { type AnyShape, type Core, EffectRecorder, type NodeId, nodeId, ticks } from '@troupe/protocol';
+import { checkCore, TestNetwork } from '@troupe/protocol/testing';
+import { describe, expect, it } from 'vitest';
+import { durableCausal, durableFifo, durableLeadership, durableTotalOrder } from '../index.ts';
+import { ledgerOn } from '../sim/ledger.ts';
+
+const nodes = ['n1', 'n2', 'n3'].map(nodeId);
+const [n1, n2, n3] = nodes as [NodeId, NodeId, NodeId];
+const broadcasts = [durableFifo(), durableCausal(), durableTotalOrder()] as Core<AnyShape>[];
+
+const networkOf = (core: object, more = {}, record = false) =>
+  new TestNetwork(core as Core<AnyShape>, { seed: 1, nodes: 3, options: (self) => ({ self, nodes, ...more }), record });
+const replies = ({ log }: TestNetwork<AnyShape>) =>
+  log.flatMap((each) => (each.kind === 'reply' ? [each.reply.reason ?? each.reply.kind] : []));
+const indications = ({ log }: TestNetwork<AnyShape>, node: NodeId) =>
+  log.flatMap((each) => (each.kind === 'indication' && each.node === node ? [each.indication] : []));
+
+describe.each(broadcasts)('$name', (core) => {
+  it('is pure, also across a restart', () => {
+    const stacked = ledgerOn(core) as Core<AnyShape>;
+    const network = networkOf(stacked, { logEntriesMax: 8 }, true);
+    for (const [post, node] of nodes.entries()) network.request(node, post);
+    network.run(400);
+    network.crash(n2);
+    network.restart(n2);
+    network.run(400);
+    expect(indications(network, n2).at(-1).posts.toSorted()).toEqual([0, 1, 2]);
+    checkCore(stacked, network.runs);
+  });
+
+  it('sends several pages to a member that was down', () => {
+    const network = networkOf(core);
+    network.crash(n3);
+    const messages = Array.from({ length: 6 }, (_, at) => `${at}`.repeat(150_000));
+    for (const message of messages) network.request(n1, { kind: 'broadcast', message });
+    network.run(1_000);
+    network.restart(n3);
+    network.run(1_000);
+    expect(indications(network, n3).map(({ message }) => messages.indexOf(message))).toEqual([0, 1, 2, 3, 4, 5]);
+  });
+
+  it('rejects broadcasts above the limit in bytes, until a checkpoint', () => {
+    const network = networkOf(core, { logBytesMax: 100 });
+    const broadcast = { kind: 'broadcast', message: 'x'.repeat(100) };
+    for (const request of [broadcast, broadcast, { kind: 'checkpoint', index: 1, state: 1 }, broadcast]) {
+      network.request(n1, request);
+      network.run(1_000);
+    }
+    expect(replies(network)).toEqual(['accepted', 'log-full', 'accepted', 'accepted']);
+    expect(indications(network, n1)).toMatchObject([{ index: 1, isCheckpointDue: true }, { index: 2 }]);
+  });
+
+  it.each([
+    ['null', null],
+    ['a function', { kind: 'broadcast', message: () => {} }],
+    ['a large message', { kind: 'broadcast', message: new Uint8Array(4 << 20) }],
+    ['a checkpoint of future deliveries', { kind: 'checkpoint', index: 1, state: 0 }],
+  ])('indicates the rejection of %s if no reply is wanted', (_, request) => {
+    expect(effectsOf(core, { kind: 'request', id: null, request })).toMatchObject([
+      { kind: 'indicate', indication: { kind: 'rejected', reason: 'invalid' } },
+    ]);
+  });
+});
+
+describe.each([...broadcasts, durableLeadership() as Core<AnyShape>])('$name', (core) => {
+  it('ignores malformed messages', () => {
+    const data = Uint8Array.of(255);
+    for (const message of [
+      null,
+      { kind: 'echo', probe: 0, received: [], stored: [] },
+      { kind: 'entries', stable: [0, 0, 0], entries: [{ origin: n2, sequence: 0, after: [], data }] },
+      { kind: 'submit', origin: n2, incarnation: 1, sequence: 0, messages: [data] },
+    ])
+      expect(effectsOf(core, { kind: 'message', from: n2, message })).toMatchObject([{ kind: 'ignore' }]);
+  });
+
+  it('rejects invalid options and a later format', () => {
+    expect(() => core.init({ self: n1, nodes, logEntriesMax: 0, periodTicks: 0 }, undefined)).toThrow(
+      'positive integer',
+    );
+    expect(() => core.init({ self: n1, nodes }, { format: 2 })).toThrow('has format 2');
+  });
+});
+
+function effectsOf(core: Core<AnyShape>, event: object): unknown {
+  const out = new EffectRecorder<AnyShape>();
+  core.step(core.init({ self: n1, nodes }, undefined), { now: ticks(0), ...event } as never, out);
+  return out.take();
+}

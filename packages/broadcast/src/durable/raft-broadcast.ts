@@ -1,0 +1,311 @@
+/**
+ * Total-order broadcast for members that crash and recover. It embeds a Raft member, whose state machine is the log of
+ * deliveries. A log snapshot is therefore a checkpoint of the layer above and the messages that followed it.
+ *
+ * Each member submits one batch at a time to the leader, until it sees that batch committed. Messages are numbered
+ * within a durable incarnation number, so a batch that is committed twice is delivered once.
+ */
+import {
+  type Core,
+  type Effects,
+  type Event,
+  type Name,
+  type NodeId,
+  PartPort,
+  type RequestId,
+  type Shape,
+  type Ticks,
+} from '@troupe/protocol';
+import { type Raft, type RaftCommand, type RaftIndication, type RaftResult, raft } from '@troupe/raft';
+import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
+import { isSequence, sortedGroup } from '../group.ts';
+import {
+  admit,
+  append,
+  compact,
+  createLog,
+  type DeliveryLog,
+  deliverUpTo,
+  isMessageData,
+  lastIndex,
+  pagesOf,
+} from './delivery-log.ts';
+import { FORMAT, mustHaveFormat } from './format.ts';
+import type {
+  DurableBroadcastIndication,
+  DurableBroadcastOptions,
+  DurableBroadcastReply,
+  DurableBroadcastRequest,
+} from './interface.ts';
+
+/** The wait for a batch doubles up to this multiple of `retransmitTicks`. */
+const BACKOFF_MAX = 16;
+
+/** The options of `durableTotalOrder`. */
+export interface DurableTotalOrderOptions extends DurableBroadcastOptions {
+  /** The shortest time without a leader before an election. Heartbeats are five times as frequent. @default 150 */
+  readonly electionTimeoutTicks?: Ticks;
+}
+
+interface Session {
+  readonly incarnation: number;
+  /** The number of earlier messages from this incarnation. */
+  readonly sequence: number;
+}
+
+/** @internal */
+interface Submission extends Session {
+  readonly kind: 'submit';
+  readonly origin: NodeId;
+  readonly messages: readonly Uint8Array[];
+}
+
+/** @internal */
+interface OrderedState {
+  readonly self: NodeId;
+  readonly nodes: readonly NodeId[];
+  readonly raft: Raft['State'];
+  readonly log: DeliveryLog;
+  /** By origin: its next message. */
+  sessions: Map<NodeId, Session>;
+  readonly incarnation: number;
+  isIncarnationDurable: boolean;
+  /** This incarnation's messages that are not committed yet. */
+  readonly outbox: { readonly id: RequestId | null; readonly data: Uint8Array }[];
+  outboxBytes: number;
+  /** The number of this incarnation's messages that are committed. */
+  committed: number;
+  isSubmitted: boolean;
+  backoff: number;
+}
+
+type MachineSnapshot = Pick<DeliveryLog, 'base' | 'entries' | 'checkpoint'> & Pick<OrderedState, 'sessions'>;
+
+/** @internal */
+interface OrderedInternals {
+  Durable: { readonly format: number; readonly incarnation: number; readonly raft: Raft['Durable'] | undefined };
+  State: OrderedState;
+  Message: Raft['Message'] | Submission;
+  Timer: Raft['Timer'] | 'resubmit';
+  Token: Raft['Token'] | 'incarnation';
+  Record: Raft['Record'] | { readonly kind: 'incarnation'; readonly format: number; readonly incarnation: number };
+}
+
+/** The shape of `durableTotalOrder`. */
+export type DurableTotalOrder<M, State = unknown> = Shape<
+  OrderedInternals & {
+    Options: DurableTotalOrderOptions;
+    Request: DurableBroadcastRequest<M, State>;
+    Reply: DurableBroadcastReply;
+    Indication: DurableBroadcastIndication<M, State>;
+  }
+>;
+
+type Ordered = DurableTotalOrder<unknown>;
+
+/**
+ * Creates a broadcast that survives restarts, and delivers all messages in the same order at every member. That order
+ * is also FIFO and causal. It makes progress while a majority is up, and needs no `perfectLink`.
+ *
+ * A member that has restarted or fallen far behind indicates a checkpoint, which may be another member's, and then the
+ * later deliveries. The state in a checkpoint must therefore depend only on the deliveries.
+ *
+ * @typeParam State The state in the checkpoints of the layer above.
+ */
+export function durableTotalOrder<M, State = unknown>(): Core<DurableTotalOrder<M, State>> {
+  return core as Core<DurableTotalOrder<M, State>>;
+}
+
+const core: Core<Ordered> = {
+  name: 'durable-total-order',
+  init(options, durable) {
+    mustHaveFormat(durable);
+    const { self, electionTimeoutTicks = 150 as Ticks } = options;
+    const nodes = sortedGroup(options);
+    const log = createLog(options);
+    const { entries, bytes } = log.limits;
+    const settings = {
+      self,
+      nodes,
+      cluster: core.name,
+      electionTimeoutTicks,
+      heartbeatTicks: Math.ceil(electionTimeoutTicks / 5) as Ticks,
+      snapshotEntries: Math.ceil(entries / 4),
+      snapshotBytes: Math.ceil(bytes / 4),
+      retainedEntries: Math.floor(entries / 16),
+      retainedBytes: Math.floor(bytes / 4),
+    };
+    return {
+      self,
+      nodes,
+      raft: raft.init(settings, durable?.raft),
+      log,
+      sessions: new Map(),
+      incarnation: (durable?.incarnation ?? 0) + 1,
+      isIncarnationDurable: false,
+      outbox: [],
+      outboxBytes: 0,
+      committed: 0,
+      isSubmitted: false,
+      backoff: 1,
+    };
+  },
+  fold: (durable = { format: FORMAT, incarnation: 0, raft: undefined }, record) =>
+    record.kind === 'incarnation'
+      ? { ...durable, format: record.format, incarnation: record.incarnation }
+      : { ...durable, raft: raft.fold?.(durable.raft, record) },
+  step: (state, event, out) => new Step(state, event.now, out).run(event),
+};
+
+/** One step of the core. It is also the `out` of the embedded Raft member. */
+class Step extends PartPort {
+  readonly #state: OrderedState;
+  readonly #now: Ticks;
+  readonly #out: Effects<Ordered>;
+  /** The events for Raft, which must not be re-entered. */
+  readonly #events: Event<Raft>[] = [];
+
+  constructor(state: OrderedState, now: Ticks, out: Effects<Ordered>) {
+    super();
+    this.#state = state;
+    this.#now = now;
+    this.#out = out;
+  }
+
+  run(event: Event<Ordered>): void {
+    this.#route(event);
+    this.#submit();
+    for (const next of this.#events) {
+      raft.step(this.#state.raft, next, this as Effects<Raft>);
+      this.#submit();
+    }
+  }
+
+  #route(event: Event<Ordered>): void {
+    const state = this.#state;
+    const { log, outbox } = state;
+    if (event.kind === 'start') this.#writeIncarnation();
+    if (event.kind === 'request') {
+      const data = admit(log, event, this.#out, { entries: outbox.length, bytes: state.outboxBytes });
+      if (data === undefined) return compact(log, log.checkpoint?.index ?? 0);
+      outbox.push({ id: event.id, data });
+      state.outboxBytes += data.length;
+    } else if (event.kind === 'message' && event.message?.kind === 'submit') {
+      if (state.nodes.includes(event.from) && isSubmission(event.message, event.from)) this.#propose(event.message);
+      else this.ignore('a malformed message, or one from outside the group');
+    } else if (event.kind === 'timeout' && event.timer === 'resubmit') {
+      if (!state.isIncarnationDurable) return this.#writeIncarnation();
+      state.isSubmitted = false;
+      state.backoff = Math.min(2 * state.backoff, BACKOFF_MAX);
+    } else if ('token' in event && event.token === 'incarnation') {
+      state.isIncarnationDurable = event.kind === 'persisted';
+      if (!state.isIncarnationDurable) this.#out.setTimer('resubmit', log.retransmitTicks);
+    } else this.#events.push(event as Event<Raft>);
+  }
+
+  #writeIncarnation(): void {
+    this.#out.persist('incarnation', { kind: 'incarnation', format: FORMAT, incarnation: this.#state.incarnation });
+  }
+
+  #submit(): void {
+    const state = this.#state;
+    const { self, incarnation, outbox } = state;
+    const { leader } = state.raft.volatile;
+    if (outbox.length === 0 || state.isSubmitted || !state.isIncarnationDurable || leader === null) return;
+    const [page = []] = pagesOf(outbox);
+    const messages = page.map(({ data }) => data);
+    const submission: Submission = { kind: 'submit', origin: self, incarnation, sequence: state.committed, messages };
+    state.isSubmitted = true;
+    this.#out.setTimer('resubmit', (state.backoff * state.log.retransmitTicks) as Ticks);
+    if (leader === self) this.#propose(submission);
+    else this.#out.send(leader, submission);
+  }
+
+  #propose(data: Submission): void {
+    // Raft measures the real size.
+    const request = { kind: 'propose', commands: [{ data, bytes: 1 }] } as const;
+    this.#events.push({ kind: 'request', now: this.#now, id: null, request });
+  }
+
+  override indicate(indication: RaftIndication): void {
+    if (indication.kind === 'leader-changed') this.#state.isSubmitted = false;
+  }
+
+  override apply(command: RaftCommand, token?: Raft['Token']): void {
+    const { log } = this.#state;
+    const result = execute(this.#state, command);
+    if (token !== undefined) this.#events.push({ kind: 'applied', now: this.#now, token, result });
+    deliverUpTo(log, lastIndex(log), this.#out);
+    this.#acknowledge();
+  }
+
+  #acknowledge(): void {
+    const state = this.#state;
+    const own = state.sessions.get(state.self);
+    if (own?.incarnation !== state.incarnation || own.sequence === state.committed) return;
+    for (const { id, data } of state.outbox.splice(0, own.sequence - state.committed)) {
+      state.outboxBytes -= data.length;
+      this.#out.reply(id, { kind: 'accepted' });
+    }
+    state.committed = own.sequence;
+    state.isSubmitted = false;
+    state.backoff = 1;
+    this.#out.cancelTimer('resubmit');
+  }
+
+  protected override get out(): PartPort {
+    return this.#out as PartPort;
+  }
+
+  protected override scope(name: Name): Name {
+    return name;
+  }
+
+  protected override tag(_field: string, value: unknown): unknown {
+    return value;
+  }
+}
+
+function execute(state: OrderedState, command: RaftCommand): RaftResult {
+  const { log, sessions } = state;
+  switch (command.kind) {
+    case 'apply':
+      return { kind: 'applied', results: command.commands.map(({ data }) => commit(state, data as Submission)) };
+    case 'query':
+      return { kind: 'answered', answers: [] };
+    case 'snapshot': {
+      const { base, entries, checkpoint } = log;
+      return {
+        kind: 'snapshot',
+        data: plainToBytes({ base, entries, checkpoint, sessions } satisfies MachineSnapshot),
+      };
+    }
+    case 'restore': {
+      const snapshot = plainFromBytes(command.data) as MachineSnapshot;
+      state.sessions = snapshot.sessions;
+      if (snapshot.base > lastIndex(log)) {
+        compact(log, snapshot.base);
+        log.checkpoint = snapshot.checkpoint;
+      }
+      for (const entry of snapshot.entries.slice(lastIndex(log) - snapshot.base)) append(log, entry);
+      return { kind: 'restored' };
+    }
+  }
+}
+
+/** Appends the messages of a committed batch, except those that an earlier copy has appended. */
+function commit({ log, sessions }: OrderedState, { origin, incarnation, sequence, messages }: Submission): void {
+  const session = sessions.get(origin);
+  if (session !== undefined && session.incarnation > incarnation) return;
+  const next = session?.incarnation === incarnation ? session.sequence : 0;
+  if (sequence > next || sequence + messages.length <= next) return;
+  for (const data of messages.slice(next - sequence)) append(log, { origin, data });
+  sessions.set(origin, { incarnation, sequence: sequence + messages.length });
+}
+
+const isSubmission = ({ origin, incarnation, sequence, messages }: Submission, from: NodeId): boolean =>
+  origin === from &&
+  isSequence(incarnation) &&
+  isSequence(sequence) &&
+  Array.isArray(messages) &&
+  messages.every(isMessageData);
