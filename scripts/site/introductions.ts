@@ -6,6 +6,7 @@ type Introduction = readonly [purpose: string, page: string, names: readonly str
 // biome-ignore format: one entry point per row
 export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   troupe: ['Defines actors, and runs them on worker threads.', 'tutorial/first-actor', ['defineActor', 'createSystem', 'System', 'RefOf', 'Refusal', 'isTroupeError']],
+  'troupe/bench': ['Defines the benchmarks that `troupe bench` runs.', 'guides/benchmarking', ['defineBenchmark', 'Benchmark']],
   'troupe/broadcast': ['Links, failure detectors, broadcast and consensus, as composable protocol cores.', 'guides/broadcast', ['reliable', 'fifo', 'causal', 'totalOrder']],
   'troupe/bundler': ['Lets worker threads find the definitions of a bundled program.', 'guides/bundling', ['troupePlugin']],
   'troupe/cache': ['A replicated in-memory cache that threads or processes share.', 'guides/cache', ['start', 'attach', 'keyvStore']],

@@ -10,9 +10,12 @@ export const RaftStore = defineRaft(import.meta, 'RaftStore', keyValue());
 export const PbftStore = definePbft(import.meta, 'PbftStore', keyValue());
 
 export const Counter = defineEntity(import.meta, 'Counter', {
-  init: () => ({ count: 0 }),
+  init: () => ({ count: 0, payload: '' }),
   on: {
-    increment: (state) => ++state.count,
+    increment(state, payload: string) {
+      state.payload = payload;
+      return ++state.count;
+    },
     count: (state) => state.count,
   },
 });
@@ -21,9 +24,9 @@ interface RelayProtocol {
   pass(): void;
 }
 
-/** A member of a ring, which passes each token to the next member. */
+/** A member of a ring, which passes each token to the next member. A snapshot includes its spawn argument. */
 export const Relay = defineActor(import.meta, 'Relay', {
-  init: (_?: undefined) => ({ next: undefined as Ref<RelayProtocol> | undefined }),
+  init: (_payload: string) => ({ next: undefined as Ref<RelayProtocol> | undefined }),
   on: {
     connect(state, next: Ref<RelayProtocol>) {
       state.next = next;

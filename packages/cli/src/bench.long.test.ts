@@ -1,8 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { testDirectory } from '@troupe/test/directories';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { measureOperations } from './bench-loop.ts';
-import { writes } from './bench-workloads.ts';
+import { raft } from './bench-workloads.ts';
 import { troupe } from './troupe.fixture.ts';
 
 for (const workload of ['raft', 'pbft', 'dht', 'snapshot', 'entities'])
@@ -35,11 +34,7 @@ test('SIGINT prints partial results and removes the temporary files', async () =
 });
 
 test('a lost write is reported', async () => {
-  const values = new Map<string, number>();
-  const losing = writes(
-    async (key, count) => values.set(key, count - 1),
-    async (key) => values.get(key),
-  );
-  const options = { seconds: 0.01, concurrency: 2, signal: new AbortController().signal, progress: undefined };
-  expect((await measureOperations(losing, options)).problem).toMatch(/^key-0 holds \d+ after \d+ acknowledged writes/);
+  const store = { write: async () => {}, read: async () => '6 payload' };
+  const verdict = await raft.check?.(store, { operations: 13, counts: [6, 7], payload: 'payload' });
+  expect(verdict).toBe('key-1 holds 6 after 7 acknowledged writes.');
 });

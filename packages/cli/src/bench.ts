@@ -3,8 +3,8 @@
 import { availableParallelism } from 'node:os';
 import { createLogUpdate } from 'log-update';
 import { type Channel, portChannel, troupeChannel } from './bench-channels.ts';
-import type { WorkloadOptions } from './bench-service.ts';
-import { type Command, integerOption, oneOf, parseArguments, UsageError } from './command.ts';
+import { benchModule, type ModuleOptions, TIMEOUT_DEFAULT, WORKLOAD_NAMES } from './bench-module.ts';
+import { type Command, parseArguments, UsageError } from './command.ts';
 
 const SECONDS_DEFAULT = 6;
 const SECONDS_MAX = 600;
@@ -12,27 +12,33 @@ const SECONDS_MAX = 600;
 const ROUNDS = 5;
 /** Two batches are in flight, so the sender and the receiver work concurrently. */
 const BATCH = 250;
-const WORKLOAD_NAMES = ['raft', 'pbft', 'dht', 'snapshot', 'entities'] as const;
-const CONCURRENCY_DEFAULT = 64;
-const CONCURRENCY_MAX = 1_000;
 
 const HELP = `Usage: troupe bench [--seconds S] [--json]
        troupe bench ${WORKLOAD_NAMES.join('|')} [OPTION …]
+       troupe bench ./MODULE.ts [OPTION …]
 
 Without a workload, sends small objects from the main thread to one worker thread, with Troupe and with a plain
 MessagePort. Measures one-way throughput and round-trip latency. Each result is the median of ${ROUNDS} rounds.
 
 With a workload, runs it on worker threads of this process, measures throughput and latency, and checks the result.
-Progress goes to standard error.
+A module exports its own workloads, made with defineBenchmark from troupe/bench. Progress goes to standard error.
 
-  --seconds S      The total time to measure for. Default: ${SECONDS_DEFAULT}.
-  --concurrency N  The number of operations in flight, up to ${CONCURRENCY_MAX}. Default: ${CONCURRENCY_DEFAULT}. Not for snapshot.
-  --storage KIND   disk (the default), which uses a temporary directory, or memory. Not for snapshot.
-  --json           Prints one JSON object, and no progress.
+A LIST is one integer or several, such as 1,8,64. Every combination is measured, each in a new process.
+
+  --seconds S         The time to measure each combination for. Default: ${SECONDS_DEFAULT}.
+  --nodes LIST        The number of worker threads. Default: the workload's own, or 3.
+  --concurrency LIST  The number of operations in flight. Default: the workload's own, or 64. Not for snapshot.
+  --payload LIST      The size of an operation's payload in bytes. Default: 0.
+  --rate LIST         Begins this many operations per second, and measures each from its intended time.
+  --storage KIND      disk (the default), which uses a temporary directory, or memory. Not for snapshot.
+  --timeout S         The time limit for the setup, one operation and the check. Default: ${TIMEOUT_DEFAULT}.
+  --html FILE         Writes a page that draws latency against throughput.
+  --compare FILE      Compares with the output of an earlier --json run.
+  --json              Prints one JSON object, and no progress.
 
 Exit codes:
   0         The run finished.
-  1         An operation failed, or the result was wrong.
+  1         The workload failed or hung, or its result was wrong.
   2         Usage error.
   130, 143  A workload was interrupted by SIGINT or SIGTERM. Partial results are printed.
 `;
@@ -45,12 +51,11 @@ interface Result {
 
 export const bench: Command = {
   name: 'bench',
-  summary: 'Measures the throughput and latency of messages or of a service.',
+  summary: 'Measures the throughput and latency of messages, a service or your own code.',
   help: HELP,
   async run(args) {
     const parsed = options(args);
-    // Loading the services would slow down `troupe --help`.
-    if ('workload' in parsed) return await (await import('./bench-service.ts')).benchWorkload(parsed);
+    if ('workload' in parsed) return await benchModule(parsed);
     const { seconds, json } = parsed;
     const live = !json && process.stderr.isTTY ? createLogUpdate(process.stderr) : undefined;
     const progress = json ? undefined : (live ?? ((line: string) => void process.stderr.write(`${line}\n`)));
@@ -141,12 +146,23 @@ function table(troupe: Result, port: Result): string {
   ].join('\n');
 }
 
-function options(args: readonly string[]): { readonly seconds: number; readonly json: boolean } | WorkloadOptions {
+function options(args: readonly string[]): { readonly seconds: number; readonly json: boolean } | ModuleOptions {
   const text = { type: 'string' } as const;
   const { values, positionals } = parseArguments('bench', {
     args,
     allowPositionals: true,
-    options: { seconds: text, concurrency: text, storage: text, json: { type: 'boolean', default: false } },
+    options: {
+      seconds: text,
+      nodes: text,
+      concurrency: text,
+      payload: text,
+      rate: text,
+      storage: text,
+      timeout: text,
+      html: text,
+      compare: text,
+      json: { type: 'boolean', default: false },
+    },
   });
   const seconds = Number(values.seconds ?? SECONDS_DEFAULT);
   if (!(seconds > 0 && seconds <= SECONDS_MAX))
@@ -154,19 +170,9 @@ function options(args: readonly string[]): { readonly seconds: number; readonly 
       'bench',
       `Expected --seconds to be above 0 and at most ${SECONDS_MAX}, got '${values.seconds}'.`,
     );
-  const common = { seconds, json: values.json };
-  const workload =
-    positionals.length === 0 ? undefined : oneOf('bench', 'the workload', positionals.join(' '), WORKLOAD_NAMES);
-  if (workload === undefined || workload === 'snapshot') {
-    const unused = (['concurrency', 'storage'] as const).find((name) => values[name] !== undefined);
-    if (unused !== undefined)
-      throw new UsageError('bench', `--${unused} applies only to the workloads raft, pbft, dht and entities.`);
-    return workload === undefined ? common : { ...common, workload, storage: 'memory', concurrency: 1 };
-  }
-  return {
-    ...common,
-    workload,
-    storage: oneOf('bench', '--storage', values.storage ?? 'disk', ['disk', 'memory']),
-    concurrency: integerOption('bench', '--concurrency', values.concurrency, 1, CONCURRENCY_MAX) ?? CONCURRENCY_DEFAULT,
-  };
+  const { json, seconds: _, ...flags } = values;
+  if (positionals.length > 0) return { workload: positionals.join(' '), flags, seconds, json };
+  const [unused] = Object.keys(flags);
+  if (unused !== undefined) throw new UsageError('bench', `--${unused} applies only to a workload or a module.`);
+  return { seconds, json };
 }

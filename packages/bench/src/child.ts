@@ -1,0 +1,107 @@
+/** The process that takes one measurement. Its argument is a `Job`, and any message from its parent ends it early. */
+import { randomBytes } from 'node:crypto';
+import { parse } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { inspect } from 'node:util';
+import { createSystem } from '@troupe/threads';
+import { type Benchmark, type BenchmarkTotals, isBenchmark } from './benchmark.ts';
+import type { Job, JobMessage, Phase } from './job.ts';
+import { applyLoad } from './load.ts';
+import { describe, type Result, type Settings } from './result.ts';
+
+/** The length of the warm-up, as a share of the measuring time. */
+const WARM_UP_SHARE = 0.2;
+
+const job = JSON.parse(process.argv.pop() as string) as Job;
+const cleanup = new AsyncDisposableStack();
+let isExiting = false;
+const stopping = new AbortController();
+for (const event of ['message', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());
+process.on('disconnect', () => process.exit(1));
+process.on('uncaughtException', fail);
+main().catch(fail);
+
+function send(message: JobMessage): void {
+  process.send?.(message, () => {
+    if (message.kind === 'progress' || isExiting) return;
+    isExiting = true;
+    // After a failure, the benchmark may still have resources outside this process.
+    void cleanup.disposeAsync().finally(() => process.exit());
+  });
+}
+
+function fail(thrown: unknown): void {
+  if (!(thrown instanceof Error)) return send({ kind: 'failed', failure: { message: inspect(thrown) } });
+  const { name, message, stack, code } = thrown as NodeJS.ErrnoException;
+  send({ kind: 'failed', failure: { name, message, code, stack: stack && inspect(thrown) } });
+}
+
+async function main(): Promise<void> {
+  const exported = (await import(job.module)) as Record<string, unknown>;
+  const names = Object.keys(exported).filter((name) => isBenchmark(exported[name]));
+  const name = job.name ?? names[0];
+  if (name === undefined) {
+    const message = "It exports no benchmark. Export the result of defineBenchmark from 'troupe/bench'.";
+    return send({ kind: 'failed', failure: { message } });
+  }
+  const benchmark = exported[name] as Benchmark;
+  const result = await measure(benchmark, {
+    benchmark: name === 'default' ? parse(fileURLToPath(job.module)).name : name,
+    nodes: job.nodes ?? benchmark.nodes ?? 3,
+    concurrency: job.concurrency ?? benchmark.concurrency ?? 64,
+    payload: job.payload,
+    rate: job.rate,
+    storage: job.directory === undefined ? 'memory' : 'disk',
+  });
+  send({ kind: 'done', result, names });
+}
+
+async function measure(benchmark: Benchmark, settings: Settings): Promise<Result> {
+  const { directory, seconds, timeoutSeconds, rate } = job;
+  const { concurrency } = settings;
+  const title = describe(settings);
+  const report = (phase: Phase, line?: string): void => send({ kind: 'progress', title, phase, line });
+  const nodes = Array.from({ length: settings.nodes }, (_, index) => `n${index + 1}`);
+  const payload = randomBytes(job.payload).toString('base64url').slice(0, job.payload);
+  const system = cleanup.use(await createSystem({ nodes: nodes.length, logLevel: 'error', handleSigterm: false }));
+  const storage = directory === undefined ? 'memory' : ({ directory, create: true } as const);
+  report('setup', 'Starting');
+  const subject = await benchmark.setup({ system, nodes, storage, concurrency, payload, cleanup });
+
+  const counts = new Array<number>(concurrency).fill(0);
+  const load = {
+    run: (caller: number, count: number) => benchmark.run(subject, { caller, count, payload }),
+    counts,
+    rate,
+    timeoutSeconds,
+    signal: stopping.signal,
+    countMessages: () => [...system.counters().values()].reduce((sum, { enqueued }) => sum + enqueued, 0),
+  };
+  report('run', 'Warming up');
+  await applyLoad({ ...load, onTick: () => report('run') }, seconds * WARM_UP_SHARE);
+  let shown = 0;
+  const onTick = (elapsed: number, operations: number): void => {
+    const isNew = Math.floor(elapsed) > shown && elapsed < seconds;
+    shown = Math.floor(elapsed);
+    report('run', isNew ? `${shown} of ${seconds} s, ${operations} operations` : undefined);
+  };
+  const measurement = await applyLoad({ ...load, onTick }, seconds);
+
+  report('check', 'Checking the result');
+  const operations = counts.reduce((sum, count) => sum + count);
+  const isChecked = benchmark.check !== undefined && operations > 0;
+  const problem = isChecked ? await problemOf(benchmark, subject, { operations, counts, payload }) : undefined;
+  report('cleanup');
+  await cleanup.disposeAsync();
+  return { ...settings, operation: benchmark.operation, ...measurement, isChecked, problem };
+}
+
+async function problemOf(benchmark: Benchmark, subject: unknown, totals: BenchmarkTotals): Promise<string | undefined> {
+  try {
+    const verdict = await benchmark.check?.(subject, totals);
+    if (verdict === false) return 'check returned false.';
+    return typeof verdict === 'string' ? verdict : undefined;
+  } catch (error) {
+    return error instanceof Error ? error.message : inspect(error);
+  }
+}

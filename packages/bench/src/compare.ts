@@ -1,0 +1,38 @@
+/** Compares results with those of an earlier JSON report. */
+import { type Difference, METRIC_NAMES, type Metric, type Range, type Result, SETTING_NAMES } from './result.ts';
+
+/** Two processes differ by more than the rounds of one, so a smaller relative difference always counts as noise. */
+const NOISE_MIN = 0.05;
+
+/** A result of an earlier report. Release 0.2 recorded no spread, and fewer settings and figures. */
+export type Baseline = Partial<Result>;
+
+/** Returns the correct, measured results in a parsed report. Returns none for any other value. */
+export function baselinesIn(report: unknown): Baseline[] {
+  const { version, results, workload } = (report ?? {}) as Record<string, unknown>;
+  if (version !== 1) return [];
+  const all: Baseline[] = Array.isArray(results)
+    ? results
+    : [{ ...(report as Baseline), benchmark: workload as string, payload: 0, rate: null }];
+  return all.filter((result) => Number.isFinite(result?.operationsPerSecond) && result.problem === undefined);
+}
+
+/** Adds the differences from the baseline that has the same settings. */
+export function compared(result: Result, baselines: readonly Baseline[]): Result {
+  const baseline = baselines.find((each) =>
+    SETTING_NAMES.every((name) => each[name] === result[name] || (name === 'nodes' && each.nodes === undefined)),
+  );
+  if (baseline === undefined) return { ...result, comparison: null };
+  const comparison: Partial<Record<Metric, Difference>> = {};
+  for (const metric of METRIC_NAMES) {
+    const [before, now] = [baseline[metric], result[metric]];
+    if (typeof before !== 'number' || now === null) continue;
+    const [a, b] = [rangeOf(baseline, metric, before), rangeOf(result, metric, now)];
+    const isNoise = (a[0] <= b[1] && b[0] <= a[1]) || Math.abs(now - before) <= NOISE_MIN * before;
+    const isBetter = metric === 'operationsPerSecond' ? now > before : now < before;
+    comparison[metric] = { before, verdict: isNoise ? 'within the noise' : isBetter ? 'better' : 'worse' };
+  }
+  return { ...result, comparison };
+}
+
+const rangeOf = ({ spread }: Baseline, metric: Metric, value: number): Range => spread?.[metric] ?? [value, value];

@@ -1,0 +1,69 @@
+/** Formats results for a terminal. The HTML report uses the same texts. */
+import { describe, METRIC_NAMES, METRICS, type Metric, type Result, SETTING_NAMES, type Settings } from './result.ts';
+
+/** A smaller share of unsent operations comes from the resolution of timers. */
+const UNSENT_SHARE = 0.01;
+const HEADINGS = ['operations/s', 'p50 µs', 'p99 µs', 'p99.9 µs', 'CPU µs/op', 'messages/op'];
+
+export const figure = (value: number | null): string =>
+  value?.toLocaleString('en', { maximumSignificantDigits: 3 }) ?? '-';
+
+export const rangeText = ({ spread }: Result, metric: Metric): string =>
+  spread?.[metric].map(figure).join(' to ') ?? '';
+
+export function differenceText(result: Result, metric: Metric): string {
+  const { before, verdict } = result.comparison?.[metric] ?? {};
+  if (before === undefined) return '';
+  if (before === 0) return `was 0, ${verdict}`;
+  const change = (result[metric] as number) / before - 1;
+  return `${change.toLocaleString('en', { style: 'percent', signDisplay: 'exceptZero' })}, ${verdict}`;
+}
+
+/** Returns the name of the benchmark, and the settings that are not the same in all results. */
+export const distinguishing = (results: readonly Result[]): (keyof Settings)[] =>
+  SETTING_NAMES.filter((name) => name === 'benchmark' || results.some((result) => result[name] !== results[0]?.[name]));
+
+export function notesOn({ unsent, operations, comparison, isChecked, problem }: Result): string[] {
+  return [
+    unsent > UNSENT_SHARE * operations && `The rate was not reached: ${unsent} operations were due, but never began.`,
+    comparison === null && 'The earlier report has no result with these settings.',
+    !isChecked && 'The result was not checked.',
+    problem !== undefined && `Failed: ${problem}`,
+  ].filter((note) => note !== false);
+}
+
+export const operationsOf = (results: readonly Result[]): string[] => [
+  ...new Set(
+    results.flatMap(({ benchmark, operation }) => (operation ? `${benchmark}: one operation is ${operation}` : [])),
+  ),
+];
+
+/** Returns a table for each result, and a summary if there are several. */
+export function textReport(results: readonly Result[], machine: string): string {
+  const names = distinguishing(results);
+  const summary = results.map((result) => [
+    describe(result, names),
+    ...METRIC_NAMES.map((metric) => figure(result[metric])),
+  ]);
+  const blocks = [[...operationsOf(results), machine], ...results.map(details)];
+  if (results.length > 1) blocks.push(aligned([['', ...HEADINGS], ...summary]));
+  return blocks.map((lines) => lines.join('\n')).join('\n\n');
+}
+
+function details(result: Result): string[] {
+  const rows = METRIC_NAMES.map((metric) => [
+    METRICS[metric],
+    figure(result[metric]),
+    rangeText(result, metric),
+    differenceText(result, metric),
+  ]);
+  const head = ['', 'overall', 'range of rounds', result.comparison ? 'change' : ''];
+  return [describe(result), ...aligned([head, ...rows]), ...notesOn(result)];
+}
+
+function aligned(rows: readonly (readonly string[])[]): string[] {
+  const width = (column: number): number => Math.max(...rows.map((row) => row[column]?.length ?? 0));
+  const pad = (cell: string, column: number): string =>
+    column === 0 ? cell.padEnd(width(0)) : cell.padStart(width(column));
+  return rows.map((row) => row.map(pad).join('   ').trimEnd());
+}

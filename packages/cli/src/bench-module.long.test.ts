@@ -1,0 +1,48 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { testDirectory } from '@troupe/test/directories';
+import { expect, test } from 'vitest';
+import { FAULTS } from './bench-module.fixture.ts';
+import { troupe } from './troupe.fixture.ts';
+
+const bench = (...args: string[]) =>
+  troupe(['bench', join(import.meta.dirname, 'bench-module.fixture.ts'), '--seconds', '0.1', ...args]);
+
+test('measures each setting of a list, and compares a later run with the report', async () => {
+  const folder = testDirectory();
+  const [json, html] = [join(folder, 'report.json'), join(folder, 'report.html')];
+  const first = await bench('--concurrency', '1,2', '--json', '--html', html);
+  expect(JSON.parse(first.stdout)).toMatchObject({
+    ok: true,
+    results: [{ concurrency: 1 }, { concurrency: 2, isChecked: true }],
+  });
+  expect(readFileSync(html, 'utf8')).toContain('2 in flight');
+  writeFileSync(json, first.stdout);
+  const second = await bench('--concurrency', '2', '--compare', json);
+  expect(second).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/throughput.*%, (better|worse|within the noise)/),
+  });
+});
+
+test.each([
+  ['wrong', 'Failed: check returned false'],
+  ['throws', 'failed in run: out of stock'],
+  ['blocks', 'did not finish within 1 s'],
+  ['exits', 'exited with code 0'],
+] as const)('exits with code 1 for the fault "%s"', async (fault, text) => {
+  const { code, stdout, stderr } = await bench(
+    '--payload',
+    `${FAULTS.indexOf(fault)}`,
+    '--timeout',
+    fault === 'blocks' ? '1' : '60',
+  );
+  expect(stdout + stderr).toContain(text);
+  expect(code).toBe(1);
+});
+
+test('reports a module without benchmarks', async () => {
+  const { code, stdout } = await troupe(['bench', join(import.meta.dirname, 'command.ts'), '--json']);
+  expect(JSON.parse(stdout)).toMatchObject({ ok: false, error: { message: expect.stringContaining('no benchmark') } });
+  expect(code).toBe(1);
+});

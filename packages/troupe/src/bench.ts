@@ -1,0 +1,3 @@
+/** Defines the benchmarks that `troupe bench` runs. */
+
+export * from '@troupe/bench';
