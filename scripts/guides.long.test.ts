@@ -17,8 +17,9 @@ it.each([
   ['docs/guides/raft.md', 'watch.ts', ['put services/api', 'delete services/api']],
   ['docs/guides/paxos.md', 'main.ts', ['blue']],
   ['docs/guides/transactions.md', 'main.ts', ['70']],
-  ['docs/guides/writing-a-protocol.md', 'abd-check.ts', ['3']],
-  ['docs/guides/writing-a-protocol.md', 'main.ts', ['blue']],
+  ['docs/reference/protocols.md', 'check.ts', ['9']],
+  ['docs/guides/writing-a-protocol.md', 'stacked.ts', ['5']],
+  ['docs/guides/broadcast.md', 'main.ts', ['hello world']],
   ['docs/concepts/protocol-cores.md', 'main.ts', ['a', 'b']],
 ])('%s: %s prints what the page says', (page, program, lines) => {
   expect(programsOf(page)([program])).toEqual(lines);
@@ -41,7 +42,27 @@ it('the test in the tutorial passes', () => {
 it('the durable Raft store keeps its data between runs', () => {
   const run = programsOf('docs/guides/raft.md');
   run([TROUPE, 'raft', 'bootstrap', './data', '--cluster', 'Store', '--nodes', 'n1,n2,n3']);
-  expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['1'], ['2']]);
+  expect(['main.ts', 'main.ts', 'stacked.ts', 'stacked.ts'].flatMap((file) => run([file]))).toEqual([
+    '1',
+    '2',
+    '5',
+    '10',
+  ]);
+});
+
+it('the benchmarks of the guide pass their checks', { tags: 'full' }, () => {
+  const lines = programsOf('docs/guides/benchmarking.md')([
+    TROUPE,
+    'bench',
+    './bench.ts',
+    '--seconds',
+    '0.1',
+    '--json',
+  ]);
+  expect(JSON.parse(lines.join(''))).toMatchObject({
+    ok: true,
+    results: [{ benchmark: 'counter' }, { benchmark: 'raft' }],
+  });
 });
 
 it('the simulator finds the bug in the lock, and none in the counter', () => {
@@ -58,9 +79,9 @@ it('the simulator finds the invoice number that is issued twice', { tags: 'full'
   );
 });
 
-it('the register passes its simulation, and keeps its data between runs', { tags: 'full' }, () => {
+it('the counter passes its simulation, and keeps its data between runs', { tags: 'full' }, () => {
   const run = programsOf('docs/guides/writing-a-protocol.md');
-  run([TROUPE, 'sim', './abd-simulation.ts', '--workers', '1', '--seeds', '20']);
+  run([TROUPE, 'sim', './simulation.ts', '--workers', '1', '--seeds', '20']);
   expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['1'], ['2']]);
 });
 
