@@ -19,7 +19,7 @@ import { paxos } from './troupe.paxos.ts';
 import { payloads } from './troupe.payloads.ts';
 import { pbft } from './troupe.pbft.ts';
 import { jobsInProcesses } from './troupe.queue.processes.ts';
-import { queue } from './troupe.queue.ts';
+import { postgresJobs, queue } from './troupe.queue.ts';
 import { raft } from './troupe.raft.ts';
 import { saga } from './troupe.saga.ts';
 import { savina } from './troupe.savina.ts';
@@ -138,7 +138,17 @@ export const subjects: readonly Subject[] = [
     ...installed,
     note: 'on a PostgreSQL server with default settings behind a loopback socket, with four connections',
     unavailable: withoutPostgres,
-    suites: { workflow: postgresWorkflow, queue: { 'jobs-processes-64': () => jobsInProcesses('postgres') } },
+    suites: {
+      workflow: postgresWorkflow,
+      queue: { 'jobs-processes-64': () => jobsInProcesses('postgres'), 'keyed-jobs-64': () => postgresJobs(true) },
+    },
+  },
+  {
+    name: 'troupe:postgres-plain',
+    ...installed,
+    note: 'the jobs of troupe:postgres without ordering keys',
+    unavailable: withoutPostgres,
+    suites: { queue: { 'keyed-jobs-64': () => postgresJobs(false) } },
   },
   {
     name: 'troupe:nats',

@@ -4,6 +4,9 @@ import { rate, type Workload } from './workload.ts';
 /** The number of producers, each with one enqueue in flight, and the concurrency of the consumer. */
 export const JOBS_IN_FLIGHT = 64;
 
+/** The number of ordering keys in `keyed-jobs-64`. */
+export const ORDERING_KEYS = 1_000;
+
 export interface Job {
   readonly to: string;
   readonly template: string;
@@ -18,6 +21,14 @@ export const QUEUE: readonly Workload[] = [
     results: [rate('jobs-64', 'jobs/s')],
     count: 200_000,
     warmsAfter: 20_000,
+  },
+  {
+    name: 'keyed-jobs-64',
+    about: `The same jobs on PostgreSQL, with ${ORDERING_KEYS} ordering keys in turn.`,
+    results: [rate('keyed-jobs-64', 'jobs/s')],
+    count: 50_000,
+    warmsAfter: 10_000,
+    alternates: true,
   },
   {
     name: 'jobs-processes-64',
