@@ -11,6 +11,6 @@ export { type RetryOptions, retryPolicy, StepRejection } from './retry-options.t
 export { isCompensationKey, runCompensation } from './steps/compensations.ts';
 export { containRejections, type RejectionOwner, rejectionOwner } from './steps/rejections.ts';
 export { isSameInput } from './steps/same-input.ts';
-export { isServiceOutage, isStepRejection } from './steps/step-errors.ts';
+export { isLostCall, isServiceOutage, isStepRejection } from './steps/step-errors.ts';
 export { uniqueKeyOf } from './steps/unique-key.ts';
 export { markInUse } from './volumes/directories-in-use.ts';

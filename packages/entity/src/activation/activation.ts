@@ -5,6 +5,7 @@
 
 import { actorError } from '@troupe/actors';
 import { type ActorLogger, actorLogger, type BareKernel, EntityAddress } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
 import { assert } from '@troupe/protocol';
 import { Collection } from '../data/collection.ts';
 import { digestOf } from '../data/payload-digest.ts';
@@ -366,8 +367,10 @@ export class Activation implements Sender, Receiver<CallContext> {
       else contents.update(encodeState(state, visit), ctx.pendingReminders);
       // Nothing can fail from here on.
       ctx.commit();
-      if (requestId !== undefined) contents.remember(kind, requestId, step.digest, kept as Uint8Array);
-      if (ctx.isErased) contents.requests?.onErased(kind, requestId);
+      contents.classify(state);
+      const requestKind = this.requestKind(kind, work, step.digest);
+      if (requestId !== undefined) contents.remember(requestKind, requestId, step.digest, kept as Uint8Array);
+      if (ctx.isErased) contents.requests?.onErased(requestKind, requestId);
       if (requestId !== undefined && !ctx.isErased) contents.onChanged();
       contents.commitTells(gate);
       // The application's background work may have captured the state, so later handlers get another copy.
@@ -449,7 +452,10 @@ export class Activation implements Sender, Receiver<CallContext> {
     if (origin?.chain !== undefined) this.surroundings.deadlocks.unwatch(this, work);
     if (work.isCancelled()) return;
     const digest = requestId === undefined ? undefined : digestOf(payload);
-    const reply = requestId === undefined ? undefined : this.contents.replyTo(kind, requestId, digest);
+    const reply =
+      requestId === undefined
+        ? undefined
+        : this.contents.replyTo(this.requestKind(kind, work, digest), requestId, digest);
     if (reply === undefined)
       return this.write(work, {
         kind,
@@ -463,6 +469,17 @@ export class Activation implements Sender, Receiver<CallContext> {
       Outcome.Error,
       entityError('TROUPE_ENTITY_REPLY_DISCARDED', message, { type: type.name, key, requestId }),
     ]);
+  }
+
+  /** Release 0.2 remembers and finds request ids without their scope. */
+  private requestKind(kind: string, work: Work, digest: number | undefined): string {
+    const { requestId, payload } = work;
+    if (requestId === undefined) return kind;
+    const scope = this.type.hooks.requestScope?.(this.state, payload);
+    const isKnown = (as: string): boolean => this.contents.requests?.find(as, requestId) !== undefined;
+    const isScoped =
+      scope !== undefined && (isKnown(`${kind}\n${scope}`) || (clusterSupports(this.kernel, '0.3') && !isKnown(kind)));
+    return this.contents.requestKind(isScoped ? `${kind}\n${scope}` : kind, work, digest);
   }
 
   /** Wraps a read-only handler, so that it gets a copy of the state and a change to the copy is reported. */

@@ -9,13 +9,14 @@ import {
   type Topic,
 } from '@troupe/actors';
 import { type ActorLogger, mustBeFunction, Topics } from '@troupe/actors/host';
-import { ItemsView } from '../data/items.ts';
+import { ItemsView, LARGE_WRITE_BYTES_MAX } from '../data/items.ts';
 import type { Reminder } from '../data/record.ts';
 import type { EntityContext } from '../definition/context.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import type { CronSchedule, ReminderInfo, ReminderOptions } from '../delivery/reminders.ts';
 import { describeReminder, without, withReminder } from '../delivery/reminders.ts';
 import { entityError, nameOf } from '../errors.ts';
+import { namespaceOf } from '../namespaces.ts';
 import type { Activation } from './activation.ts';
 
 const RANDOM_STEPS = 2 ** 30;
@@ -125,7 +126,14 @@ export class CallContext implements EntityContext {
           `Cannot put an item of ${nameOf(activation.type.name, activation.key)} after ctx.erase(), which would delete it. Tell the entity to put it in a later handler.`,
         );
     };
-    return (this.#items ??= new ItemsView(activation.collection(), activation.refsOf(this.#gate), isSavedOnly, check));
+    const bytesMax = namespaceOf(activation.id) === 'workflow' ? LARGE_WRITE_BYTES_MAX : undefined;
+    return (this.#items ??= new ItemsView(
+      activation.collection(),
+      activation.refsOf(this.#gate),
+      isSavedOnly,
+      check,
+      bytesMax,
+    ));
   }
 
   get reminder(): ReminderInfo | undefined {

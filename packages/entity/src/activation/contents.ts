@@ -3,6 +3,7 @@
 import { isTroupeError } from '@troupe/protocol';
 import { Attachments } from '../data/attachments.ts';
 import type { Collection } from '../data/collection.ts';
+import { IndexRow } from '../data/index-rows.ts';
 import { decodeRecord, type Extras, encodeRecord, endOf, type Reminder, type Sequence } from '../data/record.ts';
 import { encodeValue, tooLarge, VALUE_BYTES_MAX } from '../data/values.ts';
 import { Inbox } from '../delivery/inbox.ts';
@@ -10,6 +11,7 @@ import { Outbox, RECOVERY_DELAY } from '../delivery/outbox.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import { nextDue } from '../delivery/reminders.ts';
 import { Requests } from '../delivery/requests.ts';
+import type { Work } from '../delivery/work.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { RULES } from '../rules.ts';
 import type { EntityChange } from '../store/entity-store.ts';
@@ -42,6 +44,9 @@ export class Contents {
   postponedTo = 0;
   /** The `dueAt` of this activation's last save, or 0 before the first. */
   dueAt = 0;
+  indexRow: IndexRow | undefined = undefined;
+  /** The version of the state, if it can be lower than that of the definition. */
+  private version: number | undefined = undefined;
   /** How the stored record ends, if the store could lose a commit. */
   private expected: Uint8Array | undefined = undefined;
   private attached: Attachments | undefined = undefined;
@@ -127,6 +132,24 @@ export class Contents {
     this.state = state;
     this.reminders = reminders;
     this.onChanged();
+  }
+
+  /** Asks the hooks of a service how the committed state is stored. */
+  classify(state: unknown): void {
+    const { versionOf, indexOf } = this.activation.type.hooks;
+    this.version = versionOf?.(state);
+    if (indexOf !== undefined) (this.indexRow ??= new IndexRow()).label = this.isBlank ? undefined : indexOf(state);
+  }
+
+  /** Returns the kind under which a request id is remembered. A compensation has the id of its step, with another payload. */
+  requestKind(kind: string, { requestId, origin }: Work, digest: number | undefined): string {
+    if (origin?.isCompensation !== true || requestId === undefined) return kind;
+    const undoing = `${kind}\nundo`;
+    const step = this.requests?.find(kind, requestId);
+    // The step's id is the older one, and may have been forgotten.
+    const isUndoing =
+      step === undefined ? this.requests?.find(undoing, requestId) !== undefined : (step[4] ?? digest) !== digest;
+    return isUndoing ? undoing : kind;
   }
 
   /** Keeps the request ids, the marks, the outbox and the messages that have not been handled yet. */
@@ -218,7 +241,7 @@ export class Contents {
       ? undefined
       : encodeRecord(
           type.name,
-          { version: type.version, state, reminders, requests, extras },
+          { version: this.version ?? type.version, state, reminders, requests, extras },
           marks,
           this.nextRevision(),
         );
@@ -289,6 +312,8 @@ export class Contents {
             `Its state has version ${stored}, but the definition has version ${version}${stored < version ? ' and no migrate function' : ''}.`,
           );
         const value = activation.decode(state);
+        this.classify(value);
+        this.indexRow?.onLoaded();
         // Encode it again, so that an unchanged state compares equal.
         this.state = encodeValue('state', stored < version ? migrate?.(value, stored) : value);
       }

@@ -13,6 +13,9 @@ const gateOf = (ctx: BackgroundContext): CallContext['caller'] => (ctx as CallCo
 /** Returns an object that identifies one stay of an entity in memory, as the key of a `WeakMap`. */
 export const activationOf = (ctx: BackgroundContext): object => gateOf(ctx).activation;
 
+/** Returns the epoch of an entity's shard. While it stays the same, only this node changes the entity and no save has failed. */
+export const epochOf = (ctx: BackgroundContext): number => gateOf(ctx).activation.epoch;
+
 /** Returns the name of the service that hosts an entity, and the definitions that it runs by their stored names. */
 export function serviceOf(ctx: BackgroundContext): {
   readonly name: string;

@@ -51,6 +51,8 @@ export interface EntityItems {
 export const RESERVED = '\uffff';
 const RANGE_ITEMS_MAX = 1_000;
 const WRITE_BYTES_MAX = 2 ** 21;
+/** For the results of workflows. With the changes that wait for a save, it stays below the 8 MiB that a store accepts. */
+export const LARGE_WRITE_BYTES_MAX = 13 * 2 ** 19;
 
 export class ItemsView implements EntityItems {
   /** The handler's writes, which reach the collection if it succeeds. */
@@ -59,6 +61,7 @@ export class ItemsView implements EntityItems {
   readonly #refs: RefResolver;
   readonly #isSavedOnly: boolean;
   readonly #mustBeWritable: (action: 'put' | 'delete') => void;
+  readonly #bytesMax: number;
   #bytes = 0;
 
   constructor(
@@ -66,7 +69,9 @@ export class ItemsView implements EntityItems {
     refs: RefResolver,
     isSavedOnly: boolean,
     mustBeWritable: (action: 'put' | 'delete') => void,
+    bytesMax: number = WRITE_BYTES_MAX,
   ) {
+    this.#bytesMax = bytesMax;
     this.#collection = collection;
     this.#refs = refs;
     this.#isSavedOnly = isSavedOnly;
@@ -99,7 +104,7 @@ export class ItemsView implements EntityItems {
     mustBeKey('the key of an item', key);
     const replaced = this.changes.has(key) ? itemSize(key, this.changes.get(key)) : 0;
     const bytes = this.#bytes + itemSize(key, value) - replaced;
-    if (bytes > WRITE_BYTES_MAX) throw tooLarge('the items that one handler writes to the collection', WRITE_BYTES_MAX);
+    if (bytes > this.#bytesMax) throw tooLarge('the items that one handler writes to the collection', this.#bytesMax);
     this.#bytes = bytes;
     this.changes.set(key, value);
   }

@@ -29,6 +29,12 @@ export interface EntityHooks<S> {
   passivated?(state: S, reason: PassivationReason, ctx: BackgroundContext): unknown;
   /** @internal For services on entities: a synchronous handler that runs before a graceful move or stop aborts the background work. */
   releasing?(state: S, ctx: EntityContext<S>): void;
+  /** @internal Returns the lowest version that can read this state, so that a rollback blocks as few entities as possible. */
+  versionOf?(state: S): number;
+  /** @internal Returns the label under which `readStates` finds the entity. */
+  indexOf?(state: S): string | undefined;
+  /** @internal Keeps the request ids of asks to one handler apart if it returns different strings for them. */
+  requestScope?(state: S, payload: unknown): string;
 }
 
 /** The third argument of `defineEntity`. */
@@ -189,7 +195,7 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S>>>(
   mustHaveOnly('the hooks of an entity', hooks, [
     'activated',
     'passivated',
-    ...(namespace === 'entity' ? [] : ['releasing']),
+    ...(namespace === 'entity' ? [] : ['releasing', 'versionOf', 'indexOf', 'requestScope']),
   ]);
   if (!Object.values(hooks).every((hook) => hook === undefined || typeof hook === 'function'))
     throw invalid('hooks to be an object of functions');

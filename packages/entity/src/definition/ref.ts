@@ -12,6 +12,7 @@ import {
 } from '@troupe/actors';
 import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
+import { isCompensationKey } from '@troupe/service-kit/internal';
 import { encodeValue, tooLarge } from '../data/values.ts';
 import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from '../delivery/outgoing.ts';
 import { callerGate, type OutputGate, ownerGate, revoked } from '../delivery/output-gate.ts';
@@ -294,6 +295,11 @@ function requestIdOf({ requestId }: EntityAskOptions = {}): string | undefined {
   return `${requestId.slice(0, 32).toWellFormed()}#${hash('sha256', requestId, 'base64url')}`;
 }
 
+function withCompensation(kernel: BareKernel, options: EntityAskOptions | undefined, request: Request): Request {
+  if (options?.requestId === undefined || !isCompensationKey(kernel, options.requestId)) return request;
+  return { ...request, origin: { chain: undefined, context: undefined, ...request.origin, isCompensation: true } };
+}
+
 async function ask(
   target: EntityAddress,
   kind: string,
@@ -303,7 +309,11 @@ async function ask(
   const gate = callerGate(options?.signal, target.owner);
   const timeout = timeoutOf(target.kernel, options, target.owner);
   const waiter = gate?.isHolding ? gate : undefined;
-  const request = requestOf(target, kind, payload, timeout, requestIdOf(options), waiter?.chain);
+  const request = withCompensation(
+    target.kernel,
+    options,
+    requestOf(target, kind, payload, timeout, requestIdOf(options), waiter?.chain),
+  );
   const router = routerFor(target.kernel, request.type);
   router.mustHaveRoom(request);
   if (waiter !== undefined) (waiter.asks ??= new Set()).add(request);
@@ -328,7 +338,7 @@ async function send(target: EntityAddress, kind: string, value: unknown, options
   const request = { type: definition.name, key, kind: null, payload, requestId: requestIdOf(options), timeout };
   const router = routerFor(kernel, request.type);
   router.mustHaveRoom(request);
-  if ((await router.call(request, options?.signal)).value === 'accepted') return;
+  if ((await router.call(withCompensation(kernel, options, request), options?.signal)).value === 'accepted') return;
   const message = `${nameOf(definition.name, key)} is on a process whose version of Troupe has no durable sends. Finish the upgrade.`;
   throw actorError('TROUPE_UNKNOWN_HANDLER', message);
 }

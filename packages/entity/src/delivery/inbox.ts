@@ -121,6 +121,7 @@ export class Inbox {
     const { contents, type, key } = activation;
     const { kind, payload, context } = message;
     const digest = work.requestId === undefined ? undefined : digestOfEncoded(payload, activation.surroundings.refs);
+    const requestKind = contents.requestKind(kind, work, digest);
     const answer = (receipt: Receipt): void => activation.output(work, [Outcome.Value, receipt]);
     if (message.op === 'deliver') {
       const marks = (this.marks ??= new Marks({}));
@@ -129,12 +130,13 @@ export class Inbox {
       const receipt = marks.check(sender, message) ?? (this.isFull ? 'retry' : undefined);
       if (receipt !== undefined) return answer(receipt);
       marks.set(sender, message.sequence);
-    } else if (work.requestId !== undefined && contents.replyTo(kind, work.requestId, digest))
+    } else if (work.requestId !== undefined && contents.replyTo(requestKind, work.requestId, digest))
       return answer('accepted');
     else if (this.isFull) {
       const text = `Cannot send '${kind}' to ${nameOf(type.name, key)}: its inbox is full. Try again later.`;
       return work.answer([Outcome.Error, actorError('TROUPE_MAILBOX_FULL', text)]);
-    } else if (work.requestId !== undefined) contents.remember(kind, work.requestId, digest, encodeReply(undefined));
+    } else if (work.requestId !== undefined)
+      contents.remember(requestKind, work.requestId, digest, encodeReply(undefined));
     const row: InboxRow = [message.op === 'deliver' ? message.from : '', kind, 0, 0, payload, context];
     if (message.op === 'deliver' && message.isRepeated) this.suspects.add(row);
     this.messages.push(row);

@@ -45,6 +45,7 @@ export interface Receiver<Context = unknown> extends Party {
     findDone(senders: readonly string[], receiver: string): Promise<readonly string[]>;
   };
   readonly contents: {
+    requestKind(kind: string, work: Work, digest: number | undefined): string;
     replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | undefined;
     remember(kind: string, requestId: string, digest: number | undefined, reply: Uint8Array): void;
     onActivity(): void;

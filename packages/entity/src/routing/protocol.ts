@@ -31,6 +31,8 @@ export interface Origin {
   readonly chain: readonly string[] | undefined;
   /** The caller's request context and span. */
   readonly context: MessageContext | undefined;
+  /** Set if the request id is the key of a compensation. Release 0.2 ignores it. */
+  readonly isCompensation?: true;
 }
 
 /** A message from `ref.send`. */

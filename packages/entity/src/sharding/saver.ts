@@ -165,10 +165,18 @@ export class Saver {
 
   /** Saves the changes, confirms the epochs of the other entries, and returns the entries that are fenced off. */
   private async fencedAmong(entries: readonly Entry[]): Promise<Entry[]> {
-    const writes = entries.filter(({ change }) => change !== undefined);
+    const changes: EntityChange[] = [];
+    /** The entry of each change. */
+    const writes: Entry[] = [];
+    for (const entry of entries) {
+      if (entry.change === undefined) continue;
+      for (const change of entry.activation.contents.indexRow?.around(entry.change) ?? [entry.change]) {
+        changes.push(change);
+        writes.push(entry);
+      }
+    }
     const reads = RULES.confirmsEpoch(this.isExclusive) ? entries.filter(({ change }) => change === undefined) : [];
     const { coordinator } = routerFor(this.kernel, (entries[0] as Entry).activation.type.name);
-    const changes = writes.map(({ change }) => change as EntityChange);
     const shards = reads.map(({ activation }) => activation.shard);
     const [fenced, epochs] = (await Promise.all([
       changes.length === 0 ? [] : coordinator.call(0, { op: 'entity-save', changes }),
