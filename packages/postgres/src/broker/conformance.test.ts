@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BROKER_CASES, startProxy } from '@troupe/nats/testing';
+import { BROKER_CASES } from '@troupe/cluster/testing';
 import { hasPostgres, type Postgres, startPostgres } from '@troupe/test/postgres';
 import pg from 'pg';
+import { startProxy } from 'troupe/nats/testing';
 import { afterAll, beforeAll, describe, it } from 'vitest';
 import { postgresBroker } from './connection.ts';
 

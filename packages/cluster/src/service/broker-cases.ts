@@ -1,4 +1,4 @@
-/** The conformance suite of the broker interface. It runs against nats-server and against the simulated broker. */
+/** The conformance suite of the broker interface. It runs against nats-server, PostgreSQL and the simulated broker. */
 
 import assert from 'node:assert/strict';
 import type { Broker, BrokerConnection, BrokerConnectOptions } from '@troupe/actors';
