@@ -128,13 +128,16 @@ describe.skipIf(!hasPostgres)(
     it('fails no request, and moves no shard for a replica or a script', async () => {
       await using database = await startPostgres();
       await using deployment = new Deployment(database.connectionString);
-      await Promise.all([deployment.start('worker'), deployment.start('web'), deployment.start('web')]);
+      await deployment.start('worker');
+      const pool = deployment.adopt(new pg.Pool({ connectionString: database.connectionString }), (open) => open.end());
+      pool.on('error', () => {});
+      const epochs = async () => (await pool.query('SELECT epoch FROM troupe_durable_shards ORDER BY shard')).rows;
+      const before = await epochs();
+      await Promise.all([deployment.start('web'), deployment.start('web')]);
       await deployment.startLoad();
       expect(await deployment.runScript()).toMatchObject({ depth: expect.any(Number) });
       await deployment.expectNoLoss();
-      const pool = new pg.Pool({ connectionString: database.connectionString }).on('error', () => {});
-      const { rows } = await pool.query('SELECT DISTINCT epoch FROM troupe_durable_shards').finally(() => pool.end());
-      expect([deployment.failures, rows]).toEqual([[], [{ epoch: '1' }]]);
+      expect([deployment.failures, await epochs()]).toEqual([[], before]);
     });
 
     it('loses no acknowledged event in a rolling deployment, a SIGKILL and a crash of the database', {
