@@ -1,6 +1,20 @@
 /** What every service promises in one process, on a real disk. */
-import { cpSync, existsSync, globSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  globSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
+import { compactVolume, findVolumes } from '@troupe/storage/internal';
 import { type CreateOptions, createSystem, type System } from 'troupe';
 import * as entity from 'troupe/entity';
 import * as lock from 'troupe/lock';
@@ -18,21 +32,34 @@ import {
   recordingLogger,
   replicatedOnDisk,
 } from './fixtures/scenarios.ts';
-import {
-  Abandoned,
-  type Any,
-  abandoned,
-  Caller,
-  Holding,
-  NAME,
-  SUBJECTS,
-  type Subject,
-  Writer,
-} from './fixtures/subjects.ts';
+import { Abandoned, type Any, abandoned, Caller, Holding, NAME, type Subject, Writer } from './fixtures/subjects.ts';
 
 function newDirectory(): string {
   const root = testDirectory();
   return join(root, 'data');
+}
+
+/**
+ * Returns a link to a private directory with stray files, below a read-only parent. Root ignores permissions, and others
+ * cannot mount a disk, so `expectKept` checks that the parent was never written and the directory was not replaced.
+ */
+function operatorsDirectory() {
+  const parent = testDirectory();
+  const [real, directory] = [join(parent, 'disk'), join(parent, 'data')];
+  mkdirSync(join(real, 'lost+found'), { recursive: true, mode: 0o700 });
+  writeFileSync(join(real, '.gitkeep'), '');
+  symlinkSync(real, directory, 'junction');
+  utimesSync(parent, 0, 0);
+  chmodSync(parent, 0o555);
+  onTestFinished(() => chmodSync(parent, 0o700));
+  const { ino, mode, uid } = statSync(real);
+  const expectKept = (): void => {
+    expect(statSync(parent).mtimeMs).toBe(0);
+    expect(statSync(real)).toMatchObject({ ino, mode, uid });
+    expect(lstatSync(directory).isSymbolicLink()).toBe(true);
+    expect(readdirSync(real)).toEqual(expect.arrayContaining(['.gitkeep', 'lost+found']));
+  };
+  return { directory, expectKept };
 }
 
 async function newSystem(options: CreateOptions = {}) {
@@ -127,7 +154,7 @@ describe('on another thread', () => {
   forEachService('serves the ctx of an actor and of an entity', all, async (subject, id) => {
     await using service = await start(subject, system);
     await using callers = new AsyncDisposableStack();
-    if (!id.startsWith('entity')) callers.use(await entity.start(system, { entities: [Caller], storage: 'memory' }));
+    if (!subject.hasEntities) callers.use(await entity.start(system, { entities: [Caller], storage: 'memory' }));
     const writer = await system.spawn(Writer, [id, ''], { node: 'n1' });
     callers.defer(() => system.stop(writer));
     expect(await subject.holds(service, await writer.ask.write(1), system)).toBe(true);
@@ -153,7 +180,7 @@ describe('shared handles', () => {
 
   forEachService(
     'rejects the write of an abandoned handler, and serves other entities',
-    (subject) => subject.start !== SUBJECTS['entity']?.start,
+    ({ hasEntities }) => !hasEntities,
     async (subject, id) => {
       const system = await newSystem();
       await using service = await start(subject, system);
@@ -184,7 +211,7 @@ describe('shared handles', () => {
 describe('starting and stopping', () => {
   forEachService(
     'serves an entity again after it was closed and started',
-    (subject) => subject.start !== SUBJECTS['entity']?.start,
+    ({ hasEntities }) => !hasEntities,
     async (subject, id) => {
       const system = await newSystem();
       await entity.start(system, { entities: [Caller], storage: 'memory' });
@@ -265,15 +292,33 @@ describe('starting and stopping', () => {
     expect((await expectToReopen(subject, directory, receipt)).some(isCreation)).toBe(false);
   });
 
+  forEachService(
+    'builds inside a private directory with stray files, and survives compaction',
+    onDisk,
+    async (subject) => {
+      const { directory, expectKept } = operatorsDirectory();
+      const system = await newSystem();
+      const service = await start(subject, system, { directory, create: true });
+      await subject.write(service, 1, undefined, system);
+      const receipt = await subject.write(service, 2, undefined, system);
+      await service.close();
+      expect(findVolumes(directory)).not.toEqual([]);
+      for (const path of findVolumes(directory)) await compactVolume(path);
+      expectKept();
+      await expectToReopen(subject, directory, receipt);
+    },
+  );
+
   forEachService('restores a backup into a mount point', onDisk, async (subject) => {
-    const [original, directory] = [newDirectory(), newDirectory()];
+    const original = newDirectory();
+    const { directory, expectKept } = operatorsDirectory();
     const restore = join(dirname(original), 'backup');
-    mkdirSync(join(directory, 'lost+found'), { recursive: true });
     const [first, second] = [await newSystem(), await newSystem()];
     await using service = await start(subject, first, { directory: original, create: true });
     const receipt = await subject.write(service, 1, undefined, first);
     await service.backup(restore);
     await (await start(subject, second, { directory, restore })).close();
+    expectKept();
     await expectToReopen(subject, directory, receipt);
   });
 

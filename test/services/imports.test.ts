@@ -16,7 +16,9 @@ function loadedBy(...specifiers: string[]): string[] {
 
 it('importing a service does not load the engine of the simulator', () => {
   const names =
-    'raft paxos pbft dht cache membership lock saga commit transactions workflow entity snapshot service'.split(' ');
+    'raft paxos pbft dht cache membership lock saga commit transactions workflow entity durable snapshot service'.split(
+      ' ',
+    );
   const loaded = loadedBy(...names.map((name) => `troupe/${name}`));
   expect(loaded).toContain('raft/src/service/start.ts');
   expect(loaded.filter((path) => path.startsWith('sim/'))).toEqual(['sim/src/define.ts', 'sim/src/simulation.ts']);

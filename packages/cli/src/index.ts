@@ -21,6 +21,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   bench: async () => (await import('./bench.ts')).bench,
   cluster: async () => (await import('./cluster.ts')).cluster,
   backup: async () => (await import('./backup.ts')).backup,
+  compact: async () => (await import('./compact.ts')).compact,
   members: async () => (await import('./members.ts')).members,
 };
 

@@ -1,11 +1,12 @@
 /** A backup file holds the whole state of a machine at one log index, preceded by a SHA-256 checksum. */
 import { createHash, randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { type FileHandle, open, readFile, rename, rm } from 'node:fs/promises';
+import { type FileHandle, open, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { syncDirectory } from '@troupe/storage';
+import { renameWithRetry } from '@troupe/storage/internal';
 
 const CHECKSUM_BYTES = 32;
 
@@ -81,7 +82,7 @@ export class BackupFile implements AsyncDisposable {
       await this.handle.writeFile(Buffer.concat([checksum(bytes), bytes]));
       await this.handle.sync();
       mustNotExist(this.file);
-      await rename(this.currentPath, this.file);
+      await renameWithRetry(this.currentPath, this.file);
       this.currentPath = this.file;
       await syncDirectory(dirname(this.file));
       this.isDurable = true;

@@ -1,4 +1,4 @@
-import { constants, lstat, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { constants, lstat, mkdir, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Disk } from '@troupe/actors/host';
 import { isFull } from './lmdb/disk-errors.ts';
@@ -6,6 +6,7 @@ import { openVolume } from './lmdb/open-volume.ts';
 import { volumesIn } from './lmdb/place.ts';
 import { openTable } from './lmdb/table.ts';
 import { lockPath } from './path-lock.ts';
+import { renameWithRetry } from './rename.ts';
 import { syncAncestors, syncDirectory } from './sync-path.ts';
 import { fileFailure } from './volume-errors.ts';
 
@@ -30,7 +31,7 @@ export const localDisk: Disk = {
   appendFile: (path, data) =>
     attempt('write', path, () => writeFile(path, data, { flush: true, flag: constants.O_WRONLY | constants.O_APPEND })),
   makeDirectory: (path) => attempt('create', path, () => makeDirectory(resolve(path))),
-  rename: (from, to) => attempt('rename', from, () => rename(from, to)),
+  rename: (from, to) => attempt('rename', from, () => renameWithRetry(from, to)),
   remove: (path) => attempt('remove', path, () => unlessMissing(rm(path, { recursive: true, force: true }))),
   syncDirectory: (path) => attempt('sync', path, () => syncDirectory(path)),
   volumesIn: (path) => attempt('list', path, async () => [...volumesIn(path)].sort()),

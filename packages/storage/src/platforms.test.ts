@@ -7,8 +7,9 @@ import { testDirectory } from '@troupe/test/directories';
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import type { LmdbVolume } from './lmdb/lmdb-volume.ts';
 import { openVolume } from './lmdb/open-volume.ts';
+import { localDisk } from './local-disk.ts';
 
-const disk = vi.hoisted(() => ({ flushed: [] as string[], failure: null as Error | null }));
+const disk = vi.hoisted(() => ({ flushed: [] as string[], failure: null as Error | null, busyRenames: 0 }));
 
 vi.mock('node:fs', async (original) => {
   const fs = await original<typeof import('node:fs')>();
@@ -33,7 +34,11 @@ vi.mock('node:fs/promises', async (original) => {
     };
     return handle;
   };
-  return { ...fs, open };
+  const rename = async (from: string, to: string): Promise<void> => {
+    if (disk.busyRenames-- > 0) throw Object.assign(new Error('rename'), { code: 'EPERM' });
+    await fs.rename(from, to);
+  };
+  return { ...fs, open, rename };
 });
 
 // The lmdb package must select its addon for the real platform.
@@ -74,6 +79,18 @@ it.each([
   const reopened = await openVolume({ path, owner: 'n1' });
   expect(reopened.open('log').lastIndex).toBe(2);
   await reopened.close();
+});
+
+it.each([
+  ['win32', true],
+  ['linux', false],
+])('on %s, a rename of a file that is briefly in use succeeds: %s', async (platform, isMoved) => {
+  const { path, volume } = await openOn(platform);
+  await volume.close();
+  disk.busyRenames = 3;
+  await localDisk.rename(path, `${path}-moved`).catch(() => {});
+  disk.busyRenames = 0;
+  expect(await localDisk.exists(`${path}-moved`)).toBe(isMoved);
 });
 
 it.each(['commit', 'append'])('does not acknowledge a write if the flush after the %s fails', async (kind) => {

@@ -1,11 +1,13 @@
-import { basename, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import type { Table } from '@troupe/actors/host';
-import { type OpenBackup, placeRestored } from '../backup/restore.ts';
+import { TroupeError } from '@troupe/protocol';
+import { isStray } from '@troupe/storage/internal';
+import { OpenBackup, placeRestored, type RestoreId } from '../backup/restore.ts';
 import { CopyableTable, fillTable } from '../backup/table-backup.ts';
 import type { ClientHost } from '../client-host.ts';
 import { checkRestore, type DirectoryPlan, logCreated, mayNotCreate, RESTORED } from './store-directory.ts';
 
-/** A new table replaces its directory, which is impossible for a mount point. The table then goes here, as does a restored one. */
+/** Holds a restored table, or one that an earlier release created in a mount point. */
 const SUBDIRECTORY = 'troupe-table';
 
 /** A table that one service has to itself. It is a `CopyableTable`. */
@@ -17,9 +19,15 @@ export interface LockedTable {
   unlock(): void;
 }
 
+/** @internal The initial rows of a table, if they do not come from a single backup. */
+export interface TableSource extends RestoreId {
+  readonly margin: number;
+  fill(table: Table): Promise<void>;
+}
+
 interface TablePlan extends Pick<DirectoryPlan, 'protocol' | 'group' | 'storage'> {
   readonly owner: string;
-  readonly restore?: OpenBackup | undefined;
+  readonly restore?: OpenBackup | TableSource | undefined;
   /** Raises the epochs in a restored table. */
   readonly raise?: (table: Table, margin: number) => Promise<void>;
 }
@@ -36,10 +44,13 @@ export async function lockTable(host: ClientHost, plan: TablePlan): Promise<Lock
   if (plan.restore !== undefined) await restoreTable(host, directory, plan, plan.restore);
   const names = (await disk.list(directory)).filter((name) => !name.endsWith('.part'));
   if (names.includes(RESTORED)) await checkRestore(disk, directory, plan.restore, names.includes(SUBDIRECTORY));
-  const isMountPoint = names.includes(SUBDIRECTORY) || names.join() === 'lost+found';
-  const path = isMountPoint ? join(directory, SUBDIRECTORY) : directory;
-  const isEmpty = async (): Promise<boolean> =>
-    (await disk.list(path)).length === 0 && !(await disk.volumesIn(dirname(path))).includes(basename(path));
+  const path = names.includes(SUBDIRECTORY) ? join(directory, SUBDIRECTORY) : directory;
+  const isEmpty = async (): Promise<boolean> => {
+    const found = (await disk.list(path)).filter((name) => !isStray(name));
+    if (found.length === 0 || found.includes('data.mdb')) return found.length === 0;
+    const message = `Cannot open the store of '${group}' in ${path}: it has no data.mdb, but holds other data (${found.slice(0, 5).join(', ')}). Check the path, and give each service an empty directory of its own.`;
+    throw new TroupeError('TROUPE_STORAGE_EXISTS', message, { data: { path, found } });
+  };
   const reopen = async (): Promise<CopyableTable> => {
     if (await isEmpty()) throw mayNotCreate(group, path);
     return new CopyableTable(await disk.openTable({ path, owner }));
@@ -58,7 +69,12 @@ export async function lockTable(host: ClientHost, plan: TablePlan): Promise<Lock
   }
 }
 
-async function restoreTable(host: ClientHost, directory: string, plan: TablePlan, backup: OpenBackup): Promise<void> {
+async function restoreTable(
+  host: ClientHost,
+  directory: string,
+  plan: TablePlan,
+  backup: OpenBackup | TableSource,
+): Promise<void> {
   const { disk } = host;
   const path = join(directory, SUBDIRECTORY);
   await checkRestore(disk, directory, backup, await disk.exists(path));
@@ -67,7 +83,7 @@ async function restoreTable(host: ClientHost, directory: string, plan: TablePlan
     await placeRestored(disk, path, async (staging) => {
       const table = await disk.openTable({ path: staging, owner: plan.owner });
       try {
-        await fillTable(table, backup);
+        await (backup instanceof OpenBackup ? fillTable(table, backup) : backup.fill(table));
         await plan.raise?.(table, backup.margin);
       } finally {
         await table.close();

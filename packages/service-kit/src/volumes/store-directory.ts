@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { isStray } from '@troupe/storage/internal';
 import { holdsOtherData, type RestoreId, unfinishedRestore } from '../backup/restore.ts';
 import type { ClientHost } from '../client-host.ts';
 import type { GroupName } from '../groups/member-actors.ts';
@@ -68,8 +69,7 @@ export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): P
   const isNeighbour = (name: string): boolean =>
     MANIFESTS.includes(lastPart) && (isInUse(host, path) || isInUse(host, join(path, name)));
   const stores = (await storesIn(host, path)).filter((name) => !isNeighbour(name));
-  const isOwn = (name: string): boolean =>
-    name.startsWith(MARKER) || name.startsWith(RESTORED) || name === 'lost+found';
+  const isOwn = (name: string): boolean => name.startsWith(MARKER) || name.startsWith(RESTORED) || isStray(name);
   const found = isResumed ? [] : names.filter((name) => stores.includes(name) || (!isOwn(name) && isForeign(name)));
   if (found.length > 0) {
     const message = `Cannot create the store of '${group}' in ${path}: it has no ${lastPart}, but holds other data (${found.slice(0, 5).join(', ')}). Check the path, and give each service an empty directory of its own.${plan.foreignAdvice === undefined ? '' : ` ${plan.foreignAdvice}`}`;
@@ -104,7 +104,7 @@ export async function checkRestore(
   const found = await readText(disk, file);
   if (found === expected) return;
   if (restore === undefined || (found !== undefined && !isComplete)) throw unfinishedRestore(path);
-  const names = (await disk.list(path)).filter((name) => name !== 'lost+found' && name !== `${RESTORED}.part`);
+  const names = (await disk.list(path)).filter((name) => !isStray(name) && name !== `${RESTORED}.part`);
   if (names.length > 0) throw holdsOtherData(restore, path);
   await writeDurably(disk, file, expected as string);
 }

@@ -2,9 +2,11 @@
  * A simulated disk as one incarnation of a thread sees it. An operation is a series of steps, and each step is an event
  * on that thread. When the thread crashes, its remaining steps never happen and its locks are free.
  */
+
 import { posix } from 'node:path';
 import type { Disk, Table, TableOptions, Volume, VolumeOptions } from '@troupe/actors/host';
 import { assertOption } from '@troupe/protocol';
+import { isStray } from '@troupe/storage/internal';
 import {
   type Device,
   diskFailed,
@@ -213,12 +215,19 @@ export class DiskView implements SimulatedDisk {
     // A concurrent call for the same path has replaced the staging directory.
     if (![undefined, image].includes(this.imageAt(staging))) throw volumeExists(path);
     this.assertVacant(path);
-    asStoreError(path, () => this.disk.files.rename(staging, path));
+    asStoreError(path, () => {
+      const { files } = this.disk;
+      if (files.list(path).length === 0) return files.rename(staging, path);
+      files.remove(staging);
+      files.create(`${path}/${DATA_FILE}`, image);
+      files.syncDirectory(path);
+    });
   }
 
   private assertVacant(path: string): void {
     const node = this.disk.files.find(path);
-    if (node !== undefined && !(node instanceof DirectoryNode && node.entries.size === 0)) throw volumeExists(path);
+    if (node !== undefined && !(node instanceof DirectoryNode && node.entries.keys().every(isStray)))
+      throw volumeExists(path);
   }
 
   /** Finds a volume or table and makes its path durable. Opening needs space, unless creating has just found some. */

@@ -126,8 +126,12 @@ describe('an LMDB volume under disk faults', () => {
     }
   });
 
-  it.skipIf(!isMounted)('reports that it cannot be created at a mount point (needs mount)', async () => {
-    await expect(openVolume({ path: small, owner: OWNER, create: true })).rejects.toThrow('it is a mount point');
+  it.skipIf(!isMounted)('is created inside a mount point (needs mount)', async () => {
+    const volume = await openVolume({ path: await made(small), owner: OWNER });
+    expect(volume.stores()).toEqual(['log']);
+    await volume.close();
+    for (const name of ['data.mdb', 'lock.mdb']) rmSync(join(small, name));
+    expect(readdirSync(small)).toEqual([]);
   });
 
   it.skipIf(!isMounted)('is created atomically however little space is free (needs mount)', async () => {

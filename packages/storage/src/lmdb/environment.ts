@@ -9,7 +9,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { existsSync, linkSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, linkSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers';
@@ -51,6 +51,7 @@ let firstOpen: Promise<void> | undefined;
 
 export class Environment {
   private readonly path: string;
+  private readonly inodes: string;
   private readonly database: Database;
   private readonly guard: ThreadGuard;
   private readonly addon: Addon['nativeAddon'];
@@ -81,14 +82,22 @@ export class Environment {
     } as const;
     return new Environment(
       path,
+      inodesOf(path),
       guarded(guard, () => open<Buffer, Buffer & Key>(options)),
       guard,
       nativeAddon,
     );
   }
 
-  private constructor(path: string, database: Database, guard: ThreadGuard, addon: Addon['nativeAddon']) {
+  private constructor(
+    path: string,
+    inodes: string,
+    database: Database,
+    guard: ThreadGuard,
+    addon: Addon['nativeAddon'],
+  ) {
     this.path = path;
+    this.inodes = inodes;
     this.database = database;
     this.guard = guard;
     this.addon = addon;
@@ -180,6 +189,11 @@ export class Environment {
     return [...table.matchAll(/^\s*(\d+)\s+[\da-f]+\s+\S+\s*$/gm)].map(([, process]) => Number(process));
   }
 
+  /** Whether the directory now has other files than those that were opened. Writes would then be lost. */
+  isReplaced(): boolean {
+    return inodesOf(this.path) !== this.inodes;
+  }
+
   backup(path: string): Promise<void> {
     return guardedAsync(this.guard, () => this.hidden.backup(path));
   }
@@ -224,6 +238,10 @@ export class Environment {
         return (tell as Method)(status);
       });
   }
+}
+
+function inodesOf(path: string): string {
+  return [dataFile(path), lockFile(path)].map((file) => statSync(file, { throwIfNoEntry: false })?.ino).join();
 }
 
 export function lockFile(path: string): string {

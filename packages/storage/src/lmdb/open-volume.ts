@@ -8,6 +8,7 @@
  * 3. Take over the earlier opening's journal and replay it into LMDB.
  */
 
+import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { isTroupeError, type TroupeError } from '@troupe/protocol';
@@ -19,11 +20,11 @@ import { foreignOwner } from '../volume-errors.ts';
 import { Commits } from './commits.ts';
 import { backUp, makeVolume } from './copy-volume.ts';
 import { diskError } from './disk-errors.ts';
-import { Environment } from './environment.ts';
+import { Environment, lockFile } from './environment.ts';
 import { runIncrementally, runSynchronously } from './incremental.ts';
 import { LmdbVolume } from './lmdb-volume.ts';
 import type { ReadContent } from './log-state.ts';
-import { newestTransaction, type ReadVolume, readerOf, readVolume, rewriteMetaPages } from './read-volume.ts';
+import { dataFile, newestTransaction, type ReadVolume, readerOf, readVolume, rewriteMetaPages } from './read-volume.ts';
 import { FENCE_KEY, fenceRecord } from './record.ts';
 import { assertNotStale, recover } from './recover.ts';
 
@@ -55,6 +56,7 @@ const volumes = new Map<string, LmdbVolume>();
  */
 export async function openVolume(options: VolumeOptions): Promise<Volume> {
   const path = resolve(options.path);
+  const created = existsSync(path) ? [dataFile(path), lockFile(path)] : [path];
   if (options.create === true) await makeVolume(path, options.owner);
   // Validate the file before LMDB opens it, because LMDB would initialize an empty file as a new database.
   newestTransaction(path);
@@ -81,9 +83,9 @@ export async function openVolume(options: VolumeOptions): Promise<Volume> {
   } catch (error) {
     const refusal = await diskError(error, path);
     await environment?.close();
-    // Remove the unused new volume so that a retry can create it. A directory that is a mount point stays.
+    // Remove the unused new volume so that a retry can create it. A directory that existed before stays.
     if (options.create === true && isTroupeError(refusal, 'TROUPE_STORAGE_FULL'))
-      await rm(path, { recursive: true }).catch(() => {});
+      for (const each of created) await rm(each, { recursive: true }).catch(() => {});
     throw refusal;
   }
 }
@@ -118,6 +120,12 @@ async function claim(
 export function assertNoOtherProcess(environment: Environment, path: string): void {
   const other = environment.readingProcesses().find((id) => id !== process.pid);
   if (other !== undefined) throw locked(path, other);
+  if (environment.isReplaced())
+    throw storageError(
+      'TROUPE_STORAGE_LOCKED',
+      `The files at ${path} were replaced while they were being opened, for example by troupe compact. Try again.`,
+      { path },
+    );
 }
 
 export function locked(path: string, other: number, where?: string): TroupeError {

@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
-import { mkdir, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
+import { link, mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
-import { storageError } from '../errors.ts';
+import { renameWithRetry } from '../rename.ts';
+import { isStray } from '../stray-files.ts';
 import { syncDirectory, syncFile } from '../sync-path.ts';
 import { volumeExists } from '../volume-errors.ts';
 import { diskError } from './disk-errors.ts';
@@ -23,7 +24,8 @@ export function volumesIn(directory: string): readonly string[] {
 }
 
 /**
- * Creates a directory atomically: fills a staging directory next to `path`, syncs it, and renames it.
+ * Creates a volume atomically, from a staging directory. If `path` exists, the staging directory is inside it and only the
+ * data file moves. The directory then keeps its owner and mode, and may be a mount point or a link.
  *
  * @param source The volume being copied. Errors about the copied data name this path, because the copy is removed.
  * @throws TROUPE_STORAGE_EXISTS, TROUPE_STORAGE_FULL, TROUPE_STORAGE_FAILED, or any error from `fill`.
@@ -34,37 +36,44 @@ export async function place(
   source: string = path,
 ): Promise<void> {
   if (isOccupied(path)) throw volumeExists(path);
-  const directory = partOf(path);
+  const isExisting = existsSync(path);
+  const target = isExisting ? dataFile(path) : path;
+  const directory = partOf(target);
   try {
     const first = (await mkdir(directory, { recursive: true })) ?? directory;
-    await removeLeftovers(path, directory);
+    await removeLeftovers(target, directory);
     await fill(directory);
     await syncFile(dataFile(directory));
     await syncDirectory(directory);
-    // Windows cannot rename over an empty directory.
-    if (process.platform === 'win32' && existsSync(path)) await rmdir(path);
-    await rename(directory, path);
+    if (isExisting) {
+      // Unlike a rename, a link never replaces the file of a concurrent call.
+      await link(dataFile(directory), target);
+      await rm(directory, { recursive: true, force: true }).catch(() => {});
+    } else await renameWithRetry(directory, path);
     // Sync the parent directory, and the parent of every directory that mkdir created.
-    let named = path;
+    let named = target;
     do await syncDirectory((named = dirname(named)));
     while (named !== dirname(first));
   } catch (error) {
     const { code } = error as { code?: unknown };
     const isTaken = code === 'ENOTEMPTY' || code === 'EEXIST';
-    const refusal = isTaken
+    const reported = isTaken
       ? volumeExists(path)
-      : code === 'EBUSY'
-        ? mountPoint(path, error)
-        : withPublicPath(path, source, directory, await diskError(error, path, directory));
+      : withPublicPath(path, source, directory, await diskError(error, path, directory));
     // The original failure may make the cleanup fail too. Report the original.
     await rm(directory, { recursive: true, force: true }).catch(() => {});
-    throw refusal;
+    throw reported;
   }
 }
 
 /** Returns a staging path. It uses a hash of the target's name, so its length does not depend on that name. */
-function partOf(path: string): string {
+export function partOf(path: string): string {
   return join(dirname(path), `${markOf(path)}${randomUUID()}${PART}`);
+}
+
+/** Whether a name beside `path` is one of its staging directories. */
+export function isPartOf(path: string, name: string): boolean {
+  return name.startsWith(markOf(path)) && name.endsWith(PART);
 }
 
 function markOf(path: string): string {
@@ -83,7 +92,7 @@ async function removeLeftovers(path: string, own: string): Promise<void> {
   const began = (await stat(own)).mtimeMs - process.uptime() * 1_000;
   const parent = dirname(path);
   for (const name of await readdir(parent)) {
-    if (!name.startsWith(markOf(path)) || !name.endsWith(PART)) continue;
+    if (!isPartOf(path, name)) continue;
     const left = join(parent, name);
     const removed = partOf(path);
     try {
@@ -100,16 +109,11 @@ async function removeLeftovers(path: string, own: string): Promise<void> {
 function withPublicPath(path: string, source: string, copy: string, error: unknown): unknown {
   if (!isTroupeError(error) || error.data['path'] !== copy) return error;
   const isOfDisk = error.code === 'TROUPE_STORAGE_FULL' || error.code === 'TROUPE_STORAGE_FAILED';
-  const said = isOfDisk ? path : source;
-  const data = { ...error.data, path: said };
-  return new TroupeError(error.code, error.message.replaceAll(copy, said), { data, cause: error });
-}
-
-function mountPoint(path: string, cause: unknown): Error {
-  const message = `Cannot create a volume at ${path}: it is a mount point. Use a subdirectory of it.`;
-  return storageError('TROUPE_STORAGE_FAILED', message, { path }, cause);
+  const shown = isOfDisk ? path : source;
+  const data = { ...error.data, path: shown };
+  return new TroupeError(error.code, error.message.replaceAll(copy, shown), { data, cause: error });
 }
 
 function isOccupied(path: string): boolean {
-  return existsSync(path) && (!statSync(path).isDirectory() || readdirSync(path).length > 0);
+  return existsSync(path) && (!statSync(path).isDirectory() || !readdirSync(path).every(isStray));
 }
