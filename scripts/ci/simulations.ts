@@ -7,6 +7,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   cluster: 250,
   commit: 1_000,
   dht: 80,
+  durable: 30,
   'durable-causal': 60,
   'durable-fifo': 60,
   'durable-leadership': 60,

@@ -25,7 +25,7 @@ const MORE_SEEDS: Readonly<Record<string, number>> = { stack: 60, standalone: 80
 const PROGRESS_SEEDS = 10;
 const THREADS_MAX = 8;
 const YOUNG_MEGABYTES = 192;
-const SERVICE = /^packages\/([^/]+\/src\/service|(entity|workflow|queue|cache|service-kit|replication)\/src)\//;
+const SERVICE = /^packages\/([^/]+\/src\/service|(durable|entity|workflow|queue|cache|service-kit|replication)\/src)\//;
 /** The adapters for external servers, which a simulation replaces. */
 const ADAPTERS =
   /^packages\/(lock\/src\/service\/(redis|etcd|zookeeper|external|connect|real-time)|(entity\/src\/store|commit\/src\/service)\/postgres)/;

@@ -11,7 +11,9 @@ import {
   type ClientOwner,
   createError,
   type Lifetime,
+  type RestoreOptions,
   type ServiceHandle,
+  type StorageOption,
   serviceName,
   startService,
 } from '@troupe/service-kit';
@@ -26,7 +28,14 @@ export interface AttachOptions {
 }
 
 /** The options of `start`. In a cluster, every process lists the same definitions. */
-export interface StartOptions extends AttachOptions, entity.RuntimeOptions {
+export interface StartOptions extends AttachOptions, Omit<entity.RuntimeOptions, 'storage'> {
+  /**
+   * Where the data is stored. The store is created on first use, unless `create` is false. `restore` also accepts a list
+   * with the backups of separate entities, queues and workflows, which it merges.
+   */
+  readonly storage:
+    | entity.RuntimeOptions['storage']
+    | (Omit<Exclude<StorageOption, 'memory'>, 'restore'> & { readonly restore: readonly (string | RestoreOptions)[] });
   /** The definitions of entities. */
   readonly entities?: readonly entity.AnyEntityDefinition[];
   /** The queues and topics. */
@@ -68,7 +77,11 @@ export async function start(system: System, options: StartOptions): Promise<Dura
       // The queues close first, so that their consumers can use the other handles until they finish.
       queues: await openPart(lifetime, 'queue', parts.queue),
     });
-  return await startRuntime(system, { kind: 'durable', name, options }, { entities: all, open });
+  return await startRuntime(
+    system,
+    { kind: 'durable', name, options: options as entity.RuntimeOptions },
+    { entities: all, open },
+  );
 }
 
 /** A part that has definitions is listed in `system.services`, as it is when it starts alone. */

@@ -5,6 +5,8 @@ export interface Rules {
   acceptsEpoch(epoch: number, latest: number): boolean;
   /** The text under which the embedded store keeps an entity's type and key. Different keys must stay different. */
   storedId(typeAndKey: string): string;
+  /** The amount added to the collection numbers of a backup that is merged into a table, given the table's latest. */
+  collectionOffset(latest: number): number;
   /** Whether a store empties an entity's collection before it writes a change. */
   clearsItems(change: { readonly record: unknown; readonly clearItems?: boolean | undefined }): boolean;
   /** Whether the replies and sends of a handler must wait for the store. */
@@ -23,9 +25,11 @@ export interface Rules {
   isDuplicate(sequence: number, last: number): boolean;
 }
 
+/** The rules that ship. */
 export const RULES: Rules = {
   acceptsEpoch: (epoch, latest) => epoch === latest,
   storedId: (typeAndKey) => typeAndKey,
+  collectionOffset: (latest) => latest,
   clearsItems: ({ record, clearItems }) => record === undefined || clearItems === true,
   holdsOutput: (isUnsaved) => isUnsaved,
   confirmsEpoch: (isExclusive) => !isExclusive,

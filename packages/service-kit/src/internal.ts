@@ -1,3 +1,5 @@
+export { combinedPlan, openBackups } from './backup/backup-set.ts';
+export { fillTable } from './backup/table-backup.ts';
 export { bindHandle } from './bound-handles.ts';
 export { Caller } from './caller.ts';
 export { nextPause } from './calls/backoff.ts';
@@ -14,3 +16,4 @@ export { isSameInput } from './steps/same-input.ts';
 export { isLostCall, isServiceOutage, isStepRejection } from './steps/step-errors.ts';
 export { uniqueKeyOf } from './steps/unique-key.ts';
 export { markInUse } from './volumes/directories-in-use.ts';
+export type { TableSource } from './volumes/locked-table.ts';

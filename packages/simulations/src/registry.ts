@@ -17,6 +17,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   cluster: () => import('./cluster.ts'),
   commit: () => import('@troupe/commit/sim'),
   dht: () => import('@troupe/dht/sim'),
+  durable: () => import('@troupe/durable/sim'),
   'durable-causal': () => import('@troupe/broadcast/sim/durable-causal'),
   'durable-fifo': () => import('@troupe/broadcast/sim/durable-fifo'),
   'durable-leadership': () => import('@troupe/broadcast/sim/durable-leadership'),

@@ -3,7 +3,7 @@
  * Clearing a collection therefore only drops its number, and later commits delete its items a few at a time.
  */
 
-import type { Table, TableChange } from '@troupe/storage';
+import type { DiskTable, Table, TableChange } from '@troupe/storage';
 import { RULES } from '../rules.ts';
 import { afterNumber, entityKey, itemKey, nextKey, numbered, numberOf, Tag } from './embedded-rows.ts';
 import { type EntityChange, type Item, type ItemId, type ItemRange, pageOf } from './entity-store.ts';
@@ -17,7 +17,7 @@ const SWEEP_ROWS = 1_024;
 const SCAN_ROWS = 256;
 
 /** @throws TROUPE_ENTITY_STORE_VERSION */
-export function checkCollections(table: Table, directory: string): void {
+export function checkCollections(table: DiskTable, directory: string): void {
   const format = table.get(HEADER)?.[0] ?? FORMAT;
   if (format !== FORMAT) throw otherFormat(`The index of collections in ${directory}`, format, FORMAT);
 }

@@ -11,7 +11,6 @@ import {
   type CopyableTable,
   encodeBackup,
   lockTable,
-  openBackup,
   type StorageOption,
 } from '@troupe/service-kit';
 import type { Table, TableChange } from '@troupe/storage';
@@ -32,6 +31,7 @@ import {
 } from './entity-store.ts';
 import { available } from './errors.ts';
 import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
+import { tableRestore } from './restore.ts';
 import { textOf } from './text-bytes.ts';
 
 /** Sorts after every key that starts with the same bytes, because it is longer than any of them. */
@@ -70,7 +70,7 @@ export async function embeddedStore(
     group: DEFAULT_NAMES[kind],
     storage,
     owner: `${DEFAULT_NAMES[kind]} 1`,
-    restore: await openBackup({ host, name }, storage, subject),
+    restore: await tableRestore({ host, name, storage, subject }),
     raise: (restored, margin) =>
       restored.commit(epochsIn(restored as Table).map((epoch, shard) => [epochKey(shard), withFloat(epoch + margin)])),
   });

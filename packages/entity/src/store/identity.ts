@@ -11,7 +11,7 @@ import { type EntityId, type OpenEntityStore, SHARDS, type StoreIdentity } from 
 import { otherFormat } from './errors.ts';
 
 const FORMAT = 1;
-const ID_LENGTH = 12;
+export const ID_LENGTH = 12;
 
 /** The record that holds the identity of a directory or a Raft store. No definition can have this name. */
 export const IDENTITY: EntityId = { type: 'troupe:store', key: '' };

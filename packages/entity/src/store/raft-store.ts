@@ -3,11 +3,10 @@
 import type { System } from '@troupe/actors';
 import { clusterSupports } from '@troupe/actors/internal';
 import { defineRaft, type RaftDefinition, start } from '@troupe/raft/service';
-import { machineBackup, STATE } from '@troupe/replication';
+import { machineBackup } from '@troupe/replication';
 import {
   clientHost,
   createdOnFirstUse,
-  openBackup,
   type PlacementOptions,
   pickPlacement,
   restoring,
@@ -29,6 +28,7 @@ import { type EntityData, EntityTables } from './entity-tables.ts';
 import { available } from './errors.ts';
 import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
 import { restored, snapshotOf } from './raft-snapshot.ts';
+import { groupRestore } from './restore.ts';
 
 /** Options of the Raft store: where its members run, and where they keep their logs. */
 export interface RaftStoreOptions extends PlacementOptions {
@@ -111,12 +111,12 @@ export async function raftStore(
   const subject = { service: kind, definition: 'Raft store' };
   const { cluster } = options;
   const storage = createdOnFirstUse(options.storage, true);
-  const backup = await openBackup({ host: clientHost(system), name }, storage, subject);
+  const plan = await groupRestore({ host: clientHost(system), name, storage, subject }, machine);
   const group = await start(system, {
     machine: EntityMachine,
     cluster,
     ...pickPlacement(options),
-    storage: restoring(storage, backup?.plan(STATE)),
+    storage: restoring(storage, plan),
   });
   const read = <T extends Answer>(query: Query): Promise<T> => available('Raft', () => group.read(query) as Promise<T>);
   const propose = (command: Command): Promise<readonly number[]> => available('Raft', () => group.propose(command));
@@ -132,7 +132,8 @@ export async function raftStore(
     async identify(proposed) {
       for (;;) {
         const [record] = await read<Values>({ kind: 'load', ids: [IDENTITY] });
-        if (record !== undefined) return decodeIdentity(record);
+        // The group has checked its own name, which a restore may have changed.
+        if (record !== undefined) return { ...decodeIdentity(record), name };
         const [epoch = 0] = await read<readonly number[]>({ kind: 'epochs', shards: [0] });
         const change = { ...IDENTITY, shard: 0, epoch, record: encodeIdentity(proposed), dueAt: undefined };
         // A member of 0.2 ignores the flag. While there is one, all processes propose the same, empty id.

@@ -98,6 +98,6 @@ function nextPage(rows: Iterator<Row, void>): Row[] {
 }
 
 /** Commits the rows of a backup to a table. */
-export async function fillTable(table: Table, backup: OpenBackup): Promise<void> {
+export async function fillTable(table: Pick<Table, 'commit'>, backup: OpenBackup): Promise<void> {
   for await (const page of backup.pages(PART)) await table.commit(unpack(page) as Row[]);
 }

@@ -1,0 +1,113 @@
+/** The simulated application. All its effects stay inside its stores, so a restored copy must add up by itself. */
+import type { System } from '@troupe/actors';
+import * as entity from '@troupe/entity';
+import * as queue from '@troupe/queue';
+import type { SimulatedProcess } from '@troupe/sim';
+import { createSystem } from '@troupe/threads';
+import * as workflow from '@troupe/workflow';
+import { start } from '../start.ts';
+
+/** The effects of one order. */
+export const EFFECTS = ['tell', 'job', 'run'] as const;
+type Effect = (typeof EFFECTS)[number];
+
+/** The settings and the progress of one run of the simulation. */
+export interface Run {
+  /** Whether the application begins with three stores, which the restore merges. */
+  readonly isSeparate: boolean;
+  readonly isOnRaft: boolean;
+  readonly hasWorker: boolean;
+  stage: 'original' | 'restored';
+  /** The backup files, once all are written. */
+  backups: readonly string[];
+  /** The orders that were acknowledged before the backup began, or after the restore. */
+  readonly promised: number[];
+  readonly reached: Set<string>;
+  final?: { readonly orders: readonly number[]; readonly effects: Readonly<Record<Effect, readonly number[]>> };
+}
+
+/** What the process offers to clients. */
+export interface Application {
+  readonly system: System;
+  /** The handles that can be backed up. */
+  readonly services: readonly Pick<entity.Entities, 'name' | 'backup'>[];
+}
+
+const retry = { attempts: 1_000, backoff: { min: 200, max: 400 } };
+
+export const Book = entity.defineEntity(import.meta, 'Book', {
+  init: (): Record<Effect, number[]> => ({ tell: [], job: [], run: [] }),
+  on: {
+    note: (state, [effect, order]: [Effect, number]) => void state[effect].push(order),
+    read: (state) => state,
+  },
+});
+
+export const Jobs = queue.defineQueue<number>(import.meta, 'Jobs', { retry, lease: 2_000 });
+
+export const Order = workflow.defineWorkflow(import.meta, 'Order', async (flow, order: number) => {
+  await flow.sleep(100 * (order % 4));
+  await flow.step('note', ({ ctx, key }) => ctx.entity(Book, '').ask.note(['run', order], { requestId: key }), {
+    retry,
+  });
+});
+
+export const Till = entity.defineEntity(import.meta, 'Till', {
+  init: () => ({ orders: [] as number[] }),
+  on: {
+    order(state, order: number, ctx) {
+      if (state.orders.includes(order)) return;
+      state.orders.push(order);
+      ctx.entity(Book, '').tell.note(['tell', order]);
+      queue.enqueue(ctx, Jobs, order, { delay: 200 * (order % 3) });
+      workflow.beginWorkflow(ctx, Order, order, { id: String(order) });
+    },
+    read: (state) => state.orders,
+  },
+});
+
+const placed = <Storage>({ isOnRaft }: Run, storage: Storage) => ({ ...(isOnRaft && { nodes: ['main'] }), storage });
+
+/** Returns the starts of the three separate services. */
+const separateStarts = (system: System, run: Run) => [
+  () => queue.start(system, { queues: [Jobs], ...placed(run, { directory: 'queues' }) }),
+  () => workflow.start(system, { workflows: [Order], ...placed(run, { directory: 'workflows' }) }),
+  () => entity.start(system, { entities: [Book, Till], ...placed(run, { directory: 'entities' }) }),
+];
+
+export async function main({ observed: run, incarnation }: SimulatedProcess<Run>): Promise<Application> {
+  const { stage } = run;
+  // Random crashes must not stop the only worker permanently.
+  const system = await createSystem({
+    nodes: run.hasWorker ? [{ name: 'n1', restarts: 20 }] : 'inline',
+    askTimeout: 2_000,
+  });
+  const services = [];
+  if (stage === 'original' && run.isSeparate) {
+    for (const startService of separateStarts(system, run)) services.push(await startService());
+  } else {
+    if (stage === 'restored' && run.backups.length === 0) run.backups = await backUpEachAlone(system, run, incarnation);
+    const storage = stage === 'original' ? { directory: stage } : { directory: stage, restore: run.backups };
+    services.push(
+      await start(system, { entities: [Book, Till], queues: [Jobs], workflows: [Order], ...placed(run, storage) }),
+    );
+  }
+  // The request id hides a repeated delivery, but not a job that was stored twice.
+  (await queue.attach(system)).consume(Jobs, ({ id, payload }) =>
+    system.entity(Book, '').ask.note(['job', payload], { requestId: `job-${id}` }),
+  );
+  return { system, services };
+}
+
+/** The manual's way to move to one store. No message passes between services that never run together. */
+async function backUpEachAlone(system: System, run: Run, incarnation: number): Promise<string[]> {
+  const files: string[] = [];
+  for (const startService of separateStarts(system, run)) {
+    const service = await startService();
+    const file = `${service.name}-alone-${incarnation}`;
+    await service.backup(file);
+    await service.close();
+    files.push(file);
+  }
+  return files;
+}

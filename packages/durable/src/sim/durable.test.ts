@@ -1,0 +1,21 @@
+import { RandomChooser, runProcesses } from '@troupe/sim';
+import { expect, it } from 'vitest';
+import { bugs } from './durable.bug.ts';
+import simulation from './durable.ts';
+
+const SEEDS_MAX = 200;
+
+/** Both bugs need three stores in directories. */
+const merging = (original: typeof simulation): typeof simulation => ({
+  ...original,
+  observed: (choose) => Object.assign(original.observed?.(choose) as never, { isSeparate: true, isOnRaft: false }),
+});
+
+it.each(bugs)('the durable simulation finds $id: $what', { timeout: 120_000 }, async ({ inject }) => {
+  let seed = 0;
+  while (
+    !(await runProcesses(merging(inject()), new RandomChooser(seed))).violation?.property.startsWith('every order')
+  )
+    expect(++seed).toBeLessThan(SEEDS_MAX);
+  expect((await runProcesses(merging(simulation), new RandomChooser(seed))).violation).toBeUndefined();
+});
