@@ -35,6 +35,14 @@ it('the workflow runs each step once, and prints its result', () => {
   ]);
 });
 
+it('the durable shop keeps its data between runs', () => {
+  const run = programsOf('docs/guides/durable.md');
+  expect([...run(['main.ts']), ...run(['main.ts'])]).toEqual([
+    'Thank you for order ann-1.',
+    'Thank you for order ann-2.',
+  ]);
+});
+
 it('the test in the tutorial passes', () => {
   expect(programsOf('docs/tutorial/testing.md')(['--test-reporter=tap', 'watchdog.test.ts'])).toContain('# pass 1');
 });

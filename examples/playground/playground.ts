@@ -3,13 +3,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { System } from 'troupe';
 import * as dht from 'troupe/dht';
-import { startEntities } from 'troupe/entity';
+import * as durable from 'troupe/durable';
 import * as lock from 'troupe/lock';
 import * as pbft from 'troupe/pbft';
-import * as queue from 'troupe/queue';
 import * as raft from 'troupe/raft';
 import * as saga from 'troupe/saga';
-import * as workflow from 'troupe/workflow';
 import { Cart, Emails, Ledger, Order, Packer, Prices, Refund, Warehouse } from './definitions.ts';
 
 export const NODES = ['n1', 'n2', 'n3', 'n4'];
@@ -36,13 +34,16 @@ export async function startPlayground(system: System, directory: string, signal:
   const sessions = await dht.start(system, { nodes: three, ...on('sessions') });
   const locks = await lock.start(system, { nodes: NODES.slice(1), ...on('locks') });
   const refunds = await saga.start(system, { saga: Refund, ...on('refunds') });
-  const orders = await workflow.start(system, { workflows: [Order], ...on('orders') });
-  const queues = await queue.start(system, { queues: [Emails], ...on('queues') });
+  const { queues, workflows } = await durable.start(system, {
+    entities: [Cart],
+    queues: [Emails],
+    workflows: [Order],
+    ...on('shop'),
+  });
   queues.consume(Emails, async ({ payload: { to } }) => {
     await sleep(300);
     if (to === 'unknown') throw new Error('The address does not exist.');
   });
-  await startEntities(system, { entities: [Cart], ...on('carts') });
 
   await Promise.all(CUSTOMERS.map((customer) => system.entity(Cart, customer).ask.add('tea')));
 
@@ -61,7 +62,7 @@ export async function startPlayground(system: System, directory: string, signal:
   void every(500, (turn) => system.entity(Cart, pick(CUSTOMERS, turn)).ask.add(pick(ITEMS, turn)));
   void every(4_000, (turn) => refunds.run({ cents: turn % 3 === 2 ? 9_000 : 1_500 }, { id: `refund-${1_000 + turn}` }));
   void every(4_000, (turn) =>
-    orders.begin(Order, { item: pick(ITEMS, turn), needsApproval: turn % 4 === 2 }, { id: `order-${1_000 + turn}` }),
+    workflows.begin(Order, { item: pick(ITEMS, turn), needsApproval: turn % 4 === 2 }, { id: `order-${1_000 + turn}` }),
   );
   void every(500, (turn) => queues.enqueue(Emails, { to: turn % 40 === 2 ? 'unknown' : pick(CUSTOMERS, turn) }));
   void every(15_000, (turn) => retired.tell.pack(pick(ITEMS, turn)));

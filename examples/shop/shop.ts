@@ -3,9 +3,8 @@ import { join } from 'node:path';
 import { isTroupeError, type System } from 'troupe';
 import * as cache from 'troupe/cache';
 import { SnowflakeIds } from 'troupe/clocks';
-import * as entity from 'troupe/entity';
+import * as durable from 'troupe/durable';
 import * as lock from 'troupe/lock';
-import * as queue from 'troupe/queue';
 import * as raft from 'troupe/raft';
 import * as saga from 'troupe/saga';
 import { type Cart, OrderSaga } from './order-saga.ts';
@@ -52,10 +51,14 @@ export async function openShop(system: System, { directory, products, mailUrl, r
     return resources.use(await raft.start(system, { machine, nodes, storage: { ...storage, create: true } }));
   };
 
-  const entities = await entity.start(system, { entities: [Orders, Payment], storage: on('entities').storage });
+  const { entities, queues } = await durable.start(system, {
+    entities: [Orders, Payment],
+    queues: [OrderEvents],
+    storage: on('durable').storage,
+  });
+  resources.use(queues);
   const config = resources.use(new raft.KeyValueStore(await replicate(Config)));
   const inventory = await replicate(Inventory);
-  const queues = resources.use(await queue.start(system, { queues: [OrderEvents], storage: on('queues').storage }));
   const locks = resources.use(await lock.start(system, { ...on('locks'), ttl: 3_000, requestTimeout: 30_000 }));
   const catalog = resources.use(await cache.start(system, { nodes: NODES, ttl: 2_000, near: { ttl: 200 } }));
   await config.compareAndSet(PAYMENT_LIMIT, { revision: 0 }, USUAL_PAYMENT_LIMIT);
