@@ -26,7 +26,9 @@ test.each([
   const emails: string[] = [];
   app.queues.consume(Emails, ({ payload }) => emails.push(payload));
   await expect.poll(() => emails.toSorted(), PATIENT).toEqual(['ann-1', 'shipped']);
-  expect(await Array.fromAsync(app.entities.keys(Stock))).toEqual(['tea']);
+  const keys: string[] = [];
+  for await (const key of app.entities.keys(Stock)) keys.push(key);
+  expect(keys).toEqual(['tea']);
 });
 
 test('lists the parts that have definitions, and attaches to each under its default name', async () => {

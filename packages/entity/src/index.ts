@@ -14,7 +14,7 @@ export type { EntityAsk, EntityAskOptions, EntityRef, EntitySend } from './defin
 export type { CronSchedule, ReminderInfo, ReminderOptions } from './delivery/reminders.ts';
 export type { SetAsideMessage } from './delivery/set-aside.ts';
 export { ENTITY_ERRORS } from './errors.ts';
-export type { Namespace } from './namespaces.ts';
+export type { Namespace, ServiceKind } from './namespaces.ts';
 export type { NodeLoad, StuckHandler } from './routing/protocol.ts';
 export type { Entities, SetAsideOptions, StuckOptions } from './service/handle.ts';
 export type { RuntimeOptions } from './service/runtime.ts';

@@ -27,6 +27,12 @@ export const DEFAULT_NAMES: Readonly<Record<ServiceKind, string>> = {
   queue: 'queues',
 };
 
+/** Returns the name under which a service serves a namespace. The parts of a `durable` service have their default names. */
+export const nameIn = (
+  namespace: Namespace,
+  { kind, name }: { readonly kind: ServiceKind; readonly name: string },
+): string => (kind === namespace ? name : DEFAULT_NAMES[namespace]);
+
 /** Prefixes the name of a type or of a control message. The names of the application's types have no colon. */
 export const qualified = (namespace: Namespace, name: string): string =>
   namespace === 'entity' ? name : `${namespace}:${name}`;

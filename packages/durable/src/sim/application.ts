@@ -58,11 +58,13 @@ export const Till = entity.defineEntity(import.meta, 'Till', {
     order(state, order: number, ctx) {
       if (state.orders.includes(order)) return;
       state.orders.push(order);
+      ctx.items.put(String(order), order);
       ctx.entity(Book, '').tell.note(['tell', order]);
       queue.enqueue(ctx, Jobs, order, { delay: 200 * (order % 3) });
       workflow.beginWorkflow(ctx, Order, order, { id: String(order) });
     },
-    read: (state) => state.orders,
+    /** Reads the collection, which a faulty merge would mix with another. */
+    read: async (_state, _none: undefined, ctx) => (await ctx.items.range()).map(([key]) => Number(key)),
   },
 });
 

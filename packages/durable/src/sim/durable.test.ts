@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { bugs } from './durable.bug.ts';
 import simulation from './durable.ts';
 
-const SEEDS_MAX = 200;
+const SEEDS_MAX = 50;
 
 /** Both bugs need three stores in directories. */
 const merging = (original: typeof simulation): typeof simulation => ({

@@ -6,6 +6,7 @@ import { post } from '../definition/ref.ts';
 import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import { entityError } from '../errors.ts';
+import { nameIn, namespaceOf } from '../namespaces.ts';
 import type { CallContext } from './call-context.ts';
 
 const gateOf = (ctx: BackgroundContext): CallContext['caller'] => (ctx as CallContext).caller;
@@ -21,7 +22,8 @@ export function serviceOf(ctx: BackgroundContext): {
   readonly name: string;
   readonly types: ReadonlyMap<string, object>;
 } {
-  return gateOf(ctx).activation.surroundings;
+  const { id, surroundings } = gateOf(ctx).activation;
+  return { name: nameIn(namespaceOf(id), surroundings), types: surroundings.types };
 }
 
 /** Aborts background work immediately, and blocks its later sends. It no longer keeps the entity active. */

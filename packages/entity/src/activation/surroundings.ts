@@ -4,6 +4,7 @@ import type { StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
 import type { RefResolver } from '../data/values.ts';
 import type { EntityType } from '../definition/define-entity.ts';
+import type { ServiceKind } from '../namespaces.ts';
 import type { Activation } from './activation.ts';
 import type { Deadlocks } from './deadlocks.ts';
 import type { EntityStreams } from './entity-streams.ts';
@@ -11,7 +12,8 @@ import type { Invoker } from './invoker.ts';
 
 /** What an activation needs from its node. */
 export interface Surroundings {
-  /** The name of the service. */
+  /** The kind and the name of the service. */
+  readonly kind: ServiceKind;
   readonly name: string;
   readonly types: ReadonlyMap<string, EntityType>;
   readonly kernel: BareKernel;

@@ -52,7 +52,7 @@ interface Shard {
 
 export class ShardHost implements Surroundings, KernelListener {
   readonly kernel: BareKernel;
-  private kind: ServiceKind;
+  kind: ServiceKind;
   private identity: StoreIdentity | undefined = undefined;
   private readonly router: Router;
   readonly streams: EntityStreams;
