@@ -1,7 +1,7 @@
 /** The clients of the accounts, and the properties of reliable messages. */
 import type { ProcessProperties } from '@troupe/sim';
 import { answerOf, attempt, type World } from './calls.ts';
-import { Account, type Credit } from './definitions.ts';
+import { Account, type Credit, type Transfer } from './definitions.ts';
 import type { Run } from './run.ts';
 
 const LASTING = ['ann', 'bob'];
@@ -9,7 +9,13 @@ const LASTING = ['ann', 'bob'];
 const CLOSED = 'closed';
 const KEYS = [...LASTING, CLOSED];
 
-export const ACCOUNT_CONDITIONS = ['a transfer arrives', 'a message is set aside', 'an account is erased'] as const;
+export const ACCOUNT_CONDITIONS = [
+  'a transfer arrives',
+  'a message is set aside',
+  'an account is erased',
+  'a handler waits in a shared limiter',
+  'tells are stored outside the record',
+] as const;
 
 /** Performs one random operation on an account. */
 export async function useAccount(world: World): Promise<void> {
@@ -35,10 +41,25 @@ export async function useAccount(world: World): Promise<void> {
     return void (type === 'ok' && observed.reached.add('an account is erased'));
   }
   const credits = Array.from({ length: 1 + world.choose('credits', 3) }, newCredit);
-  const transfer = { to, credits, fails: world.choose('throws', 8) === 1 };
+  const transfer = { to, credits, fails: world.choose('throws', 8) === 1, isLarge: world.choose('large', 40) === 1 };
+  if (key !== 'ann' && world.choose('limited', 4) === 1)
+    return await transferLimited(world, {
+      ann: { to, credits: [newCredit()], fails: false },
+      [key]: { ...transfer, fails: world.choose('throws', 2) === 1 },
+    });
   const label = `${key} pays ${credits.map(({ amount }) => amount)} to ${to}`;
   const { type } = await attempt(world, label, ({ system }) => system.entity(Account, key).ask.transfer(transfer));
   if (type === 'ok') world.completed();
+  if (type === 'ok' && transfer.isLarge) observed.reached.add('tells are stored outside the record');
+}
+
+/** Starts a transfer from each of several accounts at the same moment. */
+async function transferLimited(world: World, transfers: Readonly<Record<string, Transfer>>): Promise<void> {
+  const result = await attempt(world, `${Object.keys(transfers)} pay behind a limiter`, ({ system }) =>
+    Promise.all(Object.entries(transfers).map(([key, each]) => system.entity(Account, key).ask.transferLimited(each))),
+  );
+  if (result.type === 'ok' && result.value.includes(true))
+    world.observed.reached.add('a handler waits in a shared limiter');
 }
 
 /** Reads the accounts at the end of the run, after it has retried the messages that were set aside. */

@@ -4,7 +4,7 @@ import { nats } from '@troupe/nats';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
 import { type Entities, startEntities } from '../index.ts';
-import { Account, Journal, Witness, type WitnessRef } from './definitions.ts';
+import { Account, Journal, Tally, Witness, type WitnessRef } from './definitions.ts';
 import type { Run } from './run.ts';
 
 export interface Deployment {
@@ -50,7 +50,7 @@ export async function main({ name, observed: run }: SimulatedProcess<Run>): Prom
     ...(deployment.isCluster && { cluster: nats({ ...CLUSTER, process: name }), definitions: { Witness } }),
   });
   const entities = await startEntities(system, {
-    entities: [Journal, Account],
+    entities: [Journal, Account, Tally],
     activeMax,
     storage: deployment.store === 'shared' ? run.sharedStore : { directory: 'data' },
     ...(deployment.store === 'raft' && { processes: deployment.processes }),

@@ -1,5 +1,7 @@
 /** The entities of the simulation, and the actor that receives the tells of journals. */
-import { type Definition, defineActor, type Ref } from '@troupe/actors';
+
+import { type Definition, defineActor, defineResource, type Ref } from '@troupe/actors';
+import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import { defineEntity, type EntityContext, type EntityDefinition } from '../index.ts';
 
 export const HANDLER_FAILED = 'The handler failed on request.';
@@ -68,6 +70,7 @@ export interface Credit {
   readonly amount: number;
   /** Whether the receiver throws until it has been repaired. */
   readonly isRejected: boolean;
+  readonly padding?: Uint8Array;
 }
 
 export interface Transfer {
@@ -76,6 +79,8 @@ export interface Transfer {
   readonly credits: readonly Credit[];
   /** Whether the handler throws after its tells. */
   readonly fails: boolean;
+  /** Whether the tells are too large for the record. */
+  readonly isLarge?: boolean;
 }
 
 export interface AccountState {
@@ -86,9 +91,37 @@ export interface AccountState {
   isRepaired: boolean;
 }
 
+/** The tasks of a limiter that the handlers of a node share. */
+const limiter = defineResource('limiter', { scope: 'node', open: (): (() => void)[] => [], close: () => {} });
+
+/** Runs one task at a time. Each task starts the next, and thereby passes on its async context. */
+function limited(ctx: Pick<EntityContext, 'resource'>, task: () => Promise<void>): Promise<void> {
+  const tasks = ctx.resource(limiter);
+  const next = (): void => {
+    tasks.shift();
+    tasks[0]?.();
+  };
+  return new Promise((resolve, reject) => {
+    if (tasks.push(() => void task().then(resolve, reject).then(next)) === 1) tasks[0]?.();
+  });
+}
+
+function pay(state: AccountState, { to, credits, fails, isLarge }: Transfer, ctx: Pick<EntityContext, 'entity'>): void {
+  for (const [index, credit] of credits.entries()) {
+    state.balance -= credit.amount;
+    state.paid.push(credit.amount);
+    ctx
+      .entity(Account, to)
+      .tell.credit(isLarge && index === 0 ? { ...credit, padding: new Uint8Array(MESSAGE_BYTES_MAX) } : credit);
+  }
+  if (fails) throw new Error(HANDLER_FAILED);
+}
+
 /** Pays other accounts with tells. Its balance may be negative. */
 export const Account: EntityDefinition<{
   transfer(transfer: Transfer): void;
+  /** Transfers behind the limiter, and replies whether it had to wait there. */
+  transferLimited(transfer: Transfer): Promise<boolean>;
   /** Pays the whole balance to another account, and erases this one. */
   close(to: string): void;
   settle(amount: number): void;
@@ -99,13 +132,11 @@ export const Account: EntityDefinition<{
   init: (): AccountState => ({ balance: 0, paid: [], received: [], isRepaired: false }),
   idle: IDLE,
   on: {
-    transfer(state, { to, credits, fails }: Transfer, ctx) {
-      for (const credit of credits) {
-        state.balance -= credit.amount;
-        state.paid.push(credit.amount);
-        ctx.entity(Account, to).tell.credit(credit);
-      }
-      if (fails) throw new Error(HANDLER_FAILED);
+    transfer: pay,
+    async transferLimited(state, transfer: Transfer, ctx) {
+      const waits = ctx.resource(limiter).length > 0;
+      await limited(ctx, () => ctx.sleep(20).then(() => pay(state, transfer, ctx)));
+      return waits;
     },
     close(state, to: string, ctx) {
       ctx.entity(Account, to).tell.settle(state.balance);
@@ -121,3 +152,16 @@ export const Account: EntityDefinition<{
     read: (state) => state,
   },
 });
+
+/** Counts its items in its state. A save over a lost commit would make the two differ. */
+export const Tally: EntityDefinition<{ add(): number; read(): Promise<{ count: number; items: number }> }> =
+  defineEntity(import.meta, 'Tally', {
+    init: () => ({ count: 0 }),
+    on: {
+      add(state, _none: undefined, ctx) {
+        ctx.items.put(itemKey(++state.count), '');
+        return state.count;
+      },
+      read: async ({ count }, _none: undefined, ctx) => ({ count, items: (await ctx.items.range()).length }),
+    },
+  });

@@ -11,14 +11,16 @@ const TWO_SYSTEMS = 'two systems on one store';
 
 /** The first seed finds the bug. Later ones are tried if a change to the runtime alters the course of that run. */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, deployment: string]>> = {
-  'cluster-1': [0, TWO_SYSTEMS],
-  'cluster-8': [2, SINGLE],
-  'cluster-9': [19, SINGLE],
+  'cluster-1': [1, TWO_SYSTEMS],
+  'cluster-8': [3, SINGLE],
+  'cluster-9': [33, SINGLE],
   'cluster-11': [0, SINGLE],
   'entity-1': [0, SINGLE],
   'entity-2': [1, SINGLE],
   'entity-3': [2, TWO_SYSTEMS],
   'entity-4': [6, SINGLE],
+  'entity-5': [1, SINGLE],
+  'entity-6': [0, TWO_SYSTEMS],
 };
 const SEEDS_MAX = 100;
 

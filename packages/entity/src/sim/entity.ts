@@ -1,14 +1,16 @@
 /**
  * Simulates durable entities with the runtime and stores that ship. Each seed chooses a deployment: one process with a
  * directory, two systems on one store, or a cluster. Processes are killed, stopped, paused and cut off, threads crash,
- * join and leave, and disks fail or fill up.
+ * join and leave, disks fail or fill up, and a shared store loses a commit. Some handlers share a limiter.
  */
+
 import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, type ProcessProperties, type ProcessSimulation } from '@troupe/sim';
 import { ACCOUNT_CONDITIONS, ACCOUNT_PROPERTIES, conservedTotal, readAccounts, useAccount } from './accounts.ts';
 import { type Application, DEPLOYMENTS, main } from './application.ts';
 import { attempt, CALL_CONDITIONS, type World } from './calls.ts';
 import { firedReminders, JOURNAL_CONDITIONS, JOURNAL_PROPERTIES, readJournals, useJournal } from './journals.ts';
+import { LOSS_CONDITIONS, LOSS_PROPERTIES, loseCommit } from './lost-commits.ts';
 import { Run } from './run.ts';
 
 const SAFETY_TICKS = 3_000;
@@ -23,6 +25,7 @@ const CONDITIONS = [
   ...CALL_CONDITIONS,
   ...JOURNAL_CONDITIONS,
   ...ACCOUNT_CONDITIONS,
+  ...LOSS_CONDITIONS,
   'a node is added or removed',
 ];
 
@@ -48,6 +51,7 @@ const simulation: ProcessSimulation<Record<string, Application>, Run> = definePr
     await world.whenUp('a');
     await Promise.all([
       changeNodes(world),
+      loseCommit(world, SAFETY_TICKS / 2),
       ...[useJournal, useJournal, useAccount, useAccount].map((use) => client(world, use)),
     ]);
     world.heal();
@@ -63,7 +67,7 @@ const simulation: ProcessSimulation<Record<string, Application>, Run> = definePr
       );
     },
   },
-  finally: { ...JOURNAL_PROPERTIES, ...ACCOUNT_PROPERTIES },
+  finally: { ...JOURNAL_PROPERTIES, ...ACCOUNT_PROPERTIES, ...LOSS_PROPERTIES },
   sometimes: {
     ...Object.fromEntries(CONDITIONS.map((name) => [name, ({ observed }) => observed.reached.has(name)])),
     'a process stops gracefully': ({ exits }) =>

@@ -13,7 +13,7 @@ export class Run {
   readonly deployment: Deployment;
   readonly workers: number;
   readonly activeMax: number;
-  readonly sharedStore: EntityStore = memoryStore();
+  readonly sharedStore: EntityStore = this.lossyStore();
   /** The `sometimes` conditions that have held. */
   readonly reached: Set<string> = new Set();
   /** The last number that was used for an id, an amount or a caller in the history. */
@@ -37,10 +37,26 @@ export class Run {
   /** The accounts at the end of the run. */
   accounts: readonly AccountState[] = [];
 
+  /** `count` and `items` are from the last read. */
+  readonly tally = { losesNextCommit: false, acknowledged: 0, count: 0, items: 0 };
+
   constructor(choose: (label: string, n: number) => number) {
     this.deployment = DEPLOYMENTS[choose('deployment', DEPLOYMENTS.length)] as Deployment;
     this.workers = choose('workers', this.deployment.isCluster ? 2 : 3);
     this.activeMax = 1 + 3 * choose('active entities', 3);
     this.reached.add(this.deployment.name);
+  }
+
+  private lossyStore(): EntityStore {
+    const store = memoryStore();
+    return {
+      ...store,
+      save: async (changes) => {
+        const lost = this.tally.losesNextCommit ? changes.findIndex(({ type }) => type === 'Tally') : -1;
+        if (lost === -1) return await store.save(changes);
+        this.tally.losesNextCommit = false;
+        return (await store.save(changes.toSpliced(lost, 1))).map((index) => (index < lost ? index : index + 1));
+      },
+    };
   }
 }
