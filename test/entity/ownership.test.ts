@@ -22,7 +22,7 @@ function limited<T>(task: () => T): Promise<Awaited<T>> {
     tasks.shift();
     tasks[0]?.();
   };
-  const run = (): void => void Promise.try(task).then(resolve, reject).then(next);
+  const run = (): void => void Promise.resolve(task()).then(resolve, reject).then(next);
   if (tasks.push(run) === 1) run();
   return promise;
 }

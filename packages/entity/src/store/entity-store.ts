@@ -47,7 +47,7 @@ export interface EntityChange extends EntityId {
   /** Whether to empty the collection before `items` are written. The save must not take longer for a large one. */
   readonly clearItems?: boolean | undefined;
   /**
-   * The items to put, or to delete if the value is undefined. Each key occurs at most once. A value has at most 1 MiB,
+   * The items to put, or to delete if the value is undefined. Each key occurs at most once. A value has at most 5 MiB,
    * and all items together at most 8 MiB.
    */
   readonly items?: readonly ItemChange[] | undefined;
