@@ -41,9 +41,14 @@ export async function loadSimulation(nameOrFile: string): Promise<LoadedSimulati
  * @throws TROUPE_SIM_DEFINITION
  */
 export async function loadAnySimulation(nameOrFile: string): Promise<LoadedSimulation | LoadedActorSimulation> {
-  const packaged = Object.hasOwn(SIMULATIONS, nameOrFile) ? SIMULATIONS[nameOrFile] : undefined;
+  const [name = ''] = nameOrFile.split(':');
+  const packaged = Object.hasOwn(SIMULATIONS, name) && !looksLikeFile(nameOrFile) ? SIMULATIONS[name] : undefined;
   if (packaged !== undefined) {
-    return loadedOf(checked((await packaged()).default, nameOrFile), await packagedBugs(nameOrFile));
+    const { default: whole, focused = [] } = await packaged();
+    const simulation = name === nameOrFile ? whole : focused.find((each) => each.name === nameOrFile);
+    if (simulation === undefined)
+      throw wrong(`one of ${[name, ...focused.map((each) => each.name)].join(', ')}`, `'${nameOrFile}'`);
+    return loadedOf(checked(simulation, nameOrFile), await packagedBugs(name));
   }
   if (!looksLikeFile(nameOrFile)) {
     throw wrong(`a protocol (${SIMULATION_NAMES.join(', ')}) or the path of a module`, `'${nameOrFile}'`);

@@ -10,6 +10,8 @@ export type AnyActorSimulation = ActorSimulation<unknown> | ProcessSimulation<Re
 
 interface SimulationModule {
   readonly default: unknown;
+  /** Variants that run one service, each named `SIMULATION:SERVICE`. */
+  readonly focused?: readonly { readonly name: string }[];
 }
 
 export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule>>> = {

@@ -1,5 +1,5 @@
 /** Copies a table as it was at one moment, while commits continue, and creates a table from such a copy. */
-import type { Table, TableChange } from '@troupe/actors/host';
+import { currentProcess, type Table, type TableChange } from '@troupe/actors/host';
 import { pack, unpack } from 'msgpackr';
 import type { BackupPage } from './backup-format.ts';
 import { type BackupRun, PAGE_BYTES } from './backup-run.ts';
@@ -10,6 +10,7 @@ const FIRST = Uint8Array.of(0);
 /** Tables that are backed up have no key that starts with this byte. */
 const END = Uint8Array.of(0xff);
 const KEYS_PER_READ = 256;
+const PAGE_GROWTH = 1.1;
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
 
@@ -45,9 +46,7 @@ export class CopyableTable implements Table {
   }
 
   commit(changes: readonly TableChange[]): Promise<void> {
-    for (const { next, former } of this.#copies)
-      for (const [key] of changes)
-        if (Buffer.compare(key, next) >= 0 && !former.has(nameOf(key))) former.set(nameOf(key), [key, this.get(key)]);
+    for (const copy of this.#copies) for (const [key] of changes) this.keepFormerValue(copy, key);
     return (this.#committing = this.#table.commit(changes));
   }
 
@@ -61,9 +60,12 @@ export class CopyableTable implements Table {
     this.#copies.add(copy);
     try {
       await this.#committing?.catch(() => {});
+      // A simulated table is small. Its pages start small too, so that commits fall between them.
+      let pageBytes = currentProcess() === undefined ? PAGE_BYTES : 1;
       for (const rows = this.#rows(copy); ; await run.lifetime.host.nextTurn()) {
         run.mustContinue();
-        const page = nextPage(rows);
+        const page = nextPage(rows, pageBytes);
+        pageBytes = Math.min(PAGE_BYTES, pageBytes * PAGE_GROWTH);
         if (page.length === 0) return;
         const bytes = pack(page);
         run.copied(bytes.length);
@@ -72,6 +74,10 @@ export class CopyableTable implements Table {
     } finally {
       this.#copies.delete(copy);
     }
+  }
+
+  private keepFormerValue({ next, former }: Copy, key: Uint8Array): void {
+    if (Buffer.compare(key, next) >= 0 && !former.has(nameOf(key))) former.set(nameOf(key), [key, this.get(key)]);
   }
 
   *#rows(copy: Copy): Generator<Row, void> {
@@ -86,9 +92,9 @@ export class CopyableTable implements Table {
   }
 }
 
-function nextPage(rows: Iterator<Row, void>): Row[] {
+function nextPage(rows: Iterator<Row, void>, pageBytes: number): Row[] {
   const page: Row[] = [];
-  for (let bytes = 0; bytes < PAGE_BYTES; ) {
+  for (let bytes = 0; bytes < pageBytes; ) {
     const { done, value: row } = rows.next();
     if (done === true) break;
     page.push(row);

@@ -84,6 +84,9 @@ export const Agent = defineActor(import.meta, 'Agent', {
 /** The code of a result that stands for an error which no valid request should cause. */
 export const UNEXPECTED = 'UNEXPECTED';
 
+/** Shared by all signals, because the default reason captures a stack trace for each. */
+const ABORTED = new DOMException('This operation was aborted', 'AbortError');
+
 async function perform(
   { service, name, argument, timeout, abortAfter }: Request,
   open: (workload: Workload) => unknown,
@@ -92,7 +95,7 @@ async function perform(
   const workload = WORKLOADS.find((each) => each.name === service) as Workload;
   const operation = Reflect.get(workload.operations, name) as (caller: Caller<unknown>, argument: unknown) => unknown;
   const controller = new AbortController();
-  const abort = (): void => controller.abort();
+  const abort = (): void => controller.abort(ABORTED);
   try {
     const handle = await open(workload);
     surroundings.sleep(abortAfter).then(abort, abort);

@@ -47,6 +47,15 @@ export class Clients {
     await Promise.all(this.#all.map(operate));
   }
 
+  /** Repeats a backup until it succeeds, and returns its file. */
+  async backUp(operation = 'backup'): Promise<string> {
+    for (let attempt = 1; ; attempt++) {
+      const file = `${this.#workload.name}-${attempt}.backup`;
+      if ((await this.operator.call(operation, file)).type === 'ok') return file;
+      await this.#world.sleep(100);
+    }
+  }
+
   /** Runs the clients to their end, and reads the final state. */
   async complete(): Promise<void> {
     const { observed, whenUp } = this.#world;

@@ -7,6 +7,10 @@ import type { Workload } from './workload.ts';
 const CONDITIONS = ['an actor uses a service', 'an error promises no effect', 'a service reports an unknown outcome'];
 const START_FAILURES = ['TROUPE_NODE_DOWN', 'TROUPE_ASK_LOST', 'TROUPE_STORAGE_FULL', 'TROUPE_STORAGE_FAILED'];
 
+const BACKUP_PROMISE: ProcessProperties<Run> = {
+  'a backup shows one moment': ({ observed }) => observed.tornBackup ?? true,
+};
+
 /** @param more further `sometimes` conditions, which the scenario adds to `reached` */
 export function propertiesOf(
   workloads: readonly Workload[],
@@ -22,7 +26,7 @@ export function propertiesOf(
       'a valid call fails only with a typed error': ({ observed }) => observed.unexpectedError ?? true,
       'every service makes progress after the faults end': ({ observed }) => observed.stalled ?? true,
     },
-    finally: Object.assign({}, ...workloads.map(promisesOf)),
+    finally: Object.assign({ ...BACKUP_PROMISE }, ...workloads.map(promisesOf)),
     sometimes: {
       ...Object.fromEntries(
         [...CONDITIONS, ...more, ...conditions].map((name) => [name, ({ observed }) => observed.reached.has(name)]),

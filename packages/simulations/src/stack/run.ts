@@ -15,6 +15,8 @@ export class Run {
   unexpectedError: string | undefined = undefined;
   /** The first operation that did not succeed after the faults had ended. */
   stalled: string | undefined = undefined;
+  /** The first restored backup that did not show one moment. */
+  tornBackup: string | undefined = undefined;
   /** The errors with which a start has failed. */
   readonly startErrors = new WeakSet<object>();
   /** The process that has lost its disk, and now starts with `storage.join`. */

@@ -5,12 +5,15 @@
  */
 import { defineProcessSimulation, type ProcessSimulation } from '@troupe/sim';
 import { type Application, main } from './application.ts';
-import { Clients } from './clients.ts';
+import { Clients, type World } from './clients.ts';
 import { loseDisk, REPLACED } from './disk-loss.ts';
+import { focusOnEach } from './focus.ts';
 import { propertiesOf } from './properties.ts';
 import { Run } from './run.ts';
 import type { Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
+
+const SAFETY_TICKS = 6_000;
 
 /** Returns the simulation for a choice of services. */
 export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
@@ -20,15 +23,26 @@ export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Recor
     observed: (choose) => new Run(workloads, choose),
     processes: { a: main, b: main, c: main, d: main },
     faults: { processes: { gapMax: 1_200, lengthMax: 6_000 }, disk: { failurePerMille: 5, full: true } },
-    safetyTicks: 6_000,
+    safetyTicks: SAFETY_TICKS,
     livenessTicks: 180_000,
     async run(world) {
       const chosen = world.observed.workloads;
       if (!chosen.some(({ processes }) => processes.includes('d'))) world.kill('d');
-      await Promise.all([loseDisk(world), ...chosen.map((workload) => new Clients(world, workload).complete())]);
+      await Promise.all([loseDisk(world), ...chosen.map((workload) => use(world, workload))]);
     },
     ...propertiesOf(workloads, [REPLACED]),
   });
 }
 
+async function use(world: World, workload: Workload): Promise<void> {
+  const clients = new Clients(world, workload);
+  const hasBackup = 'backup' in workload.operations && world.choose('backup', 3) === 2;
+  const backingUp =
+    hasBackup && world.sleep(world.choose('time of the backup', SAFETY_TICKS)).then(() => clients.backUp());
+  await Promise.all([backingUp, clients.complete()]);
+}
+
 export default stackOf(WORKLOADS);
+
+/** The simulations of one service each. */
+export const focused = focusOnEach(WORKLOADS, stackOf);

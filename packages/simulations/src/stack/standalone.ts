@@ -5,6 +5,8 @@
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessSimulation } from '@troupe/sim';
 import { type Application, main } from './application.ts';
 import { Clients, type World } from './clients.ts';
+import { focusOnEach } from './focus.ts';
+import { findTornBackup } from './online-backup.ts';
 import { propertiesOf } from './properties.ts';
 import { Run } from './run.ts';
 import type { Workload } from './workload.ts';
@@ -12,6 +14,7 @@ import { WORKLOADS } from './workloads/index.ts';
 
 const SAFETY_TICKS = 8_000;
 const CHANGED = 'members change during the faults';
+const BACKED_UP = 'a backup is taken during traffic';
 const RESTORED = 'a backup is restored during the faults';
 
 /** Returns the simulation for a choice of services. */
@@ -39,7 +42,7 @@ export function standaloneOf(workloads: readonly Workload[]): ProcessSimulation<
     async run(world) {
       await Promise.all(world.observed.workloads.map((workload) => use(world, workload)));
     },
-    ...propertiesOf(workloads, [CHANGED, RESTORED]),
+    ...propertiesOf(workloads, [CHANGED, RESTORED, BACKED_UP]),
   });
 }
 
@@ -51,26 +54,48 @@ async function use(world: World, workload: Workload): Promise<void> {
     await Promise.all([change, clients.operate(at + 1_000)]);
     if (!world.isHealed) world.observed.reached.add(CHANGED);
   }
-  if (world.choose('restore', 2) === 1) {
-    // The clients wait during the backup, so the restored service must have all that they saw. A resource would
-    // continue to change after the backup, unless all work has finished.
-    if (workload.hasResource === true) await clients.complete();
-    else await clients.operate(world.choose('time of the backup', SAFETY_TICKS));
-    world.observed.restored.set(workload, await backUp(clients, workload));
-    world.kill('a', { powerLoss: true });
-    await world.start('a');
-    if (!world.isHealed) world.observed.reached.add(RESTORED);
-  }
+  await world.pick('backup', [withoutBackup, restoreDuringFaults, backUpDuringTraffic, backUpDuringTraffic])(
+    world,
+    clients,
+    workload,
+  );
+}
+
+const withoutBackup = (_world: World, clients: Clients): Promise<void> => clients.complete();
+
+/** The clients wait during the backup, so the restored service must have all that they saw. */
+async function restoreDuringFaults(world: World, clients: Clients, workload: Workload): Promise<void> {
+  // A resource would continue to change after the backup, unless all work has finished.
+  if (workload.hasResource === true) await clients.complete();
+  else await clients.operate(world.choose('time of the backup', SAFETY_TICKS));
+  await restore(world, workload, await clients.backUp());
+  if (!world.isHealed) world.observed.reached.add(RESTORED);
   await clients.complete();
 }
 
-/** Repeats a backup until it succeeds, and returns its file. */
-async function backUp({ operator }: Clients, { name }: Workload): Promise<string> {
-  for (let attempt = 1; ; attempt++) {
-    const file = `${name}-${attempt}.backup`;
-    if ((await operator.call('backup', file)).type === 'ok') return file;
-    await operator.sleep(100);
-  }
+/** The backup lacks later writes, so it is restored only after the clients have finished. */
+async function backUpDuringTraffic(world: World, clients: Clients, workload: Workload): Promise<void> {
+  const isChecked = 'backupDuringWrites' in workload.operations;
+  const backingUp = world
+    .sleep(world.choose('time of the backup', Math.max(1, SAFETY_TICKS - world.now)))
+    .then(() => clients.backUp(isChecked ? 'backupDuringWrites' : 'backup'));
+  const [file] = await Promise.all([backingUp, clients.complete()]);
+  world.observed.reached.add(BACKED_UP);
+  if (workload.hasResource === true) return;
+  await restore(world, workload, file);
+  const torn = isChecked ? await findTornBackup(clients.operator, file) : undefined;
+  world.observed.tornBackup ??= torn;
 }
 
-export default standaloneOf(WORKLOADS.filter(({ operations }) => 'backup' in operations));
+async function restore(world: World, workload: Workload, file: string): Promise<void> {
+  world.observed.restored.set(workload, file);
+  world.kill('a', { powerLoss: true });
+  await world.start('a');
+}
+
+const DURABLE = WORKLOADS.filter(({ operations }) => 'backup' in operations);
+
+export default standaloneOf(DURABLE);
+
+/** The simulations of one service each. */
+export const focused = focusOnEach(DURABLE, standaloneOf);

@@ -62,3 +62,28 @@ export const Sender = entity.defineEntity(import.meta, 'Sender', {
     paid: (state) => state.paid,
   },
 });
+
+/** Holds one number. */
+export const Register = entity.defineEntity(import.meta, 'Register', {
+  init: () => ({ value: 0 }),
+  idle: IDLE,
+  on: {
+    write: (state, value: number) => (state.value = value),
+    /** Changes the value only if no number was skipped. */
+    advance(state, next: number) {
+      if (next === state.value + 1) state.value = next;
+    },
+    read: (state) => state.value,
+  },
+});
+
+/** Sends more tells than an inbox holds, so that the receiver rejects some and has capacity for later ones. */
+export const Flooder = entity.defineEntity(import.meta, 'Flooder', {
+  init: () => ({ sent: 0 }),
+  on: {
+    sendUpTo(state, last: number, ctx) {
+      while (state.sent < last) ctx.entity(Register, 'flooded').tell.advance(++state.sent);
+      return state.sent;
+    },
+  },
+});

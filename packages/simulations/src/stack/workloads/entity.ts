@@ -3,22 +3,32 @@ import { type Call, defineModel, ILLEGAL } from '@troupe/check';
 import * as entity from '@troupe/entity';
 import { backup, changeMembers } from '../administration.ts';
 import { CallHistory } from '../call-history.ts';
+import { onlineBackupOperations } from '../online-backup.ts';
 import { keyFor, valueFor } from '../values.ts';
 import { type Caller, type Client, defineWorkload, type Result, THREE } from '../workload.ts';
-import { Counter, Journal, Sender } from './entity-definitions.ts';
+import { Counter, Flooder, Journal, Register, Sender } from './entity-definitions.ts';
 
 const ATTEMPTS = 3;
+/** More than the capacity of an inbox. */
+const FLOOD_TELLS = 1_400;
 const JOURNALS = ['x', 'y'];
 const SENDERS = ['s0', 's1', 's2'];
 
 const NOTE_CALLS = ['remind', 'remind', 'tell', 'tell', 'tell', 'send'] as const;
 
-const ENTITIES = [Counter, Journal, Sender];
+const ENTITIES = [Counter, Flooder, Journal, Register, Sender];
 type EntityCaller = Caller<entity.Entities>;
 
 const operations = {
   backup,
+  ...onlineBackupOperations(backup, {
+    write: ({ owner, options }, key, value) => owner.entity(Register, key).ask.write(value, options),
+    read: ({ owner, options }, key) => owner.entity(Register, key).ask.read(undefined, options),
+  }),
   changeMembers,
+  flood: ({ owner, options }: EntityCaller, last: number) => owner.entity(Flooder, 'f').ask.sendUpTo(last, options),
+  flooded: ({ owner, options }: EntityCaller, _: null) =>
+    owner.entity(Register, 'flooded').ask.read(undefined, options),
   add: ({ owner, options, settings }: EntityCaller, [key, id]: [string, number]) =>
     owner
       .entity(Counter, key)
@@ -102,6 +112,7 @@ export const entityWorkload = defineWorkload({
   async operate(client, history) {
     const id = client.nextId();
     const key = keyFor(id, client.choose('key', 3));
+    if (client.choose('flood', 400) === 399) return client.call('flood', FLOOD_TELLS);
     const choice = client.choose('operation', 24);
     if (choice < 9) return history.add(client.id, { f: 'add', key }, () => addOnce(client, key, id));
     if (choice < 15) {
@@ -129,6 +140,8 @@ export const entityWorkload = defineWorkload({
       });
     const saved = [...history.finalCounts].flatMap(([key, count]) => (count > 0 ? [key] : []));
     await client.until('keys', null, (keys) => saved.every((key) => keys.includes(key)));
+    const sent = await client.until('flood', 0);
+    await client.until('flooded', null, (received) => received >= sent);
     for (const key of SENDERS) history.paid.push(await client.until('paid', key));
     // A payment whose outcome was unknown must arrive too, if its sender has saved it.
     const paid = history.paid.flat();

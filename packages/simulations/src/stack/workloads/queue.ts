@@ -9,6 +9,20 @@ const ATTEMPTS = 3;
 const QUEUES = [Events, Receipts];
 type QueueCaller = Caller<queue.Queues>;
 
+/** Each consumer rejects such an event once. A requeue then moves it behind the other events of its ordering key. */
+const becomesDeadLetter = (number: number): boolean => number % 13 === 0;
+
+/** Requeues the dead letters of both subscriptions, and returns their number. */
+async function requeue({ handle, options }: QueueCaller, _: null): Promise<number> {
+  let count = 0;
+  for (const source of SUBSCRIPTIONS.map(Events.subscription)) {
+    const letters = await handle.deadLetters(source, options);
+    await Promise.all(letters.map(({ id }) => handle.requeue(source, id, options)));
+    count += letters.length;
+  }
+  return count;
+}
+
 const operations = {
   backup,
   changeMembers,
@@ -23,12 +37,13 @@ const operations = {
         ...(key && { orderingKey: key }),
       },
     ),
-  depth: async ({ handle, options }: QueueCaller, _: null) => {
-    // A receipt is stored before its event is completed, so this order misses no message.
+  requeue,
+  depth: async (caller: QueueCaller, _: null) => {
+    const { handle, options } = caller;
+    // An event becomes a dead letter or has a receipt before it leaves its subscription, so this order misses none.
     let depth = 0;
-    for (const source of [...SUBSCRIPTIONS.map(Events.subscription), Receipts])
-      depth += (await handle.stats(source, options)).depth;
-    return depth;
+    for (const source of SUBSCRIPTIONS.map(Events.subscription)) depth += (await handle.stats(source, options)).depth;
+    return depth + (await requeue(caller, null)) + (await handle.stats(Receipts, options)).depth;
   },
   receipts: async ({ handle, options }: QueueCaller, after: number) =>
     (await handle.deadLetters(Receipts, { ...options, after, limit: 1_000 })).map(({ id, payload }) => ({
@@ -44,6 +59,7 @@ class QueueHistory {
 
 function consume(queues: queue.Queues): queue.Queues {
   for (const subscription of SUBSCRIPTIONS) {
+    const rejected = new Set<number>();
     const record = async ({
       id,
       payload: { number },
@@ -51,6 +67,10 @@ function consume(queues: queue.Queues): queue.Queues {
       attempt,
     }: queue.Message<{ number: number }>) => {
       if (number % 5 === 0 && attempt === 1) throw new Error('The first attempt fails.');
+      if (becomesDeadLetter(number) && !rejected.has(id)) {
+        rejected.add(id);
+        throw new queue.MessageRejection('This event must be requeued.');
+      }
       await queues.enqueue(Receipts, { subscription, id, number, key }, { deduplicationId: `${subscription} ${id}` });
     };
     queues.consume(Events.subscription(subscription), record, { concurrency: 4 });
@@ -70,6 +90,8 @@ export const queueWorkload = defineWorkload({
   operations,
   history: () => new QueueHistory(),
   async operate(client, history) {
+    const requeued = client.choose('requeue', 8) === 7 ? await client.call('requeue', null) : undefined;
+    if (requeued?.type === 'ok' && requeued.value > 0) client.reach('a dead letter is requeued during traffic');
     const number = client.nextId();
     const key = client.pick('ordering key', [null, 'k', 'l']);
     let result = await client.call('publish', [number, key]);
@@ -111,7 +133,7 @@ export const queueWorkload = defineWorkload({
     },
     'messages with the same ordering key keep their order': ({ receipts }) => {
       const last = new Map<string, number>();
-      for (const { subscription, key, id } of receipts) {
+      for (const { subscription, key, id } of receipts.filter(({ number }) => !becomesDeadLetter(number))) {
         if (key !== undefined && id < (last.get(`${subscription} ${key}`) ?? 0))
           return `${subscription} got ${id} late`;
         last.set(`${subscription} ${key}`, id);
@@ -119,5 +141,5 @@ export const queueWorkload = defineWorkload({
       return true;
     },
   },
-  sometimes: ['a message is retried'],
+  sometimes: ['a message is retried', 'a dead letter is requeued during traffic'],
 });

@@ -3,6 +3,7 @@ import { keyValue } from '@troupe/check';
 import type { KeyValueStore } from '@troupe/raft/service';
 import { backup, type Durable } from '../administration.ts';
 import { CallHistory } from '../call-history.ts';
+import { onlineBackupOperations } from '../online-backup.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
 import type { Caller, Client } from '../workload.ts';
 
@@ -25,9 +26,15 @@ type Change = readonly [revision: number, key: string, id: number | null];
 const WATCHED_CHANGES = 8;
 const LEASE = 500;
 
+const backUpGroup = (caller: StoreCaller, file: string) => backup({ ...caller, handle: caller.handle.group }, file);
+
 /** The operations on a store. */
 export const storeOperations = {
-  backup: (caller: StoreCaller, file: string) => backup({ ...caller, handle: caller.handle.group }, file),
+  backup: backUpGroup,
+  ...onlineBackupOperations(backUpGroup, {
+    write: ({ handle, options }, key, value) => handle.store.put(key, String(value), options),
+    read: async ({ handle, options }, key) => Number((await handle.store.get(key, options))?.value ?? 0),
+  }),
   put: ({ handle, options, settings }: StoreCaller, [key, id]: [string, number]) =>
     handle.store.put(key, valueFor(id, settings), options),
   get: async ({ handle, options, settings }: StoreCaller, key: string) =>

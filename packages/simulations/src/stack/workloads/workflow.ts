@@ -3,7 +3,7 @@ import * as workflow from '@troupe/workflow';
 import { backup, changeMembers } from '../administration.ts';
 import { valueFor } from '../values.ts';
 import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
-import { Delivery } from './workflow-definitions.ts';
+import { Delivery, PARCEL_MISSING } from './workflow-definitions.ts';
 
 /** Further starts repeat these runs. */
 const RUNS = 8;
@@ -11,11 +11,20 @@ const RUNS = 8;
 type WorkflowCaller = Caller<workflow.Workflows>;
 
 /** Resolves with false if the run does not exist or has ended. */
-const ifAccepted = (call: Promise<void>): Promise<boolean> =>
+const ifAccepted = (call: Promise<unknown>): Promise<boolean> =>
   call.then(
     () => true,
     (error) => (/WORKFLOW_(NOT_FOUND|FINISHED)$/.test(error.code) ? false : Promise.reject(error)),
   );
+
+/** Retries a run if it is parked for a cause that a retry removes, and returns whether it was. */
+async function retry({ handle, options }: WorkflowCaller, id: number): Promise<boolean> {
+  const run = await handle.get(Delivery, `${id}`, options);
+  // Random crashes can look like those of a faulty step.
+  const isExpected =
+    run?.error?.code === 'TROUPE_WORKFLOW_STEP_CRASHED' || run?.error?.message.includes(PARCEL_MISSING) === true;
+  return run?.status === 'parked' && isExpected && (await ifAccepted(handle.retry(Delivery, `${id}`, options)));
+}
 
 const operations = {
   backup,
@@ -27,10 +36,11 @@ const operations = {
   cancel: ({ handle, options }: WorkflowCaller, id: number) => ifAccepted(handle.cancel(Delivery, `${id}`, options)),
   list: async ({ handle, options }: WorkflowCaller, _: null) =>
     (await handle.list(options)).map(({ id }) => Number(id)),
-  async read({ handle, options }: WorkflowCaller, id: number) {
-    const { status, output, error } = (await handle.get(Delivery, `${id}`, options)) as workflow.RunInfo<number>;
-    // Random crashes can look like those of a faulty step.
-    if (error?.code === 'TROUPE_WORKFLOW_STEP_CRASHED') await handle.retry(Delivery, `${id}`, options);
+  retry,
+  async read(caller: WorkflowCaller, id: number) {
+    const { handle, options } = caller;
+    const { status, output } = (await handle.get(Delivery, `${id}`, options)) as workflow.RunInfo<number>;
+    if (status === 'parked') await retry(caller, id);
     const history = await handle.history(Delivery, `${id}`, options);
     const count = (kind: string): number => history.filter((entry) => entry.kind === kind).length;
     const undone = history.flatMap(({ kind, name }) => (kind === 'compensation' ? [name] : []));
@@ -66,9 +76,12 @@ export const workflowWorkload = defineWorkload({
   history: (): History => ({ calls: [], runs: [] }),
   async operate(client, history) {
     const id = client.choose('run', RUNS);
-    const chosen = client.pick('operation', ['begin', 'begin', 'begin', 'pay', 'pay', 'cancel'] as const);
+    const chosen = client.pick('operation', ['begin', 'begin', 'begin', 'pay', 'pay', 'cancel', 'retry'] as const);
     const name = chosen === 'cancel' && id >= 2 ? 'pay' : chosen;
-    history.calls.push({ name, id, result: await client.call(name, id) });
+    const result = await client.call(name, id);
+    history.calls.push({ name, id, result });
+    if (name === 'retry' && result.type === 'ok' && result.value)
+      client.reach('a parked run is retried during traffic');
   },
   async finish(client, history) {
     const ids = await client.until('list', null);
@@ -96,5 +109,5 @@ export const workflowWorkload = defineWorkload({
       return output === id && id % 3 !== 0 && undone.length === 0 && !isAcknowledged(history, 'cancel', id);
     }),
   },
-  sometimes: ['a run completes', 'a run is compensated'],
+  sometimes: ['a run completes', 'a run is compensated', 'a parked run is retried during traffic'],
 });

@@ -1,0 +1,51 @@
+/** Injected bugs, which `stack` must find. */
+import { methodBug, type ServiceBug } from './stack/method.bug.ts';
+
+interface Tell {
+  readonly to: string;
+  readonly sequence: unknown;
+  previous: unknown;
+}
+
+export const bugs: readonly ServiceBug[] = [
+  methodBug({
+    id: 'outbox-1',
+    what: 'a tell names the oldest pending tell as its predecessor',
+    service: 'entity',
+    method: ['entity/src/delivery/outbox.ts', 'Outbox', 'append'],
+    replacement(this: { lanes: Map<string, Tell[]> }, append, tell: Tell) {
+      const oldest = this.lanes.get(tell.to)?.[0];
+      append(tell);
+      tell.previous = oldest?.sequence;
+    },
+  }),
+  methodBug({
+    id: 'cache-1',
+    what: 'a delete does not revoke a load in progress',
+    service: 'cache',
+    method: ['cache/src/member/leases.ts', 'Leases', 'revoke'],
+    replacement() {},
+  }),
+  methodBug({
+    id: 'cache-2',
+    what: 'a replica ignores deletes',
+    service: 'cache',
+    method: ['cache/src/member/member.ts', 'Member', 'replicate'],
+    replacement: (replicate, round: { changes: unknown[][] }) =>
+      replicate({ ...round, changes: round.changes.filter(([, , value]) => value !== null) }),
+  }),
+  methodBug({
+    id: 'cache-3',
+    what: 'a read does not protect an entry from eviction',
+    service: 'cache',
+    method: ['cache/src/member/partition.ts', 'Partition', 'markUsed'],
+    replacement() {},
+  }),
+  methodBug({
+    id: 'cache-4',
+    what: 'a near cache that misses an invalidation keeps its copy beyond near.ttl',
+    service: 'cache',
+    method: ['cache/src/client/near-cache.ts', 'NearCache', 'get'],
+    replacement: (get, key: string) => get(key, 0),
+  }),
+];

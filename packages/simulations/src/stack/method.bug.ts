@@ -1,0 +1,43 @@
+/** Injects a bug by replacing a method of a service's internal class, in the processes of one simulation only. */
+import { createRequire } from 'node:module';
+import { currentProcess } from '@troupe/actors/host';
+import { assertDefined } from '@troupe/protocol';
+import { main } from './application.ts';
+import type { ServiceSimulation } from './focus.ts';
+
+type Method = (...args: unknown[]) => unknown;
+
+interface MethodBug {
+  readonly id: string;
+  readonly what: string;
+  /** The service whose seeds must find the bug. */
+  readonly service: string;
+  /** The file is relative to the folder of all packages. */
+  readonly method: readonly [file: string, className: string, name: string];
+  readonly replacement: (this: never, original: Method, ...args: never[]) => unknown;
+}
+
+export interface ServiceBug extends Pick<MethodBug, 'id' | 'what' | 'service'> {
+  inject(simulation: ServiceSimulation): ServiceSimulation;
+}
+
+export function methodBug({ method: [file, className, name], replacement, ...about }: MethodBug): ServiceBug {
+  const inject = (simulation: ServiceSimulation): ServiceSimulation => {
+    const prototype = createRequire(import.meta.url)(`../../../${file}`)[className]?.prototype;
+    const original: Method = assertDefined(prototype?.[name], `${file} to have the method ${className}.${name}`);
+    const faulty = new WeakSet<object>();
+    const running = (): object => currentProcess()?.launcher as object;
+    prototype[name] = function (this: never, ...args: never[]): unknown {
+      return faulty.has(running()) ? replacement.call(this, original.bind(this), ...args) : original.apply(this, args);
+    };
+    const faultyMain: typeof main = (process) => {
+      faulty.add(running());
+      return main(process);
+    };
+    return {
+      ...simulation,
+      processes: Object.fromEntries(Object.keys(simulation.processes).map((each) => [each, faultyMain])),
+    };
+  };
+  return { ...about, inject };
+}
