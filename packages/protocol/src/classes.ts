@@ -5,6 +5,7 @@
 
 import { TroupeError } from './error.ts';
 import { standardClass } from './standard-classes.ts';
+import { ThreadRegistry } from './thread-registry.ts';
 
 /** Converts the instances of a class to sendable data and back. See `registerClass`. */
 export interface ClassCodec<T, Data> {
@@ -33,7 +34,7 @@ export const CLASS_NAME_MAX = 128;
 /** The prefix of the names that Troupe registers itself. */
 const RESERVED = 'troupe:';
 
-const byName = new Map<string, Registration>();
+const byName = new ThreadRegistry<Registration>();
 const byPrototype = new WeakMap<object, Registration>();
 
 /**

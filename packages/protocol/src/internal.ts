@@ -17,3 +17,4 @@ export {
   retryDelay,
   timeoutLeft,
 } from './retry-rules.ts';
+export { type RegistryScope, scopeRegistries, ThreadRegistry } from './thread-registry.ts';

@@ -3,13 +3,15 @@ import crypto from 'node:crypto';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import { hostname } from 'node:os';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { env } from 'node:process';
+import { text } from 'node:stream/consumers';
 import timers from 'node:timers/promises';
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import { pino } from 'pino';
 import { createSystem } from 'troupe';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { passes, resultOf, violationOf } from './scenario.fixture.ts';
 import { Ticker } from './ticker.fixture.ts';
 
@@ -197,7 +199,8 @@ describe('the thread pool', () => {
   });
 
   it.each<[string, () => unknown]>([
-    ['lstat', () => fs.lstat(import.meta.filename, () => expect.unreachable())],
+    ['fs.open to write', () => fs.open(import.meta.filename, 'r+', () => expect.unreachable())],
+    ['statfs', () => fs.statfs(import.meta.filename, () => expect.unreachable())],
     ['statfs', () => fs.promises.statfs(import.meta.filename)],
     ['MESSAGEPORT', () => new MessageChannel()],
   ])('fails the run for other asynchronous work: %s', async (name, code) => {
@@ -210,10 +213,62 @@ describe('the thread pool', () => {
   });
 });
 
+it('reads real files asynchronously', async () => {
+  const file = import.meta.filename;
+  const read = () =>
+    Promise.all([
+      fs.promises.readFile(file, 'utf8'),
+      text(fs.createReadStream(file, { highWaterMark: 4_096 })),
+      promisify(fs.lstat)(file).then(({ size }) => size),
+      fs.promises.access(`${file}.missing`).catch(({ code }) => code),
+    ]);
+  expect(await resultOf(read)).toEqual(await read());
+});
+
+it('closes the files of a process that has ended', async () => {
+  using close = vi.spyOn(fs, 'closeSync');
+  const descriptor = await resultOf(() => promisify(fs.open)(import.meta.filename, 'r'));
+  expect(close).toHaveBeenCalledWith(descriptor);
+});
+
+it('reports an idle machine', async () => {
+  const read = () => [
+    process.memoryUsage.rss(),
+    process.cpuUsage().user,
+    Math.round(monitorEventLoopDelay().mean / 1e6),
+  ];
+  expect(await resultOf(read)).toEqual([2 ** 27, 0, 10]);
+});
+
+describe('a run that uses no simulated API', () => {
+  it.each([
+    [{}, '3', 3, 0],
+    [{ nodeApis: 'simulate' }, '1', 0, 3],
+  ] as const)('shares process.env and the output only by default: %o', async (options, starts, printed, logged) => {
+    onTestFinished(() => void delete process.env['STARTS']);
+    using log = vi.spyOn(console, 'log').mockImplementation(() => {});
+    const main = (): void => {
+      process.env['STARTS'] = String(Number(process.env['STARTS'] ?? 0) + 1);
+      console.log('started', { port: 80 });
+    };
+    const { logs } = await passes(
+      { a: main, b: main },
+      async (world) => {
+        await world.restart('a');
+        expect(await world.call('b', () => process.env['STARTS'])).toBe(starts);
+      },
+      options,
+    );
+    expect(log.mock.calls).toEqual(Array(printed).fill(['started', { port: 80 }]));
+    expect(logs).toHaveLength(logged);
+  });
+});
+
 describe('each process', () => {
   it('has its own environment and host name', async () => {
     const main = (): void => {
       process.env['SIMULATED_ROLE'] = `${process.env['SIMULATED_ROLE'] ?? ''}${hostname()}`;
+      setInterval(() => {}, 1_000);
     };
     await passes({ a: main, b: main }, async (world) => {
       await world.restart('a');

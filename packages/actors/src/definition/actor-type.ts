@@ -3,6 +3,7 @@
  * definitions. A kind's index is its position among the handlers in `on`, so it is the same on every node.
  */
 
+import { ThreadRegistry } from '@troupe/protocol/internal';
 import type { Context } from '../cell/context.ts';
 import { described } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
@@ -41,7 +42,7 @@ const HANDLED_SIGNALS: readonly (keyof NonNullable<Spec['signals']>)[] = ['down'
 
 const asyncFunction = Object.getPrototypeOf(async () => {}).constructor;
 const asyncGeneratorFunction = Object.getPrototypeOf(async function* () {}).constructor;
-const definitions = new Map<string, ActorType>();
+const definitions = new ThreadRegistry<ActorType>();
 
 export class ActorType {
   readonly name: string;

@@ -1,6 +1,7 @@
 /** Resolves a definition that another node refers to, importing its module if this thread has not loaded it. */
 
 import { isTroupeError } from '@troupe/protocol';
+import { ThreadRegistry } from '@troupe/protocol/internal';
 import { loadAdvice } from '../diagnostics/load-advice.ts';
 import { clause, plainError } from '../diagnostics/plain-error.ts';
 import { actorError } from '../errors.ts';
@@ -19,7 +20,7 @@ const isSpecific = (error: unknown): boolean => isTroupeError(error) && OWN_CODE
  * Modules that are still loading (undefined) or failed to load (the error). Such a module may have registered
  * definitions, but they are unsafe to use because the rest of the module has not run.
  */
-const unready = new Map<string, unknown>();
+const unready = new ThreadRegistry<unknown>();
 
 /** @throws TROUPE_MODULE_LOAD, TROUPE_DEFINITION_MISSING, TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE, TROUPE_SYSTEM_IN_NODE */
 export async function findType(kernel: Kernel, key: string, url: string): Promise<ActorType> {

@@ -8,6 +8,7 @@ import {
   optionInvalid,
   type ProtocolOf,
 } from '@troupe/actors';
+import { ThreadRegistry } from '@troupe/protocol/internal';
 import { type Namespace, qualified } from '../namespaces.ts';
 import type { BackgroundContext, EntityContext } from './context.ts';
 import { type EntityRef, refMaker } from './ref.ts';
@@ -100,7 +101,7 @@ export interface EntityType extends AnyEntityDefinition {
 const SPEC_KEYS = ['init', 'on', 'readOnly', 'version', 'migrate', 'idle', 'durable', 'timeout', 'hooks'];
 const AsyncGeneratorFunction = Object.getPrototypeOf(async function* () {}).constructor;
 /** The definitions that this thread has loaded, by `url#name`. */
-const types = new Map<string, EntityType>();
+const types = new ThreadRegistry<EntityType>();
 
 export const findEntityType = (url: string, name: string): EntityType | undefined => types.get(`${url}#${name}`);
 

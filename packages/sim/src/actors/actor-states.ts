@@ -13,12 +13,16 @@ const STATE_SHOWN = {
   maxStringLength: 200,
 } as const;
 
+/** Identifies a definition across the copies of its module. */
+export const keyOf = (definition: unknown): string | undefined => (definition as Cell['type'] | undefined)?.key;
+
 /** Returns the live actors of a definition on the given nodes. */
 export function actorStates<S>(hosts: readonly SimHost[], definition: unknown): ActorState<S>[] {
   const found: ActorState<S>[] = [];
+  const key = keyOf(definition);
   for (const host of hosts)
     for (const { type, isAwaitingRestart, ref, state } of host.actors)
-      if ((type as unknown) === definition && !isAwaitingRestart)
+      if (type.key === key && !isAwaitingRestart)
         found.push({ actor: ref.toString(), node: host.label, name: ref.name, state: state as S });
   return found;
 }

@@ -113,7 +113,7 @@ export const POOLED = {
   zlib: FORMATS.flatMap((format) => [`create${format}`, format.replace(/^./, (first) => first.toLowerCase())]),
 };
 
-const opensForWriting: Condition = ([, flags]) =>
+export const opensForWriting: Condition = ([, flags]) =>
   typeof flags === 'number' ? (flags & WRITE_FLAGS) !== 0 : typeof flags === 'string' && /[wa+]/.test(flags);
 const isDatabaseFile: Condition = (_args, database) => (database as DatabaseSync).location() !== null;
 

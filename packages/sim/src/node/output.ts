@@ -3,7 +3,6 @@ import fs from 'node:fs';
 import { format, stripVTControlCharacters } from 'node:util';
 import type { LogLevel } from '@troupe/actors';
 import type { LogEntry } from '../actors/nodes/cluster.ts';
-import type { AnyFunction } from '../guards/guards.ts';
 import type { Call, Patch } from './stand-in.ts';
 
 /** In the order of pino's and bunyan's numbers, 10 to 60. */
@@ -14,7 +13,11 @@ type Chunk = string | Uint8Array;
 
 export function outputPatches(): Patch[] {
   const methods = Object.entries(CONSOLE).map(([name, level]): Patch => {
-    const log = (call: Call, ...args: unknown[]): void => print(call, level, format(...args), call.original);
+    const log = (call: Call, ...args: unknown[]): void => {
+      const text = format(...args);
+      // An argument may change before the event ends.
+      print(call, level, text, () => call.original(...(format(...args) === text ? args : [text])));
+    };
     return [console, name, log];
   });
   const streams = [process.stdout, process.stderr].map((stream, index): Patch => {
@@ -53,12 +56,14 @@ function writeTo(call: Call, descriptor: number, chunk: Chunk): void {
   print(call, descriptor === 1 ? 'info' : 'error', Buffer.from(chunk).toString(), () => stream.write(chunk));
 }
 
-/** The scenario's own output is printed, after the event, because that is real I/O. */
-function print({ node, thread }: Call, level: LogLevel, text: string, printReally: AnyFunction): void {
+/** The output of the scenario, and of processes before their separation, is printed. That real I/O follows the event. */
+function print({ node, thread }: Call, level: LogLevel, text: string, printReally: () => void): void {
   const { host, process } = thread;
-  if (process === undefined) return node.afterEvent(() => printReally(text));
+  const { separation, logs } = node.environment;
+  if (process === undefined || !separation.hasBegun) node.afterEvent(printReally);
+  const log = separation.hasBegun ? logs : separation.printed;
   for (const line of stripVTControlCharacters(text).split('\n'))
-    if (line !== '') process.logged({ at: host.world.now, node: host.label, ...parseLine(line, level) });
+    if (line !== '') process?.logged({ at: host.world.now, node: host.label, ...parseLine(line, level) }, log);
 }
 
 /** Reads the level and the message of a structured log line. */

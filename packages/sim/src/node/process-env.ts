@@ -1,4 +1,5 @@
 /** Gives each incarnation its own `process.env`: the real variables, with its own changes on top. */
+import type { Separation } from './separation.ts';
 
 /** The machine's proxy is not part of the simulated network. */
 const PROXY = /^(npm_config_)?((https?|all)_)?proxy$/i;
@@ -6,7 +7,11 @@ const PROXY = /^(npm_config_)?((https?|all)_)?proxy$/i;
 type Key = string | symbol;
 
 /** @param owner Returns the running incarnation, or `undefined` for code that uses the real variables. */
-export function separateEnv(real: NodeJS.ProcessEnv, owner: () => object | undefined): NodeJS.ProcessEnv {
+export function separateEnv(
+  real: NodeJS.ProcessEnv,
+  separation: Separation,
+  owner: () => object | undefined,
+): NodeJS.ProcessEnv {
   const changesByOwner = new WeakMap<object, Map<Key, string | undefined>>();
 
   function changes(): Map<Key, string | undefined> | undefined {
@@ -18,18 +23,25 @@ export function separateEnv(real: NodeJS.ProcessEnv, owner: () => object | undef
 
   function read(key: Key): unknown {
     const own = changes();
-    return own !== undefined && (own.has(key) || PROXY.test(String(key))) ? own.get(key) : Reflect.get(real, key);
+    const isOwn = own !== undefined && ((separation.hasBegun && own.has(key)) || PROXY.test(String(key)));
+    return isOwn ? own.get(key) : Reflect.get(real, key);
   }
 
-  const write = (key: Key, value: unknown): boolean =>
-    changes()?.set(key, String(value)) !== undefined || Reflect.set(real, key, value);
+  /** Returns `false` if no process is running. */
+  function change(key: Key, value: string | undefined): boolean {
+    if (changes()?.set(key, value) === undefined) return false;
+    separation.shareVariable(String(key), value);
+    return true;
+  }
+
+  const write = (key: Key, value: unknown): boolean => change(key, String(value)) || Reflect.set(real, key, value);
 
   return new Proxy(real, {
     get: (_real, key) => read(key),
     has: (_real, key) => read(key) !== undefined,
     set: (_real, key, value) => write(key, value),
     defineProperty: (_real, key, { value }) => write(key, value),
-    deleteProperty: (_real, key) => changes()?.set(key, undefined) !== undefined || Reflect.deleteProperty(real, key),
+    deleteProperty: (_real, key) => change(key, undefined) || Reflect.deleteProperty(real, key),
     ownKeys: () =>
       [...new Set([...Object.keys(real), ...(changes()?.keys() ?? [])])].filter((key) => read(key) !== undefined),
     getOwnPropertyDescriptor(_real, key) {

@@ -14,7 +14,9 @@ import { runningIncarnation } from '../processes/incarnation.ts';
 import { adoptResource } from './async-resources.ts';
 import { CLOCKS } from './clocks.ts';
 import { hostNamePatches, NAME_LOOKUPS } from './dns.ts';
+import { FILE_READS, filePatches } from './files.ts';
 import { FETCH, httpPatches, separateFetchPools } from './http.ts';
+import { MACHINE_METRICS } from './machine-metrics.ts';
 import { outputPatches } from './output.ts';
 import { separateEnv } from './process-env.ts';
 import { RANDOMNESS } from './randomness.ts';
@@ -34,6 +36,8 @@ const STAND_INS: StandIns = {
   ...SERVERS,
   ...NAME_LOOKUPS,
   ...FETCH,
+  ...FILE_READS,
+  ...MACHINE_METRICS,
 };
 const SEEDS = 2 ** 30;
 
@@ -74,10 +78,20 @@ export class VirtualNode {
 
   install(): void {
     installed = this;
-    this.environment.loop.substitute = (name) => STAND_INS[name] && this.bind(STAND_INS[name]);
-    for (const patch of [...timerPatches(), ...outputPatches(), ...httpPatches(), ...hostNamePatches()])
+    const { loop, separation } = this.environment;
+    loop.substitute = (name) => {
+      separation.begin();
+      return STAND_INS[name] && this.bind(STAND_INS[name]);
+    };
+    for (const patch of [
+      ...timerPatches(),
+      ...outputPatches(),
+      ...httpPatches(),
+      ...hostNamePatches(),
+      ...filePatches(),
+    ])
       this.afterRun.add(applyPatch(patch));
-    const env = separateEnv(process.env, () => installed?.running?.process);
+    const env = separateEnv(process.env, separation, () => installed?.running?.process);
     this.afterRun.add(replaceProperty(process, 'env', env));
     separateFetchPools(this);
     syncBuiltinESMExports();

@@ -1,16 +1,19 @@
 /** Tells the application's actors from Troupe's, whose heartbeats and internal state would fill every report. */
 import type { AnyDefinition, Cell } from '@troupe/actors';
+import { keyOf } from '../actors/actor-states.ts';
 
 /** The folder that holds Troupe's packages. This module is `sim/FOLDER/processes/FILE` in it. */
 const TROUPE = `${import.meta.url.split('/').slice(0, -4).join('/')}/`;
 
 /** Selects the actors of the given definitions, or by default all of the application's. */
 export function shownActorFilter(definitions: readonly AnyDefinition[] | undefined): (actor: Cell) => boolean {
-  const shown = new Set<unknown>(definitions);
-  return definitions === undefined ? isApplicationActor : ({ type }) => shown.has(type);
+  const shown = new Set(definitions?.map(keyOf));
+  return definitions === undefined ? isApplicationActor : ({ type }) => shown.has(type.key);
 }
 
 /** The members of a replicated group count as Troupe's, although the application's module defines them. */
 export function isApplicationActor({ type: { core, url } }: Cell): boolean {
-  return core === undefined && !url.startsWith(TROUPE) && !url.startsWith('troupe:');
+  return core === undefined && !isTroupeModule(url);
 }
+
+export const isTroupeModule = (url: string): boolean => url.startsWith(TROUPE) || url.startsWith('troupe:');

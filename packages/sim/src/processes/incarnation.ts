@@ -4,6 +4,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { EventEmitter } from 'node:events';
+import { existsSync } from 'node:fs';
 import { type Cell, type StopReason, System } from '@troupe/actors';
 import type { HostedProcess, HostedSystemOptions, SystemLauncher } from '@troupe/actors/host';
 import { SYSTEM_DEFAULTS } from '../actors/actor-run.ts';
@@ -13,6 +14,7 @@ import { NodeSupervision } from '../actors/nodes/node-supervision.ts';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
 import type { Occasion } from '../choices/chooser.ts';
 import { demand } from '../definition.ts';
+import { ProcessModules } from '../modules/thread-modules.ts';
 import type { Handle } from '../node/sim-thread.ts';
 import { InternalAct } from '../world/acts.ts';
 import type { NodeClock } from '../world/node-clock.ts';
@@ -55,6 +57,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   readonly threads: SimHost[] = [];
   /** The timers, sockets and servers of the main thread. Undefined until it opens the first. */
   handles: Set<Handle> | undefined = undefined;
+  modules: ProcessModules | undefined = undefined;
   /** The reading of the monotonic clock at the start. */
   readonly startedAt: number;
   private readonly process: SimProcess;
@@ -114,6 +117,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
         return this.main.sleep(Math.ceil(delay));
       },
       random: () => this.main.choose('random', RANDOM_STEPS) / RANDOM_STEPS,
+      load: (url) => this.runEntry(String(url)) as Promise<never>,
     };
     const returned = (value: unknown): void => {
       this.offered = { value };
@@ -126,6 +130,33 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
       if (this.number > 1) tracer?.life(now, this.process.label, 'restart');
       this.run(() => main(self), returned, rejected);
     });
+  }
+
+  private async runEntry(url: string): Promise<object> {
+    try {
+      const expected = "the URL of an existing file, as in load(new URL('./server.ts', import.meta.url))";
+      demand(url.startsWith('file:') && existsSync(new URL(url)), expected, url);
+      this.modules ??= new ProcessModules();
+    } catch (error) {
+      // A restart of the process would not help.
+      this.environment.loop.fail(error);
+      throw error;
+    }
+    this.environment.separation.begin();
+    return await this.modules.of(this.main).runEntry(url);
+  }
+
+  /** Passes an unhandled rejection to the listeners of the process. Returns `false` if it has none. */
+  reportRejection(reason: unknown, promise: Promise<unknown>): boolean {
+    if (!this.handlesRejections) return false;
+    this.plan(0, 'unhandledRejection', () =>
+      context.run(this, () => this.events.emit('unhandledRejection', reason, promise)),
+    );
+    return true;
+  }
+
+  get handlesRejections(): boolean {
+    return this.events.listenerCount('unhandledRejection') > 0;
   }
 
   /** Runs code of the application, and reports its result unless the process has exited by then. */
@@ -271,9 +302,9 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     if (this.environment.isShown(actor)) this.environment.world.tracer?.tell(handling.label());
   }
 
-  logged(entry: LogEntry): void {
+  logged(entry: LogEntry, logs = this.environment.logs): void {
     if (!this.main.isAlive) return;
-    appendLog(this.environment.logs, entry);
+    appendLog(logs, entry);
     const { level, text, fields } = entry;
     const cause = fields['err'] instanceof Error ? `: ${fields['err'].message}` : '';
     if (level !== 'debug' && level !== 'trace') this.environment.world.tracer?.tell(`${level}: ${text ?? ''}${cause}`);

@@ -4,6 +4,7 @@
  */
 import { hostProcesses } from '@troupe/actors/host';
 import type { Ticks } from '@troupe/protocol';
+import { scopeRegistries } from '@troupe/protocol/internal';
 import type { ActorRunOutcome } from '../actors/actor-run.ts';
 import { actorStates, fingerprint, statesText } from '../actors/actor-states.ts';
 import { GuardedLoop, serialized } from '../actors/loop/guarded-loop.ts';
@@ -14,6 +15,7 @@ import { SimDisk } from '../disk/sim-disk.ts';
 import { NO_FAULTS } from '../faults.ts';
 import { ProcessExited, redirectProcessObject } from '../guards/process-object.ts';
 import { CLIENTS, Network } from '../network/network.ts';
+import { Separation } from '../node/separation.ts';
 import { VirtualNode } from '../node/virtual-node.ts';
 import { PropertyViolation, threw, type Violation, violationOf } from '../outcome.ts';
 import { PropertyChecker } from '../property-checker.ts';
@@ -98,6 +100,7 @@ class ProcessRun {
     const limits = faultLimits(simulation.faults);
     const links = { ...NO_FAULTS.links, delayMax: limits.threads.delayMax as Ticks };
     const broker = new SimBroker(world, limits.broker);
+    const logs: Environment['logs'] = [];
     const environment: Environment = {
       world,
       loop: this.loop,
@@ -108,7 +111,8 @@ class ProcessRun {
       watch: chooser.within === undefined ? undefined : (handling) => chooser.within?.(handling),
       isShown: shownActorFilter(simulation.shownActors),
       observed: simulation.observed?.(choose),
-      logs: [],
+      logs,
+      separation: new Separation(logs, simulation.nodeApis === 'simulate'),
       exits: [],
       isHealed: false,
     };
@@ -131,6 +135,10 @@ class ProcessRun {
     let violation: Violation | undefined;
     const restoreProcessObject = redirectProcessObject(running);
     hostProcesses(running);
+    scopeRegistries(() => {
+      const incarnation = loop.isRunning ? running() : undefined;
+      return incarnation?.modules?.of(incarnation.host);
+    });
     loop.hasEscaped = () => running() !== undefined;
     try {
       if (this.simulation.nodeApis !== 'reject') this.node.install();
@@ -138,7 +146,10 @@ class ProcessRun {
         step: () => this.step(),
         rested: () => this.rested(),
         isWaiting: () => !this.hasProgressed,
-        isIgnored: (error) => error instanceof ProcessExited || running()?.exitedInOwnEvent === true,
+        isIgnored: (error, promise) =>
+          error instanceof ProcessExited ||
+          running()?.exitedInOwnEvent === true ||
+          running()?.reportRejection(error, promise) === true,
       });
       if (!this.hasProgressed) this.demandProgress();
       this.checker.close();
@@ -149,6 +160,7 @@ class ProcessRun {
       this.clients.crash();
       this.node.uninstall();
       hostProcesses(undefined);
+      scopeRegistries(undefined);
       restoreProcessObject();
     }
     const faults = { ...this.faults.counts };
@@ -191,6 +203,8 @@ class ProcessRun {
   private rested(): void {
     const incarnation = runningIncarnation(this.loop);
     if (incarnation?.handles !== undefined) incarnation.exitIfIdle();
+    // Node.js reports an unhandled rejection only when the real event loop turns.
+    if (incarnation?.handlesRejections === true) this.loop.block(async () => {});
     this.checker.checkEvent();
     if (!this.environment.isHealed || !this.hasScenarioEnded) return;
     this.hasProgressed = this.checker.awaitProgress() && this.processes.every(({ isSettled }) => isSettled);

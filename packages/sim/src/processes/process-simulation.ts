@@ -55,7 +55,8 @@ export interface ProcessSimulation<P = Record<string, unknown>, O = undefined> {
    * the run, and all processes share the real `process.env` and output. Use it to check that code takes time and
    * randomness only from Troupe.
    *
-   * @default 'simulate'
+   * By default, the APIs are simulated. Processes get their own `process.env` and output when the run first uses one of
+   * these APIs or `load`. With `'simulate'`, they have them from the start.
    */
   readonly nodeApis?: 'simulate' | 'reject';
 }
@@ -80,6 +81,17 @@ export interface SimulatedProcess<O = unknown> {
   sleep(delay: number): Promise<void>;
   /** Returns a number in [0, 1) that the seed determines. */
   random(): number;
+  /**
+   * Runs a module as `node FILE` does, and resolves with its exports. The module and the libraries that it imports are
+   * evaluated again for each incarnation and thread, so their variables are not shared and do not survive a crash.
+   *
+   * @throws (rejects) TROUPE_SIM_DEFINITION if the file does not exist, or outside `troupe sim` and `simTest`.
+   * @example
+   * ```ts
+   * const api: ProcessMain = ({ load }) => load(new URL('./server.ts', import.meta.url));
+   * ```
+   */
+  load<Exports = unknown>(url: URL | string): Promise<Exports>;
 }
 
 /** The end of one incarnation of a process. */

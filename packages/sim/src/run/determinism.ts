@@ -87,7 +87,7 @@ export function nondeterministic(
   return {
     kind: 'error',
     property: 'TROUPE_SIM_NONDETERMINISTIC',
-    message: `The same choices produced different runs: ${difference}. Look for Math.random(), real clocks, and state kept outside the simulated system.`,
+    message: `The same choices produced different runs: ${difference}. Look for Math.random(), real clocks, and state kept outside the simulated system. If the modules of a simulated process keep state, start it with ({ load }) => load(url).`,
     at: ticks,
     events,
     states: [],

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
-import { Worker } from 'node:worker_threads';
+import { Worker, type WorkerOptions } from 'node:worker_threads';
 import * as Comlink from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { simError } from '../errors.ts';
@@ -40,6 +40,24 @@ const HOARDING = 4;
 const GENERIC_WRAPPERS = '--wasm-wrapper-tiering-budget=2000000000';
 /** The default directory for the Node.js compile cache, which lets later workers load faster. */
 const COMPILED = join(tmpdir(), 'node-compile-cache');
+/** The flags with which a simulated process can load its own modules. */
+const MODULE_FLAGS =
+  '--experimental-vm-modules --experimental-import-meta-resolve --disable-warning=ExperimentalWarning';
+
+function startWorker(options: WorkerOptions): Worker {
+  const entry = new URL('./worker.ts', import.meta.url);
+  const env: NodeJS.ProcessEnv = { NODE_COMPILE_CACHE: COMPILED, ...process.env };
+  try {
+    return new Worker(entry, {
+      ...options,
+      env: { ...env, NODE_OPTIONS: `${env['NODE_OPTIONS'] ?? ''} ${MODULE_FLAGS}` },
+    });
+  } catch (error) {
+    // A flag for the whole process is accepted only if NODE_OPTIONS is unchanged.
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_WORKER_INVALID_EXEC_ARGV') throw error;
+    return new Worker(entry, { ...options, env });
+  }
+}
 
 /** The worker died or was terminated before it answered. */
 export class Fatal extends Error {
@@ -73,9 +91,8 @@ export class Sandbox implements AsyncDisposable {
     const { loader, argument, strategy, heapMegabytes } = options;
     setFlagsFromString(GENERIC_WRAPPERS);
     const setup: WorkerSetup = { loader, argument, strategy, pulse: this.#pulse.memory, isCareful };
-    this.#worker = new Worker(new URL('./worker.ts', import.meta.url), {
+    this.#worker = startWorker({
       workerData: setup,
-      env: { NODE_COMPILE_CACHE: COMPILED, ...process.env },
       stdout: true,
       resourceLimits: { maxOldGenerationSizeMb: HARD_LIMIT * heapMegabytes, maxYoungGenerationSizeMb: YOUNG_MEGABYTES },
     });

@@ -33,8 +33,7 @@ const INSTEAD_ON_VIRTUAL_NODE: typeof INSTEAD = {
   TROUPE_SIM_TIMER: 'Use setTimeout()',
   TROUPE_SIM_RANDOM: 'Its result cannot be derived from a seed. Compute the value before the run',
   TROUPE_SIM_NETWORK: 'The simulated network has only TCP and dns.lookup()',
-  TROUPE_SIM_ESCAPE:
-    'Store data in a service with storage: { directory }, read files synchronously, or do that work only in production',
+  TROUPE_SIM_ESCAPE: 'Store data in a service with storage: { directory }, or do that work only in production',
 };
 const ADVICE = { actors: INSTEAD, processes: INSTEAD_IN_PROCESSES, node: INSTEAD_ON_VIRTUAL_NODE };
 
@@ -42,7 +41,7 @@ export interface GuardedSteps extends Steps {
   /** Returns whether simulated code is still waiting after the last event, possibly for real I/O. */
   isWaiting(): boolean;
   /** Returns whether an unhandled rejection does not fail the run. Called in the promise's async context. */
-  isIgnored?(error: unknown): boolean;
+  isIgnored?(error: unknown, promise: Promise<unknown>): boolean;
 }
 
 let last: Promise<unknown> = Promise.resolve();
@@ -85,8 +84,8 @@ export class GuardedLoop extends EventLoop {
   /** Runs events until `steps.step` returns `false`. Rejects with the first failure. */
   override async run(steps: GuardedSteps): Promise<void> {
     const uninstall = installGuards(this, this.instead, (error) => this.fail(error));
-    const unhandled = (error: unknown): void => {
-      if (steps.isIgnored?.(error) !== true) this.fail(unhandledRejection(error));
+    const unhandled = (error: unknown, promise: Promise<unknown>): void => {
+      if (steps.isIgnored?.(error, promise) !== true) this.fail(unhandledRejection(error));
     };
     const rested = (): void => {
       this.throwFailure();

@@ -5,6 +5,7 @@
 import type { Cell, LogLevel, Redelivery } from '@troupe/actors';
 import type { Occasion, Origin } from '../../choices/chooser.ts';
 import type { SimDisk } from '../../disk/sim-disk.ts';
+import type { ProcessModules } from '../../modules/thread-modules.ts';
 import type { DrawnFaults } from '../../swarm.ts';
 import { asynchronous } from '../../system-model.ts';
 import type { EventDescription } from '../../trace.ts';
@@ -47,6 +48,8 @@ export interface ClusterProcess {
   readonly clock: NodeClock;
   /** How far the wall clock has been set forward or back, in ticks. */
   readonly wallShift: number;
+  /** Undefined unless the process has its own copies of the application's modules. */
+  readonly modules: ProcessModules | undefined;
   /** Gives a new node its disk and broker client. */
   equip(host: SimHost): void;
   /** Holds the event if the process is paused. Returns whether it did. */

@@ -203,9 +203,10 @@ export class SimHost implements Host {
 
   witness = (actor: Cell, kind: number): void => this.cluster.handles(actor, kind);
 
-  /** There is nothing to load, because all definitions are already in this thread. */
-  load(): Promise<unknown> {
-    return Promise.resolve();
+  /** Unless the process has its own modules, all definitions are already in this thread. */
+  load(url: string): Promise<unknown> {
+    const importing = this.cluster.options.process?.modules?.of(this).import(url);
+    return importing?.then(({ namespace }) => namespace) ?? Promise.resolve();
   }
 
   // --- other nodes

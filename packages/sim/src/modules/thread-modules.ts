@@ -1,0 +1,168 @@
+/**
+ * One simulated thread's copies of the application's modules and their libraries. Node's own loader evaluates a module
+ * once and never frees it, so the copies are `vm` modules. They are linked between events and evaluated in an event.
+ */
+import { createRequire } from 'node:module';
+import { dirname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import vm from 'node:vm';
+import { currentProcess } from '@troupe/actors/host';
+import type { RegistryScope } from '@troupe/protocol/internal';
+import type { SimHost } from '../actors/nodes/sim-host.ts';
+import { simError } from '../errors.ts';
+import type { Incarnation } from '../processes/incarnation.ts';
+import { ModuleSources, type Target } from './module-source.ts';
+
+const sources = new ModuleSources(importOnRunningThread);
+
+/** Implements `import()`. V8 keeps this callback with compiled code, so it must not refer to one thread. */
+function importOnRunningThread(specifier: string, parent: string | vm.Module): Promise<vm.Module> {
+  const { modules, host } = currentProcess() as Incarnation;
+  return (modules as ProcessModules)
+    .of(host)
+    .import(specifier, typeof parent === 'string' ? parent : parent.identifier);
+}
+
+/** The modules of one incarnation. */
+export class ProcessModules {
+  /** The modules that any of its threads has loaded. */
+  private readonly urls = new Set<string>();
+  private readonly threads = new Map<object, ThreadModules>();
+
+  /** @throws TROUPE_SIM_DEFINITION if Node.js was started without `vm` modules. */
+  constructor() {
+    if (vm.SourceTextModule !== undefined && import.meta.resolve('./a', 'file:///b/') === 'file:///b/a') return;
+    throw simError(
+      'TROUPE_SIM_DEFINITION',
+      'Cannot load modules for a simulated process on this thread. Use troupe sim or simTest, or start Node.js with --experimental-vm-modules --experimental-import-meta-resolve.',
+    );
+  }
+
+  of({ thread }: SimHost): ThreadModules {
+    let modules = this.threads.get(thread);
+    if (modules === undefined) this.threads.set(thread, (modules = new ThreadModules(thread as SimHost, this.urls)));
+    return modules;
+  }
+}
+
+export class ThreadModules implements RegistryScope {
+  private readonly host: SimHost;
+  private readonly urls: Set<string>;
+  private readonly imported = new Map<string, Promise<vm.Module>>();
+  /** By file name, as in `require.cache`. */
+  private readonly required: Record<string, { exports: unknown }> = Object.create(null);
+  private entry: string | undefined = undefined;
+
+  constructor(host: SimHost, urls: Set<string>) {
+    this.host = host;
+    this.urls = urls;
+  }
+
+  isPrivate(key: string): boolean {
+    return this.urls.has(key.split('#', 1)[0] as string);
+  }
+
+  /** Evaluates a module as the entry point of the process, and returns its exports. */
+  async runEntry(url: string): Promise<object> {
+    this.entry = sources.resolve('import', url, url).url;
+    return (await this.import(url)).namespace;
+  }
+
+  async import(specifier: string, parent = specifier): Promise<vm.Module> {
+    const { host } = this;
+    const module = await new Promise<vm.Module>((resolve) =>
+      host.cluster.loop.block(async () => {
+        const linking = this.link(specifier, parent);
+        await Promise.allSettled([linking]);
+        host.cluster.plan(host, host.world.now, 'import', () => {
+          host.cluster.loop.disturb();
+          resolve(linking);
+        });
+      }),
+    );
+    await module.evaluate();
+    return module;
+  }
+
+  private async link(specifier: string, parent: string): Promise<vm.Module> {
+    const module = await this.find(specifier, parent);
+    if (module.status === 'unlinked') await module.link((next, { identifier }) => this.find(next, identifier));
+    return module;
+  }
+
+  private find(specifier: string, parent: string): Promise<vm.Module> {
+    const target = sources.resolve('import', specifier, parent);
+    let module = this.imported.get(target.url);
+    if (module === undefined) this.imported.set(target.url, (module = this.create(target)));
+    return module;
+  }
+
+  private async create({ url, isShared }: Target): Promise<vm.Module> {
+    if (isShared) {
+      const real = await import(url);
+      return synthetic(url, Object.keys(real), (name) => real[name]);
+    }
+    this.onLoad(url);
+    const source = sources.get(url);
+    if (source.wrapper !== undefined)
+      return synthetic(url, ['default', ...sources.exportNames(url)], (name) =>
+        name === 'default' ? this.runCommonJs(url) : Object(this.runCommonJs(url))[name],
+      );
+    const module = new vm.SourceTextModule(source.text, {
+      identifier: url,
+      cachedData: source.cachedData,
+      initializeImportMeta: metaInitializer(url, url === this.entry),
+      importModuleDynamically: importOnRunningThread,
+    });
+    source.cachedData ??= (module as unknown as vm.Script).createCachedData();
+    return module;
+  }
+
+  private runCommonJs(url: string): unknown {
+    const filename = fileURLToPath(url);
+    const known = this.required[filename];
+    if (known !== undefined) return known.exports;
+    this.onLoad(url);
+    const real = createRequire(url);
+    const require = (specifier: string): unknown => {
+      const target = sources.resolve('require', specifier, url);
+      // A `vm` module cannot be linked synchronously, so a required ES module is shared too.
+      return target.isShared || sources.get(target.url).wrapper === undefined
+        ? real(specifier)
+        : this.runCommonJs(target.url);
+    };
+    const module = { id: filename, filename, path: dirname(filename), exports: {}, children: [], require };
+    this.required[filename] = module;
+    Object.assign(require, real, {
+      cache: this.required,
+      main: this.entry && this.required[fileURLToPath(this.entry)],
+    });
+    try {
+      sources.get(url).wrapper?.call(module.exports, module.exports, require, module, filename, module.path);
+    } catch (error) {
+      delete this.required[filename];
+      throw error;
+    }
+    return module.exports;
+  }
+
+  private onLoad(url: string): void {
+    this.urls.add(url);
+    // A large application takes seconds to load, which must not count as a hung event.
+    this.host.cluster.options.watch?.({ origin: 'node', label: () => `${this.host.label} loading ${url}` });
+  }
+}
+
+function metaInitializer(url: string, main: boolean): (meta: ImportMeta) => void {
+  const filename = fileURLToPath(url);
+  const resolve = (specifier: string): string => import.meta.resolve(specifier, url);
+  return (meta) => void Object.assign(meta, { url, filename, dirname: dirname(filename), main, resolve });
+}
+
+function synthetic(identifier: string, names: readonly string[], read: (name: string) => unknown): vm.Module {
+  const unique = [...new Set(names)];
+  function evaluate(this: vm.SyntheticModule): void {
+    for (const name of unique) this.setExport(name, read(name));
+  }
+  return new vm.SyntheticModule(unique, evaluate, { identifier });
+}
