@@ -22,8 +22,6 @@ const SEEDS: Readonly<Record<string, number>> = {
   raft: 40,
   saga: 400,
   snapshot: 400,
-  stack: 19,
-  standalone: 12,
   'three-phase-commit': 1_000,
   transaction: 250,
   'transaction-three-phase': 150,
@@ -35,11 +33,10 @@ const SEEDS: Readonly<Record<string, number>> = {
   'examples/webhooks/simulation.ts': 20,
 };
 
-/**
- * A seed of `stack` or `standalone` takes seconds and runs only one or two services. Each range takes up to a minute,
- * and has every service. Seed 1,600 is run twice to check determinism.
- */
-const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, stack: 1_600, standalone: 539 };
+const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269 };
+
+/** `service-seeds.ts` runs these simulations, with seeds for each service. */
+export const BY_SERVICE: readonly string[] = ['stack', 'standalone'];
 
 /** A condition that this multiple of the seeds does not reach fails CI. Make such a condition more likely. */
 const EXTENSION_MAX = 10;

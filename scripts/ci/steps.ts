@@ -5,7 +5,7 @@ import { delimiter, join } from 'node:path';
 import { CHECKS } from '../checks.ts';
 import { TOOL_ENV } from '../run-tool.ts';
 import { ROOT, readJson } from '../workspace.ts';
-import { seedOptions } from './simulations.ts';
+import { BY_SERVICE, seedOptions } from './simulations.ts';
 import type { Step, Tally } from './step.ts';
 import { REPORT_VARIABLE, type TestReport } from './test-reporter.ts';
 
@@ -121,14 +121,23 @@ function simulationSteps(): { seeds: Step[]; explorations: Step[] } {
       readonly protocols: readonly { name: string; explorable: boolean }[];
     };
     return protocols.flatMap(({ name, explorable }) => [
-      troupeStep('sim', name, ...seedOptions(name)),
+      ...(BY_SERVICE.includes(name) ? [] : [troupeStep('sim', name, ...seedOptions(name))]),
       ...(explorable ? [troupeStep('explore', name)] : []),
     ]);
   });
   const explorations = packaged.filter(({ command }) => command.includes('explore'));
   const examples = files.sort().map((file) => troupeStep('sim', file, ...seedOptions(file)));
-  return { seeds: [...packaged.filter((step) => !explorations.includes(step)), ...examples], explorations };
+  return {
+    seeds: [SERVICE_SEEDS, ...packaged.filter((step) => !explorations.includes(step)), ...examples],
+    explorations,
+  };
 }
+
+const SERVICE_SEEDS: Step = {
+  name: 'troupe sim stack and standalone, by service',
+  command: ['node', 'scripts/ci/service-seeds.ts'],
+  timeoutSeconds: 1_200,
+};
 
 /** The tests have priority, and can hold up a simulation for seconds. */
 const BESIDE_THE_TESTS = ['--workers', '1', '--stall', '120'];

@@ -3,15 +3,12 @@ import { describe, expect, it } from 'vitest';
 import { SIMULATION_NAMES } from './registry.ts';
 import { load } from './runnable.ts';
 
-/** These simulations have a "sometimes" condition that only a few seeds in a hundred reach, or fewer. */
-const MORE_SEEDS: Readonly<Record<string, number>> = { pbft: 301, 'transaction-three-phase': 1_001 };
-
 /** Each seed of these simulations takes seconds. */
 const FEWER_SEEDS: Readonly<Record<string, number>> = { stack: 51, standalone: 51 };
 
 describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
   // Every fiftieth seed is run twice to check determinism.
-  const seeds = Number(process.env['TROUPE_SIM_SEEDS'] ?? MORE_SEEDS[name] ?? FEWER_SEEDS[name] ?? 101);
+  const seeds = Number(process.env['TROUPE_SIM_SEEDS'] ?? FEWER_SEEDS[name] ?? 101);
 
   it('has a valid definition', async () => {
     expect((await load({ simulation: name })).name).toBe(name);
@@ -27,10 +24,11 @@ describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
       strategy: 'mixed',
       from: 0,
       seeds,
+      maxSeeds: 20 * seeds,
       workers: 1,
     });
     expect(found).toBeUndefined();
-    expect(tally.seeds).toBe(seeds);
+    expect(tally.seeds).toBeGreaterThanOrEqual(seeds);
     expect(Object.entries(tally.sometimes).filter(([, times]) => times === 0)).toEqual([]);
   });
 });

@@ -1,4 +1,5 @@
 /** Injected bugs, which `stack` must find. */
+import { currentProcess } from '@troupe/actors/host';
 import { methodBug, type ServiceBug } from './stack/method.bug.ts';
 
 interface Tell {
@@ -43,9 +44,10 @@ export const bugs: readonly ServiceBug[] = [
   }),
   methodBug({
     id: 'cache-4',
-    what: 'a near cache that misses an invalidation keeps its copy beyond near.ttl',
+    what: 'a write that is sent again is applied again',
     service: 'cache',
-    method: ['cache/src/client/near-cache.ts', 'NearCache', 'get'],
-    replacement: (get, key: string) => get(key, 0),
+    method: ['cache/src/member/round.ts', 'Round', 'execute'],
+    replacement: (execute, client: string, batch: unknown) =>
+      execute(`${client}/${currentProcess()?.host.clock.now()}`, batch),
   }),
 ];

@@ -4,6 +4,7 @@ import http from 'node:http';
 import https from 'node:https';
 import net from 'node:net';
 import { buffer, text } from 'node:stream/consumers';
+import { queryObjects } from 'node:v8';
 import { describe, expect, it } from 'vitest';
 import { attempt, passes, resultOf, violationOf } from './scenario.fixture.ts';
 
@@ -152,4 +153,14 @@ describe('an outside service', () => {
     });
     expect(violation?.message).toContain(message);
   });
+});
+
+it('frees a run that ends with open HTTP connections', async () => {
+  class Application {}
+  const a = (): Application => {
+    http.createServer((_request, response) => response.end()).listen(80);
+    return new Application();
+  };
+  for (let run = 0; run < 6; run++) await passes({ a }, async (world) => void (await world.fetch('http://a')));
+  expect(queryObjects(Application)).toBeLessThan(3);
 });

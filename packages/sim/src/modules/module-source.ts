@@ -21,8 +21,6 @@ export interface Source {
   readonly text: string;
   /** Evaluates a CommonJS module or a JSON file. Undefined for an ES module. */
   readonly wrapper: AnyFunction | undefined;
-  /** V8's compiled code of an ES module. */
-  cachedData?: Buffer;
   exportNames?: readonly string[];
 }
 

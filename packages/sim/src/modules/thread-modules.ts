@@ -5,6 +5,7 @@
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import v8 from 'node:v8';
 import vm from 'node:vm';
 import { currentProcess } from '@troupe/actors/host';
 import type { RegistryScope } from '@troupe/protocol/internal';
@@ -14,6 +15,17 @@ import type { Incarnation } from '../processes/incarnation.ts';
 import { ModuleSources, type Target } from './module-source.ts';
 
 const sources = new ModuleSources(importOnRunningThread);
+
+/** The growth of the heap after which the modules of dead threads are freed. */
+const GARBAGE_BYTES_MAX = 192 * 2 ** 20;
+let liveBytes = 0;
+
+/** V8's compilation cache retains `vm` modules. Only its most thorough collection, which a query forces, clears it. */
+function freeDeadModules(): void {
+  if (v8.getHeapStatistics().used_heap_size < liveBytes + GARBAGE_BYTES_MAX) return;
+  v8.queryObjects(ProcessModules);
+  liveBytes = v8.getHeapStatistics().used_heap_size;
+}
 
 /** Implements `import()`. V8 keeps this callback with compiled code, so it must not refer to one thread. */
 function importOnRunningThread(specifier: string, parent: string | vm.Module): Promise<vm.Module> {
@@ -72,6 +84,7 @@ export class ThreadModules implements RegistryScope {
     const { host } = this;
     const module = await new Promise<vm.Module>((resolve) =>
       host.cluster.loop.block(async () => {
+        freeDeadModules();
         const linking = this.link(specifier, parent);
         await Promise.allSettled([linking]);
         host.cluster.plan(host, host.world.now, 'import', () => {
@@ -108,14 +121,11 @@ export class ThreadModules implements RegistryScope {
       return synthetic(url, ['default', ...sources.exportNames(url)], (name) =>
         name === 'default' ? this.runCommonJs(url) : Object(this.runCommonJs(url))[name],
       );
-    const module = new vm.SourceTextModule(source.text, {
+    return new vm.SourceTextModule(source.text, {
       identifier: url,
-      cachedData: source.cachedData,
       initializeImportMeta: metaInitializer(url, url === this.entry),
       importModuleDynamically: importOnRunningThread,
     });
-    source.cachedData ??= (module as unknown as vm.Script).createCachedData();
-    return module;
   }
 
   private runCommonJs(url: string): unknown {

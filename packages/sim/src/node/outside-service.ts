@@ -21,7 +21,7 @@ export function serveOrigin(node: VirtualNode, origin: string, handler: Handler)
   host.cluster.onThrown = (_host, error) => fail(error);
   const server = createServer((incoming, outgoing) => answer(url.origin, handler, incoming, outgoing).catch(fail));
   const port = Number(url.port || (url.protocol === 'https:' ? 443 : 80));
-  node.network.addService(url.hostname, port, listenerOf(server, node.threadOf(host)));
+  node.network.addService(url.hostname, port, listenerOf(node, server, node.threadOf(host)));
 }
 
 async function answer(origin: string, handler: Handler, incoming: IncomingMessage, outgoing: ServerResponse) {

@@ -6,6 +6,7 @@ import type { Listener } from '../network/network.ts';
 import type { SimThread } from './sim-thread.ts';
 import { attach, markSecure, parseAddress, portOf } from './sockets.ts';
 import { type Call, override, type StandIns } from './stand-in.ts';
+import type { VirtualNode } from './virtual-node.ts';
 
 interface Server extends net.Server {
   _handle: object | null;
@@ -25,7 +26,7 @@ function listen({ node, thread, self: server, original }: Call<Server>, ...args:
   const port = path || portOf(given ?? 0) || node.network.freePort();
   const address = host && net.isIP(host) === 0 ? node.network.addressOf(host) : host || '0.0.0.0';
   if (onListening !== undefined) server.once('listening', onListening);
-  const unbind = node.network.listen(port, listenerOf(server, thread));
+  const unbind = node.network.listen(port, listenerOf(node, server, thread));
   if (unbind === undefined) {
     process.nextTick(() => server.emit('error', systemError('listen', 'EADDRINUSE', `${address}:${port}`)));
     return server;
@@ -57,12 +58,12 @@ function listen({ node, thread, self: server, original }: Call<Server>, ...args:
 }
 
 /** Returns a listener that passes its connections to the server. */
-export function listenerOf(given: net.Server, thread: SimThread): Listener {
+export function listenerOf(node: VirtualNode, given: net.Server, thread: SimThread): Listener {
   const server = given as Server;
   const invoke = thread.invoker();
   const accept = (endpoint: Endpoint): void => {
     if (server._connections >= server.maxConnections) return endpoint.close();
-    const socket = attach(new net.Socket({ allowHalfOpen: server.allowHalfOpen }), endpoint, thread.invoker());
+    const socket = attach(node, new net.Socket({ allowHalfOpen: server.allowHalfOpen }), endpoint, thread.invoker());
     Object.assign(socket, { server, _server: server });
     endpoints.set(socket, endpoint);
     server._connections++;

@@ -7,6 +7,7 @@ import { simError } from '../errors.ts';
 import { type Endpoint, systemError } from '../network/endpoint.ts';
 import type { Invoker } from './sim-thread.ts';
 import { type Call, override, type StandIns } from './stand-in.ts';
+import type { VirtualNode } from './virtual-node.ts';
 
 type Done = (error?: Error | null) => void;
 type Write = { readonly chunk: string | Uint8Array; readonly encoding: BufferEncoding };
@@ -16,6 +17,8 @@ interface SocketInternals {
   /** Restarts the socket's idle timeout. */
   _unrefTimer(): void;
   _undestroy(): void;
+  /** The native HTTP parser, while `node:http` uses the socket. */
+  parser?: { remove?(): void; close?(): void } | null;
 }
 
 interface AddressOptions {
@@ -35,7 +38,7 @@ export const SOCKETS: StandIns = {
     if (onConnect !== undefined) self.once('connect', onConnect);
     if (self.destroyed) self._undestroy();
     self.connecting = true;
-    return attach(self, endpoint, thread.invoker());
+    return attach(node, self, endpoint, thread.invoker());
   },
   'tls.connect'({ node }, ...args: unknown[]) {
     const [options, onConnect] = parseAddress(args);
@@ -77,8 +80,13 @@ export function markSecure(socket: net.Socket): net.Socket {
 }
 
 /** Makes the socket read from and write to the endpoint. */
-export function attach(given: net.Socket, endpoint: Endpoint, invoke: Invoker): net.Socket {
+export function attach(node: VirtualNode, given: net.Socket, endpoint: Endpoint, invoke: Invoker): net.Socket {
   const socket = given as net.Socket & SocketInternals;
+  // The sockets of a dead thread are never closed. Their parsers would keep the whole run in memory.
+  node.afterRun.add(() => {
+    socket.parser?.remove?.();
+    socket.parser?.close?.();
+  });
   let isReferenced = true;
   const release = endpoint.thread.hold({ hasRef: () => isReferenced });
   const reference = (value: boolean) => (): net.Socket => {

@@ -112,7 +112,8 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
         .catch(async (error: unknown) => {
           // The whole simulation was aborted, so there is nothing to diagnose.
           if (signal?.aborted === true) throw error;
-          const diagnosed = await diagnose(error, from, to, options, pool.use(new Sandbox(options, true)));
+          await using careful = pool.use(new Sandbox(options, true));
+          const diagnosed = await diagnose(error, from, to, options, careful);
           sandboxes[index] = pool.use(new Sandbox(options));
           return diagnosed;
         });

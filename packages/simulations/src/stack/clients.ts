@@ -107,6 +107,14 @@ class StackClient implements Client<AnyOperations> {
     return this.#world.restart(process);
   }
 
+  async crash(): Promise<void> {
+    const { observed, pick, kill, start } = this.#world;
+    if (observed.workloads.length > 1) return;
+    const process = pick('crashed process', observed.processesOf(this.#workload));
+    kill(process);
+    await start(process);
+  }
+
   reach(condition: string): void {
     this.#world.observed.reached.add(`${this.#workload.name}: ${condition}`);
   }
@@ -126,6 +134,7 @@ class StackClient implements Client<AnyOperations> {
       const result = await this.#send(name, argument, false);
       if (result.type === 'ok' && isAccepted(result.value)) {
         this.#world.completed();
+        this.#progressAt = this.now;
         return result.value;
       }
       this.#demandProgress(since, name, argument, result);

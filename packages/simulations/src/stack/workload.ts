@@ -113,6 +113,8 @@ export interface Client<Operations> {
   sleep(ticks: number): Promise<void>;
   /** Stops a process gracefully, and starts it again. Call it only in `finish`. */
   restart(process: string): Promise<void>;
+  /** Kills a random process and starts it again, unless another service relies on the absence of faults. For `finish`. */
+  crash(): Promise<void>;
   /** Reports that one of the workload's `sometimes` conditions holds. */
   reach(condition: string): void;
 }

@@ -77,12 +77,16 @@ export const Register = entity.defineEntity(import.meta, 'Register', {
   },
 });
 
-/** Sends more tells than an inbox holds, so that the receiver rejects some and has capacity for later ones. */
-export const Flooder = entity.defineEntity(import.meta, 'Flooder', {
+/** The keys of the registers that a `Ticker` advances. They are likely to be on different threads. */
+export const TICKED = ['t0', 't1', 't2', 't3'];
+
+/** Tells each of those registers the next number. */
+export const Ticker = entity.defineEntity(import.meta, 'Ticker', {
   init: () => ({ sent: 0 }),
   on: {
-    sendUpTo(state, last: number, ctx) {
-      while (state.sent < last) ctx.entity(Register, 'flooded').tell.advance(++state.sent);
+    tick(state, _none: undefined, ctx) {
+      state.sent++;
+      for (const key of TICKED) ctx.entity(Register, key).tell.advance(state.sent);
       return state.sent;
     },
   },

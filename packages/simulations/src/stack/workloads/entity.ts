@@ -6,17 +6,16 @@ import { CallHistory } from '../call-history.ts';
 import { onlineBackupOperations } from '../online-backup.ts';
 import { keyFor, valueFor } from '../values.ts';
 import { type Caller, type Client, defineWorkload, type Result, THREE } from '../workload.ts';
-import { Counter, Flooder, Journal, Register, Sender } from './entity-definitions.ts';
+import { Counter, Journal, Register, Sender, TICKED, Ticker } from './entity-definitions.ts';
 
 const ATTEMPTS = 3;
-/** More than the capacity of an inbox. */
-const FLOOD_TELLS = 1_400;
+const TICK_GAP = 20;
 const JOURNALS = ['x', 'y'];
 const SENDERS = ['s0', 's1', 's2'];
 
 const NOTE_CALLS = ['remind', 'remind', 'tell', 'tell', 'tell', 'send'] as const;
 
-const ENTITIES = [Counter, Flooder, Journal, Register, Sender];
+const ENTITIES = [Counter, Journal, Register, Sender, Ticker];
 type EntityCaller = Caller<entity.Entities>;
 
 const operations = {
@@ -26,9 +25,8 @@ const operations = {
     read: ({ owner, options }, key) => owner.entity(Register, key).ask.read(undefined, options),
   }),
   changeMembers,
-  flood: ({ owner, options }: EntityCaller, last: number) => owner.entity(Flooder, 'f').ask.sendUpTo(last, options),
-  flooded: ({ owner, options }: EntityCaller, _: null) =>
-    owner.entity(Register, 'flooded').ask.read(undefined, options),
+  tick: ({ owner, options }: EntityCaller, _: null) => owner.entity(Ticker, 'ticker').ask.tick(undefined, options),
+  ticked: ({ owner, options }: EntityCaller, key: string) => owner.entity(Register, key).ask.read(undefined, options),
   add: ({ owner, options, settings }: EntityCaller, [key, id]: [string, number]) =>
     owner
       .entity(Counter, key)
@@ -87,6 +85,23 @@ async function addOnce(client: Client<typeof operations>, key: string, id: numbe
   }
 }
 
+/** Random faults rarely hit a receiver while one sender has both saved and unsaved tells in flight to it. */
+async function crashDuringTells(client: Client<typeof operations>): Promise<void> {
+  await client.until('tick', null);
+  let end = Infinity;
+  const tick = async (): Promise<void> => {
+    for (; client.now < end; await client.sleep(TICK_GAP)) void client.call('tick', null);
+  };
+  const crash = async (): Promise<void> => {
+    await client.sleep(5 * TICK_GAP + client.choose('time of the crash', TICK_GAP));
+    await client.crash();
+    end = client.now + 5 * TICK_GAP;
+  };
+  await Promise.all([tick(), crash()]);
+  const sent = await client.until('tick', null);
+  for (const key of TICKED) await client.until('ticked', key, (received) => received >= sent);
+}
+
 const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, each) => sum + each, 0);
 
 const counter = defineModel<number, Call, unknown>({
@@ -112,7 +127,6 @@ export const entityWorkload = defineWorkload({
   async operate(client, history) {
     const id = client.nextId();
     const key = keyFor(id, client.choose('key', 3));
-    if (client.choose('flood', 400) === 399) return client.call('flood', FLOOD_TELLS);
     const choice = client.choose('operation', 24);
     if (choice < 9) return history.add(client.id, { f: 'add', key }, () => addOnce(client, key, id));
     if (choice < 15) {
@@ -140,8 +154,7 @@ export const entityWorkload = defineWorkload({
       });
     const saved = [...history.finalCounts].flatMap(([key, count]) => (count > 0 ? [key] : []));
     await client.until('keys', null, (keys) => saved.every((key) => keys.includes(key)));
-    const sent = await client.until('flood', 0);
-    await client.until('flooded', null, (received) => received >= sent);
+    if (client.choose('crash during tells', 3) > 0) await crashDuringTells(client);
     for (const key of SENDERS) history.paid.push(await client.until('paid', key));
     // A payment whose outcome was unknown must arrive too, if its sender has saved it.
     const paid = history.paid.flat();
