@@ -3,9 +3,7 @@ import { currentProcess } from '@troupe/actors/host';
 import { methodBug, type ServiceBug } from './stack/method.bug.ts';
 
 interface Tell {
-  readonly to: string;
-  readonly sequence: unknown;
-  previous: unknown;
+  previous: Tell | undefined;
 }
 
 export const bugs: readonly ServiceBug[] = [
@@ -13,11 +11,12 @@ export const bugs: readonly ServiceBug[] = [
     id: 'outbox-1',
     what: 'a tell names the oldest pending tell as its predecessor',
     service: 'entity',
-    method: ['entity/src/delivery/outbox.ts', 'Outbox', 'append'],
-    replacement(this: { lanes: Map<string, Tell[]> }, append, tell: Tell) {
-      const oldest = this.lanes.get(tell.to)?.[0];
-      append(tell);
-      tell.previous = oldest?.sequence;
+    method: ['entity/src/delivery/outbox.ts', 'Outbox', 'transmit'],
+    replacement(transmit, tell: Tell) {
+      const { previous } = tell;
+      while (tell.previous?.previous !== undefined) tell.previous = tell.previous.previous;
+      transmit(tell);
+      tell.previous = previous;
     },
   }),
   methodBug({

@@ -35,6 +35,9 @@ function importOnRunningThread(specifier: string, parent: string | vm.Module): P
     .import(specifier, typeof parent === 'string' ? parent : parent.identifier);
 }
 
+/** Without its flag, `import.meta.resolve` ignores the second argument. */
+const resolvesFrom = (folder: string, specifier = './'): boolean => import.meta.resolve(specifier, folder) === folder;
+
 /** The modules of one incarnation. */
 export class ProcessModules {
   /** The modules that any of its threads has loaded. */
@@ -43,7 +46,7 @@ export class ProcessModules {
 
   /** @throws TROUPE_SIM_DEFINITION if Node.js was started without `vm` modules. */
   constructor() {
-    if (vm.SourceTextModule !== undefined && import.meta.resolve('./a', 'file:///b/') === 'file:///b/a') return;
+    if (vm.SourceTextModule !== undefined && resolvesFrom('file:///elsewhere/')) return;
     throw simError(
       'TROUPE_SIM_DEFINITION',
       'Cannot load modules for a simulated process on this thread. Use troupe sim or simTest, or start Node.js with --experimental-vm-modules --experimental-import-meta-resolve.',

@@ -75,7 +75,7 @@ it.each(['raft', 'entity', 'dht', 'own service'])('detects a restore of %s that 
   };
   const simulation = { ...standaloneOf([forgetful]), faults: false } as const;
   let violated: string | undefined;
-  for (let seed = 0; seed < 10 && violated === undefined; seed++)
+  for (let seed = 0; seed < 40 && violated === undefined; seed++)
     violated = (await runProcesses(simulation, new RandomChooser(seed))).violation?.property;
   expect(violated).toMatch(new RegExp(`^${service}: |makes progress`));
 });

@@ -139,6 +139,18 @@ async function finish(client: CacheClient, history: CacheHistory): Promise<void>
   const present = [await client.until('has', 'hot'), await client.until('has', 'cold')];
   history.expect(EVICTS, { isBounded, present }, { isBounded: true, present: [true, false] });
   client.reach('entries expire and are evicted');
+  await failOverAfterDeletes(client, history);
+}
+
+/** A deleted entry must not return when a replica becomes its primary. */
+async function failOverAfterDeletes(client: CacheClient, history: CacheHistory): Promise<void> {
+  const keys = [1, 2, 3, 4, 5, 6].map((number) => `deleted/${number}`);
+  for (const key of keys) {
+    await history.add(client.id, { f: 'set', key, value: 1 }, () => client.call('set', [key, 1, null]));
+    await history.add(client.id, { f: 'delete', key }, () => client.call('delete', key));
+  }
+  await client.crash();
+  for (const key of keys) await history.addFinal(client.id, { f: 'get', key }, () => client.until('get', key));
 }
 
 export const cacheWorkload = defineWorkload({
