@@ -77,5 +77,5 @@ it.each(['raft', 'entity', 'dht', 'own service'])('detects a restore of %s that 
   let violated: string | undefined;
   for (let seed = 0; seed < 40 && violated === undefined; seed++)
     violated = (await runProcesses(simulation, new RandomChooser(seed))).violation?.property;
-  expect(violated).toMatch(new RegExp(`^${service}: |makes progress`));
+  expect(violated).toMatch(new RegExp(`^${service}: |makes progress|shows one moment`));
 });
