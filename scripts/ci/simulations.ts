@@ -5,6 +5,7 @@
 const SEEDS: Readonly<Record<string, number>> = {
   broadcast: 400,
   cluster: 250,
+  'cluster-snapshot': 40,
   commit: 1_000,
   dht: 80,
   durable: 30,

@@ -14,6 +14,8 @@ interface Range {
 }
 
 export class MemoryRanges {
+  /** Set for a value that does not rely on shared memory. Overlapping Buffers then become separate copies. */
+  allowsOverlap = false;
   /** The ranges of each buffer, sorted by start offset. */
   private ranges: Map<ArrayBufferLike, Range[]> | undefined = undefined;
   /** All ranges, in the order in which they were recorded. */
@@ -25,7 +27,7 @@ export class MemoryRanges {
 
   /** Records a range that is sent on its own. @throws Refusal if it overlaps an earlier range. */
   note(buffer: ArrayBufferLike, start: number, end: number): void {
-    if (start === end) return;
+    if (start === end || this.allowsOverlap) return;
     this.ranges ??= new Map();
     const ranges = this.ranges.get(buffer);
     if (ranges === undefined) this.ranges.set(buffer, [{ start, end }]);

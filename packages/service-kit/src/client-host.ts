@@ -20,6 +20,7 @@ import {
 } from '@troupe/actors';
 import { type BareKernel, Names, Receptionist, Shutdown, Topics } from '@troupe/actors/host';
 import { localDisk } from '@troupe/storage';
+import { restoredIn, takeOver } from './restored-service.ts';
 import { randomSecret } from './secret.ts';
 import { ShutdownHooks, type ShutdownPhase } from './shutdown-hooks.ts';
 
@@ -278,7 +279,11 @@ export class ClientHost implements Scheduler {
     definition: Definition<A, S, P>,
     ...args: SpawnArguments<A>
   ): Promise<OwnedRef<P>> {
-    const ref = await this.owner.spawn(definition, ...args);
+    const [argument, { name } = {}] = args as readonly unknown[] as [unknown, { readonly name?: string }?];
+    const restored = restoredIn(this.owner);
+    const adopted =
+      restored && name ? await takeOver(this.owner as System, restored, definition, name, argument) : undefined;
+    const ref = (adopted as OwnedRef<P> | undefined) ?? (await this.owner.spawn(definition, ...args));
     this.kernel.use(Shutdown).stages.set(ref, STAGES.other);
     return ref;
   }

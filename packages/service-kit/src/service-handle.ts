@@ -7,8 +7,9 @@ import { cachedClient } from './client-cache.ts';
 import { type ClientHost, type ClientOwner, clientHost, isEntityOwner } from './client-host.ts';
 import { type GroupName, watchMembers } from './groups/member-actors.ts';
 import { Lifetime, type LifetimeHost } from './lifetime.ts';
-import { registerService } from './monitoring/service-monitor.ts';
+import { monitorRestored, registerService } from './monitoring/service-monitor.ts';
 import type { RequestOptions } from './request-options.ts';
+import { releaseStores, restoredIn } from './restored-service.ts';
 
 /** The base of every handle that `start` and `attach` return. */
 export abstract class ServiceHandle<Status = unknown> implements AsyncDisposable, Disposable {
@@ -58,6 +59,8 @@ export async function startService<H extends Pick<ServiceHandle, 'status'>>(
     throw optionInvalid(`the owner of ${protocol}.start`, "a system or an actor's ctx", "an entity's ctx");
   try {
     const lifetime = new Lifetime(clientHost(owner), group);
+    const restored = restoredIn(lifetime.host.owner);
+    if (restored !== undefined) await releaseStores(restored, group);
     const entry = registerService(lifetime, protocol);
     const handle = await opened(lifetime, open);
     entry.status = (options) => handle.status(options);
@@ -85,7 +88,12 @@ export async function attachService<H>(
   open: (lifetime: Lifetime) => Promise<H>,
 ): Promise<H> {
   const host = clientHost(owner);
-  if (owner instanceof System && isCached !== true) return await opened(new Lifetime(host, group), open);
+  if (owner instanceof System && isCached !== true) {
+    const lifetime = new Lifetime(host, group);
+    const handle = await opened(lifetime, open);
+    if (handle instanceof ServiceHandle) monitorRestored(lifetime, protocol, handle);
+    return handle;
+  }
   const handle = await cachedClient(host, JSON.stringify([protocol, group, variant]), (forget) => {
     const lifetime = new Lifetime(host, group, host.sharesHandles);
     lifetime.onClose(forget);

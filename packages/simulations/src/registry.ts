@@ -17,6 +17,7 @@ interface SimulationModule {
 export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule>>> = {
   broadcast: () => import('./broadcast.ts'),
   cluster: () => import('./cluster.ts'),
+  'cluster-snapshot': () => import('@troupe/snapshot/sim/cluster'),
   commit: () => import('@troupe/commit/sim'),
   dht: () => import('@troupe/dht/sim'),
   durable: () => import('@troupe/durable/sim'),

@@ -5,7 +5,7 @@
  * system. Convert one to a ref with `system.actorAt`.
  */
 export class ActorAddress {
-  /** The name of the actor's node. */
+  /** The name of the actor's node. A node outside the snapshot, in another process, is named `process/node`. */
   readonly node: string;
   /** The actor's id, which is unique on its node. */
   readonly id: number;

@@ -6,18 +6,19 @@
 import type { AskRequest } from '../ask/ask-request.ts';
 import { type PendingAsk, RemoteAskRequest } from '../ask/pending-ask.ts';
 import type { Kernel } from '../kernel/kernel.ts';
+import type { NodeNumbers } from './node-numbers.ts';
 
-/** Local asks have no correlation id, so they are numbered above all correlation ids. */
+/** Local asks and those of external nodes are numbered above all correlation ids. */
 const LOCAL = 2 ** 32;
 
 export class AskNumbers {
   private readonly index: number;
-  private readonly nodes: number;
-  private readonly local = new Map<PendingAsk, number>();
+  private readonly nodes: NodeNumbers;
+  private readonly local = new Map<AskRequest | PendingAsk, number>();
 
-  constructor({ index, nodes }: Kernel) {
+  constructor({ index }: Kernel, nodes: NodeNumbers) {
     this.index = index;
-    this.nodes = nodes.count;
+    this.nodes = nodes;
   }
 
   /** Restarts the numbering. */
@@ -27,14 +28,20 @@ export class AskNumbers {
 
   /** Returns the number of a remote ask, from the caller's node and the correlation id. */
   between(node: number, correlation: number): number {
-    return correlation * this.nodes + node;
+    return correlation * this.nodes.count + (this.nodes.of(node) as number);
   }
 
   of(askRequest: AskRequest): number | undefined {
-    if (askRequest instanceof RemoteAskRequest) return this.between(askRequest.node, askRequest.correlation);
+    if (askRequest instanceof RemoteAskRequest) {
+      const { node, correlation } = askRequest;
+      return this.nodes.of(node) === undefined ? this.assign(askRequest) : this.between(node, correlation);
+    }
     const { local: ask } = askRequest;
     if (ask === undefined) return undefined;
-    if (ask.correlation !== 0) return this.between(this.index, ask.correlation);
+    return ask.correlation === 0 ? this.assign(ask) : this.between(this.index, ask.correlation);
+  }
+
+  private assign(ask: AskRequest | PendingAsk): number {
     let number = this.local.get(ask);
     if (number === undefined) this.local.set(ask, (number = LOCAL + this.local.size));
     return this.between(this.index, number);

@@ -172,7 +172,7 @@ const inFlight: Check = (value) => {
   return type === 'cancellation' ? cancellation(value) : answer(value);
 };
 const head = { id: text, takenAt: measure };
-const named = { name: text, lastId: count };
+const named = { name: text, process: optional(text), lastId: count };
 const piece = is('records', (value) => isPiece((value ?? {}) as { bytes: unknown; ends: unknown }));
 const recorded = fields({
   ...head,
@@ -205,10 +205,11 @@ export function mustBeSnapshot(value: unknown): SystemSnapshot {
   const names = new Set<string>();
   const kindsOf = new Map(definitions.map(({ key, kinds }) => [key, new Set(kinds)]));
   const ids = new Set<string>();
-  const lastIds = new Map(nodes.map(({ name, lastId }) => [name, lastId]));
+  const processes = new Map(nodes.map(({ name, process }) => [name, process]));
   for (const [at, { node, id: number, name, definition, ...actor }] of actors.entries()) {
     const path = `snapshot.actors[${at}]`;
-    if (!lastIds.has(node)) throw invalid(`${path}.node`, `one of ${[...lastIds.keys()].join(', ')}`, described(node));
+    if (!processes.has(node))
+      throw invalid(`${path}.node`, `one of ${[...processes.keys()].join(', ')}`, described(node));
     const kinds = kindsOf.get(definition);
     if (kinds === undefined) throw invalid(`${path}.definition`, 'one of snapshot.definitions', described(definition));
     const { mailbox, stash, timers, topics, watches } = actor;
@@ -217,8 +218,9 @@ export function mustBeSnapshot(value: unknown): SystemSnapshot {
     if (ids.has(`${node}/${number}`)) throw invalid(`${path}.id`, 'a unique id', String(number));
     ids.add(`${node}/${number}`);
     if (name === undefined) continue;
-    if (names.has(name)) throw invalid(`${path}.name`, 'a unique name', described(name));
-    names.add(name);
+    const scoped = `${processes.get(node)}\n${name}`;
+    if (names.has(scoped)) throw invalid(`${path}.name`, 'a unique name', described(name));
+    names.add(scoped);
   }
   return value as SystemSnapshot;
 }

@@ -128,7 +128,9 @@ class Reader {
   }
 
   private isRoot(parent: unknown): boolean {
-    const { names, root } = this.recorded;
-    return parent instanceof ActorAddress && parent.node === names[MAIN_NODE] && parent.id === root;
+    const { names, root, nodes } = this.recorded;
+    if (!(parent instanceof ActorAddress)) return false;
+    if (parent.node === names[MAIN_NODE] && parent.id === root) return true;
+    return nodes.some((node) => node.root === parent.id && node.name === parent.node);
   }
 }

@@ -43,6 +43,9 @@ export interface SentPiece {
 
 type SendPiece = (piece: Piece) => void;
 
+/** A core's state must survive cloning, so it may keep a frame together with views of its parts, as PBFT does. */
+const isOfCore = (record: object): boolean => 'core' in record && record.core !== undefined;
+
 export class RecordWriter {
   /** The total number of bytes written. */
   written = 0;
@@ -95,6 +98,7 @@ export class RecordWriter {
   }
 
   private fits(record: object): boolean {
+    this.encoder.memory.allowsOverlap = isOfCore(record);
     const end = this.encoder.encodeInto(record, this.buffer, this.at, this.buffer.length);
     if (end === -1) return false;
     this.written += end - this.at;
@@ -120,6 +124,7 @@ export class RecordWriter {
     const { inspector, references } = this;
     const encoder = this.spare.pop() ?? new Encoder({ inspector, references, root: 'actor', maxBytes: LEAF_BYTES_MAX });
     encoder.reset();
+    encoder.memory.allowsOverlap = isOfCore(record);
     for (const { buffer } of encoder.encodeInParts(record, PART_BYTES)) {
       for (let at = 0; at < buffer.byteLength; at += PART_BYTES) {
         this.put({ part: buffer.slice(at, at + PART_BYTES), of });

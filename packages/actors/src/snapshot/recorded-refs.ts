@@ -5,12 +5,13 @@
  */
 
 import type { ReferenceHook } from '@troupe/codec';
-import type { Interface } from '../definition/interface.ts';
+import { Interface } from '../definition/interface.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { RefTable } from '../nodes/ref-table.ts';
-import { isCount, isId } from '../nodes/wire.ts';
+import { ID_MAX, isCount, isId, MAIN_NODE } from '../nodes/wire.ts';
 import { type ActorRef, isRef } from '../send/ref.ts';
 import { ActorAddress } from './actor-address.ts';
+import { isExternal, type NodeNumbers, qualifiedName } from './node-numbers.ts';
 import type { DefinitionSnapshot } from './system-snapshot.ts';
 
 /**
@@ -19,27 +20,36 @@ import type { DefinitionSnapshot } from './system-snapshot.ts';
  */
 const PLACES = 64;
 
-type Numbers = number | readonly [node: number, id: number, definition: number, name: string | null];
+/** An external node is given by name. */
+type Numbers = number | readonly [node: number | string, id: number, definition: number, name: string | null];
 
 /** @param nodes the number of nodes. Fewer nodes give smaller numbers. */
-const numbersOf = (nodes: number, node: number, id: number, definition: number, name: string | undefined): Numbers =>
-  name === undefined && definition < PLACES
+const numbersOf = (
+  nodes: number,
+  node: number | string,
+  id: number,
+  definition: number,
+  name: string | undefined,
+): Numbers =>
+  name === undefined && typeof node === 'number' && definition < PLACES
     ? (id * PLACES + definition) * nodes + node
     : [node, id, definition, name ?? null];
 
 /** Encodes a node's live refs while it records a snapshot. */
 export class RecordedRefs implements ReferenceHook {
   private readonly refs: RefTable;
-  private readonly nodes: number;
+  private readonly kernel: Kernel;
+  private readonly nodes: NodeNumbers;
   private readonly numbers = new Map<Interface, number>();
   private fresh: DefinitionSnapshot[] = [];
   /** Caches the last definition, since consecutive refs often share one. */
   private last: Interface | undefined = undefined;
   private lastNumber = 0;
 
-  constructor({ refs, nodes }: Kernel) {
-    this.refs = refs;
-    this.nodes = nodes.count;
+  constructor(kernel: Kernel, nodes: NodeNumbers) {
+    this.kernel = kernel;
+    this.refs = kernel.refs;
+    this.nodes = nodes;
   }
 
   /** Restarts the numbering. */
@@ -54,16 +64,22 @@ export class RecordedRefs implements ReferenceHook {
   }
 
   refusal(value: object): readonly [got: string, advice: string] | undefined {
-    const ref = value as ActorRef;
-    if (ref.kernel.nodes.isRemote(ref.nodeIndex))
-      return [`a ref to an actor of another process, ${ref}`, 'A snapshot covers one process.'];
     return this.refs.refusal(value);
   }
 
   encode(value: object): Numbers {
     const ref = value as ActorRef;
     if (ref.id === 0 && ref.cell !== undefined) this.refs.exportId(ref.cell);
-    return numbersOf(this.nodes, ref.nodeIndex, ref.id, this.numberOf(ref.interface), ref.name);
+    const { kernel, nodes } = this;
+    const node = nodes.of(ref.nodeIndex) ?? qualifiedName(kernel, ref.nodeIndex);
+    const of = kernel.nodes.isRemote(ref.nodeIndex) ? this.localForm(ref.interface) : ref.interface;
+    return numbersOf(nodes.count, node, ref.id, this.numberOf(of), ref.name);
+  }
+
+  /** A ref from another process names no module. It gets this process's definition, if that has the same handlers. */
+  private localForm(of: Interface): Interface {
+    const own = this.kernel.nodes.remote?.definitionNamed?.(of.name);
+    return own !== undefined && of.is(own.kinds, own.streams) ? Interface.of(own.key, own.kinds, own.streams) : of;
   }
 
   decode(): never {
@@ -115,7 +131,8 @@ export class RecordedAddresses implements ReferenceHook {
 
   refusal(value: object): readonly [got: string, advice: string] | undefined {
     const { node, definition } = value as ActorAddress;
-    if (!this.nodes.includes(node)) return [`an actor of node ${node}`, 'Add the node to snapshot.nodes.'];
+    if (!this.nodes.includes(node) && !isExternal(node))
+      return [`an actor of node ${node}`, 'Add the node to snapshot.nodes.'];
     if (this.numbers.has(definition)) return undefined;
     return [`an actor of ${definition}`, 'Add the definition to snapshot.definitions.'];
   }
@@ -124,16 +141,33 @@ export class RecordedAddresses implements ReferenceHook {
     const { node, id, definition, name } = value as ActorAddress;
     const { nodes, numbers, lastIds } = this;
     const at = nodes.indexOf(node);
-    lastIds[at] = Math.max(lastIds[at] as number, id);
-    return numbersOf(nodes.length, at, id, numbers.get(definition) as number, name);
+    if (at >= 0) lastIds[at] = Math.max(lastIds[at] as number, id);
+    const address: readonly [number | string, number] = at < 0 ? this.external(node, id) : [at, id];
+    return numbersOf(nodes.length, ...address, numbers.get(definition) as number, name);
+  }
+
+  protected external(node: string, id: number): readonly [node: number | string, id: number] {
+    return [node, id];
   }
 
   decode(data: unknown): ActorAddress {
     const [node, id, definition, name] = readNumbers(this.nodes.length, data);
-    const at = this.nodes[node];
+    const at = typeof node === 'string' ? node : this.nodes[node];
     const of = this.definitions[definition];
     if (at === undefined || of === undefined) throw noActor();
     return new ActorAddress(at, id, of.key, name);
+  }
+}
+
+/** Encodes addresses for a restore. Each external actor becomes a stopped actor of the main node. */
+export class RestoredAddresses extends RecordedAddresses {
+  private readonly externalIds = new Map<string, number>();
+
+  protected override external(node: string, id: number): readonly [node: number, id: number] {
+    const { externalIds } = this;
+    const key = `${node}/${id}`;
+    if (!externalIds.has(key)) externalIds.set(key, ID_MAX - externalIds.size);
+    return [MAIN_NODE, externalIds.get(key) as number];
   }
 }
 
@@ -160,7 +194,7 @@ export class RestoredRefs implements ReferenceHook {
   decode(data: unknown): ActorRef {
     const [node, id, definition, name] = readNumbers(this.nodes, data);
     const of = this.interfaces[definition];
-    if (node >= this.nodes || of === undefined) throw noActor();
+    if (typeof node === 'string' || node >= this.nodes || of === undefined) throw noActor();
     return this.refs.at(node, id, of, name);
   }
 }
@@ -169,14 +203,19 @@ export class RestoredRefs implements ReferenceHook {
 function readNumbers(
   nodes: number,
   data: unknown,
-): readonly [node: number, id: number, definition: number, name: string | undefined] {
+): readonly [node: number | string, id: number, definition: number, name: string | undefined] {
   if (isCount(data)) {
     const rest = Math.trunc(data / nodes);
     const id = Math.trunc(rest / PLACES);
     if (isId(id)) return [data % nodes, id, rest % PLACES, undefined];
   } else {
     const [node, id, definition, name] = Array.isArray(data) ? (data as readonly unknown[]) : [];
-    if (isCount(node) && isId(id) && isCount(definition) && (name === null || typeof name === 'string'))
+    if (
+      (isCount(node) || isExternal(node)) &&
+      isId(id) &&
+      isCount(definition) &&
+      (name === null || typeof name === 'string')
+    )
       return [node, id, definition, name ?? undefined];
   }
   throw noActor();

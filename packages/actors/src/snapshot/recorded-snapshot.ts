@@ -23,6 +23,8 @@ export interface RecordedSnapshot {
 }
 
 export interface RecordedNode extends NodeSnapshot {
+  /** In a cluster snapshot: the id of the root actor, if this is the main node of its process. */
+  readonly root?: number;
   /** Indexed by the definition numbers in the node's records. */
   readonly definitions: readonly DefinitionSnapshot[];
   readonly pieces: readonly Piece[];
@@ -54,7 +56,12 @@ export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
     version,
     id,
     takenAt,
-    nodes: recorded.nodes.map(({ name, lastId, stamp }) => ({ name, lastId, stamp })),
+    nodes: recorded.nodes.map(({ name, process, lastId, stamp }) => ({
+      name,
+      ...(process && { process }),
+      lastId,
+      stamp,
+    })),
     get definitions() {
       return contents().definitions;
     },

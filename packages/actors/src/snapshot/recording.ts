@@ -22,6 +22,7 @@ import type { ActorRef } from '../send/ref.ts';
 import { type FlightRecord, messageInFlight, recordOf, whySuspended } from './actor-record.ts';
 import { actorsOf } from './actors-of.ts';
 import { AskNumbers } from './ask-numbers.ts';
+import { NodeNumbers } from './node-numbers.ts';
 import { RecordWriter, type Steps, sentPiece } from './record-writer.ts';
 import { RecordedRefs } from './recorded-refs.ts';
 import { Resumptions, waitsForRuntime } from './resumptions.ts';
@@ -40,7 +41,9 @@ const COPY_MS = 1.5;
 const SLICE_UNMARKED = 4_096;
 
 /** The control messages that affect actors, and so are recorded when in flight. */
-const KEPT: ReadonlySet<string> = new Set<(ControlMessage | OfferMessage)['op'] | 'publish' | 'stream-item'>([
+const KEPT: ReadonlySet<string> = new Set<
+  (ControlMessage | OfferMessage)['op'] | 'publish' | 'cluster-publish' | 'stream-item'
+>([
   'spawn',
   'stop',
   'child-ended',
@@ -54,21 +57,21 @@ const KEPT: ReadonlySet<string> = new Set<(ControlMessage | OfferMessage)['op'] 
   'offer',
   'withdraw',
   'publish',
+  'cluster-publish',
   'stream-item',
 ]);
 
 /** Encoders and tables that successive recordings reuse. */
 export class RecordingTools {
-  /** The number of nodes with which refs and asks are numbered. */
-  readonly nodeCount: number;
+  readonly nodes: NodeNumbers;
   readonly refs: RecordedRefs;
   readonly out: RecordWriter;
   readonly asks: AskNumbers;
 
-  constructor(kernel: Kernel) {
-    this.nodeCount = kernel.nodes.count;
-    this.asks = new AskNumbers(kernel);
-    this.refs = new RecordedRefs(kernel);
+  constructor(kernel: Kernel, marker: Marker) {
+    this.nodes = new NodeNumbers(kernel, marker);
+    this.asks = new AskNumbers(kernel, this.nodes);
+    this.refs = new RecordedRefs(kernel, this.nodes);
     this.out = new RecordWriter(kernel.host.inspector, this.refs);
   }
 }
@@ -164,7 +167,7 @@ export class Recording {
     }
     // Read the stamp after sending the markers, because other nodes merge their timestamps before taking their own
     // instants.
-    this.stamp = Causality.of(kernel)?.clock.stamp;
+    if (!marker.isCluster) this.stamp = Causality.of(kernel)?.clock.stamp;
     this.sweep();
   }
 
@@ -241,9 +244,9 @@ export class Recording {
   ): void {
     if (this.isOver) return;
     const { refs, index } = this.kernel;
-    const { asks } = this.tools;
+    const { asks, nodes } = this.tools;
     const lane = laneOf(type);
-    const channel = channelOf(from, lane);
+    const channel = channelOf(nodes.of(from) as number, lane);
     let message: FlightRecord;
     if (lane === DATA) {
       // Skip markers, which have no target, and frames with an invalid target.

@@ -13,12 +13,14 @@ import { Interface } from '../definition/interface.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { ActorRef } from '../send/ref.ts';
-import type { ActorAddress } from './actor-address.ts';
+import { type ActorAddress, actorText } from './actor-address.ts';
 import { actorsOf } from './actors-of.ts';
 import { mustBeSnapshot } from './check-snapshot.ts';
+import { inOneSystem, unsafeMembers } from './one-system.ts';
 import { type Piece, RecordWriter } from './record-writer.ts';
-import { RecordedAddresses } from './recorded-refs.ts';
+import { type RecordedAddresses, RestoredAddresses } from './recorded-refs.ts';
 import { type NodePlan, type RestorePlan, restorePlan } from './restore-plan.ts';
+import { RestoredActors } from './restored-actors.ts';
 import { Restoring } from './restoring.ts';
 import type { MessageOf } from './snapshot-control.ts';
 import type { ActorSnapshot, SuspendedActor, SystemSnapshot } from './system-snapshot.ts';
@@ -42,11 +44,12 @@ function mustFit(snapshot: unknown, nodes: readonly string[]): SystemSnapshot {
 }
 
 /**
- * @param ready called when all actors exist and none has run yet
+ * @param ready called when all actors exist and none has run yet. Only a simulation of actors passes it. That has
+ * none of the original's stores, and must not write to real ones.
  * @throws (rejects) TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED
  */
 export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready?: () => void): Promise<void> {
-  const snapshot = mustFit(given, kernel.nodes.all);
+  const snapshot = inOneSystem(withoutUnsafeMembers(kernel, mustFit(given, kernel.nodes.all)), kernel.name);
   const { channel } = kernel.use(Restoring);
   const root = kernel.root.cell;
   // Register the interfaces, so that the application's refs work even if it has not loaded the modules.
@@ -57,8 +60,8 @@ export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready
       { actors: plan.orphans },
       'not restoring actors whose supervisor had stopped when the snapshot was taken',
     );
-  const addresses = new RecordedAddresses(kernel.nodes.all, snapshot.definitions);
-  await onAll(plan, (node) => prepare(kernel, snapshot, addresses, node));
+  const addresses = new RestoredAddresses(kernel.nodes.all, snapshot.definitions);
+  await onAll(plan, (node) => prepare(kernel, snapshot, addresses, node, ready === undefined));
   try {
     await onAll(plan, ({ node, lastId: recorded, stamp }) => {
       const lastId = Math.max(recorded, addresses.lastIds[node] as number);
@@ -68,8 +71,25 @@ export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready
     await Promise.allSettled(plan.nodes.map(({ node }) => channel.call(node, { op: 'restore-over' })));
     throw error;
   }
+  listForServices(kernel, snapshot);
   ready?.();
   await onAll(plan, ({ node }) => channel.call(node, { op: 'restore-begin' }));
+}
+
+function withoutUnsafeMembers({ nodes, host }: Kernel, snapshot: SystemSnapshot): SystemSnapshot {
+  const unsafe = unsafeMembers(snapshot, nodes.remote !== undefined);
+  if (unsafe.length === 0) return snapshot;
+  host.log.warn({ actors: unsafe.map(actorText) }, 'not restoring protocol members that could damage their live group');
+  return { ...snapshot, actors: snapshot.actors.filter((actor) => !unsafe.includes(actor)) };
+}
+
+function listForServices(kernel: Kernel, { actors }: SystemSnapshot): void {
+  for (const actor of actors) {
+    const { name, parent, core, argument } = actor;
+    if (name === undefined || parent !== undefined) continue;
+    const member = core && { ...(argument as { group: string; options: unknown }), isInMemory: core.isInMemory };
+    kernel.use(RestoredActors).byName.set(name, { ref: refAt(kernel, actor), member });
+  }
 }
 
 async function prepare(
@@ -77,13 +97,14 @@ async function prepare(
   { definitions }: SystemSnapshot,
   addresses: RecordedAddresses,
   { node, own, heads, records }: NodePlan,
+  hasStores: boolean,
 ): Promise<void> {
   const sendControl = async (part: Partial<MessageOf<'restore-part'>>): Promise<void> => {
     const nothing = { definitions: [], own: [], heads: [], piece: undefined };
     await kernel.use(Restoring).channel.call(node, { op: 'restore-part', ...nothing, ...part });
   };
   await sendControl({ definitions, own });
-  for (let at = 0; at < heads.length; at += HEADS) await sendControl({ heads: heads.slice(at, at + HEADS) });
+  for (let at = 0; at < heads.length; at += HEADS) await sendControl({ heads: heads.slice(at, at + HEADS), hasStores });
   const pieces: Piece[] = [];
   const writer = new RecordWriter(kernel.host.inspector, addresses);
   writer.begin((piece) => pieces.push(piece));

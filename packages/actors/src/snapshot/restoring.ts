@@ -70,7 +70,7 @@ export class Restoring {
       this.interfaces.push(Interface.of(key, kinds, streams));
     }
     this.mustBehave(heads);
-    this.mustResume(heads);
+    this.mustResume(heads, part.hasStores === true);
     this.heads.push(...heads);
     if (piece !== undefined) this.pieces.push(piece);
   }
@@ -158,9 +158,9 @@ export class Restoring {
     }
   }
 
-  private mustResume(heads: readonly Head[]): void {
+  private mustResume(heads: readonly Head[], hasStores: boolean): void {
     const stuck = heads.flatMap((head) => {
-      const why = this.whyStuck(head);
+      const why = this.whyStuck(head, hasStores);
       return why === undefined ? [] : [{ ...head, why }];
     });
     if (stuck.length === 0) return;
@@ -171,9 +171,8 @@ export class Restoring {
     );
   }
 
-  private whyStuck({ suspended, key }: Head): SuspendedActor['why'] | undefined {
-    // The simulator, which is the only host with `buggify`, has no disks and must not write to real ones.
-    if (suspended === 'it has a storage of its own' && this.kernel.host.buggify === undefined) return undefined;
+  private whyStuck({ suspended, key }: Head, hasStores: boolean): SuspendedActor['why'] | undefined {
+    if (suspended === 'it has a storage of its own' && hasStores) return undefined;
     return suspended === 'it awaits' && this.types.get(key)?.spec.resume !== undefined ? undefined : suspended;
   }
 

@@ -24,6 +24,8 @@ export type SnapshotMessage =
       readonly onlyIdle: boolean;
       /** Copy all suspended actors at the instant, because one resumed too early in a previous attempt. */
       readonly atOnce: boolean;
+      /** `nodes` may include those of other processes. The network translates the indexes, and keeps their order. */
+      readonly isCluster?: true;
     }
   /** To the initiator: a piece of the node's stream of records. */
   | {
@@ -55,6 +57,14 @@ export type Marker = Extract<SnapshotMessage, { readonly op: 'snapshot-marker' }
  */
 export const ABORTS = {
   'a node ended': ['a node exited', 'Try again when the node is up: await system.whenUp(node).'],
+  'a process is unreachable': [
+    'the connection to a process or to one of its nodes was lost',
+    'Try again when it has reconnected.',
+  ],
+  'a process takes no part': [
+    'a required process is not in the cluster, or has not opted in',
+    'Start it with snapshots: true in its cluster options.',
+  ],
   'a node came up': ['a node started', 'Try again.'],
   'a node is starting its actors again': ['a node is restarting its actors', 'Raise the timeout option.'],
   'timed out': [
@@ -96,6 +106,8 @@ export type RestoreMessage =
       /** The definitions of this node's actors and their children. They are loaded and must be unchanged. */
       readonly own: readonly string[];
       readonly heads: readonly Head[];
+      /** Whether the members among `heads` can reach their own storage. */
+      readonly hasStores?: boolean;
       readonly piece: Piece | undefined;
     }
   | { readonly op: 'restore-create'; readonly lastId: number; readonly stamp: unknown }

@@ -17,6 +17,7 @@ import type { SnapshotPort } from '../kernel/ports.ts';
 import type { Arrivals } from '../nodes/arrivals.ts';
 import type { Channel } from '../nodes/control.ts';
 import { DATA, FrameType, innerExtra, LANES, type Lane, laneOf, MAIN_NODE, Verdict } from '../nodes/wire.ts';
+import { qualifiedName } from './node-numbers.ts';
 import { Outbox } from './outbox.ts';
 import { Recording, type RecordingEnds, RecordingTools } from './recording.ts';
 import { type AbortReason, channelOf, type Marker, type MessageOf, type SnapshotMessage } from './snapshot-control.ts';
@@ -153,6 +154,9 @@ export class Snapshots implements SnapshotPort, KernelListener {
       if (!recording.close(channel)) this.reject(from, 'a second marker on one channel');
       return this.watch();
     }
+    // The notice of the abort may have been lost with a connection.
+    if (marker.isCluster && marker.initiator === this.kernel.index && !this.takings.has(id))
+      return this.unknown(from, id);
     if (this.ended.has(id)) return;
     const due = this.due.get(id) ?? this.prepare(marker);
     if (from !== this.kernel.index) due?.closed.add(channel);
@@ -177,7 +181,9 @@ export class Snapshots implements SnapshotPort, KernelListener {
 
   /** Handles the initiator's notice that a snapshot was aborted or does not exist. */
   onOver(from: number, id: string): void {
-    const isTheirs = id.startsWith(`${this.kernel.nodeName(from)}/`);
+    const isTheirs = [this.kernel.nodeName(from), qualifiedName(this.kernel, from)].some((name) =>
+      id.startsWith(`${name}/`),
+    );
     if (this.markerOf(id)?.initiator === from) this.end(id);
     else if (isTheirs) this.forget(id);
     else return this.reject(from, 'a snapshot abort from a node that did not initiate it');
@@ -185,11 +191,20 @@ export class Snapshots implements SnapshotPort, KernelListener {
   }
 
   onNodeDown(node: number): void {
-    if (this.kernel.nodes.isRemote(node)) return;
-    for (const id of [...this.recordings.keys(), ...this.due.keys()])
-      if (this.markerOf(id)?.initiator === node) this.end(id);
+    const { nodes } = this.kernel;
+    const reason = this.lossOf(node);
     for (const taking of [...this.takings.values()])
-      taking.abort('a node ended', this.kernel.nodes.reason(node) ?? 'it has ended', node);
+      if (!nodes.isRemote(node) || taking.includes(node))
+        taking.abort(reason, nodes.reason(node) ?? 'it has ended', node);
+    for (const { marker } of [...this.recordings.values(), ...this.due.values()]) {
+      if (marker.initiator === node) this.end(marker.id);
+      // The initiator may still reach both ends of the lost connection.
+      else if (marker.isCluster && marker.nodes.includes(node)) this.object(marker, reason, nodes.nameOf(node));
+    }
+  }
+
+  private lossOf(node: number): AbortReason {
+    return this.kernel.nodes.isRemote(node) ? 'a process is unreachable' : 'a node ended';
   }
 
   /** Recorded refs are packed with the number of nodes, on which all nodes of a snapshot must agree. */
@@ -200,6 +215,8 @@ export class Snapshots implements SnapshotPort, KernelListener {
   onNodeUp(node: number): void {
     if (this.kernel.nodes.isRemote(node)) return;
     for (const taking of [...this.takings.values()]) taking.abort('a node came up', this.kernel.nodeName(node), node);
+    for (const { marker } of [...this.recordings.values(), ...this.due.values()])
+      if (marker.isCluster) this.object(marker, 'a node came up', this.kernel.nodeName(node));
   }
 
   /** Aborts all snapshots when the system or this node stops, so that actors need not be copied before they stop. */
@@ -213,7 +230,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
 
   /** Whether frames from that node are being held until an instant or a restore. */
   holdsUp(from: number): boolean {
-    return LANES.some((lane) => this.isHeld(channelOf(from, lane)));
+    return this.watched.size > 0 && LANES.some((lane) => this.isHeld(channelOf(from, lane)));
   }
 
   whenBegun(resume: () => void): void {
@@ -249,7 +266,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
     if (recording !== undefined) {
       recording.end();
       this.recordings.delete(id);
-      this.tools.push(recording.tools);
+      if (!recording.marker.isCluster) this.tools.push(recording.tools);
     }
     if (this.due.delete(id)) this.release();
     this.watch();
@@ -287,9 +304,8 @@ export class Snapshots implements SnapshotPort, KernelListener {
     if (this.isClosed) return ['the end of the system', ''];
     if (this.marking.size + this.due.size >= MARKS_MAX)
       return ['more snapshots at once than a node takes', `${MARKS_MAX} on ${kernel.name}`];
-    const up = [kernel.index, ...kernel.nodes.othersUp()];
-    const unknown = nodes.find((node) => !up.includes(node));
-    if (unknown !== undefined) return ['a node ended', kernel.nodeName(unknown)];
+    const unknown = nodes.find((node) => node !== kernel.index && !kernel.isUp(node));
+    if (unknown !== undefined) return [this.lossOf(unknown), kernel.nodeName(unknown)];
     const joined = kernel.nodes.all.findIndex((_, node) => !nodes.includes(node) && !kernel.nodes.isGone(node));
     if (joined >= 0) return ['a node came up', kernel.nodeName(joined)];
     return kernel.recovery.isDone ? undefined : ['a node is starting its actors again', kernel.name];
@@ -299,8 +315,8 @@ export class Snapshots implements SnapshotPort, KernelListener {
     const taken = [...this.marking].reduce((bits, { bit }) => bits | bit, 0);
     let bit = 1 << MARKS_SHIFT;
     while ((taken & bit) !== 0) bit <<= 1;
-    const pooled = this.tools.pop();
-    const tools = pooled?.nodeCount === this.kernel.nodes.count ? pooled : new RecordingTools(this.kernel);
+    const pooled = marker.isCluster ? undefined : this.tools.pop();
+    const tools = pooled?.nodes.count === this.kernel.nodes.count ? pooled : new RecordingTools(this.kernel, marker);
     const recording = new Recording(this.kernel, marker, bit, tools, this.ends);
     this.recordings.set(marker.id, recording);
     this.marking.add(recording);

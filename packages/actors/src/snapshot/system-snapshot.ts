@@ -31,7 +31,7 @@ export interface SystemSnapshot {
   readonly id: string;
   /** When the snapshot was requested, in milliseconds since the Unix epoch. */
   readonly takenAt: number;
-  /** The nodes that were up, in index order. The main node is first. */
+  /** The nodes that were up, in index order. The main node is first. A cluster snapshot is ordered by process. */
   readonly nodes: readonly NodeSnapshot[];
   /** The definitions of all recorded actors and refs. */
   readonly definitions: readonly DefinitionSnapshot[];
@@ -45,12 +45,15 @@ export interface SystemSnapshot {
 
 /** A node in a snapshot. */
 export interface NodeSnapshot {
-  /** The name of the node. */
+  /** The name of the node. In a cluster snapshot it begins with that of its process, as in `a.main`. */
   readonly name: string;
+  /** In a cluster snapshot, the name of the node's process. */
+  readonly process?: string;
   /** The last actor id that the node had assigned. */
   readonly lastId: number;
   /**
-   * The node's stamp at the instant when it was recorded, or undefined if the system has no clock. With a vector clock,
+   * The node's stamp at the instant when it was recorded, or undefined if the system has no clock or this is a
+   * cluster snapshot. With a vector clock,
    * `isConsistentCut(new Map(nodes.map(({ name, stamp }) => [name, stamp])))` verifies that the snapshot is consistent.
    */
   readonly stamp: unknown;

@@ -4,7 +4,9 @@ import { isTroupeError } from '@troupe/protocol';
 import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
+import type { Enlistment } from '../nodes/remote-nodes.ts';
 import { REPLY } from '../nodes/wire.ts';
+import { qualifiedName } from './node-numbers.ts';
 import type { AbortReason, Marker } from './snapshot-control.ts';
 import { Snapshots } from './snapshots.ts';
 import type { SystemSnapshot } from './system-snapshot.ts';
@@ -33,10 +35,17 @@ export interface SnapshotOptions {
    * @default 268435456 (256 MiB)
    */
   readonly maxBytes?: number;
+  /**
+   * With `true`, also records the other processes of the cluster that have the option `snapshots: true`, and the
+   * messages between them. A list of names records those processes and this one, and fails if one is absent.
+   *
+   * @default false
+   */
+  readonly cluster?: boolean | readonly string[];
 }
 
 const SNAPSHOT_DEFAULTS = { timeout: 10_000, whenIdle: false, maxBytes: 1 << 28 } as const;
-const KNOWN = ['timeout', 'signal', 'whenIdle', 'maxBytes'];
+const KNOWN = ['timeout', 'signal', 'whenIdle', 'maxBytes', 'cluster'];
 /** The abort reasons that are temporary, so that the snapshot is retried. */
 const TEMPORARY: ReadonlySet<unknown> = new Set<AbortReason>([
   'an actor is suspended',
@@ -62,15 +71,16 @@ export async function takeSnapshot(
   options: SnapshotOptions,
   usual?: AbortSignal,
 ): Promise<SystemSnapshot> {
-  check(options);
+  check(kernel, options);
   const { signal = usual } = options;
   const { timeout, whenIdle, maxBytes } = { ...SNAPSHOT_DEFAULTS, ...options };
   const until = kernel.timers.now() + timeout;
+  const members = options.cluster ? await enlist(kernel, options.cluster, until, signal) : undefined;
   let atOnce = false;
   let temporary = TEMPORARY;
   for (let wait: number = TEMPORARY_WAIT.first; ; wait = Math.min(2 * wait, TEMPORARY_WAIT.most)) {
     try {
-      return await attempt(kernel, until, { onlyIdle: whenIdle, atOnce, bytesMax: maxBytes }, signal);
+      return await attempt(kernel, until, { onlyIdle: whenIdle, atOnce, bytesMax: maxBytes }, signal, members);
     } catch (error) {
       const why = isTroupeError(error, 'TROUPE_SNAPSHOT_ABORTED') ? error.data['reason'] : undefined;
       if (why === 'an actor went on before it was copied' && !atOnce) {
@@ -83,6 +93,34 @@ export async function takeSnapshot(
     temporary = TEMPORARY_AGAIN;
     await pause(kernel, wait, signal);
   }
+}
+
+/** Returns the nodes of a cluster snapshot. */
+async function enlist(
+  kernel: Kernel,
+  processes: true | readonly string[],
+  until: Milliseconds,
+  signal: AbortSignal | undefined,
+): Promise<readonly number[]> {
+  const { timers, nodes, name: node } = kernel;
+  const { promise, resolve, reject } = Promise.withResolvers<Enlistment>();
+  const abort = (reason: AbortReason, of: string, cause?: unknown): void =>
+    reject(snapshotAborted(reason, of, { node }, cause));
+  const cancel = (): void => abort('cancelled', '', signal?.reason);
+  const timer = Number.isFinite(until)
+    ? timers.set(until, () => abort('timed out', 'a process did not answer'))
+    : undefined;
+  if (signal?.aborted) cancel();
+  signal?.addEventListener('abort', cancel, { once: true });
+  nodes.remote?.snapshots?.enlist(processes).then(resolve, (cause) => abort('the end of the system', '', cause));
+  const found = await promise.finally(() => {
+    timers.cancel(timer);
+    signal?.removeEventListener('abort', cancel);
+  });
+  if (found.unreachable.length > 0)
+    throw snapshotAborted('a process is unreachable', found.unreachable.join(', '), { node });
+  if (found.absent.length > 0) throw snapshotAborted('a process takes no part', found.absent.join(', '), { node });
+  return found.nodes;
 }
 
 /**
@@ -112,10 +150,13 @@ async function attempt(
   until: Milliseconds,
   what: Pick<Marker, 'onlyIdle' | 'atOnce' | 'bytesMax'>,
   signal: AbortSignal | undefined,
+  members: readonly number[] | undefined,
 ): Promise<SystemSnapshot> {
   const { nodes, index } = kernel;
   const snapshots = kernel.use(Snapshots);
-  const id = `${kernel.name}/${snapshots.nextNumber()}`;
+  // Other processes remember finished ids, so a process must not repeat one after a restart.
+  const origin = members ? `${qualifiedName(kernel, index)}/${nodes.remote?.snapshots?.incarnation}` : kernel.name;
+  const id = `${origin}/${snapshots.nextNumber()}`;
   if (snapshots.isClosed) throw snapshotAborted('the end of the system', '', { id, node: kernel.name });
   const coming = nodes.all.findIndex((_, node) => nodes.mayComeUp(node));
   if (coming >= 0)
@@ -123,9 +164,17 @@ async function attempt(
       id,
       node: nodes.nameOf(coming),
     });
-  const all = [index, ...nodes.othersUp()].sort((a, b) => a - b);
+  const all = members ?? [index, ...nodes.othersUp()].sort((a, b) => a - b);
   const ends = Promise.withResolvers<SystemSnapshot>();
-  const taking = new Taking(kernel, id, all, what.bytesMax, ends);
+  const marker: Marker = {
+    op: 'snapshot-marker',
+    id,
+    initiator: index,
+    nodes: all,
+    ...what,
+    ...(members && { isCluster: true }),
+  };
+  const taking = new Taking(kernel, marker, ends);
   const cancel = (): void => taking.abort('cancelled', '', index, signal?.reason);
   const isLimited = until !== Number.POSITIVE_INFINITY;
   const timer = isLimited ? kernel.timers.set(until, () => taking.abort('timed out', '', index)) : undefined;
@@ -133,7 +182,7 @@ async function attempt(
   else {
     signal?.addEventListener('abort', cancel, { once: true });
     snapshots.takings.set(id, taking);
-    snapshots.onMarker(index, REPLY, { op: 'snapshot-marker', id, initiator: index, nodes: all, ...what });
+    snapshots.onMarker(index, REPLY, marker);
   }
   try {
     return await ends.promise;
@@ -143,10 +192,14 @@ async function attempt(
   }
 }
 
-function check(options: SnapshotOptions): void {
+function check({ nodes }: Kernel, options: SnapshotOptions): void {
   mustBeObject('the options argument of snapshot', options);
   mustHaveOnly('a snapshot', options, KNOWN);
-  const { timeout, signal, whenIdle, maxBytes } = options;
+  const { timeout, signal, whenIdle, maxBytes, cluster = false } = options;
+  if (typeof cluster !== 'boolean' && !(Array.isArray(cluster) && cluster.every((name) => typeof name === 'string')))
+    throw optionInvalid('cluster', 'true, false or a list of process names', cluster);
+  if (cluster !== false && nodes.remote?.snapshots === undefined)
+    throw optionInvalid('cluster', 'false, unless this process has snapshots: true in its cluster options', cluster);
   if (timeout !== undefined && !(typeof timeout === 'number' && timeout >= 0))
     throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
   mustBeSignal(signal);

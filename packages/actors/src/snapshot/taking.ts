@@ -6,9 +6,10 @@ import type { Kernel } from '../kernel/kernel.ts';
 import { payloadSize } from '../mailbox/payload-size.ts';
 import { MAIN_NODE } from '../nodes/wire.ts';
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';
+import { clusterNames } from './node-numbers.ts';
 import { type Piece, receivedPiece } from './record-writer.ts';
 import { snapshotOf } from './recorded-snapshot.ts';
-import type { MessageOf } from './snapshot-control.ts';
+import type { Marker, MessageOf } from './snapshot-control.ts';
 import { ABORTS, type AbortReason } from './snapshot-control.ts';
 import { Snapshots } from './snapshots.ts';
 import { type DefinitionSnapshot, SYSTEM_SNAPSHOT_VERSION, type SystemSnapshot } from './system-snapshot.ts';
@@ -20,6 +21,9 @@ interface Part {
   readonly pieces: Piece[];
   lastId: number | undefined;
   stamp: unknown;
+  /** These two are set only in a cluster snapshot. */
+  readonly process?: string;
+  root?: number;
 }
 
 interface TakingEnds {
@@ -31,6 +35,8 @@ export class Taking {
   readonly id: string;
   private readonly kernel: Kernel;
   private readonly maxBytes: number;
+  /** Undefined unless this is a cluster snapshot. */
+  private readonly clusterNames: readonly string[] | undefined;
   private readonly ends: TakingEnds;
   private readonly takenAt: number;
   private readonly parts = new Map<number, Part>();
@@ -39,20 +45,26 @@ export class Taking {
   private bytes = 0;
   private isOver = false;
 
-  constructor(kernel: Kernel, id: string, nodes: readonly number[], maxBytes: number, ends: TakingEnds) {
+  constructor(kernel: Kernel, { id, nodes, bytesMax, isCluster }: Marker, ends: TakingEnds) {
     this.kernel = kernel;
     this.id = id;
-    this.maxBytes = maxBytes;
+    this.maxBytes = bytesMax;
+    this.clusterNames = isCluster && clusterNames(kernel, nodes);
     this.ends = ends;
     this.takenAt = kernel.host.clock.wall();
-    for (const node of nodes)
+    for (const [at, node] of nodes.entries())
       this.parts.set(node, {
-        name: kernel.nodeName(node),
+        name: this.clusterNames?.[at] ?? kernel.nodeName(node),
+        ...(isCluster && { process: kernel.nodes.remote?.processOf(node) as string }),
         definitions: [],
         pieces: [],
         lastId: undefined,
         stamp: undefined,
       });
+  }
+
+  includes(node: number): boolean {
+    return this.parts.has(node);
   }
 
   /**
@@ -73,12 +85,13 @@ export class Taking {
 
   onDone(from: number, { pieces, lastId, root, stamp }: MessageOf<'snapshot-done'>): void {
     const part = this.parts.get(from);
-    const clock = Causality.of(this.kernel)?.clock;
+    const clock = this.clusterNames ? undefined : Causality.of(this.kernel)?.clock;
     if (part === undefined || part.lastId !== undefined || clock?.isStamp(stamp, from) === false)
       return this.abort('what is malformed', 'an end', from);
     if (part.pieces.length !== pieces)
       return this.abort('what is malformed', `${part.pieces.length} of ${pieces} parts`, from);
-    if (from === MAIN_NODE) this.root = root;
+    if (this.clusterNames) part.root = root;
+    else if (from === MAIN_NODE) this.root = root;
     part.lastId = lastId;
     part.stamp = clock === undefined ? undefined : stamp;
     for (const { lastId } of this.parts.values()) if (lastId === undefined) return;
@@ -112,7 +125,7 @@ export class Taking {
       version: SYSTEM_SNAPSHOT_VERSION,
       id,
       takenAt,
-      names: [...kernel.nodes.all],
+      names: this.clusterNames ?? [...kernel.nodes.all],
       root: this.root,
       policy: CHILD_DEFAULTS,
       nodes: [...this.parts.values()].map((part) => ({ ...part, lastId: part.lastId as number })),

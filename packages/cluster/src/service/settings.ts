@@ -29,6 +29,13 @@ export interface ClusterProcessOptions {
    * @default 'host'
    */
   readonly role?: ClusterRole;
+  /**
+   * Whether this process takes part in `system.snapshot({ cluster: true })`. Every process of the cluster can then read
+   * the state and the messages of all its actors, including those that are not listed in `definitions`.
+   *
+   * @default false
+   */
+  readonly snapshots?: boolean;
   /** The version of the application, which `system.cluster` and `troupe cluster status` show. */
   readonly version?: string | number;
   /**
@@ -63,7 +70,14 @@ const TIMEOUT_MIN = 100;
 const TIMEOUT_MAX = 2 ** 31 - 1;
 
 /** The names of the options that `clusterSettings` reads. */
-export const CLUSTER_OPTIONS: readonly string[] = ['name', 'process', 'role', 'version', ...Object.keys(TIMEOUTS)];
+export const CLUSTER_OPTIONS: readonly string[] = [
+  'name',
+  'process',
+  'role',
+  'snapshots',
+  'version',
+  ...Object.keys(TIMEOUTS),
+];
 
 /** Returns whether a value can name a cluster, a process or a node. Names are printed, so they are plain text. */
 export function isName(value: unknown): value is string {
@@ -75,12 +89,13 @@ export function clusterSettings(
   options: ClusterAccessOptions & ClusterProcessOptions,
   broker: Settings['broker'],
 ): Settings {
-  const { name, process, role = 'host', version = '' } = options;
+  const { name, process, role = 'host', snapshots = false, version = '' } = options;
   const text = `1 to ${NAME_BYTES_MAX} bytes of text without control characters`;
   if (!isName(name)) throw optionInvalid('the cluster name', text, name);
   if (process !== undefined && !isName(process)) throw optionInvalid('the process name', text, process);
   if (version !== '' && typeof version !== 'number' && !isName(version)) throw optionInvalid('version', text, version);
   if (role !== 'host' && role !== 'client') throw optionInvalid('role', "'host' or 'client'", role);
+  if (typeof snapshots !== 'boolean') throw optionInvalid('snapshots', 'true or false', snapshots);
   const timeout = (option: keyof typeof TIMEOUTS): number => {
     const value = options[option] ?? TIMEOUTS[option];
     if (typeof value === 'number' && value >= TIMEOUT_MIN && value <= TIMEOUT_MAX) return value;
@@ -91,6 +106,7 @@ export function clusterSettings(
     name,
     process: process ?? '',
     role,
+    snapshots,
     version: String(version),
     connectTimeout: timeout('connectTimeout'),
     peerTimeout: timeout('peerTimeout'),

@@ -2,11 +2,12 @@
 
 import { optionInvalid } from '@troupe/actors';
 import { attachService, type ClientOwner, serviceName } from '@troupe/service-kit';
-import { bindHandle } from '@troupe/service-kit/internal';
+import { bindHandle, monitorRestored } from '@troupe/service-kit/internal';
 import { groupName } from './actors.ts';
 import { connectionTo } from './connection.ts';
 import { DhtHandle } from './handle.ts';
 import { HandleCalls } from './handle-calls.ts';
+import { monitorStore } from './monitor.ts';
 import { type Merge, NAME_DEFAULT } from './options.ts';
 
 /** The options of {@link attach}. */
@@ -60,7 +61,12 @@ async function open<V>(
     const connection = await connectionTo(owner, name);
     if (merge !== undefined && connection.client.ring.layout.conflicts !== 'siblings')
       throw optionInvalid('merge', `absent, because the last writer wins in store '${name}'`, merge);
-    return { calls: new HandleCalls(lifetime, connection), handles: new WeakMap<object, DhtHandle<V>>() };
+    const calls = new HandleCalls(lifetime, connection);
+    const monitored = new DhtHandle(calls, undefined);
+    monitorRestored(lifetime, 'dht', monitored, () =>
+      monitorStore(lifetime, monitored, { process: undefined, storage: 'memory' }),
+    );
+    return { calls, handles: new WeakMap<object, DhtHandle<V>>() };
   });
   const handle = handles.get(merge ?? calls) ?? new DhtHandle(calls, merge);
   handles.set(merge ?? calls, handle);

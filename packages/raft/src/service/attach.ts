@@ -14,9 +14,11 @@ import {
   PLACEMENT_OPTIONS,
   placementOf,
 } from '@troupe/service-kit';
+import { monitorRestored } from '@troupe/service-kit/internal';
 import type { MemberRef } from './client/members.ts';
 import type { RaftHandle } from './handle.ts';
 import { groupName, Launcher } from './launcher.ts';
+import { monitorGroup } from './monitor.ts';
 import { checkedName, createHandle, type StartOptions } from './start.ts';
 
 /**
@@ -67,6 +69,8 @@ export async function attach<Command, Query, Result, Answer>(
     const plan = placement && storage && { machine, placement, storage, acceptMachine, node: options.node };
     const handle = await createHandle(lifetime, machine, plan && (await Launcher.prepare(lifetime, plan, false)));
     for (const [id, ref] of members) handle.roster.adopt(id, ref);
+    const isClustered = members.values().some((ref) => host.isRemote(ref));
+    monitorRestored(lifetime, 'raft', handle, () => monitorGroup(lifetime, handle, isClustered, 'memory', []));
     return handle;
   });
 }

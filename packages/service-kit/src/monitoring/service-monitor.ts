@@ -5,7 +5,10 @@ import type { Cancel, ClientHost } from '../client-host.ts';
 import type { GroupName } from '../groups/member-actors.ts';
 import type { Placement } from '../groups/placement.ts';
 import type { Lifetime } from '../lifetime.ts';
+import type { RequestOptions } from '../request-options.ts';
+import { hasService, restoredIn } from '../restored-service.ts';
 import { markInUse } from '../volumes/directories-in-use.ts';
+import { groupFindings, membersIn } from './group-health.ts';
 
 const monitorOf = ({ owner }: ClientHost): Monitor =>
   (owner instanceof System ? owner : owner.cell).kernel.use(Monitor);
@@ -17,6 +20,35 @@ export function registerService(lifetime: Lifetime, kind: string): ServiceEntry 
   services.add(entry);
   lifetime.onClose(() => services.delete(entry));
   return entry;
+}
+
+/**
+ * Lists a service that a snapshot has restored and no `start` has taken over, while an attached handle is open.
+ *
+ * @param addChecks adds the service's own checks. By default, the report shows which members answer.
+ */
+export function monitorRestored(
+  lifetime: Lifetime,
+  kind: string,
+  handle: { status(options?: RequestOptions): Promise<unknown> },
+  addChecks?: () => void,
+): void {
+  const { host, name } = lifetime;
+  const restored = restoredIn(host.owner);
+  if (restored === undefined || !hasService(restored, name)) return;
+  if (
+    monitorOf(host)
+      .services.values()
+      .some((entry) => entry.kind === kind && entry.name === name)
+  )
+    return;
+  Object.assign(registerService(lifetime, kind), { handle, status: handle.status.bind(handle) });
+  if (addChecks !== undefined) return addChecks();
+  addCheck(lifetime, kind, async ({ timeout }) => {
+    const status = await handle.status({ timeout });
+    const isClustered = host.process !== undefined;
+    return status instanceof Map ? groupFindings(lifetime, kind, { isClustered, members: membersIn(status) }) : {};
+  });
 }
 
 /** Runs `check` for each health report and each collection of metrics, until the lifetime closes. */

@@ -133,6 +133,7 @@ class MainNetwork implements actors.ClusterConnection {
     this.kernel = kernel;
     this.timers = kernel.use(ClusterTimers);
     this.node.attach(kernel);
+    if (this.node.snapshots) this.node.snapshots.members = () => this.membership?.state.view.members ?? [];
     this.directory = new Directory(kernel, this.node, this.topics);
     this.detector = new BrokerFailureDetector(kernel, this.node, this.connection, this.setup.settings, (absent) =>
       this.membership?.announce({ absent }),

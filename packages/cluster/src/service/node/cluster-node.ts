@@ -17,6 +17,7 @@ import { Gate } from './gate.ts';
 import { CREDIT_BYTES } from './inbox.ts';
 import { EPOCHS_PER_LIFE, Link, type LinkSetup } from './link.ts';
 import { incarnationOf, NodeTable, type NodeTableMemory } from './node-table.ts';
+import { SnapshotMembers } from './snapshot-members.ts';
 
 /** What every thread of a process starts with. It is plain data. */
 export interface NodeSetup {
@@ -62,6 +63,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
   readonly table: NodeTable;
   readonly allowed = new AllowList();
   readonly peers: Set<string>;
+  snapshots: SnapshotMembers | undefined = undefined;
   channel!: Channel<LocalMessage>;
   /** Lists a definition on all nodes. Workers ask the main node, which replaces this function. */
   onAllow: (entry: Allowed) => Promise<unknown> = (entry) => this.channel.call(0, { op: 'cluster-allow', entry });
@@ -120,6 +122,8 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
     const id = `${self.incarnation}.${kernel.index}`;
     const from = Buffer.from(id);
     const addresses = new Addresses(kernel, self, this.table, this.allowed);
+    const members = new SnapshotMembers(kernel, this, addresses, self.incarnation);
+    if (settings.snapshots) this.snapshots = members;
     const handshake = encodeRecord(settings.name, { node: addresses.encodeNode(kernel.index) });
     const interval = Math.min(TICK_MAX, settings.peerTimeout / 20);
     const timeoutTicks = Math.ceil(settings.peerTimeout / interval);
@@ -155,6 +159,10 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
 
   processOf(index: number): string {
     return this.table.at(index)?.process ?? this.process;
+  }
+
+  definitionNamed(name: string): Allowed | undefined {
+    return this.allowed.byName(name);
   }
 
   async allow(definition: AnyDefinition, name?: string): Promise<void> {
@@ -210,8 +218,10 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
 
   private readonly send: Transport['send'] = (node, type, kind, target, sender, correlation, deadline, given, more) => {
     const { kernel, linkSetup } = this;
-    const payload = type === FrameType.Control ? linkSetup.gate.outbound(node, given as Fields) : given;
-    if (type === FrameType.Control && payload === undefined) return true;
+    // A tell without a target is a control message on the data lane.
+    const isControl = type === FrameType.Control || (target === 0 && type === FrameType.Tell);
+    const payload = isControl ? linkSetup.gate.outbound(node, given as Fields) : given;
+    if (isControl && payload === undefined) return true;
     const link = this.findLink(node) ?? (kernel.isUp(node) ? this.linkTo(node) : undefined);
     if (link === undefined || link.association.status === 'down' || kernel.nodes.isClosed) {
       kernel.departures.undelivered(kernel.index, node, type, kind, target, sender, correlation, payload);

@@ -2,10 +2,11 @@
  * Decides which frames may cross between processes, and translates the control messages that contain addresses.
  *
  * A peer may send tells and asks to listed actors, and the control messages in `OPERATIONS`. Nothing else reaches the
- * kernel, so a peer cannot spawn, stop or link an actor, run a task, take a snapshot or cause an import.
+ * kernel, so a peer cannot spawn, stop or link an actor, run a task or cause an import. It can take a snapshot only if
+ * this process has opted in.
  */
 
-import { isCount, type Kernel } from '@troupe/actors';
+import { FrameType, isCount, type Kernel } from '@troupe/actors';
 import type { ActorRef, Cell } from '@troupe/actors/host';
 import { type Fields, isFields, malformed } from '../broker/records.ts';
 import { clusterError } from '../errors.ts';
@@ -13,7 +14,8 @@ import type { Addresses } from './addresses.ts';
 import type { AllowList } from './allow-list.ts';
 
 /** The control messages that cross processes. For those marked `actor`, the actor in `id` must be listed. */
-const OPERATIONS: ReadonlyMap<unknown, 'actor' | 'any'> = new Map([
+const OPERATIONS: ReadonlyMap<unknown, 'actor' | 'snapshot' | 'any'> = new Map([
+  ...['marker', 'part', 'done', 'refused', 'over'].map((op) => [`snapshot-${op}`, 'snapshot'] as const),
   ...['monitor', 'describe-wait', 'room', 'probe'].map((op) => [op, 'actor'] as const),
   ...[
     // These refer to a request, monitor, ask or stream between the same two nodes.
@@ -24,6 +26,7 @@ const OPERATIONS: ReadonlyMap<unknown, 'actor' | 'any'> = new Map([
     // These break a backpressure deadlock. They only let messages proceed that were already sent.
     ...['let-go', 'let-through'],
     ...['cluster-find', 'cluster-watch', 'cluster-unwatch', 'cluster-offers', 'cluster-publish'],
+    'cluster-snapshot-nodes',
   ].map((op) => [op, 'any'] as const),
 ]);
 
@@ -80,10 +83,10 @@ export class Gate {
   /** Passes a control message to the kernel, or rejects it. @throws TROUPE_FRAME_MALFORMED */
   inbound(from: number, message: unknown): void {
     if (!isFields(message)) throw malformed('control message');
-    const { control, refs } = this.kernel;
+    const { nodes, refs } = this.kernel;
     const { op, id, ref } = message;
     const rule = OPERATIONS.get(op);
-    if (rule === undefined)
+    if (rule === undefined || (rule === 'snapshot' && nodes.remote?.snapshots === undefined))
       return this.reject(
         from,
         message,
@@ -91,12 +94,32 @@ export class Gate {
       );
     const cell = rule === 'actor' && isCount(id) ? refs.exported(id) : undefined;
     if (cell !== undefined && !this.isListed(cell)) return this.reject(from, message, this.unlisted(id as number));
-    if (op !== 'down')
-      control.receive(
+    if (op === 'snapshot-marker') this.pass(from, this.marker(from, message));
+    else if (op !== 'down')
+      this.pass(
         from,
         mapNodes(message, (node) => this.addresses.decodeNode(node)),
       );
-    else if (isCount(ref)) control.receive(from, { ...message, ref: refs.passing(from, ref) });
+    else if (isCount(ref)) this.pass(from, { ...message, ref: refs.passing(from, ref) });
+  }
+
+  /** Validates and translates the marker of a cluster snapshot, on either lane. @throws TROUPE_FRAME_MALFORMED */
+  marker(from: number, message: unknown): Fields {
+    const { nodes, index } = this.kernel;
+    if (nodes.remote?.snapshots === undefined || !isFields(message) || message['op'] !== 'snapshot-marker')
+      throw malformed('frame');
+    const marker = mapNodes(message, (node) => this.addresses.decodeNode(node));
+    const members = marker['nodes'] as readonly unknown[];
+    const isValid =
+      new Set([...members, from, index, marker['initiator']]).size === members.length &&
+      new Set(members).size === members.length;
+    if (marker['isCluster'] !== true || !isValid) throw malformed('snapshot marker');
+    return marker;
+  }
+
+  /** A snapshot records the frames that `arrivals` receives. */
+  private pass(from: number, message: Fields): void {
+    this.kernel.arrivals.receive(from, FrameType.Control, 0, 0, 0, 0, 0, message, undefined);
   }
 
   private reject(from: number, { op, id, request, watcher }: Fields, error: Error): void {
@@ -114,9 +137,11 @@ export class Gate {
   }
 }
 
-/** Rewrites the node indexes in the messages of deadlock detection. */
+/** Rewrites the node indexes in the messages of deadlock detection and in markers. */
 function mapNodes(message: Fields, map: (node: unknown) => unknown): Fields {
-  const { op, node, from, blocked, way } = message;
+  const { op, node, from, blocked, way, initiator, nodes } = message;
+  if (op === 'snapshot-marker')
+    return { ...message, initiator: map(initiator), nodes: Array.isArray(nodes) ? nodes.map(map) : [] };
   if (op === 'let-through') return { ...message, from: map(from) };
   if (op !== 'probe') return message;
   return {

@@ -9,7 +9,7 @@
 import { FrameType, type Kernel, Verdict } from '@troupe/actors';
 import type { Segment } from '../../core/association.ts';
 import { malformed } from '../broker/records.ts';
-import { FrameReader } from '../wire/frames.ts';
+import { type Frame, FrameReader } from '../wire/frames.ts';
 import type { Addresses } from './addresses.ts';
 import type { Gate } from './gate.ts';
 
@@ -48,6 +48,8 @@ export class Inbox {
   private waiting: Waiting[] = [];
   /** Whether the first waiting segment has been added to its reader, whose current frame is not yet delivered. */
   private isPartlyRead = false;
+  /** The control frames behind a snapshot's marker. They wait for one turn, until this node has recorded its state. */
+  private held: Frame[] = [];
 
   constructor(setup: InboxSetup, from: number, events: InboxEvents) {
     this.setup = setup;
@@ -68,6 +70,7 @@ export class Inbox {
 
   endSession(): void {
     this.session = undefined;
+    this.held = [];
   }
 
   add(segment: Segment): void {
@@ -84,20 +87,33 @@ export class Inbox {
   }
 
   private readControl(reader: FrameReader, { bytes, isLast }: Segment): void {
-    const { kernel, gate } = this.setup;
     try {
       reader.add(bytes, isLast);
-      while (reader.next()) {
-        const { type, correlation, payload } = reader.frame;
-        if (type === FrameType.Control) gate.inbound(this.from, payload);
-        else if (type === FrameType.Reply || type === FrameType.Failure)
-          kernel.arrivals.receive(this.from, type, 0, 0, 0, correlation, 0, payload, undefined);
-        else throw malformed('frame');
-      }
+      while (reader.next()) this.onControl(reader.frame);
     } catch (error) {
       this.events.failed(error);
     }
   }
+
+  private onControl(frame: Frame): void {
+    const { kernel, gate } = this.setup;
+    const { snapshots } = kernel.ports;
+    const { type, correlation, payload } = frame;
+    if (this.held.length > 0 || snapshots.holdsUp(this.from)) {
+      if (this.held.push({ ...frame }) === 1) snapshots.whenBegun(this.releaseControl);
+    } else if (type === FrameType.Control) gate.inbound(this.from, payload);
+    else if (type === FrameType.Reply || type === FrameType.Failure)
+      kernel.arrivals.receive(this.from, type, 0, 0, 0, correlation, 0, payload, undefined);
+    else throw malformed('frame');
+  }
+
+  private readonly releaseControl = (): void => {
+    try {
+      for (const frame of this.held.splice(0)) this.onControl(frame);
+    } catch (error) {
+      this.events.failed(error);
+    }
+  };
 
   private readonly drain = (): void => {
     for (let first = this.waiting[0]; first !== undefined; first = this.waiting[0]) {
@@ -134,7 +150,10 @@ export class Inbox {
   private next(reader: FrameReader): boolean {
     if (!reader.next()) return false;
     const { frame } = reader;
-    if ((frame.type !== FrameType.Tell && frame.type !== FrameType.Ask) || frame.target === 0) throw malformed('frame');
+    if (frame.target === 0 && frame.type === FrameType.Tell)
+      frame.payload = this.setup.gate.marker(this.from, frame.payload);
+    else if ((frame.type !== FrameType.Tell && frame.type !== FrameType.Ask) || frame.target === 0)
+      throw malformed('frame');
     if (frame.extra !== undefined) frame.extra = this.setup.addresses.decodeExtra(frame.extra, this.from);
     return true;
   }
@@ -146,6 +165,8 @@ export class Inbox {
   private deliver({ session, arrivedAt }: Waiting): Verdict {
     const { kernel, gate } = this.setup;
     const { type, kind, target, sender, correlation, timeLeft, payload, extra } = session.data.frame;
+    // Data never overtakes control.
+    if (this.held.length > 0) return Verdict.Leave;
     // The asks of an ended session have already failed.
     if (type === FrameType.Ask && session !== this.session) return Verdict.Taken;
     const cell = kernel.refs.exported(target);
