@@ -50,6 +50,26 @@ it('the test in the tutorial passes', () => {
 it('the durable Raft store keeps its data between runs', () => {
   const run = programsOf('docs/guides/raft.md');
   run([TROUPE, 'raft', 'bootstrap', './data', '--cluster', 'Store', '--nodes', 'n1,n2,n3']);
+  expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['1'], ['2']]);
+});
+
+it('the simulator finds the bug in the lock, and none in the counter', () => {
+  const run = programsOf('docs/guides/simulation.md');
+  expect(run([TROUPE, 'sim', './lock-simulation.ts', '--workers', '1'], 1).join('\n')).toContain('one holder');
+  run([TROUPE, 'sim', './counting.ts', '--workers', '1', '--seeds', '30']);
+});
+
+// CI simulates the shop and the register in `examples/` instead of these two.
+it('the simulator finds the invoice number that is issued twice', { tags: 'full' }, () => {
+  const run = programsOf('docs/guides/simulate-your-application.md');
+  expect(run([TROUPE, 'sim', './invoices-simulation.ts', '--workers', '1'], 1).join('\n')).toContain(
+    'was issued twice',
+  );
+});
+
+it('the counter passes its simulation, and keeps its data between runs', { tags: 'full' }, () => {
+  const run = programsOf('docs/guides/writing-a-protocol.md');
+  run([TROUPE, 'sim', './simulation.ts', '--workers', '1', '--seeds', '20']);
   expect(['main.ts', 'main.ts', 'stacked.ts', 'stacked.ts'].flatMap((file) => run([file]))).toEqual([
     '1',
     '2',
@@ -71,26 +91,6 @@ it('the benchmarks of the guide pass their checks', { tags: 'full' }, () => {
     ok: true,
     results: [{ benchmark: 'counter' }, { benchmark: 'raft' }],
   });
-});
-
-it('the simulator finds the bug in the lock, and none in the counter', () => {
-  const run = programsOf('docs/guides/simulation.md');
-  expect(run([TROUPE, 'sim', './lock-simulation.ts', '--workers', '1'], 1).join('\n')).toContain('one holder');
-  run([TROUPE, 'sim', './counting.ts', '--workers', '1', '--seeds', '30']);
-});
-
-// CI simulates the shop and the register in `examples/` instead of these two.
-it('the simulator finds the invoice number that is issued twice', { tags: 'full' }, () => {
-  const run = programsOf('docs/guides/simulate-your-application.md');
-  expect(run([TROUPE, 'sim', './invoices-simulation.ts', '--workers', '1'], 1).join('\n')).toContain(
-    'was issued twice',
-  );
-});
-
-it('the counter passes its simulation, and keeps its data between runs', { tags: 'full' }, () => {
-  const run = programsOf('docs/guides/writing-a-protocol.md');
-  run([TROUPE, 'sim', './simulation.ts', '--workers', '1', '--seeds', '20']);
-  expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['1'], ['2']]);
 });
 
 it('the explorer finds two owners', () => {
