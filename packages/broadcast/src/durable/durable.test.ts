@@ -28,6 +28,16 @@ describe.each(broadcasts)('$name', (core) => {
     checkCore(stacked, network.runs);
   });
 
+  it('delivers without waiting for a timer', () => {
+    const network = networkOf(core);
+    network.run(1_000);
+    for (const [count, sender] of nodes.entries()) {
+      network.request(sender, { kind: 'broadcast', message: count });
+      network.run(7);
+      for (const node of nodes) expect(indications(network, node)).toHaveLength(count + 1);
+    }
+  });
+
   it('sends several pages to a member that was down', () => {
     const network = networkOf(core);
     network.crash(n3);

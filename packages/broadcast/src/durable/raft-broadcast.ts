@@ -237,7 +237,14 @@ class Step extends PartPort {
     if (token !== undefined) this.#events.push({ kind: 'applied', now: this.#now, token, result });
     deliverUpTo(log, lastIndex(log), this.#out);
     this.#acknowledge();
+    if (command.kind !== 'apply' || this.#state.raft.leadership === null) return;
+    // Followers would learn of the commit only with the next heartbeat. A read makes the leader send one now.
+    const request = { kind: 'read', queries: [], consistency: 'read-index' } as const;
+    this.#events.push({ kind: 'request', now: this.#now, id: 'announce', request });
   }
+
+  /** Raft's replies are for this core, which learns every outcome from the log. */
+  override reply(): void {}
 
   #acknowledge(): void {
     const state = this.#state;
