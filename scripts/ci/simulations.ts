@@ -8,7 +8,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'cluster-snapshot': 40,
   commit: 1_000,
   dht: 80,
-  durable: 30,
+  durable: 60,
   'durable-causal': 60,
   'durable-fifo': 60,
   'durable-leadership': 60,
