@@ -83,7 +83,7 @@ describe.skipIf(!hasNatsServer())('entities in a cluster (needs nats-server)', {
     if (change === undefined) throw new Error('Nothing was saved.');
     // Another owner claims the shard and erases the entity.
     const [epoch = 0] = await disk.claim([change.shard]);
-    await disk.save([{ ...change, epoch, record: undefined }]);
+    await disk.save([{ ...change, epoch, record: undefined, expected: undefined }]);
     await expect(room.ask.get()).rejects.toMatchObject({ code: 'TROUPE_ENTITY_OUTCOME_UNKNOWN' });
     expect(await room.ask.get()).toBe(0);
   });
