@@ -17,6 +17,8 @@ export interface Run {
   readonly isSeparate: boolean;
   readonly isOnRaft: boolean;
   readonly hasWorker: boolean;
+  /** Backs up separate stores under load too. Only an injected bug sets it. */
+  isAlwaysLive?: boolean;
   stage: 'original' | 'restored';
   /** The backup files, once all are written. */
   backups: readonly string[];

@@ -3,7 +3,7 @@
 import { currentProcess } from '@troupe/actors/host';
 import { RULES } from '@troupe/entity/internal';
 import { main } from './application.ts';
-import simulation, { scenario } from './durable.ts';
+import simulation from './durable.ts';
 
 interface Bug {
   readonly id: string;
@@ -20,7 +20,13 @@ export const bugs: readonly Bug[] = [
   {
     id: 'durable-1',
     what: 'entities, queues and workflows are backed up at different moments',
-    inject: () => ({ ...simulation, run: (world) => scenario(world, true) }),
+    inject: () => ({
+      ...simulation,
+      run(world) {
+        world.observed.isAlwaysLive = true;
+        return simulation.run(world);
+      },
+    }),
   },
   {
     id: 'durable-2',

@@ -14,9 +14,10 @@ const SETTLE_TICKS = 90_000;
 const POLL_TICKS = 1_500;
 const DURING_BACKUP = 'an order is in flight when the backup begins';
 
-/** @internal Plays one run. Without `isLive`, the restored process first backs up its three stores, each alone. */
-export async function scenario(world: World, isLive: boolean): Promise<void> {
+async function scenario(world: World): Promise<void> {
   const { observed: run } = world;
+  // Otherwise the restored process first backs up its three stores, each alone.
+  const isLive = !run.isSeparate || run.isAlwaysLive === true;
   const acknowledged: number[] = [];
   const order = async (number: number): Promise<void> => {
     await call(world, `order ${number}`, ({ system }) => system.entity(Till, '').ask.order(number));
@@ -104,7 +105,7 @@ const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimu
   safetyTicks: SAFETY_TICKS,
   livenessTicks: 2 * SETTLE_TICKS,
   shownActors: [],
-  run: (world) => scenario(world, !world.observed.isSeparate),
+  run: scenario,
   always: {
     'the process fails only with a typed error': ({ exits }) => {
       const exit = exits.at(-1);
