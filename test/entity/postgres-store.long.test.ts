@@ -138,7 +138,9 @@ describe.skipIf(!hasPostgres)('the PostgreSQL store (needs postgres)', () => {
     await using entities = await startEntities(system, { entities: [Note], storage });
     for (const key of 'abc') await system.entity(Note, key).ask.write(key.repeat(key === 'a' ? 9_000 : 1));
     await system.entity(Note, 'b').ask.erase(undefined, { requestId: 'keeps the record' });
-    expect(await Array.fromAsync(entities.keys(Note))).toEqual(['a', 'c']);
+    const keys: string[] = [];
+    for await (const key of entities.keys(Note)) keys.push(key);
+    expect(keys).toEqual(['a', 'c']);
     await expect(queue.start(system, { queues: [Jobs], storage })).rejects.toThrow(/belongs to the entity service/);
   });
 
