@@ -53,16 +53,15 @@ describe.each(['stop', 'kill'] as const)('after a %s', (how) => {
     }),
   );
 
-  it('an attempt continues with the rest of its timeout, and downtime does not count', () =>
+  it('an attempt is repeated with its full timeout', () =>
     simulate(async (world, call) => {
       script.behaviours['approve'] = hang;
       const step = async () => (await call((sagas) => sagas.get('a')))?.steps[0];
       await call((sagas) => sagas.begin(1, { id: 'a' }));
       await restart(world, 40 * MINUTE, 2 * HOUR);
-      await world.sleep(19 * MINUTE);
+      await world.sleep(59 * MINUTE);
       expect(await step()).toMatchObject({ failures: 0 });
-      // A kill forgets up to a quarter of the timeout.
-      await world.sleep(how === 'stop' ? 2 * MINUTE : 16 * MINUTE);
+      await world.sleep(2 * MINUTE);
       expect(await step()).toMatchObject({ failures: 1, error: { code: 'TROUPE_SAGA_STEP_TIMEOUT' } });
     }));
 

@@ -1,3 +1,4 @@
+import { defineEntity, startEntities } from 'troupe/entity';
 import { connect, defineSaga, type SagaEvent, StepRejection, start, steps } from 'troupe/saga';
 import { testSystem } from 'troupe/testkit';
 import { beforeEach, describe, expect, expectTypeOf, it, onTestFinished } from 'vitest';
@@ -113,11 +114,51 @@ describe('a saga', () => {
   it.each([
     ['TROUPE_VALUE_REFUSED', () => {}],
     ['TROUPE_SAGA_TOO_LARGE', 'x'.repeat(300_000)],
-  ])('compensates an action whose result fails with %s, without repeating it', async (code, result) => {
-    const { run } = await running();
+  ])('parks an action whose result fails with %s, and remembers its effect', async (code, result) => {
+    const { run, sagas } = await running();
     script.behaviours['reserve'] = () => result;
-    expect(await run()).toMatchObject({ status: 'compensated', failure: { code } });
-    expect(script.calls).toEqual(['reserve', 'undo reserve']);
+    expect((await run()).steps[0]).toMatchObject({ status: 'parked', error: { code } });
+    expect(script.calls).toEqual(['reserve']);
+    script.behaviours['reserve'] = reject;
+    await sagas.retry('a');
+    await run();
+    expect(script.calls).toEqual(['reserve', 'reserve', 'undo reserve']);
+  });
+
+  it('waits for a service without using attempts, and applies a compensation that has the key of its action', async () => {
+    const Wallet = defineEntity(import.meta, 'Wallet', {
+      init: () => ({ sums: [] as number[] }),
+      on: { add: (state, cents: number) => (state.sums = [...state.sums, cents]) },
+    });
+    const { system, sagas, run } = await running();
+    const keys = new Set<string>();
+    for (const [name, cents] of [
+      ['reserve', -30],
+      ['undo reserve', 30],
+    ] as const)
+      script.behaviours[name] = ({ key, uniqueKey }) =>
+        keys.add(uniqueKey) && system.entity(Wallet, '').ask.add(cents, { requestId: key });
+    script.behaviours['ship'] = reject;
+    await sagas.begin({ id: 'a' }, { id: 'a' });
+    await system.advance(60_000);
+    expect((await sagas.get('a'))?.steps[0]).toMatchObject({
+      status: 'running',
+      failures: 0,
+      error: { kind: 'not-running' },
+    });
+    await startEntities(system, { entities: [Wallet], storage: 'memory' });
+    await run();
+    expect([await system.entity(Wallet, '').ask.add(0), keys.size]).toEqual([[-30, 30, 0], 2]);
+  });
+
+  it('does not retry a rejection that has its own code, and survives an unhandled one', async () => {
+    const { run } = await running();
+    script.behaviours['reserve'] = () => {
+      void Promise.reject(new Error('forgotten'));
+      throw Object.assign(new StepRejection('no'), { name: 'Declined', code: 'declined', status: 402 });
+    };
+    expect((await run()).failure).toMatchObject({ name: 'Declined', code: 'declined', fields: { status: 402 } });
+    expect(script.calls).toEqual(['reserve']);
   });
 
   it('completes a step with unlimited attempts whose result cannot be stored', async () => {

@@ -1,6 +1,6 @@
 /** Begins the attempts of steps, and handles their outcomes, timeouts and interruptions. */
 import type { Ticks } from '@troupe/protocol';
-import { checkpointDelay, JITTER_STEPS, retryDelay, timeoutLeft } from '@troupe/protocol/internal';
+import { JITTER_STEPS, retryDelay } from '@troupe/protocol/internal';
 import type { StepRecord } from './record.ts';
 import type { Activity, SagaEvent, SagaRun, ShutdownRequest } from './shape.ts';
 import { type AttemptOutcome, afterAction, afterCompensation } from './transitions.ts';
@@ -17,6 +17,9 @@ import {
   write,
 } from './turn.ts';
 
+/** The bounds on the delay after an outage, in ticks. Between them, it is a quarter of the saga's age. */
+const OUTAGE_DELAY = { min: 200, max: 30_000 } as const;
+
 /** Invokes the steps that are due and idle, unless a write of the saga is in flight. */
 export function invokeDue(turn: Turn, run: SagaRun): void {
   const { rules, state, out, now } = turn;
@@ -25,11 +28,9 @@ export function invokeDue(turn: Turn, run: SagaRun): void {
   saga.steps.forEach((record, step) => {
     if (!isInFlight(record) || run.tickets[step] !== undefined) return;
     const phase = record.status === 'running' ? 'action' : 'compensation';
-    const policy = policyOf(turn, run, step);
-    const { spent, crashes } = progressOf(saga, step);
-    const left = timeoutLeft(policy, spent, state.timing);
-    const delay = Math.min(left, checkpointDelay(policy, 0, crashes, state.timing));
-    const activity: Activity = { id: saga.id, step, kind: phase, since: now, spent, isLastTimer: delay === left };
+    const { timeout } = policyOf(turn, run, step);
+    const delay = progressOf(saga, step).crashes === 0 ? timeout : Math.min(timeout, state.timing.probation);
+    const activity: Activity = { id: saga.id, step, kind: phase, since: now, isLastTimer: delay === timeout };
     const ticket = beginActivity(turn, run, activity, delay);
     const attempt = record.failures + 1;
     const key = (saga.keyPrefix ?? '') + rules.keyOf(saga.id, record.name, attempt);
@@ -48,19 +49,17 @@ export function onTimeout(turn: Turn, ticket: number): void {
     return write(turn, run, withProgress(run.latest, step, { retryAt: null }));
   }
   const policy = policyOf(turn, run, step);
-  const elapsed = now - activity.since;
-  const left = timeoutLeft(policy, activity.spent, state.timing) - elapsed;
+  const left = policy.timeout - (now - activity.since);
   if (activity.isLastTimer || left <= 0) {
     if (state.shutdown !== null) return interrupt(turn, run, activity);
     out.request({ kind: 'abort', token: ticket, reason: 'timeout' });
     const message = `The ${kind} did not finish within its timeout of ${policy.timeout}.`;
     return onOutcome(turn, ticket, { kind: 'failed', error: { message, code: 'TROUPE_SAGA_STEP_TIMEOUT' } });
   }
-  const crashes = elapsed >= state.timing.probation ? 0 : progressOf(run.latest, step).crashes;
-  const delay = Math.min(left, checkpointDelay(policy, elapsed, crashes, state.timing));
-  activity.isLastTimer = delay === left;
-  if (delay !== Infinity) out.setTimer(ticket, delay as Ticks);
-  write(turn, run, withProgress(run.latest, step, { spent: spentBy(turn, activity), crashes }));
+  // The attempt has passed its probation.
+  activity.isLastTimer = true;
+  if (left !== Infinity) out.setTimer(ticket, left as Ticks);
+  write(turn, run, withProgress(run.latest, step, { crashes: 0 }));
 }
 
 export function onOutcome(turn: Turn, ticket: number, outcome: AttemptOutcome): void {
@@ -85,8 +84,13 @@ export function onOutcome(turn: Turn, ticket: number, outcome: AttemptOutcome): 
       ? afterAction(rules, run.latest, step, outcome, policy, run.resumed.includes(step))
       : afterCompensation(rules, run.latest, step, outcome, policy);
   const attempt = before.failures + 1;
+  const isOutage = outcome.kind === 'failed' && outcome.isOutage;
+  // These attempts are not counted as failures, but may have taken effect.
+  if ((isOutage || outcome.kind === 'unstorable') && !run.resumed.includes(step)) run.resumed = [...run.resumed, step];
   if (next.steps[step]?.status === before.status) {
-    const delay = retryDelay(policy, attempt, out.choose('jitter', JITTER_STEPS));
+    const delay = isOutage
+      ? Math.min(Math.max(Math.ceil((now - next.startedAt) / 4), OUTAGE_DELAY.min), OUTAGE_DELAY.max)
+      : retryDelay(policy, attempt, out.choose('jitter', JITTER_STEPS));
     beginWait(turn, run, step, 'backoff', delay);
     next = withProgress(next, step, { retryAt: now + delay });
   }
@@ -99,7 +103,6 @@ export function onOutcome(turn: Turn, ticket: number, outcome: AttemptOutcome): 
 export function onShutdown(turn: Turn, phase: ShutdownRequest['phase']): void {
   const { state } = turn;
   if (state.shutdown === 'stopped' || (state.shutdown === 'stopping' && phase === 'draining')) return;
-  if (state.shutdown === null) state.shutdownAt = turn.now;
   state.shutdown = phase;
   if (phase !== 'stopped') return;
   for (const run of state.runs.values()) {
@@ -120,10 +123,5 @@ function interrupt(turn: Turn, run: SagaRun, activity: Activity): void {
   turn.out.request({ kind: 'abort', token: run.tickets[step] as number, reason: 'shutdown', id });
   endActivity(turn, run, step);
 
-  write(turn, run, withProgress(run.latest, step, { retryAt: 0, spent: spentBy(turn, activity), isAlone: false }));
-}
-
-/** A shutdown may make an attempt hang, so the time since it began does not count. */
-function spentBy({ state, now }: Turn, { spent, since }: Activity): number {
-  return spent + Math.max(0, (state.shutdown === null ? now : state.shutdownAt) - since);
+  write(turn, run, withProgress(run.latest, step, { retryAt: 0, isAlone: false }));
 }

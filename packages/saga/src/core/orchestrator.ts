@@ -95,7 +95,6 @@ function init(options: Orchestrator['Options'], durable: Orchestrator['Durable']
     writes: new Map(),
     nextTicket: 0,
     shutdown: null,
-    shutdownAt: 0,
     isHalted: false,
   };
 }

@@ -1,5 +1,5 @@
 /** The stored state of one saga. Records are immutable: every change produces a new record that replaces the old one. */
-import { TroupeError } from '@troupe/protocol';
+import { type ErrorKind, TroupeError } from '@troupe/protocol';
 import type { AttemptProgress } from '@troupe/protocol/internal';
 import type { SagaPlan } from './plan.ts';
 
@@ -29,6 +29,12 @@ export interface StepError {
   readonly message: string;
   /** The error's `code`, if it had one. */
   readonly code: string | null;
+  /** The error's `name`, unless that is `Error`. */
+  readonly name?: string;
+  /** The `kind` of an error of Troupe. */
+  readonly kind?: ErrorKind;
+  /** Up to 16 other properties that are numbers, booleans or strings of up to 200 characters, such as `status`. */
+  readonly fields?: Readonly<Record<string, string | number | boolean>>;
   /** The error's stack trace, if it had one. */
   readonly stack?: string;
   /** The error's `cause`, if it had one. */

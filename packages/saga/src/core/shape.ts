@@ -96,8 +96,6 @@ export interface Activity {
   readonly step: number;
   readonly kind: Phase | 'backoff' | 'suspect';
   readonly since: number;
-  /** How much of its timeout the attempt had used before `since`. */
-  readonly spent: number;
   /** Whether its timer is the timeout. Earlier timers store the attempt's progress. */
   isLastTimer: boolean;
 }
@@ -113,7 +111,7 @@ export interface SagaRun {
   /** The ticket of each step's activity. */
   readonly tickets: (number | undefined)[];
   /** The steps that were running or parked when this orchestrator took over. */
-  readonly resumed: readonly number[];
+  resumed: readonly number[];
 }
 
 /** A write in flight, with the events and the replies that wait for it. */
@@ -141,8 +139,6 @@ export interface OrchestratorState {
   readonly writes: Map<number, PendingWrite>;
   nextTicket: number;
   shutdown: ShutdownRequest['phase'] | null;
-  /** When the shutdown began. */
-  shutdownAt: number;
   /** Set when a write has failed. The host must load the log into a new orchestrator. */
   isHalted: boolean;
 }

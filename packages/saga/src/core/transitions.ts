@@ -6,11 +6,11 @@ import type { SagaRules } from './rules.ts';
 
 /**
  * How an attempt ended. After `rejected`, the attempt had no effect. After `failed`, it may have had one. `unstorable`
- * means that an action succeeded, but its result cannot be stored.
+ * means that an action succeeded, but its result cannot be stored. A failure with `isOutage` uses no attempt.
  */
 export type AttemptOutcome =
   | { readonly kind: 'succeeded'; readonly result: Uint8Array | null }
-  | { readonly kind: 'rejected' | 'failed' | 'unstorable'; readonly error: StepError };
+  | { readonly kind: 'rejected' | 'failed' | 'unstorable'; readonly error: StepError; readonly isOutage?: boolean };
 
 export function withStep(saga: SagaRecord, index: number, change: Partial<StepRecord>): SagaRecord {
   return { ...saga, steps: saga.steps.with(index, { ...(saga.steps[index] as StepRecord), ...change }) };
@@ -32,6 +32,9 @@ export function afterAction(
   // A step that is never given up must not undo its saga.
   if (kind === 'unstorable' && attempts === Infinity)
     return withStep(saga, index, { status: 'completed', error, progress: null });
+  if (kind === 'unstorable' && saga.failure === null)
+    return withStep(saga, index, { status: 'parked', error, progress: null });
+  if (outcome.isOutage) return withStep(saga, index, { error, progress: null });
   const failures = step.failures + 1;
   if (kind === 'failed' && failures < attempts) return withStep(saga, index, { failures, error, progress: null });
   const status = kind === 'rejected' && rules.provesNoEffect(step, isResumed) ? 'rejected' : 'failed';
@@ -60,6 +63,7 @@ export function afterCompensation(
   { attempts }: RetryPolicy,
 ): SagaRecord {
   if (outcome.kind === 'succeeded') return withStep(saga, index, { status: 'compensated', progress: null });
+  if (outcome.isOutage) return withStep(saga, index, { error: outcome.error, progress: null });
   const failures = (saga.steps[index] as StepRecord).failures + 1;
   const status = outcome.kind === 'failed' && failures < attempts ? 'compensating' : rules.afterLastCompensation();
   return withStep(saga, index, { status, failures, error: outcome.error, progress: null });

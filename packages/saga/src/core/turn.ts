@@ -66,7 +66,7 @@ export function activityOf(state: OrchestratorState, run: SagaRun, step: number)
 
 /** Makes a step wait. Only `backoff` ends by itself, after `delay`. */
 export function beginWait(turn: Turn, run: SagaRun, step: number, kind: 'backoff' | 'suspect', delay = Infinity): void {
-  beginActivity(turn, run, { id: run.latest.id, step, kind, since: turn.now, spent: 0, isLastTimer: true }, delay);
+  beginActivity(turn, run, { id: run.latest.id, step, kind, since: turn.now, isLastTimer: true }, delay);
 }
 
 export function beginActivity({ state, out }: Turn, run: SagaRun, activity: Activity, delay: number): number {

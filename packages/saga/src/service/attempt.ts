@@ -1,7 +1,16 @@
 /** Runs one attempt of an action or a compensation. */
 
 import type { Context } from '@troupe/actors';
-import { Caller } from '@troupe/service-kit/internal';
+import { isTroupeError } from '@troupe/protocol';
+import {
+  Caller,
+  containRejections,
+  isLostCall,
+  isServiceOutage,
+  isStepRejection,
+  runCompensation,
+  uniqueKeyOf,
+} from '@troupe/service-kit/internal';
 import type { AttemptOutcome, Invocation, StepError } from '../index.ts';
 import type { CompensationContext, DefinedStep } from './steps.ts';
 import { decodeValue, encodeValue } from './values.ts';
@@ -12,6 +21,8 @@ const MESSAGE_LENGTH_MAX = 1_000;
 const STACK_LENGTH_MAX = 3_000;
 /** How many causes of an error are stored. */
 const CAUSES_MAX = 3;
+const FIELDS_MAX = { count: 16, length: 200 } as const;
+const NOT_FIELDS = ['name', 'message', 'code', 'kind', 'stack', 'cause', '__proto__'];
 
 /** The parts of a step's context that all attempts of one orchestrator share. */
 export interface Surroundings {
@@ -27,7 +38,14 @@ export class Attempt {
 
   constructor(step: DefinedStep, invocation: Invocation, surroundings: Surroundings) {
     const caller = (this.#caller = new Caller(surroundings.ctx.cell.kernel));
-    this.outcome = caller.run(() => run(step, invocation, surroundings, caller));
+    const onUnhandled = (err: unknown): void =>
+      surroundings.ctx.log.error(
+        { err, saga: invocation.saga.id, step: step.name },
+        'A step left a rejection unhandled.',
+      );
+    this.outcome = containRejections({ onUnhandled }, () =>
+      caller.run(() => run(step, invocation, surroundings, caller)),
+    );
   }
 
   /** Aborts the attempt's signal, and ends the renewal of its locks. */
@@ -50,6 +68,9 @@ async function run(
       results: resultsOf(saga.steps.filter((other) => other.stage < stage)),
       result: decodeValue(saga.steps[step]?.result ?? null),
       key,
+      get uniqueKey() {
+        return uniqueKeyOf(key, saga.startedAt, phase);
+      },
       attempt,
       epoch,
       env,
@@ -60,13 +81,14 @@ async function run(
       },
     };
     if (phase === 'compensation') {
-      await functions.compensate?.(context);
+      await runCompensation(ctx.cell.kernel, key, caller.signal, () => functions.compensate?.(context));
       return { kind: 'succeeded', result: null };
     }
     result = await functions.action(context);
   } catch (thrown) {
     const error = describe(thrown);
-    return { kind: error.code === 'TROUPE_SAGA_STEP_REJECTED' ? 'rejected' : 'failed', error };
+    if (error.code === 'TROUPE_SAGA_STEP_REJECTED' || isStepRejection(thrown)) return { kind: 'rejected', error };
+    return { kind: 'failed', error, isOutage: isServiceOutage(thrown) && !isLostCall(thrown) };
   } finally {
     caller.end();
   }
@@ -82,14 +104,26 @@ async function run(
 function describe(thrown: unknown, causes = CAUSES_MAX): StepError {
   const clean = (text: string, length = MESSAGE_LENGTH_MAX): string => text.slice(0, length).toWellFormed();
   try {
-    const { message = thrown, code, stack, cause } = Object(thrown) as Record<string, unknown>;
+    const { name, message = thrown, code, stack, cause } = Object(thrown) as Record<string, unknown>;
     return {
       message: clean(String(message)),
       code: typeof code === 'string' ? clean(code) : null,
+      ...(typeof name === 'string' && name !== 'Error' && { name: clean(name) }),
+      ...(isTroupeError(thrown) && { kind: thrown.kind }),
+      ...fieldsOf(thrown),
       ...(typeof stack === 'string' && { stack: clean(stack, STACK_LENGTH_MAX) }),
       ...(cause !== undefined && causes > 0 && { cause: describe(cause, causes - 1) }),
     };
   } catch {
     return { message: 'The step threw a value that cannot be converted to a string.', code: null };
   }
+}
+
+function fieldsOf(thrown: unknown): Pick<StepError, 'fields'> {
+  const isShort = (value: unknown): boolean =>
+    typeof value === 'string' && value.length <= FIELDS_MAX.length && value.isWellFormed();
+  const fields = Object.entries(thrown instanceof Error ? thrown : {})
+    .filter(([key]) => isShort(key) && !NOT_FIELDS.includes(key))
+    .filter(([, value]) => isShort(value) || Number.isFinite(value) || typeof value === 'boolean');
+  return fields.length === 0 ? {} : { fields: Object.fromEntries(fields.slice(0, FIELDS_MAX.count)) as never };
 }

@@ -1,6 +1,7 @@
 /** Starts the orchestrators of a saga, and attaches to running ones. */
 
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { DurableWork } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { attach as attachGroup } from '@troupe/raft/service';
 import {
@@ -152,6 +153,7 @@ export async function start<Data, Env, Results>(
       saga: saga.name,
       findGroup: async () => group,
     });
+    system.kernel.use(DurableWork).drainOnSigint();
     monitorSagas(lifetime, handle, options.processes !== undefined);
     return handle;
   });

@@ -13,6 +13,11 @@ export interface StepContext<Data, Env, Results> {
   readonly results: Results;
   /** The idempotency key, such as `Checkout/order-1/pay`. It is the same for every attempt of the action and of its compensation. */
   readonly key: string;
+  /**
+   * The idempotency key for an outside API: a UUID that is the same in every attempt, but differs between the action, its
+   * compensation, and a later saga with the same id.
+   */
+  readonly uniqueKey: string;
   /** One more than the number of failed attempts. An attempt that a crash interrupts is repeated with its number. */
   readonly attempt: number;
   /** Increases whenever an orchestrator takes over the log. A participant can use it as a fencing token. */
@@ -39,7 +44,7 @@ export interface Step<Data, Env, Results, Result> {
   compensate?(context: CompensationContext<Data, Env, Results, NoInfer<Result>>): unknown;
   /**
    * How long one attempt of the action or the compensation may take, in milliseconds. It may be `Infinity`. An
-   * attempt that a restart interrupts continues with the time that it has left.
+   * attempt that a restart interrupts is repeated with the full timeout.
    *
    * @default 30000
    */

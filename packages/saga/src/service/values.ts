@@ -5,6 +5,7 @@
 import * as util from 'node:util';
 import { optionInvalid } from '@troupe/actors';
 import { Decoder, Encoder, valueInspector } from '@troupe/codec';
+import { isSameInput } from '@troupe/service-kit/internal';
 import { sagaError } from './errors.ts';
 
 const FORMAT_VERSION = 1;
@@ -42,5 +43,7 @@ export function decodeValue(bytes: Uint8Array | null): unknown {
 
 /** Compares two encoded values, ignoring the order of object keys. */
 export function isSameValue(a: Uint8Array, b: Uint8Array): boolean {
-  return Buffer.compare(a, b) === 0 || util.isDeepStrictEqual(decodeValue(a), decodeValue(b));
+  return (
+    Buffer.compare(a, b) === 0 || isSameInput(decodeValue(a), decodeValue(b), (part) => encodeValue('the data', part))
+  );
 }
