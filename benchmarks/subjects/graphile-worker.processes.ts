@@ -14,7 +14,8 @@ export async function jobsInProcesses(): Promise<Bench> {
   const batch: { identifier: string; payload: Job }[] = [];
   let added: Promise<unknown>;
   function enqueue(payload: Job): Promise<unknown> {
-    if (batch.push({ identifier: 'mail', payload }) === 1) added = Promise.resolve().then(() => utils.addJobs(batch.splice(0)));
+    if (batch.push({ identifier: 'mail', payload }) === 1)
+      added = Promise.resolve().then(() => utils.addJobs(batch.splice(0)));
     return added;
   }
   return { ...jobsBench({ enqueue, drained }), close: () => stack.disposeAsync() };

@@ -13,4 +13,7 @@ await run({
   preset: { worker: { connectionString, concurrentJobs: JOBS_IN_FLIGHT, maxPoolSize: 25, ...batching } },
 });
 const pool = new pg.Pool({ connectionString });
-serveJobs(() => handled, async () => (await pool.query('SELECT FROM graphile_worker.jobs LIMIT 1')).rowCount === 0);
+serveJobs(
+  () => handled,
+  async () => (await pool.query('SELECT FROM graphile_worker.jobs LIMIT 1')).rowCount === 0,
+);

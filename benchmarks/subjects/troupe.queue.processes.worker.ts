@@ -6,4 +6,7 @@ const [connectionString, ...servers] = process.argv.slice(2) as [string, ...stri
 const { queues } = await join('host', connectionString, servers);
 let handled = 0;
 queues.consume(Jobs, async () => void handled++, { concurrency: JOBS_IN_FLIGHT });
-serveJobs(() => handled, async () => (await queues.stats(Jobs)).depth === 0);
+serveJobs(
+  () => handled,
+  async () => (await queues.stats(Jobs)).depth === 0,
+);

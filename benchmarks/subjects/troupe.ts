@@ -28,7 +28,7 @@ import { snapshot } from './troupe.snapshot.ts';
 import { packedFirstReply, start, stopOnThreads } from './troupe.start.ts';
 import { storage } from './troupe.storage.ts';
 import { floods, inspected, recorded, threads } from './troupe.threads.ts';
-import { postgresWorkflow, workflow } from './troupe.workflow.ts';
+import { postgresWorkflow, shortWorkflow, workflow } from './troupe.workflow.ts';
 
 const installed = { kind: 'troupe', preload: installedRuntime } as const;
 
@@ -157,6 +157,7 @@ export const subjects: readonly Subject[] = [
     unavailable: () => withoutPostgres() ?? withoutNats(),
     suites: { queue: { 'jobs-processes-64': () => jobsInProcesses('nats') } },
   },
+  { name: 'troupe:short', ...installed, note: 'with a history of 100 entries', suites: { workflow: shortWorkflow } },
   { name: 'troupe:empty', ...installed, note: 'the conversations start empty', suites: { entities: emptyEntities } },
   { name: 'troupe:no-tell', ...installed, note: 'the debit without its tell', suites: { entities: noTellEntities } },
 ];

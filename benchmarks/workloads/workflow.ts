@@ -4,6 +4,8 @@ import { rate, type Workload } from './workload.ts';
 export const IN_FLIGHT = 64;
 export const STEPS = ['reserve', 'charge', 'ship'] as const;
 
+export const POLLING_RUNS = 8;
+
 /** Durable workflows. */
 export const WORKFLOW: readonly Workload[] = [
   {
@@ -13,6 +15,15 @@ export const WORKFLOW: readonly Workload[] = [
     results: [rate('three-steps-64', 'runs/s')],
     count: 50_000,
     warmsAfter: 2_000,
+  },
+  {
+    name: 'poll-5000',
+    about:
+      'Eight runs with 5,000 entries in their history sleep for 1.5 s, which passivates them, and then each take a step. The time counts from the common end of the sleeps until the last step has been synced to disk and run.',
+    results: [rate('poll-5000', 'steps/s')],
+    count: 3 * POLLING_RUNS,
+    fixed: true,
+    isSlow: true,
   },
 ];
 

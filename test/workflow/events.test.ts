@@ -4,11 +4,12 @@ import { define, never, setUp } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;
 
-it('parks a loop whose abandoned wait would take an event, and keeps that event', async () => {
+it('parks a loop whose wait in an async function would take an event, and keeps that event', async () => {
   const polling = (reusesWait: boolean) =>
     define(async (flow) => {
-      let wait = flow.waitFor('e');
-      while (!(await Promise.race([wait, flow.sleep(HOUR)]))) if (!reusesWait) wait = flow.waitFor('e');
+      const approval = async () => await flow.waitFor('e');
+      let wait = approval();
+      while (!(await Promise.race([wait, flow.sleep(HOUR)]))) if (!reusesWait) wait = approval();
       return await wait;
     });
   const kit = await setUp(polling(false));

@@ -5,6 +5,7 @@ import { define, never, setUp } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;
 const LARGE = 'x'.repeat(300_000);
+const HUGE = 'x'.repeat(4_200_000);
 const coded = (code: string, more: object = {}) => ({ code, ...more });
 
 describe('a run', () => {
@@ -60,12 +61,20 @@ describe('a run', () => {
     await expect(kit.workflows.send('W', 'r', 'e')).rejects.toMatchObject(coded('TROUPE_WORKFLOW_FINISHED'));
   });
 
-  it('runs a thousand steps in parallel', async () => {
+  it('is found by its status without reading other runs', async () => {
     const kit = await setUp(
-      define((flow) => Promise.all(Array.from({ length: 1_000 }, (_, at) => flow.step(`${at}`, () => at)))),
+      define(async (flow, waits: boolean) => waits && (await flow.waitFor('e')), 'W', { retention: HOUR }),
     );
-    await kit.begin();
-    expect(await kit.result()).toEqual([...Array(1_000).keys()]);
+    for (let id = 0; id < 50; id++) await kit.workflows.begin('W', id < 2, { id: `${id}` });
+    await kit.settle(kit.workflows.list({ status: 'waiting' }));
+    await kit.restart();
+    await kit.workflows.send('W', '0', 'e');
+    kit.disk.loads = 0;
+    expect(await kit.workflows.list({ status: 'waiting' })).toMatchObject([{ id: '1' }]);
+    expect(kit.disk.loads).toBeLessThan(5);
+    expect(await kit.workflows.list({ status: 'completed' })).toHaveLength(49);
+    await kit.system.advance(2 * HOUR);
+    expect(await kit.store.keys('workflow:W#completed', undefined, 10)).toEqual([]);
   });
 
   it('is listed by status in pages, and is erased after its retention', async () => {
@@ -138,26 +147,30 @@ describe('a step', () => {
     expect([await late.promise, await kit.active()]).toEqual(['TROUPE_REVOKED', 0]);
   });
 
-  it('uses no attempt in graceful stops, which do not restart its timeout', async () => {
+  it('uses no attempt in graceful stops, and is repeated with its full timeout', async () => {
     const attempts: number[] = [];
     const hang = ({ attempt }: { attempt: number }) => attempts.push(attempt) && never();
     const kit = await setUp(define((flow) => flow.step('s', hang, { timeout: 10_000, retry: { attempts: 1 } })));
     await kit.begin();
     for (let count = 0; count < 6; count++) await kit.system.advance(1_500).then(() => kit.restart());
     expect(attempts).toEqual(Array(7).fill(1));
+    await kit.system.advance(9_000);
+    expect((await kit.get())?.status).toBe('running');
     await kit.system.advance(1_100);
     expect(await kit.get()).toMatchObject({ status: 'failed', error: coded('TROUPE_WORKFLOW_STEP_TIMEOUT') });
   });
 
   it.each([
-    [LARGE, 'TROUPE_WORKFLOW_TOO_LARGE'],
+    [HUGE, 'TROUPE_WORKFLOW_TOO_LARGE'],
     [() => {}, 'TROUPE_VALUE_REFUSED'],
-  ])('is compensated, and not repeated, if its result cannot be stored (%#)', async (result, code) => {
+  ])('parks its run, and is not repeated, if its result cannot be stored (%#)', async (result, code) => {
     const calls: string[] = [];
     const options = { compensate: () => calls.push('undo') };
     const kit = await setUp(define((flow) => flow.step('s', () => calls.push('do') && result, options)));
     await kit.begin();
-    expect(await kit.result()).toMatchObject({ cause: { code } });
+    expect(await kit.result()).toMatchObject(coded('TROUPE_WORKFLOW_PARKED', { cause: { code } }));
+    expect(calls).toEqual(['do']);
+    await kit.settle(kit.workflows.cancel('W', 'r'));
     expect(calls).toEqual(['do', 'undo']);
   });
 
@@ -342,9 +355,11 @@ describe('bad input', () => {
     ['TROUPE_WORKFLOW_UNKNOWN', (flow) => flow.child('c', define(never, 'Unlisted'), 0)],
     ['TROUPE_WORKFLOW_NONDETERMINISTIC', never],
     ['TROUPE_WORKFLOW_NONDETERMINISTIC', (flow) => flow.step('t', () => flow.sleep(1), { retry: { attempts: 1 } })],
-    ['TROUPE_WORKFLOW_TOO_LARGE', async () => LARGE],
+    ['TROUPE_WORKFLOW_TOO_LARGE', async () => HUGE],
+    ['TROUPE_WORKFLOW_TOO_LARGE', async (flow) => flow.setProgress(LARGE)],
+    ['TROUPE_OPTION_INVALID', (flow) => flow.race([never()])],
     ['TROUPE_WORKFLOW_TOO_LARGE', (flow) => many(1_001, () => flow.sleep(1))],
-    ['TROUPE_WORKFLOW_TOO_LARGE', (flow) => many(10_000, () => flow.random()).then(() => flow.sleep(1))],
+    ['TROUPE_WORKFLOW_TOO_LARGE', (flow) => many(50_000, () => flow.random()).then(() => flow.sleep(1))],
   ])('parks a run with %s, which can still be compensated (%#)', async (code, misuse) => {
     const undone: unknown[] = [];
     const options = { compensate: ({ result }: { result: unknown }) => undone.push(result) };

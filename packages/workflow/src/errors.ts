@@ -1,5 +1,5 @@
 import { plainError } from '@troupe/actors';
-import type { ErrorCode } from '@troupe/protocol';
+import { type ErrorCode, isTroupeError } from '@troupe/protocol';
 import { createError, type ErrorFactory } from '@troupe/service-kit';
 import { StepRejection } from '@troupe/service-kit/internal';
 import type { RunError } from './history.ts';
@@ -11,22 +11,26 @@ export const WORKFLOW_ERRORS = {
   TROUPE_WORKFLOW_NOT_FOUND: 'The workflow has no run with this id. It never began, or its retention has ended.',
   TROUPE_WORKFLOW_ID_CONFLICT: 'A run with this id has another input or parent. It was not changed. Use another id.',
   TROUPE_WORKFLOW_TOO_LARGE:
-    'An input, an event, a result, the pending operations or the history of a run exceed their limit. Store large data elsewhere, and split long runs into child workflows.',
+    'An input, an event, a result, the pending operations or the history of a run exceed their limit. Store large data elsewhere, and use `flow.continueAsNew` or child workflows for long runs.',
   TROUPE_WORKFLOW_STEP_DUPLICATE:
     'A run used one name for two steps or children, and is parked. Add a loop index to the name, deploy, and retry the run.',
   TROUPE_WORKFLOW_WAIT_DUPLICATE:
     'A run called `flow.waitFor` while an earlier call still waited for that event, and is parked. Await the earlier promise again, deploy, and retry the run.',
   TROUPE_WORKFLOW_NONDETERMINISTIC:
-    'The function no longer matches the history of a run, or it awaited something other than `flow`. The run is parked. Restore the code or guard the change with `flow.version`, and retry the run.',
-  TROUPE_WORKFLOW_STEP_TIMEOUT: 'An attempt of a step exceeded its `timeout`. It may still take effect.',
+    'The function no longer matches the history of a run, it awaited something other than `flow`, or a step called `flow`. The run is parked. Restore the code or guard the change with `flow.version`, and retry the run.',
+  TROUPE_WORKFLOW_STEP_TIMEOUT:
+    'An attempt of a step exceeded its `timeout` or `heartbeatTimeout`. It may still take effect.',
   TROUPE_WORKFLOW_STEP_CRASHED:
     'A step or a function ended its thread repeatedly, and its run is parked. Fix the code, and retry the run.',
   TROUPE_WORKFLOW_EVENT_TIMEOUT:
     'No event arrived within the `timeout` of `flow.waitFor`. Catch it to continue the run.',
   TROUPE_WORKFLOW_FAILED: 'The function of the run threw the error in `cause`. Its steps have been compensated.',
-  TROUPE_WORKFLOW_CANCELLED: 'The run was cancelled. Its steps are compensated.',
+  TROUPE_WORKFLOW_CANCELLED:
+    'The run was cancelled, and its steps are compensated. A step or child that loses a `flow.race` also rejects with it.',
   TROUPE_WORKFLOW_TERMINATED: 'The run was terminated. Its steps were not compensated.',
   TROUPE_WORKFLOW_PARKED: 'The run waits for an operator, for the reason in `cause`. Retry, cancel or terminate it.',
+  TROUPE_WORKFLOW_FEATURE_UNAVAILABLE:
+    'The call needs Troupe 0.3 in every process of the cluster. Finish the upgrade, and repeat it.',
   TROUPE_WORKFLOW_FINISHED: 'The run has ended or is compensating, so the call had no effect. Read its status.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
@@ -46,6 +50,9 @@ export const unknownWorkflow = (workflow: string): Error =>
     `The workflow '${workflow.slice(0, 128)}' was not passed to workflow.start. List it in every process.`,
   );
 
+export const AWAITS_OTHER =
+  'The function awaited something other than flow. Move I/O and timers into steps, and retry the run.';
+
 /** Names a run in a message, such as `Order "order-1"`. */
 export const nameOf = (workflow: string, id: string): string => `${workflow} ${JSON.stringify(id.slice(0, 64))}`;
 
@@ -61,9 +68,10 @@ export function storeError(thrown: unknown, step?: string, causes: number = CAUS
     name: cut(name),
     message: cut(message),
     ...(code !== undefined && { code: typeof code === 'string' ? cut(code) : code }),
+    ...(isTroupeError(thrown) && { kind: thrown.kind }),
     ...(stack !== undefined && { stack: cut(stack) }),
     ...(source !== undefined && { step: source }),
-    ...(cause !== undefined && causes > 0 && { cause: storeError(cause, undefined, causes - 1) }),
+    ...(cause !== undefined && causes > 0 && { cause: storeError((thrown as Error).cause, undefined, causes - 1) }),
   };
 }
 
@@ -71,13 +79,13 @@ export function storeError(thrown: unknown, step?: string, causes: number = CAUS
 const steps = new WeakMap<object, string>();
 
 /** Makes an error from its stored fields. The first execution and every replay see the same one. */
-export function restoreError({ name, message, code, stack, step, cause: stored }: RunError): Error {
+export function restoreError({ name, message, code, kind, stack, step, cause: stored }: RunError): Error {
   const options = stored && { cause: restoreError(stored) };
   const error =
     code === 'TROUPE_SAGA_STEP_REJECTED'
       ? new StepRejection(message, options)
       : String(code).startsWith('TROUPE_')
-        ? createError(code as ErrorCode, message, {}, options?.cause, KINDS[code as ErrorCode])
+        ? createError(code as ErrorCode, message, {}, options?.cause, kind ?? KINDS[code as ErrorCode])
         : Object.assign(new Error(message, options), { name }, code !== undefined && { code });
   if (stack !== undefined) error.stack = stack;
   if (step !== undefined) steps.set(error, step);
@@ -85,11 +93,11 @@ export function restoreError({ name, message, code, stack, step, cause: stored }
 }
 
 /** Like `restoreError`, but prefers the decoded copy of the error, which has its class and fields. */
-export function restoreThrown(stored: RunError, copy: unknown): Error {
+export function restoreThrown(stored: RunError, copy: unknown, isRejected = false): Error {
   const reduced = restoreError(stored);
   if (!(copy instanceof Error)) return reduced;
   // In both forms, a `StepRejection` has its class and a cause that was a string is an error.
-  if (reduced instanceof StepRejection && !(copy instanceof StepRejection))
+  if ((isRejected || reduced instanceof StepRejection) && !(copy instanceof StepRejection))
     Object.setPrototypeOf(copy, StepRejection.prototype);
   if (typeof copy.cause === 'string') copy.cause = reduced.cause;
   if (stored.step !== undefined) steps.set(copy, stored.step);

@@ -21,6 +21,21 @@ export type AnyWorkflow = Workflow<any, unknown>;
 export interface StepContext {
   /** The idempotency key. It is the same in every attempt of the step and of its compensation. */
   readonly key: string;
+  /**
+   * The idempotency key for an outside API: a UUID that is the same in every attempt, but differs between the step, its
+   * compensation, and a later run with the same id.
+   */
+  readonly uniqueKey: string;
+  /** The last checkpoint that an earlier attempt saved with `heartbeat`, or undefined. */
+  readonly checkpoint: unknown;
+  /**
+   * Restarts the `heartbeatTimeout`, and saves a checkpoint of up to 64 KiB if one is given. It resolves once that is
+   * saved, and need not be awaited. No checkpoint is saved while the cluster has a process of Troupe 0.2.
+   *
+   * @throws TROUPE_VALUE_REFUSED, TROUPE_WORKFLOW_TOO_LARGE
+   * @throws (rejects) the reason of `signal`, once it has aborted
+   */
+  readonly heartbeat: (checkpoint?: unknown) => Promise<void>;
   /** One more than the number of failed attempts. */
   readonly attempt: number;
   /** Aborts when the attempt times out, when the run is cancelled or ends, and when it moves or stops. */
@@ -45,15 +60,17 @@ export interface UndoOptions<Result> {
 
 /** Options of `flow.step`. */
 export interface StepOptions<Result> extends UndoOptions<Result> {
-  /** How long one attempt of the step or of its compensation may take, in milliseconds. It may be Infinity. @default 30000 */
+  /** How long one attempt of the step or of its compensation may take, in milliseconds. It may be Infinity. @default 30000, or Infinity with `heartbeatTimeout` */
   readonly timeout?: number;
+  /** Fails an attempt that does not call `heartbeat` for this many milliseconds. @default Infinity */
+  readonly heartbeatTimeout?: number;
   /** The retries of the step. @default { attempts: 3 } */
   readonly retry?: RetryOptions;
 }
 
 /** Options of `flow.child`. The compensation runs only for a child that has completed. */
 export interface ChildOptions<Result> extends UndoOptions<Result> {
-  /** The id of the child's run. @default the parent's id, a slash and the name */
+  /** The id of the child's run. `flow.child` rejects while another run has it. @default the parent's id, a slash and the name */
   readonly id?: string;
 }
 
@@ -75,7 +92,7 @@ export interface Flow {
    * in parallel.
    *
    * @param name Unique in the run, with at most 128 characters.
-   * @throws (rejects) a copy of the last attempt's error, with its name, message, code and cause
+   * @throws (rejects) a copy of the last attempt's error, with its class, fields and cause
    */
   step<Result>(
     name: string,
@@ -85,8 +102,8 @@ export interface Flow {
   /** Resolves after `delay` milliseconds, even if the process restarts in the meantime. */
   sleep(delay: number): Promise<void>;
   /**
-   * Resolves with the oldest event of this name that the run has not received yet. A call that loses a race stays
-   * pending, so await its promise again. Another call for that name would park the run.
+   * Resolves with the oldest event of this name that the run has not received yet. An event that arrives
+   * after the timeout is kept for the next call. Only calls without an `await` between them may wait for one name together.
    *
    * @throws (rejects) TROUPE_WORKFLOW_EVENT_TIMEOUT
    */
@@ -103,7 +120,40 @@ export interface Flow {
     input: NoInfer<Input>,
     options?: ChildOptions<NoInfer<Output>>,
   ): Promise<Output>;
-  /** Returns the recorded time of the start, result or event that the function is reacting to, in milliseconds since the Unix epoch. */
+  /**
+   * Starts a detached child, and resolves with its id once it is saved. It continues when this run ends or is cancelled.
+   *
+   * @param name Unique among the steps and children of the run.
+   * @throws (rejects) TROUPE_WORKFLOW_ID_CONFLICT
+   */
+  begin<Input>(
+    name: string,
+    workflow: Workflow<Input, unknown>,
+    input: NoInfer<Input>,
+    options?: Pick<ChildOptions<never>, 'id'>,
+  ): Promise<string>;
+  /**
+   * Settles like the operation that ended first, and withdraws the others unless other code awaits them. A withdrawn wait
+   * leaves its event to the next one. A withdrawn sleep or wait resumes with its deadline if it is awaited again. A step
+   * is aborted and a child is cancelled, so race them with `Promise.race` if they should continue.
+   *
+   * @param operations Up to 1,000 promises of steps, sleeps, waits or children, with or without `then` and `catch`.
+   * @example
+   * ```ts
+   * const approver = await flow.race([flow.waitFor('approval'), flow.sleep(86_400_000)]);
+   * ```
+   */
+  race<const Operations extends readonly Promise<unknown>[]>(
+    operations: Operations,
+  ): Promise<Awaited<Operations[number]>>;
+  /**
+   * Calls the function again with this input and an empty history. The run keeps its id, its progress and the events that
+   * it has not received. Pending operations are aborted, and earlier steps can no longer be compensated. Return the promise.
+   */
+  continueAsNew(input?: unknown): Promise<never>;
+  /** Publishes a value of up to 64 KiB to `workflows.get` and `workflows.watch`. Adding a call needs no `version`. */
+  setProgress(progress: unknown): void;
+  /** Returns the recorded time at which the function got its latest input, in milliseconds since the Unix epoch. */
   now(): number;
   /** Returns a recorded random number in [0, 1). */
   random(): number;

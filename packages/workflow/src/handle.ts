@@ -1,25 +1,36 @@
-import { optionInvalid } from '@troupe/actors';
+import { isDeepStrictEqual } from 'node:util';
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityRef } from '@troupe/entity';
-import { decodeOn, EntityServiceHandle, kernelOf } from '@troupe/entity/extension';
+import {
+  decodeOn,
+  EntityServiceHandle,
+  kernelOf,
+  type PostgresClient,
+  readStates,
+  tellInTransaction,
+} from '@troupe/entity/extension';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
   createError,
   type Lifetime,
+  limitedCall,
   mustBeInteger,
   type RequestOptions,
   TIMEOUT_DEFAULT,
   withinLimits,
 } from '@troupe/service-kit';
-import { nameOf, unknownWorkflow } from './errors.ts';
+import { nameOf, unknownWorkflow, workflowError } from './errors.ts';
 import type { AnyWorkflow, Workflow } from './flow.ts';
-import { type HistoryEntry, operationsOf, readTurns } from './history.ts';
-import { encode, mustBeId, mustBeName } from './limits.ts';
+import { entriesOf, type HistoryEntry } from './history.ts';
+import { generationOf, readTurns } from './items.ts';
+import { BYTES_MAX, encode, mustBeId, mustBeName } from './limits.ts';
+import { RunReader } from './run-reader.ts';
 import {
   describeRun,
   failureOf,
-  hasOutcome,
   notFound,
   type RunInfo,
   type RunProtocol,
@@ -29,17 +40,26 @@ import {
   STATUSES,
   typeOf,
 } from './run-state.ts';
+import { OVERLAPS, type Schedule, type ScheduleInfo, type ScheduleProtocol, Schedules } from './schedules.ts';
+import { StatusIndex } from './status-index.ts';
 
 /** Options of `begin` and `run`. */
 export interface BeginOptions extends RequestOptions {
   /** Identifies the run among those of its workflow, with at most 512 bytes of UTF-8. @default a random id */
   readonly id?: string;
+  /**
+   * A `pg` client inside a transaction on the store's database. The run begins if, and only if, that transaction commits.
+   * A conflict of ids is then only logged. `run` rejects this option, because it would wait for its own commit.
+   */
+  readonly transaction?: PostgresClient;
 }
 
 /** Options of `send`. */
-export interface SendOptions extends RequestOptions {
-  /** Makes the call safe to repeat. A run remembers its last 64 ids, and up to 1,024 of the last ten minutes. */
+export interface SendOptions<Input = unknown> extends RequestOptions {
+  /** Makes the call safe to repeat, for as long as an entity keeps its ids. It belongs to one event name and one run. */
   readonly requestId?: string;
+  /** Begins the run with this input if it does not exist, in the same save. An existing run keeps its own input. */
+  readonly begin?: { readonly input: Input };
 }
 
 /** Options of `list`. The timeout applies to each read of the store. */
@@ -57,8 +77,7 @@ export interface ListOptions extends RequestOptions {
 /** A workflow with this output, and any input. */
 export type WorkflowOf<Output> = Workflow<Parameters<AnyWorkflow['run']>[1], Output>;
 
-/** The bounds on the delay before `result` reaches for a run again, in milliseconds. */
-const RECONNECT = { min: 20, max: 1_000 } as const;
+const INDEX_TIMEOUT = 1_000;
 
 /** A handle to the workflows of a process, returned by `start` and `attach`. Its methods take a workflow or its name. */
 export class Workflows extends EntityServiceHandle {
@@ -86,10 +105,18 @@ export class Workflows extends EntityServiceHandle {
     input: NoInfer<Input>,
     options: BeginOptions = {},
   ): Promise<string> {
-    const limits = limitsOf('workflows.begin', options, ['id']);
-    const { id = this.#lifetime.host.randomId() } = options;
+    const limits = limitsOf('workflows.begin', options, ['id', 'transaction']);
+    const { id = this.#lifetime.host.randomId(), transaction } = options;
+    const [{ ask }, payload] = [this.#ref(workflow, id), { input: encode('the input of a run', input) }];
     try {
-      await this.#ref(workflow, id).ask.begin({ input: encode('the input of a run', input) }, limits);
+      if (transaction === undefined) await ask.begin(payload, limits);
+      else
+        await tellInTransaction(this.#lifetime.host.owner, transaction, {
+          type: typeOf(this.#nameOf(workflow)),
+          key: id,
+          kind: 'begin',
+          payload,
+        });
       return id;
     } catch (error) {
       throw isTroupeError(error) && error.kind === 'outcome-unknown' ? withId(error, id) : error;
@@ -102,6 +129,7 @@ export class Workflows extends EntityServiceHandle {
     input: NoInfer<Input>,
     options: BeginOptions = {},
   ): Promise<Output> {
+    checkRequestOptions('workflows.run', options, ['id']);
     const { host } = this.#lifetime;
     const startedAt = host.now();
     const id = await this.begin(workflow, input, options);
@@ -130,28 +158,44 @@ export class Workflows extends EntityServiceHandle {
   ): Promise<Output> {
     checkRequestOptions('workflows.result', options);
     const [name, ref] = [this.#nameOf(workflow), this.#ref(workflow, id)];
-    const { timeout = Infinity, signal } = options;
-    const wait: Wait = { isOver: false, stream: undefined };
-    const giveUp = (reason: string): Error =>
-      reason === 'timeout'
-        ? createError('TROUPE_SERVICE_TIMEOUT', `${nameOf(name, id)} did not end within ${timeout} ms. It continues.`)
-        : createError(
-            'TROUPE_SERVICE_CANCELLED',
-            `The wait for ${nameOf(name, id)} was cancelled.`,
-            {},
-            signal?.reason,
-          );
-    const stop = (): void => void wait.stream?.return?.();
-    const stopListening = this.#lifetime.onClose(stop);
+    const reader = new RunReader(this.#lifetime, ref, 'outcome');
     try {
-      const state = await withinLimits(this.#lifetime.host, timeout, signal, () => this.#outcome(ref, wait), giveUp);
-      if (state.turns === 0) throw notFound(name, id);
-      if (state.output === undefined) throw failureOf(name, id, state);
-      return this.#decode(state.output) as Output;
+      return await this.#wait(name, id, options, async () => {
+        const { state, output } = await reader.next();
+        if (state.turns === 0) throw notFound(name, id);
+        if (output === undefined) throw failureOf(name, id, state, (bytes) => this.#decode(bytes));
+        return this.#decode(output) as Output;
+      });
     } finally {
-      wait.isOver = true;
-      stopListening();
-      stop();
+      reader.close();
+    }
+  }
+
+  /**
+   * Yields the saved state of a run now, and whenever its status or progress changes, until it has ended. A slow reader
+   * skips to the latest state. Like `result`, it has no timeout by default, and outlasts crashes and moves.
+   *
+   * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND
+   */
+  async *watch<Output = unknown>(
+    workflow: WorkflowOf<Output> | string,
+    id: string,
+    options: RequestOptions = {},
+  ): AsyncGenerator<RunInfo<Output>, void> {
+    checkRequestOptions('workflows.watch', options);
+    const [name, ref, { host }] = [this.#nameOf(workflow), this.#ref(workflow, id), this.#lifetime];
+    this.#mustBeUpgraded('watch a run');
+    const [reader, startedAt] = [new RunReader(this.#lifetime, ref, 'changes'), host.now()];
+    try {
+      for (let last: RunState | undefined; last?.endedAt === undefined; ) {
+        const { state, output } = await this.#wait(name, id, options, () => reader.next(), host.now() - startedAt);
+        if (state.turns === 0) throw notFound(name, id);
+        if (state.status !== last?.status || !isDeepStrictEqual(state.progress, last.progress))
+          yield this.#describe(name, id, state, output);
+        last = state;
+      }
+    } finally {
+      reader.close();
     }
   }
 
@@ -161,22 +205,28 @@ export class Workflows extends EntityServiceHandle {
     id: string,
     options: RequestOptions = {},
   ): Promise<RunInfo<Output> | undefined> {
-    const state = await this.#ref(workflow, id).ask.get(undefined, limitsOf('workflows.get', options));
-    const output = (state.output && this.#decode(state.output)) as Output;
-    return state.turns === 0 ? undefined : describeRun(this.#nameOf(workflow), id, state, output);
+    const [{ ask }, limits] = [this.#ref(workflow, id), limitsOf('workflows.get', options)];
+    const state = await ask.get(undefined, limits);
+    const output = state.hasLargeOutput ? await ask.output(undefined, limits) : state.output;
+    return state.turns === 0 ? undefined : this.#describe(this.#nameOf(workflow), id, state, output);
   }
 
   /**
-   * Resolves with the operations and events of a run, in the order in which they began.
+   * Resolves with the operations and events of a run since it last continued as new, in the order in which they began.
    *
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND
    */
   async history(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<HistoryEntry[]> {
     const [{ ask }, limits] = [this.#ref(workflow, id), limitsOf('workflows.history', options)];
     const { endedAt } = await ask.get(undefined, limits);
-    const turns = await readTurns((after) => ask.items(after, limits));
+    // If the run continues as new meanwhile, the history ends with the pages that have been read.
+    const range = async (after?: string): Promise<[string, unknown][]> =>
+      (await ask.items(after, limits)).filter(
+        ([key]) => after === undefined || generationOf(key) === generationOf(after),
+      );
+    const turns = await readTurns(range, (bytes) => this.#decode(bytes));
     if (turns.length === 0) throw notFound(this.#nameOf(workflow), id);
-    return operationsOf(turns).map(({ index: _index, needsCompensation: _needs, bytes, ...entry }) => ({
+    return entriesOf(turns).map(({ index: _index, needsCompensation: _needs, bytes, ...entry }) => ({
       ...entry,
       ...(bytes && { value: this.#decode(bytes) }),
       ...(entry.status === 'pending' && endedAt !== undefined && { status: 'abandoned' }),
@@ -184,8 +234,8 @@ export class Workflows extends EntityServiceHandle {
   }
 
   /**
-   * Resolves with a page of runs, ordered by workflow and id. It reads the record of each run that it passes, and
-   * activates none. A page that is shorter than `limit` is the last.
+   * Resolves with a page of runs, ordered by workflow and id. Runs are indexed by status. A page
+   * that is shorter than `limit` is the last.
    */
   async list(options: ListOptions = {}): Promise<RunInfo[]> {
     const limits = limitsOf('workflows.list', options, ['workflow', 'status', 'after', 'limit']);
@@ -198,10 +248,11 @@ export class Workflows extends EntityServiceHandle {
     const runs: RunInfo[] = [];
     for (const name of workflow === undefined ? this.workflows : [this.#nameOf(workflow)]) {
       if (after !== undefined && name < after.workflow) continue;
-      for await (const [id, state] of this.states<RunState>(
-        typeOf(name),
-        limits,
+      for await (const [id, state] of this.#states(
+        name,
+        status,
         name === after?.workflow ? after.id : undefined,
+        limits,
       ))
         if ((status ?? state.status) === state.status && runs.push(describeRun(name, id, state)) === limit) return runs;
     }
@@ -213,17 +264,26 @@ export class Workflows extends EntityServiceHandle {
    *
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND, TROUPE_WORKFLOW_FINISHED, TROUPE_WORKFLOW_TOO_LARGE
    */
-  async send(
-    workflow: AnyWorkflow | string,
+  async send<Input = unknown>(
+    workflow: Workflow<Input, unknown> | string,
     id: string,
     name: string,
     payload?: unknown,
-    options: SendOptions = {},
+    options: SendOptions<NoInfer<Input>> = {},
   ): Promise<void> {
-    const limits = limitsOf('workflows.send', options, ['requestId']);
+    const limits = limitsOf('workflows.send', options, ['requestId', 'begin']);
     mustBeName('the name of an event', name);
-    const event = { name, value: encode(`the event '${name}'`, payload) };
-    await this.#ref(workflow, id).ask.event(event, { ...options, ...limits });
+    const { begin, ...others } = options;
+    if (begin !== undefined) {
+      mustHaveOnly('begin', begin, ['input']);
+      this.#mustBeUpgraded('begin a run with an event');
+    }
+    const event = {
+      name,
+      value: encode(`the event '${name}'`, payload),
+      ...(begin && { input: encode('the input of a run', begin.input) }),
+    };
+    await this.#ref(workflow, id).ask.event(event, { ...others, ...limits });
   }
 
   /**
@@ -245,7 +305,8 @@ export class Workflows extends EntityServiceHandle {
   }
 
   /**
-   * Continues a parked run with the current code. It is parked again if the cause remains.
+   * Continues a parked run with the current code. It is parked again if the cause remains. A step whose failure parked
+   * the run immediately runs again, unless the function now catches that failure.
    *
    * @returns whether the run was parked
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND
@@ -254,34 +315,106 @@ export class Workflows extends EntityServiceHandle {
     return await this.#ref(workflow, id).ask.retry(undefined, limitsOf('workflows.retry', options));
   }
 
-  async #outcome(ref: EntityRef<RunProtocol>, wait: Wait): Promise<RunState> {
-    for (let delay: number = RECONNECT.min; ; delay = Math.min(2 * delay, RECONNECT.max)) {
-      this.#mustBeOpen();
-      try {
-        wait.stream = ref.stream.outcome()[Symbol.asyncIterator]();
-        const { value } = await wait.stream.next();
-        if (value !== undefined) return value;
-      } catch (error) {
-        const isTransient = isTroupeError(error) && ['unavailable', 'timeout', 'outcome-unknown'].includes(error.kind);
-        if (isTroupeError(error, 'TROUPE_STOPPED')) return await this.#outcomeWhileStopping(ref, error);
-        if (!isTransient) throw error;
-      }
-      this.#mustBeOpen();
-      await this.#lifetime.host.sleep(delay);
-      if (wait.isOver) throw createError('TROUPE_SERVICE_CANCELLED', 'The caller has stopped waiting.');
-    }
+  /**
+   * Creates or replaces a schedule, of which a workflow can have 100. It is safe to repeat at every start. Its runs have
+   * ids such as `nightly@2030-01-01T03:00:00.000Z`. Times that were missed during an outage start one run in total.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_WORKFLOW_TOO_LARGE
+   */
+  async schedule<Input>(
+    workflow: Workflow<Input, unknown> | string,
+    name: string,
+    schedule: Schedule<NoInfer<Input>>,
+    options: RequestOptions = {},
+  ): Promise<void> {
+    mustBeName('the name of a schedule', name);
+    mustHaveOnly('a schedule', schedule, ['cron', 'timeZone', 'input', 'overlap']);
+    const { cron, timeZone = 'UTC', overlap = 'skip' } = schedule;
+    if (!OVERLAPS.includes(overlap)) throw optionInvalid('overlap', `one of ${OVERLAPS.join(', ')}`, overlap);
+    const input = encode('the input of a schedule', schedule.input, BYTES_MAX.scheduledInput);
+    await this.#schedules(workflow).set(
+      { name, cron, timeZone, overlap, input },
+      limitsOf('workflows.schedule', options),
+    );
   }
 
-  /** A stopping system has no streams, but its actors may still wait for a short run. */
-  async #outcomeWhileStopping(ref: EntityRef<RunProtocol>, stopped: unknown): Promise<RunState> {
-    for (let delay: number = RECONNECT.min; delay <= RECONNECT.max; delay *= 1.25) {
-      this.#mustBeOpen();
-      const state = await ref.ask.get(undefined, { timeout: TIMEOUT_DEFAULT });
-      if (hasOutcome(state)) return state;
-      if (state.status === 'waiting') break;
-      await this.#lifetime.host.sleep(delay);
-    }
-    throw stopped;
+  /** Removes a schedule. Its runs continue. @returns whether it existed */
+  async unschedule(workflow: AnyWorkflow | string, name: string, options: RequestOptions = {}): Promise<boolean> {
+    mustBeName('the name of a schedule', name);
+    return await this.#schedules(workflow).remove(name, limitsOf('workflows.unschedule', options));
+  }
+
+  /** Resolves with the schedules of a workflow. */
+  async schedules<Input = unknown>(
+    workflow: Workflow<Input, unknown> | string,
+    options: RequestOptions = {},
+  ): Promise<ScheduleInfo<Input>[]> {
+    const all = await this.#schedules(workflow).list(undefined, limitsOf('workflows.schedules', options));
+    return all.map((schedule) => ({ ...schedule, input: this.#decode(schedule.input) as never }));
+  }
+
+  #schedules(workflow: AnyWorkflow | string): EntityRef<ScheduleProtocol>['ask'] {
+    this.#mustBeOpen();
+    this.#mustBeUpgraded('use schedules');
+    return Schedules.refOn(this.#kernel as never, this.#nameOf(workflow)).ask;
+  }
+
+  /** Yields at least the runs with this status. */
+  async *#states(
+    workflow: string,
+    status: RunStatus | undefined,
+    first: string | undefined,
+    limits: RequestOptions,
+  ): AsyncIterable<readonly [string, RunState]> {
+    const label = status && (await this.#isIndexed(workflow, limits)) ? status : undefined;
+    if (label === undefined) return yield* this.states<RunState>(typeOf(workflow), limits, first);
+    const next = (after: string | undefined) =>
+      limitedCall(this.#lifetime.host, 'workflows.list', limits, () =>
+        readStates<RunState>(this.#kernel, typeOf(workflow), after, label),
+      );
+    for (let page = await next(first); page.last !== undefined; page = await next(page.last)) yield* page.states;
+  }
+
+  /** A list needs only the store, so it reads all records if the index's entity does not answer soon. */
+  async #isIndexed(workflow: string, { timeout = TIMEOUT_DEFAULT }: RequestOptions): Promise<boolean> {
+    if (this.#lifetime.isClosed || !clusterSupports(this.#kernel, '0.3')) return false;
+    const { ask } = StatusIndex.refOn(this.#kernel as never, workflow);
+    return await ask.isComplete(undefined, { timeout: Math.min(timeout, INDEX_TIMEOUT) }).catch(() => false);
+  }
+
+  #wait<T>(
+    workflow: string,
+    id: string,
+    { timeout = Infinity, signal }: RequestOptions,
+    read: () => Promise<T>,
+    elapsed = 0,
+  ): Promise<T> {
+    const giveUp = (reason: string): Error =>
+      reason === 'timeout'
+        ? createError(
+            'TROUPE_SERVICE_TIMEOUT',
+            `${nameOf(workflow, id)} did not end within ${timeout} ms. It continues.`,
+          )
+        : createError(
+            'TROUPE_SERVICE_CANCELLED',
+            `The wait for ${nameOf(workflow, id)} was cancelled.`,
+            {},
+            signal?.reason,
+          );
+    return withinLimits(this.#lifetime.host, Math.max(0, timeout - elapsed), signal, read, giveUp);
+  }
+
+  #describe<Output>(workflow: string, id: string, state: RunState, output: Uint8Array | undefined): RunInfo<Output> {
+    const info = describeRun(workflow, id, state, (output && this.#decode(output)) as Output);
+    return state.progress === undefined ? info : { ...info, progress: this.#decode(state.progress) };
+  }
+
+  #mustBeUpgraded(action: string): void {
+    if (clusterSupports(this.#kernel, '0.3')) return;
+    throw workflowError(
+      'TROUPE_WORKFLOW_FEATURE_UNAVAILABLE',
+      `Cannot ${action} while the cluster has a process of Troupe 0.2. Finish the upgrade.`,
+    );
   }
 
   #mustBeOpen(): void {
@@ -305,11 +438,6 @@ export class Workflows extends EntityServiceHandle {
   #decode(bytes: Uint8Array): unknown {
     return decodeOn(this.#kernel, 'workflow', bytes);
   }
-}
-
-interface Wait {
-  isOver: boolean;
-  stream: AsyncIterator<RunState> | undefined;
 }
 
 /** Validates the options of a call, and returns those of its ask. */

@@ -3,7 +3,7 @@
  * function made until it had to wait again. A replay gives the function the same inputs in the same order.
  */
 
-import type { EntityItems } from '@troupe/entity';
+import type { ErrorKind } from '@troupe/protocol';
 
 /** The stored fields of an error. Texts are cut to 2,048 characters. */
 export interface RunError {
@@ -13,6 +13,8 @@ export interface RunError {
   readonly message: string;
   /** Its `code`, if it has one. */
   readonly code?: string | number;
+  /** Its `kind`, if it is an error of Troupe. */
+  readonly kind?: ErrorKind;
   /** Its stack trace. */
   readonly stack?: string;
   /** The step or child that it came from. */
@@ -27,7 +29,7 @@ export interface HistoryEntry {
   readonly kind: 'start' | 'step' | 'sleep' | 'wait' | 'child' | 'random' | 'version' | 'event' | 'compensation';
   /** The name of the step, child, event or marker. Other entries have an empty name. */
   readonly name: string;
-  /** An operation is `abandoned` if the run ended or began to compensate first. */
+  /** An operation is `abandoned` if it was withdrawn, or if the run ended or began to compensate first. */
   readonly status: 'pending' | 'completed' | 'failed' | 'abandoned';
   /** When the function called it. */
   readonly startedAt: number;
@@ -48,6 +50,7 @@ export interface Command {
   readonly kind: 'step' | 'sleep' | 'wait' | 'child' | 'random';
   readonly name: string;
   readonly hasCompensation?: true;
+  readonly isDetached?: true;
   readonly number?: number;
   readonly child?: NonNullable<HistoryEntry['child']>;
 }
@@ -55,8 +58,19 @@ export interface Command {
 /** What the function did in one turn. */
 export interface Decisions {
   readonly commands: Command[];
-  /** The waits that have received an event. */
+  /** The waits that have received an event, and the sleeps that had ended when they were resumed. */
   received?: number[];
+  /** The sleeps and waits that have lost a race, and those that are awaited again after that. */
+  withdrawn?: number[];
+  resumed?: number[];
+  /** The steps and children that have lost a `flow.race`. */
+  aborted?: number[];
+  /** The value of `flow.now()`, if the turn ran later than its input arrived. */
+  readonly at?: number;
+  /** Set if release 0.2 would have run the turn differently. A turn without it is replayed as that release did. */
+  hasNewRules?: true;
+  /** Set if the input, the failure of a step, was annulled by a retry of the run. */
+  readonly isVoid?: true;
   versions?: [name: string, version: number][];
 }
 
@@ -70,6 +84,9 @@ export interface Outcome {
   readonly thrown?: Uint8Array | undefined;
   readonly attempts?: number;
   readonly hasNoEffect?: boolean;
+  readonly isRejected?: boolean | undefined;
+  /** Set if the step succeeded, and the error is about its result. */
+  readonly isUnstorable?: boolean | undefined;
 }
 
 export type Input =
@@ -88,22 +105,11 @@ export interface Turn {
 /** Converts between the index of an operation and that of its compensation. */
 export const counterpart = (index: number): number => -1 - index;
 
-export const turnKey = (index: number): string => String(index).padStart(8, '0');
-/** The item for decisions that were made after their turn was saved. It sorts directly after the turn. */
-export const decisionsKey = (index: number): string => `${turnKey(index)}+`;
-
-/** Reads all turns. `range` returns the items after a key. */
-export async function readTurns(range: (after?: string) => ReturnType<EntityItems['range']>): Promise<Turn[]> {
-  const turns: Turn[] = [];
-  for (let page = await range(); page.length > 0; page = await range(page.at(-1)?.[0]))
-    for (const [key, item] of page)
-      if (key.endsWith('+')) (turns.at(-1) as Turn).decisions = item as Decisions;
-      else turns.push(item as Turn);
-  return turns;
-}
+/** Returns the encoded value of a start or an event. */
+export const payloadOf = (turn: Turn | undefined): Uint8Array => ((turn as Turn).input as Outcome).value as Uint8Array;
 
 /** An entry while the turns are folded. `bytes` is its encoded value. */
-export type Operation = { -readonly [K in keyof HistoryEntry]: HistoryEntry[K] } & {
+export type Entry = { -readonly [K in keyof HistoryEntry]: HistoryEntry[K] } & {
   index?: number;
   bytes?: Uint8Array | undefined;
   /** Undefined if no compensation was recorded. Later code may have added one. */
@@ -111,14 +117,14 @@ export type Operation = { -readonly [K in keyof HistoryEntry]: HistoryEntry[K] }
 };
 
 /** Folds turns into operations, in the order in which they began. */
-export function operationsOf(turns: readonly Turn[]): Operation[] {
-  const operations: Operation[] = [];
-  const byIndex = new Map<number, Operation>();
+export function entriesOf(turns: readonly Turn[]): Entry[] {
+  const operations: Entry[] = [];
+  const byIndex = new Map<number, Entry>();
   let calls = 0;
-  for (const { at, input, decisions } of turns) {
+  for (const { at, input, decisions } of turns.filter((turn) => !turn.decisions?.isVoid)) {
     const done = { status: 'completed', startedAt: at, endedAt: at } as const;
-    const begin = (index: number, fields: Pick<Operation, 'kind' | 'name'> & Partial<Operation>): void => {
-      const operation: Operation = { status: 'pending', startedAt: at, index, ...fields };
+    const begin = (index: number, fields: Pick<Entry, 'kind' | 'name'> & Partial<Entry>): void => {
+      const operation: Entry = { status: 'pending', startedAt: at, index, ...fields };
       operations.push(operation);
       byIndex.set(index, operation);
     };
@@ -126,7 +132,7 @@ export function operationsOf(turns: readonly Turn[]): Operation[] {
     else if (input.type === 'event') operations.push({ kind: 'event', name: input.name, ...done, bytes: input.value });
     else if (input.type === 'compensation')
       begin(input.index, { kind: 'compensation', name: byIndex.get(counterpart(input.index))?.name ?? '' });
-    else end(byIndex.get(input.index) as Operation, input, at);
+    else end(byIndex.get(input.index) as Entry, input, at);
     for (const [name, value] of decisions?.versions ?? []) operations.push({ kind: 'version', name, ...done, value });
     for (const { kind, name, hasCompensation, number, child } of decisions?.commands ?? [])
       begin(calls++, {
@@ -136,13 +142,22 @@ export function operationsOf(turns: readonly Turn[]): Operation[] {
         ...(child && { child }),
         ...(kind === 'random' && { ...done, value: number }),
       });
-    for (const index of decisions?.received ?? [])
-      Object.assign(byIndex.get(index) as Operation, { status: 'completed', endedAt: at });
+    if (decisions !== undefined) applyChanges(byIndex, decisions, at);
   }
   return operations;
 }
 
-function end(operation: Operation, { value, error, attempts, hasNoEffect }: Outcome, at: number): void {
+function applyChanges(
+  byIndex: Map<number, Entry>,
+  { received = [], withdrawn = [], resumed = [] }: Decisions,
+  at: number,
+): void {
+  for (const index of received) Object.assign(byIndex.get(index) as Entry, { status: 'completed', endedAt: at });
+  for (const index of withdrawn) (byIndex.get(index) as Entry).status = 'abandoned';
+  for (const index of resumed) (byIndex.get(index) as Entry).status = 'pending';
+}
+
+function end(operation: Entry, { value, error, attempts, hasNoEffect }: Outcome, at: number): void {
   // A parked run records the timeout of a wait even if an earlier event will end that wait.
   if (operation.status !== 'pending') return;
   operation.status = error !== undefined ? 'failed' : value === undefined && attempts === 0 ? 'abandoned' : 'completed';

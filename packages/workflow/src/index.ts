@@ -1,6 +1,7 @@
 /** Durable workflows: `import * as workflow from 'troupe/workflow'`. */
+export type { PostgresClient } from '@troupe/entity/extension';
 export { type RetryOptions, StepRejection } from '@troupe/service-kit/internal';
-export { defineWorkflow, type WorkflowOptions } from './define-workflow.ts';
+export { defineWorkflow } from './define-workflow.ts';
 export { WORKFLOW_ERRORS } from './errors.ts';
 export type {
   AnyWorkflow,
@@ -16,5 +17,7 @@ export type {
 export { beginWorkflow, sendEvent } from './from-entity.ts';
 export type { BeginOptions, ListOptions, SendOptions, WorkflowOf, Workflows } from './handle.ts';
 export type { HistoryEntry, RunError } from './history.ts';
+export type { ConcurrencyOptions, WorkflowOptions } from './options.ts';
 export type { PendingOperation, RunInfo, RunStatus } from './run-state.ts';
+export type { Schedule, ScheduleInfo } from './schedules.ts';
 export { type AttachOptions, attach, type StartOptions, start, startWorkflows } from './start.ts';

@@ -5,35 +5,45 @@ import { encodeValue } from '@troupe/entity/extension';
 import { isTroupeError } from '@troupe/protocol';
 import { workflowError } from './errors.ts';
 
-const VALUE_BYTES_MAX = 2 ** 18;
-const THROWN_BYTES_MAX = 2 ** 14;
+export const BYTES_MAX = {
+  /** An input or an event. A larger result or output needs version 2 of the format. */
+  input: 2 ** 18,
+  /** 4 MiB of data, and the header of its encoding. */
+  result: 2 ** 22 + 2 ** 10,
+  /** The progress of a run, or the checkpoint of a step. */
+  progress: 2 ** 16,
+  /** The commands of one turn. */
+  calls: 2 ** 21,
+  scheduledInput: 2 ** 13,
+  thrown: 2 ** 14,
+  /** In UTF-8. The ids of all pending children must fit in the state of their parent. */
+  id: 512,
+} as const;
 const NAME_LENGTH_MAX = 128;
-/** In UTF-8. The ids of all pending children must fit in the state of their parent. */
-const ID_BYTES_MAX = 512;
 /** About 300 years, in milliseconds. */
 export const DELAY_MAX = 1e13;
-/** The most operations that a run waits for at a time. */
+/** The most sleeps and waits in the state of a run, and the most steps and children. Further ones of those wait in the history. */
 export const PENDING_MAX = 1_000;
 /** The most operations and events of a run, and the most bytes in their values. */
-export const HISTORY_MAX = { entries: 10_000, bytes: 2 ** 25 } as const;
+export const HISTORY_MAX = { entries: 50_000, bytes: 2 ** 27 } as const;
 
 /** Encodes an input, an event or a result. @throws TROUPE_VALUE_REFUSED, TROUPE_WORKFLOW_TOO_LARGE */
-export function encode(what: string, value: unknown): Uint8Array {
+export function encode(what: string, value: unknown, bytesMax: number = BYTES_MAX.input): Uint8Array {
   try {
-    const bytes = encodeValue('payload', value);
-    if (bytes.length <= VALUE_BYTES_MAX) return bytes;
+    const bytes = encodeValue('payload', value, bytesMax);
+    if (bytes.length <= bytesMax) return bytes;
   } catch (error) {
     if (!isTroupeError(error, 'TROUPE_ENTITY_TOO_LARGE')) throw error;
   }
-  const message = `Cannot store ${what}: it has more than ${VALUE_BYTES_MAX} bytes. Store the data elsewhere, and pass a reference.`;
-  throw workflowError('TROUPE_WORKFLOW_TOO_LARGE', message, { bytesMax: VALUE_BYTES_MAX });
+  const message = `Cannot store ${what}: it has more than ${bytesMax} bytes. Store the data elsewhere, and pass a reference.`;
+  throw workflowError('TROUPE_WORKFLOW_TOO_LARGE', message, { bytesMax });
 }
 
 /** Encodes the error of a step, or returns undefined if it is too large or cannot be stored. */
 export function encodeThrown(thrown: unknown): Uint8Array | undefined {
   try {
     const bytes = encodeValue('payload', thrown);
-    return bytes.length <= THROWN_BYTES_MAX ? bytes : undefined;
+    return bytes.length <= BYTES_MAX.thrown ? bytes : undefined;
   } catch {
     return undefined;
   }
@@ -47,8 +57,8 @@ export function mustBeName(what: string, name: unknown): void {
 
 /** @throws TROUPE_OPTION_INVALID */
 export function mustBeId(id: unknown): void {
-  if (typeof id !== 'string' || id === '' || Buffer.byteLength(id) > ID_BYTES_MAX)
-    throw optionInvalid('the id of a run', `a string of 1 to ${ID_BYTES_MAX} bytes`, id);
+  if (typeof id !== 'string' || id === '' || Buffer.byteLength(id) > BYTES_MAX.id)
+    throw optionInvalid('the id of a run', `a string of 1 to ${BYTES_MAX.id} bytes`, id);
 }
 
 /** @throws TROUPE_OPTION_INVALID */

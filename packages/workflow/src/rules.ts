@@ -13,6 +13,14 @@ export interface Rules {
   setsWatchdog(): boolean;
   /** Whether a start with a known id is a repetition, and begins no run. */
   isRepeatedStart(hasRun: boolean): boolean;
+  /** Whether the decisions of a turn need an item of their own, given the number of turns that are already stored. */
+  storesDecisionsApart(turn: number, saved: number): boolean;
+  /** Whether a new wait gets the event that was lent to the loser of a race. */
+  takesBackEvent(): boolean;
+  /** Whether the next generation of a run gets the unused events. */
+  carriesEvents(): boolean;
+  /** How many waiting runs a concurrency limit admits. */
+  freeSlots(limit: number, held: number): number;
 }
 
 export const RULES: Rules = {
@@ -22,4 +30,8 @@ export const RULES: Rules = {
   nextToUndo: (steps) => steps.at(-1),
   setsWatchdog: () => true,
   isRepeatedStart: (hasRun) => hasRun,
+  storesDecisionsApart: (turn, saved) => turn < saved,
+  takesBackEvent: () => true,
+  carriesEvents: () => true,
+  freeSlots: (limit, held) => limit - held,
 };

@@ -2,10 +2,10 @@
 
 import { type BareKernel, EntityAddress } from '@troupe/actors/host';
 import type { EntityRef } from '@troupe/entity';
-import { nameOf, restoreError, workflowError } from './errors.ts';
+import { nameOf, restoreError, restoreThrown, workflowError } from './errors.ts';
 import type { HistoryEntry, Outcome, RunError } from './history.ts';
 
-/** `running` runs have a step to do, and `waiting` runs only a timer, an event or a child. The last four are final. */
+/** `running` runs have a step to do, and `waiting` runs only a timer, an event, a child or a slot. The last four are final. */
 export type RunStatus =
   | 'running'
   | 'waiting'
@@ -29,8 +29,8 @@ export const STATUSES: readonly RunStatus[] = [
 
 /** An operation that a run is waiting for. */
 export interface PendingOperation {
-  /** What the function called. */
-  readonly kind: 'step' | 'sleep' | 'wait' | 'child' | 'compensation';
+  /** What the function called. A `slot` is a concurrency limit that the run waits for. */
+  readonly kind: 'step' | 'sleep' | 'wait' | 'child' | 'compensation' | 'slot';
   /** The name of the step, child or event. */
   readonly name: string;
   /** When the timer ends or the next attempt begins, in milliseconds since the Unix epoch. */
@@ -53,12 +53,16 @@ export interface RunInfo<Output = unknown> {
   readonly startedAt: number;
   /** When it reached a final status. */
   readonly endedAt: number | undefined;
-  /** The operations that it is waiting for. */
+  /** The operations that it is waiting for, with at most 1,000 steps and children. */
   readonly pending: readonly PendingOperation[];
   /** Why it is parked, or else why it compensates or did not complete. */
   readonly error: RunError | undefined;
   /** The return value of a completed run. `list` leaves it out. */
   readonly output: Output | undefined;
+  /** The last value of `flow.setProgress`. `list` leaves it out. */
+  readonly progress?: unknown;
+  /** How often it has continued as new, if it has. */
+  readonly generation?: number;
   /** The run that started it with `flow.child`. */
   readonly parent: { readonly workflow: string; readonly id: string } | undefined;
 }
@@ -73,10 +77,13 @@ export interface Pending {
   /** The attempts that have begun, including those that were interrupted. */
   starts: number;
   failures: number;
-  /** See `AttemptProgress`. It is absent until an attempt is interrupted or takes long. */
+  /** See `AttemptProgress`. It is absent until a crash interrupts an attempt. Only release 0.2 reads `spent`. */
   progress?: { spent: number; crashes: number; isAlone: boolean };
   /** Set while the attempt waits for its turn among the suspects, when a crash cannot be its fault. */
   isHeld?: boolean;
+  hasCheckpoint?: true;
+  /** Set for a child that has completed, until its output has been fetched. */
+  hasLargeOutput?: true;
   error?: RunError;
 }
 
@@ -85,12 +92,20 @@ export interface Parent {
   readonly workflow: string;
   readonly id: string;
   readonly startedAt: number;
+  readonly generation?: number;
   readonly index: number;
 }
 
 export interface RunState {
+  /** Set once the run uses a feature that release 0.2 lacks. */
+  version?: 2;
   status: RunStatus;
+  /** The status under which the index has the run. It differs from `status` after release 0.2 has changed the run. */
+  indexed?: RunStatus;
   startedAt: number;
+  /** A random number for the unique keys of its steps. */
+  nonce?: number | undefined;
+  generation?: number | undefined;
   /** Counts the changes. The parts of a run in memory are valid only for the revision that they were left with. */
   revision: number;
   /** The number of turns, which is 0 if there is no run, and of those that the function has been given. */
@@ -100,39 +115,87 @@ export interface RunState {
   entries: number;
   bytes: number;
   pending: Pending[];
+  /** The steps and children from this index on are not in `pending` yet. */
+  backlog?: number | undefined;
+  /** The number of turns when the run was last retried. */
+  retriedTurns?: number | undefined;
+  /** While the run continues as new: its input, the turns of the unused events, and how many have been copied. */
+  next?: { readonly input: Uint8Array; readonly events: number[]; copied: number } | undefined;
+  /** The semaphores that the run needs, and how many of them it holds. */
+  slots?: { readonly keys: readonly string[]; held: number };
+  progress?: Uint8Array;
+  schedule?: string;
   parent?: Parent;
   parked?: RunError | undefined;
   /** Set when the run will not complete. The operations from `undoneFrom` on have been compensated, or are being. */
-  ending?: { readonly status: 'failed' | 'cancelled' | 'terminated'; readonly error: RunError; undoneFrom: number };
+  ending?: {
+    readonly status: 'failed' | 'cancelled' | 'terminated';
+    readonly error: RunError;
+    readonly thrown?: Uint8Array | undefined;
+    undoneFrom: number;
+  };
   endedAt?: number;
   output?: Uint8Array;
+  /** Set if the output is in the collection. */
+  hasLargeOutput?: true;
 }
 
 /** The end of an attempt. `retryIn` is the backoff delay, if the attempt failed and may be repeated. */
-export interface AttemptReport extends Pick<Outcome, 'index' | 'value' | 'error' | 'thrown'> {
+export interface AttemptReport
+  extends Pick<Outcome, 'index' | 'value' | 'error' | 'thrown' | 'isRejected' | 'isUnstorable'> {
+  readonly generation?: number | undefined;
   /** The number of failed attempts before it. */
   readonly failures: number;
   readonly retryIn?: number | undefined;
-  readonly isRejected?: boolean;
+  /** Set if the failure uses no attempt. Without `retryIn`, it parks the run. */
+  readonly isUncounted?: boolean;
 }
 
 export interface RunProtocol {
-  begin(message: { readonly input: Uint8Array; readonly parent?: Parent }): void;
-  event(message: { readonly name: string; readonly value: Uint8Array }): void;
+  begin(message: {
+    readonly input: Uint8Array;
+    readonly parent?: Parent;
+    readonly isDetached?: true;
+    readonly schedule?: string;
+  }): void;
+  /** With `input`, it begins the run if there is none. */
+  event(message: { readonly name: string; readonly value: Uint8Array; readonly input?: Uint8Array | undefined }): void;
   /** With `parent`, these apply only to that run's child. */
   cancel(parent: Parent | undefined): void;
   terminate(parent: Parent | undefined): void;
   retry(): boolean;
   report(report: AttemptReport): void;
   admit(message: { readonly index: number; readonly isAlone: boolean }): void;
-  childEnded(message: Pick<Outcome, 'value' | 'error' | 'thrown'> & { readonly parent: Parent }): void;
+  childEnded(
+    message: Pick<Outcome, 'value' | 'error' | 'thrown'> & { readonly parent: Parent; readonly hasLargeOutput?: true },
+  ): void;
+  checkpoint(report: AttemptReport): void;
+  wake(): void;
+  reindex(): void;
+  output(): Uint8Array;
   get(): RunState;
   items(after: string | undefined): [string, unknown][];
   /** Yields the state once the run has ended or is parked, or if there is no run. */
   outcome(): AsyncGenerator<RunState>;
+  changes(): AsyncGenerator<RunState>;
 }
 
-const KINDS = ['begin', 'event', 'cancel', 'terminate', 'retry', 'report', 'admit', 'childEnded', 'get', 'items'];
+const KINDS = [
+  'begin',
+  'event',
+  'cancel',
+  'terminate',
+  'retry',
+  'report',
+  'admit',
+  'childEnded',
+  'checkpoint',
+  'wake',
+  'reindex',
+  'output',
+  'get',
+  'items',
+];
 const interfaces = new Map<string, ConstructorParameters<typeof EntityAddress>[1]>();
 
 /** Returns the stored name of a workflow's entity type. */
@@ -143,7 +206,7 @@ export function runRef(kernel: BareKernel, workflow: string, id: string): Entity
   const known = interfaces.get(workflow) ?? {
     name: typeOf(workflow),
     kinds: KINDS,
-    streams: ['outcome'],
+    streams: ['outcome', 'changes'],
     isDurable: true,
   };
   interfaces.set(workflow, known);
@@ -154,13 +217,17 @@ export function runRef(kernel: BareKernel, workflow: string, id: string): Entity
 export const hasOutcome = ({ turns, endedAt, parked }: RunState): boolean =>
   turns === 0 || endedAt !== undefined || parked !== undefined;
 
+export const waitsForSlot = ({ slots, endedAt }: RunState): boolean =>
+  slots !== undefined && slots.held < slots.keys.length && endedAt === undefined;
+
 export const isAttempted = ({ kind }: Pending): boolean => kind === 'step' || kind === 'compensation';
 
 export function describeRun<Output>(workflow: string, id: string, state: RunState, output?: Output): RunInfo<Output> {
-  const { status, startedAt, endedAt, parked, ending, parent } = state;
+  const { status, startedAt, endedAt, parked, ending, parent, generation } = state;
   const pending = state.pending.map(({ kind, name, dueAt, failures, error }) => {
     return { kind, name, dueAt: dueAt || undefined, failures, error };
   });
+  if (waitsForSlot(state)) pending.push({ kind: 'slot', name: '', dueAt: undefined, failures: 0, error: undefined });
   const error = parked ?? ending?.error;
   return {
     workflow,
@@ -171,6 +238,7 @@ export function describeRun<Output>(workflow: string, id: string, state: RunStat
     pending,
     error,
     output,
+    ...(generation && { generation }),
     parent: parent && { workflow: parent.workflow, id: parent.id },
   };
 }
@@ -183,12 +251,22 @@ export const notFound = (workflow: string, id: string): Error =>
   );
 
 /** Returns the error for the callers of a run that is parked, or has ended without an output. */
-export function failureOf(workflow: string, id: string, { status, parked, ending }: RunState): Error {
+export function failureOf(
+  workflow: string,
+  id: string,
+  { status, parked, ending }: RunState,
+  decode: (bytes: Uint8Array) => unknown,
+): Error {
   const [name, data, cause] = [nameOf(workflow, id), { workflow, id }, (parked ?? ending?.error) as RunError];
   if (status === 'cancelled') return workflowError('TROUPE_WORKFLOW_CANCELLED', `${name} was cancelled.`, data);
   if (status === 'terminated') return workflowError('TROUPE_WORKFLOW_TERMINATED', `${name} was terminated.`, data);
   const where = cause.step === undefined ? '' : ` at '${cause.step}'`;
   return status === 'parked'
     ? workflowError('TROUPE_WORKFLOW_PARKED', `${name} is parked${where}: ${cause.message}`, data, restoreError(cause))
-    : workflowError('TROUPE_WORKFLOW_FAILED', `${name} failed${where}: ${cause.message}`, data, restoreError(cause));
+    : workflowError(
+        'TROUPE_WORKFLOW_FAILED',
+        `${name} failed${where}: ${cause.message}`,
+        data,
+        restoreThrown(cause, ending?.thrown && decode(ending.thrown)),
+      );
 }

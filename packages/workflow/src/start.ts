@@ -1,15 +1,20 @@
 /** Starts the workflows of one process, and attaches to them. */
 
 import { optionInvalid, type System } from '@troupe/actors';
+import { DurableWork } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, StartOptions as EntityOptions } from '@troupe/entity';
-import { describeNamespace, startNamespace } from '@troupe/entity/extension';
+import { describeNamespace, kernelOf, startNamespace } from '@troupe/entity/extension';
 import type { Part } from '@troupe/entity/internal';
 import { attachService, type ClientOwner, PLACEMENT_OPTIONS, serviceName } from '@troupe/service-kit';
 import { entityOf } from './define-workflow.ts';
 import { workflowError } from './errors.ts';
 import type { AnyWorkflow } from './flow.ts';
 import { Workflows } from './handle.ts';
+import { monitorWorkflows } from './monitor.ts';
 import { typeOf } from './run-state.ts';
+import { Schedules } from './schedules.ts';
+import { Slots } from './slots.ts';
+import { StatusIndex } from './status-index.ts';
 
 /** The options of `attach`. */
 export interface AttachOptions {
@@ -26,6 +31,8 @@ export interface StartOptions extends Omit<EntityOptions, 'entities' | 'name' | 
 }
 
 const NAME_DEFAULT = 'workflows';
+/** The entities that serve all workflows. */
+const SHARED: readonly AnyEntityDefinition[] = [Schedules, Slots, StatusIndex];
 
 /**
  * Opens the store, and continues its runs on the worker nodes, or on the main node if there are none. Call it once in each
@@ -46,15 +53,23 @@ export async function start(system: System, options: StartOptions): Promise<Work
     NAME_DEFAULT,
   );
   const { workflows, ...others } = options;
-  const entities = entitiesOf(workflows);
+  const entities = [...entitiesOf(workflows), ...SHARED];
   return await startNamespace(system, 'workflow', { ...others, entities }, workflowPart(workflows).open);
 }
 
 /** Prepares workflows for the entity runtime. The list may be empty. @throws TROUPE_OPTION_INVALID */
 export function workflowPart(workflows: readonly AnyWorkflow[]): Part<Workflows> {
-  const entities = workflows?.length === 0 ? [] : entitiesOf(workflows);
+  const entities = workflows?.length === 0 ? [] : [...entitiesOf(workflows), ...SHARED];
   const names = workflows.map(({ name }) => name);
-  return { entities, open: (lifetime) => new Workflows(lifetime, names) };
+  return {
+    entities,
+    open(lifetime) {
+      const handle = new Workflows(lifetime, names);
+      monitorWorkflows(lifetime, handle);
+      if (names.length > 0) kernelOf(lifetime.host.owner).use(DurableWork).drainOnSigint();
+      return handle;
+    },
+  };
 }
 
 /** The same function as `start`, for a program that imports it by name. */
@@ -77,7 +92,9 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
   for (const { url, name: type } of expected)
     if (!running.definitions.some((each) => each.url === url && each.name === type))
       throw optionInvalid('workflows', `among the workflows that '${name}' runs`, `${url}#${type}`);
-  const names = running.definitions.map((each) => each.name.slice(typeOf('').length));
+  const names = running.definitions
+    .filter((each) => !SHARED.some((shared) => shared.name === each.name))
+    .map((each) => each.name.slice(typeOf('').length));
   const service = { protocol: 'workflow', group: name, variant: names };
   return await attachService(owner, service, async (lifetime) => new Workflows(lifetime, names));
 }

@@ -46,6 +46,19 @@ export class Observer {
   readonly reached: Set<string> = new Set();
   /** Whether the code with an added step has been deployed. */
   isUpgraded = false;
+  /** Whether the code without the TypeError has been deployed. */
+  isFixed = false;
+  /** The numbers that the tally has acknowledged, and the progress that was read. */
+  readonly sent: number[] = [];
+  readonly progress: (readonly number[])[] = [];
+  /** The jobs that must exist, the tenants of those that are working, and those that have finished. */
+  readonly jobs: Set<string> = new Set();
+  readonly working: Map<string, string> = new Map();
+  readonly finished: Set<string> = new Set();
+  /** The highest acknowledged checkpoint of each job. */
+  readonly checkpoints: Map<string, number> = new Map();
+  /** The broken promises that steps and clients have noticed. */
+  readonly problems: string[] = [];
   readonly orders: Map<string, Known> = new Map();
   /** The attempts of each run that have begun, in order. */
   readonly effects: Map<string, Effect[]> = new Map();

@@ -10,10 +10,15 @@ const UNDOABLE = ['label', 'reserve', 'left', 'right', 'ship'];
 /** A step begins only when those of the earlier stages have been recorded. */
 const STAGES: Readonly<Record<string, number>> = { reserve: 1, audit: 2, left: 3, right: 3, pick: 4, ship: 5 };
 
-/** Turns a check of one run into a property. */
+const tallyOf = (runs: readonly RunInfo[]): number[] =>
+  (runs.find(({ workflow }) => workflow === 'Tally')?.output ?? []) as number[];
+
+/** Turns a check of one order or parcel into a property. */
 function ofEachRun(holds: (run: RunInfo, names: string[], observed: Observer) => boolean) {
   return ({ observed }: { readonly observed: Observer }): true | string => {
-    const wrong = observed.runs.find((run) => !holds(run, observed.namesOf(run.id), observed));
+    const wrong = observed.runs.find(
+      (run) => ['Order', 'Parcel'].includes(run.workflow) && !holds(run, observed.namesOf(run.id), observed),
+    );
     if (wrong === undefined) return true;
     return `${wrong.id} is ${wrong.status} (${wrong.error?.message}) after: ${observed.namesOf(wrong.id).join(', ')}`;
   };
@@ -24,7 +29,23 @@ export const PROPERTIES: ProcessProperties<Observer> = {
     const lost = [...orders].find(([id, { isBegun }]) => isBegun && !runs.some((run) => run.id === id));
     return lost === undefined || `${lost[0]} is missing`;
   },
-  'every run ends by itself': ofEachRun(({ endedAt }) => endedAt !== undefined),
+  'every run ends by itself': ({ observed: { runs } }) => {
+    const stuck = runs.find(({ endedAt }) => endedAt === undefined);
+    return stuck === undefined || `${stuck.id} is ${stuck.status} (${stuck.error?.message})`;
+  },
+  'races and continue-as-new receive each acknowledged event once': ({ observed: { runs, sent } }) => {
+    const received = tallyOf(runs);
+    return isDeepStrictEqual(received.toSorted(), sent.toSorted()) || `sent ${sent}, received ${received}`;
+  },
+  'progress is never taken back': ({ observed: { runs, progress } }) => {
+    const wrong = progress.find((seen) => !isDeepStrictEqual(seen, tallyOf(runs).slice(0, seen.length)));
+    return wrong === undefined || `read ${wrong}, but the output is ${tallyOf(runs)}`;
+  },
+  'limits, overlap rules, checkpoints and the index hold': ({ observed }) => observed.problems[0] ?? true,
+  'jobs and batches complete, also as detached children': ({ observed: { runs, jobs } }) => {
+    const lost = [...jobs].find((id) => runs.find((run) => run.id === id)?.output !== true);
+    return lost === undefined || `${lost} has not completed with the right output`;
+  },
   'a run fails only if a step does': ofEachRun(({ id, status }, _names, { orders }) => {
     const isDoomed = ['broken', 'rejected'].includes(orders.get(id)?.plan.trouble ?? '');
     return status !== (isDoomed ? 'completed' : 'failed');

@@ -20,6 +20,12 @@ export const bugs: readonly Bug[] = [
   bug('workflow-4', 'compensation begins with the earliest step', { nextToUndo: (steps) => steps[0] }),
   bug('workflow-5', 'no reminder resumes a step after a crash', { setsWatchdog: () => false }),
   bug('workflow-6', 'a repeated start is recorded again', { isRepeatedStart: () => false }),
+  bug('workflow-7', 'the decisions of the last turn before a retry are not stored', {
+    storesDecisionsApart: (turn, saved) => turn < saved - 1,
+  }),
+  bug('workflow-8', 'a wait that has lost a race keeps its event', { takesBackEvent: () => false }),
+  bug('workflow-9', 'continue-as-new drops the unused events', { carriesEvents: () => false }),
+  bug('workflow-10', 'a concurrency limit admits one run too many', { freeSlots: (limit, held) => limit - held + 1 }),
 ];
 
 /** Swaps the inputs of neighbouring turns whose operations ended out of order. */

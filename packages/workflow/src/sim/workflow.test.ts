@@ -4,8 +4,14 @@ import { bugs } from './workflow.bug.ts';
 import simulation from './workflow.ts';
 
 /** The seed that finds each bug, if it is not 0. Later ones are tried if a change to the runtime alters the course of that run. */
-const FOUND_AT: Readonly<Record<string, number>> = { 'workflow-1': 3, 'workflow-3': 3, 'workflow-6': 12 };
-const SEEDS_MAX = 100;
+const FOUND_AT: Readonly<Record<string, number>> = {
+  'workflow-1': 1,
+  'workflow-3': 1,
+  'workflow-6': 2,
+  'workflow-8': 2,
+  'workflow-10': 2,
+};
+const SEEDS_MAX = 48;
 
 describe('the workflow simulation', { timeout: 120_000 }, () => {
   it.each(bugs)('finds $id: $what', async ({ id, inject }) => {

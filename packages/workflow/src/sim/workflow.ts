@@ -1,31 +1,21 @@
 /**
  * Simulates workflows with the code and the stores that ship. Orders with parallel steps, a race, an event, a sleep, a child
  * and compensations run while processes are killed, stopped and paused, threads crash, disks fail, and a step is added.
+ * Beside them run a tally of events, and jobs with limits, schedules or large results.
  */
-import type { System } from '@troupe/actors';
 import { currentProcess } from '@troupe/actors/host';
 import { startEntities } from '@troupe/entity';
 import { nats } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
-import {
-  defineProcessSimulation,
-  NO_BROKER_FAULTS,
-  type ProcessSimulation,
-  type ProcessWorld,
-  type SimulatedProcess,
-} from '@troupe/sim';
+import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessSimulation, type SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
-import { type RunInfo, start, type Workflows } from '../index.ts';
+import { type RunInfo, start } from '../index.ts';
+import { type Application, insist, operate, type World } from './client.ts';
 import { Cart, Order, observers, Parcel, type Plan } from './definitions.ts';
+import { Batch, Job, runJobs, Tick } from './jobs.ts';
 import { DEPLOYMENTS, type Known, Observer } from './observer.ts';
 import { PROPERTIES } from './properties.ts';
-
-interface Application {
-  readonly system: System;
-  readonly workflows: Workflows;
-}
-
-type World = ProcessWorld<Record<string, Application>, Observer>;
+import { count, Tally } from './tally.ts';
 
 const SAFETY_TICKS = 5_000;
 /** Covers the longest backoff of a reminder or a message. */
@@ -39,6 +29,14 @@ const CONDITIONS = [
   'a start is repeated',
   'an event arrives early',
   'old and new runs share the function',
+  'a parked run is fixed and retried',
+  'a run continues as new',
+  'a run waits for a slot',
+  'a step resumes at a checkpoint',
+  'a schedule starts a run',
+  'a result is split into items',
+  'steps wait in the history',
+  'the index by status is read',
 ];
 
 /** The start-up code of each process. */
@@ -50,7 +48,7 @@ export async function main({ name, observed }: SimulatedProcess<Observer>): Prom
     ...(deployment.isCluster && { cluster: nats({ ...CLUSTER, process: name }) }),
   });
   const storage = deployment.isCluster ? sharedStore : { directory: 'workflows' };
-  const workflows = await start(system, { workflows: [Order, Parcel], storage });
+  const workflows = await start(system, { workflows: [Order, Parcel, Tally, Job, Tick, Batch], storage });
   if (deployment.hasEntities) await startEntities(system, { entities: [Cart], storage: { directory: 'entities' } });
   return { system, workflows };
 }
@@ -77,9 +75,15 @@ const simulation: ProcessSimulation<Record<string, Application>, Observer> = def
     if (!observed.deployment.isCluster) world.kill('b');
     await world.whenUp('a');
     const upgrade = world.sleep(world.choose('upgrade after', 1_500)).then(() => (observed.isUpgraded = true));
-    await Promise.all([upgrade, ...['first', 'second'].map((id) => order(world, id))]);
-    await world.sleep(Math.max(0, SAFETY_TICKS - world.now));
-    world.heal();
+    const healed = world.sleep(Math.max(0, SAFETY_TICKS - world.now)).then(() => world.heal());
+    await Promise.all([
+      upgrade,
+      healed,
+      count(world),
+      runJobs(world),
+      ...['first', 'second'].map((id) => order(world, id)),
+    ]);
+    observed.isFixed = true;
     await settle(world);
   },
   always: {
@@ -98,30 +102,6 @@ const simulation: ProcessSimulation<Record<string, Application>, Observer> = def
   },
 });
 
-/** Makes a call in a random process. Resolves with undefined if it fails. */
-function attempt<T>(
-  world: World,
-  label: string,
-  request: (application: Application) => Promise<T>,
-): Promise<{ value: T } | undefined> {
-  const process = world.pick('process', world.observed.deployment.processes);
-  return world.call(process, request, { label, timeout: 2_000 }).then(
-    (value) => ({ value: value as T }),
-    () => undefined,
-  );
-}
-
-/** Makes a client's call, and counts it if it succeeds. Resolves with whether it did. */
-async function operate(
-  world: World,
-  label: string,
-  request: (application: Application) => Promise<unknown>,
-): Promise<boolean> {
-  const isAcknowledged = (await attempt(world, label, request)) !== undefined;
-  if (isAcknowledged) world.completed();
-  return isAcknowledged;
-}
-
 /** Starts an order, and may approve, repeat or cancel it. */
 async function order(world: World, id: string): Promise<void> {
   const { observed } = world;
@@ -129,6 +109,7 @@ async function order(world: World, id: string): Promise<void> {
     delays: [world.choose('left', 600), world.choose('right', 600)],
     trouble: world.pick('trouble', ['none', 'none', 'flaky', 'hangs', 'broken', 'rejected']),
     hasChild: world.choose('child', 3) === 1,
+    bug: world.pick('bug', ['none', 'none', 'none', 'none', 'function', 'step']),
   };
   const known: Known = { plan, isBegun: false, isCancelled: false, isApprovedEarly: false };
   const begin = (): Promise<boolean> =>
@@ -147,6 +128,13 @@ async function order(world: World, id: string): Promise<void> {
   );
   known.isApprovedEarly = isApproved && !observed.namesOf(id).includes('pick');
   if (known.isApprovedEarly) observed.reached.add('an event arrives early');
+  if (plan.bug !== 'none') {
+    await world.sleep(1_000);
+    observed.isFixed = true;
+    await operate(world, `retry ${id}`, async ({ workflows }) => {
+      if (await workflows.retry(Order, id)) observed.reached.add('a parked run is fixed and retried');
+    });
+  }
   const then = world.pick('then', ['nothing', 'nothing', 'repeat', 'cancel']);
   if (then === 'nothing' || !known.isBegun) return;
   await world.sleep(world.choose('pause', 2_000));
@@ -158,30 +146,44 @@ async function order(world: World, id: string): Promise<void> {
 /** Waits until all runs have ended. It only lists them, because a call would wake a run that the service has forgotten. */
 async function settle(world: World): Promise<void> {
   const { observed } = world;
-  const read = async <T>(label: string, request: (application: Application) => Promise<T>): Promise<T> =>
-    (await attempt(world, label, request))?.value ?? (await world.sleep(POLL_TICKS).then(() => read(label, request)));
+  const read = <T>(label: string, request: (application: Application) => Promise<T>): Promise<T> =>
+    insist(world, label, request);
   if (observed.deployment.hasEntities)
     observed.cart = await read('read the cart', ({ system }) => system.entity(Cart, '').ask.ids());
   let runs: RunInfo[];
   const isOver = (): boolean =>
     runs.every(({ endedAt }) => endedAt !== undefined) &&
-    (observed.cart ?? []).every((id) => runs.some((run) => run.id === id));
+    [...(observed.cart ?? []), ...observed.jobs].every((id) => runs.some((run) => run.id === id));
   const end = world.now + SETTLE_TICKS;
   do {
     await world.sleep(POLL_TICKS);
     runs = await read('list', ({ workflows }) => workflows.list());
     // Random crashes can look like those of a faulty step.
     for (const { workflow, id, error } of runs)
-      if (error?.code === 'TROUPE_WORKFLOW_STEP_CRASHED')
+      if (error?.code === 'TROUPE_WORKFLOW_STEP_CRASHED' || error?.name === 'TypeError')
         await read(`retry ${id}`, ({ workflows }) => workflows.retry(workflow, id));
   } while (world.now < end && !isOver());
   const get = (run: RunInfo): Promise<RunInfo | undefined> =>
     read(`get ${run.id}`, ({ workflows }) => workflows.get(run.workflow, run.id));
   observed.runs = (await Promise.all(runs.map((run) => (run.status === 'completed' ? get(run) : run)))) as RunInfo[];
   for (const { status } of runs) observed.reached.add(`a run is ${status}`);
+  if (runs.some(({ generation }) => generation)) observed.reached.add('a run continues as new');
+  if (isOver() && world.choose('reads the index', 4) === 1) await checkIndex(world);
   const completed = runs.filter(({ workflow, status }) => workflow === 'Order' && status === 'completed');
   if (new Set(completed.map(({ id }) => observed.namesOf(id).includes('audit'))).size === 2)
     observed.reached.add('old and new runs share the function');
+}
+
+async function checkIndex(world: World): Promise<void> {
+  const { runs, problems, reached } = world.observed;
+  const list = (): Promise<RunInfo[]> =>
+    insist(world, 'list by status', ({ workflows }) => workflows.list({ workflow: Order, status: 'completed' }));
+  // The first call starts the pass after which the index is used.
+  await list();
+  await world.sleep(500);
+  const expected = runs.filter(({ workflow, status }) => workflow === 'Order' && status === 'completed');
+  if ((await list()).length < expected.length) problems.push('the index lacks a completed run');
+  reached.add('the index by status is read');
 }
 
 /** The simulation of workflows that `troupe sim workflow` runs. */

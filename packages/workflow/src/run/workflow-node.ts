@@ -2,7 +2,7 @@
 
 import { type BareKernel, Monitor, type Series } from '@troupe/actors/host';
 import { firstSuspects, RECOVERY_TIMING } from '@troupe/protocol/internal';
-import type { AttemptReport } from './run-state.ts';
+import type { AttemptReport } from '../run-state.ts';
 
 /** The most bytes of results that are kept for a run that has lost its shard. The oldest are dropped first. */
 const UNSAVED_BYTES_MAX = 2 ** 25;

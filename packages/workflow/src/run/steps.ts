@@ -3,11 +3,13 @@
 import { abandonBackground } from '@troupe/entity/extension';
 import { assert } from '@troupe/protocol';
 import { afterCrash, FIRST_PROGRESS, isSuspect, RECOVERY_TIMING } from '@troupe/protocol/internal';
+import { storeError, workflowError } from '../errors.ts';
+import type { RunError } from '../history.ts';
+import { BYTES_MAX } from '../limits.ts';
+import { RULES } from '../rules.ts';
+import { type AttemptReport, isAttempted, type Pending, type RunState } from '../run-state.ts';
 import { Attempt, type AttemptPlan } from './attempt.ts';
-import { storeError, workflowError } from './errors.ts';
-import { RULES } from './rules.ts';
 import type { Run } from './run.ts';
-import { type AttemptReport, isAttempted, type Pending } from './run-state.ts';
 
 /** The most attempts of one run that are in flight. Further steps wait for one of them. */
 const IN_FLIGHT_MAX = 256;
@@ -16,7 +18,7 @@ const WATCHDOG = { min: 2_000, max: 10_000 } as const;
 /** The most bytes of results that one handler takes, and an estimate for an error. */
 const REPORTS_BYTES_MAX = 2 ** 19;
 const ERROR_BYTES = 2 ** 14;
-/** An attempt is logged after this many milliseconds. */
+/** An attempt is logged after this many milliseconds without a heartbeat. */
 const SLOW_AFTER = 60_000;
 
 export const isInFlight = (pending: Pending): boolean => isAttempted(pending) && pending.dueAt === null;
@@ -26,22 +28,23 @@ function attemptOf({ ctx, attempts }: Run, { index }: Pending): Attempt | undefi
   return ctx.hasBackground(String(index)) ? attempts.get(index) : undefined;
 }
 
-/** Times out the attempts in flight, saves their progress, and notices those that a crash has interrupted. */
+/** Times out the attempts in flight, and notices those that a crash has interrupted. */
 export function checkAttempts(run: Run): void {
   for (const pending of run.state.pending.filter(isInFlight)) {
     const attempt = attemptOf(run, pending);
     if (attempt === undefined) onCrash(run, pending);
     else if (attempt.timeLeft <= 0) {
-      const message = `An attempt of '${pending.name}' did not finish within ${attempt.policy.timeout} ms.`;
-      const error = workflowError('TROUPE_WORKFLOW_STEP_TIMEOUT', message);
+      const error = attempt.timeoutError();
       abandon(run, pending, error);
       onReport(run, attempt.failure(error, run.ctx.random()));
-    } else if (attempt.elapsed >= RECOVERY_TIMING.timeoutMin) {
-      const { crashes, isAlone } = (attempt.elapsed < RECOVERY_TIMING.probation && pending.progress) || FIRST_PROGRESS;
-      pending.progress = { spent: attempt.spent, crashes, isAlone };
-      if (attempt.elapsed < SLOW_AFTER || attempt.isLogged) continue;
+    } else {
+      if (attempt.elapsed >= RECOVERY_TIMING.probation) delete pending.progress;
+      if (attempt.idle < SLOW_AFTER || attempt.isLogged) continue;
       attempt.isLogged = true;
-      run.ctx.log.warn({ step: pending.name, milliseconds: attempt.spent }, 'a step of a workflow has not finished');
+      run.ctx.log.warn(
+        { step: pending.name, milliseconds: Math.round(attempt.elapsed) },
+        'a step of a workflow has not finished',
+      );
     }
   }
 }
@@ -50,7 +53,7 @@ function onCrash(run: Run, pending: Pending): void {
   pending.dueAt = 0;
   if (pending.isHeld) return;
   const progress = afterCrash({ ...FIRST_PROGRESS, ...pending.progress });
-  if (progress !== null) pending.progress = { spent: progress.spent, crashes: progress.crashes, isAlone: false };
+  if (progress !== null) pending.progress = { spent: 0, crashes: progress.crashes, isAlone: false };
   else if (pending.kind === 'compensation' || run.state.ending === undefined) {
     const message = `'${pending.name}' was running alone when its thread ended repeatedly. Fix it, and retry the run.`;
     run.park(storeError(workflowError('TROUPE_WORKFLOW_STEP_CRASHED', message), pending.name));
@@ -63,13 +66,14 @@ export function interruptAttempts(run: Run): void {
     const attempt = attemptOf(run, pending);
     if (attempt === undefined) continue;
     pending.dueAt = 0;
-    pending.progress = { crashes: pending.progress?.crashes ?? 0, isAlone: false, spent: attempt.spent };
+    if (pending.progress !== undefined) pending.progress.isAlone = false;
   }
 }
 
 /** Starts the attempts that are due, once the handler's changes are saved. `planOf` returns undefined to park the run. */
 export function startAttempts(run: Run, planOf: (pending: Pending) => AttemptPlan | undefined): void {
-  const { state, ctx, now, attempts } = run;
+  const { state, ctx, now, attempts, kernel, definition } = run;
+  const { startedAt, nonce, generation } = state;
   const free = IN_FLIGHT_MAX - state.pending.filter(isInFlight).length;
   assert(free >= 0, 'the attempts in flight to stay within their limit');
   const due = state.pending.filter((each) => isAttempted(each) && each.dueAt !== null && each.dueAt <= now);
@@ -79,20 +83,25 @@ export function startAttempts(run: Run, planOf: (pending: Pending) => AttemptPla
     pending.dueAt = null;
     pending.starts++;
     if (pending.progress !== undefined) pending.isHeld = isSuspect({ ...FIRST_PROGRESS, ...pending.progress });
-    const attempt = new Attempt(plan, pending);
+    const attempt = new Attempt(kernel, { workflow: definition.name, startedAt, nonce, generation }, plan, pending);
     attempts.set(pending.index, attempt);
     ctx.background(String(pending.index), (task) => attempt.perform(task, attempts));
   }
 }
 
-/** Returns when the run must next check or start an attempt, or Infinity. */
-export function nextAttemptTime(run: Run, scheduled: number | undefined): number {
-  const { state, now } = run;
-  const inFlight = state.pending.filter(isInFlight);
+/** Returns when the run can next start an attempt, or Infinity. */
+export function nextAttemptTime({ state: { pending } }: Run): number {
   let next = Infinity;
-  if (inFlight.length < IN_FLIGHT_MAX)
-    for (const each of state.pending) if (isAttempted(each)) next = Math.min(next, each.dueAt ?? Infinity);
-  for (const { index } of RULES.setsWatchdog() ? inFlight : []) {
+  if (pending.filter(isInFlight).length < IN_FLIGHT_MAX)
+    for (const each of pending) if (isAttempted(each)) next = Math.min(next, each.dueAt ?? Infinity);
+  return next;
+}
+
+/** Returns when the run must next check its attempts in flight, or Infinity. */
+export function nextCheckTime(run: Run, scheduled: number | undefined): number {
+  const { state, now } = run;
+  let next = Infinity;
+  for (const { index } of RULES.setsWatchdog() ? state.pending.filter(isInFlight) : []) {
     const { elapsed = 0, timeLeft = 0 } = run.attempts.get(index) ?? {};
     const watchdog = now + Math.min(Math.max(elapsed, WATCHDOG.min), WATCHDOG.max);
     // Keeping the scheduled time saves a write to the store's index.
@@ -106,6 +115,19 @@ export function nextAttemptTime(run: Run, scheduled: number | undefined): number
 export function abandon(run: Run, { index }: Pending, reason: unknown): void {
   abandonBackground(run.ctx, String(index), reason);
   run.attempts.delete(index);
+}
+
+/** Ends an operation without its result. */
+export function giveUp(run: Run, pending: Pending, reason: unknown, error?: RunError): void {
+  abandon(run, pending, reason);
+  const hasNoEffect = !RULES.mayHaveEffect(pending.starts, false);
+  run.settle({ type: 'outcome', index: pending.index, attempts: 0, hasNoEffect, error });
+}
+
+/** Returns the operation of an attempt, unless the attempt has been superseded. */
+export function pendingFor(state: RunState, { index, failures, generation }: AttemptReport): Pending | undefined {
+  if (generation !== state.generation) return undefined;
+  return state.pending.find((each) => each.index === index && each.failures === failures);
 }
 
 /** Handles the end of an attempt, and of the others that have ended. `first` may come from an earlier activation. */
@@ -122,25 +144,34 @@ export function onReports(run: Run, first: AttemptReport): void {
   }
 }
 
-function onReport(
-  run: Run,
-  { index, failures, value, error, thrown, retryIn, isRejected = false }: AttemptReport,
-): void {
-  const pending = run.state.pending.find((each) => each.index === index && each.failures === failures);
+function onReport(run: Run, report: AttemptReport): void {
+  const { index, failures, value, error, thrown, retryIn, isRejected = false, isUnstorable, isUncounted } = report;
+  const pending = pendingFor(run.state, report);
   if (pending === undefined) return;
   if (run.attempts.get(index)?.isDone === false) abandon(run, pending, undefined);
   run.attempts.delete(index);
-  const attempts = failures + 1;
-  run.count(error === undefined ? 'attempt-succeeded' : 'attempt-failed');
+  const attempts = isUncounted ? failures : failures + 1;
+  run.count(error === undefined ? 'attempt-succeeded' : isUncounted ? 'attempt-postponed' : 'attempt-failed');
+  if (value !== undefined && value.length > BYTES_MAX.input) run.state.version = 2;
   if (error === undefined) return run.settle({ type: 'outcome', index, value, attempts });
-  if (pending.kind === 'step' && (retryIn === undefined || run.state.ending !== undefined)) {
+  if (pending.kind === 'step' && ((retryIn === undefined && !isUncounted) || run.state.ending !== undefined)) {
     const hasNoEffect = !RULES.mayHaveEffect(pending.starts, isRejected);
-    return run.settle({ type: 'outcome', index, error, thrown, attempts, hasNoEffect });
+    return run.settle({ type: 'outcome', index, error, thrown, attempts, hasNoEffect, isRejected, isUnstorable });
   }
+  if (isUncounted && retryIn !== undefined && pending.error?.code !== error.code)
+    run.ctx.log.warn(
+      { step: pending.name, reason: error.message },
+      'a step waits for a service, without using an attempt',
+    );
+  pending.failures = attempts;
+  retryLater(run, pending, error, retryIn);
+}
+
+/** Without a delay, the attempt waits until the parked run is retried. */
+function retryLater(run: Run, pending: Pending, error: RunError, retryIn: number | undefined): void {
   const { name, message, code } = error;
   delete pending.progress;
   pending.isHeld = false;
-  pending.failures = attempts;
   pending.dueAt = run.now + (retryIn ?? 0);
   // A thousand of these must fit in the state.
   pending.error = {

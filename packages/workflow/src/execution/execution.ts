@@ -1,0 +1,261 @@
+/**
+ * One call of a workflow's function. It gives the function one input at a time, and waits until the function can make no
+ * more progress. Races therefore end in a replay as they did the first time. It has no effects: it only reports the
+ * function's commands, or compares them with the recorded ones.
+ */
+
+import type { BareKernel } from '@troupe/actors/host';
+import { assert } from '@troupe/protocol';
+import { containRejections, type RejectionOwner, rejectionOwner } from '@troupe/service-kit/internal';
+import { AWAITS_OTHER, restoreThrown, storeError, workflowError } from '../errors.ts';
+import type { AnyWorkflow } from '../flow.ts';
+import type { Command, Decisions, Input, Outcome, RunError, Turn } from '../history.ts';
+import { mustBeName } from '../limits.ts';
+import { flowOf } from './calls.ts';
+import { type Action, type Operation, Operations, type Owner } from './operations.ts';
+
+/** What an execution needs from its run. */
+export interface Surroundings extends RejectionOwner {
+  readonly id: string;
+  readonly generation: number;
+  readonly turns: BareKernel['host']['turns'];
+  decode(bytes: Uint8Array): unknown;
+  random(): number;
+  /** @throws TROUPE_WORKFLOW_UNKNOWN */
+  mustRun(workflow: AnyWorkflow): void;
+  /** Called when `problem` is set between turns. */
+  onProblem(): void;
+}
+
+/** The function has returned, thrown, or continued as new with the input `next`. */
+export type End = { readonly value: unknown } | { readonly error: unknown } | { readonly next: Uint8Array };
+
+/** A replay lets the event loop run after this many turns. */
+const REPLAY_SLICE = 512;
+const CAUSES_MAX = 4;
+
+export class Execution implements Owner, RejectionOwner {
+  readonly surroundings: Surroundings;
+  readonly operations: Operations = new Operations(this);
+  /** The number of turns that the function has been given. */
+  turns = 0;
+  time = 0;
+  progress: Uint8Array | undefined = undefined;
+  /** The reason to park the run. The function's later calls never settle. */
+  problem: RunError | undefined = undefined;
+  private readonly workflow: AnyWorkflow;
+  private readonly names = new Set<string>();
+  private readonly versions = new Map<string, number>();
+  /** The errors that operations have rejected with. */
+  private readonly failures = new Map<unknown, Outcome>();
+  private result: End | undefined = undefined;
+  private turn: Turn | undefined = undefined;
+  private isReplaying = false;
+  private decisions: Decisions = { commands: [] };
+  private arrivedAt = 0;
+
+  constructor(workflow: AnyWorkflow, surroundings: Surroundings) {
+    this.workflow = workflow;
+    this.surroundings = surroundings;
+  }
+
+  /** How the function has ended. Unless it threw, its detached children begin first, even if it did not await them. */
+  get end(): End | undefined {
+    const { result, operations } = this;
+    if (result === undefined || 'error' in result) return result;
+    return operations.open.values().some(({ command }) => command.isDetached) ? undefined : result;
+  }
+
+  get isInTurn(): boolean {
+    return this.turn !== undefined && !isInStep();
+  }
+
+  /** Runs a turn at `time`, and returns its decisions. They must begin with the turn's recorded ones, if it has any. */
+  async apply(turn: Turn, time: number): Promise<Decisions> {
+    this.begin(turn, time, false);
+    await new Promise<void>((resolve) => this.surroundings.turns.later(resolve));
+    this.finish(turn);
+    if (this.end === undefined && this.operations.open.size === 0) this.fail(awaitsOther());
+    return time === turn.at ? this.decisions : { ...this.decisions, at: time, hasNewRules: true };
+  }
+
+  /** Repeats a recorded turn. */
+  async replay(turn: Turn): Promise<void> {
+    const { turns } = this.surroundings;
+    const { commands = [], versions = [], at = turn.at, isVoid } = turn.decisions ?? {};
+    if (isVoid) return void this.turns++;
+    this.begin(turn, at, true);
+    const isFast = turns.whenDrained !== undefined && this.turns % REPLAY_SLICE !== 0;
+    if (isFast) await new Promise<void>((resolve) => turns.soon(() => turns.whenDrained?.(resolve)));
+    // A function that uses a stream, for example, also needs the callbacks of `process.nextTick`.
+    if (
+      !isFast ||
+      this.decisions.commands.length < commands.length ||
+      (this.decisions.versions?.length ?? 0) < versions.length
+    )
+      await new Promise<void>((resolve) => turns.later(resolve));
+    this.finish(turn);
+    if (this.end !== undefined) this.mismatch(undefined, this.ending);
+  }
+
+  /** Returns the failure of an operation that an error or one of its causes came from. */
+  sourceOf(error: unknown, causes: number = CAUSES_MAX): Outcome | undefined {
+    return (
+      this.failures.get(error) ??
+      (causes > 0 && error instanceof Error ? this.sourceOf(error.cause, causes - 1) : undefined)
+    );
+  }
+
+  /**
+   * Calls `call` unless the run must be parked. Its error parks the run, so the function cannot catch it.
+   *
+   * @throws TROUPE_WORKFLOW_NONDETERMINISTIC outside a turn, where the caller could have effects
+   */
+  guarded<T>(call: () => T, step?: string): T | undefined {
+    if (isInStep())
+      throw workflowError(
+        'TROUPE_WORKFLOW_NONDETERMINISTIC',
+        'A step called flow. Call it only from the function, and retry the run.',
+      );
+    if (this.turn === undefined) throw this.failBetweenTurns();
+    try {
+      if (this.problem === undefined) return call();
+    } catch (error) {
+      this.fail(error, typeof step === 'string' ? step.slice(0, 128) : undefined);
+    }
+    return undefined;
+  }
+
+  schedule(command: Command, action: Action): Promise<never> {
+    const { recorded } = this;
+    if (recorded === undefined ? this.isReplaying : recorded.kind !== command.kind || recorded.name !== command.name)
+      throw this.mismatch(recorded, `calls ${describe(command)}`, command.name);
+    this.decisions.commands.push(recorded ?? command);
+    return this.operations.add(recorded ?? command, action).promise;
+  }
+
+  random(): number {
+    const number = this.recorded?.number ?? this.surroundings.random();
+    void this.schedule({ kind: 'random', name: '', number }, {});
+    return number;
+  }
+
+  version(name: string, latest: number): number {
+    const known = this.versions.get(name);
+    if (known !== undefined) return known;
+    const recorded = this.turn?.decisions;
+    const version = recorded === undefined ? latest : (recorded.versions?.find(([each]) => each === name)?.[1] ?? 0);
+    if (version > latest) {
+      const message = `The run has version ${version} of '${name}', but the code has version ${latest}. Deploy the newer code, and retry the run.`;
+      throw workflowError('TROUPE_WORKFLOW_NONDETERMINISTIC', message);
+    }
+    this.versions.set(name, version);
+    (this.decisions.versions ??= []).push([name, version]);
+    return version;
+  }
+
+  claim(name: string): void {
+    mustBeName('the name of a step', name);
+    if (this.names.size < this.names.add(name).size) return;
+    const message = `The run already has a step or child named '${name}'. Give each its own name, for example with a loop index.`;
+    throw workflowError('TROUPE_WORKFLOW_STEP_DUPLICATE', message);
+  }
+
+  continueAsNew(next: Uint8Array): void {
+    this.useNewRules();
+    this.result ??= { next };
+  }
+
+  useNewRules(): boolean {
+    if (this.isReplaying) return this.turn?.decisions?.hasNewRules === true;
+    return (this.decisions.hasNewRules = true);
+  }
+
+  hasExpired({ index, dueAt }: Operation): boolean {
+    return this.isReplaying ? this.turn?.decisions?.received?.includes(index) === true : dueAt <= this.arrivedAt;
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    return this.surroundings.decode(bytes);
+  }
+
+  onUnhandled(reason: unknown): void {
+    this.surroundings.onUnhandled(reason);
+  }
+
+  private begin(turn: Turn, time: number, isReplaying: boolean): void {
+    assert(this.turn === undefined, 'the function to get one input at a time');
+    this.decisions = { commands: [] };
+    this.turn = turn;
+    this.time = time;
+    this.isReplaying = isReplaying;
+    this.arrivedAt = Math.max(this.arrivedAt, turn.at);
+    containRejections(this, () => this.deliver(turn.input));
+  }
+
+  private finish(turn: Turn): void {
+    this.operations.endTurn(this.decisions);
+    this.turn = undefined;
+    const missing = turn.decisions?.commands[this.decisions.commands.length];
+    if (missing !== undefined) this.mismatch(missing, this.end === undefined ? 'does not call it' : this.ending);
+  }
+
+  private get ending(): string {
+    return this.result && 'error' in this.result ? `throws "${storeError(this.result.error).message}"` : 'returns';
+  }
+
+  private deliver(input: Input): void {
+    const arrival = { at: this.arrivedAt, turn: this.turns++ };
+    if (input.type === 'start')
+      (async () => await this.workflow.run(flowOf(this), this.decode(input.value)))().then(
+        (value) => this.onEnded({ value }),
+        (error: unknown) => this.onEnded({ error }),
+      );
+    else if (input.type === 'event') this.operations.onEvent(input.name, { ...arrival, value: input.value });
+    else if (input.type === 'outcome') {
+      const operation = this.operations.all[input.index];
+      const error =
+        input.error && restoreThrown(input.error, input.thrown && this.decode(input.thrown), input.isRejected);
+      if (error !== undefined) this.failures.set(error, input);
+      if (operation !== undefined) this.operations.settle(operation, arrival, input.value, error);
+    }
+  }
+
+  private onEnded(result: End): void {
+    this.result ??= result;
+    if (this.turn === undefined) this.failBetweenTurns();
+  }
+
+  /** The command that the function must repeat next. */
+  private get recorded(): Command | undefined {
+    return this.turn?.decisions?.commands[this.decisions.commands.length];
+  }
+
+  private mismatch(recorded: Command | undefined, found: string, name?: string): Error {
+    const expected = recorded === undefined ? 'only waits at this point' : `has ${describe(recorded)} next`;
+    const message = `The history of the run ${expected}, but the code ${found}. Restore the code or guard the change with flow.version, and retry the run.`;
+    const error = workflowError('TROUPE_WORKFLOW_NONDETERMINISTIC', message);
+    this.fail(error, recorded?.name || name || undefined);
+    return error;
+  }
+
+  private failBetweenTurns(): Error {
+    const [error, isFirst] = [awaitsOther(), this.problem === undefined];
+    this.fail(error);
+    if (isFirst) this.surroundings.onProblem();
+    return error;
+  }
+
+  private fail(error: unknown, step?: string): void {
+    this.problem ??= storeError(error, step);
+  }
+}
+
+function isInStep(): boolean {
+  const owner = rejectionOwner();
+  return owner !== undefined && !(owner instanceof Execution);
+}
+
+const describe = ({ kind, name }: Command): string => (name === '' ? `flow.${kind}` : `the ${kind} '${name}'`);
+
+const awaitsOther = (): Error => workflowError('TROUPE_WORKFLOW_NONDETERMINISTIC', AWAITS_OTHER);

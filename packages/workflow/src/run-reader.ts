@@ -1,0 +1,84 @@
+/** Reads a stream of a run, and opens it again after a crash or a move. */
+
+import type { EntityRef } from '@troupe/entity';
+import { isTroupeError } from '@troupe/protocol';
+import { createError, type Lifetime, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { hasOutcome, type RunProtocol, type RunState } from './run-state.ts';
+
+/** The bounds on the delay before the stream is opened again, in milliseconds. */
+const RECONNECT = { min: 20, max: 1_000 } as const;
+const TRANSIENT = ['unavailable', 'timeout', 'outcome-unknown'];
+
+interface Reading {
+  readonly state: RunState;
+  readonly output: Uint8Array | undefined;
+}
+
+export class RunReader {
+  private readonly lifetime: Lifetime;
+  private readonly ref: EntityRef<RunProtocol>;
+  private readonly kind: 'outcome' | 'changes';
+  private readonly stopListening: () => void;
+  private stream: AsyncIterator<RunState> | undefined = undefined;
+  private isClosed = false;
+
+  constructor(lifetime: Lifetime, ref: EntityRef<RunProtocol>, kind: RunReader['kind']) {
+    this.lifetime = lifetime;
+    this.ref = ref;
+    this.kind = kind;
+    this.stopListening = lifetime.onClose(() => this.disconnect());
+  }
+
+  async next(): Promise<Reading> {
+    for (let delay: number = RECONNECT.min; ; delay = Math.min(2 * delay, RECONNECT.max)) {
+      this.mustBeOpen();
+      try {
+        this.stream ??= this.ref.stream[this.kind]()[Symbol.asyncIterator]();
+        const { value } = await this.stream.next();
+        if (value !== undefined) return await this.withOutput(value);
+      } catch (error) {
+        if (isTroupeError(error, 'TROUPE_STOPPED') && this.kind === 'outcome')
+          return await this.pollWhileStopping(error);
+        if (!isTroupeError(error) || !TRANSIENT.includes(error.kind)) throw error;
+      }
+      this.disconnect();
+      this.mustBeOpen();
+      await this.lifetime.host.sleep(delay);
+    }
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.stopListening();
+    this.disconnect();
+  }
+
+  private disconnect(): void {
+    this.stream = void this.stream?.return?.();
+  }
+
+  private async withOutput(state: RunState): Promise<Reading> {
+    return {
+      state,
+      output: state.hasLargeOutput ? await this.ref.ask.output(undefined, { timeout: Infinity }) : state.output,
+    };
+  }
+
+  /** A stopping system has no streams, but its actors may still wait for a short run. */
+  private async pollWhileStopping(stopped: unknown): Promise<Reading> {
+    for (let delay: number = RECONNECT.min; delay <= RECONNECT.max; delay *= 1.25) {
+      this.mustBeOpen();
+      const state = await this.ref.ask.get(undefined, { timeout: TIMEOUT_DEFAULT });
+      if (hasOutcome(state)) return await this.withOutput(state);
+      if (state.status === 'waiting') break;
+      await this.lifetime.host.sleep(delay);
+    }
+    throw stopped;
+  }
+
+  private mustBeOpen(): void {
+    const { isClosed, name } = this.lifetime;
+    if (isClosed) throw createError('TROUPE_SERVICE_CLOSED', `The handle of '${name}' is closed.`);
+    if (this.isClosed) throw createError('TROUPE_SERVICE_CANCELLED', 'The caller has stopped waiting.');
+  }
+}

@@ -1,0 +1,226 @@
+/** One attempt of a step or a compensation. It runs as background work of its run, and reports its end with an ask. */
+
+import type { BareKernel } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
+import type { BackgroundContext } from '@troupe/entity';
+import { decodeOn, isStopping, isTroupeFailure } from '@troupe/entity/extension';
+import { isTroupeError } from '@troupe/protocol';
+import { JITTER_STEPS, type RetryPolicy, retryDelay } from '@troupe/protocol/internal';
+import {
+  containRejections,
+  isLostCall,
+  isServiceOutage,
+  isStepRejection,
+  uniqueKeyOf,
+} from '@troupe/service-kit/internal';
+import { storeError, workflowError } from '../errors.ts';
+import type { StepContext } from '../flow.ts';
+import { checkpointKey } from '../items.ts';
+import { BYTES_MAX, encode, encodeThrown } from '../limits.ts';
+import { type AttemptReport, type Pending, type RunState, runRef, typeOf } from '../run-state.ts';
+import { WorkflowNode } from './workflow-node.ts';
+
+/** An ask of an attempt ends only with its activation. */
+const UNLIMITED = { timeout: Infinity } as const;
+/** The bounds on the delay after a failure of Troupe's own, in milliseconds. It doubles with each one. */
+const OUTAGE_DELAY = { min: 200, max: 30_000 } as const;
+/** The entity that a step calls may end its thread every time, so only this many such failures use no attempt. */
+const LOST_CALLS_MAX = 4;
+
+export interface AttemptPlan {
+  readonly policy: RetryPolicy;
+  readonly heartbeatTimeout: number | undefined;
+  readonly call: (context: StepContext) => unknown;
+}
+
+/** Distinguishes the runs and generations that have one id. */
+interface Identity extends Pick<RunState, 'startedAt' | 'nonce' | 'generation'> {
+  readonly workflow: string;
+}
+
+/** The attempts of one run by index. They share one ask at a time, whose handler takes all their reports. */
+export class Attempts extends Map<number, Attempt> {
+  asking: Promise<void> | undefined = undefined;
+}
+
+export class Attempt {
+  /** Set when the user's function has ended. The attempt can then no longer time out. */
+  isDone = false;
+  /** How it ended, until a handler takes that. */
+  report: AttemptReport | undefined = undefined;
+  /** Whether it has been logged as slow. */
+  isLogged = false;
+  private readonly kernel: BareKernel;
+  private readonly run: Identity;
+  private readonly plan: AttemptPlan;
+  private readonly pending: Readonly<Pending>;
+  private startedAt: number | undefined = undefined;
+  /** The value of `elapsed` at the last heartbeat. */
+  private heartbeatAt = 0;
+  /** The checkpoint that no save has taken yet, and the promise of the last save. */
+  private checkpoint: Uint8Array | undefined = undefined;
+  private saving: Promise<void> | undefined = undefined;
+
+  constructor(kernel: BareKernel, run: Identity, plan: AttemptPlan, pending: Pending) {
+    this.kernel = kernel;
+    this.run = run;
+    this.plan = plan;
+    this.pending = { ...pending };
+  }
+
+  /** How long the user's function has been running, by the monotonic clock. */
+  get elapsed(): number {
+    return this.startedAt === undefined ? 0 : this.kernel.timers.now() - this.startedAt;
+  }
+
+  /** The time since the start or the last heartbeat. A step that waits for a save is not idle. */
+  get idle(): number {
+    return this.saving === undefined ? this.elapsed - this.heartbeatAt : 0;
+  }
+
+  get timeLeft(): number {
+    const { policy, heartbeatTimeout = Infinity } = this.plan;
+    return this.isDone ? Infinity : Math.min(policy.timeout - this.elapsed, heartbeatTimeout - this.idle);
+  }
+
+  timeoutError(): Error {
+    const { policy, heartbeatTimeout } = this.plan;
+    const problem =
+      this.elapsed < policy.timeout
+        ? `sent no heartbeat for ${heartbeatTimeout}`
+        : `did not finish within ${policy.timeout}`;
+    return workflowError('TROUPE_WORKFLOW_STEP_TIMEOUT', `An attempt of '${this.pending.name}' ${problem} ms.`);
+  }
+
+  /** Describes a failure, and decides whether it is retried. */
+  failure(error: unknown, random: number): AttemptReport {
+    const { failures, name } = this.pending;
+    const { policy } = this.plan;
+    const isRejected = isStepRejection(error);
+    const isFinal = isRejected || failures + 1 >= policy.attempts;
+    const retryIn = isFinal ? undefined : retryDelay(policy, failures + 1, Math.floor(random * JITTER_STEPS));
+    return this.reportOf({ error: storeError(error, name), retryIn, isRejected });
+  }
+
+  async perform(task: BackgroundContext, shared: Attempts): Promise<void> {
+    const { workflow, startedAt, generation } = this.run;
+    const { index, failures, progress, isHeld } = this.pending;
+    const node = this.kernel.use(WorkflowNode);
+    const { ask } = runRef(this.kernel, workflow, task.key);
+    const id = `${workflow}/${startedAt}/${generation}/${index}/${failures}/${task.key}`;
+    const asSuspect = async (isAlone: boolean): Promise<AttemptReport> => {
+      await ask.admit({ index, isAlone }, UNLIMITED);
+      return await this.call(task);
+    };
+    const report =
+      node.unsavedResult(id) ??
+      (await (isHeld ? node.runSuspect(progress?.crashes ?? 0, task.signal, asSuspect) : this.call(task)));
+    this.isDone = true;
+    if (report.error === undefined) node.keepResult(id, report);
+    else if (!report.isRejected && !report.isUnstorable && isStopping(task, 'workflow'))
+      // The stop may have caused the failure. The attempt stays in flight, and is repeated after the stop.
+      return await new Promise((resolve) => task.signal.addEventListener('abort', () => resolve()));
+    else await this.saving?.catch(() => {});
+    this.report = report;
+    while (shared.asking !== undefined && this.report !== undefined) await shared.asking;
+    task.signal.throwIfAborted();
+    if (this.report !== undefined)
+      await (shared.asking = ask.report(report, UNLIMITED).finally(() => (shared.asking = undefined)));
+    node.keepResult(id);
+  }
+
+  private async call(task: BackgroundContext): Promise<AttemptReport> {
+    const { index, name, kind, hasCheckpoint } = this.pending;
+    const onUnhandled = (err: unknown): void =>
+      task.log.error({ step: name, err }, 'a step left a rejection unhandled');
+    let result: unknown;
+    try {
+      const saved = hasCheckpoint && (await task.items.get<Uint8Array>(checkpointKey(this.run.generation, index)));
+      this.startedAt = this.kernel.timers.now();
+      task.signal.throwIfAborted();
+      const context = this.contextOf(task, saved && decodeOn(this.kernel, 'workflow', saved));
+      result = await containRejections({ onUnhandled }, () => this.plan.call(context));
+    } catch (error) {
+      return this.onThrown(error, task);
+    }
+    try {
+      const limit = clusterSupports(this.kernel, '0.3') ? BYTES_MAX.result : BYTES_MAX.input;
+      return this.reportOf({ value: encode(`the result of '${name}'`, kind === 'step' ? result : undefined, limit) });
+    } catch (error) {
+      // The step has taken effect, so it is not repeated.
+      return this.reportOf({ error: storeError(error, name), isUnstorable: true });
+    }
+  }
+
+  private onThrown(error: unknown, task: BackgroundContext): AttemptReport {
+    const { name, starts, failures } = this.pending;
+    if (isTroupeError(error, 'TROUPE_WORKFLOW_NONDETERMINISTIC'))
+      return this.reportOf({ error: storeError(error, name), isUncounted: true });
+    const isOutage = isServiceOutage(error) && (starts - failures <= LOST_CALLS_MAX || !isLostCall(error));
+    if (this.startedAt === undefined || isOutage || (!isStepRejection(error) && isTroupeFailure(error))) {
+      const delay = Math.min(OUTAGE_DELAY.min * 2 ** (starts - failures - 1), OUTAGE_DELAY.max);
+      return this.reportOf({
+        error: storeError(error, name),
+        retryIn: Math.ceil(delay * (1 - task.random() / 5)),
+        isUncounted: true,
+      });
+    }
+    const report = this.failure(error, task.random());
+    // A process of 0.2 would replay the run without the error's fields, and could take another branch.
+    const isKept = report.retryIn === undefined && clusterSupports(this.kernel, '0.3');
+    return isKept ? { ...report, thrown: encodeThrown(error) } : report;
+  }
+
+  private contextOf(task: BackgroundContext, checkpoint: unknown): StepContext {
+    const { workflow, startedAt, nonce = 0, generation = 0 } = this.run;
+    const { failures, name, kind } = this.pending;
+    return {
+      key: `${typeOf(workflow)}/${escapePart(task.key)}/${escapePart(name)}${generation === 0 ? '' : `/${generation}`}`,
+      get uniqueKey() {
+        return uniqueKeyOf(typeOf(workflow), task.key, startedAt, nonce, generation, name, kind);
+      },
+      attempt: failures + 1,
+      signal: task.signal,
+      ctx: task,
+      checkpoint,
+      heartbeat: (value) => this.heartbeat(task, value),
+    };
+  }
+
+  /** One save is in flight at a time, and the next one takes the latest checkpoint. */
+  private heartbeat(task: BackgroundContext, checkpoint: unknown): Promise<void> {
+    this.heartbeatAt = this.elapsed;
+    // A timer that calls it after the abort must not throw.
+    if (task.signal.aborted) return handled(Promise.reject(task.signal.reason));
+    if (checkpoint === undefined || this.isDone) return Promise.resolve();
+    const isQueued = this.checkpoint !== undefined;
+    this.checkpoint = encode(`the checkpoint of '${this.pending.name}'`, checkpoint, BYTES_MAX.progress);
+    if (isQueued) return this.saving as Promise<void>;
+    const save = async (): Promise<void> => {
+      const message = this.reportOf({ value: this.checkpoint });
+      this.checkpoint = undefined;
+      try {
+        await runRef(this.kernel, this.run.workflow, task.key).ask.checkpoint(message, {
+          ...UNLIMITED,
+          signal: task.signal,
+        });
+      } finally {
+        this.heartbeatAt = this.elapsed;
+        if (this.checkpoint === undefined) this.saving = undefined;
+      }
+    };
+    return (this.saving = handled((this.saving ?? Promise.resolve()).then(save, save)));
+  }
+
+  private reportOf(fields: Partial<AttemptReport>): AttemptReport {
+    return { index: this.pending.index, failures: this.pending.failures, generation: this.run.generation, ...fields };
+  }
+}
+
+function handled(promise: Promise<void>): Promise<void> {
+  promise.catch(() => {});
+  return promise;
+}
+
+/** Keeps the keys of the run `a/b` with the step `c` and of the run `a` with the step `b/c` apart. */
+const escapePart = (part: string): string => part.replace(/[%/]/g, encodeURIComponent);

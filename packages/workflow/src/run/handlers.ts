@@ -1,0 +1,220 @@
+/** The entity type whose entities are the runs of one workflow. */
+
+import { isDeepStrictEqual } from 'node:util';
+import { clusterSupports } from '@troupe/actors/internal';
+import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
+import { decodeOn, defineEntityIn, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
+import { isSameInput } from '@troupe/service-kit/internal';
+import { AWAITS_OTHER, nameOf, storeError, workflowError } from '../errors.ts';
+import { payloadOf, type Turn } from '../history.ts';
+import { checkpointKey, INPUT_KEY, OUTPUT_KEY, readValues, turnKey, turnRange } from '../items.ts';
+import { encode } from '../limits.ts';
+import type { Definition } from '../options.ts';
+import { RULES } from '../rules.ts';
+import { hasOutcome, notFound, type Parent, type RunProtocol, type RunState, runRef } from '../run-state.ts';
+import { reportToSchedule } from '../schedules.ts';
+import { acquireNext, releaseSlot } from '../slots.ts';
+import { sweep } from './continuation.ts';
+import { Run } from './run.ts';
+import { interruptAttempts, isInFlight, onReports, pendingFor } from './steps.ts';
+
+type Context = EntityContext<RunState>;
+type Payload<Kind extends keyof RunProtocol> = Parameters<RunProtocol[Kind]>[0];
+
+/** How long the entity of a run that has nothing to do stays active, in milliseconds. */
+const IDLE = 1_000;
+/** A run is parked when this many consecutive attempts of a wake-up or a message have ended their thread or thrown. */
+const FAILURES_MAX = 6;
+
+export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition): AnyEntityDefinition {
+  const { name } = definition;
+  const change = (state: RunState, ctx: Context, apply?: (run: Run) => void): Promise<void> => {
+    const run = new Run(definition, state, ctx);
+    apply?.(run);
+    if (state.endedAt === undefined && (ctx.reminder?.attempt ?? messageRetries(ctx)) > FAILURES_MAX) {
+      const message = 'The function ended its thread repeatedly, or its progress could not be stored. Check the log.';
+      run.park(storeError(workflowError('TROUPE_WORKFLOW_STEP_CRASHED', message)));
+    }
+    return run.advance();
+  };
+  const finished = ({ status }: RunState, { key }: Context, action: string): Error =>
+    workflowError('TROUPE_WORKFLOW_FINISHED', `Cannot ${action} ${nameOf(name, key)}: its status is '${status}'.`, {
+      status,
+    });
+  const stop = (status: 'cancelled' | 'terminated') => (state: RunState, parent: Parent | undefined, ctx: Context) => {
+    if (parent !== undefined && (!isDeepStrictEqual(parent, state.parent) || state.endedAt !== undefined)) return;
+    if (state.turns === 0) throw notFound(name, ctx.key);
+    if (state.status === 'completed') throw finished(state, ctx, status === 'cancelled' ? 'cancel' : 'terminate');
+    if (state.endedAt !== undefined) return;
+    const code = status === 'cancelled' ? 'TROUPE_WORKFLOW_CANCELLED' : 'TROUPE_WORKFLOW_TERMINATED';
+    return change(state, ctx, (run) => run.unwind(status, storeError(workflowError(code, `The run was ${status}.`))));
+  };
+
+  return defineEntityIn('workflow', meta, name, {
+    init: (): RunState => ({
+      status: 'running',
+      startedAt: 0,
+      revision: 0,
+      turns: 0,
+      applied: 0,
+      entries: 0,
+      bytes: 0,
+      pending: [],
+    }),
+    version: 2,
+    migrate: (state) => state as RunState,
+    idle: IDLE,
+    readOnly: ['get', 'items', 'output'],
+    hooks: {
+      versionOf: ({ version = 1 }) => version,
+      indexOf: ({ indexed }) => indexed,
+      requestScope: ({ startedAt }, payload) => `${startedAt}/${(payload as Payload<'event'> | undefined)?.name}`,
+      releasing(state, ctx) {
+        if (!state.pending.some(isInFlight)) return;
+        const run = new Run(definition, state, ctx);
+        interruptAttempts(run);
+        run.wait();
+      },
+    },
+    on: {
+      begin: (state, message: Payload<'begin'>, ctx: Context) =>
+        RULES.isRepeatedStart(state.turns > 0)
+          ? beginAgain(name, state, message, ctx)
+          : change(state, ctx, (run) => begin(run, message)),
+      event(state, { name: event, value, input }: Payload<'event'>, ctx: Context) {
+        if (state.turns === 0 && input === undefined) throw notFound(name, ctx.key);
+        if (state.endedAt !== undefined || state.ending !== undefined) throw finished(state, ctx, `send '${event}' to`);
+        return change(state, ctx, (run) => {
+          if (state.turns === 0) begin(run, { input: input as Uint8Array });
+          run.mustFitHistory(1, value.length);
+          state.entries++;
+          run.fireTimers();
+          run.add({ type: 'event', name: event, value });
+        });
+      },
+      cancel: stop('cancelled'),
+      terminate: stop('terminated'),
+      replace: (state, schedule: string, ctx: Context) =>
+        state.schedule === schedule && state.endedAt === undefined
+          ? stop('cancelled')(state, undefined, ctx)
+          : undefined,
+      async retry(state, _none: undefined, ctx: Context) {
+        if (state.turns === 0) throw notFound(name, ctx.key);
+        if (state.parked === undefined) return false;
+        await change(state, ctx, unpark);
+        return true;
+      },
+      report: (state, report: Payload<'report'>, ctx: Context) =>
+        state.pending.length === 0 ? undefined : change(state, ctx, (run) => onReports(run, report)),
+      checkpoint(state, report: Payload<'checkpoint'>, ctx: Context) {
+        const pending = pendingFor(state, report);
+        if (pending === undefined || !clusterSupports(kernelOf(ctx), '0.3')) return;
+        state.version = 2;
+        pending.hasCheckpoint = true;
+        ctx.items.put(checkpointKey(state.generation, pending.index), report.value);
+      },
+      admit(state, { index, isAlone }: Payload<'admit'>) {
+        const pending = state.pending.find((each) => each.index === index && each.isHeld);
+        if (pending !== undefined)
+          Object.assign(pending, { isHeld: false, progress: { ...pending.progress, isAlone } });
+      },
+      childEnded(state, { parent, value, error, thrown, hasLargeOutput }: Payload<'childEnded'>, ctx: Context) {
+        const pending = state.pending.find(({ index, child }) => index === parent.index && child !== undefined);
+        if (pending === undefined || parent.startedAt !== state.startedAt || parent.generation !== state.generation)
+          return;
+        const failure = error && { error: { ...error, step: pending.name }, thrown, hasNoEffect: true };
+        return change(state, ctx, (run) => {
+          run.fireTimers();
+          if (!hasLargeOutput) return run.settle({ type: 'outcome', index: parent.index, value, ...failure });
+          pending.hasLargeOutput = true;
+          state.version = 2;
+        });
+      },
+      grant(state, { slot, startedAt }: { readonly slot: string; readonly startedAt: number }, ctx: Context) {
+        const { slots } = state;
+        if (state.startedAt !== startedAt || state.endedAt !== undefined || slots?.keys[slots.held] !== slot)
+          return releaseSlot(ctx, definition, slot);
+        slots.held++;
+        return change(state, ctx, acquireNext);
+      },
+      wake: (state, _none: undefined, ctx: Context) => (state.turns === 0 ? undefined : change(state, ctx)),
+      sweep,
+      expire: (_state, _none: undefined, ctx: Context) => ctx.erase(),
+      reindex(state) {
+        if (state.turns > 0) state.indexed = state.status;
+      },
+      get: (state) => state,
+      items: (state, after: string | undefined, ctx: Context) => ctx.items.range(turnRange(state.generation, after)),
+      async output(_state, _none: undefined, ctx: Context) {
+        const [found] = await readValues((after) => ctx.items.range({ prefix: OUTPUT_KEY, after }), decoderOf(ctx));
+        if (found === undefined) throw notFound(name, ctx.key);
+        return found[1];
+      },
+      async *outcome(_state, _none: undefined, ctx: Context): AsyncGenerator<RunState> {
+        for await (const state of ctx.changes()) if (hasOutcome(state)) return yield state;
+      },
+      async *changes(_state, _none: undefined, ctx: Context): AsyncGenerator<RunState> {
+        yield* ctx.changes();
+      },
+    },
+  });
+}
+
+const decoderOf = (ctx: Context) => (bytes: Uint8Array) => decodeOn(kernelOf(ctx), 'workflow', bytes);
+
+function answer(ctx: Context, parent: Parent, outcome: Omit<Payload<'childEnded'>, 'parent'>): void {
+  tellReliably(ctx, runRef(kernelOf(ctx), parent.workflow, parent.id), 'childEnded', { parent, ...outcome });
+}
+
+function begin(run: Run, { input, parent, isDetached, schedule }: Payload<'begin'>): void {
+  const { state, ctx } = run;
+  state.startedAt = run.now;
+  state.nonce = ctx.random();
+  if (parent !== undefined && isDetached) answer(ctx, parent, { value: encode('the id', ctx.key) });
+  else if (parent !== undefined) state.parent = parent;
+  if (schedule !== undefined) Object.assign(state, { schedule, version: 2 });
+  run.add({ type: 'start', value: input });
+  run.count('started');
+}
+
+async function beginAgain(
+  workflow: string,
+  state: RunState,
+  { input, parent, schedule }: Payload<'begin'>,
+  ctx: Context,
+): Promise<void> {
+  const conflict = (reason: string): Error =>
+    workflowError('TROUPE_WORKFLOW_ID_CONFLICT', `The run ${nameOf(workflow, ctx.key)} ${reason}. Use another id.`, {
+      workflow,
+      id: ctx.key,
+    });
+  // The message of a parent or a schedule arrives once, so the existing run is not the one that it asks for.
+  if (schedule !== undefined) return reportToSchedule(ctx, workflow, schedule);
+  if (parent !== undefined)
+    return answer(ctx, parent, {
+      error: storeError(conflict('was started by another call, and its retention has not ended')),
+    });
+  const decode = decoderOf(ctx);
+  const key = turnKey(0, 0);
+  const readStart = async (): Promise<Turn> =>
+    (await ctx.items.get<Turn>(key)) ??
+    ((await readValues((after) => ctx.items.range({ prefix: key, after }), decode))[0]?.[1] as Turn);
+  const first = state.generation ? ((await ctx.items.get(INPUT_KEY)) as Uint8Array) : payloadOf(await readStart());
+  if (
+    Buffer.compare(first, input) !== 0 &&
+    !isSameInput(decode(first), decode(input), (part) => encode('the input', part))
+  )
+    throw conflict('exists with another input');
+}
+
+function unpark(run: Run): void {
+  const { state } = run;
+  // The turn was recorded while the function still awaited something else. The fixed code gets further.
+  run.reopensLastTurn = state.parked?.message === AWAITS_OTHER && state.ending === undefined;
+  state.parked = undefined;
+  state.retriedTurns = state.turns;
+  for (const pending of state.pending.filter((each) => !isInFlight(each))) {
+    delete pending.progress;
+    if (pending.kind === 'compensation') pending.failures = 0;
+  }
+}

@@ -1,0 +1,251 @@
+/**
+ * A run within one handler of its entity. The handler adds inputs, and `advance` gives them to the function and starts the
+ * operations that it calls. A result and the start of the next step thus share one save, and no step runs before it is
+ * recorded. The function stays in memory while the entity or the node's cache does, and is replayed otherwise.
+ */
+
+import type { BareKernel } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
+import type { EntityContext } from '@troupe/entity';
+import { decodeOn, kernelOf, serviceOf } from '@troupe/entity/extension';
+import { assert } from '@troupe/protocol';
+import { restoreError, storeError, workflowError } from '../errors.ts';
+import { isTimed } from '../execution/operations.ts';
+import type { Input, Outcome, RunError, Turn } from '../history.ts';
+import { putValue, readTurns, sizeOfTurn, turnKey, turnRange } from '../items.ts';
+import { DELAY_MAX, HISTORY_MAX } from '../limits.ts';
+import type { Definition } from '../options.ts';
+import { isAttempted, type Pending, type RunState, runRef, waitsForSlot } from '../run-state.ts';
+import { reportToSchedule } from '../schedules.ts';
+import { releaseSlots, takeSlots } from '../slots.ts';
+import type { Attempts } from './attempt.ts';
+import { endChildren, fetchOutput, notifyParent, startChildren } from './children.ts';
+import { compensate, planOf } from './compensation.ts';
+import { continueAsNew } from './continuation.ts';
+import { type Memory, recall, remember } from './memory.ts';
+import { abandon, checkAttempts, giveUp, nextAttemptTime, nextCheckTime, startAttempts } from './steps.ts';
+import { admitBacklog, replay, runFunction } from './turns.ts';
+import { WorkflowNode } from './workflow-node.ts';
+
+/** The delay after a read has failed, or while the outbox is full, in milliseconds. */
+const RETRY = 1_000;
+/** How often a run that needs the new format checks whether the cluster has been upgraded, in milliseconds. */
+const UPGRADE_POLL = 30_000;
+/** A handler that has this many bytes to write leaves the rest to the next one. */
+const WRITE_BYTES_MAX = 2 ** 20;
+/** How long a large output is kept at least, for the parent to fetch it, in milliseconds. */
+const FETCH_RETENTION = 7 * 24 * 3_600_000;
+
+export class Run {
+  readonly definition: Definition;
+  readonly state: RunState;
+  readonly ctx: EntityContext<RunState>;
+  readonly kernel: BareKernel;
+  readonly attempts: Attempts;
+  readonly memory: Memory;
+  /** The wall-clock time of this handler. */
+  readonly now: number;
+  /** The number of turns that have been written. */
+  saved: number;
+  /** An estimate of the bytes that this handler writes. */
+  written = 0;
+  /** Whether the function may add calls to the last recorded turn. */
+  reopensLastTurn = false;
+  /** The turns after the saved ones. */
+  private readonly added: Turn[] = [];
+  private continueAt = Infinity;
+
+  constructor(definition: Definition, state: RunState, ctx: EntityContext<RunState>) {
+    this.definition = definition;
+    this.state = state;
+    this.ctx = ctx;
+    this.kernel = kernelOf(ctx);
+    this.now = ctx.now();
+    this.saved = state.turns;
+    ({ memory: this.memory, attempts: this.attempts } = recall(definition.name, state, ctx));
+    this.memory.revision = ++state.revision;
+  }
+
+  get isFull(): boolean {
+    return this.written >= WRITE_BYTES_MAX;
+  }
+
+  private get isActive(): boolean {
+    return this.state.endedAt === undefined && this.state.parked === undefined;
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    return decodeOn(this.kernel, 'workflow', bytes);
+  }
+
+  add(input: Input): void {
+    const turn = { at: this.now, input };
+    if (input.type === 'event') this.state.next?.events.push(this.state.turns);
+    this.state.turns++;
+    if ('value' in input) this.state.bytes += input.value?.length ?? 0;
+    this.written += sizeOfTurn(turn);
+    this.added.push(turn);
+    this.memory.turns?.push(turn);
+  }
+
+  settle(outcome: Outcome): void {
+    const at = this.state.pending.findIndex(({ index }) => index === outcome.index);
+    assert(at !== -1, 'an operation of a run to end once');
+    this.state.pending.splice(at, 1);
+    this.add(outcome);
+  }
+
+  /** Ends up to `limit` overdue timers, so that the function sees them before an input that has missed their deadline. */
+  fireTimers(limit = Infinity): void {
+    const due = this.state.pending.filter((each) => isTimed(each) && (each.dueAt ?? Infinity) <= this.now);
+    for (const timer of due.sort((a, b) => (a.dueAt as number) - (b.dueAt as number)).slice(0, limit)) this.fire(timer);
+  }
+
+  count(event: string): void {
+    this.kernel.use(WorkflowNode).count(serviceOf(this.ctx).name, this.definition.name, event);
+  }
+
+  /** Leaves the rest of the work to a later handler. */
+  continueIn(delay: number = RETRY): void {
+    this.continueAt = Math.min(this.continueAt, this.now + delay);
+  }
+
+  /** Stores the run in the format that release 0.2 rejects. Returns false if the run must wait for an upgrade first. */
+  useNewFormat(): boolean {
+    if (clusterSupports(this.kernel, '0.3')) this.state.version = 2;
+    if (this.state.version === 2) return true;
+    this.ctx.log.warn({}, 'a run uses a feature of Troupe 0.3, and waits until all processes have been upgraded');
+    this.continueIn(UPGRADE_POLL);
+    return false;
+  }
+
+  /** @throws TROUPE_WORKFLOW_TOO_LARGE */
+  mustFitHistory(entries: number, bytes = 0): void {
+    const { state } = this;
+    if (state.entries + entries <= HISTORY_MAX.entries && state.bytes + bytes <= HISTORY_MAX.bytes) return;
+    const message = `The history of the run has reached ${HISTORY_MAX.entries} entries or ${HISTORY_MAX.bytes} bytes. Call flow.continueAsNew, or split the work into child workflows.`;
+    throw workflowError('TROUPE_WORKFLOW_TOO_LARGE', message);
+  }
+
+  park(error: RunError): void {
+    this.memory.execution = this.memory.undoable = undefined;
+    if (this.state.parked !== undefined) return;
+    this.state.parked = error;
+    this.count('parked');
+    this.ctx.log.error(
+      { step: error.step, err: restoreError(error) },
+      'a run is parked: retry, cancel or terminate it',
+    );
+  }
+
+  /** Stops giving inputs to the function, and ends its children. A failure lets the attempts in flight finish. */
+  unwind(status: 'failed' | 'cancelled' | 'terminated', error: RunError, thrown?: Uint8Array): void {
+    const { state } = this;
+    if (state.ending === undefined || status === 'terminated') {
+      state.ending = { status, error, thrown, undoneFrom: state.backlog ?? Number.MAX_SAFE_INTEGER };
+      state.parked = state.next = undefined;
+      endChildren(this, status === 'terminated' ? 'terminate' : 'cancel');
+    }
+    const reason = restoreError(error);
+    if (status === 'terminated') this.finish(reason);
+    else if (status === 'cancelled')
+      for (const each of state.pending.filter(({ kind }) => kind === 'step')) giveUp(this, each, reason);
+  }
+
+  /** Does all that can be done now, and writes the changes. Every handler that changes the run ends with it. */
+  async advance(): Promise<void> {
+    const { state, memory, ctx } = this;
+    if (state.endedAt === undefined) checkAttempts(this);
+    if (this.isActive && (state.ending !== undefined || !waitsForSlot(state))) {
+      // If this handler threw, the input that it has added could be lost.
+      memory.turns ??= await readTurns(
+        (after) => ctx.items.range(turnRange(state.generation, after)),
+        (bytes) => this.decode(bytes),
+      ).then(
+        (turns) => [...turns, ...this.added],
+        (err: unknown) => void ctx.log.warn({ err }, 'the history of a run could not be read, and will be read again'),
+      );
+      if (memory.turns === undefined) this.continueIn();
+      else await this.proceed(memory.turns);
+    }
+    this.writeTurns();
+    if (state.endedAt === undefined) this.wait();
+    remember(this.definition.name, state, ctx, memory);
+  }
+
+  writeTurns(): void {
+    const { state, ctx } = this;
+    for (const turn of this.added.splice(0))
+      putValue(ctx.items, turnKey(state.generation, this.saved++), turn, sizeOfTurn(turn));
+    assert(this.saved === state.turns, 'every turn of a run to be stored');
+    assert(state.applied <= state.turns, 'the function to have seen only recorded turns');
+  }
+
+  finish(reason: unknown): void {
+    const { state, ctx, memory, definition } = this;
+    assert(state.endedAt === undefined, 'a run to end once');
+    for (const each of state.pending.splice(0)) abandon(this, each, reason);
+    state.endedAt = this.now;
+    state.status = state.indexed = state.ending?.status ?? 'completed';
+    memory.turns = memory.execution = memory.undoable = undefined;
+    this.count(state.status);
+    notifyParent(this);
+    releaseSlots(this);
+    if (state.schedule !== undefined) reportToSchedule(ctx, definition.name, state.schedule);
+    ctx.cancelReminder('wake');
+    const retention = Math.max(definition.retention, state.hasLargeOutput && state.parent ? FETCH_RETENTION : 0);
+    if (retention !== Infinity) ctx.remind('expire', retention);
+  }
+
+  /** Sets the status, and the reminder for the next thing that only time brings about. */
+  wait(): void {
+    const { state, ctx } = this;
+    const { parked, ending, pending } = state;
+    const isBusy = this.continueAt === this.now || pending.some(isAttempted);
+    state.status = state.indexed = parked ? 'parked' : ending ? 'compensating' : isBusy ? 'running' : 'waiting';
+    const scheduled = ctx.reminders().find(({ name }) => name === 'wake')?.dueAt;
+    let next = Math.min(nextCheckTime(this, scheduled), parked ? Infinity : this.nextTime());
+    if (this.continueAt === this.now && !parked) {
+      // Under the test kit, a reminder would wait until the test advances the clock. It remains for a crash.
+      const { ask } = runRef(this.kernel, this.definition.name, ctx.key);
+      ctx.background('wake', () => ask.wake(undefined, { timeout: Infinity }));
+      next = this.now + RETRY;
+    }
+    if (next === Infinity) ctx.cancelReminder('wake');
+    else if (next !== scheduled) ctx.remind('wake', Math.min(next - ctx.now(), DELAY_MAX));
+  }
+
+  private nextTime(): number {
+    if (this.continueAt !== Infinity) return this.continueAt;
+    let next = nextAttemptTime(this);
+    for (const each of this.state.pending) if (isTimed(each)) next = Math.min(next, each.dueAt ?? Infinity);
+    return next;
+  }
+
+  private async proceed(turns: Turn[]): Promise<void> {
+    const { state } = this;
+    if (state.next !== undefined) return continueAsNew(this, turns);
+    if (state.ending === undefined && !takeSlots(this, turns)) return;
+    const child = state.pending.find(({ hasLargeOutput }) => hasLargeOutput);
+    if (child !== undefined) await fetchOutput(this, child);
+    const { applied } = state;
+    if (this.reopensLastTurn && applied > 0 && !turns[applied - 1]?.decisions?.isVoid) state.applied--;
+    const execution = await replay(this, turns);
+    if (state.ending === undefined) await runFunction(this, execution, turns);
+    state.applied = Math.max(state.applied, applied);
+    if (state.next !== undefined) return continueAsNew(this, turns);
+    if (state.ending !== undefined && state.endedAt === undefined) compensate(this, turns);
+    if (!this.isActive) return;
+    admitBacklog(this, execution);
+    startChildren(this, execution);
+    startAttempts(this, (pending) => planOf(this, pending, execution, turns));
+  }
+
+  private fire({ kind, name, index }: Pending): void {
+    if (kind === 'sleep') return this.settle({ type: 'outcome', index });
+    const timeout = workflowError('TROUPE_WORKFLOW_EVENT_TIMEOUT', `No event '${name}' arrived within the timeout.`);
+    // A thousand of these must fit in one save.
+    const { stack: _stack, ...error } = storeError(timeout, name);
+    this.settle({ type: 'outcome', index, error });
+  }
+}

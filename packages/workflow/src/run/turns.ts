@@ -1,0 +1,219 @@
+/** Gives the turns of a run to its function, and turns the function's decisions into pending operations. */
+
+import { clusterSupports } from '@troupe/actors/internal';
+import { decodeOn, serviceOf } from '@troupe/entity/extension';
+import { assertDefined } from '@troupe/protocol';
+import { storeError, unknownWorkflow, workflowError } from '../errors.ts';
+import { type End, Execution } from '../execution/execution.ts';
+import { isTimed, type Operation } from '../execution/operations.ts';
+import type { Decisions, Turn } from '../history.ts';
+import { decisionsKey, OUTPUT_KEY, PART_BYTES, putValue, sizeOfDecisions } from '../items.ts';
+import { BYTES_MAX, encode, encodeThrown, PENDING_MAX } from '../limits.ts';
+import { RULES } from '../rules.ts';
+import { type Pending, runRef, typeOf } from '../run-state.ts';
+import { endChildren } from './children.ts';
+import { endGeneration } from './continuation.ts';
+import type { Run } from './run.ts';
+import { giveUp } from './steps.ts';
+
+/** The most new turns in one handler. */
+const TURNS_MAX = 512;
+/** A turn that has waited for longer than this many milliseconds runs at the current time, not that of its input. */
+const LATE_AFTER = 1_000;
+const RANDOM_STEPS = 2 ** 30;
+
+/** Returns the run's execution, after it has been given all recorded turns. */
+export async function replay(run: Run, turns: readonly Turn[]): Promise<Execution> {
+  const execution = (run.memory.execution ??= newExecution(run));
+  for (const turn of RULES.replayOrder(turns.slice(execution.turns, run.state.applied)))
+    if (execution.problem === undefined) await execution.replay(turn);
+  return execution;
+}
+
+function newExecution({ kernel, ctx, state, definition }: Run): Execution {
+  const { types } = serviceOf(ctx);
+  const { key: id } = ctx;
+  const wake = (): void => runRef(kernel, definition.name, id).tell.wake();
+  return new Execution(definition, {
+    id,
+    generation: state.generation ?? 0,
+    turns: kernel.host.turns,
+    decode: (bytes) => decodeOn(kernel, 'workflow', bytes),
+    random: () => kernel.host.choose('random', RANDOM_STEPS) / RANDOM_STEPS,
+    mustRun(child) {
+      if (!types.has(typeOf(child?.name))) throw unknownWorkflow(String(child?.name));
+    },
+    onProblem: () => kernel.current.as(undefined, wake),
+    onUnhandled: (err) =>
+      kernel.host.log.warn(
+        { workflow: definition.name, id, err },
+        'a promise of a run was rejected, and has no handler yet',
+      ),
+  });
+}
+
+/** Gives the function the new inputs, and then the timers that are due. */
+export async function runFunction(run: Run, execution: Execution, turns: Turn[]): Promise<void> {
+  const { state } = run;
+  for (let count = 0; execution.problem === undefined; count++) {
+    if (count === TURNS_MAX || run.isFull) return run.continueIn(0);
+    if (state.applied === state.turns) run.fireTimers(1);
+    const turn = turns[state.applied];
+    if (turn === undefined) return;
+    const decisions = await execution.apply(turn, timeOf(run, turn));
+    if (execution.problem === undefined && !accept(run, execution, turn, decisions)) return;
+  }
+  run.park(execution.problem);
+}
+
+function timeOf({ now, state, kernel }: Run, { at, decisions }: Turn): number {
+  if (decisions !== undefined) return decisions.at ?? at;
+  return state.version === 2 || (now - at > LATE_AFTER && clusterSupports(kernel, '0.3')) ? now : at;
+}
+
+/** Records a turn unless it parks the run or must wait. Returns whether the function can take another. */
+function accept(run: Run, execution: Execution, turn: Turn, decisions: Decisions): boolean {
+  const { end } = execution;
+  let output: Uint8Array | undefined;
+  try {
+    if (end !== undefined && 'error' in end && holdsError(run, execution, turn, end.error)) return false;
+    if (end !== undefined && 'value' in end) output = encode('the output of the run', end.value, BYTES_MAX.result);
+    else mustFit(run, decisions);
+  } catch (error) {
+    run.park(storeError(error));
+    return false;
+  }
+  if (needsNewFormat(run, decisions, output) && !run.useNewFormat()) {
+    run.memory.execution = undefined;
+    return false;
+  }
+  const known = turn.decisions?.commands.length ?? 0;
+  record(run, turn, decisions);
+  updatePending(run, execution, decisions, decisions.commands.length - known);
+  if (execution.progress !== undefined) run.state.progress = execution.progress;
+  if (end !== undefined) onEnd(run, execution, end, output);
+  return end === undefined;
+}
+
+function needsNewFormat({ state }: Run, decisions: Decisions, output: Uint8Array | undefined): boolean {
+  const { hasNewRules, commands } = decisions;
+  const isWide =
+    state.pending.length + commands.length > PENDING_MAX && countWork([...state.pending, ...commands]) > PENDING_MAX;
+  const isLarge = (output?.length ?? 0) > BYTES_MAX.input || sizeOfDecisions(decisions) + BYTES_MAX.input > PART_BYTES;
+  return hasNewRules || isWide || isLarge;
+}
+
+/**
+ * Parks the run if the function's error is a bug that should be fixed, and not undone. If an operator has retried the
+ * run and the error is the failure of this turn's step, the turn is annulled and the step runs again.
+ */
+function holdsError(run: Run, execution: Execution, turn: Turn, error: unknown): boolean {
+  const { state, definition } = run;
+  const source = execution.sourceOf(error);
+  if (!source?.isUnstorable && !definition.parksOn(error)) return false;
+  run.memory.execution = undefined;
+  if (source !== turn.input || !source.attempts || state.applied >= (state.retriedTurns ?? 0))
+    run.park(storeError(error));
+  else if (run.useNewFormat()) {
+    record(run, turn, { commands: [], isVoid: true });
+    const step = pendingOf(assertDefined(execution.operations.all[source.index], 'the failed step'), 0);
+    state.pending.push({ ...step, starts: source.attempts, hasCheckpoint: true });
+    run.continueIn(0);
+  }
+  return true;
+}
+
+function onEnd(run: Run, execution: Execution, end: End, output: Uint8Array | undefined): void {
+  if ('error' in end) return run.unwind('failed', storeError(end.error), encodeThrown(end.error));
+  endChildren(run, 'cancel');
+  if ('next' in end) return endGeneration(run, execution, end.next);
+  const bytes = output as Uint8Array;
+  if (bytes.length <= BYTES_MAX.input) run.state.output = bytes;
+  else {
+    putValue(run.ctx.items, OUTPUT_KEY, bytes, bytes.length);
+    run.state.hasLargeOutput = true;
+  }
+  run.finish(undefined);
+}
+
+/** @throws TROUPE_WORKFLOW_TOO_LARGE */
+function mustFit(run: Run, decisions: Decisions): void {
+  const { commands, received = [], withdrawn = [] } = decisions;
+  if (commands.length === 0) return;
+  run.mustFitHistory(commands.length);
+  const count = [...run.state.pending, ...commands].filter(isTimed).length - received.length - withdrawn.length;
+  if (count <= PENDING_MAX && sizeOfDecisions(decisions) <= BYTES_MAX.calls) return;
+  const problem =
+    count > PENDING_MAX
+      ? `The run would have ${count} pending sleeps and waits, but the limit is ${PENDING_MAX}.`
+      : `The run began ${commands.length} operations together, whose names and ids exceed ${BYTES_MAX.calls} bytes.`;
+  throw workflowError('TROUPE_WORKFLOW_TOO_LARGE', `${problem} Start them in batches.`);
+}
+
+function record(run: Run, turn: Turn, decisions: Decisions): void {
+  const { state, ctx } = run;
+  const size = sizeOfDecisions(decisions);
+  turn.decisions = decisions;
+  run.written += size;
+  if (RULES.storesDecisionsApart(state.applied, run.saved))
+    putValue(ctx.items, decisionsKey(state.generation, state.applied), decisions, size);
+  state.applied++;
+}
+
+/** @param added The number of new operations. */
+function updatePending(run: Run, { operations: { all } }: Execution, decisions: Decisions, added: number): void {
+  const { state, now } = run;
+  const { received = [], withdrawn = [], resumed = [], aborted = [] } = decisions;
+  let free = added === 0 || state.backlog !== undefined ? 0 : PENDING_MAX - countWork(state.pending);
+  state.entries += added;
+  for (const operation of all.slice(all.length - added)) {
+    const { command, action, index } = operation;
+    if (action.delay !== undefined) state.pending.push(pendingOf(operation, now + action.delay));
+    else if (isWork(command) && free-- > 0) state.pending.push(pendingOf(operation, 0));
+    else if (isWork(command)) state.backlog ??= index;
+  }
+  if (received.length + withdrawn.length > 0) {
+    const ended = new Set([...received, ...withdrawn]);
+    state.pending = state.pending.filter(({ index }) => !ended.has(index));
+  }
+  for (const operation of resumed.map((index) => all[index] as Operation))
+    if (!state.pending.some(({ index }) => index === operation.index))
+      state.pending.push(pendingOf(operation, operation.dueAt));
+  for (const index of aborted) abort(run, index);
+}
+
+/** Ends a step or a child that has lost a `flow.race`. */
+function abort(run: Run, index: number): void {
+  const reason = workflowError(
+    'TROUPE_WORKFLOW_CANCELLED',
+    'It lost a flow.race. Use Promise.race to let it continue.',
+  );
+  const { stack: _stack, ...error } = storeError(reason);
+  const pending = run.state.pending.find((each) => each.index === index);
+  if (pending?.child !== undefined && pending.starts > 0) endChildren(run, 'cancel', [pending]);
+  else if (pending !== undefined) giveUp(run, pending, reason, error);
+  else if (index >= (run.state.backlog ?? Infinity)) run.add({ type: 'outcome', index, error, hasNoEffect: true });
+}
+
+/** Moves steps and children from the history to the state, as far as it has free capacity. */
+export function admitBacklog({ state, memory }: Run, execution: Execution): void {
+  if (state.backlog === undefined || state.ending !== undefined) return;
+  // Only an execution that has seen every turn knows which operations have ended.
+  if (memory.execution !== execution || state.applied < state.turns) return;
+  const { all, open } = execution.operations;
+  for (let free = PENDING_MAX - countWork(state.pending); free > 0 && state.backlog < all.length; state.backlog++) {
+    const operation = all[state.backlog] as Operation;
+    if (!isWork(operation.command) || !open.has(operation)) continue;
+    state.pending.push(pendingOf(operation, 0));
+    free--;
+  }
+  if (state.backlog === all.length) state.backlog = undefined;
+}
+
+const isWork = ({ kind }: { readonly kind: string }): boolean => kind === 'step' || kind === 'child';
+const countWork = (operations: readonly { readonly kind: string }[]): number => operations.filter(isWork).length;
+
+function pendingOf({ index, command: { kind, name, child } }: Operation, time: number): Pending {
+  const dueAt = time === Infinity ? null : time;
+  return { index, kind: kind as Pending['kind'], name, dueAt, starts: 0, failures: 0, ...(child && { child }) };
+}

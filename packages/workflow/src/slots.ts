@@ -1,0 +1,113 @@
+/**
+ * Concurrency limits. Each is a semaphore, which exchanges reliable messages with its runs. A run takes the slot of its
+ * key before that of its workflow, so a busy key holds up no other. A run that ends while it waits returns the slot when
+ * it is granted, so the semaphore only has to count.
+ */
+
+import { hash } from 'node:crypto';
+import { optionInvalid } from '@troupe/actors';
+import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
+import { defineEntityIn, hasOutboxRoom, kernelOf, tellReliably } from '@troupe/entity/extension';
+import { storeError } from './errors.ts';
+import { payloadOf, type Turn } from './history.ts';
+import type { Definition } from './options.ts';
+import { RULES } from './rules.ts';
+import type { Run } from './run/run.ts';
+import { runRef } from './run-state.ts';
+
+/** The waiting runs are the items from `head` up to `tail`. */
+interface State {
+  limit: number;
+  held: number;
+  head: number;
+  tail: number;
+}
+
+interface Waiter {
+  readonly id: string;
+  readonly startedAt: number;
+}
+
+/** The most grants in one handler. */
+const GRANTS_MAX = 256;
+const RETRY = 1_000;
+
+const itemKey = (position: number): string => String(position).padStart(16, '0');
+
+/** Its key is the workflow's name. For a limit per key, a slash and the hash of that key follow. */
+export const Slots: AnyEntityDefinition = defineEntityIn('workflow', import.meta, 'troupe.slots', {
+  init: (): State => ({ limit: 0, held: 0, head: 0, tail: 0 }),
+  idle: 1_000,
+  on: {
+    acquire(state, { limit, ...waiter }: Waiter & { readonly limit: number }, ctx) {
+      state.limit = limit;
+      if (state.head === state.tail && state.held < limit && hasOutboxRoom(ctx)) return grant(state, waiter, ctx);
+      ctx.items.put(itemKey(state.tail++), waiter);
+      return grantNext(state, ctx);
+    },
+    release(state, limit: number, ctx) {
+      state.limit = limit;
+      state.held--;
+      return grantNext(state, ctx);
+    },
+    wake: (state, _none: undefined, ctx) => grantNext(state, ctx),
+  },
+});
+
+function grant(state: State, { id, startedAt }: Waiter, ctx: EntityContext): void {
+  state.held++;
+  tellReliably(ctx, runRef(kernelOf(ctx), ctx.key.split('/')[0] as string, id), 'grant', { slot: ctx.key, startedAt });
+}
+
+async function grantNext(state: State, ctx: EntityContext): Promise<void> {
+  const due = (): number => Math.min(RULES.freeSlots(state.limit, state.held), state.tail - state.head, GRANTS_MAX);
+  const range = { from: itemKey(state.head), limit: due() };
+  for (const [key, waiter] of due() > 0 && hasOutboxRoom(ctx)
+    ? await ctx.items.range<Waiter>(range).catch(() => [])
+    : []) {
+    ctx.items.delete(key);
+    state.head++;
+    grant(state, waiter, ctx);
+  }
+  if (due() > 0) ctx.remind('wake', RETRY);
+  else if (state.held === 0) ctx.erase();
+}
+
+/** Asks for the slots of a run that has not begun its function. Returns whether the function may run. */
+export function takeSlots(run: Run, turns: readonly Turn[]): boolean {
+  const { state, definition } = run;
+  const { name, limit, limitPerKey, keyOf } = definition;
+  if (state.applied > 0 || state.slots !== undefined || Math.min(limit, limitPerKey) === Infinity) return true;
+  const keys = limit === Infinity ? [] : [name];
+  try {
+    if (limitPerKey !== Infinity) {
+      const key = keyOf?.(run.decode(payloadOf(turns[0])) as never);
+      if (typeof key !== 'string') throw optionInvalid('the result of concurrency.key', 'a string', key);
+      keys.unshift(`${name}/${hash('sha256', key, 'base64url')}`);
+    }
+  } catch (error) {
+    run.park(storeError(error));
+    return false;
+  }
+  if (run.useNewFormat()) state.slots = { keys, held: 0 };
+  acquireNext(run);
+  return false;
+}
+
+export function acquireNext({ state: { slots, startedAt }, ctx, definition }: Run): void {
+  const slot = slots?.keys[slots.held];
+  if (slot !== undefined)
+    tellReliably(ctx, ctx.entity(Slots, slot), 'acquire', { id: ctx.key, startedAt, limit: limitOf(definition, slot) });
+}
+
+export function releaseSlots({ state: { slots }, ctx, definition }: Run): void {
+  for (const slot of slots?.keys.slice(0, slots.held) ?? []) releaseSlot(ctx, definition, slot);
+}
+
+export function releaseSlot(ctx: EntityContext, definition: Definition, slot: string): void {
+  tellReliably(ctx, ctx.entity(Slots, slot), 'release', limitOf(definition, slot));
+}
+
+/** Every message carries the limit, so that a deployment can change it. */
+const limitOf = ({ name, limit, limitPerKey }: Definition, slot: string): number =>
+  slot === name ? limit : limitPerKey;

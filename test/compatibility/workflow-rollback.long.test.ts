@@ -1,0 +1,43 @@
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { createSystem } from 'troupe';
+import { start } from 'troupe/workflow';
+import { expect, it } from 'vitest';
+import { suiteDirectory } from '../directories.ts';
+import { checkOut, hasCommit } from './fixtures/releases.ts';
+import { EVENTS, Races } from './fixtures/workflow-worker.ts';
+
+const RELEASE = '2e47acb2';
+const directory = join(suiteDirectory(), 'workflows');
+
+it.skipIf(!hasCommit(RELEASE))(
+  'workflow: replays races as they ended, and a rollback blocks only new runs',
+  { timeout: 180_000 },
+  async () => {
+    await using system = await createSystem();
+    const open = () => start(system, { workflows: [Races], storage: { directory } });
+    {
+      await using workflows = await open();
+      for (const id of ['plain', 'new']) await workflows.begin(Races, undefined, { id });
+      for (const [name, value] of EVENTS) await workflows.send(Races, 'new', name, value);
+    }
+    using release = checkOut(RELEASE);
+    const worker = join(release.path, 'test/compatibility/fixtures/workflow-worker.ts');
+    const output = execFileSync(process.execPath, [worker, directory], { timeout: 120_000 });
+    expect(JSON.parse(String(output))).toEqual(['waiting', 'completed', 'TROUPE_ENTITY_UNREADABLE']);
+
+    await using workflows = await open();
+    // The first list starts the repair of the index, and the later ones use it.
+    for (let round = 0; round < 20; round++) {
+      expect(await workflows.list({ status: 'completed' })).toMatchObject([{ id: 'plain' }]);
+      expect(await workflows.list({ status: 'waiting' })).toMatchObject([{ id: 'new' }, { id: 'old' }]);
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+    for (const id of ['old', 'new']) await workflows.send(Races, id, 'end');
+    await workflows.send(Races, 'old', 'go', 'go', { requestId: 'go' });
+    expect([await workflows.result(Races, 'old'), await workflows.result(Races, 'new')]).toEqual([
+      ['a1', 'b2'],
+      ['a1', 'b1'],
+    ]);
+  },
+);

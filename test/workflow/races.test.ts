@@ -1,0 +1,136 @@
+import type { Flow } from 'troupe/workflow';
+import { describe, expect, it } from 'vitest';
+import { define, never, setUp } from './fixtures/kit.ts';
+
+const HOUR = 3_600_000;
+type Race = (flow: Flow, members: Promise<unknown>[]) => Promise<unknown>;
+
+describe.each<[string, Race]>([
+  ['flow.race', (flow, members) => flow.race(members)],
+  ['Promise.race', (_flow, members) => Promise.race(members)],
+  ['Promise.any', (_flow, members) => Promise.any(members)],
+])('the loser of %s', (_name, race) => {
+  it.each<[string, (wait: Promise<unknown>) => Promise<unknown>]>([
+    ['directly', (wait) => wait],
+    ['with then', (wait) => wait.then(String)],
+    ['with catch and finally', (wait) => wait.catch(String).finally(() => {})],
+  ])('leaves its event to the next wait, if raced %s', async (_how, derive) => {
+    const kit = await setUp(
+      define(async (flow) => {
+        const seen = [];
+        for (let round = 0; round < 4; round++) {
+          seen.push(await race(flow, [derive(flow.waitFor('e')), flow.sleep(HOUR)]));
+          await flow.sleep(HOUR);
+        }
+        return seen;
+      }),
+    );
+    await kit.begin();
+    await kit.system.advance(3.5 * HOUR);
+    await kit.workflows.send('W', 'r', 'e', 'ann');
+    await kit.restart();
+    expect(await kit.result(5 * HOUR)).toEqual([undefined, undefined, 'ann', undefined]);
+  });
+
+  it('gets one event if it is awaited again', async () => {
+    const kit = await setUp(
+      define(async (flow) => {
+        await flow.sleep(HOUR);
+        const kept = flow.waitFor('b');
+        return [
+          await race(flow, [flow.waitFor('a'), kept]),
+          await flow.sleep(HOUR),
+          await kept,
+          await flow.waitFor('b'),
+        ];
+      }),
+    );
+    await kit.begin();
+    for (const value of ['a1', 'b1', 'b2']) await kit.workflows.send('W', 'r', value[0] as string, value);
+    expect(await kit.result(3 * HOUR)).toEqual(['a1', undefined, 'b1', 'b2']);
+  });
+
+  it('does not count against the limit of pending timers', async () => {
+    const kit = await setUp(
+      define(async (flow) => {
+        for (let round = 0; round < 12; round++)
+          await race(
+            flow,
+            Array.from({ length: 100 }, (_, at) => flow.sleep(at ? HOUR : 2_000)),
+          );
+        return 'done';
+      }),
+    );
+    await kit.begin();
+    expect(await kit.result(30_000)).toBe('done');
+  });
+});
+
+describe('flow.race', () => {
+  it('takes buffered events and a kept deadline in the order of their arrival, and runs no callback of a loser', async () => {
+    const kit = await setUp(
+      define(async (flow) => {
+        const seen: unknown[] = [];
+        const take = (name: string) => flow.waitFor(name).then((value) => seen.push(value));
+        const deadline = flow.sleep(HOUR);
+        while (await flow.race([take('a'), take('b'), deadline])) await flow.sleep(2 * HOUR);
+        await flow.sleep(HOUR);
+        return [...seen, 'deadline', await flow.waitFor('a')];
+      }),
+    );
+    await kit.begin();
+    for (const value of ['a1', 'b1', 'a2', 'a3'])
+      await kit.settle(kit.workflows.send('W', 'r', value[0] as string, value), 0.4 * HOUR);
+    expect(await kit.result(9 * HOUR)).toEqual(['a1', 'b1', 'a2', 'deadline', 'a3']);
+  });
+
+  it('aborts a step and cancels a child, unless other code awaits them', async () => {
+    const Child = define((flow) => flow.waitFor('never'), 'Child');
+    let aborted: AbortSignal | undefined;
+    const W = define(async (flow) => {
+      const losers = [flow.step('lost', ({ signal }) => (aborted = signal) && never()), flow.child('c', Child, 0)];
+      const kept = flow.step('kept', ({ ctx }) => ctx.sleep(5_000).then(() => 'kept'));
+      const [value] = await Promise.all([kept, flow.race([...losers, kept, flow.sleep(100)])]);
+      return [value, aborted?.aborted, ...(await Promise.all(losers.map((each) => each.catch((error) => error.code))))];
+    });
+    const kit = await setUp(W, Child);
+    await kit.begin();
+    expect(await kit.result(6_000)).toEqual(['kept', true, 'TROUPE_WORKFLOW_CANCELLED', 'TROUPE_WORKFLOW_CANCELLED']);
+  });
+});
+
+it('gives an event only to the callback that handles it, although its wait has lost a Promise.race', async () => {
+  const kit = await setUp(
+    define(async (flow) => {
+      let isStopped = false;
+      await Promise.race([flow.waitFor('stop').then(() => void (isStopped = true)), flow.sleep(1)]);
+      await flow.sleep(HOUR);
+      return [isStopped, await flow.waitFor('stop', { timeout: 0 }).catch(() => 'none')];
+    }),
+  );
+  await kit.begin();
+  await kit.workflows.send('W', 'r', 'stop');
+  expect(await kit.result(HOUR)).toEqual([true, 'none']);
+});
+
+it('runs callbacks in the order of native promises, on which recorded histories depend', async () => {
+  async function orderAfter(promise: Promise<unknown>): Promise<number[]> {
+    const order: number[] = [];
+    const uses = [
+      promise.finally(() => {}),
+      (async () => promise)(),
+      promise.then(() => promise),
+      Promise.all([promise]),
+      Promise.race([promise]),
+      (async () => await promise)(),
+      promise.catch(String),
+      promise.then(String).then(String),
+      Promise.resolve(promise),
+    ];
+    await Promise.all(uses.map((use, index) => use.then(() => order.push(index))));
+    return order;
+  }
+  const kit = await setUp(define((flow) => orderAfter(flow.sleep(1))));
+  await kit.begin();
+  expect(await kit.result()).toEqual(await orderAfter(new Promise(setImmediate)));
+});
