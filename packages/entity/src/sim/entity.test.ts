@@ -12,8 +12,8 @@ const TWO_SYSTEMS = 'two systems on one store';
 /** The first seed finds the bug. Later ones are tried if a change to the runtime alters the course of that run. */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, deployment: string]>> = {
   'cluster-1': [1, TWO_SYSTEMS],
-  'cluster-8': [3, SINGLE],
-  'cluster-9': [33, SINGLE],
+  'cluster-8': [0, TWO_SYSTEMS],
+  'cluster-9': [42, SINGLE],
   'cluster-11': [0, SINGLE],
   'entity-1': [0, SINGLE],
   'entity-2': [1, SINGLE],
@@ -35,6 +35,18 @@ type Scenario = typeof simulation.run;
 
 /** Random faults rarely expose these bugs, so each has a scenario that makes it likely. */
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  // Every third save fails. With this bug, a disk that stays full makes reminders spin, which is slow to simulate.
+  async 'cluster-8'(world) {
+    for (const process of ['b', 'c']) world.kill(process);
+    await world.whenUp('a');
+    const { sharedStore } = world.observed;
+    const { save } = sharedStore;
+    let saves = 0;
+    sharedStore.save = (changes) => (++saves % 3 === 0 ? Promise.reject(new Error('timeout')) : save(changes));
+    for (let count = 0; count < 12; count++) await useJournal(world);
+    sharedStore.save = save;
+    await readJournals(world);
+  },
   // Power is lost just after a reply.
   async 'entity-1'(world) {
     for (const process of ['b', 'c']) world.kill(process);
