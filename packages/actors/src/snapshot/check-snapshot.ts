@@ -205,7 +205,7 @@ export function mustBeSnapshot(value: unknown): SystemSnapshot {
   const names = new Set<string>();
   const kindsOf = new Map(definitions.map(({ key, kinds }) => [key, new Set(kinds)]));
   const ids = new Set<string>();
-  const processes = new Map(nodes.map(({ name, process }) => [name, process]));
+  const processes = new Map(nodes.map((node) => [node.name, node.process]));
   for (const [at, { node, id: number, name, definition, ...actor }] of actors.entries()) {
     const path = `snapshot.actors[${at}]`;
     if (!processes.has(node))

@@ -4,7 +4,7 @@ import { ActorAddress } from './actor-address.ts';
 import { isExternal } from './node-numbers.ts';
 import type { ActorSnapshot, ChannelOfNodes, MessageInFlight, SystemSnapshot } from './system-snapshot.ts';
 
-const isOfCluster = ({ nodes }: SystemSnapshot): boolean => nodes.some(({ process }) => process !== undefined);
+const isOfCluster = ({ nodes }: SystemSnapshot): boolean => nodes.some((node) => node.process !== undefined);
 
 /** Returns the protocol members that could damage a live group if they were restored. */
 export function unsafeMembers(snapshot: SystemSnapshot, isJoining: boolean): ActorSnapshot[] {
@@ -23,7 +23,7 @@ export function unsafeMembers(snapshot: SystemSnapshot, isJoining: boolean): Act
  */
 export function inOneSystem(snapshot: SystemSnapshot, main: string): SystemSnapshot {
   if (!isOfCluster(snapshot)) return snapshot;
-  const processes = new Map(snapshot.nodes.map(({ name, process }) => [name, process]));
+  const processes = new Map(snapshot.nodes.map((node) => [node.name, node.process]));
   const byName = Map.groupBy(snapshot.actors, ({ name }) => name);
   const actors = snapshot.actors.map((actor) =>
     actor.name === undefined || byName.get(actor.name)?.length === 1

@@ -56,9 +56,9 @@ export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
     version,
     id,
     takenAt,
-    nodes: recorded.nodes.map(({ name, process, lastId, stamp }) => ({
+    nodes: recorded.nodes.map(({ name, process: owner, lastId, stamp }) => ({
       name,
-      ...(process && { process }),
+      ...(owner && { process: owner }),
       lastId,
       stamp,
     })),
