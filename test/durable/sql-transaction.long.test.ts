@@ -1,0 +1,113 @@
+/** `enqueue` and `begin` in the application's own SQL transaction. */
+
+import pg from 'pg';
+import { createSystem } from 'troupe';
+import { start } from 'troupe/durable';
+import * as queue from 'troupe/queue';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
+import { until } from '../until.ts';
+import { Emails, Order, SHOP } from './shop.fixture.ts';
+import { Clerk } from './sql-transaction.fixture.ts';
+
+describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres)", { timeout: 120_000 }, () => {
+  let server: Postgres;
+  let pool: pg.Pool;
+  beforeAll(async () => {
+    server = await startPostgres();
+    pool = new pg.Pool({ connectionString: server.connectionString, maxUses: 1 }).on('error', () => {});
+  }, 120_000);
+  afterAll(async () => {
+    // A test that has failed may still hold a connection.
+    void pool.end();
+    await server[Symbol.asyncDispose]();
+  });
+  const quiet = { logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 } as const;
+  const storageOf = (table: string) => ({
+    postgres: { connectionString: server.connectionString, table, query_timeout: 60_000 },
+  });
+  const relayed = (table: string) =>
+    until(async () => (await pool.query(`SELECT FROM ${table}_staged`)).rowCount === 0);
+  async function begin() {
+    const transaction = (await pool.connect()).on('error', () => {});
+    await transaction.query('BEGIN; SET LOCAL search_path = elsewhere');
+    return { transaction, end: (verb: string) => transaction.query(verb).finally(() => transaction.release()) };
+  }
+  /** Consumes up to a last message, which follows all earlier ones through the relay. */
+  async function received(queues: queue.Queues): Promise<string[]> {
+    const { transaction, end } = await begin();
+    await queues.enqueue(Emails, 'last', { transaction });
+    await end('COMMIT');
+    const seen: string[] = [];
+    queues.consume(Emails, ({ payload }) => void seen.push(payload), { concurrency: 64 });
+    await until(() => seen.includes('last'));
+    return seen.slice(0, -1);
+  }
+
+  it('takes effect when it commits, in any order of commits, and not after a rollback', async () => {
+    await using system = await createSystem(quiet);
+    await using app = await start(system, { ...SHOP, storage: storageOf('commits') });
+    const open = { slow: await begin(), undone: await begin(), fast: await begin() };
+    for (const [id, { transaction }] of Object.entries(open)) {
+      await app.queues.enqueue(Emails, id, { transaction });
+      expect(await app.workflows.begin(Order, 3_600_000, { id, transaction })).toBe(id);
+    }
+    const unawaited = app.queues.enqueue(Emails, 'unawaited', { transaction: open.undone.transaction });
+    await Promise.all([unawaited, open.undone.end('ROLLBACK'), open.fast.end('COMMIT')]);
+    await relayed('commits');
+    await open.slow.end('COMMIT');
+    expect(await received(app.queues)).toEqual(['fast', 'slow']);
+    const ids = async () => (await app.workflows.list({ workflow: Order })).map(({ id }) => id);
+    await until(async () => (await ids()).length >= 2);
+    expect(await ids()).toEqual(['fast', 'slow']);
+  });
+
+  it('delivers each message once and in order, across a stop between forwarding and deleting', async () => {
+    const options = { queues: [Emails], storage: storageOf('once') };
+    const payloads = Array.from({ length: 300 }, (_, index) => `${index}`.padEnd(index % 70 === 69 ? 200_000 : 0));
+    {
+      await using system = await createSystem(quiet);
+      const queues = await queue.start(system, options);
+      await pool.query(`CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'disk trouble'; END $$;
+        CREATE TRIGGER fail BEFORE DELETE ON once_staged FOR EACH ROW EXECUTE FUNCTION fail()`);
+      const { transaction, end } = await begin();
+      for (const payload of payloads) await queues.enqueue(Emails, payload, { transaction });
+      await end('COMMIT');
+      await until(async () => JSON.stringify(await system.health()).includes('disk trouble'));
+    }
+    await pool.query('DROP TRIGGER fail ON once_staged');
+    await using system = await createSystem(quiet);
+    expect(await received(await queue.start(system, options))).toEqual(payloads);
+  });
+
+  it('works on a worker thread, and after a crash of the server', async () => {
+    await using system = await createSystem({ ...quiet, nodes: 1 });
+    const queues = await queue.start(system, { queues: [Emails], storage: storageOf('threads') });
+    const clerk = await system.spawn(Clerk, undefined, { node: 'n1' });
+    await clerk.ask.enqueue(server.connectionString);
+    await server.kill();
+    await server.restart();
+    await clerk.ask.enqueue(server.connectionString);
+    await relayed('threads');
+    expect(await received(queues)).toEqual(['1', '2']);
+  });
+
+  it('rejects a pool, a client of another database, and other storage', async () => {
+    await using system = await createSystem(quiet);
+    await pool.query('CREATE DATABASE postgres_other');
+    const connectionString = `${server.connectionString}_other`;
+    const { transaction, end } = await begin();
+    await (await queue.start(system, { queues: [Emails], storage: storageOf('twin') })).close();
+    for (const table of ['twin', 'absent']) {
+      await using queues = await queue.start(system, {
+        queues: [Emails],
+        storage: { postgres: { connectionString, table } },
+      });
+      await expect(queues.enqueue(Emails, '', { transaction: pool })).rejects.toThrow(/a pool/);
+      await expect(queues.enqueue(Emails, '', { transaction })).rejects.toThrow(/another database/);
+    }
+    await using queues = await queue.start(system, { queues: [Emails], storage: 'memory' });
+    await expect(queues.enqueue(Emails, '', { transaction })).rejects.toThrow(/PostgreSQL/);
+    await end('ROLLBACK');
+  });
+});
