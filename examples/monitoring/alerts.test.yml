@@ -185,6 +185,43 @@ tests:
             value: 1
           - labels: 'ALERTS{alertname="TroupeRemindersLate",alertstate="firing",severity="warning",job="troupe",name="bad-too"}'
             value: 1
+  - name: TroupeQueueBacklogOld
+    interval: 1m
+    input_series:
+      - { series: 'troupe_queue_oldest_age_seconds{job="troupe",name="app",queue="bad"}', values: '600x20' }
+      - { series: 'troupe_queue_oldest_age_seconds{job="troupe",name="app",queue="good"}', values: '5x20' }
+      - { series: 'troupe_queue_oldest_age_seconds{job="troupe",name="app",queue="paused"}', values: '600x20' }
+      - { series: 'troupe_queue_paused{job="troupe",name="app",queue="paused"}', values: '1x20' }
+      - { series: 'troupe_queue_paused{job="troupe",name="app",queue="bad"}', values: '0x20' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="TroupeQueueBacklogOld",alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="TroupeQueueBacklogOld",alertstate="firing",severity="warning",job="troupe",name="app",queue="bad"}'
+            value: 1
+  - name: TroupeQueueDeadLetters
+    interval: 1m
+    input_series:
+      - { series: 'troupe_queue_messages{job="troupe",name="app",queue="bad",state="dead"}', values: '1x20' }
+      - { series: 'troupe_queue_messages{job="troupe",name="app",queue="good",state="dead"}', values: '0x20' }
+      - { series: 'troupe_queue_messages{job="troupe",name="app",queue="good",state="ready"}', values: '9x20' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="TroupeQueueDeadLetters",alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="TroupeQueueDeadLetters",alertstate="firing",severity="warning",job="troupe",name="app",queue="bad"}'
+            value: 1
+  - name: TroupeWorkflowsParked
+    interval: 1m
+    input_series:
+      - { series: 'troupe_workflow_parked{job="troupe",name="app",workflow="bad"}', values: '1x20' }
+      - { series: 'troupe_workflow_parked{job="troupe",name="app",workflow="good"}', values: '0x20' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="TroupeWorkflowsParked",alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="TroupeWorkflowsParked",alertstate="firing",severity="warning",job="troupe",name="app",workflow="bad"}'
+            value: 1
   - name: TroupeSagasParked
     interval: 1m
     input_series:

@@ -106,6 +106,26 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Reminders of {{ $labels.name }} are more than a minute late."
+      - alert: TroupeQueueBacklogOld
+        expr: |
+          max by (job, name, queue) (troupe_queue_oldest_age_seconds) > 300
+            unless max by (job, name, queue) (troupe_queue_paused) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A message of {{ $labels.queue }} has waited more than five minutes for a consumer."
+      - alert: TroupeQueueDeadLetters
+        expr: max by (job, name, queue) (troupe_queue_messages{state="dead"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.queue }} has dead letters. Requeue or discard them."
+      - alert: TroupeWorkflowsParked
+        expr: max by (job, name, workflow) (troupe_workflow_parked) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Runs of {{ $labels.workflow }} are parked. Fix the cause, and retry them."
       - alert: TroupeSagasParked
         expr: sum by (job, name) (troupe_saga_parked) > 0
         for: 1m

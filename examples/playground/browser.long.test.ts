@@ -113,6 +113,15 @@ describe.skipIf(executablePath === undefined)(
       await page.frameLocator('iframe').getByRole('heading', { name: 'Recording' }).waitFor();
     });
 
+    it('pauses and resumes a queue', async () => {
+      await open('Queues');
+      await page.getByRole('link', { name: 'Emails' }).first().click();
+      await details().getByRole('button', { name: 'Pause' }).click();
+      await expectDetails('paused');
+      await details().getByRole('button', { name: 'Resume' }).click();
+      await details().getByRole('button', { name: 'Pause' }).waitFor();
+    });
+
     it('kills the leader, and shows a new one', async () => {
       await open('Consensus');
       const group = page.getByRole('region', { name: 'Raft prices' });

@@ -240,6 +240,28 @@ describe('stored data', () => {
     await expect.poll(() => get('run', run), POLL).toMatchObject({ status: 'cancelled' });
   });
 
+  it('pauses a queue, and lists, cancels and purges its messages and schedules', async () => {
+    const { system, get, post } = await inspected({ actions: true, state: true, redact: () => 'hidden' });
+    const queues = await queue.start(system, { queues: [Mails], storage: 'memory' });
+    const service = { name: 'queues', type: 'Mails' };
+    for (const priority of [2, 1, 3]) await queues.enqueue(Mails, 'private', { priority });
+    await queues.schedule(Mails, 'leap day', { cron: '0 0 29 2 *', payload: 'private' });
+    await post('pause', service);
+    await post('cancel-message', { ...service, id: '3' });
+    await expect(post('discard', { ...service, id: '2' })).rejects.toThrow('404');
+    expect(await get('queue', service)).toMatchObject({ isPaused: true, counts: { ready: 2 } });
+    expect(await get('messages', service)).toMatchObject([{ id: '2', values: [{ value: 'hidden' }] }, { id: '1' }]);
+    expect(await get('schedules', service)).toMatchObject([{ id: 'leap day', overlap: 'skip' }]);
+    await post('unschedule', { ...service, id: 'leap day' });
+    await expect(post('purge', service)).rejects.toThrow('400');
+    await post('purge', { ...service, status: 'waiting' });
+    await post('resume', service);
+    expect([await get('queue', service), await get('schedules', service)]).toMatchObject([
+      { isPaused: false, counts: { ready: 0 } },
+      [],
+    ]);
+  });
+
   it('lists the dead letters of a queue, and requeues one', async () => {
     const { system, get, post } = await inspected({ actions: true });
     const queues = await queue.start(system, { queues: [Mails], storage: 'memory' });

@@ -118,6 +118,24 @@ it('OpenTelemetry metrics have the same figures', async () => {
   expect(points('troupe.mailbox.depth')).toMatchObject([{ value: 0, attributes }]);
 });
 
+it('OpenTelemetry gets every series of a metric that exceeds its default cardinality limit', async () => {
+  const names = Array.from({ length: 300 }, (_, index) => `h${index}`);
+  const on = Object.fromEntries(names.map((name) => [name, () => 0]));
+  const Many = defineActor(import.meta, 'Many', { init: () => ({}), on });
+  const reader = new OnDemand();
+  await using system = await createSystem();
+  await using _telemetry = await instrument(system, { meterProvider: new MeterProvider({ readers: [reader] }) });
+  const { ask } = (await system.spawn(Many)) as unknown as { ask: Record<string, () => Promise<number>> };
+  for (const value of [1, 2]) {
+    for (const name of names) await ask[name]?.();
+    const buckets = (await reader.collect()).resourceMetrics.scopeMetrics
+      .flatMap(({ metrics }) => metrics.filter(({ descriptor }) => descriptor.name === 'troupe.handler.duration.bucket'))
+      .flatMap(({ dataPoints }) => [...dataPoints]);
+    expect(buckets).toHaveLength(300 * 16);
+    expect(buckets.filter(({ attributes }) => attributes['le'] === '+Inf')).toMatchObject(names.map((handler) => ({ value, attributes: { handler } })));
+  }
+});
+
 it('instrument rejects invalid arguments and a second call', async () => {
   await using system = await createSystem();
   const rejection = (call: Promise<unknown>, text: string) =>

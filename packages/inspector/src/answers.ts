@@ -232,6 +232,31 @@ export interface QueueRow {
   readonly delayed: number;
   readonly dead: number;
   readonly completed: number;
+  readonly isPaused: boolean;
+}
+
+export interface QueueDetail {
+  readonly isPaused: boolean;
+  /** How long the first message has been due, in milliseconds. */
+  readonly oldestAge: number;
+  readonly counts: Readonly<Record<string, number>>;
+}
+
+/** A message of a queue that has not finished. */
+export interface QueuedMessage extends WithValues {
+  readonly attempts: number;
+  readonly enqueuedAt: number;
+  readonly runAt: number | undefined;
+  readonly priority: number;
+  readonly orderingKey: string | undefined;
+}
+
+export interface ScheduleRow {
+  readonly id: string;
+  readonly cron: string;
+  readonly timeZone: string;
+  readonly overlap: string;
+  readonly nextAt: number;
 }
 
 /** A dead letter of a queue. */

@@ -17,7 +17,9 @@ import {
   PAGE_SIZE,
   type Page,
   type Params,
+  type QueuedMessage,
   type RunList,
+  type ScheduleRow,
   type Shown,
   type WithValues,
 } from './answers.ts';
@@ -41,6 +43,8 @@ export interface Request {
 type Route = (params: Params) => unknown;
 
 const GROUPS_MAX = 12;
+
+const SERVICE_ACTIONS = ['transfer', 'requeue', 'discard', 'cancel-message', 'pause', 'resume', 'purge', 'unschedule'];
 
 const runKind = (params: Params): 'saga' | 'workflow' => oneOf(params, 'kind', ['saga', 'workflow']);
 
@@ -77,15 +81,21 @@ export class ProcessSource implements Disposable {
       const { rows, next } = await this.#askService<Page<FailedMessage>>('failed-messages', params);
       return { rows: rows.map((row) => this.#redacted('queue', row)), next };
     },
+    queue: (params) => this.#askService('queue', params),
+    messages: async (params) =>
+      (await this.#askService<QueuedMessage[]>('messages', params)).map((row) => this.#redacted('queue', row)),
+    schedules: async (params) => {
+      const rows = await this.#askService<ScheduleRow[]>('schedules', params);
+      return rows.map((row) => ({ ...row, id: this.#aliases.of(row.id) }));
+    },
     trace: (params) => recordTrace(this.#system, params),
   };
 
   readonly #actions: Readonly<Record<string, Route>> = {
     kill: (params) => this.#system.kill(required(params, 'node')),
-    transfer: (params) => this.#askService('transfer', params),
     retry: (params) => this.#askService(`${runKind(params)} retry`, params),
     cancel: (params) => this.#askService(`${runKind(params)} cancel`, params),
-    requeue: (params) => this.#askService('requeue', params),
+    ...Object.fromEntries(SERVICE_ACTIONS.map((name) => [name, (params: Params) => this.#askService(name, params)])),
   };
 
   constructor(system: System, access: AccessOptions) {
@@ -115,8 +125,11 @@ export class ProcessSource implements Disposable {
   #act(action: string, params: Params): unknown {
     if (this.#access.actions !== true) throw readOnly();
     const act = route(this.#actions, action);
-    const { node, kind, name, id, to } = params;
-    this.#system.kernel.host.log.warn({ action, target: { node, kind, name, id, to } }, 'the inspector runs an action');
+    const { node, kind, name, type, status, id, to } = params;
+    this.#system.kernel.host.log.warn(
+      { action, target: { node, kind, name, type, status, id, to } },
+      'the inspector runs an action',
+    );
     return act(params);
   }
 

@@ -1,12 +1,11 @@
 /** Instruments all nodes of a system, and collects their metrics on the main node. */
 
-import type { Meter } from '@opentelemetry/api';
 import { mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { type Collection, collect } from './collection.ts';
 import { observeMetrics } from './meter.ts';
 import { NodeProbe } from './node-probe.ts';
-import { loadOpenTelemetry, SCOPE } from './open-telemetry.ts';
+import { loadOpenTelemetry } from './open-telemetry.ts';
 import { prometheusText } from './prometheus.ts';
 
 /** Options of `instrument`. */
@@ -107,7 +106,7 @@ class SystemTelemetry implements Telemetry {
       if (result.status === 'rejected' && !isTroupeError(result.reason, 'TROUPE_NODE_DOWN')) throw result.reason;
     const provider = meterProvider ?? (await loadOpenTelemetry())?.metrics;
     if (provider !== undefined)
-      this.#subscriptions.push(observeMetrics(provider.getMeter(SCOPE) as Meter, () => this.#collect()));
+      this.#subscriptions.push(observeMetrics(provider, () => this.#collect(), system.kernel.host.log));
   }
 
   async prometheus(): Promise<string> {

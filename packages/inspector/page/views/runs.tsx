@@ -22,6 +22,7 @@ import {
 } from '../parts.tsx';
 import { linkWith } from '../route.ts';
 import { ForService, type ViewProps } from '../view.tsx';
+import { Schedules } from './schedules.tsx';
 
 const viewOf = (kind: string) => (props: ViewProps) => (
   <ForService {...props} kind={kind} noun={`${kind}s`}>
@@ -46,6 +47,9 @@ function Runs({ service, picker, params }: { service: Params; picker: ComponentC
         )}
         <Select label="Status" name="status" value={status} choices={[['', 'Any status'], ...asChoices(statuses)]} />
       </div>
+      {service['kind'] === 'workflow' && types.length > 0 && (
+        <Schedules key={type} query={{ ...service, type: type ?? types[0] }} />
+      )}
       <Split detail={id !== undefined && <Detail key={`${type} ${id}`} run={{ ...service, type, id }} />}>
         <Card>
           <Loaded of={list}>

@@ -7,8 +7,19 @@ import type { NodeSample, Params } from '../answers.ts';
 import { describeActor, describeActors, isServiceActor, listActors, listChildren } from './actors.ts';
 import { listEntities, readEntity } from './entities.ts';
 import { listLocks, readMembers, readRing, transferLeadership } from './protocols.ts';
-import { listFailedMessages, listQueues, requeue } from './queues.ts';
+import {
+  deleteMessage,
+  listFailedMessages,
+  listMessages,
+  listQueues,
+  pauseQueue,
+  purgeQueue,
+  readQueue,
+  requeue,
+  resumeQueue,
+} from './queues.ts';
 import { cancelSaga, listSagas, readSaga, retrySaga } from './sagas.ts';
+import { listSchedules, unschedule } from './schedules.ts';
 import { cancelRun, listRuns, readRun, retryRun } from './workflows.ts';
 
 export const NODE_ROUTES: Readonly<Record<string, (kernel: BareKernel, params: Params) => unknown>> = {
@@ -35,6 +46,15 @@ export const NODE_ROUTES: Readonly<Record<string, (kernel: BareKernel, params: P
   queues: listQueues,
   'failed-messages': listFailedMessages,
   requeue,
+  queue: readQueue,
+  messages: listMessages,
+  'cancel-message': deleteMessage('cancel'),
+  discard: deleteMessage('discard'),
+  pause: pauseQueue,
+  resume: resumeQueue,
+  purge: purgeQueue,
+  schedules: listSchedules,
+  unschedule,
 };
 
 function readUsage(kernel: BareKernel): Partial<NodeSample> {
