@@ -129,10 +129,14 @@ it('OpenTelemetry gets every series of a metric that exceeds its default cardina
   for (const value of [1, 2]) {
     for (const name of names) await ask[name]?.();
     const buckets = (await reader.collect()).resourceMetrics.scopeMetrics
-      .flatMap(({ metrics }) => metrics.filter(({ descriptor }) => descriptor.name === 'troupe.handler.duration.bucket'))
+      .flatMap(({ metrics }) =>
+        metrics.filter(({ descriptor }) => descriptor.name === 'troupe.handler.duration.bucket'),
+      )
       .flatMap(({ dataPoints }) => [...dataPoints]);
     expect(buckets).toHaveLength(300 * 16);
-    expect(buckets.filter(({ attributes }) => attributes['le'] === '+Inf')).toMatchObject(names.map((handler) => ({ value, attributes: { handler } })));
+    expect(buckets.filter(({ attributes }) => attributes['le'] === '+Inf')).toMatchObject(
+      names.map((handler) => ({ value, attributes: { handler } })),
+    );
   }
 });
 

@@ -221,6 +221,8 @@ export interface RunDetail extends RunRow, WithValues {
   /** The number of earlier steps that are left out. */
   readonly omitted: number;
   readonly error?: string | undefined;
+  /** How often the run has continued as new. */
+  readonly generation?: number | undefined;
   readonly canRetry: boolean;
   readonly canCancel: boolean;
 }

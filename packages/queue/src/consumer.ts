@@ -23,7 +23,12 @@ import { beginHandling } from './tracing.ts';
 export interface ConsumeOptions {
   /** The most handlers that this consumer runs concurrently, up to 1,000. @default 1 */
   readonly concurrency?: number;
-  /** How long running handlers get to finish when the consumer closes, in milliseconds. @default 2000 */
+  /**
+   * How long running handlers get to finish when the consumer closes, in milliseconds. After a signal they get less than four
+   * seconds, unless the system's `drainTimeout` is raised too. If only the consumer's actor stops, there is no grace.
+   *
+   * @default 2000
+   */
   readonly grace?: number;
 }
 

@@ -40,7 +40,10 @@ export interface QueueOptions extends AdmissionOptions, DeliveryOptions {}
 
 /** The options of `defineDurableTopic`. */
 export interface DurableTopicOptions extends AdmissionOptions {
-  /** Up to 32 subscriptions, by name. Each gets every message that is published while it is listed here. */
+  /**
+   * Up to 32 subscriptions, by name. Each gets every message that is published while it is listed here. One that is removed
+   * keeps its stored messages, which are delivered if it is listed again.
+   */
   readonly subscriptions: Readonly<Record<string, DeliveryOptions>>;
 }
 
@@ -88,6 +91,7 @@ const BACKOFF = { min: 1_000, max: 300_000, factor: 2, jitter: 0.2 };
  *
  * @param meta The module's `import.meta`.
  * @param name The name under which it is stored: up to 128 letters, digits, dots, dashes or underscores.
+ * @param options They can change between restarts. Stored payloads are not migrated, so handlers must accept old ones.
  * @throws TROUPE_DEFINITION_INVALID, TROUPE_OPTION_INVALID
  * @example
  * ```ts

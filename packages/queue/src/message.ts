@@ -30,7 +30,8 @@ export interface MessageOptions {
   readonly priority?: number;
   /**
    * Makes the call safe to repeat. Within the `deduplicationWindow`, a second message with this id is not stored, even
-   * if the first has been completed or cancelled. At most 4,096 characters.
+   * if the first has been completed or cancelled. At most 4,096 characters. Another payload or ordering key is rejected with
+   * TROUPE_QUEUE_ID_CONFLICT. Payloads are compared by their encoding, so the order of an object's properties matters.
    */
   readonly deduplicationId?: string;
   /** Messages with the same key are handled one at a time, in the order in which they were stored. At most 128 characters. */
@@ -97,10 +98,11 @@ function timingOf(kernel: BareKernel, { delay, runAt }: MessageOptions): Pick<Ne
 
 /**
  * Enqueues a message from a handler of a durable entity. The message is saved with the handler's changes, so it is
- * enqueued exactly once, and not at all if the handler throws. It does not wait for the queue's `maxDepth`.
+ * enqueued exactly once, and not at all if the handler throws. It does not wait for the queue's `maxDepth`, and
+ * becomes a dead letter if its deduplication id is in conflict.
  *
  * @throws TROUPE_ENTITY_READ_ONLY outside such a handler, TROUPE_VALUE_REFUSED, TROUPE_QUEUE_TOO_LARGE, or
- * TROUPE_ENTITY_TOO_LARGE after 1.5 MiB of messages from one handler
+ * TROUPE_ENTITY_TOO_LARGE beyond the limit on one handler's tells
  * @example
  * ```ts
  * queue.enqueue(ctx, Emails, { to: state.email });

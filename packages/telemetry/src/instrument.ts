@@ -29,7 +29,8 @@ export interface Telemetry extends AsyncDisposable {
   /**
    * Collects the metrics of all nodes, and resolves with them in the Prometheus text format. A node that does not reply
    * within a second contributes its current counters, its previous mailbox and handler figures, and no metrics of
-   * services.
+   * services. A collection visits every actor to read the mailbox depths. Totals continue across a node's restarts, except
+   * for the handler calls since the last collection.
    */
   prometheus(): Promise<string>;
 }

@@ -102,6 +102,7 @@ const Detail = ({ run: query }: { run: Params }) => (
             [query['kind'] === 'saga' ? 'Service' : 'Workflow']: run.type,
             Status: <Badge status={run.status} />,
             Started: relative(run.startedAt),
+            ...(run.generation !== undefined && { 'Continued as new': plural(run.generation, 'time') }),
           }}
         />
         {run.error !== undefined && <p class="error">{run.error}</p>}

@@ -8,10 +8,16 @@ import { oneOf, required } from '../params.ts';
 import { shown } from '../preview.ts';
 import { handleOf, LIMITS } from './services.ts';
 
-const STATUSES = ['running', 'waiting', 'compensating', 'parked', 'completed', 'failed', 'cancelled', 'terminated'];
-/** Statuses have no index. A request stops reading at either limit, and the next page continues from there. */
-const SCAN_MAX = { runs: 10_000, milliseconds: 2_000 } as const;
-const RUNS_PER_TURN = 128;
+const STATUSES = [
+  'running',
+  'waiting',
+  'compensating',
+  'parked',
+  'completed',
+  'failed',
+  'cancelled',
+  'terminated',
+] as const;
 const STEPS_MAX = 200;
 const VALUES_MAX = 20;
 
@@ -36,21 +42,16 @@ export async function listRuns(kernel: BareKernel, params: Params): Promise<RunL
   const matches = (run: RunInfo): boolean => run.id.startsWith(search) && run.status === (status ?? run.status);
   const exact = search !== '' && after === undefined ? await workflows.get(workflow, search, LIMITS) : undefined;
   const found = exact !== undefined && matches(exact) ? [exact] : [];
-  const limit = status === undefined ? PAGE_SIZE + 1 : RUNS_PER_TURN;
-  const { clock, turns } = kernel.host;
-  const deadline = clock.now() + SCAN_MAX.milliseconds;
-  let cursor: string | null = after ?? search;
-  for (let read = 0; cursor !== null && found.length <= PAGE_SIZE && read < SCAN_MAX.runs; read += limit) {
-    const page: RunInfo[] = await workflows.list({ ...LIMITS, workflow, limit, after: { workflow, id: cursor } });
-    found.push(...page.filter(matches));
-    const last = page[limit - 1]?.id;
-    cursor = last?.startsWith(search) ? last : null;
-    if (clock.now() >= deadline) break;
-    // A store on this thread answers without a turn of the event loop.
-    await new Promise<void>((resolve) => turns.later(resolve));
-  }
+  const page = await workflows.list({
+    ...LIMITS,
+    workflow,
+    status,
+    limit: PAGE_SIZE + 1,
+    after: { workflow, id: after ?? search },
+  });
+  found.push(...page.filter(matches));
   const rows = found.slice(0, PAGE_SIZE).map(rowOf);
-  const next = found.length > PAGE_SIZE ? (rows.at(-1) as RunRow).id : cursor;
+  const next = found.length > PAGE_SIZE ? (rows.at(-1) as RunRow).id : null;
   return { types: workflows.workflows, statuses: STATUSES, rows, next };
 }
 
@@ -66,11 +67,13 @@ export async function readRun(kernel: BareKernel, params: Params): Promise<RunDe
     ...rowOf(run),
     steps: steps.slice(-STEPS_MAX).map((entry) => stepOf(entry, run)),
     omitted: Math.max(0, steps.length - STEPS_MAX),
+    generation: run.generation,
     error: run.error?.message,
     canRetry: run.status === 'parked',
     canCancel: run.endedAt === undefined && run.status !== 'compensating',
     values: shown(params, [
       ['input', history[0]?.value],
+      ...(run.progress === undefined ? [] : [['progress', run.progress] as const]),
       ...(run.output === undefined ? [] : [['output', run.output] as const]),
       ...results.map(({ name, value }) => [`result of ${name}`, value] as const),
     ]),
