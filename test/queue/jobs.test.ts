@@ -250,6 +250,21 @@ it('reads nothing from the store for messages with ordering keys, while it keeps
   expect(seen).toHaveLength(20);
 });
 
+it('forgets the cached changes of an exchange that fails halfway', async () => {
+  const { queues, store, advance, itemsOf } = await setUp();
+  const { loadItems } = store;
+  const seen: number[] = [];
+  for (const _ of range(3)) await queues.enqueue(Jobs, 'x'.repeat(600), { orderingKey: 'k' });
+  queues.consume(Jobs, ({ id }) => {
+    if (seen.push(id) === 1) store.loadItems = () => Promise.reject(new Error('down'));
+  });
+  await advance(1_000);
+  expect(seen).toEqual([1]);
+  Object.assign(store, { loadItems });
+  await advance(5_000);
+  expect([seen, await queues.stats(Jobs), await itemsOf('Jobs')]).toMatchObject([[1, 2, 3], { completed: 3 }, []]);
+});
+
 it('rejects bad times, priorities, schedules and selectors', async () => {
   const { queues } = await setUp();
   const options = [
