@@ -244,7 +244,8 @@ describe('a schedule', () => {
 it('reads nothing from the store for messages with ordering keys, while it keeps up', async () => {
   const { queues, store, advance, collect } = await setUp();
   const { seen } = collect(Jobs, { concurrency: 4 });
-  store.loadItems = store.listItems = () => Promise.reject(new Error('a read'));
+  const read = (): Promise<never> => Promise.reject(new Error('a read'));
+  Object.assign(store, { loadItems: read, listItems: read });
   for (const n of range(20)) await queues.enqueue(Jobs, n, { orderingKey: `${n % 3}` });
   await advance(1);
   expect(seen).toHaveLength(20);

@@ -31,8 +31,9 @@ export const QueuesView = (props: ViewProps) => (
 function Queues({ service, params }: { service: Params; params: Params }) {
   const { search, id } = params;
   return (
-    <Split detail={id !== undefined && <Detail key={id} queue={{ ...service, type: id }} params={params} />}>
-      <div class="stack">
+    <>
+      {id !== undefined && <Schedules key={id} query={{ ...service, type: id }} />}
+      <Split detail={id !== undefined && <Detail key={id} queue={{ ...service, type: id }} params={params} />}>
         <Card>
           <Loaded of={usePoll<QueueRow[]>('queues', { ...service, search })}>
             {(queues) =>
@@ -63,9 +64,8 @@ function Queues({ service, params }: { service: Params; params: Params }) {
             }
           </Loaded>
         </Card>
-        {id !== undefined && <Schedules key={id} query={{ ...service, type: id }} />}
-      </div>
-    </Split>
+      </Split>
+    </>
   );
 }
 
@@ -96,7 +96,7 @@ function Detail({ queue, params: { status = 'dead', after } }: { queue: Params; 
                 {isPaused ? 'Resume' : 'Pause'}
               </Action>
               <Action name="purge" params={{ ...queue, status: 'waiting' }} done={`Purged ${type}.`} isDestructive>
-                Purge waiting
+                Purge waiting and delayed
               </Action>
               <Action name="purge" params={{ ...queue, status: 'dead' }} done="Purged the dead letters." isDestructive>
                 Purge dead
