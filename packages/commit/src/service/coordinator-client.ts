@@ -133,7 +133,7 @@ export abstract class CoordinatorClient<Status> extends ReplicatedHandle<Readonl
    */
   protected submit(request: RunRequest, { signal, timeout = Infinity }: RequestOptions): Promise<RunReply> {
     this.mustBeOpen();
-    checkCaller();
+    checkCaller(signal);
     if (signal?.aborted === true) return Promise.resolve(CANCELLED);
     const id = this.#nextRequest++;
     return new Promise((resolve) => {
