@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { Agent, Counter, type CounterRef, gossip, news, Sink, type SinkRef } from './fixtures/actors.ts';
 import { eventually, first, newCluster, onEachBroker } from './fixtures/systems.ts';
 
-onEachBroker('actors across processes', (servers) => {
+onEachBroker('actors across processes', (servers, broker) => {
   /** Starts processes a and b. `counter` is a's ref to an actor of b. */
   async function pair() {
     const join = newCluster(servers);
@@ -95,7 +95,7 @@ onEachBroker('actors across processes', (servers) => {
   });
 
   it('detects a deadlock between independent asks in two processes', async () => {
-    const Waiter = defineActor(import.meta, 'Waiter', {
+    const Waiter = defineActor(import.meta, `WaiterOn${broker}`, {
       init: (gate: number) => ({ gate }),
       on: {
         async call(_state, other: Ref<{ ping(): void }>): Promise<unknown> {
@@ -141,7 +141,7 @@ onEachBroker('actors across processes', (servers) => {
   it('breaks a backpressure deadlock between two processes', async () => {
     const BURST = 400;
     const padding = new Uint8Array(32 * 1024);
-    const Flooder = defineActor(import.meta, 'Flooder', {
+    const Flooder = defineActor(import.meta, `FlooderOn${broker}`, {
       init: () => ({ received: 0 }),
       mailbox: { capacity: 2 },
       on: {
@@ -204,8 +204,11 @@ onEachBroker('actors across processes', (servers) => {
     const deposit = (state: { balance: number }, amount: number) => (state.balance += amount);
     const withdraw = (state: { balance: number }, amount: number) => (state.balance -= amount);
     const init = () => ({ balance: 0 });
-    const Old = defineActor({ url: 'file:///v1/account.ts' }, 'Account', { init, on: { withdraw, deposit } });
-    const New = defineActor({ url: 'file:///v2/account.ts' }, 'Account', {
+    const Old = defineActor({ url: 'file:///v1/account.ts' }, `AccountOn${broker}`, {
+      init,
+      on: { withdraw, deposit },
+    });
+    const New = defineActor({ url: 'file:///v2/account.ts' }, `AccountOn${broker}`, {
       init,
       on: { deposit, close: () => {}, withdraw },
     });
