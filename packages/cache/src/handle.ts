@@ -118,6 +118,10 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
    * and the others wait for its value. A result of `undefined` is not cached. `timeout` and `signal` end the
    * wait, but a loader that has been called continues, and its result is cached.
    *
+   * The value is not cached if the key is written, invalidated or moved during the load, or if it arrives more than ten
+   * minutes after the last `loadTimeout`. If the loader throws, callers in the same client get its error, and a caller
+   * elsewhere loads next.
+   *
    * @throws (rejects) the error that `load` throws
    * @example
    * const user = await cache.getOrLoad(`user:${id}`, () => database.findUser(id), { ttl: 60_000 });

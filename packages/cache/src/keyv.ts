@@ -78,6 +78,8 @@ export class KeyvStore {
 /**
  * Returns a Keyv storage adapter for a cache. Disconnecting Keyv leaves the handle open.
  *
+ * The adapter's keys start with `keyv:`. It has no `iterator`.
+ *
  * @throws TROUPE_OPTION_INVALID
  * @example
  * const keyv = new Keyv({ store: keyvStore(cache) });

@@ -50,6 +50,9 @@ export interface StartOptions {
    * With `nodes`, the number of members that suffice while the other threads are blocked. Every read sees all completed
    * writes, whatever the value. A majority always suffices.
    *
+   * Below a majority, the main thread breaks ties. While `r` or more members are blocked or down, it confirms every
+   * call, and must not be blocked itself.
+   *
    * @default `w` if it is given; otherwise half of the members, and at least a majority of `n`
    */
   readonly r?: number;
@@ -61,11 +64,23 @@ export interface StartOptions {
   readonly name?: string;
   /** A cache keeps no data on disk. @default 'memory' */
   readonly storage?: 'memory';
-  /** The lifetime of entries that specify none. @default Infinity */
+  /**
+   * The lifetime of entries that specify none.
+   *
+   * Lifetimes use monotonic clocks, so the machines' dates need not agree.
+   *
+   * @default Infinity
+   */
   readonly ttl?: number;
   /** The bound on entries, not counting replicas. Each member gets an equal share. @default 100000 */
   readonly maxEntries?: number;
-  /** The bound on the lengths of keys and encoded values, shared in the same way. @default Infinity */
+  /**
+   * The bound on the lengths of keys and encoded values, shared in the same way.
+   *
+   * An entry that is larger than one member's share is evicted immediately.
+   *
+   * @default Infinity
+   */
   readonly maxBytes?: number;
   /** How long other callers of `getOrLoad` wait for a load before one of them starts another. @default 10000 */
   readonly loadTimeout?: number;

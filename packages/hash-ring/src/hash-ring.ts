@@ -14,11 +14,19 @@ import { defaultTokens, ketamaTokens } from './tokens.ts';
 export interface RingOptions {
   /**
    * The number of virtual nodes for a member of weight 1. More points spread the keys more evenly.
+   *
+   * A member's share deviates from its ideal by roughly `1 / √points`.
+   *
    * @default 160
    */
   readonly points?: number | undefined;
   /**
    * `'ketama'` places keys as libketama does. Use `host:port` as the member id.
+   *
+   * Ketama uses MD5, which is slower. With unequal weights, a change also moves keys between the remaining members, and
+   * a very small weight gets no keys. To match a client that omits the default port, omit it from the id. Clients that
+   * count points in double precision, such as the `hashring` package, differ for some weights and server counts.
+   *
    * @default 'default'
    */
   readonly hash?: 'default' | 'ketama' | undefined;

@@ -44,6 +44,10 @@ const byPrototype = new WeakMap<object, Registration>();
  * Each thread has its own registry. Call this at the top level of a module that both the sender and the receiver
  * import, such as the module that defines the actor.
  *
+ * An instance cannot be part of its own encoded data. In a replicated state machine, the codec must be deterministic. A
+ * receiver that lacks the class gets a placeholder, which can be sent on, and throws TROUPE_CLASS_UNKNOWN when a
+ * property is read.
+ *
  * @param name Identifies the class in messages and stored data. Keep it the same across releases.
  * @param type The class. Register each subclass separately. Subclasses of an error class need no registration, and
  * arrive as instances of their nearest registered ancestor.

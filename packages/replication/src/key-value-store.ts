@@ -92,7 +92,11 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     this.schedulePoll();
   }
 
-  /** Sets a key and returns the revision of the change. */
+  /**
+   * Sets a key and returns the revision of the change.
+   *
+   * Keys are ordered by UTF-16 code units. The value is plain data, and a `Buffer` comes back as a `Uint8Array`.
+   */
   async put(key: string, value: unknown, options: PutOptions = {}): Promise<number> {
     checkRequestOptions('KeyValueStore.put', options, ['lease']);
     const { lease, ...its } = options;
@@ -109,7 +113,11 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     return (await this.write({ kind: 'delete', key }, 'deleted', options)).revision;
   }
 
-  /** Sets a key if it is as expected. `revision` is null if it was not, and `found` is the previous entry. */
+  /**
+   * Sets a key if it is as expected. `revision` is null if it was not, and `found` is the previous entry.
+   *
+   * `expected` is `{ value }` or `{ revision }`, where revision 0 means that the key is absent.
+   */
   async compareAndSet(
     key: string,
     expected: Expectation,
@@ -214,7 +222,11 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     return this.rejected(answer);
   }
 
-  /** Grants a lease that ends after `milliseconds` unless it is renewed, and returns its id. */
+  /**
+   * Grants a lease that ends after `milliseconds` unless it is renewed, and returns its id.
+   *
+   * All expired keys are deleted in one step, so tens of thousands that expire together can cause an election.
+   */
   async grantLease(milliseconds: number, options?: RequestOptions): Promise<number> {
     const isNumericText = typeof milliseconds === 'string' && Number(milliseconds) > 0;
     if (typeof milliseconds !== 'number' && !isNumericText)

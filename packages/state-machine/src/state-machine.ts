@@ -53,6 +53,9 @@ export interface StateMachine<State, Command, Query, Result, Answer> {
    * Serializes a large state incrementally, because `snapshot` blocks the thread and its heartbeats. Yield about once a
    * millisecond. The returned parts must add up to the bytes that `snapshot` would have returned at the first step, even if
    * commands are applied between steps.
+   *
+   * Keep the state in parts that are replaced rather than mutated. `snapshotsAround` provides the four snapshot methods
+   * for a machine that wraps another.
    */
   snapshotInTurns?(state: State): Generator<void, readonly Uint8Array[], void>;
   /** Restores a large state incrementally. No other method is called until it ends. `data` may be a view of a larger buffer. */

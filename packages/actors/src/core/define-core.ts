@@ -168,7 +168,12 @@ export interface CoreProtocol<S extends CoreShape> {
   request: IsTied<S['Request']> extends true
     ? TiedKind<S['Request'], S['Reply']>
     : (request: S['Request']) => S['Reply'];
-  /** Adds an actor that receives the core's indications. */
+  /**
+   * Adds an actor that receives the core's indications.
+   *
+   * They arrive as `indication({ node, indication })`. A slow subscriber slows the member down, and one with `overflow:
+   * 'fail'` misses indications.
+   */
   subscribe(subscriber: Ref<CoreSubscriber<S>>): void;
   /** Removes a subscriber. */
   unsubscribe(subscriber: Ref<CoreSubscriber<S>>): void;
@@ -206,6 +211,10 @@ type IsAnswered<S extends CoreShape> = [RepliesOf<S['Request'], never>] extends 
  *
  * Members are named `group/id` and find each other by name, also after a node restarts. A member starts its core when
  * it has found all the others, or immediately with `startsAlone`. Until then, its messages wait.
+ *
+ * Anything that the core or its machine throws fails the member, including `Refusal`, and pending asks reject with
+ * TROUPE_ASK_LOST. A member that has lost its records takes no part. Without `startsAlone`, a member that restarts
+ * after a peer has stopped permanently never becomes ready.
  *
  * @param meta The module's `import.meta`.
  * @param name A name that is unique within the module.

@@ -36,7 +36,14 @@ export interface WriteOptions extends OperationOptions {
 
 /** The options of `put`. */
 export interface PutOptions extends WriteOptions {
-  /** The time after which the key expires, in milliseconds. It requires a last-writer key. @default no expiry */
+  /**
+   * The time after which the key expires, in milliseconds. It requires a last-writer key.
+   *
+   * A later `put` without `ttl` makes the key permanent. The expiry time survives restarts. Each replica compares it
+   * with its own clock, so a member whose clock is ahead expires keys early.
+   *
+   * @default no expiry
+   */
   readonly ttl?: number;
 }
 
@@ -158,6 +165,9 @@ export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
    * Reads a key, applies `change` and writes the result. No concurrent update is lost: a strong key retries with
    * compare-and-set, and a store with a merge function keeps both results and merges them.
    *
+   * A CRDT keeps a small entry for each `writer`. A session takes a new id when the value lacks its last update, as
+   * after a delete or a stale read, or when that update is no longer among the 32 MiB that it remembers.
+   *
    * @param change may be called several times. It returns the new value, or `undefined` to delete the key. `writer`
    * is an id under which this session can safely change a CRDT.
    * @param options The default level is at least `read-your-writes`.
@@ -213,6 +223,9 @@ export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
   /**
    * Returns one page of keys, in no particular order. A key that exists during the whole scan is listed exactly once, also
    * while members join and leave. Strong keys are not listed.
+   *
+   * A page can be empty although more follow. The cursor holds no resources, and works on any handle. The call rejects
+   * with TROUPE_DHT_UNAVAILABLE if `w` members do not answer.
    *
    * @example
    * let cursor: string | undefined;

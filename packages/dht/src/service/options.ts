@@ -41,11 +41,21 @@ export interface StartOptions<V = unknown> {
   /**
    * Instead of `nodes`, runs one member in each process of a cluster that calls `start`. These processes create the store
    * and order its changes. Any other process joins it by making the same call.
+   *
+   * The first five by name form a Raft group. Changes of members, and the start of a process without data, need its
+   * majority. `rebalance`, `onProgress` and the check for lost files apply to each process's own member.
    */
   readonly processes?: readonly (string | NewMember)[];
   /** With `processes`, the node that runs this process's member. @default 'main' */
   readonly node?: string;
-  /** With `processes`, how long a member may be out of `system.cluster` before it is removed. @default 300000 */
+  /**
+   * With `processes`, how long a member may be out of `system.cluster` before it is removed.
+   *
+   * It is removed only if fewer than `w` members are missing and at least `n` remain. If it returns, it discards its
+   * data and joins again.
+   *
+   * @default 300000
+   */
   readonly removeAfter?: number;
   /** Identifies the store in the system and on disk. @default 'dht' */
   readonly name?: string;
@@ -69,7 +79,14 @@ export interface StartOptions<V = unknown> {
   readonly waitTimeout?: number;
   /** How long an operation waits for a quorum. @default 2000 */
   readonly quorumTimeout?: number;
-  /** A store on disk is created on first use, unless `create` is false. @default 'memory' */
+  /**
+   * A store on disk is created on first use, unless `create` is false.
+   *
+   * Its `name`, `n`, `partitions`, `strongPrefixes` and whether the last writer wins cannot change afterwards. A stored
+   * member that `nodes` omits runs on the node of the same name.
+   *
+   * @default 'memory'
+   */
   readonly storage?: StorageOption;
   /** Starts a store on disk although the files of every replica of some keys are missing. @default false */
   readonly acceptDataLoss?: boolean;

@@ -280,6 +280,9 @@ export class RaftHandle<Command, Query, Result, Answer>
    * If it fails, or its process is killed, call it again: it continues where the earlier call stopped. After an error of
    * the kind `outcome-unknown` the member keeps running, and may be a learner.
    *
+   * With `processes`, it adds only the caller's own process, whereas `addMember` adds any. An attached handle needs
+   * `storage`, and `nodes` or `processes`. A join that had already finished rejects with TROUPE_RAFT_INVALID_CHANGE.
+   *
    * @throws (rejects) TROUPE_RAFT_STORE_EXISTS, and the errors of `changeMembership`
    */
   async join(member: string, options: JoinOptions = {}): Promise<Configuration> {
