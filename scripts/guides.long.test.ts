@@ -2,10 +2,6 @@ import { expect, it } from 'vitest';
 import { programsOf, TROUPE } from './guides.fixture.ts';
 
 it.each([
-  ['README.md', 'raft.ts', ['hello']],
-  ['README.md', 'pbft.ts', ['100']],
-  ['README.md', 'dht.ts', ['Ann', 'Welcome']],
-  ['README.md', 'snapshot.ts', ['n1/counter']],
   ['packages/troupe/README.md', 'main.ts', ['Hello, world, from n2!']],
   ['docs/tutorial/threads.md', 'main.ts', ['n2', '4', 'true', '1']],
   ['docs/guides/mailboxes.md', 'main.ts', ['40200']],
@@ -13,6 +9,7 @@ it.each([
   ['docs/guides/routing.md', 'main.ts', ['10']],
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
   ['docs/guides/raft.md', 'main.ts', ['hello, world']],
+  ['docs/guides/raft.md', 'actors.ts', ['1']],
   ['docs/guides/raft.md', 'watch.ts', ['put services/api', 'delete services/api']],
   ['docs/guides/paxos.md', 'main.ts', ['blue']],
   ['docs/guides/transactions.md', 'main.ts', ['70']],
@@ -40,6 +37,11 @@ it('the durable shop keeps its data between runs', () => {
     'Thank you for order ann-1.',
     'Thank you for order ann-2.',
   ]);
+});
+
+it('the protocol in the README keeps its sum between runs', () => {
+  const run = programsOf('README.md');
+  expect([run(['replicated.ts']), run(['replicated.ts'])]).toEqual([['5'], ['10']]);
 });
 
 it('the test in the tutorial passes', () => {
