@@ -15,17 +15,23 @@ const EVENTS = Array.from({ length: 20 }, (_, index) => `event-${index}`);
 const POLL = { retries: 600, minTimeout: 100, factor: 1 };
 
 if (process.argv.includes('--serve')) {
-const { url } = await startService();
-console.log(url === undefined ? 'working' : `listening on ${url}`);
-}
-else await demonstrate();
+  const { url } = await startService();
+  console.log(url === undefined ? 'working' : `listening on ${url}`);
+} else await demonstrate();
 
 async function demonstrate(): Promise<void> {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'troupe-webhooks-'));
   const receiver = new Receiver();
   await using server = unreliableServer(receiver).listen(0, '127.0.0.1');
   await once(server, 'listening');
-  Object.assign(process.env, { HOST: '127.0.0.1', PORT: '0', ROLE: 'all', DATA: directory.path, DATABASE_URL: '', LOG_LEVEL: 'error' });
+  Object.assign(process.env, {
+    HOST: '127.0.0.1',
+    PORT: '0',
+    ROLE: 'all',
+    DATA: directory.path,
+    DATABASE_URL: '',
+    LOG_LEVEL: 'error',
+  });
   const service = await startService();
   const send = async (method: string, path: string, body: unknown): Promise<number> =>
     (await fetch(`${service.url}/subscriptions/${path}`, json(method, body))).status;

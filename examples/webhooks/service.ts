@@ -3,9 +3,9 @@ import Fastify from 'fastify';
 import pLimit from 'p-limit';
 import { pino } from 'pino';
 import { isTroupeError } from 'troupe';
-import { openStore } from './store.ts';
 import { z } from 'zod';
 import { Deliveries, deliver, idempotencyKey } from './deliveries.ts';
+import { openStore } from './store.ts';
 import { Subscription } from './subscription.ts';
 
 const Settings = z.object({
@@ -20,15 +20,18 @@ const Target = z.object({ url: z.url({ protocol: /^https?$/ }), secret: z.string
 const Event = z.object({ id: Name, type: z.string() });
 
 /** @param keyOf The simulation replaces it to plant a bug. */
-export async function startService(keyOf = idempotencyKey): Promise<{ url: string | undefined; stop(): Promise<void> }> {
+export async function startService(
+  keyOf = idempotencyKey,
+): Promise<{ url: string | undefined; stop(): Promise<void> }> {
   const settings = Settings.parse(process.env);
   const log = pino({ level: settings.LOG_LEVEL });
   const { system, queues } = await openStore(settings.ROLE === 'web' ? 'client' : 'host', log);
 
   const limit = pLimit(4);
-  if (settings.ROLE !== 'web') queues.consume(Deliveries, ({ payload, signal }) => limit(deliver, payload, { keyOf, log, signal }), {
-    concurrency: 16,
-  });
+  if (settings.ROLE !== 'web')
+    queues.consume(Deliveries, ({ payload, signal }) => limit(deliver, payload, { keyOf, log, signal }), {
+      concurrency: 16,
+    });
 
   const app = Fastify({ loggerInstance: log });
   const subscription = (params: unknown) => system.entity(Subscription, Params.parse(params).name);

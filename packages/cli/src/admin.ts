@@ -1,10 +1,10 @@
 /** What `troupe backup` and `troupe members` share: joining the cluster, and reporting errors. */
 
 import { randomBytes } from 'node:crypto';
-import type { ClusterAccess } from './connection.ts';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import type { AdminClient } from '@troupe/service-kit';
 import { UsageError } from './command.ts';
+import type { ClusterAccess } from './connection.ts';
 
 /** Joins the cluster as a short-lived process, runs `work` and returns its exit code. */
 export async function asAdministrator(
@@ -13,10 +13,7 @@ export async function asAdministrator(
   isJson: boolean,
   work: (client: AdminClient) => Promise<number>,
 ): Promise<number> {
-  const [{ createSystem }, kit] = await Promise.all([
-    import('@troupe/threads'),
-    import('@troupe/service-kit'),
-  ]);
+  const [{ createSystem }, kit] = await Promise.all([import('@troupe/threads'), import('@troupe/service-kit')]);
   try {
     // Joining under a mistyped name would create a new cluster.
     const { processes } = await access.status().catch((error: unknown) => {

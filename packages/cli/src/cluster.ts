@@ -3,7 +3,7 @@
 import type { ClusterStatus } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import { type Command, oneOf, parseArguments, UsageError } from './command.ts';
-import { CONNECTION_FLAGS, CONNECTION_HELP, type ClusterAccess, connectionOf } from './connection.ts';
+import { type ClusterAccess, CONNECTION_FLAGS, CONNECTION_HELP, connectionOf } from './connection.ts';
 
 const HELP = `Usage: troupe cluster status --name CLUSTER [--postgres | --servers HOST:PORT,…] [--strict] [--json]
 
@@ -47,7 +47,10 @@ function parse(args: readonly string[]): { access: ClusterAccess; json: boolean;
   return { access: connectionOf('cluster', values), json: values.json === true, isStrict: values.strict === true };
 }
 
-function statusText({ cluster: name, view, processes, groupsWithoutMajority = [] }: ClusterStatus, viewStore: string): string {
+function statusText(
+  { cluster: name, view, processes, groupsWithoutMajority = [] }: ClusterStatus,
+  viewStore: string,
+): string {
   const title = `Cluster ${name}: ${view === null ? `no view, because ${viewStore} is unavailable` : `view ${view}`}\n`;
   if (processes.length === 0) return `${title}No process is running.\n`;
   const members = processes.map((each) => [

@@ -53,16 +53,25 @@ export interface ClusterAccess {
 export function connectionOf(command: string, values: Values): ClusterAccess {
   if (values.name === undefined) throw new UsageError(command, 'Give the name of the cluster with --name.');
   const { name } = values;
-  if (!values.postgres) return accessTo(natsOptionsOf(name, values), 'JetStream', () => import('@troupe/nats').then(({ nats, clusterStatus }) => ({ create: nats, clusterStatus })));
+  if (!values.postgres)
+    return accessTo(natsOptionsOf(name, values), 'JetStream', () =>
+      import('@troupe/nats').then(({ nats, clusterStatus }) => ({ create: nats, clusterStatus })),
+    );
   const misplaced = NATS_FLAGS.find((flag) => values[flag] !== undefined);
-  if (misplaced !== undefined) throw new UsageError(command, `--${misplaced} is for NATS. With --postgres, put the settings in DATABASE_URL.`);
-  return accessTo({ name, connectionString: process.env['DATABASE_URL'] }, 'PostgreSQL', () => import('@troupe/postgres').then(({ postgres, clusterStatus }) => ({ create: postgres, clusterStatus })));
+  if (misplaced !== undefined)
+    throw new UsageError(command, `--${misplaced} is for NATS. With --postgres, put the settings in DATABASE_URL.`);
+  return accessTo({ name, connectionString: process.env['DATABASE_URL'] }, 'PostgreSQL', () =>
+    import('@troupe/postgres').then(({ postgres, clusterStatus }) => ({ create: postgres, clusterStatus })),
+  );
 }
 
 function accessTo<Options extends { readonly name: string }>(
   options: Options,
   viewStore: string,
-  load: () => Promise<{ create(options: NoInfer<Options>): ClusterOption; clusterStatus(options: NoInfer<Options>): Promise<ClusterStatus> }>,
+  load: () => Promise<{
+    create(options: NoInfer<Options>): ClusterOption;
+    clusterStatus(options: NoInfer<Options>): Promise<ClusterStatus>;
+  }>,
 ): ClusterAccess {
   return {
     name: options.name,

@@ -4,7 +4,6 @@ export type { PostgresClient } from '@troupe/postgres';
 export {
   abandonBackground,
   activationOf,
-  epochOf,
   hasOutboxRoom,
   messageRetries,
   serviceOf,
@@ -13,11 +12,8 @@ export {
 export { Revocable } from './activation/revocable.ts';
 export { encodeValue } from './data/values.ts';
 export { defineEntityIn } from './definition/define-entity.ts';
-export { isTroupeFailure } from './delivery/blame.ts';
 export type { Namespace } from './namespaces.ts';
 export type { Description } from './routing/protocol.ts';
-export { readStates } from './service/saved-states.ts';
 export { decodeOn, describeNamespace, EntityServiceHandle, isStopping, kernelOf } from './service/service-handle.ts';
-export { tellInTransaction } from './service/staged-messages.ts';
 export { startNamespace } from './service/start.ts';
 export { memoryStore } from './store/memory-store.ts';

@@ -1,4 +1,8 @@
+export { epochOf } from './activation/handler-access.ts';
+export { isTroupeFailure } from './delivery/blame.ts';
 export { DEFAULT_NAMES } from './namespaces.ts';
 export { RULES } from './rules.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
+export { readStates } from './service/saved-states.ts';
+export { tellInTransaction } from './service/staged-messages.ts';
 export { entityPart } from './service/start.ts';

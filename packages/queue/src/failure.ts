@@ -1,7 +1,7 @@
 /** Decides what a value that a handler throws means for its message. */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { isTroupeFailure } from '@troupe/entity/extension';
+import { isTroupeFailure } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { isServiceOutage } from '@troupe/service-kit/internal';
 import { MessageRejection, MessageRetry } from './errors.ts';

@@ -7,8 +7,8 @@ import {
   EntityServiceHandle,
   kernelOf,
   type PostgresClient,
-  tellInTransaction,
 } from '@troupe/entity/extension';
+import { tellInTransaction } from '@troupe/entity/internal';
 import {
   checkRequestOptions,
   type Lifetime,

@@ -66,7 +66,7 @@ export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<
    * a node for every node name in the snapshot. The application's own asks, streams and watches are not restored.
    */
   readonly restore?: SystemSnapshot;
-  /** Makes the system one process of a cluster. Create the value with `nats` from `troupe/nats`. */
+  /** Makes the system one process of a cluster. Create the value with `troupe/nats` or `troupe/postgres`. */
   readonly cluster?: ClusterOption | undefined;
   /**
    * The definitions and topics that the other processes of the cluster may reach: a list, a module, or the URL of a
@@ -108,7 +108,7 @@ function checkOptions(options: CreateOptions): void {
     throw optionInvalid('handleSigterm', 'true or false', handleSigterm);
   // The value is not shown, because it may be a URL with credentials.
   if (options.cluster !== undefined && typeof options.cluster?.connect !== 'function')
-    throw optionInvalid('cluster', "the result of nats() from 'troupe/nats'", typeof options.cluster);
+    throw optionInvalid('cluster', 'the result of nats() or postgres()', typeof options.cluster);
   if (logger === undefined) return;
   for (const level of LOG_LEVELS)
     if (typeof (logger as Partial<Logger> | null)?.[level] !== 'function')

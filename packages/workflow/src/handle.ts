@@ -3,14 +3,8 @@ import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityRef } from '@troupe/entity';
-import {
-  decodeOn,
-  EntityServiceHandle,
-  kernelOf,
-  type PostgresClient,
-  readStates,
-  tellInTransaction,
-} from '@troupe/entity/extension';
+import { decodeOn, EntityServiceHandle, kernelOf, type PostgresClient } from '@troupe/entity/extension';
+import { readStates, tellInTransaction } from '@troupe/entity/internal';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,

@@ -5,7 +5,8 @@
  */
 
 import type { BackgroundContext, EntityDefinition } from '@troupe/entity';
-import { defineEntityIn, kernelOf, readStates } from '@troupe/entity/extension';
+import { defineEntityIn, kernelOf } from '@troupe/entity/extension';
+import { readStates } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { type RunState, runRef, typeOf } from './run-state.ts';
 

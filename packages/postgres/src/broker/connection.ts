@@ -42,7 +42,9 @@ class PostgresConnection implements actors.BrokerConnection {
     this.options = options;
     this.timing = new ConnectionTiming(options);
     this.subscribe(this.inbox, (reply) =>
-      this.requests.get(Buffer.from(reply.subarray(0, REQUEST_ID_BYTES)).toString('hex'))?.add(reply.subarray(REQUEST_ID_BYTES)),
+      this.requests
+        .get(Buffer.from(reply.subarray(0, REQUEST_ID_BYTES)).toString('hex'))
+        ?.add(reply.subarray(REQUEST_ID_BYTES)),
     );
   }
 
@@ -111,7 +113,9 @@ class PostgresConnection implements actors.BrokerConnection {
     return {
       last,
       append: async (position, data) => {
-        const written = await (position === 0 ? this.query(timeout, APPEND_FIRST, name, data) : this.query(timeout, APPEND_NEXT, name, data, position));
+        const written = await (position === 0
+          ? this.query(timeout, APPEND_FIRST, name, data)
+          : this.query(timeout, APPEND_NEXT, name, data, position));
         if (written.length > 0) return position + 1;
         if ((await last()) === undefined) throw new Error(`The stream ${name} has been deleted.`);
         return undefined;
@@ -124,7 +128,10 @@ class PostgresConnection implements actors.BrokerConnection {
   }
 
   flush(timeout: number): Promise<boolean> {
-    return this.query(timeout, 'SELECT').then(() => true, () => false);
+    return this.query(timeout, 'SELECT').then(
+      () => true,
+      () => false,
+    );
   }
 
   async close(): Promise<void> {

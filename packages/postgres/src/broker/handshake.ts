@@ -45,7 +45,12 @@ export function disconnect(client: Client): void {
 export const isTransient = (error: unknown): boolean => isTroupeError(error) && TRANSIENT.has(error.data['reason']);
 
 /** @throws (rejects) TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_VERSION, TROUPE_OPTION_INVALID */
-export async function handshake(target: Target, label: string, timeout: number, signal: AbortSignal): Promise<Handshake> {
+export async function handshake(
+  target: Target,
+  label: string,
+  timeout: number,
+  signal: AbortSignal,
+): Promise<Handshake> {
   const { default: pg } = await import('pg').catch((cause: unknown) => {
     throw actorError('TROUPE_MODULE_LOAD', 'Cannot load the pg package. Run npm install pg.', {}, cause);
   });
@@ -76,7 +81,12 @@ export async function handshake(target: Target, label: string, timeout: number, 
   }
 }
 
-async function setUp(client: Client, newClient: () => Client, { mayCreate = true }: Target, label: string): Promise<Handshake> {
+async function setUp(
+  client: Client,
+  newClient: () => Client,
+  { mayCreate = true }: Target,
+  label: string,
+): Promise<Handshake> {
   await client.connect();
   type Identity = { readonly pid: number; readonly started: string; readonly hasTables: boolean };
   const [{ pid, started, hasTables }] = (await queryOn<Identity>(client, sql.IDENTIFY)) as [Identity];
@@ -89,7 +99,10 @@ async function setUp(client: Client, newClient: () => Client, { mayCreate = true
     );
   await queryOn(client, sql.SET_UP, [label]);
   if (!hasTables && !mayCreate)
-    throw clusterError('TROUPE_CLUSTER_UNREACHABLE', `No cluster has used the database '${client.database}' at ${addressOf(client)}. Check the connection string and the search_path.`);
+    throw clusterError(
+      'TROUPE_CLUSTER_UNREACHABLE',
+      `No cluster has used the database '${client.database}' at ${addressOf(client)}. Check the connection string and the search_path.`,
+    );
   if (!hasTables) await queryOn(client, sql.CREATE);
   return { client, key: (await readState(client)).key, serverId: started };
 }
@@ -98,9 +111,15 @@ async function setUp(client: Client, newClient: () => Client, { mayCreate = true
 export async function readState(client: Client): Promise<sql.ServerState> {
   const [state] = await queryOn<sql.ServerState>(client, sql.READ_STATE);
   if (state === undefined)
-    throw clusterError('TROUPE_CLUSTER_AUTH', `The table ${sql.KEY_TABLE} is empty. Drop it, and Troupe creates a new key.`);
+    throw clusterError(
+      'TROUPE_CLUSTER_AUTH',
+      `The table ${sql.KEY_TABLE} is empty. Drop it, and Troupe creates a new key.`,
+    );
   if (state.format !== sql.FORMAT)
-    throw clusterError('TROUPE_CLUSTER_VERSION', `The table ${sql.KEY_TABLE} has format ${state.format}, but this release reads format ${sql.FORMAT}. Upgrade Troupe.`);
+    throw clusterError(
+      'TROUPE_CLUSTER_VERSION',
+      `The table ${sql.KEY_TABLE} has format ${state.format}, but this release reads format ${sql.FORMAT}. Upgrade Troupe.`,
+    );
   if (state.isReadOnly) throw Object.assign(new Error('the server is read-only'), { code: READ_ONLY });
   return state;
 }
@@ -122,8 +141,10 @@ async function canListen(client: Client, other: Client): Promise<boolean> {
 function connectError(server: string, error: unknown): Error {
   const { code = '', syscall } = error as NodeJS.ErrnoException;
   const { message } = plainError(error);
-  const isAuth = code.startsWith('28') || code === NO_PRIVILEGE || (!syscall && /SSL|SASL|certificate|password/.test(message));
-  const remedy = REMEDIES[code] ?? (isAuth ? 'Check the credentials and the ssl option' : 'Check connectionString and the server');
+  const isAuth =
+    code.startsWith('28') || code === NO_PRIVILEGE || (!syscall && /SSL|SASL|certificate|password/.test(message));
+  const remedy =
+    REMEDIES[code] ?? (isAuth ? 'Check the credentials and the ssl option' : 'Check connectionString and the server');
   return clusterError(
     isAuth ? 'TROUPE_CLUSTER_AUTH' : 'TROUPE_CLUSTER_UNREACHABLE',
     `Cannot connect to PostgreSQL at ${server}: ${message || code}. ${remedy}.`,

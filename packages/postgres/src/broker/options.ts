@@ -1,7 +1,14 @@
 /** The options of `postgres`, and their validation. */
 
 import { mustHaveOnly } from '@troupe/actors';
-import { CLUSTER_OPTIONS, type ClusterAccessOptions, type ClusterProcessOptions, clusterSettings, invalidSecret, type Settings } from '@troupe/cluster/internal';
+import {
+  CLUSTER_OPTIONS,
+  type ClusterAccessOptions,
+  type ClusterProcessOptions,
+  clusterSettings,
+  invalidSecret,
+  type Settings,
+} from '@troupe/cluster/internal';
 
 /**
  * How to reach a cluster on PostgreSQL. Every thread opens its own connection, so the options must be plain data. `pg`

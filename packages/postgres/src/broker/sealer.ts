@@ -7,7 +7,14 @@
  * and makes all payloads distinct: PostgreSQL folds equal notifications of one transaction into one.
  */
 
-import { createCipheriv, createDecipheriv, createHmac, createSecretKey, type KeyObject, randomBytes } from 'node:crypto';
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHmac,
+  createSecretKey,
+  type KeyObject,
+  randomBytes,
+} from 'node:crypto';
 
 const VERSION = 1;
 const CIPHER = 'aes-256-gcm';
@@ -41,7 +48,10 @@ export class Sealer {
 
   /** Returns a subject's channel: an SQL identifier that cannot be guessed without the key. */
   channelOf(subject: string): string {
-    return this.channels.get(subject) ?? remember(this.channels, subject, `troupe_${this.derive(`channel ${subject}`).toString('hex', 0, 16)}`);
+    return (
+      this.channels.get(subject) ??
+      remember(this.channels, subject, `troupe_${this.derive(`channel ${subject}`).toString('hex', 0, 16)}`)
+    );
   }
 
   /** Returns the id of the advisory lock that a subject's subscribers share. Every role can see these ids. */

@@ -52,7 +52,12 @@ export class Session {
   private hasReceived = true;
   private isClosed = false;
 
-  constructor({ client, key, serverId }: Handshake, pingInterval: number, timing: ConnectionTiming, events: SessionEvents) {
+  constructor(
+    { client, key, serverId }: Handshake,
+    pingInterval: number,
+    timing: ConnectionTiming,
+    events: SessionEvents,
+  ) {
     this.address = addressOf(client);
     this.topology = { id: `postgres ${serverId}` };
     this.client = client;
@@ -75,7 +80,9 @@ export class Session {
   listen(subjects: readonly string[]): void {
     const { sealer } = this;
     for (const subject of subjects) this.subjects.set(sealer.channelOf(subject), subject);
-    this.query(subjects.map((subject) => listenTo(sealer.channelOf(subject), sealer.lockOf(subject))).join('')).catch(this.fail);
+    this.query(subjects.map((subject) => listenTo(sealer.channelOf(subject), sealer.lockOf(subject))).join('')).catch(
+      this.fail,
+    );
   }
 
   /** Counts the other sessions that listen to a subject. */
@@ -141,7 +148,9 @@ export class Session {
     // A managed server may forbid this. The usage is then reported below.
     if (usage > 0) await queryOn(this.client, END_STALLED, [stalledAfter]).catch(() => {});
     if (usage >= USAGE_WARNING)
-      this.events.error('The notification queue is filling up. End the session that has run LISTEN and stays in a transaction, or does not read.');
+      this.events.error(
+        'The notification queue is filling up. End the session that has run LISTEN and stays in a transaction, or does not read.',
+      );
   }
 
   private readonly onTraffic = (): void => {

@@ -52,10 +52,12 @@ export const END_STALLED: string = `SELECT pg_terminate_backend(pid) FROM pg_sta
   WHERE datname = current_database() AND usename = current_user AND starts_with(application_name, '${APPLICATION}')
     AND wait_event = 'ClientWrite' AND state_change < now() - $1 * interval '1 ms'`;
 
-export const PUBLISH = 'SELECT count(pg_notify(channel, payload)) FROM unnest($1::text[], $2::text[]) AS sent (channel, payload)';
+export const PUBLISH =
+  'SELECT count(pg_notify(channel, payload)) FROM unnest($1::text[], $2::text[]) AS sent (channel, payload)';
 
 /** PostgreSQL does not list a channel's listeners, so each also holds a lock, which ends with its session. */
-export const listenTo = (channel: string, lock: bigint): string => `LISTEN ${channel}; SELECT pg_try_advisory_lock_shared(${lock});`;
+export const listenTo = (channel: string, lock: bigint): string =>
+  `LISTEN ${channel}; SELECT pg_try_advisory_lock_shared(${lock});`;
 
 export const COUNT_LISTENERS = `SELECT count(*)::integer FROM pg_locks
   WHERE locktype = 'advisory' AND ((classid::bigint << 32) | objid::bigint) = $1 AND pid <> pg_backend_pid()

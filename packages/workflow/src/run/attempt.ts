@@ -3,7 +3,8 @@
 import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
-import { decodeOn, isStopping, isTroupeFailure } from '@troupe/entity/extension';
+import { decodeOn, isStopping } from '@troupe/entity/extension';
+import { isTroupeFailure } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { JITTER_STEPS, type RetryPolicy, retryDelay } from '@troupe/protocol/internal';
 import {

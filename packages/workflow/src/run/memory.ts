@@ -1,7 +1,8 @@
 /** The parts of runs that are only in memory. A bounded cache keeps them after their entities have been passivated. */
 
 import type { EntityContext } from '@troupe/entity';
-import { activationOf, epochOf, serviceOf } from '@troupe/entity/extension';
+import { activationOf, serviceOf } from '@troupe/entity/extension';
+import { epochOf } from '@troupe/entity/internal';
 import type { Execution } from '../execution/execution.ts';
 import type { Entry, Turn } from '../history.ts';
 import type { RunState } from '../run-state.ts';
