@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
-import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
+import { hasPgBouncer, hasPostgres, type Postgres, startPgBouncer, startPostgres } from '../entity/postgres.fixture.ts';
 import { until } from '../until.ts';
 import { errors, gate, startProgram } from './fixtures/postgres.ts';
 
@@ -78,6 +78,20 @@ describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { t
     await run('SAVEPOINT s', 'SELECT 1 / 0 -- ignored', "ROLLBACK TO s; SELECT 'COMMIT'");
     await settled(program);
     await run(ADD, 'SAVEPOINT s', ADD, 'ROLLBACK TO s', ADD, 'ROLLBACK WORK TO SAVEPOINT s');
+    expect(await valuesOf('SELECT n FROM counter')).toEqual([1]);
+  });
+
+  it.skipIf(!hasPgBouncer)('commits nothing that follows a rollback behind a pooler (needs pgbouncer)', async () => {
+    await using pooler = await startPgBouncer(server);
+    const port = process.env['PGPORT'];
+    vi.stubEnv('PGPORT', new URL(pooler.connectionString).port);
+    onTestFinished(() => void vi.stubEnv('PGPORT', port));
+    await using program = await startProgram(directory);
+    const run = (...database: string[]) => program.coordinator.run({ database });
+    for (const start of ['ROLLBACK', 'SELECT 1; abort work', '-- a\nROLLBACK /* b */', 'ROLLBACK AND CHAIN; COMMIT'])
+      await expect(run(`${start}; ${ADD}`)).rejects.toThrow(/multiple commands/);
+    await run(`SAVEPOINT s; ${ADD}; ROLLBACK TO s; SELECT 'abort'; ${ADD}`, "SELECT '; ROLLBACK;'");
+    await settled(program);
     expect(await valuesOf('SELECT n FROM counter')).toEqual([1]);
   });
 

@@ -1,16 +1,19 @@
 /**
- * Runs the user's statements in a transaction that they cannot commit, and prepares it. The server enforces this, so
- * no SQL text is parsed:
+ * Runs the user's statements in a transaction that they cannot commit, and prepares it. The server enforces this:
  *
  * - A commit must first evaluate every cursor WITH HOLD, and the transaction has one that fails.
  * - After a ROLLBACK, the session's transactions are read-only. A pooler would pass that setting on, so it is made
- *   only on a direct connection.
+ *   only on a direct connection. Behind a pooler, a query that may contain a ROLLBACK uses the extended protocol,
+ *   in which the server rejects several statements.
  * - After a statement that may have ended the transaction, the server is asked whether it still has the same id.
  */
 import type { PostgresClient } from '@troupe/postgres';
 import { queryOn, quoted, sqlStateOf } from '@troupe/postgres/internal';
 
 const IN_FAILED_TRANSACTION = '25P02';
+/** Matches every statement that rolls back a whole transaction and is followed by another, and rarely other text. */
+const MAY_ROLL_BACK =
+  /(?:^|[;\r\n]|\*\/)[^\S\r\n]*(?:ROLLBACK|ABORT)(?:\s+(?:WORK|TRANSACTION|AND|NO|CHAIN))*\s*(?:;|--|\/\*)/i;
 /** An expression that identifies one run of one server. */
 export const SERVER = 'extract(epoch FROM pg_postmaster_start_time())::text';
 
@@ -23,6 +26,7 @@ interface Begun {
   readonly xid: string;
   readonly role: string;
   readonly server: string;
+  readonly isDirect: boolean;
 }
 
 export class Session {
@@ -41,7 +45,7 @@ export class Session {
       COMMIT AND CHAIN;
       DECLARE troupe_commit_guard CURSOR WITH HOLD FOR SELECT current_setting('only the coordinator may commit');
       SELECT txid_current() AS xid, current_setting('role') AS role, ${SERVER} AS server,
-        pg_advisory_xact_lock(${lockKeyOf(name)})`;
+        pg_backend_pid() = ${Number(processID)} AS "isDirect", pg_advisory_xact_lock(${lockKeyOf(name)})`;
     return new Session(client, name, (await queryOn<Begun>(client, text))[0] as Begun);
   }
 
@@ -77,15 +81,23 @@ export class Session {
 
   async #query(text: string, values?: unknown[]): Promise<Result> {
     if (this.#failure !== undefined) throw this.#failure;
-    const result = await this.#client.query<never>(text, values).catch(async (error: unknown) => {
-      if (sqlStateOf(error) !== undefined) await this.#mustBeOpen();
-      throw error;
-    });
+    const result = await this.#client
+      .query<never>(this.#guarded(text) as string, values)
+      .catch(async (error: unknown) => {
+        if (sqlStateOf(error) !== undefined) await this.#mustBeOpen();
+        throw error;
+      });
     const commands = [result].flat().map((each) => (each as { readonly command?: string }).command);
     // A rollback to a savepoint has the same tag as one that ends the transaction.
     if (commands.includes('ROLLBACK') || commands.includes('COMMIT')) await this.#mustBeOpen();
     if (commands.includes('BEGIN') || commands.includes('START')) throw controlError('begin');
     return result;
+  }
+
+  /** Query builders pass an object instead of the text. */
+  #guarded(query: string | { readonly text: string }): string | object {
+    const config = typeof query === 'string' ? { text: query } : query;
+    return this.begun.isDirect || !MAY_ROLL_BACK.test(config.text) ? query : { ...config, queryMode: 'extended' };
   }
 
   async #mustBeOpen(): Promise<void> {

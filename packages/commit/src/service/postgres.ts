@@ -67,8 +67,8 @@ const END_SESSION_PAUSE_MILLISECONDS = 25;
  *
  * A transaction is prepared as `troupe:GLOBAL_ID:PARTICIPANT`. The role must be allowed to call `pg_terminate_backend`
  * on its own sessions. With `pool`, `onConnect`, `verify` or `Client`, each transaction closes its connection, because
- * resetting the session would undo their setup. Behind a pooler, statements that follow a `ROLLBACK` within one query
- * cannot be kept from committing.
+ * resetting the session would undo their setup. Behind a pooler, use `pg` 8.12 or later. With earlier versions,
+ * statements that follow a `ROLLBACK` within one query commit by themselves.
  *
  * @throws TROUPE_OPTION_INVALID
  * @example
