@@ -3,6 +3,7 @@
 import pg from 'pg';
 import { createSystem } from 'troupe';
 import { start } from 'troupe/durable';
+import { postgres } from 'troupe/postgres';
 import * as queue from 'troupe/queue';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
@@ -62,6 +63,42 @@ describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres
     expect(await ids()).toEqual(['fast', 'slow']);
   });
 
+  it('finds a run as soon as its transaction has committed', async () => {
+    await using system = await createSystem(quiet);
+    await using app = await start(system, { ...SHOP, storage: storageOf('found') });
+    const { workflows } = app;
+    const limits = { timeout: 60_000 };
+    const begun = async (verb = 'COMMIT', delay = 3_600_000) => {
+      const { transaction, end } = await begin();
+      return await workflows.begin(Order, delay, { transaction }).finally(() => end(verb));
+    };
+    expect(await workflows.get(Order, await begun(), limits)).toBeDefined();
+    await workflows.send(Order, await begun(), 'paid', 1, { ...limits, requestId: 'once' });
+    await workflows.cancel(Order, await begun(), limits);
+    expect(await workflows.result(Order, await begun('COMMIT', 0))).toBe(1);
+    const states = await Array.fromAsync(workflows.watch(Order, await begun('COMMIT', 0)));
+    expect(states.at(-1)?.status).toBe('completed');
+    await expect(workflows.result(Order, await begun('ROLLBACK'))).rejects.toMatchObject({
+      code: 'TROUPE_WORKFLOW_NOT_FOUND',
+    });
+  });
+
+  it.each(['client', 'host'] as const)('rejects a %s with other tables than its cluster', async (role) => {
+    const cluster = { connectionString: server.connectionString, name: role, peerTimeout: 60_000 };
+    await using first = await createSystem({ ...quiet, cluster: postgres(cluster) });
+    await queue.start(first, { queues: [Emails], storage: storageOf(role) });
+    await using second = await createSystem({ ...quiet, cluster: postgres({ ...cluster, role }) });
+    // A start does not wait for a peer that is slow to answer.
+    await until(() =>
+      queue.start(second, { queues: [Emails], storage: storageOf('mistyped') }).then(
+        (queues) => queues.close().then(() => false),
+        ({ code }) => code === 'TROUPE_STORAGE_OWNER',
+      ),
+    );
+    const queues = await queue.start(second, { queues: [Emails], storage: storageOf(role) });
+    expect(await received(queues)).toEqual([]);
+  });
+
   it('delivers each message once and in order, across a stop between forwarding and deleting', async () => {
     const options = { queues: [Emails], storage: storageOf('once') };
     const payloads = Array.from({ length: 300 }, (_, index) => `${index}`.padEnd(index % 70 === 69 ? 200_000 : 0));
@@ -104,7 +141,11 @@ describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres
         storage: { postgres: { connectionString, table } },
       });
       await expect(queues.enqueue(Emails, '', { transaction: pool })).rejects.toThrow(/a pool/);
-      await expect(queues.enqueue(Emails, '', { transaction })).rejects.toThrow(/another database/);
+      const orm = { query: async (text: string, values: unknown[]) => (await transaction.query(text, values)).rows };
+      for (const client of [transaction, orm]) {
+        await expect(queues.enqueue(Emails, '', { transaction: client })).rejects.toThrow(/another database/);
+        await transaction.query('ROLLBACK AND CHAIN');
+      }
     }
     await using queues = await queue.start(system, { queues: [Emails], storage: 'memory' });
     await expect(queues.enqueue(Emails, '', { transaction })).rejects.toThrow(/PostgreSQL/);

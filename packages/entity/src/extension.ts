@@ -1,6 +1,5 @@
 /** What Troupe's services on entities need besides the public API: `@troupe/entity/extension`. */
 
-export type { PostgresClient } from '@troupe/postgres';
 export {
   abandonBackground,
   activationOf,
@@ -17,3 +16,4 @@ export type { Description } from './routing/protocol.ts';
 export { decodeOn, describeNamespace, EntityServiceHandle, isStopping, kernelOf } from './service/service-handle.ts';
 export { startNamespace } from './service/start.ts';
 export { memoryStore } from './store/memory-store.ts';
+export type { SqlTransaction } from './store/postgres-staging.ts';

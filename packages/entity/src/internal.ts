@@ -4,5 +4,5 @@ export { DEFAULT_NAMES } from './namespaces.ts';
 export { RULES } from './rules.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
 export { readStates } from './service/saved-states.ts';
-export { tellInTransaction } from './service/staged-messages.ts';
+export { tellInTransaction, untilRelayed } from './service/staged-messages.ts';
 export { entityPart } from './service/start.ts';

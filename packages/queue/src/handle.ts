@@ -6,7 +6,7 @@ import {
   decodeOn,
   EntityServiceHandle,
   kernelOf,
-  type PostgresClient,
+  type SqlTransaction,
 } from '@troupe/entity/extension';
 import { tellInTransaction } from '@troupe/entity/internal';
 import {
@@ -36,7 +36,7 @@ export interface EnqueueOptions extends MessageOptions, RequestOptions {}
 /** The options of `enqueue` and `publish` within the application's own SQL transaction. */
 export interface TransactionalEnqueueOptions extends MessageOptions {
   /** A `pg` client with an open transaction on the store's database. The message is enqueued if and when that commits. */
-  readonly transaction: PostgresClient;
+  readonly transaction: SqlTransaction;
 }
 
 /** The options of `deadLetters`. */

@@ -1,4 +1,4 @@
-export type { PostgresClient } from '@troupe/entity/extension';
+export type { SqlTransaction } from '@troupe/entity/extension';
 export type { RetryOptions } from '@troupe/service-kit/internal';
 export type { ConsumeOptions, Consumer } from './consumer.ts';
 export {

@@ -3,8 +3,8 @@ import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityRef } from '@troupe/entity';
-import { decodeOn, EntityServiceHandle, kernelOf, type PostgresClient } from '@troupe/entity/extension';
-import { readStates, tellInTransaction } from '@troupe/entity/internal';
+import { decodeOn, EntityServiceHandle, kernelOf, type SqlTransaction } from '@troupe/entity/extension';
+import { readStates, tellInTransaction, untilRelayed } from '@troupe/entity/internal';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
@@ -45,7 +45,7 @@ export interface BeginOptions extends RequestOptions {
    * A `pg` client inside a transaction on the store's database. The run begins if, and only if, that transaction commits.
    * A conflict of ids is then only logged. `run` rejects this option, because it would wait for its own commit.
    */
-  readonly transaction?: PostgresClient;
+  readonly transaction?: SqlTransaction;
 }
 
 /** Options of `send`. */
@@ -152,17 +152,22 @@ export class Workflows extends EntityServiceHandle {
   ): Promise<Output> {
     checkRequestOptions('workflows.result', options);
     const [name, ref] = [this.#nameOf(workflow), this.#ref(workflow, id)];
-    const reader = new RunReader(this.#lifetime, ref, 'outcome');
-    try {
-      return await this.#wait(name, id, options, async () => {
+    const { host } = this.#lifetime;
+    const startedAt = host.now();
+    return await this.#onRun(name, id, { ...options, timeout: options.timeout ?? Infinity }, async () => {
+      const reader = new RunReader(this.#lifetime, ref, 'outcome');
+      const read = async (): Promise<Output> => {
         const { state, output } = await reader.next();
         if (state.turns === 0) throw notFound(name, id);
         if (output === undefined) throw failureOf(name, id, state, (bytes) => this.#decode(bytes));
         return this.#decode(output) as Output;
-      });
-    } finally {
-      reader.close();
-    }
+      };
+      try {
+        return await this.#wait(name, id, options, read, host.now() - startedAt);
+      } finally {
+        reader.close();
+      }
+    });
   }
 
   /**
@@ -179,17 +184,30 @@ export class Workflows extends EntityServiceHandle {
     checkRequestOptions('workflows.watch', options);
     const [name, ref, { host }] = [this.#nameOf(workflow), this.#ref(workflow, id), this.#lifetime];
     this.#mustBeUpgraded('watch a run');
-    const [reader, startedAt] = [new RunReader(this.#lifetime, ref, 'changes'), host.now()];
+    const startedAt = host.now();
+    let reader: RunReader | undefined;
+    const read = async () => {
+      const open = (reader ??= new RunReader(this.#lifetime, ref, 'changes'));
+      const next = await this.#wait(name, id, options, () => open.next(), host.now() - startedAt);
+      if (next.state.turns > 0) return next;
+      open.close();
+      reader = undefined;
+      throw notFound(name, id);
+    };
     try {
       for (let last: RunState | undefined; last?.endedAt === undefined; ) {
-        const { state, output } = await this.#wait(name, id, options, () => reader.next(), host.now() - startedAt);
-        if (state.turns === 0) throw notFound(name, id);
+        const { state, output } = await this.#onRun(
+          name,
+          id,
+          { ...options, timeout: options.timeout ?? Infinity },
+          read,
+        );
         if (state.status !== last?.status || !isDeepStrictEqual(state.progress, last.progress))
           yield this.#describe(name, id, state, output);
         last = state;
       }
     } finally {
-      reader.close();
+      reader?.close();
     }
   }
 
@@ -200,7 +218,7 @@ export class Workflows extends EntityServiceHandle {
     options: RequestOptions = {},
   ): Promise<RunInfo<Output> | undefined> {
     const [{ ask }, limits] = [this.#ref(workflow, id), limitsOf('workflows.get', options)];
-    const state = await ask.get(undefined, limits);
+    const state = await this.#stateOf(workflow, id, limits);
     const output = state.hasLargeOutput ? await ask.output(undefined, limits) : state.output;
     return state.turns === 0 ? undefined : this.#describe(this.#nameOf(workflow), id, state, output);
   }
@@ -212,7 +230,7 @@ export class Workflows extends EntityServiceHandle {
    */
   async history(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<HistoryEntry[]> {
     const [{ ask }, limits] = [this.#ref(workflow, id), limitsOf('workflows.history', options)];
-    const { endedAt } = await ask.get(undefined, limits);
+    const { endedAt } = await this.#stateOf(workflow, id, limits);
     // If the run continues as new meanwhile, the history ends with the pages that have been read.
     const range = async (after?: string): Promise<[string, unknown][]> =>
       (await ask.items(after, limits)).filter(
@@ -277,7 +295,7 @@ export class Workflows extends EntityServiceHandle {
       value: encode(`the event '${name}'`, payload),
       ...(begin && { input: encode('the input of a run', begin.input) }),
     };
-    await this.#ref(workflow, id).ask.event(event, { ...others, ...limits });
+    await this.#onRun(workflow, id, options, () => this.#ref(workflow, id).ask.event(event, { ...others, ...limits }));
   }
 
   /**
@@ -286,7 +304,9 @@ export class Workflows extends EntityServiceHandle {
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND, or TROUPE_WORKFLOW_FINISHED if the run has completed
    */
   async cancel(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<void> {
-    await this.#ref(workflow, id).ask.cancel(undefined, limitsOf('workflows.cancel', options));
+    await this.#onRun(workflow, id, options, () =>
+      this.#ref(workflow, id).ask.cancel(undefined, limitsOf('workflows.cancel', options)),
+    );
   }
 
   /**
@@ -295,7 +315,9 @@ export class Workflows extends EntityServiceHandle {
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND, or TROUPE_WORKFLOW_FINISHED if the run has completed
    */
   async terminate(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<void> {
-    await this.#ref(workflow, id).ask.terminate(undefined, limitsOf('workflows.terminate', options));
+    await this.#onRun(workflow, id, options, () =>
+      this.#ref(workflow, id).ask.terminate(undefined, limitsOf('workflows.terminate', options)),
+    );
   }
 
   /**
@@ -306,7 +328,9 @@ export class Workflows extends EntityServiceHandle {
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND
    */
   async retry(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<boolean> {
-    return await this.#ref(workflow, id).ask.retry(undefined, limitsOf('workflows.retry', options));
+    return await this.#onRun(workflow, id, options, () =>
+      this.#ref(workflow, id).ask.retry(undefined, limitsOf('workflows.retry', options)),
+    );
   }
 
   /**
@@ -345,6 +369,42 @@ export class Workflows extends EntityServiceHandle {
   ): Promise<ScheduleInfo<Input>[]> {
     const all = await this.#schedules(workflow).list(undefined, limitsOf('workflows.schedules', options));
     return all.map((schedule) => ({ ...schedule, input: this.#decode(schedule.input) as never }));
+  }
+
+  /** Repeats a call that finds no run, because a committed SQL transaction may have begun it. */
+  async #onRun<T>(
+    workflow: AnyWorkflow | string,
+    id: string,
+    limits: RequestOptions,
+    call: () => Promise<T>,
+  ): Promise<T> {
+    try {
+      return await call();
+    } catch (error) {
+      if (!isTroupeError(error, 'TROUPE_WORKFLOW_NOT_FOUND') || !(await this.#untilRelayed(workflow, id, limits)))
+        throw error;
+      return await call();
+    }
+  }
+
+  async #stateOf(workflow: AnyWorkflow | string, id: string, limits: RequestOptions): Promise<RunState> {
+    const { ask } = this.#ref(workflow, id);
+    const state = await ask.get(undefined, limits);
+    return state.turns === 0 && (await this.#untilRelayed(workflow, id, limits))
+      ? await ask.get(undefined, limits)
+      : state;
+  }
+
+  #untilRelayed(
+    workflow: AnyWorkflow | string,
+    key: string,
+    { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
+  ): Promise<boolean> {
+    return untilRelayed(
+      this.#lifetime,
+      { type: typeOf(this.#nameOf(workflow)), key },
+      { timeout, ...(signal && { signal }) },
+    );
   }
 
   #schedules(workflow: AnyWorkflow | string): EntityRef<ScheduleProtocol>['ask'] {

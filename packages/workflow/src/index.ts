@@ -1,5 +1,5 @@
 /** Durable workflows: `import * as workflow from 'troupe/workflow'`. */
-export type { PostgresClient } from '@troupe/entity/extension';
+export type { SqlTransaction } from '@troupe/entity/extension';
 export { type RetryOptions, StepRejection } from '@troupe/service-kit/internal';
 export { defineWorkflow } from './define-workflow.ts';
 export { WORKFLOW_ERRORS } from './errors.ts';

@@ -83,6 +83,11 @@ export class Outbox {
     return this.inFlight.messages > 0;
   }
 
+  /** Returns whether a receiver has not yet confirmed all of its messages. */
+  hasMessagesFor(id: string): boolean {
+    return this.lanes.has(id);
+  }
+
   /** @throws TROUPE_MAILBOX_FULL */
   mustHaveRoom(bytes: number, isAttached: boolean): void {
     const limit = isAttached ? OUTBOX_BYTES_MAX.attached : OUTBOX_BYTES_MAX.record;

@@ -7,9 +7,15 @@
 
 import { optionInvalid, plainError } from '@troupe/actors';
 import type { BareKernel, Timer } from '@troupe/actors/host';
-import type { PostgresClient } from '@troupe/postgres';
 import { isPool } from '@troupe/postgres/internal';
-import { addCheck, type ClientOwner, clientHost, type Lifetime } from '@troupe/service-kit';
+import {
+  addCheck,
+  type ClientOwner,
+  clientHost,
+  type Lifetime,
+  limitedCall,
+  type RequestOptions,
+} from '@troupe/service-kit';
 import { encodeValue, tooLarge } from '../data/values.ts';
 import { mustBeKey } from '../definition/ref.ts';
 import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
@@ -18,7 +24,7 @@ import { shardOf } from '../routing/placement.ts';
 import { routerFor } from '../routing/router.ts';
 import { type Batch, type Progress, relayOf, STAGED_FORMAT, type StagedMessage } from '../sharding/relay-entity.ts';
 import type { EntityId } from '../store/entity-store.ts';
-import { type Staging, StagingLink, stage } from '../store/postgres-staging.ts';
+import { type SqlTransaction, type Staging, StagingLink, stage } from '../store/postgres-staging.ts';
 import { kernelOf } from './service-handle.ts';
 
 /**
@@ -27,6 +33,7 @@ import { kernelOf } from './service-handle.ts';
  */
 const POLL = { min: 8, max: 500, withoutRelay: 2_000 } as const;
 const CALL_TIMEOUT = 30_000;
+const BACKLOG_POLL = 100;
 
 /**
  * Sends a reliable tell to an entity of a queue or workflow if, and only if, the client's transaction commits. The
@@ -36,11 +43,15 @@ const CALL_TIMEOUT = 30_000;
  */
 export async function tellInTransaction(
   owner: ClientOwner,
-  client: PostgresClient,
+  client: SqlTransaction,
   { type, key, kind, payload }: EntityId & { readonly kind: string; readonly payload: unknown },
 ): Promise<void> {
   if (typeof client?.query !== 'function' || isPool(client))
-    throw optionInvalid('transaction', 'the pg client that has run BEGIN', isPool(client) ? 'a pool' : typeof client);
+    throw optionInvalid(
+      'transaction',
+      "the pg client that has run BEGIN, or { query(text, values) } for an ORM's transaction",
+      isPool(client) ? 'a pool' : typeof client,
+    );
   const kernel = kernelOf(owner);
   const link = partOf(kernel, StagingLink, namespaceOf(type));
   if (link.target === undefined)
@@ -57,6 +68,33 @@ export async function tellInTransaction(
   link.onStaged?.();
 }
 
+/**
+ * Waits until an entity has received the messages of the transactions that have committed so far.
+ *
+ * @returns false if this node has no access to staged messages
+ * @throws (rejects) TROUPE_SERVICE_TIMEOUT, TROUPE_SERVICE_CANCELLED, and the errors of the store
+ */
+export async function untilRelayed(
+  { host }: Lifetime,
+  { type, key }: EntityId,
+  limits: RequestOptions,
+): Promise<boolean> {
+  const kernel = kernelOf(host.owner);
+  const { staging } = partOf(kernel, StagingLink, namespaceOf(type));
+  if (staging === undefined) return false;
+  let isWaiting = true;
+  await limitedCall(host, 'the wait for messages from SQL transactions', limits, async () => {
+    let backlog = await staging.backlog(type, relayOf(type), null);
+    while (isWaiting && backlog.last !== null) {
+      await host.sleep(BACKLOG_POLL);
+      backlog = await staging.backlog(type, relayOf(type), backlog.last);
+    }
+    while (isWaiting && backlog.isSending && (await askRelay<boolean>(kernel, type, 'isSendingTo', key)))
+      await host.sleep(BACKLOG_POLL);
+  }).finally(() => (isWaiting = false));
+  return true;
+}
+
 /** Relays the staged messages of a service's types until it closes, while this process owns the shards of their relays. */
 export function relayStaged(
   lifetime: Lifetime,
@@ -71,8 +109,9 @@ export function relayStaged(
   for (const namespace of namespacesOf(kind)) {
     const link = partOf(kernel, StagingLink, namespace);
     link.target = staging.target;
+    link.staging = staging;
     link.onStaged = () => poller.pollSoon();
-    lifetime.defer(() => void (link.target = link.onStaged = undefined));
+    lifetime.defer(() => void (link.target = link.staging = link.onStaged = undefined));
   }
   lifetime.onClose(() => poller.stop());
   addCheck(lifetime, kind, () => ({
@@ -137,12 +176,12 @@ class Poller {
   private async relay(type: string): Promise<void> {
     this.relaying.add(type);
     try {
-      let progress = await this.call(type, 'progress');
+      let progress = await askRelay<Progress>(this.kernel, type, 'progress');
       for (;;) {
         const { epoch, batches } = progress;
         const rows = await this.staging.advance(type, progress);
         if (rows.length === 0 || this.isStopped) break;
-        progress = await this.call(type, 'forward', { epoch, batches, rows });
+        progress = await askRelay<Progress>(this.kernel, type, 'forward', { epoch, batches, rows });
         if (progress.batches === batches) break;
         this.pollSoon();
       }
@@ -157,9 +196,9 @@ class Poller {
     }
     this.relaying.delete(type);
   }
+}
 
-  private async call(key: string, kind: string, payload?: Batch): Promise<Progress> {
-    const request = { type: relayOf(key), key, kind, payload, requestId: undefined, timeout: CALL_TIMEOUT };
-    return (await routerFor(this.kernel, key).call(request)).value as Progress;
-  }
+async function askRelay<T>(kernel: BareKernel, key: string, kind: string, payload?: Batch | string): Promise<T> {
+  const request = { type: relayOf(key), key, kind, payload, requestId: undefined, timeout: CALL_TIMEOUT };
+  return (await routerFor(kernel, key).call(request)).value as T;
 }

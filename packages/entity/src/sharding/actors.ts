@@ -84,6 +84,8 @@ export interface PeerStatus extends Member {
   readonly hosts: readonly HostShards[];
   /** The leases that it has recently released to another process, which may still be claiming them. */
   readonly handedOver: readonly { readonly to: string; readonly lease: Lease }[];
+  /** Identifies its PostgreSQL store. Release 0.2 neither sends nor reads it. */
+  readonly store?: string;
 }
 
 /** The requests between the coordinators of two processes. */

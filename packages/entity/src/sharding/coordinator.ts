@@ -7,6 +7,7 @@
 
 import { type Context, isRef } from '@troupe/actors';
 import type { BareKernel, KernelListener, Timer } from '@troupe/actors/host';
+import { createError } from '@troupe/service-kit';
 import { stopped } from '../errors.ts';
 import { DEFAULT_NAMES, type Namespace, namespaceOf } from '../namespaces.ts';
 import { ALL_SHARDS, type Member, processOf } from '../routing/placement.ts';
@@ -67,6 +68,7 @@ export class Coordinator implements Coordinating, KernelListener {
   /** The shards that calls are waiting for, while this system claims on demand. */
   private readonly needed = new Set<number>();
   private isRoundQueued = false;
+  private hasReportedNoHost = false;
   private timer: Timer | undefined = undefined;
   private failure: unknown = undefined;
   private phase: 'starting' | 'running' | 'leaving' | 'stopped' = 'starting';
@@ -200,8 +202,13 @@ export class Coordinator implements Coordinating, KernelListener {
     if (this.phase === 'stopped' || staying.length === 0) return { hosts, failure: stopped() };
     if (this.isClient && staying.length === 1) {
       const waitReason = `No process of the cluster with the role 'host' is running ${this.settings.kind}.start.`;
+      if (needed.length > 0 && !this.hasReportedNoHost) {
+        this.hasReportedNoHost = true;
+        this.kernel.host.log.warn({ kind: this.settings.kind }, `Calls are waiting. ${waitReason}`);
+      }
       return { hosts, waitReason };
     }
+    this.hasReportedNoHost = false;
     const hasNoHost = staying.every(({ cannotHost }) => cannotHost);
     return { hosts, failure: this.failure ?? (hasNoHost ? this.local.failure : undefined) };
   }
@@ -230,7 +237,8 @@ export class Coordinator implements Coordinating, KernelListener {
     if (isRef(client)) this.peers?.onClientRequest(client);
     const now = this.kernel.timers.now();
     this.handedOver = this.handedOver.filter(({ until }) => until > now);
-    return { ...this.member, hosts: this.local.served(), handedOver: this.handedOver };
+    const store = this.store.staging?.target.token;
+    return { ...this.member, hosts: this.local.served(), handedOver: this.handedOver, ...(store && { store }) };
   }
 
   async release({ to, shards }: Parameters<PeerProtocol['release']>[0]): Promise<readonly number[]> {
@@ -286,6 +294,7 @@ export class Coordinator implements Coordinating, KernelListener {
       if (this.awaitsQuorum) await this.store.epochs([]);
       this.awaitsQuorum = false;
       await this.peers?.refresh();
+      this.mustShareStore();
       if (this.checksEpochs || this.pollsEpochs) await this.dropFenced();
       const wanted = await this.wanted();
       await this.take(wanted.filter(({ owner }) => owner === undefined).map(({ shard }) => shard));
@@ -303,6 +312,17 @@ export class Coordinator implements Coordinating, KernelListener {
       delay = RETRY;
     }
     if (delay !== undefined && this.phase === 'running') this.timer = timers.after(delay, () => this.queueRound());
+  }
+
+  /** With other tables, a host would serve its shards as empty, and no host would read a client's staged messages. */
+  private mustShareStore(): void {
+    const own = this.store.staging?.target.token;
+    if (own === undefined || this.local.owned.size > 0) return;
+    const others = this.peers?.all.map(({ status }) => status).filter(({ store }) => store !== undefined) ?? [];
+    if (others[0] === undefined || others.some(({ store }) => store === own)) return;
+    const [{ kind, name }, { process }] = [this.settings, others[0]];
+    const message = `The ${kind} service '${name}' uses other PostgreSQL tables than in the process '${process}'. Give all processes of a cluster the same database, search_path and table, or give the clusters different names.`;
+    throw createError('TROUPE_STORAGE_OWNER', message, { kind, name, process });
   }
 
   /** Stops serving the shards that another system has claimed, so that they are claimed and loaded again. */

@@ -67,8 +67,12 @@ function forward(state: State, { epoch, batches, rows }: Batch, ctx: EntityConte
   return progress(state, undefined, ctx);
 }
 
+function isSendingTo(_state: State, key: string, ctx: EntityContext): boolean {
+  return (activationOf(ctx) as Activation).contents.outbox?.hasMessagesFor(`${ctx.key}/${key}`) ?? false;
+}
+
 const RELAYS = (['queue', 'workflow'] as const).map((namespace) => {
-  const spec = { init: (): State => ({ batches: 0, ids: [] }), on: { progress, forward } };
+  const spec = { init: (): State => ({ batches: 0, ids: [] }), on: { progress, forward, isSendingTo } };
   return defineEntityIn(namespace, { url: 'troupe:relay' }, NAME, spec) as unknown as EntityType;
 });
 

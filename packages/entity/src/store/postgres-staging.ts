@@ -1,14 +1,21 @@
 /** The table of messages that applications have written in their own SQL transactions. A relay moves them to entities. */
 
 import { optionInvalid } from '@troupe/actors';
-import type { PostgresClient } from '@troupe/postgres';
 import { sqlStateOf } from '@troupe/postgres/internal';
 import { SERVER, type ServerWatch } from './postgres-server.ts';
 import { prepareTables, type Query } from './postgres-tables.ts';
+import { textBytes } from './text-bytes.ts';
 
 /** The bounds on the messages that one read returns. A larger message is returned alone. */
 const READ_MAX = { messages: 256, bytes: 2 ** 18 } as const;
 const UNDEFINED_TABLE = '42P01';
+const NOT_NULL_VIOLATION = '23502';
+
+/** An open PostgreSQL transaction: a `pg` client that has run `BEGIN`, or an adapter for an ORM's transaction. */
+export interface SqlTransaction {
+  /** Runs a statement with the parameters `$1`, `$2` and so on, and rejects if it fails. Its result is ignored. */
+  query(text: string, values: unknown[]): PromiseLike<unknown>;
+}
 
 /** @internal Locates the table for a client that may have another `search_path`, or be connected to the wrong database. */
 export interface StagingTarget {
@@ -36,8 +43,17 @@ export interface Forwarded {
 /** What one node knows about the staged messages of a namespace. */
 export class StagingLink {
   target: StagingTarget | undefined = undefined;
-  /** Set on the node that polls. */
+  /** These are set on the node that polls. */
+  staging: Staging | undefined = undefined;
   onStaged: (() => void) | undefined = undefined;
+}
+
+/** The committed messages of one type that may not have reached their receivers. */
+export interface Backlog {
+  /** The highest position in the table. */
+  readonly last: string | null;
+  /** Whether the saved record of the relay has an outbox. */
+  readonly isSending: boolean;
 }
 
 /** The staged messages of a store. */
@@ -45,6 +61,8 @@ export interface Staging {
   readonly target: StagingTarget;
   /** Resolves with those of the entity types that have committed messages. */
   pending(types: readonly string[]): Promise<string[]>;
+  /** @param upTo Later positions are ignored. */
+  backlog(type: string, relay: string, upTo: string | null): Promise<Backlog>;
   /** Deletes forwarded messages, and resolves with the oldest of the others. It does neither if the lease has ended. */
   advance(type: string, forwarded: Forwarded): Promise<StagedRow[]>;
 }
@@ -64,6 +82,12 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
       const rows = await query<{ type: string | null; server: string }>(text, types);
       server.observe(rows[0]?.server);
       return rows.flatMap(({ type }) => type ?? []);
+    },
+    async backlog(type, relay, upTo) {
+      const text = `SELECT max(position) AS last,
+          EXISTS (SELECT FROM "${prefix}" WHERE type = $3 AND key = $4 AND due_at IS NOT NULL) AS "isSending"
+        FROM ${table} WHERE type = $1 AND ($2::bigint IS NULL OR position <= $2)`;
+      return (await query(text, type, upTo, textBytes(relay), textBytes(type)))[0] as Backlog;
     },
     async advance(type, { ids, shard, epoch }) {
       // After a failover, the relay's memory may be ahead of its record.
@@ -98,15 +122,17 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
 
 /** Inserts a message through the application's client. @throws (rejects) TROUPE_OPTION_INVALID, and the errors of `pg` */
 export async function stage(
-  client: PostgresClient,
+  client: SqlTransaction,
   { table, token }: StagingTarget,
   row: readonly [type: string, random: string, message: Uint8Array],
 ): Promise<void> {
-  const text = `INSERT INTO ${table} (type, random, message) SELECT $1, $2, $3 FROM ${table}_format WHERE token = $4`;
-  const { rowCount } = await client.query(text, [...row, token]).catch((error: unknown) => {
-    if (sqlStateOf(error) !== UNDEFINED_TABLE) throw error;
-    return { rowCount: 0 };
-  });
-  if (rowCount === 0)
+  // ORMs report row counts in different ways, so the statement itself must fail in another store's database.
+  const text = `INSERT INTO ${table} (type, random, message)
+    VALUES ($1, (SELECT $2::text FROM ${table}_format WHERE token = $4), $3)`;
+  try {
+    await client.query(text, [...row, token]);
+  } catch (error) {
+    if (![UNDEFINED_TABLE, NOT_NULL_VIOLATION].includes(sqlStateOf(error) ?? '')) throw error;
     throw optionInvalid('transaction', `a client of the database that has the service's ${table}`, 'another database');
+  }
 }

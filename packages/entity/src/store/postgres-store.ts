@@ -66,7 +66,13 @@ export async function postgresStore(
   try {
     const server = await openRecords(query, table, create, log);
     const reads = new ReadQueue(Math.ceil(connections.size / 2));
-    const db: Database = { sql: statements(table), query, reads, server, close: () => connections.close() };
+    const db: Database = {
+      sql: statements(table),
+      query: loggingDenials(query, log),
+      reads,
+      server,
+      close: () => connections.close(),
+    };
     // A role that may only use the tables of an earlier release keeps working, without the later features.
     const staging = await openStaging(query, table, server).catch(mustBeDenial);
     const presence = await openPresence(query, table).catch(mustBeDenial);
@@ -84,6 +90,22 @@ export async function postgresStore(
     await connections.close();
     throw error;
   }
+}
+
+/** Logs each denial once. The caller of a failed save learns only that its outcome is unknown. */
+function loggingDenials(query: Query, log: Logger): Query {
+  const logged = new Set<string>();
+  return <Row>(text: string, ...values: unknown[]) =>
+    query<Row>(text, ...values).catch((err: Error) => {
+      if (DENIALS.includes(sqlStateOf(err) ?? '') && !logged.has(err.message)) {
+        logged.add(err.message);
+        log.error(
+          { err },
+          "PostgreSQL denied a statement. Connect to the primary, and grant access to the store's tables and sequence.",
+        );
+      }
+      throw err;
+    });
 }
 
 function mustBeDenial(error: unknown): undefined {
