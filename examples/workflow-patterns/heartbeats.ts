@@ -1,9 +1,9 @@
 /** A step that takes an hour. When it hangs, that is noticed within two minutes, and it resumes at its checkpoint. */
-import { defineWorkflow, type StepContext, type Workflows } from 'troupe/workflow';
+import { defineWorkflow, type StepAttempt, type Workflows } from 'troupe/workflow';
 
 const MINUTE = 60_000;
 
-async function transcode({ checkpoint, heartbeat, attempt, ctx }: StepContext): Promise<string> {
+async function transcode({ checkpoint, heartbeat, attempt, ctx }: StepAttempt): Promise<string> {
   const first = (checkpoint as number | undefined) ?? 0;
   for (let segment = first; segment < 60; segment++) {
     const hangs = attempt === 1 && segment === 40;

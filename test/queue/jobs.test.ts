@@ -30,7 +30,7 @@ describe('a message', () => {
   it('has a unique id that stays over retries, and differs between subscriptions and stores', async () => {
     const { system, queues, advance } = await setUp();
     const ids: string[] = [];
-    const fail = ({ uniqueId }: queue.Message<unknown>) => Promise.reject(ids.push(uniqueId));
+    const fail = ({ uniqueId }: queue.DeliveredMessage<unknown>) => Promise.reject(ids.push(uniqueId));
     await queues.enqueue(Jobs, 1);
     const first = await queues.get(Jobs, 1);
     await queues.close();

@@ -1,6 +1,6 @@
 /** Continue-as-new, progress, heartbeats, and runs that are wide or large. */
 import { Readable } from 'node:stream';
-import type { Flow, StepContext } from 'troupe/workflow';
+import type { Flow, StepAttempt } from 'troupe/workflow';
 import { describe, expect, it } from 'vitest';
 import { define, never, setUp } from './fixtures/kit.ts';
 
@@ -87,7 +87,7 @@ it('lets callers follow the progress', async () => {
 
 it('resumes a step at its checkpoint after a restart, a missing heartbeat and an error', async () => {
   const starts: unknown[] = [];
-  const action = async ({ checkpoint, heartbeat, attempt, ctx }: StepContext) => {
+  const action = async ({ checkpoint, heartbeat, attempt, ctx }: StepAttempt) => {
     starts.push([attempt, checkpoint]);
     for (let count = 0; count < 10; count++) await ctx.sleep(4_000).then(() => heartbeat());
     for (const value of ['superseded', starts.length]) void heartbeat(value);

@@ -1,6 +1,6 @@
 /** Bugs in a workflow, and trouble that is not its fault. */
 import { defineEntity, startEntities } from 'troupe/entity';
-import { type AnyWorkflow, type Flow, type StepContext, StepRejection } from 'troupe/workflow';
+import { type AnyWorkflow, type Flow, type StepAttempt, StepRejection } from 'troupe/workflow';
 import { expect, it } from 'vitest';
 import { define, never, setUp } from './fixtures/kit.ts';
 
@@ -15,7 +15,7 @@ it('waits for entities to start, and applies a step and its compensation with on
   const keys = new Set<string>();
   const add =
     (...amounts: number[]) =>
-    async ({ ctx, key, uniqueKey }: StepContext) => {
+    async ({ ctx, key, uniqueKey }: StepAttempt) => {
       keys.add(uniqueKey);
       for (const cents of amounts) await ctx.entity(Wallet, '').ask.add(cents, { requestId: key });
     };

@@ -5,7 +5,7 @@ import { type BareKernel, mustBeFunction } from '@troupe/actors/host';
 import { decodeOn, isStopping, kernelOf, Revocable } from '@troupe/entity/extension';
 import { type Cancel, type ClientHost, mustBeInteger } from '@troupe/service-kit';
 import type { Subscription } from './definitions.ts';
-import { Delivery, type Message } from './delivery.ts';
+import { type DeliveredMessage, Delivery } from './delivery.ts';
 import { type Join, MOVES_MAX, type Outcome, type Reply } from './dispatch.ts';
 import { DURATION_MAX } from './durations.ts';
 import { queueError } from './errors.ts';
@@ -59,7 +59,7 @@ export class RunningConsumer<T> implements Consumer {
   private readonly host: ClientHost;
   private readonly kernel: BareKernel;
   private readonly source: Subscription<T>;
-  private readonly handler: (message: Message<T>) => unknown;
+  private readonly handler: (message: DeliveredMessage<T>) => unknown;
   private readonly concurrency: number;
   private readonly ref: QueueRef;
   private readonly node: NodeConsumers;
@@ -87,7 +87,7 @@ export class RunningConsumer<T> implements Consumer {
   constructor(
     host: ClientHost,
     source: Subscription<T>,
-    handler: (message: Message<T>) => unknown,
+    handler: (message: DeliveredMessage<T>) => unknown,
     options: ConsumeOptions,
     onFinished: () => void,
   ) {

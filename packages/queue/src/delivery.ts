@@ -5,15 +5,10 @@ import type { EntitySource } from '@troupe/actors';
 import type { Revocable } from '@troupe/entity/extension';
 import type { Entry } from './format.ts';
 
-/** A message, as a consumer's handler gets it. */
+/** The basic fields of a message. A handler gets a `DeliveredMessage`, which has all of them. */
 export interface Message<T> {
   /** The id that `enqueue` or `publish` returned. It is unique within its queue or topic. */
   readonly id: number;
-  /**
-   * A UUID for use as an idempotency key or a `requestId`. It is the same in every delivery of this message, and differs
-   * between queues, subscriptions and stores. A restored backup does not issue it again.
-   */
-  readonly uniqueId: string;
   /** A copy of the payload. */
   readonly payload: T;
   /** The message's ordering key, if it has one. */
@@ -24,12 +19,21 @@ export interface Message<T> {
   readonly enqueuedAt: number;
   /** Aborts when the handler is abandoned: at the queue's `timeout`, by `cancel`, or when its consumer closes or loses its lease. */
   readonly signal: AbortSignal;
+}
+
+/** The argument of a handler: a `Message` with its idempotency key and access to entities. */
+export interface DeliveredMessage<T> extends Message<T> {
+  /**
+   * A UUID for use as an idempotency key or a `requestId`. It is the same in every delivery of this message, and differs
+   * between queues, subscriptions and stores. A restored backup does not issue it again.
+   */
+  readonly uniqueId: string;
   /** Returns the ref of an entity. Its calls belong to this handler, even in a callback of a limiter that handlers share. */
   readonly entity: <R>(definition: EntitySource<R>, key: string) => R;
 }
 
 /** A class, so that the signal and the unique id are created only for a handler that reads them. */
-export class Delivery<T> implements Message<T> {
+export class Delivery<T> implements DeliveredMessage<T> {
   readonly id: number;
   readonly payload: T;
   readonly orderingKey: string | undefined;
@@ -54,7 +58,7 @@ export class Delivery<T> implements Message<T> {
     return uniqueIdOf(this.#source, this.#entry);
   }
 
-  get entity(): Message<T>['entity'] {
+  get entity(): DeliveredMessage<T>['entity'] {
     return (definition, key) => this.#code.entity(definition, key);
   }
 

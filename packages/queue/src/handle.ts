@@ -20,7 +20,7 @@ import {
 import type { PurgeProgress } from './cancellation.ts';
 import { type ConsumeOptions, type Consumer, RunningConsumer } from './consumer.ts';
 import { type DurableTopic, defineQueue, type Named, type QueueDefinition, type Subscription } from './definitions.ts';
-import type { Message } from './delivery.ts';
+import type { DeliveredMessage } from './delivery.ts';
 import { closed, unknownQueue } from './errors.ts';
 import { MESSAGE_STATES, type MessageState } from './format.ts';
 import type { Cursor, Found } from './lookup.ts';
@@ -119,7 +119,7 @@ export class Queues extends EntityServiceHandle {
    */
   consume<T>(
     source: Subscription<T>,
-    handler: (message: Message<T>) => unknown,
+    handler: (message: DeliveredMessage<T>) => unknown,
     options: ConsumeOptions = {},
   ): Consumer {
     const { host, isShared } = this.#lifetime;

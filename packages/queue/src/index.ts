@@ -13,7 +13,7 @@ export {
   type QueueOptions,
   type Subscription,
 } from './definitions.ts';
-export type { Message } from './delivery.ts';
+export type { DeliveredMessage, Message } from './delivery.ts';
 export { MessageRejection, MessageRetry, type MessageRetryOptions, QUEUE_ERRORS } from './errors.ts';
 export type { MessageState } from './format.ts';
 export type {

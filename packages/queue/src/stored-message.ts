@@ -8,7 +8,9 @@ import type { Found } from './lookup.ts';
 import { restoreError, type StoredError } from './stored-error.ts';
 
 /** A message that is no longer delivered. Times are in milliseconds since the Unix epoch. */
-export interface DeadLetter<T> extends Omit<Message<T>, 'attempt' | 'signal' | 'entity'> {
+export interface DeadLetter<T> extends Omit<Message<T>, 'attempt' | 'signal'> {
+  /** The `uniqueId` of its deliveries. Troupe always sets it. */
+  readonly uniqueId?: string;
   /** The number of failed attempts. */
   readonly attempts: number;
   /** When it became a dead letter. */
@@ -21,6 +23,8 @@ export interface DeadLetter<T> extends Omit<Message<T>, 'attempt' | 'signal' | '
 export interface StoredMessage<T>
   extends Omit<DeadLetter<T>, 'failedAt' | 'error'>,
     Partial<Pick<DeadLetter<T>, 'failedAt' | 'error'>> {
+  /** The `uniqueId` of its deliveries. */
+  readonly uniqueId: string;
   /** What the message is waiting for. */
   readonly state: MessageState;
   /** Its priority, which is 0 by default. */
@@ -29,7 +33,7 @@ export interface StoredMessage<T>
   readonly runAt: number | undefined;
 }
 
-export function deadLetterOf<T>(kernel: BareKernel, source: string, entry: DeadEntry): DeadLetter<T> {
+export function deadLetterOf<T>(kernel: BareKernel, source: string, entry: DeadEntry): Required<DeadLetter<T>> {
   return {
     ...commonFields<T>(kernel, source, entry),
     failedAt: entry.failedAt,
@@ -46,7 +50,11 @@ export function storedMessageOf<T>(
   return { ...fields, state, priority: entry.priority ?? 0, runAt };
 }
 
-function commonFields<T>(kernel: BareKernel, source: string, entry: Entry): Omit<DeadLetter<T>, 'failedAt' | 'error'> {
+function commonFields<T>(
+  kernel: BareKernel,
+  source: string,
+  entry: Entry,
+): Omit<Required<DeadLetter<T>>, 'failedAt' | 'error'> {
   const { id, key: orderingKey, enqueuedAt, attempts } = entry;
   const payload = decodeOn(kernel, 'queue', entry.payload as Uint8Array) as T;
   return { id, uniqueId: uniqueIdOf(source, entry), payload, orderingKey, enqueuedAt, attempts };

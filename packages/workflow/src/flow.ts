@@ -17,10 +17,20 @@ export interface Workflow<Input, Output> {
 // biome-ignore lint/suspicious/noExplicitAny: any input
 export type AnyWorkflow = Workflow<any, unknown>;
 
-/** The argument of a step's function. */
+/** The basic fields of a step's argument. `StepAttempt` has all of them. */
 export interface StepContext {
   /** The idempotency key. It is the same in every attempt of the step and of its compensation. */
   readonly key: string;
+  /** One more than the number of failed attempts. */
+  readonly attempt: number;
+  /** Aborts when the attempt times out, when the run is cancelled or ends, and when it moves or stops. */
+  readonly signal: AbortSignal;
+  /** Gives access to entities, resources, the log and the clock. Pass it to `attach` to use a service. */
+  readonly ctx: Omit<BackgroundContext, 'items' | 'emit'>;
+}
+
+/** The argument of a step's function: a `StepContext` with the key for outside APIs and with heartbeats. */
+export interface StepAttempt extends StepContext {
   /**
    * The idempotency key for an outside API: a UUID that is the same in every attempt, but differs between the step, its
    * compensation, and a later run with the same id.
@@ -36,12 +46,6 @@ export interface StepContext {
    * @throws (rejects) the reason of `signal`, once it has aborted
    */
   readonly heartbeat: (checkpoint?: unknown) => Promise<void>;
-  /** One more than the number of failed attempts. */
-  readonly attempt: number;
-  /** Aborts when the attempt times out, when the run is cancelled or ends, and when it moves or stops. */
-  readonly signal: AbortSignal;
-  /** Gives access to entities, resources, the log and the clock. Pass it to `attach` to use a service. */
-  readonly ctx: Omit<BackgroundContext, 'items' | 'emit'>;
 }
 
 /** The argument of a compensation. */
@@ -53,7 +57,7 @@ export interface CompensationContext<Result> extends StepContext {
 /** The options that undo a step or a child workflow. */
 export interface UndoOptions<Result> {
   /** Undoes the work if the run fails or is cancelled. Compensations run one at a time, latest step first. */
-  readonly compensate?: (context: CompensationContext<Result>) => unknown;
+  readonly compensate?: (context: CompensationContext<Result> & StepAttempt) => unknown;
   /** The retries of the compensation. The run is parked when they are used up. @default { attempts: 10 } */
   readonly compensationRetry?: RetryOptions;
 }
@@ -96,7 +100,7 @@ export interface Flow {
    */
   step<Result>(
     name: string,
-    action: (context: StepContext) => Result,
+    action: (context: StepAttempt) => Result,
     options?: StepOptions<NoInfer<Awaited<Result>>>,
   ): Promise<Awaited<Result>>;
   /** Resolves after `delay` milliseconds, even if the process restarts in the meantime. */

@@ -8,6 +8,7 @@ export type {
   ChildOptions,
   CompensationContext,
   Flow,
+  StepAttempt,
   StepContext,
   StepOptions,
   UndoOptions,

@@ -102,7 +102,7 @@ function consume(owner: ClientOwner, queues: queue.Queues): void {
   const aborted = (signal: AbortSignal): Promise<void> =>
     new Promise((resolve) => signal.addEventListener('abort', () => resolve()));
   for (const source of sourcesOf(run)) {
-    const handle = async (message: queue.Message<Job>): Promise<void> => {
+    const handle = async (message: queue.DeliveredMessage<Job>): Promise<void> => {
       const { payload, attempt, signal } = message;
       const { behavior } = payload;
       const history = run.onDelivery(source.name, message, host.wall());

@@ -1,7 +1,7 @@
 /** The state of one run of the queue simulation: its settings, and what its clients and consumers have seen. */
 import type { EntityStore } from '@troupe/entity';
 import { memoryStore } from '@troupe/entity/extension';
-import type { DeadLetter, Message, QueueStats } from '../index.ts';
+import type { DeadLetter, DeliveredMessage, QueueStats } from '../index.ts';
 import type { Job } from './application.ts';
 
 type Choose = (label: string, n: number) => number;
@@ -20,7 +20,7 @@ export interface History {
   wasPostponed?: true;
 }
 
-export interface Delivery extends Pick<Message<Job>, 'id' | 'attempt' | 'enqueuedAt'> {
+export interface Delivery extends Pick<DeliveredMessage<Job>, 'id' | 'attempt' | 'enqueuedAt'> {
   readonly history: History;
   readonly at: number;
   readonly earlierFailures: number;
@@ -84,7 +84,11 @@ export class Run {
       .add(isOnDisk ? 'the store is a directory' : 'the store is external');
   }
 
-  onDelivery(source: string, { id, uniqueId, payload: job, attempt, enqueuedAt }: Message<Job>, at: number): History {
+  onDelivery(
+    source: string,
+    { id, uniqueId, payload: job, attempt, enqueuedAt }: DeliveredMessage<Job>,
+    at: number,
+  ): History {
     const key = `${source} ${job.number}`;
     const counts = { successes: 0, failures: 0, attempt: 0, repeats: 0 };
     const history = this.histories.get(key) ?? { source, job, uniqueIds: new Set(), isRequeued: false, ...counts };

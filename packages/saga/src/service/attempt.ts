@@ -12,7 +12,7 @@ import {
   uniqueKeyOf,
 } from '@troupe/service-kit/internal';
 import type { AttemptOutcome, Invocation, StepError } from '../index.ts';
-import type { CompensationContext, DefinedStep } from './steps.ts';
+import type { CompensationContext, DefinedStep, StepAttempt } from './steps.ts';
 import { decodeValue, encodeValue } from './values.ts';
 import { resultsOf } from './view.ts';
 
@@ -62,7 +62,7 @@ async function run(
 ): Promise<AttemptOutcome> {
   let result: unknown;
   try {
-    const context: CompensationContext<unknown, unknown, unknown, unknown> = {
+    const context: CompensationContext<unknown, unknown, unknown, unknown> & StepAttempt<unknown, unknown, unknown> = {
       id: saga.id,
       data: decodeValue(saga.data),
       results: resultsOf(saga.steps.filter((other) => other.stage < stage)),

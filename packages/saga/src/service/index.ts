@@ -30,6 +30,7 @@ export {
 export {
   type CompensationContext,
   type Step,
+  type StepAttempt,
   type StepContext,
   type Steps,
   steps,

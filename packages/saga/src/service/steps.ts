@@ -13,11 +13,6 @@ export interface StepContext<Data, Env, Results> {
   readonly results: Results;
   /** The idempotency key, such as `Checkout/order-1/pay`. It is the same for every attempt of the action and of its compensation. */
   readonly key: string;
-  /**
-   * The idempotency key for an outside API: a UUID that is the same in every attempt, but differs between the action, its
-   * compensation, and a later saga with the same id.
-   */
-  readonly uniqueKey: string;
   /** One more than the number of failed attempts. An attempt that a crash interrupts is repeated with its number. */
   readonly attempt: number;
   /** Increases whenever an orchestrator takes over the log. A participant can use it as a fencing token. */
@@ -30,6 +25,15 @@ export interface StepContext<Data, Env, Results> {
   readonly ctx: Context;
 }
 
+/** A `StepContext` with the key for outside APIs, which every action and compensation receives. */
+export interface StepAttempt<Data, Env, Results> extends StepContext<Data, Env, Results> {
+  /**
+   * The idempotency key for an outside API: a UUID that is the same in every attempt, but differs between the action, its
+   * compensation, and a later saga with the same id.
+   */
+  readonly uniqueKey: string;
+}
+
 /** The argument of a compensation. */
 export interface CompensationContext<Data, Env, Results, Result> extends StepContext<Data, Env, Results> {
   /** The result of the action. It is undefined if the action failed or timed out, and may or may not have taken effect. */
@@ -39,9 +43,11 @@ export interface CompensationContext<Data, Env, Results, Result> extends StepCon
 /** One step of a saga. */
 export interface Step<Data, Env, Results, Result> {
   /** Does the step's work. It runs at least once, so it must be idempotent. Its result is stored in the log. */
-  action(context: StepContext<Data, Env, Results>): Result | PromiseLike<Result>;
+  action(context: StepAttempt<Data, Env, Results>): Result | PromiseLike<Result>;
   /** Undoes the action. It must be idempotent, and must succeed if the action never took effect. */
-  compensate?(context: CompensationContext<Data, Env, Results, NoInfer<Result>>): unknown;
+  compensate?(
+    context: CompensationContext<Data, Env, Results, NoInfer<Result>> & StepAttempt<Data, Env, Results>,
+  ): unknown;
   /**
    * How long one attempt of the action or the compensation may take, in milliseconds. It may be `Infinity`. An
    * attempt that a restart interrupts is repeated with the full timeout.

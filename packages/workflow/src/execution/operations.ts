@@ -8,7 +8,7 @@
 
 import type { RetryPolicy } from '@troupe/protocol/internal';
 import { workflowError } from '../errors.ts';
-import type { StepContext, UndoOptions } from '../flow.ts';
+import type { StepAttempt, UndoOptions } from '../flow.ts';
 import type { Command, Decisions } from '../history.ts';
 import { PENDING_MAX } from '../limits.ts';
 import { RULES } from '../rules.ts';
@@ -16,7 +16,7 @@ import { FlowPromise, type Source } from './flow-promise.ts';
 
 /** The parts of an operation that are not stored, and come from the current code. */
 export interface Action {
-  readonly run?: (context: StepContext) => unknown;
+  readonly run?: (context: StepAttempt) => unknown;
   readonly policy?: RetryPolicy;
   readonly heartbeatTimeout?: number | undefined;
   readonly compensate?: UndoOptions<unknown>['compensate'];

@@ -15,7 +15,7 @@ import {
   uniqueKeyOf,
 } from '@troupe/service-kit/internal';
 import { storeError, workflowError } from '../errors.ts';
-import type { StepContext } from '../flow.ts';
+import type { StepAttempt } from '../flow.ts';
 import { checkpointKey } from '../items.ts';
 import { BYTES_MAX, encode, encodeThrown } from '../limits.ts';
 import { type AttemptReport, type Pending, type RunState, runRef, typeOf } from '../run-state.ts';
@@ -31,7 +31,7 @@ const LOST_CALLS_MAX = 4;
 export interface AttemptPlan {
   readonly policy: RetryPolicy;
   readonly heartbeatTimeout: number | undefined;
-  readonly call: (context: StepContext) => unknown;
+  readonly call: (context: StepAttempt) => unknown;
 }
 
 /** Distinguishes the runs and generations that have one id. */
@@ -172,7 +172,7 @@ export class Attempt {
     return isKept ? { ...report, thrown: encodeThrown(error) } : report;
   }
 
-  private contextOf(task: BackgroundContext, checkpoint: unknown): StepContext {
+  private contextOf(task: BackgroundContext, checkpoint: unknown): StepAttempt {
     const { workflow, startedAt, nonce = 0, generation = 0 } = this.run;
     const { failures, name, kind } = this.pending;
     return {

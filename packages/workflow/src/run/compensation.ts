@@ -4,7 +4,7 @@ import { assertDefined } from '@troupe/protocol';
 import { runCompensation } from '@troupe/service-kit/internal';
 import { storeError, workflowError } from '../errors.ts';
 import type { Execution } from '../execution/execution.ts';
-import type { StepContext } from '../flow.ts';
+import type { StepAttempt } from '../flow.ts';
 import { counterpart, type Entry, entriesOf, type Turn } from '../history.ts';
 import { RULES } from '../rules.ts';
 import type { Pending } from '../run-state.ts';
@@ -47,7 +47,7 @@ export function planOf(
   if (kind === 'step' && action.run && policy) return { call: action.run, policy, heartbeatTimeout };
   if (undo && compensationPolicy) {
     const { bytes } = undoable(run, turns).find((each) => each.index === counterpart(index)) as Entry;
-    const call = (context: StepContext): unknown =>
+    const call = (context: StepAttempt): unknown =>
       runCompensation(run.kernel, context.key, context.signal, () =>
         undo({ ...context, result: bytes && run.decode(bytes) }),
       );

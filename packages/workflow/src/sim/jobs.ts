@@ -1,5 +1,5 @@
 /** Jobs with concurrency limits and checkpoints, schedules, and batches that are large or wide. A seed runs one kind. */
-import { defineWorkflow, type StepContext, type Workflow } from '../index.ts';
+import { defineWorkflow, type StepAttempt, type Workflow } from '../index.ts';
 import { insist, operate, type World } from './client.ts';
 import { observer } from './definitions.ts';
 
@@ -17,14 +17,14 @@ function enter(id: string, tenant: string): void {
     problems.push(`these runs overlap: ${[...working.keys()]}`);
 }
 
-function leave({ ctx }: StepContext): true {
+function leave({ ctx }: StepAttempt): true {
   observer().working.delete(ctx.key);
   observer().finished.add(ctx.key);
   return true;
 }
 
 /** The first attempt of the job `hangs` stops sending heartbeats. */
-async function work({ ctx, checkpoint = 0, heartbeat, attempt }: StepContext): Promise<void> {
+async function work({ ctx, checkpoint = 0, heartbeat, attempt }: StepAttempt): Promise<void> {
   const { checkpoints, problems, reached, deployment } = observer();
   const [first, saved] = [checkpoint as number, checkpoints.get(ctx.key) ?? 0];
   if (first < saved && !deployment.isCluster) problems.push(`${ctx.key} resumed at ${first}, but had saved ${saved}`);
@@ -40,7 +40,7 @@ export const Job: Workflow<string, boolean> = defineWorkflow(
   import.meta,
   'Job',
   async (flow, tenant: string) => {
-    const action = (context: StepContext): Promise<void> => {
+    const action = (context: StepAttempt): Promise<void> => {
       enter(flow.id, tenant);
       return work(context);
     };
