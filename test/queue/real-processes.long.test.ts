@@ -14,6 +14,7 @@ const LIMIT = { timeout: 120_000 };
 
 it.skipIf(process.platform === 'win32').each([
   ['no listener', [null, 'SIGINT'], 1],
+  ['a polling loop', [null, 'SIGINT'], 1],
   ['own listener', [0, null], 2],
 ])('returns the running job at Ctrl+C, in a program with %s', LIMIT, async (mode, exit, ready) => {
   const directory = join(root, mode);

@@ -56,7 +56,7 @@ export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<
   /**
    * Whether to drain the system on SIGTERM. The process then exits, unless the application has its own SIGTERM
    * listener. Unless `drainTimeout` is set, the drain waits 3 s for queued messages and takes 6 s in total. A system
-   * that consumes a queue is also drained on SIGINT, unless the application has its own SIGINT listener.
+   * that runs queue jobs, workflows or sagas is also drained on SIGINT, unless the application listens to SIGINT.
    *
    * @default true
    */

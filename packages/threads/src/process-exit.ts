@@ -97,6 +97,10 @@ function onSigint(): void {
     process.exit(128 + 2);
   };
   process.on('SIGINT', ignore).off('SIGINT', onSigint);
+  // The program does not expect to outlive Ctrl+C. Its calls now reject, which must not cut the drain short.
+  process.on('uncaughtException', (error) => {
+    if (!(error instanceof TroupeError)) console.error(error);
+  });
   // A later SIGINT has its default action, and ends the process without waiting.
   setTimeout(() => process.off('SIGINT', ignore), ECHO_TIME).unref();
   const drains = [...interruptible].map((system) => system.drainToExit().drained);
