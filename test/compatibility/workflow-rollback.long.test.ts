@@ -5,7 +5,7 @@ import { start } from 'troupe/workflow';
 import { expect, it } from 'vitest';
 import { suiteDirectory } from '../directories.ts';
 import { checkOut, hasCommit } from './fixtures/releases.ts';
-import { EVENTS, Races } from './fixtures/workflow-worker.ts';
+import { Collector, EVENTS, Races } from './fixtures/workflow-worker.ts';
 
 const RELEASE = '2e47acb2';
 const directory = join(suiteDirectory(), 'workflows');
@@ -15,7 +15,7 @@ it.skipIf(!hasCommit(RELEASE))(
   { timeout: 180_000 },
   async () => {
     await using system = await createSystem();
-    const open = () => start(system, { workflows: [Races], storage: { directory } });
+    const open = () => start(system, { workflows: [Races, Collector], storage: { directory } });
     {
       await using workflows = await open();
       for (const id of ['plain', 'new']) await workflows.begin(Races, undefined, { id });
@@ -30,7 +30,10 @@ it.skipIf(!hasCommit(RELEASE))(
     // The first list starts the repair of the index, and the later ones use it.
     for (let round = 0; round < 20; round++) {
       expect(await workflows.list({ status: 'completed' })).toMatchObject([{ id: 'plain' }]);
-      expect(await workflows.list({ status: 'waiting' })).toMatchObject([{ id: 'new' }, { id: 'old' }]);
+      expect(await workflows.list({ workflow: Races, status: 'waiting' })).toMatchObject([
+        { id: 'new' },
+        { id: 'old' },
+      ]);
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
     for (const id of ['old', 'new']) await workflows.send(Races, id, 'end');
@@ -39,5 +42,7 @@ it.skipIf(!hasCommit(RELEASE))(
       ['a1', 'b2'],
       ['a1', 'b1'],
     ]);
+    for (const name of ['item', 'end']) await workflows.send(Collector, 'items', name, 2);
+    expect(await workflows.result(Collector, 'items')).toEqual([1, 2]);
   },
 );

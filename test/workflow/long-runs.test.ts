@@ -34,6 +34,21 @@ describe('continue-as-new', () => {
     expect(items?.[0]?.[0]).toBe('g000000000002/00000000');
   });
 
+  it('keeps events from a listener of the old generation, while a detached child begins', async () => {
+    const Child = define(async () => {}, 'Child');
+    const W = define(async (flow, generation: number) => {
+      if (generation === 0) return flow.sleep(HOUR).then(() => flow.continueAsNew(1));
+      if (generation === 2) return flow.waitFor('e', { timeout: HOUR });
+      void flow.waitFor('e').then(() => {});
+      void flow.begin('c', Child, 0);
+      return flow.continueAsNew(2);
+    });
+    const kit = await setUp(W, Child);
+    await kit.begin(0);
+    await kit.workflows.send('W', 'r', 'e', 'kept');
+    expect(await kit.result(3 * HOUR)).toBe('kept');
+  });
+
   it('ignores a child of the previous generation', async () => {
     const Child = define((flow) => flow.sleep(HOUR).then(() => flow.id), 'Child');
     const W = define(async (flow, isFirst) => {

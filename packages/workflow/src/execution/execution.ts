@@ -18,6 +18,8 @@ import { type Action, type Operation, Operations, type Owner } from './operation
 export interface Surroundings extends RejectionOwner {
   readonly id: string;
   readonly generation: number;
+  /** Whether release 0.2 began the run. */
+  readonly isLegacy: boolean;
   readonly turns: BareKernel['host']['turns'];
   decode(bytes: Uint8Array): unknown;
   random(): number;
@@ -25,6 +27,8 @@ export interface Surroundings extends RejectionOwner {
   mustRun(workflow: AnyWorkflow): void;
   /** Called when `problem` is set between turns. */
   onProblem(): void;
+  /** Called when a wait gets an event that the callback of a race's loser has already seen. */
+  onSeenTwice(event: string): void;
 }
 
 /** The function has returned, thrown, or continued as new with the input `next`. */
@@ -164,6 +168,14 @@ export class Execution implements Owner, RejectionOwner {
   continueAsNew(next: Uint8Array): void {
     this.useNewRules();
     this.result ??= { next };
+    this.operations.keepsEvents = true;
+  }
+
+  takesBackFrom({ isPassedOn, command }: Operation): boolean {
+    // The loser's callback may have acted on the event, which release 0.2 then gave to no other wait.
+    if ((isPassedOn && this.surroundings.isLegacy) || !this.useNewRules()) return false;
+    if (isPassedOn && !this.isReplaying) this.surroundings.onSeenTwice(command.name);
+    return true;
   }
 
   useNewRules(): boolean {

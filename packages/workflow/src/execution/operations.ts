@@ -51,6 +51,8 @@ export interface Owner {
   decode(bytes: Uint8Array): unknown;
   /** Marks the turn as one that release 0.2 cannot replay. Returns false if the turn was recorded without that mark. */
   useNewRules(): boolean;
+  /** Decides whether the next wait gets an event that was lent to this one. */
+  takesBackFrom(loser: Operation): boolean;
   /** Decides whether a sleep has ended while it was withdrawn. */
   hasExpired(sleep: Operation): boolean;
 }
@@ -105,6 +107,8 @@ export class Operations {
   readonly all: Operation[] = [];
   /** Those that have neither ended nor been withdrawn. */
   readonly open = new Set<Operation>();
+  /** Set by continue-as-new. The next input is fixed by then, so an event that a wait took would be lost. */
+  keepsEvents = false;
   private readonly owner: Owner;
   private readonly channels = new Map<string, Channel>();
   /** Those whose state the function has changed in this turn. */
@@ -214,11 +218,11 @@ export class Operations {
 
   /** Gives events to the waits that are observed, and lends the rest to those that have lost. */
   private match({ events, waits }: Channel): void {
-    while (events.length > 0 && waits.size > 0) {
+    while (!this.keepsEvents && events.length > 0 && waits.size > 0) {
       const [event, first] = [events[0] as Event, waits.values().next().value as Operation];
       const observed = waits.values().find(({ observers }) => observers > 0);
       if (observed !== undefined && event.borrower !== undefined) {
-        if (RULES.takesBackEvent() && this.owner.useNewRules()) this.withdraw(event.borrower);
+        if (RULES.takesBackEvent() && this.owner.takesBackFrom(event.borrower)) this.withdraw(event.borrower);
         else event.borrower.event = void events.shift();
       } else if (observed !== undefined && (observed === first || this.owner.useNewRules()))
         this.receive(observed, events.shift() as Event);

@@ -37,6 +37,7 @@ function newExecution({ kernel, ctx, state, definition }: Run): Execution {
   return new Execution(definition, {
     id,
     generation: state.generation ?? 0,
+    isLegacy: state.nonce === undefined,
     turns: kernel.host.turns,
     decode: (bytes) => decodeOn(kernel, 'workflow', bytes),
     random: () => kernel.host.choose('random', RANDOM_STEPS) / RANDOM_STEPS,
@@ -44,6 +45,11 @@ function newExecution({ kernel, ctx, state, definition }: Run): Execution {
       if (!types.has(typeOf(child?.name))) throw unknownWorkflow(String(child?.name));
     },
     onProblem: () => kernel.current.as(undefined, wake),
+    onSeenTwice: (event) =>
+      kernel.host.log.warn(
+        { workflow: definition.name, id, event },
+        'an event went to the callback of a wait that lost a Promise.race, and also to the next wait: use flow.race',
+      ),
     onUnhandled: (err) =>
       kernel.host.log.warn(
         { workflow: definition.name, id, err },
