@@ -1,6 +1,6 @@
 /** Handlers share a limiter, which runs each task in the async context of the task before it. */
 
-import { defineActor } from 'troupe';
+import { type Context, defineActor } from 'troupe';
 import { defineEntity, type EntityContext, type EntityRef } from 'troupe/entity';
 import * as lock from 'troupe/lock';
 import * as queue from 'troupe/queue';
@@ -13,7 +13,11 @@ type Script = (ctx: EntityContext, state: { shop?: ShopRef }, payload: ShopRef) 
 
 let waiting: (() => void)[] = [];
 let script: Script;
-beforeEach(() => void (waiting = []));
+let cached: ShopRef | undefined;
+beforeEach(() => {
+  waiting = [];
+  cached = undefined;
+});
 
 function limited<T>(task: () => T): Promise<Awaited<T>> {
   const { promise, resolve, reject } = Promise.withResolvers<Awaited<T>>();
@@ -53,7 +57,11 @@ const Buyer = defineEntity(import.meta, 'Buyer', {
 
 const Clerk = defineActor(import.meta, 'Clerk', {
   init: () => ({}),
-  on: { buy: (_state, _none: undefined, ctx) => limited(() => ctx.entity(Shop, 'shop').tell.add('clerk')) },
+  on: {
+    buy: (_state, _none: undefined, ctx) => limited(() => ctx.entity(Shop, 'shop').tell.add('clerk')),
+    remember: (_state, _none: undefined, ctx) => void (cached = ctx.entity(Shop, 'shop')),
+    lock: (_state, _none: undefined, ctx) => lockBehindLimiter(ctx, 'good'),
+  },
 });
 
 const Jobs = queue.defineQueue<number>(import.meta, 'Jobs', { timeout: 1_000, retry: { attempts: 1 } });
@@ -65,6 +73,22 @@ const Hanging = saga.defineSaga(
     timeout: 1_000,
     retry: { attempts: 1 },
     action: async ({ ctx }) => (await lock.attach(ctx)).withLock('report', never, { ttl: 600 }),
+  }),
+);
+
+async function lockBehindLimiter(ctx: Context | EntityContext, key: string): Promise<void> {
+  const locks = await lock.attach(ctx);
+  await limited(() => ctx.sleep(100).then(() => locks.lock(key, { ttl: 600 })));
+  if (key === 'hangs') await never();
+}
+
+const Locking = saga.defineSaga(
+  import.meta,
+  'Locking',
+  saga.steps<string>().step('lock', {
+    timeout: 1_000,
+    retry: { attempts: 1 },
+    action: ({ ctx, data }) => lockBehindLimiter(ctx, data),
   }),
 );
 
@@ -151,7 +175,60 @@ describe('a tell', () => {
   });
 });
 
+describe('a cached ref', () => {
+  const buy: Script = async (ctx) => {
+    cached ??= ctx.entity(Shop, 'shop');
+    await ctx.sleep(ctx.key === 'slow' ? 500 : 10);
+    cached.tell.add(ctx.key);
+    await (ctx.key === 'hangs' ? never() : ctx.sleep(100));
+    if (ctx.key === 'throws') throw new Error('no');
+  };
+
+  it.each([
+    ['throws', 'good', 0],
+    ['good', 'throws', 0],
+    ['hangs', 'good', 2_000],
+  ])('of the handler %s serves the handler %s, %i ms later', async (first, second, delay) => {
+    const { system, shop, run } = await setUp();
+    script = buy;
+    run(first);
+    await system.advance(delay);
+    run(second);
+    await system.advance(2_000);
+    expect(await shop.ask.list()).toEqual(['good']);
+  });
+
+  it('of a failed handler serves the main program, and lets no overlapping handler commit without its tell', async () => {
+    const { system, shop, run, after } = await setUp();
+    script = buy;
+    run('throws');
+    expect(await after(900, system.entity(Buyer, 'slow').ask.run(shop))).toMatchObject({ code: 'TROUPE_REVOKED' });
+    cached?.tell.add('main');
+    expect(await shop.ask.list()).toEqual(['main']);
+  });
+
+  it('of an actor joins the transaction of a handler', async () => {
+    const { system, shop, run } = await setUp();
+    script = buy;
+    await (await system.spawn(Clerk)).ask.remember();
+    ['throws', 'good'].forEach(run);
+    await system.advance(900);
+    expect(await shop.ask.list()).toEqual(['good']);
+  });
+});
+
 describe('an abandoned handler', () => {
+  it.each(['an actor', 'a step'])('leaves the lock of %s behind it alone', async (holder) => {
+    const { system, run, after } = await setUp();
+    const locks = (await after(2_000, lock.start(system))) as lock.Locks;
+    const sagas = await saga.start(system, { saga: Locking, storage: 'memory' });
+    script = (ctx) => lockBehindLimiter(ctx, 'hangs');
+    run('a');
+    await system.advance(50);
+    await after<unknown>(3_000, holder === 'a step' ? sagas.run('good') : (await system.spawn(Clerk)).ask.lock());
+    expect(await after(50, Promise.all(['hangs', 'good'].map((key) => locks.isLocked(key))))).toEqual([false, true]);
+  });
+
   it.each([true, false])('does not block the jobs after it (with their signals: %s)', async (hasSignal) => {
     const { system, shop } = await setUp();
     const queues = await queue.start(system, { queues: [Jobs], storage: 'memory' });

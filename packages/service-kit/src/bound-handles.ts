@@ -1,13 +1,15 @@
 /** The entities of a node share one handle to a service. Each `ctx` gets a view of it, whose requests are its own. */
 
-import type { Caller } from './caller.ts';
+import { Caller } from './caller.ts';
+import { type ClientOwner, clientHost } from './client-host.ts';
 
 const SHARED = Symbol('shared handle');
 const views = new WeakMap<Caller, Map<object, object>>();
 
-/** Returns the view of a handle for the `ctx` of an entity or a workflow's step, and the handle itself for other owners. */
-export function bindHandle<H extends object>(owner: object, handle: H): H {
-  const { caller } = owner as { readonly caller?: Caller };
+/** Returns the view of a handle for the `ctx` of an entity or a step, and the handle itself for other owners. */
+export function bindHandle<H extends object>(owner: ClientOwner, handle: H): H {
+  // The steps of a saga share one `ctx`, so only the async context of `attach` identifies the step.
+  const { caller = clientHost(owner).sharesHandles ? Caller.of() : undefined } = owner as { readonly caller?: Caller };
   if (caller === undefined) return handle;
   const known = views.get(caller) ?? new Map<object, object>();
   if (!known.has(handle)) views.set(caller, known.set(handle, viewOf(caller, handle)));

@@ -3,6 +3,9 @@
  *
  * Limiters, pools and event emitters run one handler's callback in the async context of another. The async context is
  * therefore the last resort, after the `ctx` that the ref or handle came from, and after the call's signal.
+ *
+ * A program may also cache a ref for other handlers. In both cases, one handler's ref is used in another's async context.
+ * The ref's owner wins unless there is evidence of a cache.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -16,17 +19,25 @@ class NodeCallers {
   running = 0;
   /** A logical clock that orders their starts and ends. */
   time = 0;
+  /** The handlers that have made a ref in some run. */
+  readonly refMakers = new WeakSet<object>();
 }
 
 /** One run of the application's code. */
 export class Caller {
   /** Whether the code threw, or its changes could not be committed. */
   hasFailed = false;
+  /** The definition of the code, if it is a handler of an entity. */
+  handler: object | undefined = undefined;
   private readonly node: NodeCallers;
   private readonly startedAt: number;
   /** 0 until the event has happened. */
   private abandonedAt = 0;
   private endedAt = 0;
+  private lastRefAt = 0;
+  private refCount = 0;
+  /** Whether this is the first run of its handler to make a ref, and so the run that would fill a cache. */
+  private isFirstRefMaker = false;
   /** The number of calls of `run` on the stack. */
   private depth = 0;
   private controller: AbortController | undefined = undefined;
@@ -44,19 +55,39 @@ export class Caller {
    * @param owner The caller whose `ctx` made the ref. After it has succeeded, the ref is like any other.
    */
   static of(signal?: AbortSignal, owner?: Caller): Caller | undefined {
-    if (owner?.isRunning) return owner;
     const named = signal === undefined ? undefined : bySignal.get(signal);
     const ambient = context.getStore();
     const guess = named?.isRunning ? named : ambient?.isInherited ? undefined : ambient;
-    if (owner === undefined || !(owner.isAbandoned || owner.hasFailed)) return guess;
-    // Code that started after the owner had ended has found the ref in a cache.
-    return guess?.startedAfter(owner.endedAt) ? guess : owner;
+    if (owner === undefined) return guess;
+    if (owner.isRunning) return guess !== undefined && owner.lendsRefTo(guess) ? guess : owner;
+    if (!(owner.isAbandoned || owner.hasFailed)) return guess;
+    if (guess === undefined)
+      return ambient === undefined && owner.endedAt !== 0 && owner.mayHaveCachedRef ? undefined : owner;
+    // Code that started after the owner had ended has found the ref in a cache. An abandoned owner may never end.
+    if (guess.startedAfter(owner.endedAt)) return guess;
+    const isCached = guess.lacksRefsOf(owner) || (guess.depth > 0 && owner.mayHaveCachedRef);
+    return isCached && guess.startedAfter(owner.abandonedAt) ? guess : owner;
+  }
+
+  /** Records that the code has got a ref from its `ctx`. */
+  onRefMade(): void {
+    const { handler, node } = this;
+    this.lastRefAt = ++node.time;
+    if (this.refCount++ > 0 || handler === undefined || node.refMakers.has(handler)) return;
+    node.refMakers.add(handler);
+    this.isFirstRefMaker = true;
+  }
+
+  /** Whether the code made refs before it ended or was abandoned, and has shown no sign of continuing since. */
+  get mayHaveCachedRef(): boolean {
+    return this.refCount > 0 && this.lastRefAt < (this.abandonedAt || this.endedAt);
   }
 
   /** The caller of a request through a handle that this one has attached. Later handlers often keep using a handle. */
   get handleUser(): Caller | undefined {
     if (this.isRunning) return this;
     const guess = Caller.of();
+    if (context.getStore() === undefined) return undefined;
     return this.isAbandoned && !guess?.startedAfter(this.abandonedAt) ? this : guess;
   }
 
@@ -120,6 +151,17 @@ export class Caller {
    */
   private get isInherited(): boolean {
     return this.isAbandoned && this.endedAt !== 0 && this.depth === 0 && this.node.running > 0;
+  }
+
+  /** Whether a later run of the same handler uses this run's ref instead of making its own. */
+  private lendsRefTo(other: Caller): boolean {
+    if (this.handler === undefined || other.handler !== this.handler || !other.isRunning) return false;
+    return (this.isFirstRefMaker || other.depth > 0) && other.lacksRefsOf(this);
+  }
+
+  /** Whether the owner's refs existed before this code started, and this code has made none. */
+  private lacksRefsOf(owner: Caller): boolean {
+    return this.startedAfter(owner.lastRefAt) && this.refCount === 0;
   }
 
   private startedAfter(time: number): boolean {

@@ -164,6 +164,7 @@ export class CallContext implements EntityContext {
   }
 
   entity<R>(definition: EntitySource<R>, key: string): R {
+    this.#gate.onRefMade();
     return definition.refOn(this.#activation.kernel as never, key, this.#gate);
   }
 

@@ -50,7 +50,8 @@ export class Invoker {
 
   /** Runs a handler behind its gate, and gives its answer and sends to the activation. */
   invoke(invocation: Invocation): void {
-    const { gate, run } = invocation;
+    const { gate, kind, run } = invocation;
+    gate.handler = gate.activation.type.handlers.get(kind);
     const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
     let result: unknown;
     try {

@@ -207,7 +207,7 @@ function tell(target: EntityAddress, kind: string, payload: unknown): void {
   const { kernel, definition, key } = target;
   const gate = callerGate(undefined, RULES.ownerOfTell(target.owner));
   if (gate !== undefined && (gate.hasFailed || gate.isAbandoned) && gate === ownerGate(target.owner))
-    return gate.warnOfLateSend();
+    return gate.dropTell();
   const isStorable =
     gate?.isHolding && definition.isDurable && gate.activation.type.durable && gate.activation.kernel === kernel;
   const problem = isStorable ? post(gate, target, kind, payload, ATTACHED_MAX.payloadBytes) : undefined;

@@ -1,6 +1,7 @@
 /** Holds back the sends of an entity's handler until its changes are saved, and blocks them once it has been abandoned. */
 
-import { actorError } from '@troupe/actors';
+import { actorError, type Context } from '@troupe/actors';
+import { clientHost } from '@troupe/service-kit';
 import { Caller } from '@troupe/service-kit/internal';
 import { nameOf } from '../errors.ts';
 import type { EntityId } from '../store/entity-store.ts';
@@ -63,7 +64,19 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
     super.abandon(reason);
   }
 
-  warnOfLateSend(): void {
+  /**
+   * Drops a tell through a ref of this handler, which has failed or was abandoned.
+   *
+   * @throws TROUPE_REVOKED if the tell may come from a running handler, which must not commit without it
+   */
+  dropTell(): void {
+    if (!this.mayHaveCachedRef || !Caller.of()?.isRunning) return this.warnOfLateSend();
+    const handler = nameOf(this.activation.type.name, this.activation.key);
+    const message = `Cannot tell through this ref: it belongs to a handler of ${handler} that has failed or was abandoned. Call ctx.entity in each handler, instead of sharing a ref.`;
+    throw actorError('TROUPE_REVOKED', message, { handler });
+  }
+
+  private warnOfLateSend(): void {
     const text = this.isAbandoned
       ? 'dropped a message from an abandoned handler; check ctx.signal'
       : 'dropped a message from a handler that had already failed; await all work that a handler starts';
@@ -80,9 +93,12 @@ export const ownerGate = (owner: object | undefined): OutputGate | undefined =>
 export function callerGate(signal?: AbortSignal, owner?: object): OutputGate | undefined {
   const gate = ownerGate(owner);
   const isActor = owner !== undefined && gate === undefined && !(owner instanceof StateOwner);
-  const caller = isActor ? undefined : Caller.of(signal, gate);
-  return caller instanceof OutputGate ? caller : undefined;
+  const caller = Caller.of(signal, gate);
+  return caller instanceof OutputGate && !(isActor && isAtWork(owner as Context)) ? caller : undefined;
 }
+
+/** Whether an actor, or a saga's step, may be waiting for a limiter. The ref of an idle actor was found in a cache. */
+const isAtWork = (ctx: Context): boolean => ctx.suspended !== undefined || clientHost(ctx).sharesHandles;
 
 /** Returns the error for a call of abandoned code. */
 export function revoked({ activation: { type, key } }: OutputGate): Error {

@@ -147,7 +147,7 @@ export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string
     checkLockOptions('lockAll', options);
     if (!Array.isArray(keys) || keys.length === 0) throw optionInvalid('keys', 'a list of one or more keys', keys);
     for (const key of keys) checkText('the key of a lock', key);
-    const caller = Caller.of(options.signal);
+    const caller = this.#callerOf(options.signal);
     return await lockInOrder(keys, options, this.#host.scheduler, (key, limits) =>
       caller === undefined ? this.lock(key, limits) : caller.run(() => this.lock(key, limits)),
     );
@@ -243,6 +243,15 @@ export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string
     throw unsupported(this.name, action, "an external server holds these locks. Use that server's tools");
   }
 
+  /** Returns the handler, step or job that takes a lock. An actor that awaits its own handle is none of these. */
+  #callerOf(signal: AbortSignal | undefined): Caller | undefined {
+    const { host, isShared } = this.#lifetime;
+    const caller = Caller.of(signal);
+    const { owner } = host as { readonly owner?: { readonly suspended?: object } };
+    // The actor may also run a consumer, whose jobs use its handle. Those have no `handler`.
+    return caller?.handler !== undefined && !isShared && owner?.suspended !== undefined ? undefined : caller;
+  }
+
   #acquire(key: string, options: TryLockOptions, waits: boolean): Promise<HeldLock | null> {
     checkText('the key of a lock', key);
     const { owner, metadata, autoRenew = true, timeout, signal } = options;
@@ -258,7 +267,7 @@ export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string
       const { metrics, scheduler } = this.#connection;
       const onWaitEnded = metrics && beginWait(metrics, scheduler);
       // Abandoned code may still be doing the protected work, so its lock is not released before the TTL ends.
-      const stopWatching = Caller.of(signal)?.onAbandoned(() => lease.stopRenewing());
+      const stopWatching = this.#callerOf(signal)?.onAbandoned(() => lease.stopRenewing());
       const lease: Lease = new Lease(this.#host, claim, autoRenew, {
         granted: () => {
           onWaitEnded?.('granted');
