@@ -16,6 +16,8 @@ export interface Observed {
   /** The process that has a worker thread, if any. */
   readonly threaded: string | undefined;
   readonly audits: Audit[];
+  /** The position of the first audit after the faults, from which on no money may be lost. */
+  faultFreeFrom: number;
   readonly aborts: Set<unknown>;
 }
 
@@ -62,6 +64,14 @@ async function audit(world: World, cluster: true | readonly string[]): Promise<b
   }
 }
 
+async function auditAll(world: World, delay: number): Promise<void> {
+  do await world.sleep(delay);
+  while (!(await audit(world, PROCESSES)));
+}
+
+const trade = (world: World): Promise<unknown> =>
+  Promise.allSettled(PROCESSES.map((name) => world.call(name, (branch) => branch.trade())));
+
 /** Random faults seldom hit the few milliseconds of a snapshot, so the scenario aims some. */
 function disturb(world: World): void {
   const victim = world.pick('victim', PROCESSES);
@@ -74,26 +84,44 @@ function disturb(world: World): void {
 export default defineProcessSimulation<Record<string, Branch>, Observed>({
   name: 'cluster-snapshot',
   nodeApis: 'reject',
-  observed: (choose) => ({ threaded: PROCESSES[choose('threaded process', 4) - 1], audits: [], aborts: new Set() }),
+  observed: (choose) => ({
+    threaded: PROCESSES[choose('threaded process', 4) - 1],
+    audits: [],
+    faultFreeFrom: Infinity,
+    aborts: new Set(),
+  }),
   processes: Object.fromEntries(PROCESSES.map((name) => [name, main])),
   faults: { processes: { gapMax: 600, lengthMax: OUTAGE_MAX }, network: { slowMax: 20 } },
   safetyTicks: 2_500,
   async run(world) {
     await Promise.all(PROCESSES.map(world.whenUp));
+    const trades: Promise<unknown>[] = [];
     for (let round = 0; round < ROUNDS; round++) {
-      for (const name of PROCESSES) world.call(name, (branch) => branch.trade()).catch(() => {});
+      trades.push(trade(world));
       world.after(world.choose('fault at', 30), () => disturb(world));
       await world.sleep(world.choose('snapshot at', 12));
       await Promise.all(Array.from({ length: 1 + world.choose('concurrent snapshots', 2) }, () => audit(world, true)));
     }
     world.heal();
-    do await world.sleep(300);
-    while (!(await audit(world, PROCESSES)));
+    await Promise.all([...trades, ...PROCESSES.map(world.whenUp)]);
+    await auditAll(world, 300);
+    world.observed.faultFreeFrom = world.observed.audits.length - 1;
+    await trade(world);
+    await auditAll(world, 1 + world.choose('snapshot at', 12));
+    await auditAll(world, 100);
   },
   finally: {
     'every snapshot has the right total': ({ observed: { audits } }) => {
       const wrong = audits.find((each) => totalOf(each) !== expectedTotal(each, audits));
       return wrong === undefined || `a snapshot has ${totalOf(wrong)} instead of ${expectedTotal(wrong, audits)}`;
+    },
+    // `expectedTotal` reads only snapshots, so it would blame a fault for a message or an account that they all lack.
+    'without faults, no money or account is missing': ({ observed: { audits, faultFreeFrom, threaded } }) => {
+      const later = audits.slice(faultFreeFrom);
+      if (new Set(later.map(totalOf)).size > 1) return `the totals are ${later.map(totalOf).join(', ')}`;
+      // The payer on a worker thread does not survive that thread.
+      const least = 2 * PROCESSES.length - (threaded === undefined ? 0 : 1);
+      return later.every(({ accounts }) => accounts.length >= least) || 'a snapshot lacks an account';
     },
   },
   sometimes: {
