@@ -1,6 +1,7 @@
 /** Exports for other Troupe packages. They may change in any release. */
 
 export { CRASH_STOPPED } from './crash-stop.ts';
+export { drawNonce, NONCE } from './nonce.ts';
 export { isBuiltIn, localPrototypeOf } from './realms.ts';
 export {
   type AttemptProgress,

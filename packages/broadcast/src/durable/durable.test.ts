@@ -78,8 +78,12 @@ describe.each([...broadcasts, durableLeadership() as Core<AnyShape>])('$name', (
     for (const message of [
       null,
       { kind: 'echo', probe: 0, received: [], stored: [] },
-      { kind: 'entries', stable: [0, 0, 0], entries: [{ origin: n2, sequence: 0, after: [], data }] },
-      { kind: 'submit', origin: n2, incarnation: 1, sequence: 0, messages: [data] },
+      {
+        kind: 'entries',
+        stable: [0, 0, 0],
+        entries: [{ origin: n2, sequence: 0, after: [], nonce: 0, previousNonce: 0, data }],
+      },
+      { kind: 'submit', origin: n2, incarnation: 1, nonce: 0, sequence: 0, messages: [data] },
     ])
       expect(effectsOf(core, { kind: 'message', from: n2, message })).toMatchObject([{ kind: 'ignore' }]);
   });
@@ -89,6 +93,64 @@ describe.each([...broadcasts, durableLeadership() as Core<AnyShape>])('$name', (
       'positive integer',
     );
     expect(() => core.init({ self: n1, nodes }, { format: 2 })).toThrow('has format 2');
+  });
+});
+
+describe('a member on an old copy of its disk', () => {
+  /** Copies the disk of n3, and broadcasts in each of its later incarnations. Its next start is from the copy. */
+  function rolledBack(core: Core<AnyShape>, sender: NodeId, incarnations = 1) {
+    let copy: unknown;
+    let starts = 0;
+    const init: typeof core.init = (options, durable) => {
+      if (options.self !== n3) return core.init(options, durable);
+      if (++starts === 2) copy = structuredClone(durable);
+      return core.init(options, starts === incarnations + 2 ? copy : durable);
+    };
+    const network = networkOf({ ...core, init });
+    for (let message = 0; message <= incarnations; message++) {
+      network.restart(n3);
+      network.request(sender, { kind: 'broadcast', message });
+      network.run(1_000);
+      network.crash(n3);
+    }
+    network.log.length = 0;
+    return network;
+  }
+  const [fifo, , total] = broadcasts as [Core<AnyShape>, unknown, Core<AnyShape>];
+  const request = { kind: 'broadcast', message: 'new' };
+
+  it.each([n1, n3])('fails before it accepts a broadcast, if it lacks a message of %s', (sender) => {
+    const network = rolledBack(fifo, sender);
+    network.restart(n3);
+    network.request(n3, request);
+    expect(() => network.run(1_000)).toThrow('old copy');
+    expect(replies(network)).toEqual([]);
+  });
+
+  it.each([1, 3])('fails when it reaches a peer, after %i broadcasts in a partition', (count) => {
+    const network = rolledBack(fifo, n3);
+    network.connected = () => false;
+    network.restart(n3);
+    for (let sent = 0; sent < count; sent++) network.request(n3, request);
+    network.run(1_000);
+    expect(replies(network)).toHaveLength(count);
+    network.connected = () => true;
+    expect(() => network.run(1_000)).toThrow('old copy');
+  });
+
+  it.each([
+    [1, false],
+    [3, false],
+    [1, true],
+  ])('catches up in total order (%i incarnations lost, all restart: %s)', (incarnations, all) => {
+    const network = rolledBack(total, n3, incarnations);
+    if (all) for (const node of nodes) network.crash(node);
+    for (const node of nodes) network.restart(node);
+    network.request(n3, request);
+    network.run(3_000);
+    expect(replies(network)).toEqual(['accepted']);
+    for (const node of nodes)
+      expect(indications(network, node).at(-1)).toMatchObject({ message: 'new', index: incarnations + 2 });
   });
 });
 

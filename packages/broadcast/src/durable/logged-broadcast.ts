@@ -5,9 +5,20 @@
  * A member that has entries which a peer may lack probes that peer, and sends what the echo shows to be missing,
  * whatever its origin. An entry is dropped when every member has stored it and a checkpoint covers it.
  *
+ * A restarted member probes its peers before it writes. Their echoes show whether it runs on an old copy of its disk.
+ *
  * A vector has one count of messages for each origin, in the order of the sorted group.
  */
-import type { Core, Effects, NodeId, RequestEvent, RequestId, Shape } from '@troupe/protocol';
+import {
+  type Core,
+  type Effects,
+  type NodeId,
+  type RequestEvent,
+  type RequestId,
+  type Shape,
+  TroupeError,
+} from '@troupe/protocol';
+import { drawNonce } from '@troupe/protocol/internal';
 import { isSequence, sortedGroup } from '../group.ts';
 import {
   admit,
@@ -30,6 +41,9 @@ import type {
   DurableBroadcastRequest,
 } from './interface.ts';
 
+/** A restarted member waits this multiple of `retransmitTicks` for peers that do not answer. */
+const RESTART_PERIODS = 10;
+
 /** @internal */
 type Vector = readonly number[];
 
@@ -39,13 +53,28 @@ interface Entry extends LogEntry {
   readonly sequence: number;
   /** The messages that must be delivered first. Empty unless the order is causal. */
   readonly after: Vector;
+  /** The nonce of the incarnation that sent this message, and that of the origin's previous message. */
+  readonly nonce: number;
+  readonly previousNonce: number;
+}
+
+/** @internal */
+interface Echo {
+  readonly kind: 'echo';
+  readonly probe: number;
+  readonly received: Vector;
+  readonly stored: Vector;
+  /** The messages that the probing member is known to have stored. */
+  readonly acknowledged: Vector;
+  /** The nonce of the latest message that originated at the probing member. */
+  readonly nonce: number;
 }
 
 /** @internal `stable` counts the messages that the sender knows all members to have stored. */
 type LoggedMessage =
   | { readonly kind: 'entries'; readonly entries: readonly Entry[]; readonly stable: Vector }
   | { readonly kind: 'probe'; readonly probe: number }
-  | { readonly kind: 'echo'; readonly probe: number; readonly received: Vector; readonly stored: Vector };
+  | Echo;
 
 /** @internal */
 interface StoredLog {
@@ -53,6 +82,7 @@ interface StoredLog {
   readonly base: number;
   readonly entries: Entry[];
   readonly counts: Vector;
+  readonly nonces: readonly number[];
   readonly checkpoint: Checkpoint | null;
 }
 
@@ -84,6 +114,13 @@ interface LoggedState {
   readonly log: DeliveryLog<Entry>;
   /** Counts the messages that have entered the log. */
   readonly received: number[];
+  /** By origin: the nonce of the latest message that has entered the log. */
+  readonly nonces: number[];
+  nonce: number;
+  /** The peers that have not answered a probe since the restart. */
+  readonly unanswered: Set<NodeId>;
+  /** How many more periods writes wait for those peers. */
+  waitPeriods: number;
   /** By origin and sequence number: messages that wait for earlier ones. */
   readonly early: readonly Map<number, Entry>[];
   readonly peers: Map<NodeId, Peer>;
@@ -144,7 +181,7 @@ function loggedBroadcast(name: string, isCausal: boolean): Core<LoggedBroadcast<
       return { ...record, entries, checkpoint: record.checkpoint ?? checkpoint };
     },
     step(state, event, out) {
-      if (event.kind === 'start') deliverUpTo(state.log, state.stored.index, out);
+      if (event.kind === 'start') onStart(state, event.restarted, out);
       else if (event.kind === 'request') onRequest(state, event, out);
       else if (event.kind === 'message') onMessage(state, event.from, event.message, out);
       else if (event.kind === 'timeout') onTimeout(state, out);
@@ -153,7 +190,10 @@ function loggedBroadcast(name: string, isCausal: boolean): Core<LoggedBroadcast<
       dropStable(state);
       write(state, out);
       if (state.isTimerSet) return;
-      state.isTimerSet = state.writing === 'failed' || state.peers.values().some((peer) => isBehind(state, peer));
+      state.isTimerSet =
+        state.writing === 'failed' ||
+        state.unanswered.size > 0 ||
+        state.peers.values().some((peer) => isBehind(state, peer));
       if (state.isTimerSet) out.setTimer('retransmit', state.log.retransmitTicks);
     },
   };
@@ -164,17 +204,23 @@ function recover(options: DurableBroadcastOptions, durable: StoredLog | undefine
   const nodes = sortedGroup(options);
   const { self } = options;
   const zeros = nodes.map(() => 0);
-  const { base = 0, entries = [], checkpoint = null, counts = zeros } = durable ?? {};
+  const { base = 0, entries = [], checkpoint = null, counts = zeros, nonces = zeros } = durable ?? {};
   const log = { ...createLog<Entry>(options), base, checkpoint };
   for (const entry of entries) append(log, entry);
+  // Every member had stored the messages that have left the log.
+  const dropped = counts.map((count, at) => entries.find(({ origin }) => origin === nodes[at])?.sequence ?? count);
   return {
     self,
     nodes,
     isCausal,
     log,
     received: [...counts],
+    nonces: [...nonces],
+    nonce: 0,
+    unanswered: new Set(),
+    waitPeriods: RESTART_PERIODS,
     early: nodes.map(() => new Map()),
-    peers: new Map(nodes.filter((id) => id !== self).map((id) => [id, { stored: zeros, probe: 0, probed: null }])),
+    peers: new Map(nodes.filter((id) => id !== self).map((id) => [id, { stored: dropped, probe: 0, probed: null }])),
     requests: new Map(),
     stored: { base, index: lastIndex(log), checkpoint: checkpoint?.index ?? 0, counts },
     writing: null,
@@ -182,12 +228,25 @@ function recover(options: DurableBroadcastOptions, durable: StoredLog | undefine
   };
 }
 
+function onStart(state: LoggedState, restarted: boolean, out: Out): void {
+  deliverUpTo(state.log, state.stored.index, out);
+  if (!restarted) return;
+  state.nonce = drawNonce(out);
+  for (const [id, peer] of state.peers) {
+    state.unanswered.add(id);
+    probe(state, id, peer, out);
+  }
+}
+
 function onRequest(state: LoggedState, event: RequestEvent<DurableBroadcastRequest<unknown>>, out: Out): void {
-  const { log, self, nodes, received } = state;
+  const { log, self, nodes, received, nonces, nonce } = state;
   const data = admit(log, event, out);
   if (data === undefined) return;
-  const sequence = (received[nodes.indexOf(self)] as number)++;
-  append(log, { origin: self, data, sequence, after: state.isCausal ? state.stored.counts : [] });
+  const at = nodes.indexOf(self);
+  const sequence = (received[at] as number)++;
+  const after = state.isCausal ? state.stored.counts : [];
+  append(log, { origin: self, data, sequence, after, nonce, previousNonce: nonces[at] as number });
+  nonces[at] = nonce;
   if (event.id !== null) state.requests.set(sequence, event.id);
 }
 
@@ -201,6 +260,8 @@ function onMessage(state: LoggedState, from: NodeId, message: LoggedMessage, out
       probe: message.probe,
       received: [...state.received],
       stored: state.stored.counts,
+      acknowledged: peer.stored,
+      nonce: state.nonces[state.nodes.indexOf(from)] as number,
     });
   if (message.kind === 'entries') {
     // Without this, the log of a member that cannot reach one peer would grow for as long as the others broadcast.
@@ -208,6 +269,8 @@ function onMessage(state: LoggedState, from: NodeId, message: LoggedMessage, out
     for (const entry of message.entries) receive(state, entry, out);
     return;
   }
+  mustHaveCurrentDisk(state, from, message);
+  state.unanswered.delete(from);
   peer.stored = merged(peer.stored, message.stored);
   if (message.probe !== peer.probe || peer.probed === null) return;
   const sent = state.log.entries.values().take(Math.max(0, peer.probed - state.log.base));
@@ -218,8 +281,24 @@ function onMessage(state: LoggedState, from: NodeId, message: LoggedMessage, out
   if (more !== undefined) probe(state, from, peer, out);
 }
 
+/** A member on an old disk would reuse sequence numbers, and its peers would drop the new messages as duplicates. */
+function mustHaveCurrentDisk(state: LoggedState, peer: NodeId, echo: Echo): void {
+  const { self, stored } = state;
+  const at = state.nodes.indexOf(self);
+  const count = echo.received[at] as number;
+  // A delayed echo can refer to a message that has left the log.
+  const nonce =
+    count === state.received[at]
+      ? state.nonces[at]
+      : state.log.entries.findLast(({ origin, sequence }) => origin === self && sequence === count)?.previousNonce;
+  const hasOwn = count <= (stored.counts[at] as number) && (nonce === undefined || nonce === echo.nonce);
+  if (hasOwn && covers(stored.counts, echo.acknowledged)) return;
+  const message = `The member ${self} lacks messages that ${peer} knows it to have stored, so its store is an old copy or was lost. Start it on its current disk, or restore all members from one backup.`;
+  throw new TroupeError('TROUPE_CORE_OPTIONS', message, { data: { member: self, peer } });
+}
+
 function receive(state: LoggedState, entry: Entry, out: Out): void {
-  const { log, received, early } = state;
+  const { log, received, nonces, early } = state;
   const origin = state.nodes.indexOf(entry.origin);
   const ahead = entry.sequence - (received[origin] as number);
   if (ahead < 0) return out.ignore('a duplicate message');
@@ -229,7 +308,8 @@ function receive(state: LoggedState, entry: Entry, out: Out): void {
     before = log.entries.length;
     for (const [at, waiting] of early.entries()) {
       const next = waiting.get(received[at] as number);
-      if (next === undefined || !covers(received, next.after)) continue;
+      if (next === undefined || next.previousNonce !== nonces[at] || !covers(received, next.after)) continue;
+      nonces[at] = next.nonce;
       waiting.delete((received[at] as number)++);
       append(log, next);
     }
@@ -239,7 +319,9 @@ function receive(state: LoggedState, entry: Entry, out: Out): void {
 function onTimeout(state: LoggedState, out: Out): void {
   state.isTimerSet = false;
   if (state.writing === 'failed') state.writing = null;
-  for (const [id, peer] of state.peers) if (isBehind(state, peer)) probe(state, id, peer, out);
+  if (state.waitPeriods > 0) state.waitPeriods--;
+  for (const [id, peer] of state.peers)
+    if (state.unanswered.has(id) || isBehind(state, peer)) probe(state, id, peer, out);
 }
 
 function probe(state: LoggedState, to: NodeId, peer: Peer, out: Out): void {
@@ -252,7 +334,7 @@ function write(state: LoggedState, out: Out): void {
   const { base } = log;
   const [index, checkpoint] = [lastIndex(log), log.checkpoint?.index ?? 0];
   const isStored = index === stored.index && checkpoint === stored.checkpoint && base === stored.base;
-  if (isStored || state.writing !== null) return;
+  if (isStored || state.writing !== null || (state.unanswered.size > 0 && state.waitPeriods > 0)) return;
   const counts = [...state.received];
   state.writing = { base, index, checkpoint, counts };
   out.persist('log', {
@@ -261,6 +343,7 @@ function write(state: LoggedState, out: Out): void {
     previous: stored.index,
     entries: log.entries.slice(stored.index - base),
     counts,
+    nonces: [...state.nonces],
     checkpoint: checkpoint === stored.checkpoint ? null : log.checkpoint,
   });
 }
@@ -311,10 +394,17 @@ function isMessage({ nodes }: LoggedState, message: LoggedMessage | null): boole
   const isEntry = (entry: Entry): boolean =>
     nodes.includes(entry?.origin) &&
     isSequence(entry.sequence) &&
+    isSequence(entry.nonce) &&
     isVector(entry.after, 0) &&
     isMessageData(entry.data);
   if (message?.kind === 'entries')
     return isVector(message.stable) && Array.isArray(message.entries) && message.entries.every(isEntry);
-  if (message?.kind === 'echo') return isVector(message.received) && isVector(message.stored);
+  if (message?.kind === 'echo')
+    return (
+      isVector(message.received) &&
+      isVector(message.stored) &&
+      isVector(message.acknowledged) &&
+      isSequence(message.nonce)
+    );
   return message?.kind === 'probe' && isSequence(message.probe);
 }

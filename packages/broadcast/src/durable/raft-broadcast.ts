@@ -16,6 +16,7 @@ import {
   type Shape,
   type Ticks,
 } from '@troupe/protocol';
+import { drawNonce } from '@troupe/protocol/internal';
 import { type Raft, type RaftCommand, type RaftIndication, type RaftResult, raft } from '@troupe/raft';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { isSequence, sortedGroup } from '../group.ts';
@@ -49,6 +50,7 @@ export interface DurableTotalOrderOptions extends DurableBroadcastOptions {
 
 interface Session {
   readonly incarnation: number;
+  readonly nonce: number;
   /** The number of earlier messages from this incarnation. */
   readonly sequence: number;
 }
@@ -68,7 +70,8 @@ interface OrderedState {
   readonly log: DeliveryLog;
   /** By origin: its next message. */
   sessions: Map<NodeId, Session>;
-  readonly incarnation: number;
+  incarnation: number;
+  nonce: number;
   isIncarnationDurable: boolean;
   /** This incarnation's messages that are not committed yet. */
   readonly outbox: { readonly id: RequestId | null; readonly data: Uint8Array }[];
@@ -142,6 +145,7 @@ const core: Core<Ordered> = {
       log,
       sessions: new Map(),
       incarnation: (durable?.incarnation ?? 0) + 1,
+      nonce: 0,
       isIncarnationDurable: false,
       outbox: [],
       outboxBytes: 0,
@@ -176,6 +180,7 @@ class Step extends PartPort {
     this.#route(event);
     this.#submit();
     for (const next of this.#events) {
+      if (next.kind === 'message') resetLostProgress(this.#state.raft, next.from, next.message);
       raft.step(this.#state.raft, next, this as Effects<Raft>);
       this.#submit();
     }
@@ -184,7 +189,10 @@ class Step extends PartPort {
   #route(event: Event<Ordered>): void {
     const state = this.#state;
     const { log, outbox } = state;
-    if (event.kind === 'start') this.#writeIncarnation();
+    if (event.kind === 'start') {
+      if (event.restarted) state.nonce = drawNonce(this.#out);
+      this.#writeIncarnation();
+    }
     if (event.kind === 'request') {
       const data = admit(log, event, this.#out, { entries: outbox.length, bytes: state.outboxBytes });
       if (data === undefined) return compact(log, log.checkpoint?.index ?? 0);
@@ -207,14 +215,35 @@ class Step extends PartPort {
     this.#out.persist('incarnation', { kind: 'incarnation', format: FORMAT, incarnation: this.#state.incarnation });
   }
 
+  /** On an old copy of its disk, a member finds its incarnation number in the log, which rejects its batches. */
+  #skipUsedIncarnation(): void {
+    const state = this.#state;
+    const own = state.sessions.get(state.self);
+    if (own === undefined || !state.isIncarnationDurable || !excludes(own, state)) return;
+    state.incarnation = own.incarnation + 1;
+    state.isIncarnationDurable = false;
+    state.committed = 0;
+    state.isSubmitted = false;
+    this.#out.cancelTimer('resubmit');
+    this.#writeIncarnation();
+  }
+
   #submit(): void {
     const state = this.#state;
-    const { self, incarnation, outbox } = state;
+    this.#skipUsedIncarnation();
+    const { self, incarnation, nonce, outbox } = state;
     const { leader } = state.raft.volatile;
     if (outbox.length === 0 || state.isSubmitted || !state.isIncarnationDurable || leader === null) return;
     const [page = []] = pagesOf(outbox);
     const messages = page.map(({ data }) => data);
-    const submission: Submission = { kind: 'submit', origin: self, incarnation, sequence: state.committed, messages };
+    const submission: Submission = {
+      kind: 'submit',
+      origin: self,
+      incarnation,
+      nonce,
+      sequence: state.committed,
+      messages,
+    };
     state.isSubmitted = true;
     this.#out.setTimer('resubmit', (state.backoff * state.log.retransmitTicks) as Ticks);
     if (leader === self) this.#propose(submission);
@@ -249,7 +278,7 @@ class Step extends PartPort {
   #acknowledge(): void {
     const state = this.#state;
     const own = state.sessions.get(state.self);
-    if (own?.incarnation !== state.incarnation || own.sequence === state.committed) return;
+    if (own?.incarnation !== state.incarnation || own.nonce !== state.nonce || own.sequence === state.committed) return;
     for (const { id, data } of state.outbox.splice(0, own.sequence - state.committed)) {
       state.outboxBytes -= data.length;
       this.#out.reply(id, { kind: 'accepted' });
@@ -271,6 +300,16 @@ class Step extends PartPort {
   protected override tag(_field: string, value: unknown): unknown {
     return value;
   }
+}
+
+/**
+ * A follower on an old copy of its disk rejects entries that it has acknowledged. Raft would ignore that until the next
+ * election. If the rejection was only delayed, the reset costs a probe.
+ */
+function resetLostProgress({ leadership }: Raft['State'], from: NodeId, message: Raft['Message'] | null): void {
+  if (message?.kind !== 'append-entries-reply' || message.success) return;
+  const peer = leadership?.peers.find(({ node }) => node === from);
+  if (peer !== undefined && message.hintIndex < peer.matchIndex) peer.matchIndex = 0 as typeof peer.matchIndex;
 }
 
 function execute(state: OrderedState, command: RaftCommand): RaftResult {
@@ -300,19 +339,25 @@ function execute(state: OrderedState, command: RaftCommand): RaftResult {
   }
 }
 
+/** Returns whether a session belongs to a later incarnation, or to another one with the same number. */
+const excludes = (session: Session, { incarnation, nonce }: Omit<Session, 'sequence'>): boolean =>
+  session.incarnation > incarnation || (session.incarnation === incarnation && session.nonce !== nonce);
+
 /** Appends the messages of a committed batch, except those that an earlier copy has appended. */
-function commit({ log, sessions }: OrderedState, { origin, incarnation, sequence, messages }: Submission): void {
+function commit({ log, sessions }: OrderedState, submission: Submission): void {
+  const { origin, incarnation, nonce, sequence, messages } = submission;
   const session = sessions.get(origin);
-  if (session !== undefined && session.incarnation > incarnation) return;
+  if (session !== undefined && excludes(session, submission)) return;
   const next = session?.incarnation === incarnation ? session.sequence : 0;
   if (sequence > next || sequence + messages.length <= next) return;
   for (const data of messages.slice(next - sequence)) append(log, { origin, data });
-  sessions.set(origin, { incarnation, sequence: sequence + messages.length });
+  sessions.set(origin, { incarnation, nonce, sequence: sequence + messages.length });
 }
 
-const isSubmission = ({ origin, incarnation, sequence, messages }: Submission, from: NodeId): boolean =>
+const isSubmission = ({ origin, incarnation, nonce, sequence, messages }: Submission, from: NodeId): boolean =>
   origin === from &&
   isSequence(incarnation) &&
+  isSequence(nonce) &&
   isSequence(sequence) &&
   Array.isArray(messages) &&
   messages.every(isMessageData);

@@ -8,7 +8,8 @@ const REPLAYED = 'a restart replays the same deliveries';
 /** The property that each bug breaks. */
 const BROKEN: Readonly<Record<string, string>> = {
   'deliver-before-sync': REPLAYED,
-  'ack-before-sync': COMPLETE,
+  // The member fails, because it lacks messages that it has acknowledged.
+  'ack-before-sync': 'TROUPE_CORE_OPTIONS',
   'no-relay': COMPLETE,
   'no-compaction': 'logs are compacted',
   'causes-forgotten': 'deliveries are in causal order',

@@ -5,7 +5,7 @@ import { type Bug, bug } from './ledger.bug.ts';
 const core = durableTotalOrder();
 
 const forgetful: typeof core = {
-  ...core,
+  ...mutate(core, { after: (_, state) => void Object.assign(state, { nonce: 0 }) }),
   init: (options, durable) => ({ ...core.init(options, durable), incarnation: 1 }),
 };
 

@@ -14,6 +14,7 @@ import {
   type RequestId,
   type Ticks,
 } from '@troupe/protocol';
+import { NONCE } from '@troupe/protocol/internal';
 import { simError } from '../errors.ts';
 import { coreCode } from '../guards/core-code.ts';
 import { PropertyViolation, threw } from '../outcome.ts';
@@ -390,7 +391,7 @@ class StepRun<S extends CoreShape> {
   }
 
   readonly #host: DriverHost<S> = {
-    choose: (label, n) => this.#tree.choose(label, n),
+    choose: (label, n) => (label === NONCE ? 0 : this.#tree.choose(label, n)),
     send: (to, message) => {
       // A message to a node outside the system is lost.
       if (this.#nodes.includes(to)) this.sends.push({ to, message });
