@@ -53,6 +53,26 @@ describe.skipIf(!hasPostgres)('the PostgreSQL store (needs postgres)', () => {
     expect(logged).toEqual([expect.stringMatching(/ignored.*: shema\./)]);
   });
 
+  it('does not scan tables that were empty when the plan of a save was cached', async () => {
+    const store = await openEntityStore(system, storageOf({ table: 'planned', max: 1 }));
+    const [epoch = 0] = await store.claim([0]);
+    await admin.query('VACUUM ANALYZE planned, planned_collections, planned_items');
+    const record = Uint8Array.of(1);
+    const save = (keys: string[], value: Uint8Array | undefined) =>
+      store.save([
+        { type: 'T', key: 'k', shard: 0, epoch, record, dueAt: undefined, items: keys.map((key) => [key, value]) },
+      ]);
+    const keys = Array.from({ length: 500 }, (_, index) => `${index}`);
+    for (const key of keys.slice(0, 10)) await save([key], undefined);
+    await save(keys, record);
+    await save(keys, undefined);
+    await store.close();
+    const text = `SELECT (seq_tup_read + idx_tup_fetch)::integer AS reads FROM pg_stat_user_tables
+      WHERE relname = 'planned_items' AND n_tup_del = ${keys.length}`;
+    await expect.poll(async () => (await admin.query(text)).rowCount, { timeout: 30_000 }).toBe(1);
+    expect((await admin.query(text)).rows[0].reads).toBeLessThan(4 * keys.length);
+  });
+
   it("uses the application's pool whatever its parsers, and leaves it open and unchanged", async () => {
     const types = { getTypeParser: () => (text: unknown) => `parsed ${text}` };
     const settings = { max: 1, types, binary: true, options: '-c bytea_output=escape' };

@@ -19,8 +19,15 @@ const POOL_DEFAULTS = { max: 4, connectionTimeoutMillis: TIMEOUT, query_timeout:
  * reports a process id of its own, so $1 limits the setting to direct connections.
  */
 const SET_UP = `SELECT current_setting('fsync') AS fsync, current_setting('synchronous_commit') AS synchronous_commit,
+  pg_backend_pid()::text AS pid,
   (SELECT set_config(name, $2, false) FROM pg_settings
     WHERE name = 'statement_timeout' AND source <> 'client' AND pg_backend_pid() = $1)`;
+
+/**
+ * A cached plan would keep scanning a table that was small when the plan was made. A scan that cannot be avoided then
+ * has a very high estimated cost, which must not start the JIT compiler.
+ */
+const PREFER_INDEXES = 'SET enable_seqscan = off; SET jit = off';
 
 const UNSAFE_SETTINGS = {
   fsync: 'PostgreSQL runs with fsync=off, so a crash of its machine can lose acknowledged changes. Set fsync=on.',
@@ -53,6 +60,8 @@ export class Connections {
   private readonly setsTimeout: boolean;
   private readonly timeout: number;
   private readonly ready = new WeakSet<PostgresClient>();
+  /** The names of the prepared statements of each connection that may have any. */
+  private readonly names = new WeakMap<PostgresClient, Map<string, string>>();
   /** The settings that were off on the latest connection, and have been reported. */
   private readonly reported = new Set<string>();
   private closing: Promise<void> | undefined;
@@ -89,11 +98,24 @@ export class Connections {
   }
 
   /** Runs one statement, as `queryOn` does. A failure closes its connection, so the next one finds a new primary. */
-  async query<Row>(text: string, ...values: unknown[]): Promise<Row[]> {
+  query<Row>(text: string, ...values: unknown[]): Promise<Row[]> {
+    return this.run(text, values, false);
+  }
+
+  /**
+   * Like `query`, but prepares the statement, and turns off sequential scans on its connection. Behind a pooler and in
+   * the application's pool, it does neither.
+   */
+  prepared<Row>(text: string, ...values: unknown[]): Promise<Row[]> {
+    return this.run(text, values, true);
+  }
+
+  private async run<Row>(text: string, values: readonly unknown[], prepares: boolean): Promise<Row[]> {
     const { client, release } = await this.take();
     try {
       if (!this.ready.has(client)) await this.setUp(client);
-      const rows = await queryOn<Row>(client, text, values, this.timeout);
+      const name = prepares ? await this.nameOn(client, text) : undefined;
+      const rows = await queryOn<Row>(client, text, values, this.timeout, name);
       release(false);
       return rows;
     } finally {
@@ -130,6 +152,14 @@ export class Connections {
     return this.closing;
   }
 
+  private async nameOn(client: PostgresClient, text: string): Promise<string | undefined> {
+    const names = this.names.get(client);
+    if (names === undefined) return undefined;
+    if (names.size === 0) await queryOn(client, PREFER_INDEXES, [], this.timeout);
+    if (!names.has(text)) names.set(text, `troupe_${names.size}`);
+    return names.get(text);
+  }
+
   private async setUp(client: PostgresClient): Promise<void> {
     const { processID = null } = client as { readonly processID?: number };
     const values = [this.setsTimeout ? processID : null, this.timeout];
@@ -141,6 +171,7 @@ export class Connections {
         this.owner.log.warn({ setting }, message);
       }
     }
+    if (!this.isBorrowed && settings?.['pid'] === String(processID)) this.names.set(client, new Map());
     this.ready.add(client);
   }
 }

@@ -17,19 +17,21 @@ const types = { getTypeParser: (type: number) => PARSERS.get(type) ?? String };
  * `boolean`, `bytea`, `smallint`, `integer` and `float8` are parsed. All other types, including `bigint`, are strings.
  *
  * @param timeout In milliseconds. By default, the client's `query_timeout` applies.
+ * @param name Prepares the statement under this name, unless the client has done so before.
  */
 export async function queryOn<Row>(
   client: PostgresClient,
   text: string,
   values: readonly unknown[] = [],
   timeout?: number,
+  name?: string,
 ): Promise<Row[]> {
   // A query cannot opt out of its client's `binary` option, with which `pg` corrupts bytes.
   const settings = client as { binary?: boolean };
   const { binary } = settings;
   if (binary) settings.binary = false;
   try {
-    const result = await client.query<Row>({ text, values, types, query_timeout: timeout } as never);
+    const result = await client.query<Row>({ name, text, values, types, query_timeout: timeout } as never);
     return Array.isArray(result) ? result.at(-1).rows : result.rows;
   } finally {
     if (binary) settings.binary = binary;

@@ -21,6 +21,25 @@ const REPLY_BYTES = 2 ** 22;
  */
 const NOW = '(extract(epoch FROM clock_timestamp()) * 1000)::bigint';
 
+/** Two forms of one statement. */
+export interface SaveStatement {
+  /** Is planned for the lengths of its arrays. */
+  readonly many: string;
+  /** Hides its arrays in subqueries. The server would otherwise prefer a new plan for short arrays to its cached plan. */
+  readonly few: string;
+}
+
+const inBothForms = (many: string): SaveStatement => ({
+  many,
+  few: many.replaceAll(/\$\d+(::\w+\[\])/g, '(SELECT $&)$1'),
+});
+
+/** Deletes the row that matches each row `id` of `source`. A join on the key could scan the whole index for each one. */
+const deleteEach = (table: string, match: string, source: string): string => `DELETE FROM ${table} AS old
+        USING (SELECT (SELECT ctid FROM ${table} WHERE ${match}) AS address FROM ${source} OFFSET 0) AS found
+        WHERE old.ctid = address`;
+const SAME_ENTITY = 'type = id.type AND key = id.key';
+
 export type Statements = Readonly<
   Record<
     | 'claim'
@@ -28,8 +47,6 @@ export type Statements = Readonly<
     | 'load'
     | 'loadStarts'
     | 'insert'
-    | 'save'
-    | 'saveItems'
     | 'due'
     | 'keys'
     | 'loadItems'
@@ -37,16 +54,18 @@ export type Statements = Readonly<
     | 'listItemsReverse'
     | 'sweep',
     string
-  >
+  > &
+    Record<'save' | 'saveItems', SaveStatement>
 >;
 
 export function statements(table: string): Statements {
   const [shards, collections, items, dropped] = ['shards', 'collections', 'items', 'dropped'].map(
     (suffix) => `${table}_${suffix}`,
-  );
+  ) as [string, string, string, string];
   // `expected` is NULL for no check, and empty for no record.
-  const save = (more: string): string => `WITH latest AS MATERIALIZED (
-        SELECT shard, epoch, ${DURABLY} FROM ${shards} WHERE shard = ANY($3) ORDER BY shard FOR SHARE),
+  const save = (more: string): SaveStatement =>
+    inBothForms(`WITH latest AS MATERIALIZED (
+        SELECT shard, epoch, ${DURABLY} FROM ${shards} WHERE shard = ANY($3::integer[]) ORDER BY shard FOR SHARE),
       change AS MATERIALIZED (
         SELECT given.*, given.epoch = latest.epoch AND (SELECT ${SERVER} = $8) AND (expected IS NULL OR expected = coalesce((
           SELECT substring(old.record FROM octet_length(old.record) + 1 - greatest(octet_length(expected), 1))
@@ -54,14 +73,12 @@ export function statements(table: string): Statements {
         FROM unnest($1::bytea[], $2::bytea[], $3::integer[], $4::bigint[], $5::bytea[], $6::float8[], $7::bytea[])
           WITH ORDINALITY AS given (type, key, shard, epoch, record, due_at, expected, position)
         JOIN latest USING (shard)),
-      erased AS (
-        DELETE FROM "${table}" AS old USING change
-        WHERE is_current AND change.record IS NULL AND old.type = change.type AND old.key = change.key),
+      erased AS (${deleteEach(`"${table}"`, SAME_ENTITY, 'change AS id WHERE is_current AND record IS NULL')}),
       written AS (
         INSERT INTO "${table}" SELECT type, key, shard, record, due_at FROM change WHERE is_current AND record IS NOT NULL
         ON CONFLICT (type, key) DO UPDATE SET record = excluded.record, due_at = excluded.due_at)
       ${more}
-      SELECT position, ${SERVER} AS server FROM change WHERE NOT is_current ORDER BY position`;
+      SELECT position, ${SERVER} AS server FROM change WHERE NOT is_current ORDER BY position`);
   // `octet_length` does not read a large value, so only the values of the reply are fetched.
   const firstValues = (found: string): string => `SELECT value FROM (
         SELECT position, value, sum(octet_length(value)) OVER (ORDER BY position) AS total FROM (${found} OFFSET 0) AS found
@@ -100,12 +117,10 @@ export function statements(table: string): Statements {
         SELECT position, type, key, collection AS before, CASE
           WHEN collection IS NOT NULL AND position <> ALL($9::bigint[]) THEN collection
           WHEN position IN (SELECT unnest($10::bigint[])) THEN (${NOW} << 20) + nextval('${table}_numbers') % (1 << 20) END AS after
-        FROM change LEFT JOIN ${collections} USING (type, key) WHERE is_current),
+        FROM (SELECT position, type, key, ${collectionOfId} FROM change AS id WHERE is_current OFFSET 0) AS found),
       drop_old AS (
         INSERT INTO ${dropped} SELECT before FROM touched WHERE before IS NOT NULL AND before IS DISTINCT FROM after),
-      unlink AS (
-        DELETE FROM ${collections} AS old USING touched
-        WHERE after IS NULL AND old.type = touched.type AND old.key = touched.key),
+      unlink AS (${deleteEach(collections, SAME_ENTITY, 'touched AS id WHERE after IS NULL')}),
       link AS (
         INSERT INTO ${collections} SELECT type, key, after FROM touched WHERE after IS NOT NULL AND after IS DISTINCT FROM before
         ON CONFLICT (type, key) DO UPDATE SET collection = excluded.collection),
@@ -113,8 +128,7 @@ export function statements(table: string): Statements {
         SELECT after AS collection, given.key, value
         FROM unnest($10::bigint[], $11::bytea[], $12::bytea[]) AS given (position, key, value) JOIN touched USING (position)),
       delete_items AS (
-        DELETE FROM ${items} AS old USING item
-        WHERE item.value IS NULL AND old.collection = item.collection AND old.key = item.key),
+        ${deleteEach(items, 'collection = id.collection AND key = id.key', 'item AS id WHERE value IS NULL')}),
       put_items AS (
         INSERT INTO ${items} SELECT collection, key, value FROM item WHERE value IS NOT NULL
         ON CONFLICT (collection, key) DO UPDATE SET value = excluded.value)`),

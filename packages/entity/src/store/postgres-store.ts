@@ -20,7 +20,7 @@ import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
 import { openPresence } from './postgres-presence.ts';
 import { ServerWatch } from './postgres-server.ts';
 import { openStaging } from './postgres-staging.ts';
-import { type Statements, statements } from './postgres-statements.ts';
+import { type SaveStatement, type Statements, statements } from './postgres-statements.ts';
 import { findStore, prepareTables, type Query } from './postgres-tables.ts';
 import { ReadQueue } from './read-queue.ts';
 import { textBytes, textBytesAfter, textOf } from './text-bytes.ts';
@@ -36,6 +36,7 @@ export interface PostgresStoreOptions extends PostgresConnectionOptions {
 interface Database {
   readonly sql: Statements;
   readonly query: Query;
+  readonly prepared: Query;
   readonly reads: ReadQueue;
   readonly server: ServerWatch;
   close(): Promise<void>;
@@ -43,6 +44,8 @@ interface Database {
 
 /** The most reads of each kind in one statement. */
 const BATCH_MAX = { records: 256, items: 1_024, ranges: 32 } as const;
+/** The most changes in a save with a cached plan, whose joins may take quadratic time. */
+const PREPARED_CHANGES_MAX = 16;
 /** The role lacks a privilege, or the server is read-only. */
 const DENIALS = ['42501', '25006'];
 /** Sorts after every item key. */
@@ -63,12 +66,14 @@ export async function postgresStore(
     clientMissing: (message, cause) => storeError('TROUPE_ENTITY_STORE_CLIENT_MISSING', message, {}, cause),
   });
   const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
+  const prepared: Query = (text, ...values) => available('PostgreSQL', () => connections.prepared(text, ...values));
   try {
     const server = await openRecords(query, table, create, log);
     const reads = new ReadQueue(Math.ceil(connections.size / 2));
     const db: Database = {
       sql: statements(table),
       query: loggingDenials(query, log),
+      prepared: loggingDenials(prepared, log),
       reads,
       server,
       close: () => connections.close(),
@@ -249,13 +254,14 @@ function itemWrites(db: Database, log: Logger): Pick<EntityStore, 'save' | 'clos
 
 async function save(
   db: Database,
-  text: string,
+  { few, many }: SaveStatement,
   changes: readonly EntityChange[],
   ...more: unknown[]
 ): Promise<number[]> {
   const { server } = db;
   server.mustBeUnchanged(changes);
-  const fenced = await db.query<{ position: string; server: string }>(
+  const [query, text] = changes.length <= PREPARED_CHANGES_MAX ? [db.prepared, few] : [db.query, many];
+  const fenced = await query<{ position: string; server: string }>(
     text,
     ...idColumns(changes),
     changes.map(({ shard }) => shard),
