@@ -35,7 +35,8 @@ export const QUEUE: readonly Workload[] = [
     about: 'The same jobs on one PostgreSQL server, with the producers in one process and the consumer in another.',
     results: [rate('jobs-processes-64', 'jobs/s')],
     count: 50_000,
-    warmsAfter: 10_000,
+    warmsAfter: 80_000,
+    alternates: true,
   },
 ];
 
