@@ -258,7 +258,7 @@ describe('a restored system', () => {
     await system.stop(b);
     await until(async () => (await a.ask.offers()).at(-1) === 0);
     // A restored watch can be cancelled like any other.
-    a.tell.unwatch('keepers');
+    await a.ask.unwatch('keepers');
     const c = await system.spawn(Keeper, undefined, { node: 'n2' });
     c.tell.offer();
     await until(async () => (await system.find('keepers')).length === 1);
