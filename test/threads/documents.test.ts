@@ -40,7 +40,7 @@ describe('on a worker', { timeout: 60_000 }, () => {
     const archive = await system.spawn(Archive);
     const wasExposed = runInNewContext('typeof gc');
     const images = [];
-    for (let n = 0; n < 12; n++) images.push(await archive.ask.passBack(new Uint8Array(2 ** 23).fill(n).buffer));
+    for (let n = 0; n < 48; n++) images.push(await archive.ask.passBack(new Uint8Array(2 ** 21).fill(n).buffer));
     expect(images.map((image) => new Uint8Array(image).at(-1))).toEqual([...images.keys()]);
     expect(runInNewContext('typeof gc')).toBe(wasExposed);
   });

@@ -9,6 +9,8 @@ type Collect = (options: { readonly type: 'minor' }) => void;
 /** Light use changes no V8 flag. */
 const BYTES_BEFORE_FIRST = 64 * 2 ** 20;
 const BYTES_PER_COLLECTION = 8 * 2 ** 20;
+/** Larger frames are left to V8. Freeing them one by one is slower than its full collections. */
+const FRAME_BYTES_MAX = BYTES_PER_COLLECTION / 2;
 
 // The state belongs to the thread, as the heap does.
 let bytesLeft = BYTES_BEFORE_FIRST;
@@ -16,6 +18,7 @@ let collect: Collect | undefined;
 
 /** Counts a large frame that this thread has received, and collects the buffers of earlier ones when that is due. */
 export function countReceived(bytes: number): void {
+  if (bytes > FRAME_BYTES_MAX) return;
   bytesLeft -= bytes;
   if (bytesLeft > 0) return;
   collect ??= loadCollect();
