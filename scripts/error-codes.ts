@@ -87,5 +87,5 @@ function isTable(value: unknown): value is Record<string, string> {
 
 /** Codes in quotes, which a table's keys are not; `env['TROUPE_…']` names a variable of the environment, not an error. */
 function literals(text: string): string[] {
-  return [...text.matchAll(/(?<!\[)(['"`])(TROUPE_[A-Z0-9_]*[A-Z0-9])\1/g)].map((match) => match[2] ?? '');
+  return [...text.matchAll(/(?<![\w.)]\[)(['"`])(TROUPE_[A-Z0-9_]*[A-Z0-9])\1/g)].map((match) => match[2] ?? '');
 }
