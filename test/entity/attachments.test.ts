@@ -92,10 +92,10 @@ describe('tells that do not fit in the record', () => {
     expect([error, await pages(), await partsIn(disk)]).toMatchObject([{ code: 'TROUPE_VALUE_REFUSED' }, [], 0]);
   });
 
-  it('fail their handler beyond 256 MiB', async () => {
+  it('still arrive beyond the 256 MiB that one handler can save', async () => {
     const { writer, pages, after } = await setUp();
-    const error = await after(1_000, writer.ask.send({ pages: range(68), bytes: 4_000_000 }));
-    expect([error, await pages(), await writer.ask.add(0)]).toMatchObject([{ code: 'TROUPE_ENTITY_TOO_LARGE' }, [], 0]);
+    expect(await after(10_000, writer.ask.send({ pages: range(68), bytes: 4_000_000 }))).toBeUndefined();
+    expect((await pages()).toSorted((a, b) => a - b)).toEqual(range(68));
   });
 });
 

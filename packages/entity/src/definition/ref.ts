@@ -73,7 +73,6 @@ export interface EntityRef<P> {
    * once and in order. From elsewhere it is not saved, and a warning is logged if it fails.
    *
    * @throws TROUPE_VALUE_REFUSED, or TROUPE_MAILBOX_FULL if 65,536 calls from this thread are pending.
-   * @throws TROUPE_ENTITY_TOO_LARGE beyond a million tells, or 256 MiB of them, from one handler.
    */
   readonly tell: Tell<P>;
   /**
@@ -227,11 +226,7 @@ function tell(target: EntityAddress, kind: string, payload: unknown): void {
   deliver();
 }
 
-/**
- * Adds a tell to those that are saved with a handler's changes. Returns the reason if it cannot be stored.
- *
- * @throws TROUPE_ENTITY_TOO_LARGE if the handler has reached its limit
- */
+/** Adds a tell to those that are saved with a handler's changes. Returns the reason if it cannot be stored. */
 export function post(
   gate: OutputGate,
   { kernel, definition, key }: EntityAddress,
@@ -250,7 +245,7 @@ export function post(
   const index = gate.messages?.length ?? 0;
   if (bytes > HANDLER_MESSAGE_BYTES_MAX || payload.length > MESSAGE_BYTES_MAX) {
     if (!clusterSupports(kernel, '0.3')) return tooLarge('the tells of one handler', HANDLER_MESSAGE_BYTES_MAX);
-    if (bytes > ATTACHED_MAX.bytes || index >= ATTACHED_MAX.messages) throw tooManyTells(gate);
+    if (bytes > ATTACHED_MAX.bytes || index >= ATTACHED_MAX.messages) return tooManyTells(gate);
     gate.needsAttachment = true;
   }
   gate.messageBytes = bytes;
