@@ -26,7 +26,7 @@ export { PriorityChooser } from './choices/priority-chooser.ts';
 export { RandomChooser } from './choices/random-chooser.ts';
 export type { Choice, Schedule, Span } from './choices/schedule.ts';
 export { readSchedule, SCHEDULE_VERSION, writeSchedule } from './choices/schedule.ts';
-export type { SimulatedDisk } from './disk/disk-view.ts';
+export type { DiskCopy, SimulatedDisk } from './disk/disk-view.ts';
 export {
   EXHAUSTIVE_DEFAULTS,
   type ExhaustiveBounds,

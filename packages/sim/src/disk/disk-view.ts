@@ -35,6 +35,26 @@ export interface SimulatedDisk extends Disk {
   slow(ticks: number): void;
   /** Replaces the disk with an empty one. Open volumes and tables fail at their next sync. */
   wipe(): void;
+  /**
+   * Copies a directory at one moment, as a snapshot of a cloud volume does. The process may be running.
+   *
+   * @param directory by default, the whole disk
+   * @throws ENOENT if the directory does not exist
+   */
+  copy(directory?: string): DiskCopy;
+  /**
+   * Replaces a directory with a copy from any disk. Open volumes and tables in it fail at their next sync.
+   *
+   * @param directory by default, the one that was copied
+   */
+  replace(copy: DiskCopy, directory?: string): void;
+}
+
+/** The result of `SimulatedDisk.copy`. It can be used any number of times. */
+export interface DiskCopy {
+  readonly directory: string;
+  /** @internal */
+  readonly contents: unknown;
 }
 
 /** The names that LMDB volumes use for their data file and for a directory that is being created. */
@@ -189,6 +209,15 @@ export class DiskView implements SimulatedDisk {
 
   wipe(): void {
     this.disk.wipe();
+  }
+
+  copy(directory = '/'): DiskCopy {
+    return { directory, contents: this.disk.files.copyDirectory(this.resolve(directory)) };
+  }
+
+  replace(copy: DiskCopy, directory?: string): void {
+    assertOption(copy?.contents instanceof DirectoryNode, 'a result of disk.copy()', copy);
+    this.disk.files.replace(this.resolve(directory ?? copy.directory), copy.contents);
   }
 
   private imageAt(path: string): Image | undefined {

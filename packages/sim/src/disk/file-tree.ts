@@ -100,6 +100,18 @@ export class FileTree {
     this.change([{ ...this.entryOf(path), node: undefined }]);
   }
 
+  /** Durably replaces the contents of a directory with a copy of `source`. */
+  replace(path: string, source: DirectoryNode): void {
+    this.makeDirectory(path);
+    for (const name of this.list(path)) this.remove(posix.join(path, name));
+    for (const [name, node] of source.entries) this.create(posix.join(path, name), copyOf(node));
+    this.syncDirectory(path);
+  }
+
+  copyDirectory(path: string): DirectoryNode {
+    return copyOf(this.directoryAt(path)) as DirectoryNode;
+  }
+
   syncDirectory(path: string): void {
     const directory = this.directoryAt(path);
     this.sync((entry) => entry.directory === directory);
@@ -162,6 +174,16 @@ const DESCRIPTIONS = {
 
 export function systemError(code: keyof typeof DESCRIPTIONS): NodeJS.ErrnoException {
   return Object.assign(new Error(`${code}: ${DESCRIPTIONS[code]}`), { code });
+}
+
+/** Returns a durable copy of the visible files, and of the synced contents of volumes and tables. */
+function copyOf(node: TreeNode): TreeNode {
+  if (node instanceof FileNode) return Object.assign(new FileNode(), { bytes: node.bytes, synced: node.bytes });
+  if (!(node instanceof DirectoryNode)) return node.copyDurable();
+  const copy = new DirectoryNode();
+  for (const [name, child] of node.entries) copy.synced.set(name, copyOf(child));
+  copy.entries = new Map(copy.synced);
+  return copy;
 }
 
 function apply(change: Change, state: 'entries' | 'synced'): void {

@@ -24,6 +24,12 @@ export class TableImage {
     this.handle?.revoke(device.choose);
     return (this.handle = new MemoryTable(path, this.rows, device));
   }
+
+  copyDurable(): TableImage {
+    const copy = new TableImage(this.owner);
+    copy.rows.apply([...this.rows.values]);
+    return copy;
+  }
 }
 
 class Rows {
