@@ -26,6 +26,8 @@ export const SERVICE_ERRORS = {
     'The path holds other files, or a store of another service, version or format. Use the original definition and name, or another directory.',
   TROUPE_SERVICE_MEMBER_LEFT:
     'The member has restarted, so its crash-stop layer ignored the request. The layers above it may have changed their state. Use another member, or a stack that recovers, such as durableReliable.',
+  TROUPE_SERVICE_MEMORY_FULL:
+    'The members in data.members are nearly out of memory, so a write that adds data was rejected. It had no effect. Reads, deletes and backups still work. Delete data, or raise the heap or container limit.',
   TROUPE_SERVICE_NOT_RUNNING:
     'No member of a service with that name is running. Start it first, or check the `name` option.',
   TROUPE_SERVICE_OUTCOME_UNKNOWN:

@@ -9,6 +9,7 @@ export { limitStoreCall } from './calls/store-call.ts';
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
 export { warnIfPrivate } from './groups/private-service.ts';
 export { warnOfUnusedStores } from './groups/unused-stores.ts';
+export { MemoryGuard, memoryFull } from './monitoring/memory-guard.ts';
 export { monitorRestored } from './monitoring/service-monitor.ts';
 export { type RetryOptions, retryPolicy, StepRejection } from './retry-options.ts';
 export { isCompensationKey, runCompensation } from './steps/compensations.ts';

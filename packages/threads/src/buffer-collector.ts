@@ -4,7 +4,7 @@
  */
 import { setFlags } from './v8-flags.ts';
 
-type Collect = (options: { readonly type: 'minor' }) => void;
+type Collect = (options?: { readonly type: 'minor' }) => void;
 
 /** Light use changes no V8 flag. */
 const BYTES_BEFORE_FIRST = 64 * 2 ** 20;
@@ -26,7 +26,8 @@ export function countReceived(bytes: number): void {
   collect?.({ type: 'minor' });
 }
 
-function loadCollect(): Collect | undefined {
+/** Returns V8's `gc` function, if the process allows that. */
+export function loadCollect(): Collect | undefined {
   if (setFlags === undefined || process.versions['bun'] !== undefined) return undefined;
   const find = (): Collect | undefined => process.getBuiltinModule('node:vm').runInNewContext('globalThis.gc');
   // The program may have set the flag itself, and then it must stay set.

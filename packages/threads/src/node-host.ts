@@ -16,6 +16,7 @@ import {
   uniform,
 } from '@troupe/actors';
 import { safeLogger } from './log.ts';
+import { memoryGauge } from './memory-gauge.ts';
 import { nodeInspector } from './node-inspector.ts';
 import { loadModule } from './node-thread.ts';
 import { soon } from './soon.ts';
@@ -57,6 +58,7 @@ export function nodeHost(transport: Transport, log: Logger, compute?: ComputePoo
     inspector: nodeInspector(),
     log: safeLogger(log),
     transport,
+    memory: memoryGauge(),
     alarm: (ring) => {
       const alarm = new NodeAlarm(ring);
       alarms.add(alarm);

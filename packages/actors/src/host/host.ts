@@ -9,6 +9,7 @@ import type { Cell } from '../cell/cell.ts';
 import type { Disk } from '../disk/disk.ts';
 import type { Backlog } from '../nodes/backlog.ts';
 import type { FrameType } from '../nodes/wire.ts';
+import type { MemoryGauge } from './memory.ts';
 
 /** A time or duration in milliseconds. It may be fractional. */
 export type Milliseconds = number;
@@ -131,6 +132,8 @@ export interface Host {
   readonly transport: Transport;
   /** The disk of the node's process. If it is absent, services use the machine's real disk. */
   readonly disk?: Disk;
+  /** @internal Measures the node's memory. If it is absent, memory is unlimited. A simulation may replace it. */
+  memory?: MemoryGauge;
   /** Creates an alarm that calls `ring` when it is due. */
   alarm(ring: () => void): Alarm;
   /** Called just before each message's handler. */

@@ -4,7 +4,8 @@ import { isTroupeError } from '@troupe/protocol';
 import { StepRejection } from '../retry-options.ts';
 
 const CAUSES_MAX = 4;
-const OUTAGE = /_(NOT_STARTED|NOT_RUNNING|UNAVAILABLE|NO_LEADER|DISK_FAILED|ENTITY_MOVED|ENTITY_OUTCOME_UNKNOWN)$/;
+const OUTAGE =
+  /_(NOT_STARTED|NOT_RUNNING|UNAVAILABLE|NO_LEADER|DISK_FAILED|MEMORY_FULL|ENTITY_MOVED|ENTITY_OUTCOME_UNKNOWN)$/;
 
 /** Whether an error is a `StepRejection`, a subclass with its own code, or a copy from another thread. */
 export function isStepRejection(error: unknown): boolean {

@@ -1,0 +1,63 @@
+/**
+ * Decides when a store that is kept in memory must stop growing.
+ *
+ * Full memory alone rejects nothing, because other code may be using it and a store of steady size does no harm. The
+ * store may still grow by a small allowance. Deleting data makes room immediately, whenever the memory is released.
+ */
+import { type Context, System } from '@troupe/actors';
+import type { MemoryReading } from '@troupe/actors/internal';
+import type { TroupeError } from '@troupe/protocol';
+import { serviceError } from '../errors.ts';
+
+/** The share of the limit by which a store may grow after the memory has become full. */
+const ALLOWANCE = 0.005;
+const SAMPLE_MILLISECONDS = 10;
+
+/** Guards one store on the node of its owner. It sets no timer. */
+export class MemoryGuard {
+  readonly #host: System['kernel']['host'];
+  readonly #size: () => number | undefined;
+  #reading: MemoryReading | undefined;
+  #readAt = Number.NEGATIVE_INFINITY;
+  #ceiling: number | undefined;
+
+  /** @param size returns the approximate bytes in the store. A store of unknown size gets no allowance. */
+  constructor(owner: System | Context, size: () => number | undefined) {
+    this.#host = (owner instanceof System ? owner : owner.cell).kernel.host;
+    this.#size = size;
+  }
+
+  /** Whether writes that grow the store must be rejected. It usually costs one clock reading. */
+  isFull(): boolean {
+    const now = this.#host.clock.now();
+    const isDue = now >= this.#readAt + SAMPLE_MILLISECONDS;
+    if (!isDue && this.#reading?.level !== 'full') return false;
+    const size = this.#size();
+    if (isDue) {
+      // A snapshot or a backup needs a serialized copy.
+      this.#reading = this.#host.memory?.(size ?? 0);
+      this.#readAt = now;
+    }
+    if (this.#reading?.level !== 'full') {
+      this.#ceiling = undefined;
+      return false;
+    }
+    return size === undefined || size >= (this.#ceiling ??= size + ALLOWANCE * this.#reading.limit);
+  }
+
+  /** Describes a shortage of memory, as the text after the name of a member. Returns undefined if there is none. */
+  problem(): string | undefined {
+    const isFull = this.isFull();
+    if (this.#reading === undefined || this.#reading.level === 'ok') return undefined;
+    const { resource, used, limit } = this.#reading;
+    const share = `${Math.round(used / 2 ** 20)} of the ${Math.round(limit / 2 ** 20)} MiB`;
+    const owner = resource === 'heap' ? "its thread's heap" : 'its container';
+    return `is ${isFull ? 'out of' : 'low on'} memory: it needs ${share} of ${owner}`;
+  }
+}
+
+/** Returns the error for a write that was rejected because these members of a service are out of memory. */
+export function memoryFull(name: string, members: readonly string[]): TroupeError {
+  const message = `Cannot add data to '${name}': memory is nearly exhausted on ${members.join(', ')}. The write had no effect. Delete data, or raise the memory limit that system.health() names.`;
+  return serviceError('TROUPE_SERVICE_MEMORY_FULL', message, { name, members });
+}

@@ -1,0 +1,102 @@
+/**
+ * Turns raw memory use, which includes garbage, into a level. A forced collection blocks the thread, so the meter relies
+ * on the collections that V8 runs anyway. It forces one before it reports `full`, and occasionally to notice a recovery.
+ */
+import type { MemoryReading } from '@troupe/actors/internal';
+
+/** One limited resource. Sizes are in bytes, and times in milliseconds. */
+export interface MemoryProbe {
+  readonly resource: MemoryReading['resource'];
+  readonly limit: number;
+  /** How long after `collect` the memory has been released. */
+  readonly releaseTime: number;
+  /** Returns the current use, including garbage. */
+  used(): number;
+  /** Runs a full collection. Returns false if the process does not allow that. */
+  collect(): boolean;
+  now(): number;
+}
+
+/** The shares of the limit at which the levels begin. V8 gives up before its heap is completely full. */
+const SHARES = { heap: { high: 0.7, full: 0.82 }, container: { high: 0.8, full: 0.9 } } as const;
+/** Raw use that is this far above `full` does not wait for V8's next collection. */
+const URGENT_SHARE = 0.05;
+/** The pause between forced collections, as a multiple of their duration. */
+const PAUSES = { urgent: 4, full: 50, high: 200 } as const;
+const RECHECK_MILLISECONDS_MIN = 1_000;
+/** The assumed speed of a collection, until one has been timed. */
+const BYTES_PER_MILLISECOND = 2 ** 20;
+
+export class MemoryMeter {
+  readonly #probe: MemoryProbe;
+  /** The lowest use since the last collection of any kind, and since the last forced one. */
+  #estimate = 0;
+  #confirmed = 0;
+  #forcedAt = Number.NEGATIVE_INFINITY;
+  #okAt = Number.NEGATIVE_INFINITY;
+  #duration: number | undefined;
+  #isReleasing = false;
+  /** The lowest use while the memory of a forced collection is being released. */
+  #released = Number.POSITIVE_INFINITY;
+  #canCollect = true;
+
+  constructor(probe: MemoryProbe) {
+    this.#probe = probe;
+  }
+
+  /** Call it after each full collection. */
+  onCollected(): void {
+    this.#estimate = this.#probe.used();
+  }
+
+  read(reserve: number): MemoryReading {
+    const probe = this.#probe;
+    const raw = this.#sample();
+    if (this.#canCollect && !this.#isReleasing && this.#isCollectionDue(raw, reserve)) {
+      const begin = probe.now();
+      this.#isReleasing = this.#canCollect = probe.collect();
+      this.#forcedAt = probe.now();
+      this.#duration = this.#forcedAt - begin;
+      this.#sample();
+    }
+    const level = this.#level(reserve);
+    if (level === 'ok') this.#okAt = probe.now();
+    return { level, resource: probe.resource, used: this.#estimate + reserve, limit: probe.limit };
+  }
+
+  #sample(): number {
+    const probe = this.#probe;
+    const raw = probe.used();
+    if (this.#isReleasing) {
+      // The first sample bounds the result, so that garbage from after the collection does not count.
+      this.#released = Math.min(this.#released, raw);
+      if (probe.now() >= this.#forcedAt + probe.releaseTime) {
+        this.#estimate = this.#confirmed = this.#released;
+        this.#released = Number.POSITIVE_INFINITY;
+        this.#isReleasing = false;
+      }
+    }
+    this.#estimate = Math.min(this.#estimate, raw);
+    this.#confirmed = Math.min(this.#confirmed, raw);
+    return raw;
+  }
+
+  #level(reserve: number): MemoryReading['level'] {
+    const { resource, limit } = this.#probe;
+    const { high, full } = SHARES[resource];
+    if ((this.#canCollect ? this.#confirmed : this.#estimate) + reserve >= full * limit) return 'full';
+    return this.#estimate + reserve >= high * limit ? 'high' : 'ok';
+  }
+
+  #isCollectionDue(raw: number, reserve: number): boolean {
+    const { resource, limit, now } = this.#probe;
+    const level = this.#level(reserve);
+    const duration = this.#duration ?? raw / BYTES_PER_MILLISECOND;
+    // V8 does not know the container's limit, so it collects no sooner because of it.
+    const suspected = Math.max(this.#estimate, resource === 'heap' ? raw - URGENT_SHARE * limit : raw) + reserve;
+    if (level !== 'full' && suspected >= SHARES[resource].full * limit)
+      return now() >= this.#forcedAt + PAUSES.urgent * duration;
+    if (level === 'ok') return false;
+    return now() >= Math.max(this.#forcedAt, this.#okAt) + Math.max(RECHECK_MILLISECONDS_MIN, PAUSES[level] * duration);
+  }
+}
