@@ -12,9 +12,9 @@ import {
   type SessionResult,
   type Sessions,
   type StateMachine,
-  snapshotsAround,
   withSessions,
 } from '@troupe/state-machine';
+import { pagesAround } from '@troupe/state-machine/internal';
 import { type CopyAnswer, type CopyQuery, isCopyQuery, StateCopies } from './backup/state-copies.ts';
 import { type Block, BlockReader, isBlock } from './block.ts';
 
@@ -73,7 +73,7 @@ export function memberMachine<State, Command, Query, Result, Answer>(
 ): MemberMachine<State, Command, Query, Result, Answer> {
   const inner = withSessions(machine, sessions);
   const blocks = new BlockReader();
-  const snapshots = snapshotsAround(
+  const snapshots = pagesAround(
     inner,
     FORMAT,
     ({ inner: state, index, time }: MemberState<State, Result>) => [[index, time], state] as const,

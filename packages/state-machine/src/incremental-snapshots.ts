@@ -11,7 +11,7 @@ import type { StateMachine } from './state-machine.ts';
 const PIECE_BYTES = 1 << 19;
 
 /** @internal The snapshot methods of a machine. */
-type Snapshots<State> = Pick<
+export type Snapshots<State> = Pick<
   StateMachine<State, never, never, unknown, unknown>,
   'snapshot' | 'restore' | 'snapshotInTurns' | 'restoreInTurns'
 >;

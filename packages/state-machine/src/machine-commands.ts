@@ -24,4 +24,5 @@ export type MachineResult =
   | { readonly kind: 'answered'; readonly answers: readonly unknown[] }
   /** Null means that the snapshot is not ready. The core asks again after other work has run. */
   | { readonly kind: 'snapshot'; readonly data: Uint8Array | null }
-  | { readonly kind: 'restored' };
+  /** `data` is the same snapshot in a form that takes less memory. */
+  | { readonly kind: 'restored'; readonly data?: Uint8Array };

@@ -2,6 +2,8 @@
 import { assertDefined, unreachable } from '@troupe/protocol';
 import { atOnce, join, restoreInTurns, snapshotInTurns } from './incremental-snapshots.ts';
 import type { MachineCommand, MachineResult } from './machine-commands.ts';
+import { asCoreData, bytesBetween, wholeBytes } from './pages/paged-bytes.ts';
+import { sharedForm, snapshotBytes } from './pages/paged-snapshots.ts';
 import { answerCopy } from './plain/answer-copy.ts';
 import type { StateMachine } from './state-machine.ts';
 
@@ -35,18 +37,29 @@ export function machineOf<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   from?: MachineCopy,
 ): RunningMachine {
+  return runningMachine(machine, from, false);
+}
+
+/** Like `machineOf`. With `mayPage`, large snapshots are `PagedBytes`, which the core's storage must understand. */
+export function runningMachine<State, Command, Query, Result, Answer>(
+  machine: StateMachine<State, Command, Query, Result, Answer>,
+  from: MachineCopy | undefined,
+  mayPage: boolean,
+): RunningMachine {
   let state = from === undefined ? machine.create() : atOnce(restoreInTurns(machine, from.state));
   let taking = from?.taking == null ? undefined : taken(from.taking);
 
   function* take(): Generator<void, Uint8Array, void> {
+    if (mayPage) return asCoreData(yield* snapshotBytes(machine, state));
     return yield* join(yield* snapshotInTurns(machine, state));
   }
 
   function* restore(data: Uint8Array): Generator<void, MachineResult, void> {
     // The core no longer wants the snapshot in progress.
     taking = undefined;
-    state = yield* restoreInTurns(machine, data);
-    return { kind: 'restored' };
+    state = yield* restoreInTurns(machine, yield* wholeBytes(data));
+    const shared = mayPage ? yield* sharedForm(machine, state, data) : undefined;
+    return shared === undefined ? { kind: 'restored' } : { kind: 'restored', data: asCoreData(shared) };
   }
 
   const run = (command: MachineCommand): MachineResult => {
@@ -80,7 +93,7 @@ export function machineOf<State, Command, Query, Result, Answer>(
   const copy = (): MachineCopy => {
     const data = taking === undefined ? null : atOnce(taking);
     if (data !== null) taking = taken(data);
-    return { state: atOnce(take()), taking: data };
+    return { state: bytesBetween(atOnce(take())), taking: data && bytesBetween(data) };
   };
   return Object.assign(run, { restore, copy });
 }

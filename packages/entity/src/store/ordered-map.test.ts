@@ -1,8 +1,9 @@
 import { atOnce } from '@troupe/state-machine';
+import { pagedSnapshots } from '@troupe/state-machine/internal';
 import { expect, it, vi } from 'vitest';
 import type { Row } from './entity-tables.ts';
 import { entriesBetween, setOrdered } from './ordered-map.ts';
-import { restored, snapshotOf } from './raft-snapshot.ts';
+import { restored, writeSnapshot } from './raft-snapshot.ts';
 
 const keys = Array.from({ length: 3_000 }, (_, n) => `key-${(n * 7) % 3_000}`);
 
@@ -13,7 +14,8 @@ function grown(): Map<string, Row> {
 }
 
 function fromSnapshot(): Map<string, Row> {
-  const parts = atOnce(snapshotOf({ epochs: [], types: new Map([['Cart', grown()]]), collections: new Map() }));
+  const { snapshotInTurns } = pagedSnapshots(writeSnapshot, restored);
+  const parts = atOnce(snapshotInTurns({ epochs: [], types: new Map([['Cart', grown()]]), collections: new Map() }));
   return atOnce(restored(Buffer.concat(parts))).types.get('Cart') as Map<string, Row>;
 }
 

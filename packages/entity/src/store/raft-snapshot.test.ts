@@ -1,8 +1,10 @@
 import { atOnce, join, plainToBytes } from '@troupe/state-machine';
+import { pagedSnapshots } from '@troupe/state-machine/internal';
 import { expect, it } from 'vitest';
 import { EntityTables } from './entity-tables.ts';
-import { restored, snapshotOf } from './raft-snapshot.ts';
+import { restored, writeSnapshot } from './raft-snapshot.ts';
 
+const snapshotOf = pagedSnapshots(writeSnapshot, restored).snapshotInTurns;
 const id = { type: 'T', key: 'a' };
 const change = { ...id, shard: 0, epoch: 0, record: Uint8Array.of(1), dueAt: 7 };
 const bytesOf = (tables: EntityTables) => atOnce(join(atOnce(snapshotOf(tables.data))));

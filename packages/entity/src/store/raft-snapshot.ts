@@ -1,10 +1,11 @@
 /**
  * The snapshots of the Raft store. Without collections, a snapshot is the object `{ epochs, types }`, which every version
- * reads. With them, it is the array `[FORMAT, epochs, types, collections]`, which is written and read incrementally.
+ * reads. With them, it is the array `[FORMAT, epochs, types, collections]`. Both are written and read incrementally.
  * Its `types` and `collections` are lists of `[name, entries]`, and each entry is `[key, value]`.
  */
 
-import { PartsReader, PartsWriter, plainFromBytes, plainToBytes } from '@troupe/state-machine';
+import { plainToBytes } from '@troupe/state-machine';
+import { copyOfMap, type MapCopy, PageReader, type PageWriter } from '@troupe/state-machine/internal';
 import type { EntityData, Row } from './entity-tables.ts';
 import { otherFormat } from './errors.ts';
 import { buildIndex } from './ordered-map.ts';
@@ -13,29 +14,43 @@ const FORMAT = 'entities 2';
 const [ARRAY_TAG] = plainToBytes([]);
 
 type Maps<Value> = Map<string, Map<string, Value>>;
-type Copy = readonly (readonly [name: string, keys: readonly string[], values: readonly unknown[]])[];
+type Copy = readonly (readonly [name: string, map: MapCopy])[];
 
-export function* snapshotOf({ epochs, types, collections }: EntityData): Generator<void, readonly Uint8Array[], void> {
-  if (collections.size === 0) return [plainToBytes({ epochs, types })];
+export function* writeSnapshot(
+  { epochs, types, collections }: EntityData,
+  writer: PageWriter,
+): Generator<void, void, void> {
   // Commands are applied between steps. They replace rows and values, and never change them in place.
-  const copies = [copyOf(types), copyOf(collections)];
-  const writer = new PartsWriter();
-  writer.beginArray(2 + copies.length);
+  const [rows, items] = [copyOf(types), copyOf(collections)];
+  if (items.length === 0) {
+    writer.beginObject({ epochs }, 'types');
+    writer.plain.beginMap(rows.length);
+    for (const [name, map] of rows) {
+      writer.write(name);
+      yield* writer.shareMap(map);
+    }
+    return;
+  }
+  writer.plain.beginArray(4);
   writer.write(FORMAT);
   writer.write(epochs);
-  for (const copy of copies) {
-    writer.beginArray(copy.length);
-    for (const [name, keys, values] of copy) {
-      writer.beginArray(2);
-      writer.write(name);
-      writer.beginArray(keys.length);
-      for (const [index, key] of keys.entries()) {
-        writer.write([key, values[index]]);
-        if (writer.isPartOver()) yield;
-      }
+  yield* writeMaps(rows, writer);
+  yield* writeMaps(items, writer);
+}
+
+function* writeMaps(copy: Copy, writer: PageWriter): Generator<void, void, void> {
+  writer.plain.beginArray(copy.length);
+  for (const [name, [keys, values]] of copy) {
+    writer.plain.beginArray(2);
+    writer.write(name);
+    writer.plain.beginArray(keys.length);
+    for (const [index, key] of keys.entries()) {
+      writer.plain.beginArray(2);
+      writer.write(key);
+      writer.share(values[index]);
+      if (writer.isPageOver()) yield;
     }
   }
-  return writer.end();
 }
 
 /** @throws TROUPE_ENTITY_STORE_VERSION, TROUPE_RAFT_SNAPSHOT_MALFORMED */
@@ -46,8 +61,8 @@ export function* restored(bytes: Uint8Array): Generator<void, EntityData, void> 
 }
 
 function* decoded(bytes: Uint8Array): Generator<void, EntityData, void> {
-  if (bytes[0] !== ARRAY_TAG) return { ...(plainFromBytes(bytes) as EntityData), collections: new Map() };
-  const reader = new PartsReader(bytes);
+  const reader = new PageReader(bytes);
+  if (bytes[0] !== ARRAY_TAG) return yield* readFirstFormat(reader);
   reader.beginArray();
   const format = reader.read();
   if (format !== FORMAT) throw otherFormat('The snapshot of the Raft store', format, FORMAT);
@@ -58,10 +73,18 @@ function* decoded(bytes: Uint8Array): Generator<void, EntityData, void> {
   return { epochs, types, collections };
 }
 
-const copyOf = (maps: Maps<unknown>): Copy =>
-  Array.from(maps, ([name, map]) => [name, [...map.keys()], [...map.values()]]);
+function* readFirstFormat(reader: PageReader): Generator<void, EntityData, void> {
+  const { epochs } = reader.beginObject<Pick<EntityData, 'epochs'>>('types');
+  const types: Maps<Row> = new Map();
+  for (let count = reader.beginMap(); count > 0; count--)
+    types.set(reader.read() as string, yield* reader.readMap<Row>());
+  reader.end();
+  return { epochs, types, collections: new Map() };
+}
 
-function* readMaps<Value>(reader: PartsReader): Generator<void, Maps<Value>, void> {
+const copyOf = (maps: Maps<unknown>): Copy => Array.from(maps, ([name, map]) => [name, copyOfMap(map)]);
+
+function* readMaps<Value>(reader: PageReader): Generator<void, Maps<Value>, void> {
   const maps: Maps<Value> = new Map();
   for (let count = reader.beginArray(); count > 0; count--) {
     reader.beginArray();

@@ -12,7 +12,8 @@ import {
   restoring,
   type StorageOption,
 } from '@troupe/service-kit';
-import { atOnce, join, type StateMachine } from '@troupe/state-machine';
+import type { StateMachine } from '@troupe/state-machine';
+import { pagedSnapshots } from '@troupe/state-machine/internal';
 import type { ServiceKind } from '../namespaces.ts';
 import {
   type DueEntity,
@@ -27,7 +28,7 @@ import {
 import { type EntityData, EntityTables } from './entity-tables.ts';
 import { available } from './errors.ts';
 import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
-import { restored, snapshotOf } from './raft-snapshot.ts';
+import { restored, writeSnapshot } from './raft-snapshot.ts';
 import { groupRestore } from './restore.ts';
 
 /** Options of the Raft store: where its members run, and where they keep their logs. */
@@ -85,10 +86,7 @@ const machine: StateMachine<EntityData, Command, Query, readonly number[], Answe
     const [first = []] = inParts(values, (value) => value?.length ?? 0);
     return first;
   },
-  snapshot: (data) => atOnce(join(atOnce(snapshotOf(data)))),
-  restore: (bytes) => atOnce(restored(bytes)),
-  snapshotInTurns: snapshotOf,
-  restoreInTurns: restored,
+  ...pagedSnapshots(writeSnapshot, restored),
   raiseCounters({ epochs }, margin) {
     for (const [shard, epoch] of epochs.entries()) epochs[shard] = epoch + margin;
   },

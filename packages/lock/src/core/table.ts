@@ -6,7 +6,8 @@
  * @paper Burrows: The Chubby lock service (OSDI 2006), §2.4, where fencing tokens are called sequencers
  */
 import { TroupeError } from '@troupe/protocol';
-import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
+import type { StateMachine } from '@troupe/state-machine';
+import { PageReader, type PageWriter, pagedSnapshots } from '@troupe/state-machine/internal';
 import type { Absent, Busy, Claim, Granted, Holder, Released } from './backend.ts';
 
 /** A request to a lock server. `renew` also makes `token` the claim's token, and the minimum of the counter. */
@@ -98,13 +99,7 @@ export const lockTable: StateMachine<LockTable, LockCommand, LockQuery, LockResu
   },
   query: (table, query) =>
     'search' in query ? list(table, query) : query.flatMap((key) => table.queues.get(key)?.[0]?.id ?? []),
-  snapshot: (table) => plainToBytes([FORMAT, table]),
-  restore(data) {
-    const [format, table] = plainFromBytes(data) as [unknown, LockTable];
-    if (format === FORMAT) return table;
-    const message = `Cannot restore the lock table: the snapshot has the format '${format}', not '${FORMAT}'. Use the version of Troupe that wrote it.`;
-    throw new TroupeError('TROUPE_RAFT_SNAPSHOT_MALFORMED', message);
-  },
+  ...pagedSnapshots(writeTable, readTable),
   /** A holder may still be working, so it keeps its lock until that expires. Waiting claims have lost their callers. */
   raiseCounters(table, margin) {
     table.lastToken += margin;
@@ -157,4 +152,32 @@ function store(table: LockTable, key: string, queue: Entry[], time: number): Ent
     first.acquiredAt = time;
   }
   return queue;
+}
+
+function* writeTable({ queues, ...fields }: LockTable, writer: PageWriter): Generator<void, void, void> {
+  // Commands change queues and their entries in place.
+  const copies = Array.from(queues, ([key, queue]) => [key, queue.map((entry) => ({ ...entry }))] as const);
+  writer.plain.beginArray(2);
+  writer.write(FORMAT);
+  writer.beginObject(fields, 'queues');
+  writer.plain.beginMap(copies.length);
+  for (const [key, queue] of copies) {
+    writer.write(key);
+    writer.write(queue);
+    if (writer.isPageOver()) yield;
+  }
+}
+
+function* readTable(data: Uint8Array): Generator<void, LockTable, void> {
+  const reader = new PageReader(data);
+  reader.beginArray();
+  const format = reader.read();
+  if (format !== FORMAT) {
+    const message = `Cannot restore the lock table: the snapshot has the format '${format}', not '${FORMAT}'. Use the version of Troupe that wrote it.`;
+    throw new TroupeError('TROUPE_RAFT_SNAPSHOT_MALFORMED', message);
+  }
+  const fields = reader.beginObject<Omit<LockTable, 'queues'>>('queues');
+  const queues = yield* reader.readMap<Entry[]>();
+  reader.end();
+  return { ...fields, queues };
 }

@@ -3,7 +3,8 @@ import type { Context } from '@troupe/actors';
 import type { RaftHandle } from '@troupe/raft/service';
 import { attach, defineRaft, type RaftDefinition } from '@troupe/raft/service';
 import { clientHost } from '@troupe/service-kit';
-import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
+import type { StateMachine } from '@troupe/state-machine';
+import { copyOfMap, PageReader, type PageWriter, pagedSnapshots } from '@troupe/state-machine/internal';
 import { applyToSharedLog, createSharedLog, decodeWrite, type SharedLog, type SharedLogCommand } from '../index.ts';
 import type { Claim, EncodedWrite, SagaLog } from './log.ts';
 
@@ -33,13 +34,25 @@ const machine: StateMachine<SharedLog<Uint8Array>, Command, number, number | nul
     }
     return page;
   },
-  snapshot: (log) => plainToBytes(log),
-  restore: (data) => plainFromBytes(data) as SharedLog<Uint8Array>,
+  ...pagedSnapshots(writeLog, readLog),
   raiseCounters(log, margin) {
     log.epoch += margin;
     log.expiresAt = 0;
   },
 };
+
+function* writeLog({ sagas, ...fields }: SharedLog<Uint8Array>, writer: PageWriter): Generator<void, void, void> {
+  writer.beginObject(fields, 'sagas');
+  yield* writer.shareMap(copyOfMap(sagas));
+}
+
+function* readLog(data: Uint8Array): Generator<void, SharedLog<Uint8Array>, void> {
+  const reader = new PageReader(data);
+  const fields = reader.beginObject<Omit<SharedLog<Uint8Array>, 'sagas'>>('sagas');
+  const sagas = yield* reader.readMap<Uint8Array>();
+  reader.end();
+  return { ...fields, sagas };
+}
 
 /** Returns the name of the Raft group of a service. */
 export const logName = (service: string): string => `saga:${service}`;

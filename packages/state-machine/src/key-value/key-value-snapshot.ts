@@ -3,9 +3,10 @@
  * during serialization: key blocks are copied on write, and replaced entries are kept until the snapshot ends.
  */
 import type { Ticks } from '@troupe/protocol';
+import type { PageWriter } from '../pages/page-writer.ts';
 import { malformed } from '../plain/plain-bytes.ts';
 import { plainSize } from '../plain/plain-data.ts';
-import { PartsReader, PartsWriter } from '../plain/plain-parts.ts';
+import { PartsReader } from '../plain/plain-parts.ts';
 import {
   changesAfter,
   emptyStore,
@@ -34,7 +35,7 @@ type ChangeRow = readonly [revision: number, key: string, ...values: unknown[]];
 const LENGTH: Snapshot['length'] = 5;
 const ENTRY_LENGTH: EntryRow['length'] = 4;
 
-export function* snapshotOf(state: KeyValueState): Generator<void, readonly Uint8Array[], void> {
+export function* snapshotOf(state: KeyValueState, writer: PageWriter): Generator<void, void, void> {
   const { revision, entries, copies } = state;
   const count = entries.size;
   const keys = state.keys.keep();
@@ -47,31 +48,29 @@ export function* snapshotOf(state: KeyValueState): Generator<void, readonly Uint
   const copy = { revision, gone: new Map<string, StoredEntry>() };
   copies.push(copy);
   try {
-    const writer = new PartsWriter();
-    writer.beginArray(LENGTH);
+    writer.plain.beginArray(LENGTH);
     writer.write(FORMAT);
     writer.write(revision);
-    writer.beginArray(count);
+    writer.plain.beginArray(count);
     for (const block of keys)
       for (const key of block) {
         const entry = copy.gone.get(key) ?? (entries.get(key) as StoredEntry);
         // Write an `EntryRow` without allocating one.
-        writer.beginArray(ENTRY_LENGTH);
+        writer.plain.beginArray(ENTRY_LENGTH);
         writer.write(key);
-        writer.write(entry.value);
+        writer.share(entry.value);
         writer.write(entry.revision);
         writer.write(entry.lease);
-        if (writer.isPartOver()) yield;
+        if (writer.isPageOver()) yield;
       }
     writer.write(leases);
-    writer.beginArray(2);
+    writer.plain.beginArray(2);
     writer.write(forgotten);
-    writer.beginArray(changes.length);
+    writer.plain.beginArray(changes.length);
     for (const change of changes) {
-      writer.write(change);
-      if (writer.isPartOver()) yield;
+      writer.share(change);
+      if (writer.isPageOver()) yield;
     }
-    return writer.end();
   } finally {
     copies.splice(copies.indexOf(copy), 1);
   }

@@ -7,7 +7,7 @@
  * nothing.
  */
 import { assertOption, compareIds, type Ticks } from '@troupe/protocol';
-import { snapshotsBy } from '../incremental-snapshots.ts';
+import { pagedSnapshots } from '../pages/paged-snapshots.ts';
 import { isSamePlain, plainSize } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
 import { fingerprintsAt, hasOtherHistory } from './fingerprints.ts';
@@ -50,15 +50,16 @@ export function keyValue(
   for (const [name, bound] of Object.entries(all))
     assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} to be a positive integer`, bound);
   const { keyLengthMax, valueBytesMax, storeBytesMax, leasesMax } = all;
+  const apply = (state: KeyValueState, command: KeyValueCommand, at: Applying): KeyValueResult => {
+    for (const lease of state.leases.endedBefore(at.time)) endLease(state, lease);
+    return applyCommand(state, command, at, all);
+  };
   return {
     version: `key-value ${JSON.stringify({ keyLengthMax, valueBytesMax, storeBytesMax, leasesMax })}`,
     create: () => emptyStore(all, 0),
-    apply(state, command, at) {
-      for (const lease of state.leases.endedBefore(at.time)) endLease(state, lease);
-      return applyCommand(state, command, at, all);
-    },
+    apply,
     query: (state, query) => answerQuery(state, query, all),
-    ...snapshotsBy(snapshotOf, (data) => restored(data, all)),
+    ...pagedSnapshots(snapshotOf, (data) => restored(data, all), { apply }),
     raiseCounters(state, margin) {
       state.revision += margin;
       state.leases.granted += margin;

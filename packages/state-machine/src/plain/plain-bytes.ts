@@ -82,6 +82,19 @@ export class PlainWriter {
   private view = new DataView(this.bytes.buffer);
   /** The number of bytes written since the last `taken`. */
   position = 0;
+  /** Cleared by a value that a copy of a core's state would alter or reject: a deep one, or one without a prototype. */
+  survivesCopying = true;
+
+  /** A view of the bytes written. */
+  get written(): Uint8Array {
+    return this.bytes.subarray(0, this.position);
+  }
+
+  /** Appends bytes that are already serialized. Most ranges are too short for a view to pay off. */
+  copy(source: Uint8Array, from: number, to: number): void {
+    this.room(to - from);
+    for (let at = from; at < to; at++) this.bytes[this.position++] = source[at] as number;
+  }
 
   /** Returns the bytes written, and starts over. */
   taken(): Uint8Array {
@@ -98,6 +111,17 @@ export class PlainWriter {
   beginArray(length: number): void {
     this.byte(Tag.Array);
     this.natural(length);
+  }
+
+  beginMap(size: number): void {
+    this.byte(Tag.Map);
+    this.natural(size);
+  }
+
+  /** Writes the header of an object. Write each key with `string`. */
+  beginRecord(size: number): void {
+    this.byte(Tag.Record);
+    this.natural(size);
   }
 
   /** Writes the header of a `Uint8Array`. */
@@ -146,13 +170,13 @@ export class PlainWriter {
   }
 
   private object(value: object, depth: number): void {
+    if (2 * depth > PLAIN_DEPTH_MAX) this.survivesCopying = false;
     if (Array.isArray(value)) {
       this.beginArray(value.length);
       for (const item of value) this.write(item, depth + 1);
     } else if (isRecord(value)) this.record(value, depth);
     else if (isBuiltIn(value, Map)) {
-      this.byte(Tag.Map);
-      this.natural(value.size);
+      this.beginMap(value.size);
       for (const [key, item] of value) {
         this.write(key, depth + 1);
         this.write(item, depth + 1);
@@ -194,7 +218,9 @@ export class PlainWriter {
 
   private record(value: Record<string, unknown>, depth: number): void {
     const keys = Object.keys(value);
-    this.byte(localPrototypeOf(value) === Object.prototype ? Tag.Record : Tag.Dictionary);
+    const hasPrototype = localPrototypeOf(value) === Object.prototype;
+    this.survivesCopying &&= hasPrototype;
+    this.byte(hasPrototype ? Tag.Record : Tag.Dictionary);
     this.natural(keys.length);
     for (const key of keys) {
       this.string(key);
@@ -217,7 +243,7 @@ export class PlainWriter {
     this.bytes[this.position++] = rest;
   }
 
-  private string(text: string): void {
+  string(text: string): void {
     this.natural(text.length);
     this.room(text.length * 3);
     if (text.length >= HOST_LENGTH_MIN && this.ascii(text)) return;
@@ -274,8 +300,20 @@ export class PlainReader {
 
   /** Reads the header of an array and returns its length. */
   beginArray(): number {
+    return this.header(Tag.Array, 'an array');
+  }
+
+  beginMap(): number {
+    return this.header(Tag.Map, 'a map');
+  }
+
+  beginRecord(): number {
+    return this.header(Tag.Record, 'an object');
+  }
+
+  private header(expected: number, name: string): number {
     const tag = this.byte();
-    if (tag !== Tag.Array) throw malformed('an array', tag);
+    if (tag !== expected) throw malformed(name, tag);
     return this.natural();
   }
 
@@ -379,7 +417,7 @@ export class PlainReader {
     return this.bytes.slice(start, this.position).buffer as ArrayBuffer;
   }
 
-  private string(): string {
+  string(): string {
     const length = this.natural();
     if (length > this.bytes.length - this.position) throw malformed('a string within the bytes', length);
     return (length >= HOST_LENGTH_MIN ? this.ascii(length) : undefined) ?? this.units(length);

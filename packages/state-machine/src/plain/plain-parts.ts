@@ -2,7 +2,7 @@
 import { malformed, PlainReader, PlainWriter } from './plain-bytes.ts';
 
 /** The approximate size of a part, chosen to take less than a millisecond. */
-const PART_BYTES = 1 << 16;
+export const PART_BYTES: number = 1 << 16;
 
 /** Writes plain data in parts, for `snapshotInTurns`. */
 export class PartsWriter {
@@ -35,7 +35,8 @@ export class PartsWriter {
 
 /** Reads plain data in parts, for `restoreInTurns`. */
 export class PartsReader {
-  private readonly reader: PlainReader;
+  /** @internal */
+  protected readonly reader: PlainReader;
   private pausedAt = 0;
 
   constructor(bytes: Uint8Array) {
@@ -66,7 +67,10 @@ export class PartsReader {
 }
 
 /** Serializes an array of `values` followed by one `Uint8Array` that is given in parts. */
-export function enclose(values: readonly unknown[], parts: readonly Uint8Array[]): readonly Uint8Array[] {
+export function enclose<Part extends { readonly length: number }>(
+  values: readonly unknown[],
+  parts: readonly Part[],
+): readonly (Part | Uint8Array)[] {
   const writer = new PlainWriter();
   writer.beginArray(values.length + 1);
   for (const value of values) writer.write(value, 1);

@@ -9,7 +9,7 @@
  * @paper Ongaro's thesis §6.3
  */
 import { assertOption, type Ticks, ticks } from '@troupe/protocol';
-import { snapshotsAround } from '../incremental-snapshots.ts';
+import { pagesAround } from '../pages/paged-snapshots.ts';
 import { plainCopy } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
 import { Replies } from './replies.ts';
@@ -149,7 +149,7 @@ export function withSessions<State, Command, Query, Result, Answer>(
         isNatural(sequence) ? applyOnce(state, session, sequence, command, at) : refused('malformed-command');
     },
     query: (state, query) => notAwaited(machine.query(state.inner, query)),
-    ...snapshotsAround(
+    ...pagesAround(
       machine,
       FORMAT,
       ({ inner, sessions }: Sessions<State, Result>) => [[rowsOf(sessions)], inner] as const,

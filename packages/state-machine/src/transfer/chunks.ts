@@ -1,4 +1,5 @@
 /** Splits a snapshot into chunks and reassembles it. A transfer can resume from any sender that has the same bytes. */
+import { bytesBetween } from '../pages/paged-bytes.ts';
 
 /**
  * A snapshot that is being received. Chunks are copied into place as they arrive, because one large copy would block
@@ -19,13 +20,14 @@ export interface Assembly {
 
 /** Copies the chunk that starts at `offset`. A view would keep the whole snapshot in memory, or send all of it. */
 export function chunkAt(data: Uint8Array, offset: number, chunkBytes: number): Uint8Array {
-  return new Uint8Array(data.subarray(offset, offset + chunkBytes));
+  const chunk = bytesBetween(data, offset, offset + chunkBytes);
+  return chunk.buffer === data.buffer ? new Uint8Array(chunk) : chunk;
 }
 
 /** Returns the digest of each chunk. A receiver that trusts this list can verify chunks from any sender. */
 export function manifestOf(data: Uint8Array, chunkBytes: number, digest: (chunk: Uint8Array) => string): string[] {
   const manifest: string[] = [];
-  for (let at = 0; at < data.length; at += chunkBytes) manifest.push(digest(data.subarray(at, at + chunkBytes)));
+  for (let at = 0; at < data.length; at += chunkBytes) manifest.push(digest(bytesBetween(data, at, at + chunkBytes)));
   return manifest;
 }
 

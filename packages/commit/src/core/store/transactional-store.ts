@@ -15,8 +15,8 @@ import {
   keyValue,
   plainSize,
   type StateMachine,
-  snapshotsAround,
 } from '@troupe/state-machine';
+import { pagesAround } from '@troupe/state-machine/internal';
 import {
   dropFinished,
   FIRST_HORIZON,
@@ -82,7 +82,7 @@ export const transactionalStore: StateMachine<
     query.kind === 'get'
       ? { kind: 'value', ...read(state, query.key) }
       : { kind: 'validated', isValid: areCurrent(state, query.reads) },
-  ...snapshotsAround(
+  ...pagesAround(
     inner,
     FORMAT,
     ({ inner: store, deletions, prepared, finished, horizon }: StoreState) =>

@@ -1,0 +1,16 @@
+export { runningMachine } from './machine-of.ts';
+export { PageReader } from './pages/page-reader.ts';
+export { copyOfMap, type MapCopy, PageWriter } from './pages/page-writer.ts';
+export {
+  asCoreData,
+  bytesBetween,
+  bytesOfPage,
+  type Page,
+  type PagedBytes,
+  pagedBytes,
+  pagesIn,
+  rangeOf,
+  type SnapshotBytes,
+  wholeBytes,
+} from './pages/paged-bytes.ts';
+export { ownSnapshots, pagedSnapshots, pagesAround, snapshotBytes, snapshotPages } from './pages/paged-snapshots.ts';

@@ -1,0 +1,71 @@
+import { clonePlain, PLAIN_DEPTH_MAX } from '@troupe/protocol';
+import { expect, it } from 'vitest';
+import { atOnce } from '../incremental-snapshots.ts';
+import { keyValue } from '../key-value/key-value.ts';
+import type { Applying } from '../state-machine.ts';
+import { bytesBetween, PAGED_BYTES_MIN, pagesIn, rangeOf, type SnapshotBytes, wholeBytes } from './paged-bytes.ts';
+import { ownSnapshots, sharedForm, snapshotBytes } from './paged-snapshots.ts';
+
+const AT = { index: 1, time: 0 } as Applying;
+const machine = keyValue();
+const text = (key: number): string => `${key} `.repeat(1_000);
+const VALUES = [text, (key: number) => ({ key, text: `é${text(key)}` }), () => new Float64Array(500), String];
+
+function filled() {
+  const state = machine.create();
+  for (let key = 0; key < 800; key++)
+    machine.apply(state, { kind: 'put', key: `${key}`, value: VALUES[key % VALUES.length]?.(key) }, AT);
+  return state;
+}
+
+const heldBytes = (data: SnapshotBytes): number =>
+  pagesIn(data).reduce((sum, page) => sum + ('frame' in page ? page.frame : page).length, 0);
+const isSame = (data: SnapshotBytes, bytes: Uint8Array): boolean => Buffer.compare(bytesBetween(data), bytes) === 0;
+
+it('has the bytes of its first step without holding them, whatever is applied later', () => {
+  const state = filled();
+  const bytes = machine.snapshot(state);
+  const steps = snapshotBytes(machine, state);
+  steps.next();
+  machine.apply(state, { kind: 'delete', key: '96' }, AT);
+  const data = atOnce(steps);
+  for (let key = 0; key < 800; key++) machine.apply(state, { kind: 'put', key: `${key}`, value: 0 }, AT);
+  expect(bytes.length).toBeGreaterThan(4 * PAGED_BYTES_MIN);
+  expect(heldBytes(data)).toBeLessThan(1.1 * PAGED_BYTES_MIN);
+  expect(isSame(atOnce(wholeBytes(data)), bytes)).toBe(true);
+  let end = 0;
+  for (const page of pagesIn(data)) {
+    end += page.length;
+    for (const [from, to] of [
+      [end - 1, end],
+      [end, end + 1],
+      [end + 1, end + 150_000],
+    ] as const) {
+      expect(isSame(bytesBetween(data, from, to), bytes.subarray(from, to))).toBe(true);
+      expect(isSame(rangeOf(data, from, to), bytes.subarray(from, to))).toBe(true);
+    }
+  }
+});
+
+it('keeps its bytes in a copy, also with deep values and objects without a prototype', () => {
+  const state = filled();
+  let deep: unknown = text(1);
+  for (let depth = 2; depth < PLAIN_DEPTH_MAX; depth++) deep = [deep];
+  for (const [key, value] of Object.entries({ deep, dictionary: Object.assign(Object.create(null), { a: text(1) }) }))
+    expect(machine.apply(state, { kind: 'put', key, value }, AT).kind).toBe('put');
+  expect(isSame(clonePlain(atOnce(snapshotBytes(machine, state))), machine.snapshot(state))).toBe(true);
+});
+
+it('replaces restored bytes, unless the machine has dropped a part of them', () => {
+  const bytes = machine.snapshot(filled());
+  expect(isSame(atOnce(sharedForm(machine, machine.restore(bytes), bytes)) as SnapshotBytes, bytes)).toBe(true);
+  const shorter = keyValue({ changesMax: 1 });
+  expect(atOnce(sharedForm(shorter, shorter.restore(bytes), bytes))).toBeUndefined();
+});
+
+it('shares nothing with a derived machine, which may mutate values or have its own format', () => {
+  const mutating: typeof machine = { ...machine, apply: (...all) => machine.apply(...all) };
+  expect(atOnce(snapshotBytes(mutating, filled())) instanceof Uint8Array).toBe(true);
+  const own = ownSnapshots({ ...machine, snapshot: () => Uint8Array.of(7) });
+  expect(atOnce(snapshotBytes(own, machine.create()))).toEqual(Uint8Array.of(7));
+});
