@@ -17,14 +17,18 @@ export const ENTITY_ERRORS = {
     'A reliable message was set aside because its thread or process ended during five attempts to handle it. Fix the handler, and call `entities.retry`.',
   TROUPE_ENTITY_EVENTS_OVERLOADED:
     'The reader of a stream fell more than 4,096 live events behind. Open the stream again, and read the state to catch up.',
+  TROUPE_ENTITY_CURSOR_EXPIRED:
+    "An event log cannot continue after this cursor: the next event is no longer kept, the cursor's event was erased or lost in a restore, or it belongs to another entity. Read the state again and start without the cursor. Raise `keep` for slow readers.",
+  TROUPE_ENTITY_CURSOR_INVALID:
+    'The value is not a cursor of an event log. Pass a cursor from `followEvents`, `eventCursor` or `ctx.append` unchanged.',
   TROUPE_ENTITY_ITEMS_UNSUPPORTED:
-    '`ctx.items` was used by an entity that is not durable, or with a custom store that has no collections. Implement `loadItems` and `listItems`, or use a built-in store.',
+    '`ctx.items` or an event log was used by an entity that is not durable, or with a custom store that has no collections. Implement `loadItems` and `listItems`, or use a built-in store.',
   TROUPE_ENTITY_REPLY_DISCARDED:
     'A call with this `requestId` has already been applied, but its reply was discarded because the entity keeps only 256 KiB of replies. Do not repeat the call. Read the state instead.',
   TROUPE_ENTITY_UNREADABLE:
     'The stored record is from a newer version, is malformed, or its `migrate` threw. It was not changed. Deploy the newer version, or fix `migrate`.',
   TROUPE_ENTITY_READ_ONLY:
-    'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity, or a handler put an item after `ctx.erase()`. Make the change in an ordinary handler, before it returns, and not in one that erases.',
+    'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity, or a handler put an item or appended an event after `ctx.erase()`. Make the change in an ordinary handler, before it returns, and not in one that erases.',
   TROUPE_ENTITY_MOVED:
     'A stream, a handler or background work was aborted because its entity moved to another node, or its node stopped. Open the stream again, or repeat the call.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;

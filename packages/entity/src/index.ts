@@ -10,6 +10,23 @@ export {
   type EntitySpec,
   type PassivationReason,
 } from './definition/define-entity.ts';
+export {
+  type EntityView,
+  type EventLogOptions,
+  type EventLogSpec,
+  eventLog,
+  type SavedEvent,
+  type ViewInput,
+  type ViewValue,
+} from './definition/feeds.ts';
+export {
+  type EventCursorOptions,
+  eventCursor,
+  type FollowEventsOptions,
+  type FollowViewOptions,
+  followEvents,
+  followView,
+} from './definition/follow.ts';
 export type { EntityAsk, EntityAskOptions, EntityRef, EntitySend } from './definition/ref.ts';
 export type { CronSchedule, ReminderInfo, ReminderOptions } from './delivery/reminders.ts';
 export type { SetAsideMessage } from './delivery/set-aside.ts';

@@ -9,9 +9,13 @@ import {
   type Topic,
 } from '@troupe/actors';
 import { type ActorLogger, mustBeFunction, Topics } from '@troupe/actors/host';
+import { formatCursor } from '../data/cursor.ts';
+import { PendingEvents } from '../data/event-log.ts';
 import { ItemsView, LARGE_WRITE_BYTES_MAX } from '../data/items.ts';
 import type { Reminder } from '../data/record.ts';
+import { encodeValue } from '../data/values.ts';
 import type { EntityContext } from '../definition/context.ts';
+import type { Feeds } from '../definition/feeds.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import type { CronSchedule, ReminderInfo, ReminderOptions } from '../delivery/reminders.ts';
 import { describeReminder, without, withReminder } from '../delivery/reminders.ts';
@@ -23,12 +27,6 @@ const RANDOM_STEPS = 2 ** 30;
 
 type Mode = 'write' | 'read' | 'stream' | 'background';
 type Task = (ctx: CallContext) => unknown;
-
-/** What only a stream can read. */
-export interface Feeds {
-  changes(): AsyncIterable<unknown>;
-  events(): AsyncIterable<unknown>;
-}
 
 export class CallContext implements EntityContext {
   isErased = false;
@@ -46,6 +44,7 @@ export class CallContext implements EntityContext {
   /** The encoded state when `erase` was last called. */
   #erasedState: Uint8Array | undefined = undefined;
   #items: ItemsView | undefined = undefined;
+  #events: PendingEvents | undefined = undefined;
   /** The background work to start, or to cancel if it is undefined. */
   #tasks: Map<string, Task | undefined> | undefined = undefined;
 
@@ -80,7 +79,7 @@ export class CallContext implements EntityContext {
     this.#mode = 'read';
   }
 
-  /** Applies the changes to items and background work. It cannot fail. */
+  /** Applies the changes to items, events and background work. It cannot fail. */
   commit(): void {
     const activation = this.#activation;
     if (this.#erasedState !== undefined && Buffer.compare(this.#erasedState, activation.encodeState()) !== 0)
@@ -89,6 +88,7 @@ export class CallContext implements EntityContext {
       for (const [key, value] of this.#items.changes) activation.collection().write(key, value);
       activation.contents.onChanged();
     }
+    if (this.#events !== undefined && !this.isErased) activation.contents.commitEvents(this.#events);
     if (this.#tasks === undefined) return;
     for (const [name, task] of this.#tasks)
       if (task === undefined) activation.live?.cancelTask(name);
@@ -120,11 +120,7 @@ export class CallContext implements EntityContext {
     const isSavedOnly = this.#mode === 'stream' || this.#mode === 'background';
     const check = (action: 'put' | 'delete'): void => {
       this.#mustBeWritable(`${action} an item`);
-      if (action === 'put' && this.isErased)
-        throw entityError(
-          'TROUPE_ENTITY_READ_ONLY',
-          `Cannot put an item of ${nameOf(activation.type.name, activation.key)} after ctx.erase(), which would delete it. Tell the entity to put it in a later handler.`,
-        );
+      if (action === 'put') this.#mustNotBeErased('put', 'an item');
     };
     const bytesMax = namespaceOf(activation.id) === 'workflow' ? LARGE_WRITE_BYTES_MAX : undefined;
     return (this.#items ??= new ItemsView(
@@ -183,6 +179,13 @@ export class CallContext implements EntityContext {
     const { kernel, live } = this.#activation;
     const copy = kernel.copy(event, 'event');
     if (!this.#gate.isAbandoned) for (const stream of live?.streams ?? []) stream.onEvent(copy);
+  }
+
+  append(event: unknown): string {
+    this.#mustBeWritable('append an event');
+    this.#mustNotBeErased('append', 'an event');
+    this.#events ??= new PendingEvents(this.#activation.contents.openEventLog().committed, this.#newTag());
+    return formatCursor(this.#events.add(encodeValue('event', event)));
   }
 
   remind(kind: string, when: number | CronSchedule, options: ReminderOptions = {}): void {
@@ -254,6 +257,20 @@ export class CallContext implements EntityContext {
 
   #describe(reminder: Reminder): ReminderInfo {
     return describeReminder(reminder, this.#activation.decode(reminder[5], this.#gate));
+  }
+
+  /** Returns 50 bits. The time keeps tags apart on a host whose random numbers repeat, such as the test kit. */
+  #newTag(): number {
+    return this.random() * 2 ** 50 + (this.now() & (2 ** 20 - 1));
+  }
+
+  #mustNotBeErased(verb: string, object: string): void {
+    if (!this.isErased) return;
+    const { type, key } = this.#activation;
+    throw entityError(
+      'TROUPE_ENTITY_READ_ONLY',
+      `Cannot ${verb} ${object} of ${nameOf(type.name, key)} after ctx.erase(), which would delete it. Tell the entity to ${verb} it in a later handler.`,
+    );
   }
 
   #mustBeWritable(action: string): void {

@@ -1,8 +1,10 @@
 /** Everything that is stored for one entity, as the handlers that have finished left it. Rarely used parts are created on demand. */
 
+import { optionInvalid } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { Attachments } from '../data/attachments.ts';
-import type { Collection } from '../data/collection.ts';
+import type { Collection, StoredItems } from '../data/collection.ts';
+import { EventLog, type PendingEvents } from '../data/event-log.ts';
 import { IndexRow } from '../data/index-rows.ts';
 import { decodeRecord, type Extras, encodeRecord, endOf, type Reminder, type Sequence } from '../data/record.ts';
 import { encodeValue, tooLarge, VALUE_BYTES_MAX } from '../data/values.ts';
@@ -50,6 +52,7 @@ export class Contents {
   /** How the stored record ends, if the store could lose a commit. */
   private expected: Uint8Array | undefined = undefined;
   private attached: Attachments | undefined = undefined;
+  private eventLog: EventLog | undefined = undefined;
   private hasWarnedOfReuse = false;
   private readonly activation: Activation;
 
@@ -77,7 +80,7 @@ export class Contents {
   }
 
   /**
-   * Returns a promise if attachments must still be read.
+   * Returns a promise if attachments or the end of the event log must still be read.
    *
    * @throws TROUPE_ENTITY_UNREADABLE, or the error of `init`
    */
@@ -86,7 +89,27 @@ export class Contents {
     if (RULES.checksRevision(this.activation.surroundings.isExclusive)) this.expected = endOf(record);
     if (this.isBlank) this.state = this.initialState();
     this.savedState = this.state;
-    return extras?.attachments && this.loadAttachments(extras);
+    const hasLog = extras?.hasItems === true && this.activation.type.eventLog !== undefined;
+    return hasLog || extras?.attachments ? this.loadParts(extras, hasLog) : undefined;
+  }
+
+  /** @throws TROUPE_ENTITY_ITEMS_UNSUPPORTED, or TROUPE_OPTION_INVALID if the definition has no event log */
+  openEventLog(): EventLog {
+    const { activation } = this;
+    const { type, surroundings } = activation;
+    if (type.eventLog === undefined) throw optionInvalid('the definition', 'one with an eventLog', type.name);
+    this.eventLog ??= new EventLog(
+      type.eventLog.keep,
+      activation.collection(),
+      surroundings.itemsOf(activation) as StoredItems,
+    );
+    return this.eventLog;
+  }
+
+  commitEvents(events: PendingEvents): void {
+    if (events.entries.length === 0) return;
+    this.eventLog?.commit(events, (this.activation.live?.streams.size ?? 0) > 0);
+    this.onChanged();
   }
 
   /** @throws the error of `init`, TROUPE_VALUE_REFUSED */
@@ -157,6 +180,7 @@ export class Contents {
     this.state = state;
     this.reminders = NONE;
     this.collection?.clear();
+    this.eventLog?.onErased();
     this.inbox?.onErased();
     this.isBlank = true;
     this.onActivity();
@@ -247,6 +271,7 @@ export class Contents {
         );
     const change = { type: type.name, key, shard, epoch, record, dueAt: Number.isFinite(dueAt) ? dueAt : undefined };
     const items = collection?.take();
+    this.eventLog?.onSaving();
     return this.withExpected(items === undefined ? change : { ...change, ...items });
   }
 
@@ -255,6 +280,7 @@ export class Contents {
     this.collection?.onSaved();
     this.attached?.onSaved();
     this.requests?.archiveOldest();
+    if (this.eventLog?.onSaved()) for (const stream of this.activation.live?.streams ?? []) stream.onSaved();
   }
 
   /** Makes the next save check the store, whose items may have failed a handler because a commit was lost. */
@@ -288,10 +314,12 @@ export class Contents {
     this.hasWarnedOfReuse = true;
   }
 
-  private async loadAttachments({ attachments, outbox, archive }: Extras): Promise<void> {
+  private async loadParts({ attachments, outbox, archive }: Extras, hasLog: boolean): Promise<void> {
     const { activation } = this;
-    this.attached = new Attachments(activation, activation.surroundings.partsOf(activation), attachments);
+    if (attachments)
+      this.attached = new Attachments(activation, activation.surroundings.partsOf(activation), attachments);
     try {
+      if (hasLog) await this.openEventLog().load();
       if (outbox?.attached) await this.outbox?.load(outbox);
       if (archive) await this.requests?.loadArchive(archive);
     } catch (cause) {

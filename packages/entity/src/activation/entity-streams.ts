@@ -9,6 +9,7 @@ import { type Answer, Outcome } from '../routing/protocol.ts';
 import type { Activation } from './activation.ts';
 import { CallContext } from './call-context.ts';
 import type { StreamListener } from './live-parts.ts';
+import { logPages } from './log-pages.ts';
 
 /** A stream that is not read for this many milliseconds is closed, because its reader may be gone. */
 const UNREAD_MAX = 300_000;
@@ -47,7 +48,11 @@ export class EntityStreams {
     const id = ++this.serial;
     const gate = new OutputGate(activation, false);
     const ctx = new CallContext(gate, 'stream');
-    ctx.feeds = { changes: () => this.changes(id, stream), events: () => this.events(id, stream) };
+    ctx.feeds = {
+      changes: () => this.changes(id, stream),
+      events: () => this.events(id, stream),
+      log: (query) => logPages(activation, query, () => this.changed(id, stream)),
+    };
     const start = (): AsyncGenerator<unknown> => {
       const bytes = activation.contents.savedState;
       const state = activation.decode(bytes, gate);
@@ -125,6 +130,12 @@ export class EntityStreams {
   sweep(now: number): void {
     for (const [id, { reads, readAt }] of this.streams)
       if (reads.size === 0 ? now - readAt > UNREAD_MAX : reads.values().every(({ settled }) => settled)) this.close(id);
+  }
+
+  /** Waits for the next save, and resolves with whether the stream is still open. */
+  private async changed(id: number, stream: Stream): Promise<boolean> {
+    if (this.streams.has(id)) await (stream.changed ??= Promise.withResolvers()).promise;
+    return this.streams.has(id);
   }
 
   private async *changes(id: number, stream: Stream): AsyncGenerator<unknown> {

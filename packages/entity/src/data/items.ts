@@ -50,7 +50,7 @@ export interface EntityItems {
 /** Keys that start with this code unit, which is not a character, belong to Troupe. */
 export const RESERVED = '\uffff';
 const RANGE_ITEMS_MAX = 1_000;
-const WRITE_BYTES_MAX = 2 ** 21;
+export const WRITE_BYTES_MAX = 2 ** 21;
 /** For the results of workflows. With the changes that wait for a save, it stays below the 8 MiB that a store accepts. */
 export const LARGE_WRITE_BYTES_MAX = 13 * 2 ** 19;
 

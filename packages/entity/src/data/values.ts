@@ -31,7 +31,7 @@ let buffer: Uint8Array | undefined;
 
 /** @param root Names the value in errors. @throws TROUPE_VALUE_REFUSED, TROUPE_ENTITY_TOO_LARGE */
 export function encodeValue(
-  root: 'state' | 'payload' | 'reply' | 'item',
+  root: 'state' | 'payload' | 'reply' | 'item' | 'event' | 'view',
   value: unknown,
   bytesMax: number = VALUE_BYTES_MAX,
 ): Uint8Array {

@@ -41,11 +41,20 @@ export interface BackgroundContext extends EntityOwner {
 }
 
 /** Gives an entity's handler access to its key, items, reminders, other entities and time. Pass it to `attach` to use a service. */
-export interface EntityContext<S = unknown> extends BackgroundContext {
+export interface EntityContext<S = unknown, E = unknown> extends BackgroundContext {
   /** The entity's collection. Streams see saved items only. @throws TROUPE_ENTITY_ITEMS_UNSUPPORTED */
   readonly items: EntityItems;
   /** The reminder that this handler runs for, if any. */
   readonly reminder: ReminderInfo | undefined;
+  /**
+   * Appends a copy of an event to the definition's `eventLog`. It is saved or discarded with the handler's other changes.
+   * An event can have 1 MiB. One handler can append 2 MiB, counting about 200 bytes extra for each event.
+   *
+   * @returns The event's cursor. Keep it in the state, so that a reader of the state can follow the later events.
+   * @throws TROUPE_ENTITY_READ_ONLY, TROUPE_ENTITY_TOO_LARGE, TROUPE_VALUE_REFUSED
+   * @throws TROUPE_OPTION_INVALID if the definition has no `eventLog`
+   */
+  append(event: E): string;
   /**
    * Sends this entity a `kind` message later, even if it is passivated or the system restarts. The reminder is saved with
    * the state. If its handler throws, it is retried with backoff.
@@ -71,9 +80,9 @@ export interface EntityContext<S = unknown> extends BackgroundContext {
   /** Returns whether background work with this name has been started, and has neither finished nor been cancelled. */
   hasBackground(name: string): boolean;
   /**
-   * Deletes the entity's state, items, reminders and set-aside messages when the handler returns, and cancels its background
+   * Deletes the entity's state, items, events, reminders and set-aside messages when the handler returns, and cancels its background
    * work. Its next message starts from `init`. Its tells are still delivered, and repeated calls are still recognized.
-   * The rest of the handler cannot store anything: `items.put` throws, and other changes are discarded with a warning.
+   * The rest of the handler cannot store anything: `items.put` and `append` throw, and other changes are discarded with a warning.
    *
    * @throws TROUPE_ENTITY_READ_ONLY
    */

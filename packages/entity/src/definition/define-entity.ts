@@ -11,10 +11,13 @@ import {
 import { ThreadRegistry } from '@troupe/protocol/internal';
 import { type Namespace, qualified } from '../namespaces.ts';
 import type { BackgroundContext, EntityContext } from './context.ts';
+import { type EntityView, type EventLogSpec, eventLog, feedHandlers } from './feeds.ts';
 import { type EntityRef, refMaker } from './ref.ts';
 
 /** A handler of an entity. Its return value is the reply to an ask. */
-export type EntityHandler<S> = { handle(state: S, payload: unknown, ctx: EntityContext<S>): unknown }['handle'];
+export type EntityHandler<S, E = unknown> = {
+  handle(state: S, payload: unknown, ctx: EntityContext<S, E>): unknown;
+}['handle'];
 
 /**
  * Why an entity leaves memory: it was `idle`, its shard `moved`, the entities `stopped`, or its shard was `lost` to a
@@ -39,7 +42,7 @@ export interface EntityHooks<S> {
 }
 
 /** The third argument of `defineEntity`. */
-export interface EntitySpec<S, On> {
+export interface EntitySpec<S, On, E = unknown, V = unknown> {
   /** Returns the state of a key that has none saved. It must be synchronous, and depend only on the key. */
   readonly init: (key: string) => S;
   /**
@@ -49,6 +52,10 @@ export interface EntitySpec<S, On> {
   readonly on: On;
   /** The handlers that change nothing. They get a copy of the saved state, and may run while another handler awaits. */
   readonly readOnly?: readonly (keyof NoInfer<On> & string)[];
+  /** Gives each entity a saved event log. Create it with `eventLog`. */
+  readonly eventLog?: EventLogSpec<E>;
+  /** The views that `followView` can read, by name. Each is a synchronous function of the form `(state, input)`. */
+  readonly views?: V & Record<string, EntityView<S>>;
   /** The version of the state's shape, a positive integer. @default 1 */
   readonly version?: number;
   /** Converts a state that was saved with an earlier `version`. The result is saved with the next change. */
@@ -67,8 +74,8 @@ export interface EntitySpec<S, On> {
   readonly hooks?: EntityHooks<NoInfer<S>>;
 }
 
-/** An entity definition, as returned by `defineEntity`. P is its protocol. */
-export interface EntityDefinition<P> extends EntitySource<EntityRef<P>> {
+/** An entity definition, as returned by `defineEntity`. P is its protocol, E its event and V its views. */
+export interface EntityDefinition<P, E = unknown, V = unknown> extends EntitySource<EntityRef<P, E, V>> {
   /** The name under which its entities are stored. */
   readonly name: string;
   /** The URL of the module that contains the definition. */
@@ -96,9 +103,22 @@ export interface EntityType extends AnyEntityDefinition {
   readonly durable: boolean;
   readonly timeout: number;
   readonly hooks: EntityHooks<unknown>;
+  readonly eventLog: EventLogSpec<unknown> | undefined;
 }
 
-const SPEC_KEYS = ['init', 'on', 'readOnly', 'version', 'migrate', 'idle', 'durable', 'timeout', 'hooks'];
+const SPEC_KEYS = [
+  'init',
+  'on',
+  'readOnly',
+  'version',
+  'migrate',
+  'idle',
+  'durable',
+  'timeout',
+  'hooks',
+  'eventLog',
+  'views',
+];
 const AsyncGeneratorFunction = Object.getPrototypeOf(async function* () {}).constructor;
 /** The definitions that this thread has loaded, by `url#name`. */
 const types = new ThreadRegistry<EntityType>();
@@ -123,6 +143,7 @@ export function unlistedType(name: string, error: Error): EntityType {
     durable: true,
     timeout: Infinity,
     hooks: {},
+    eventLog: undefined,
     refOn,
   };
 }
@@ -145,21 +166,21 @@ export function unlistedType(name: string, error: Error): EntityType {
  * });
  * ```
  */
-export function defineEntity<S, On extends Record<string, EntityHandler<S>>>(
+export function defineEntity<S, On extends Record<string, EntityHandler<S, E>>, E = unknown, V = unknown>(
   meta: Pick<ImportMeta, 'url'>,
   name: string,
-  spec: EntitySpec<S, On>,
-): EntityDefinition<ProtocolOf<On>> {
+  spec: EntitySpec<S, On, E, V>,
+): EntityDefinition<ProtocolOf<On>, NoInfer<E>, NoInfer<V>> {
   return defineEntityIn('entity', meta, name, spec);
 }
 
 /** Like `defineEntity`, for a service that is built on entities. The definition's name is `namespace:name`. */
-export function defineEntityIn<S, On extends Record<string, EntityHandler<S>>>(
+export function defineEntityIn<S, On extends Record<string, EntityHandler<S, E>>, E = unknown, V = unknown>(
   namespace: Namespace,
   meta: Pick<ImportMeta, 'url'>,
   name: string,
-  spec: EntitySpec<S, On>,
-): EntityDefinition<ProtocolOf<On>> {
+  spec: EntitySpec<S, On, E, V>,
+): EntityDefinition<ProtocolOf<On>, NoInfer<E>, NoInfer<V>> {
   const invalid = (expected: string): Error =>
     actorError(
       'TROUPE_DEFINITION_INVALID',
@@ -200,8 +221,11 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S>>>(
   ]);
   if (!Object.values(hooks).every((hook) => hook === undefined || typeof hook === 'function'))
     throw invalid('hooks to be an object of functions');
+  const log = spec.eventLog === undefined ? undefined : eventLog(spec.eventLog);
+  if (log !== undefined && !durable) throw invalid('an entity with an eventLog to be durable');
+  const feeds = feedHandlers(log !== undefined, spec.views);
   const handlers = new Map<string, Handler>();
-  for (const [kind, run] of Object.entries(on as unknown as Record<string, Run>))
+  for (const [kind, run] of Object.entries({ ...on, ...feeds } as unknown as Record<string, Run>))
     handlers.set(kind, {
       run,
       mode: run instanceof AsyncGeneratorFunction ? 'stream' : readOnly.includes(kind) ? 'read' : 'write',
@@ -219,8 +243,9 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S>>>(
     durable,
     timeout,
     hooks,
+    eventLog: log,
     refOn,
   };
   types.set(`${meta.url}#${stored}`, type);
-  return type;
+  return type as never;
 }

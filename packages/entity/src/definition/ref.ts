@@ -65,7 +65,9 @@ export type EntitySend<P> = {
  * A reference to the entity with one key. It is always valid, whether or not the entity is in memory. It can be sent in
  * messages, and stored by entities. Messages from one thread to one entity keep their order.
  */
-export interface EntityRef<P> {
+export interface EntityRef<P, E = unknown, V = unknown> {
+  /** @internal Exists only in the type, for `followEvents` and `followView`. */
+  readonly feedTypes?: { readonly event: E; readonly views: V };
   /** The entity's key. */
   readonly key: string;
   /**

@@ -5,6 +5,7 @@
 
 import { plainError } from '@troupe/actors';
 import type { Collection } from '../data/collection.ts';
+import { EVENT_KEYS } from '../data/event-log.ts';
 import { RESERVED } from '../data/items.ts';
 import { type Extras, escapeId, type InboxRow, pack, type Sequence, unescapeId, unpack } from '../data/record.ts';
 import { decodeValue, type RefResolver } from '../data/values.ts';
@@ -94,7 +95,7 @@ export class SetAside {
 
   /** Resolves with a page of the messages, oldest first. */
   async list(key: string, after: string, refs: RefResolver): Promise<SetAsideMessage[]> {
-    const bounds = { start: `${RESERVED}${after}\0`, limit: PAGE.limit };
+    const bounds = { start: `${RESERVED}${after}\0`, end: EVENT_KEYS.start, limit: PAGE.limit };
     const overflow = this.count > this.inRecord.size ? await this.collection?.range(bounds, false) : undefined;
     const items = [...this.inRecord, ...(overflow ?? []).map(([item, bytes]): Item => [item.slice(1), bytes])];
     const later = items.filter(([id]) => id > after).sort(([a], [b]) => (a < b ? -1 : 1));
