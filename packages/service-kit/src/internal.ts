@@ -1,4 +1,5 @@
 export { combinedPlan, openBackups } from './backup/backup-set.ts';
+export { RestoredCounters } from './backup/restored-counters.ts';
 export { fillTable } from './backup/table-backup.ts';
 export { bindHandle } from './bound-handles.ts';
 export { Caller } from './caller.ts';

@@ -61,8 +61,12 @@ export interface StateMachine<State, Command, Query, Result, Answer> {
   /** Restores a large state incrementally. No other method is called until it ends. `data` may be a view of a larger buffer. */
   restoreInTurns?(data: Uint8Array): Generator<void, State, void>;
   /**
-   * Called once when a backup is restored with `storage.restore`. Add `margin` to every counter that must never issue
-   * a value twice, such as a fencing token, because the backup lacks the values that were issued after it.
+   * Called once when a backup is restored or a group is recovered, because that state lacks the values issued since.
+   * Raise every counter that must never issue a value twice, such as a fencing token.
+   *
+   * @param margin an amount to add, which is larger for each restore of the same backup
+   * @param raise returns a counter's new value, which also exceeds those issued after restores of other backups. It is
+   * absent only if a machine that wraps this one does not pass it on.
    */
-  raiseCounters?(state: State, margin: number): void;
+  raiseCounters?(state: State, margin: number, raise?: (counter: number) => number): void;
 }

@@ -54,15 +54,16 @@ async function* pagesOf(run: BackupRun, connection: Connection): AsyncGenerator<
 
 /** Returns the plan for the store's Raft group: the strong keys, without the former ring. */
 export function controlPlan(host: ClientHost, backup: OpenBackup): RestorePlan {
-  return backup.plan(async () => {
+  const plan: RestorePlan = backup.plan(async () => {
     if (!backup.has(STRONG)) return undefined;
     const { data } = await rewriteSnapshot(host, controlMachine(), await backup.read(STRONG), (state) => {
       state.ring = null;
       state.ready = [];
-      state.revision += backup.margin;
+      state.revision = plan.counters.raise(state.revision);
     });
     return data;
   });
+  return plan;
 }
 
 /** Creates the volume of a founding member, with the keys that it owns in the first ring. */

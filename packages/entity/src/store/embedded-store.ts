@@ -71,8 +71,8 @@ export async function embeddedStore(
     storage,
     owner: `${DEFAULT_NAMES[kind]} 1`,
     restore: await tableRestore({ host, name, storage, subject }),
-    raise: (restored, margin) =>
-      restored.commit(epochsIn(restored as Table).map((epoch, shard) => [epochKey(shard), withFloat(epoch + margin)])),
+    raise: (restored, _margin, raise) =>
+      restored.commit(epochsIn(restored as Table).map((epoch, shard) => [epochKey(shard), withFloat(raise(epoch))])),
   });
   const store = new EmbeddedStore(table as Table, reopen as () => Promise<Table>, unlock, subject);
   try {

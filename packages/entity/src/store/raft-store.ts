@@ -87,8 +87,8 @@ const machine: StateMachine<EntityData, Command, Query, readonly number[], Answe
     return first;
   },
   ...pagedSnapshots(writeSnapshot, restored),
-  raiseCounters({ epochs }, margin) {
-    for (const [shard, epoch] of epochs.entries()) epochs[shard] = epoch + margin;
+  raiseCounters({ epochs }, margin, raise = (counter) => counter + margin) {
+    for (const [shard, epoch] of epochs.entries()) epochs[shard] = raise(epoch);
   },
 };
 

@@ -44,7 +44,7 @@ export async function tableRestore(target: Target): Promise<TableSource | undefi
     const record = table.get(key)?.subarray(FLOAT_BYTES);
     if (record !== undefined) await table.commit([[key, withFloat(Number.NaN, renamed(target, record))]]);
   };
-  return { file: backups.file, id: backups.id, margin: backups.margin, fill };
+  return { file: backups.file, id: backups.id, counters: backups.counters, fill };
 }
 
 function mergedTable(target: Target, backups: Separate): TableSource {
@@ -62,7 +62,7 @@ function mergedTable(target: Target, backups: Separate): TableSource {
     }
     await table.commit([[key, withFloat(Number.NaN, mergedIdentity(target, plan, ids))]]);
   };
-  return { file: plan.file, id: plan.id, margin: plan.margin, fill };
+  return { file: plan.file, id: plan.id, counters: plan.counters, fill };
 }
 
 /** Returns the initial state of a Raft group, which is the same in every process. @throws (rejects) as `openBackup` */

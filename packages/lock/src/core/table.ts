@@ -101,8 +101,8 @@ export const lockTable: StateMachine<LockTable, LockCommand, LockQuery, LockResu
     'search' in query ? list(table, query) : query.flatMap((key) => table.queues.get(key)?.[0]?.id ?? []),
   ...pagedSnapshots(writeTable, readTable),
   /** A holder may still be working, so it keeps its lock until that expires. Waiting claims have lost their callers. */
-  raiseCounters(table, margin) {
-    table.lastToken += margin;
+  raiseCounters(table, margin, raise = (counter) => counter + margin) {
+    table.lastToken = raise(table.lastToken);
     for (const queue of table.queues.values()) queue.splice(1);
   },
 };

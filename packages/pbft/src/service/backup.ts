@@ -36,7 +36,7 @@ export async function restoredRecord(
   let data = await backup.read(STATE);
   try {
     const state = machine.restore(data);
-    machine.raiseCounters?.(state, margin);
+    machine.raiseCounters?.(state, margin, backup.counters.raise);
     data = machine.snapshot(state);
   } catch (cause) {
     const message = `Cannot restore ${file}: the machine rejected its state: ${(cause as Error).message}`;

@@ -29,6 +29,7 @@ import {
 } from '../index.ts';
 import type { Backup } from './backup.ts';
 import { raftError } from './errors.ts';
+import { type PendingRaise, writePendingRaise } from './pending-raise.ts';
 import { volumes } from './store/locations.ts';
 import { isUnused, RaftStore, STORE_NAME } from './store/raft-store.ts';
 
@@ -120,11 +121,12 @@ export async function makeStores(
   open: OpenVolume | undefined,
   records: readonly RaftRecord[] = [],
   machine?: string,
+  raise?: PendingRaise,
 ): Promise<void> {
   // A custom `open` may give paths any meaning, so it gets no origin file.
   const origin = open === undefined && !('index' in begins) && begins.length > 0 ? randomSecret() : undefined;
   if (origin !== undefined) await mustBeFirst(dirname((places[0] as StoreLocation).path));
-  await createStores(places, begins, { disk: currentDisk(), open, origin, records, machine });
+  await createStores(places, begins, { disk: currentDisk(), open, origin, records, machine, raise });
 }
 
 interface NewStores {
@@ -133,16 +135,19 @@ interface NewStores {
   readonly origin?: string | undefined;
   readonly records?: readonly RaftRecord[];
   readonly machine?: string | undefined;
+  readonly raise?: PendingRaise | undefined;
 }
 
 /** Like `makeStores`, with a given origin, in a directory that may hold the stores of other members. */
 export async function createStores(
   places: readonly StoreLocation[],
   begins: Beginning,
-  { disk, open, origin, records = [], machine }: NewStores,
+  { disk, open, origin, records = [], machine, raise }: NewStores,
 ): Promise<void> {
   await volumes.on(disk).createAll(places, open, origin, async (volume, place) => {
-    const store = new RaftStore(volume.open(STORE_NAME, { create: true }));
+    const log = volume.open(STORE_NAME, { create: true });
+    if (raise !== undefined) writePendingRaise(log, raise);
+    const store = new RaftStore(log);
     if (machine !== undefined) store.runs({ version: machine, isAccepted: false });
     await writeFirst(store, place, begins, records);
   });

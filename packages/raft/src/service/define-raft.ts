@@ -13,6 +13,7 @@ import {
 } from '../index.ts';
 import { raftError } from './errors.ts';
 import { type RaftMember, raftMember } from './member.ts';
+import { counterRaiser } from './pending-raise.ts';
 import { diskStorage } from './store/disk-storage.ts';
 import { COMMAND_BYTES_MAX } from './store/raft-store.ts';
 
@@ -90,12 +91,13 @@ export function defineRaft<State, Command, Query, Result, Answer>(
     `settings.raft.commandBytesMax to be at most ${COMMAND_BYTES_MAX}`,
     commandBytesMax,
   );
+  const raiseCounters = counterRaiser(machine, sessions);
   const core = defineCore(meta, name, raftMember, {
     tickMilliseconds,
     startsAlone: true,
     memberEnded: (member): RaftRequest => ({ kind: 'member-ended', member }),
     storage: ({ options: { place, machine } }, { disk }) =>
-      place === null ? undefined : diskStorage(place, openVolume, machine, disk),
+      place === null ? undefined : diskStorage(place, openVolume, machine, disk, raiseCounters),
     machine: logMachine(machine, sessions, (message, cause) =>
       isTroupeError(cause, 'TROUPE_REFUSED') ? cause : raftError('TROUPE_RAFT_APPLY_FAILED', message, {}, cause),
     ),

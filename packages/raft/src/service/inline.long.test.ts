@@ -701,9 +701,12 @@ describe('a cluster on disk', () => {
       code: 'TROUPE_RAFT_STORE_EXISTS',
     });
     await using handle = await onDisk(newDirectory, 'Again', { a: 'main' });
-    expect(await handle.read({ kind: 'get', key: 'last' })).toMatchObject({ entry: { value: 1 }, revision: 11 });
+    const last = await handle.read({ kind: 'get', key: 'last' });
+    expect(last).toMatchObject({ entry: { value: 1 } });
+    const { revision } = last as { revision: number };
+    expect(revision).toBeGreaterThan(1e15);
     expect((await handle.join('b', { node: 'main' })).voters).toEqual(['a', 'b']);
-    expect(await handle.propose(put('new', 1))).toEqual({ kind: 'put', revision: 12 });
+    expect(await handle.propose(put('new', 1))).toEqual({ kind: 'put', revision: revision + 1 });
   });
 
   it('is compacted, backed up, restored and recovered with more data than one sync holds', async () => {

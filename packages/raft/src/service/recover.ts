@@ -31,6 +31,7 @@ import {
 import { makeStores, writeFirst } from './bootstrap.ts';
 import { raftError } from './errors.ts';
 import { mustBeAnother } from './member-options.ts';
+import { pendingRaise } from './pending-raise.ts';
 import { GroupStores } from './store/group-storage.ts';
 import { volumes } from './store/locations.ts';
 import { memberStore, RaftStore } from './store/raft-store.ts';
@@ -79,7 +80,8 @@ export interface InspectOptions {
 }
 
 /**
- * Creates a single-member cluster from a survivor's store. Start it, then `join` other members.
+ * Creates a single-member cluster from a survivor's store. Start it, then `join` other members. The first start
+ * raises the machine's counters, as a restore does. With `groupStorage`, the caller runs the machine and must do that.
  *
  * @returns a summary of the survivor's store
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_LOSS_NOT_ACCEPTED, TROUPE_RAFT_ROLE if the survivor is a
@@ -124,8 +126,10 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
     ...(snapshot === null ? [] : [{ kind: 'log-snapshot', snapshot } as const]),
     { kind: 'append', index, previousTerm, entries: [...durable.entries, alone] },
   ];
-  if (group === undefined) await makeStores([place], [self], openVolume, records, machine);
-  else await addGroup(place, group, openVolume, records, floor);
+  if (group === undefined) {
+    const raise = await pendingRaise(found.lastIndex + 1, openVolume === undefined ? directory : undefined);
+    await makeStores([place], [self], openVolume, records, machine, raise);
+  } else await addGroup(place, group, openVolume, records, floor);
   return found;
 }
 

@@ -66,7 +66,9 @@ export async function restoredSnapshot(
   if (plan === undefined || data === undefined) return undefined;
   const { file, margin } = plan;
   try {
-    return await rewriteSnapshot(host, machine, data, (state) => machine.raiseCounters?.(state, margin));
+    return await rewriteSnapshot(host, machine, data, (state) =>
+      machine.raiseCounters?.(state, margin, plan.counters.raise),
+    );
   } catch (cause) {
     const message = `Cannot restore ${file}: the machine rejected its state: ${(cause as Error).message}`;
     throw new TroupeError('TROUPE_BACKUP_MISMATCH', message, { data: { file }, cause });

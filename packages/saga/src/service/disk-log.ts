@@ -56,7 +56,8 @@ export class DiskLog implements SagaLog {
           await volume.sync();
           unsynced = 0;
         }
-        const epoch = Number(new TextDecoder().decode(await backup.read(EPOCH))) + backup.margin;
+        await backup.counters.chooseTime(host);
+        const epoch = backup.counters.raise(Number(new TextDecoder().decode(await backup.read(EPOCH))));
         store.write({ values: { [EPOCH_NAME]: new TextEncoder().encode(String(epoch)) } });
         await volume.sync();
       } finally {

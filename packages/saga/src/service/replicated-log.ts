@@ -35,8 +35,8 @@ const machine: StateMachine<SharedLog<Uint8Array>, Command, number, number | nul
     return page;
   },
   ...pagedSnapshots(writeLog, readLog),
-  raiseCounters(log, margin) {
-    log.epoch += margin;
+  raiseCounters(log, margin, raise = (counter) => counter + margin) {
+    log.epoch = raise(log.epoch);
     log.expiresAt = 0;
   },
 };

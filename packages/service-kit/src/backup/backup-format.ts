@@ -36,6 +36,8 @@ export type BackupPage = readonly [part: string, data: Uint8Array];
 
 export interface Header extends BackupSubject {
   readonly name: string;
+  /** In milliseconds since 1970. */
+  readonly createdAt?: number;
 }
 
 /** The position of a page's data in a verified file. */

@@ -4,6 +4,7 @@ import { type Disk, optionInvalid } from '@troupe/actors';
 import { serviceError } from '../errors.ts';
 import { verifyBackup } from './backup-format.ts';
 import { mustMatchBackup, OpenBackup, type RestoreOptions, RestorePlan, restoreOptionsOf } from './restore.ts';
+import { RestoredCounters } from './restored-counters.ts';
 
 /**
  * Verifies the files in a `storage.restore` that may be a list. Returns them by kind of service, in alphabetical order.
@@ -46,5 +47,9 @@ export function combinedPlan(
   const all = [...backups];
   const file = all.map((each) => each.file).join(', ');
   const margin = Math.max(...all.map((each) => each.margin));
-  return new RestorePlan({ file, margin, from: '' }, hash('sha256', all.map(({ id }) => id).join()), load);
+  const plan = new RestorePlan({ file, margin, from: '' }, hash('sha256', all.map(({ id }) => id).join()), load);
+  const newest = all
+    .map(({ counters }) => counters.source)
+    .reduce((a, b) => ((a.createdAt ?? 0) < (b.createdAt ?? 0) ? b : a));
+  return Object.assign(plan, { counters: new RestoredCounters({ ...newest, margin }) });
 }

@@ -8,13 +8,15 @@ import type { ClientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import type { StorageOption } from '../groups/placement.ts';
 import { type BackupSubject, type Contents, readPage, verifyBackup } from './backup-format.ts';
+import { MARGIN_MIN, RestoredCounters } from './restored-counters.ts';
 
 /** The long form of `storage.restore`. */
 export interface RestoreOptions {
   /** The file that `handle.backup` wrote. In a cluster, each process needs a copy. */
   readonly file: string;
   /**
-   * The amount added to fencing tokens, epochs and transaction ids. It must exceed the number issued after the backup.
+   * Fencing tokens, epochs and transaction ids continue from the time of the restore, in microseconds. A larger margin
+   * raises them further, which is necessary if the clock was ahead during an earlier restore.
    *
    * @default 1e12, which is also the minimum
    */
@@ -32,23 +34,36 @@ export interface RestoreId {
   readonly file: string;
   /** The checksum of the backup, and the margin. */
   readonly id: string;
+  /** @internal */
+  readonly counters?: RestoredCounters;
 }
 
-const MARGIN = { min: 1e12, max: 1e15 } as const;
+const MARGIN = { min: MARGIN_MIN, max: 1e15 } as const;
 
 /** The initial state of a group, which a service passes as `storage.restore` to the group that it runs on. */
 export class RestorePlan implements RestoreId {
   readonly file: string;
   readonly id: string;
-  readonly margin: number;
+  /** @internal */
+  readonly counters: RestoredCounters;
   /** Returns a snapshot of the group's members, or undefined if the group starts empty. */
   readonly load: () => Promise<Uint8Array | undefined>;
 
-  constructor({ file, margin }: Required<RestoreOptions>, checksum: string, load: RestorePlan['load']) {
+  constructor(
+    { file, margin }: Required<RestoreOptions>,
+    checksum: string,
+    load: RestorePlan['load'],
+    createdAt?: number,
+  ) {
     this.file = file;
     this.id = `${checksum}+${margin}`;
-    this.margin = margin;
+    this.counters = new RestoredCounters({ directory: dirname(file), margin, createdAt });
     this.load = load;
+  }
+
+  /** The amount to add to counters. It is final when the stores are being created. */
+  get margin(): number {
+    return this.counters.margin;
   }
 }
 
@@ -56,7 +71,8 @@ export class RestorePlan implements RestoreId {
 export class OpenBackup implements RestoreId {
   readonly file: string;
   readonly id: string;
-  readonly margin: number;
+  /** @internal */
+  readonly counters: RestoredCounters;
   readonly #disk: Disk;
   readonly #options: Required<RestoreOptions>;
   readonly #contents: Contents;
@@ -66,7 +82,12 @@ export class OpenBackup implements RestoreId {
     this.#disk = disk;
     this.#options = options;
     this.#contents = contents;
-    ({ file: this.file, id: this.id, margin: this.margin } = this.plan(async () => undefined));
+    ({ file: this.file, id: this.id, counters: this.counters } = this.plan(async () => undefined));
+  }
+
+  /** The amount to add to counters. It is final when the stores are being created. */
+  get margin(): number {
+    return this.counters.margin;
   }
 
   /** Whether the backup has a page of this part. */
@@ -93,7 +114,7 @@ export class OpenBackup implements RestoreId {
   /** Returns the plan for a group whose snapshot is a part, or the result of a function. */
   plan(source: string | RestorePlan['load']): RestorePlan {
     const load = typeof source === 'string' ? () => this.read(source) : source;
-    return new RestorePlan(this.#options, this.#contents.checksum, load);
+    return new RestorePlan(this.#options, this.#contents.checksum, load, this.#contents.header.createdAt);
   }
 }
 

@@ -47,10 +47,15 @@ export interface ServiceSettings<S extends GroupShape, Details = undefined>
   /** Returns the `details` of a member in `handle.status()`, as data. It must not change the state. */
   readonly status?: (state: S['State']) => Details;
   /**
-   * Returns a member's durable state after a restore, with `margin` added to every counter that must never issue a value
-   * twice, such as a fencing token. `durable` is undefined if the member had stored nothing at the time of the backup.
+   * Returns a member's durable state after a restore, with `raise` applied to every counter that must never issue a value
+   * twice, such as a fencing token. Adding `margin` instead orders only the restores of one backup.
+   * `durable` is undefined if the member had stored nothing at the time of the backup.
    */
-  readonly raiseCounters?: (durable: S['Durable'] | undefined, margin: number) => S['Durable'];
+  readonly raiseCounters?: (
+    durable: S['Durable'] | undefined,
+    margin: number,
+    raise: (counter: number) => number,
+  ) => S['Durable'];
 }
 
 /** The options of a service's `attach`. */
@@ -155,7 +160,9 @@ export function defineService<S extends GroupShape, Details = undefined>(
               if (restore === undefined) return;
               await restoreLog(volume, restore, self);
               if (raiseCounters !== undefined)
-                raiseRestored(volume, core as never, (durable) => raiseCounters(durable as never, restore.margin));
+                raiseRestored(volume, core as never, (durable) =>
+                  raiseCounters(durable as never, restore.margin, restore.counters.raise),
+                );
             }),
           optionsOf: (self: NodeId, storeLocation) => ({ ...options, self, nodes, storeLocation }),
           whenLoaded: (member, limit) => member.ask.request({ kind: 'status' }, limit).catch(throwFailure),

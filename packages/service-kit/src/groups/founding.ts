@@ -7,6 +7,7 @@
  * a member that is empty has lost its data.
  */
 import type { NodeId } from '@troupe/protocol';
+import { restoreTimeOf } from '../volumes/origin.ts';
 import type { Presence } from './presence.ts';
 
 /** What a member that is not running does next. */
@@ -33,8 +34,10 @@ export function nextFoundingStep(own: Presence, others: readonly Presence[]): Fo
   const missing = own.members.filter((id) => !counted.some(({ self }) => self === id));
   if (missing.length > 0) return { kind: 'wait', missing };
   if (own.phase === 'empty') return { kind: 'become-ready' };
-  // All members adopt the proposal of the first one by name.
-  return { kind: 'run', origin: counted.reduce((a, b) => (a.self < b.self ? a : b)).origin };
+  // All members adopt the proposal of the first one by name. In a restore, the clock that is furthest ahead comes first.
+  const timeOf = ({ origin }: Presence): number => restoreTimeOf(origin) ?? 0;
+  const latest = counted.filter((each) => timeOf(each) === Math.max(...counted.map(timeOf)));
+  return { kind: 'run', origin: latest.reduce((a, b) => (a.self < b.self ? a : b)).origin };
 }
 
 export function haveSameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {

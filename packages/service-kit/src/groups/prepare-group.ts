@@ -1,12 +1,13 @@
 /** The checks and the creation of stores that come before any member of a group is spawned. */
 import { actorError, optionInvalid } from '@troupe/actors';
+import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
 import { holdsOtherData, type RestoreId, unfinishedRestore } from '../backup/restore.ts';
 import type { ClientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import { watchFounding } from '../monitoring/service-monitor.ts';
 import { locationOf, type OpenVolume, type StoreLocation } from '../volumes/location.ts';
-import { newOrigin, readOrigin, restoreOf } from '../volumes/origin.ts';
+import { newOrigin, readOrigin, restoreOf, restoreTimeOf } from '../volumes/origin.ts';
 import { logCreated, storesIn } from '../volumes/store-directory.ts';
 import type { Volumes } from '../volumes/volumes.ts';
 import { type Creation, readMarker, removeMarker, writeMarker } from './creation-marker.ts';
@@ -273,7 +274,11 @@ class Preparation implements PreparedGroup {
   async #begin(location: StoreLocation): Promise<Creation> {
     // A mistyped node must fail the start before it becomes a stored member.
     for (const node of this.#plan.placement.local.values()) this.#host.isUp(node);
-    const origin = newOrigin(this.#host.randomId(), this.#plan.restore?.id);
+    const { restore, placement } = this.#plan;
+    // Release 0.2 ignores the time, and would begin with other counters.
+    const isTimed = !placement.isClustered || clusterSupports(this.#host.owner, '0.3');
+    const time = isTimed ? await restore?.counters?.chooseTime(this.#host) : undefined;
+    const origin = newOrigin(this.#host.randomId(), restore?.id, time);
     const creation = { group: this.#plan.group, members: this.#plan.placement.members, origin };
     await writeMarker(this.#host.disk, location, creation);
     return creation;
@@ -291,6 +296,8 @@ class Preparation implements PreparedGroup {
         });
       await this.#host.disk.remove(location.path);
     }
+    const counters = this.#plan.restore?.counters;
+    if (counters !== undefined) counters.time = restoreTimeOf(origin);
     await this.#plan.createStores(locations, origin, this.#plan.volumes);
     await removeMarker(this.#host.disk, locations[0] as StoreLocation);
     logCreated(this.#host, this.#plan, this.#directory as string);

@@ -3,6 +3,7 @@ import type { Table } from '@troupe/actors/host';
 import { TroupeError } from '@troupe/protocol';
 import { isStray } from '@troupe/storage/internal';
 import { OpenBackup, placeRestored, type RestoreId } from '../backup/restore.ts';
+import type { RestoredCounters } from '../backup/restored-counters.ts';
 import { CopyableTable, fillTable } from '../backup/table-backup.ts';
 import type { ClientHost } from '../client-host.ts';
 import { checkRestore, type DirectoryPlan, logCreated, mayNotCreate, RESTORED } from './store-directory.ts';
@@ -21,7 +22,7 @@ export interface LockedTable {
 
 /** @internal The initial rows of a table, if they do not come from a single backup. */
 export interface TableSource extends RestoreId {
-  readonly margin: number;
+  readonly counters: RestoredCounters;
   fill(table: Table): Promise<void>;
 }
 
@@ -29,7 +30,7 @@ interface TablePlan extends Pick<DirectoryPlan, 'protocol' | 'group' | 'storage'
   readonly owner: string;
   readonly restore?: OpenBackup | TableSource | undefined;
   /** Raises the epochs in a restored table. */
-  readonly raise?: (table: Table, margin: number) => Promise<void>;
+  readonly raise?: (table: Table, margin: number, raise: (counter: number) => number) => Promise<void>;
 }
 
 /**
@@ -84,7 +85,9 @@ async function restoreTable(
       const table = await disk.openTable({ path: staging, owner: plan.owner });
       try {
         await (backup instanceof OpenBackup ? fillTable(table, backup) : backup.fill(table));
-        await plan.raise?.(table, backup.margin);
+        const { counters } = backup;
+        await counters.chooseTime(host);
+        await plan.raise?.(table, counters.margin, counters.raise);
       } finally {
         await table.close();
       }

@@ -9,12 +9,16 @@ import { currentDisk } from './current-disk.ts';
 import { readText } from './durable-file.ts';
 import type { StoreLocation } from './location.ts';
 
-/** Returns a new origin. That of a restored cluster ends with the id of its restore. */
-export const newOrigin = (random: string, restore: string | undefined): string =>
-  restore === undefined ? random : `${random}@${restore}`;
+/** Returns a new origin. That of a restored cluster ends with the id and the time of its restore. */
+export const newOrigin = (random: string, restore: string | undefined, time?: number): string =>
+  [random, restore, time].filter((part) => part !== undefined).join('@');
 
 /** Returns the id of the restore that has created a cluster, if one has. */
 export const restoreOf = (origin: string | undefined): string | undefined => origin?.split('@')[1];
+
+/** Returns the time of that restore. Release 0.2 recorded none. */
+export const restoreTimeOf = (origin: string | undefined): number | undefined =>
+  Number(origin?.split('@')[2]) || undefined;
 
 const fileOf = ({ path }: StoreLocation): string => join(path, 'origin');
 

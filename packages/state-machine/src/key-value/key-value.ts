@@ -60,9 +60,9 @@ export function keyValue(
     apply,
     query: (state, query) => answerQuery(state, query, all),
     ...pagedSnapshots(snapshotOf, (data) => restored(data, all), { apply }),
-    raiseCounters(state, margin) {
-      state.revision += margin;
-      state.leases.granted += margin;
+    raiseCounters(state, margin, raise = (counter) => counter + margin) {
+      state.revision = raise(state.revision);
+      state.leases.granted = raise(state.leases.granted);
       state.changes.skipTo(state.revision);
     },
   };

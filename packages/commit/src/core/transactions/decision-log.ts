@@ -106,7 +106,7 @@ export const decisionLog: StateMachine<
       );
     return { next, open: new Map(open), recent: new Map(recent) };
   },
-  raiseCounters(state, margin) {
-    state.next += margin;
+  raiseCounters(state, margin, raise = (counter) => counter + margin) {
+    state.next = raise(state.next);
   },
 };

@@ -3,6 +3,7 @@ import type { CoreStorage, Disk } from '@troupe/actors';
 import { type OpenVolume, type StoreLocation, volumeStorage } from '@troupe/service-kit';
 import { raftError } from '../errors.ts';
 import type { MachineMark, RaftMember } from '../member.ts';
+import type { RaiseCounters } from '../pending-raise.ts';
 import { volumes } from './locations.ts';
 import { memberStore, RaftStore } from './raft-store.ts';
 
@@ -12,20 +13,26 @@ export function diskStorage(
   open: OpenVolume | undefined,
   machine?: MachineMark,
   disk?: Disk,
+  raiseCounters?: RaiseCounters,
 ): CoreStorage<RaftMember> {
   let isLoaded = false;
   return volumeStorage(volumes.on(disk), place, open, (volume) => {
-    const records = new RaftStore(memberStore(volume));
+    const store = memberStore(volume);
+    const records = new RaftStore(store);
     // After a reopen, the version that `load` wrote may have been lost with the failed sync.
     if (isLoaded && machine !== undefined) records.runs(machine);
     return {
-      load() {
+      async load() {
         const durable = records.load();
         const { cluster, self } = durable;
         if (cluster === place.cluster && self === place.self) {
           if (machine !== undefined) records.runs(machine);
           isLoaded = true;
-          return durable;
+          const snapshot = raiseCounters?.(store, durable);
+          if (snapshot === undefined) return durable;
+          await records.writeAll([{ kind: 'log-snapshot', snapshot }]);
+          await volume.sync();
+          return { ...durable, snapshot, entries: [] };
         }
         throw raftError(
           'TROUPE_RAFT_FOREIGN_STORE',
