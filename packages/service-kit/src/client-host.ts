@@ -251,6 +251,11 @@ export class ClientHost implements Scheduler {
     return isRef(ref) && this.kernel.nodes.isRemote(ref.nodeIndex);
   }
 
+  /** @internal The name of the process that runs an actor, or undefined outside a cluster. */
+  processOf(ref: Ref<unknown>): string | undefined {
+    return isRef(ref) ? this.kernel.nodes.remote?.processOf(ref.nodeIndex) : undefined;
+  }
+
   /** Like `isUp`, for the node of an actor in any process. */
   isNodeUp(ref: Ref<unknown>): boolean {
     return isRef(ref) && this.isRemote(ref) ? this.kernel.isUp(ref.nodeIndex) : this.isUp(ref.node);

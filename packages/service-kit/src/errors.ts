@@ -15,6 +15,8 @@ export const SERVICE_ERRORS = {
     'A group across processes could not be created, because the processes in data.missing did not start it in time. Start all listed processes. Later starts do not wait for the others.',
   TROUPE_GROUP_MISMATCH:
     'The list of members differs from that of another process, of an interrupted first start, or of the stored group. Nothing was started. Use the same list everywhere, and change the members of a running group through its handle.',
+  TROUPE_GROUP_STORE_OUTDATED:
+    'A member’s store is an older copy, such as a volume snapshot, and may have forgotten votes and acknowledged writes. The member does not run. Mount the current store, or replace the member as after a lost disk.',
   TROUPE_RESTORE_MISMATCH:
     'The directory holds other data or an unfinished restore, or another process restores something else. Nothing was overwritten. Restore into empty directories, with the same storage.restore in every process.',
   TROUPE_SERVICE_CANCELLED: 'The call’s signal aborted. The call had no effect.',

@@ -15,6 +15,8 @@ import { type FoundingStep, haveSameMembers, nextFoundingStep } from './founding
 import type { GroupName } from './member-actors.ts';
 import type { Placement, StorageOption } from './placement.ts';
 import { announce, askPresences, type Presence } from './presence.ts';
+import { foreignStore } from './record-errors.ts';
+import { RecordKeeper, type RecordOptions } from './record-keeper.ts';
 
 /** The argument of `prepareGroup`. */
 export interface GroupPlan extends GroupName {
@@ -25,6 +27,8 @@ export interface GroupPlan extends GroupName {
   readonly openVolume?: OpenVolume | undefined;
   /** The verified `storage.restore`, from which `createStores` fills the stores. */
   readonly restore?: RestoreId | undefined;
+  /** @internal Makes the members keep a record of the group, and checks them against it. */
+  readonly record?: RecordOptions | undefined;
   /** Creates the stores of a new group with `volumes.createAll`. These `volumes` are on the host's disk. */
   readonly createStores: (
     locations: readonly StoreLocation[],
@@ -35,6 +39,8 @@ export interface GroupPlan extends GroupName {
 
 /** A group whose local members can be spawned. Dispose of it when they have stopped. */
 export interface PreparedGroup extends AsyncDisposable {
+  /** @internal The caller must not start a member that it rejects. */
+  readonly record: RecordKeeper;
   /** Returns the location of a member's store, or null for a group in memory. */
   locate(self: NodeId): StoreLocation | null;
   /** Returns the origin to write into the store of a member that joins, if the group has one. */
@@ -71,6 +77,7 @@ export async function prepareGroup(host: ClientHost, plan: GroupPlan): Promise<P
 }
 
 class Preparation implements PreparedGroup {
+  readonly record: RecordKeeper;
   readonly #host: ClientHost;
   readonly #plan: GroupPlan;
   readonly #directory: string | null;
@@ -94,6 +101,8 @@ class Preparation implements PreparedGroup {
     // Resolve the path now, because the working directory may change before a member restarts or joins.
     if (storage === 'memory') this.#directory = null;
     else this.#directory = openVolume === undefined ? host.disk.resolve(storage.directory) : storage.directory;
+    const locate = (self: NodeId) => (openVolume === undefined ? this.locate(self) : null);
+    this.record = new RecordKeeper(host, { ...plan, ...plan.record, locate, errors: plan.volumes.errors });
   }
 
   locate(self: NodeId): StoreLocation | null {
@@ -109,10 +118,19 @@ class Preparation implements PreparedGroup {
     const { placement } = this.#plan;
     if (!placement.isClustered || this.#announcements.length > 0) return;
     const presence = this.#presence(self, 'running', await this.originForJoin());
-    this.#announcements.push(await announce(this.#host, () => presence));
+    await this.#announce(() => presence);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    await this.record.close();
+    await this.#withdraw();
+  }
+
+  async #announce(describe: () => Presence): Promise<void> {
+    this.#announcements.push(await announce(this.#host, describe, this.#plan.record && this.record));
+  }
+
+  async #withdraw(): Promise<void> {
     if (!this.#host.isEnded) await Promise.all(this.#announcements.splice(0).map((ref) => ref[Symbol.asyncDispose]()));
   }
 
@@ -133,6 +151,7 @@ class Preparation implements PreparedGroup {
     } else await this.#keepCreated(locations);
     this.#origin = await volumes.commonOrigin(locations);
     this.#mustBeRestored(this.#origin);
+    await this.#checkRecord();
   }
 
   async inCluster(): Promise<void> {
@@ -144,17 +163,21 @@ class Preparation implements PreparedGroup {
     // The member reports its missing store when it starts.
     if (own.phase === 'empty' && !(this.#mayCreate && own.members.includes(self))) return;
     if (own.phase === 'running') this.#mustBeRestored(own.origin);
-    this.#announcements.push(await announce(this.#host, () => own));
-    if (own.phase === 'running') await this.#mustShareOrigin(own);
+    await this.#announce(() => own);
+    if (own.phase === 'running') await Promise.all([this.#mustShareOrigin(own), this.#checkRecord()]);
     const waitFor = this.#waiter();
     while (own.phase !== 'running') {
       const step = await this.#nextStep(own);
       // The caller adds this member to the running group.
-      if (step.kind === 'lost') return await this[Symbol.asyncDispose]();
+      if (step.kind === 'lost') return await this.#withdraw();
       if (step.kind === 'wait') await waitFor(step.missing);
       else own = await this.#advance(self, step);
     }
     this.#origin = own.origin;
+  }
+
+  async #checkRecord(): Promise<void> {
+    if (this.#plan.record !== undefined) await this.record.check([...this.#plan.placement.local.keys()]);
   }
 
   /** Asks the other processes. It returns `lost` only if this member may join. */
@@ -165,6 +188,8 @@ class Preparation implements PreparedGroup {
     if (step.kind === 'lost' && !this.#mayJoin) throw this.#lost(own.self, step.running);
     if (step.kind === 'mismatch') throw this.#mismatch(`process '${step.other.self}'`, step.other.members);
     if (!others.some(({ phase }) => phase === 'running')) this.#mustRestoreAlike(others);
+    // Founders are compared once all have answered, so that only the process that differs is rejected.
+    if (step.kind === 'become-ready' || step.kind === 'run') this.record.mustShareMachine(machinesOf(others));
     return step;
   }
 
@@ -308,13 +333,9 @@ class Preparation implements PreparedGroup {
     const foreign = (await this.#others()).filter(
       (other) => other.phase === 'running' && origin !== undefined && (other.origin ?? origin) !== origin,
     );
-    if (foreign.length === 0) return;
-    const others = foreign.map((other) => other.self);
-    throw new TroupeError(
-      this.#plan.volumes.errors.foreign,
-      `The store at ${this.locate(self)?.path} was created separately from the stores of ${others.join(', ')}, which are running. It was not started. Check the path and the mount.`,
-      { data: { groups: [[self], others] } },
-    );
+    const others = [...new Set(foreign.map((other) => other.self))];
+    if (others.length > (this.#plan.record?.faults ?? 0))
+      throw foreignStore(this.#plan.volumes.errors, this.locate(self) as StoreLocation, others);
   }
 
   async #others(): Promise<Presence[]> {
@@ -362,6 +383,12 @@ class Preparation implements PreparedGroup {
       { group, members: placement.members, theirs },
     );
   }
+}
+
+function machinesOf(others: readonly Presence[]): Map<NodeId, string> {
+  return new Map(
+    others.flatMap(({ self, record }) => (typeof record?.machine === 'string' ? [[self, record.machine]] : [])),
+  );
 }
 
 function incomplete(group: string, missing: readonly NodeId[]): Error {

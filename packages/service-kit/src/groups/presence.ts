@@ -4,7 +4,8 @@
  */
 import { type CoreProtocol, defineActor, memberName, type Ref, type RefOf } from '@troupe/actors';
 import type { CoreShape, NodeId } from '@troupe/protocol';
-import { type ClientHost, clientHost } from '../client-host.ts';
+import { type Cancel, type ClientHost, clientHost } from '../client-host.ts';
+import { isReport, type RecordReport } from './group-record.ts';
 import { type GroupName, spawnReachable } from './member-actors.ts';
 
 /**
@@ -23,24 +24,44 @@ export interface Presence extends GroupName {
   readonly origin: string | undefined;
   /** Identifies the backup from which the member is to be created. */
   readonly restore?: string;
+  /** Absent if the service or its release keeps no record of the group. */
+  readonly record?: RecordReport;
 }
+
+/** The argument of `describe`, which earlier releases ignore. */
+type SentRecord = GroupName & { readonly record: RecordReport };
+
+/** @internal The part of a `RecordKeeper` that answers other processes. */
+export interface RecordSource {
+  readonly report: RecordReport;
+  receive(report: RecordReport): Promise<void>;
+}
+
+export type PresenceRef = RefOf<typeof GroupPresence>;
 
 const KEY = 'troupe/groups';
 /** The fields of a member's status that operators see, if its protocol has them. */
 const SHOWN = ['role', 'leader', 'term', 'view', 'keys', 'hints', 'commitIndex', 'lastExecuted'];
-/** Shorter than `ASK`, because `describe` waits behind `status`. */
+/** Shorter than `ASK_TIMEOUT`, because `describe` waits behind `status`. */
 const STATUS_ASK = { timeout: 500 } as const;
-const ASK = { timeout: 1_000 } as const;
+const ASK_TIMEOUT = 1_000;
 
 /** The source of each actor's answer. It is not in the actor's state, so that no message can change it. */
-const sources = new WeakMap<object, () => Presence>();
+const sources = new WeakMap<object, { describe(): Presence; readonly record: RecordSource | undefined }>();
 
 export const GroupPresence = defineActor(import.meta, 'GroupPresence', {
   init: (_group: string) => ({}),
   on: {
-    describe: (_state, _: undefined, ctx): Presence | undefined => sources.get(ctx.self)?.(),
+    async describe(_state, sent: SentRecord | undefined, ctx): Promise<Presence | undefined> {
+      const source = sources.get(ctx.self);
+      if (source?.record === undefined) return source?.describe();
+      const { protocol, group } = source.describe();
+      if (sent?.protocol === protocol && sent.group === group && isReport(sent.record))
+        await source.record.receive(sent.record);
+      return { ...source.describe(), record: source.record.report };
+    },
     async status(_state, _: undefined, ctx) {
-      const own = sources.get(ctx.self)?.();
+      const own = sources.get(ctx.self)?.describe();
       if (own === undefined) return [];
       const status = own.phase === 'running' ? await statusOf(clientHost(ctx), own) : { role: 'creating' };
       return [{ protocol: own.protocol, name: own.group, member: own.self, status }];
@@ -49,23 +70,53 @@ export const GroupPresence = defineActor(import.meta, 'GroupPresence', {
 });
 
 /** Answers other processes with the current result of `describe`, until the returned object is disposed. */
-export async function announce(host: ClientHost, describe: () => Presence): Promise<AsyncDisposable> {
+export async function announce(
+  host: ClientHost,
+  describe: () => Presence,
+  record?: RecordSource,
+): Promise<AsyncDisposable> {
   const ref = await spawnReachable(host, GroupPresence, describe().group, { offer: KEY });
-  sources.set(ref, describe);
+  sources.set(ref, { describe, record });
   return ref;
 }
 
 /** Shows a running member in `troupe cluster status`, for a group that does not use `prepareGroup`. */
-export function listMember(host: ClientHost, name: GroupName, self: NodeId): Promise<AsyncDisposable> {
-  return announce(host, () => ({ ...name, self, members: [self], phase: 'running', origin: undefined }));
+export function listMember(
+  host: ClientHost,
+  name: GroupName,
+  self: NodeId,
+  record?: RecordSource,
+): Promise<AsyncDisposable> {
+  return announce(host, () => ({ ...name, self, members: [self], phase: 'running', origin: undefined }), record);
 }
 
 /** Asks every process for its groups. Processes that do not answer in time are left out. */
 export async function askPresences(host: ClientHost): Promise<Presence[]> {
-  const refs = (await host.find(KEY)) as readonly RefOf<typeof GroupPresence>[];
-  const ask = async (ref: RefOf<typeof GroupPresence>) => await host.detached(() => ref.ask.describe(undefined, ASK));
-  const answers = await Promise.all(refs.map((ref) => ask(ref).catch(() => undefined)));
+  const answers = await Promise.all((await findPresences(host)).map((ref) => askPresence(host, ref)));
   return answers.filter((answer) => answer !== undefined);
+}
+
+export async function findPresences(host: ClientHost): Promise<readonly PresenceRef[]> {
+  return (await host.find(KEY)) as readonly PresenceRef[];
+}
+
+export function watchPresences(host: ClientHost, listener: (refs: readonly PresenceRef[]) => unknown): Cancel {
+  return host.watch(KEY, (refs) => void listener(refs as readonly PresenceRef[]));
+}
+
+/** Returns undefined if the process does not answer in time, or if its answer is malformed or names another process. */
+export async function askPresence(
+  host: ClientHost,
+  ref: PresenceRef,
+  sent?: SentRecord,
+  timeout = ASK_TIMEOUT,
+): Promise<Presence | undefined> {
+  try {
+    const answer = await host.detached(() => ref.ask.describe(sent, { timeout }));
+    return Array.isArray(answer?.members) && answer.self === host.processOf(ref) ? answer : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 async function statusOf(host: ClientHost, { group, self }: Presence): Promise<Record<string, string | number>> {

@@ -1,11 +1,12 @@
 import type { CoreDefinition, CoreProtocol, CoreStart, GroupShape, OwnedRef } from '@troupe/actors';
-import { isTroupeError, type NodeId } from '@troupe/protocol';
+import { assertDefined, isTroupeError, type NodeId } from '@troupe/protocol';
 import { unwrapRejection } from '../ask-member.ts';
 import type { Lifetime } from '../lifetime.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import { readMarker } from './creation-marker.ts';
 import { spawnMember } from './member-actors.ts';
 import { type GroupPlan, prepareGroup } from './prepare-group.ts';
+import type { RecordKeeper } from './record-keeper.ts';
 import { warnOfUnusedStores } from './unused-stores.ts';
 
 /** The argument of `startMembers`. */
@@ -21,6 +22,15 @@ export interface MembersPlan<S extends GroupShape> extends GroupPlan {
   readonly canRunWith?: (running: readonly NodeId[]) => boolean;
   /** Asks a member something that it answers once its store is loaded, without the help of other members. */
   readonly whenLoaded: (member: OwnedRef<CoreProtocol<S>>, options: { readonly timeout: number }) => Promise<unknown>;
+  /** @internal With `record`, returns a number that changes when the member stores something. */
+  readonly positionOf?: (member: OwnedRef<CoreProtocol<S>>) => Promise<number>;
+}
+
+const records = new WeakMap<Lifetime, RecordKeeper>();
+
+/** Returns the record of the group that `startMembers` has started in this lifetime. */
+export function recordOf(lifetime: Lifetime): RecordKeeper {
+  return assertDefined(records.get(lifetime), 'a group that startMembers has started');
 }
 
 /** How long a member may take to load its store. @units milliseconds */
@@ -37,7 +47,7 @@ export async function startMembers<S extends GroupShape>(
   plan: MembersPlan<S>,
 ): Promise<Map<NodeId, OwnedRef<CoreProtocol<S>>>> {
   const { host } = lifetime;
-  const { protocol, group, placement, definition, subscriber } = plan;
+  const { protocol, group, placement, definition, subscriber, positionOf } = plan;
   await warnOfUnusedStores(host, plan);
   const prepared = lifetime.own(await prepareGroup(host, plan));
   const spawned = new Map<NodeId, AsyncDisposable>();
@@ -46,7 +56,11 @@ export async function startMembers<S extends GroupShape>(
     [Symbol.asyncDispose]: async () =>
       void (await Promise.all([...spawned.values()].map((ref) => ref[Symbol.asyncDispose]()))),
   });
+  const { record } = prepared;
+  records.set(lifetime, record);
+  lifetime.defer(() => record.close());
   const starting = [...placement.local].map(async ([self, node]) => {
+    record.mustMatch(self);
     const start = { group, options: plan.optionsOf(self, prepared.locate(self)), ...(subscriber && { subscriber }) };
     const where = { protocol, node, isClustered: placement.isClustered };
     const ref = await spawnMember(host, definition, start, where);
@@ -54,6 +68,11 @@ export async function startMembers<S extends GroupShape>(
     await host
       .detached(() => plan.whenLoaded(ref, LOAD))
       .catch((error: unknown) => Promise.reject(unwrapRejection(error)));
+    if (plan.record !== undefined) {
+      const position = positionOf && (async () => await positionOf(ref));
+      await record.started(self, { stop: async () => await ref[Symbol.asyncDispose](), position });
+      record.mustMatch(self);
+    }
     return [self, ref] as const;
   });
   // A member that is still spawning when another fails would be left running.
@@ -63,7 +82,12 @@ export async function startMembers<S extends GroupShape>(
   if (errors.length === 0) return running;
   const first = prepared.locate(placement.members.toSorted()[0] as NodeId);
   if (first === null || placement.isClustered || plan.canRunWith?.([...running.keys()]) !== true) throw errors[0];
-  const lostCodes = [plan.volumes.errors.missing, 'TROUPE_STORAGE_CORRUPT', 'TROUPE_STORAGE_TRUNCATED'] as const;
+  const lostCodes = [
+    plan.volumes.errors.missing,
+    'TROUPE_GROUP_STORE_OUTDATED',
+    'TROUPE_STORAGE_CORRUPT',
+    'TROUPE_STORAGE_TRUNCATED',
+  ] as const;
   for (const error of errors) if (!lostCodes.some((code) => isTroupeError(error, code))) throw error;
   // The stores of an unfinished creation must not run, because a later start would create them again.
   if ((await readMarker(host.disk, first)) !== undefined) throw errors[0];

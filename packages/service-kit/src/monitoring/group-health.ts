@@ -6,6 +6,7 @@
  */
 import type { GroupHealth, HealthState } from '@troupe/actors';
 import type { Findings } from '@troupe/actors/host';
+import type { ClientHost } from '../client-host.ts';
 
 /** One member of a group, in terms that all protocols share. */
 export interface MemberView {
@@ -18,6 +19,8 @@ export interface MemberView {
   readonly lag?: number | undefined;
   /** Whether it has started recently, and has not caught up with the group yet. */
   readonly isCatchingUp?: boolean;
+  /** Whether it answers, but does not store what the group has committed. */
+  readonly isBehind?: boolean;
 }
 
 /** A group as one process sees it. */
@@ -27,6 +30,10 @@ export interface GroupView extends Pick<GroupHealth, 'isClustered'> {
   readonly quorum?: number | undefined;
   /** Null during an election. Undefined if the protocol has no leader. */
   readonly leader?: string | null | undefined;
+  /** Members that should be voters, whether or not `members` has them. */
+  readonly intended?: readonly string[] | undefined;
+  /** Whether a group of several processes is degraded if its quorum needs all of them. */
+  readonly mustSurviveLoss?: boolean;
   /** Another problem that degrades the group. */
   readonly problem?: string | undefined;
 }
@@ -54,6 +61,28 @@ export function catchesUp(): (id: string, isFollowing: boolean, lag: number) => 
     if (isFollowing && lag <= LAG_MAX) done.add(id);
     return !done.has(id);
   };
+}
+
+/**
+ * Returns the members that do not reach a goal within the timeout. A follower always trails a busy leader, so one look
+ * cannot tell whether it is stuck. The goal is what the leader had committed when the check began.
+ */
+export async function membersBehind<Id extends string>(
+  host: Pick<ClientHost, 'now' | 'sleep'>,
+  members: readonly Id[],
+  timeout: number,
+  hasReachedGoal: (id: Id, timeout: number) => Promise<boolean>,
+): Promise<Set<Id>> {
+  const deadline = host.now() + timeout;
+  const behind = new Set(members);
+  const poll = async (id: Id): Promise<void> => {
+    for (let pause = 5; host.now() < deadline; pause *= 2) {
+      if (await hasReachedGoal(id, Math.ceil(deadline - host.now()))) return void behind.delete(id);
+      await host.sleep(Math.max(1, Math.min(pause, Math.ceil((deadline - host.now()) / 2))));
+    }
+  };
+  await Promise.allSettled(members.map(poll));
+  return behind;
 }
 
 /** Returns the health and the replication lag of a group. Across processes, a member is named after its process. */
@@ -97,6 +126,19 @@ function assess(view: GroupView, group: GroupHealth, self: string | undefined): 
   if (leader === null) return ['degraded', `The group has no leader, and ${count}.${without}`];
   if (own?.isCatchingUp === true) return ['not-ready', 'The member of this process is catching up with the group.'];
   const summary = `${leader === undefined ? '' : `The leader is ${leader}, and `}${count}.${without}`;
-  if (view.problem !== undefined) return ['degraded', `${view.problem} ${summary}`];
+  const problem = view.problem ?? weaknessOf(view, group);
+  if (problem !== undefined) return ['degraded', `${problem} ${summary}`];
   return [down.length === 0 ? 'ok' : 'degraded', summary];
+}
+
+/** Returns why a group tolerates fewer failures than its available members suggest. */
+function weaknessOf(view: GroupView, { members: voters, quorum, isClustered }: GroupHealth): string | undefined {
+  const missing = view.intended?.filter((id) => !voters.includes(id)) ?? [];
+  if (missing.length > 0)
+    return `The group has fewer members than intended: it lacks ${missing.join(', ')}. Repeat the member change, or call removeMember.`;
+  const behind = view.members.filter((each) => each.problem === undefined && (each.isBehind || each.isCatchingUp));
+  if (behind.length > 0) return `These members are behind the group: ${behind.map(({ id }) => id).join(', ')}.`;
+  if (view.mustSurviveLoss && isClustered && voters.length > 1 && voters.length === quorum)
+    return `The group needs all of its ${quorum} members, so it cannot survive the loss of one. Add a member.`;
+  return undefined;
 }

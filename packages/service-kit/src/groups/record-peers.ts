@@ -1,0 +1,42 @@
+/** The reports of a group's other processes, which travel in the requests and replies of their presence actors. */
+import type { NodeId } from '@troupe/protocol';
+import type { ClientHost } from '../client-host.ts';
+import { isReport, type RecordReport } from './group-record.ts';
+import type { GroupName } from './member-actors.ts';
+import { askPresence, findPresences, type PresenceRef } from './presence.ts';
+
+/** Receives the report of a process, or undefined if its release keeps no record. */
+export type ReportListener = (process: NodeId, report: RecordReport | undefined) => void;
+
+export class RecordPeers {
+  readonly #host: ClientHost;
+  readonly #name: GroupName;
+  /** Whether each presence that has answered belongs to this group. */
+  readonly #isPeer = new WeakMap<PresenceRef, boolean>();
+
+  constructor(host: ClientHost, name: GroupName) {
+    this.#host = host;
+    this.#name = name;
+  }
+
+  /** Whether some of these presences have never answered. */
+  hasNew(refs: readonly PresenceRef[]): boolean {
+    return refs.some((ref) => this.#host.isRemote(ref) && !this.#isPeer.has(ref));
+  }
+
+  /** Sends a report to the group's processes and collects theirs. Returns whether all have answered. Never rejects. */
+  async exchange(record: RecordReport | undefined, timeout: number, listener: ReportListener): Promise<boolean> {
+    const { protocol, group } = this.#name;
+    const ask = async (ref: PresenceRef): Promise<boolean> => {
+      const answer = await askPresence(this.#host, ref, record && { protocol, group, record }, timeout);
+      if (answer === undefined) return false;
+      const isPeer = answer.protocol === protocol && answer.group === group;
+      this.#isPeer.set(ref, isPeer);
+      const isValid = isReport(answer.record) && answer.record.self === answer.self;
+      if (isPeer && (isValid || answer.record === undefined)) listener(answer.self, answer.record);
+      return true;
+    };
+    const refs = await findPresences(this.#host).catch(() => []);
+    return (await Promise.all(refs.filter((ref) => this.#isPeer.get(ref) !== false).map(ask))).every(Boolean);
+  }
+}
