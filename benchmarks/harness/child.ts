@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { loadSubject } from '../subjects/registry.ts';
 import { findWorkload } from '../workloads/suites.ts';
 import type { SuiteName } from '../workloads/workload.ts';
-import { type Effort, measure } from './measure.ts';
+import { type Effort, FULL, measure } from './measure.ts';
 import type { Report } from './runner.ts';
 
 const CLOSE_MILLISECONDS = 2_000;
@@ -18,8 +18,9 @@ async function job(): Promise<Report> {
   const prepare = subject.suites[suite]?.[workloadName];
   if (prepare === undefined)
     throw new Error(`Subject ${subjectName} does not implement the workload ${suite}/${workloadName}`);
-  const bench = await prepare();
-  const outcomes = await measure(bench, findWorkload(suite, workloadName), JSON.parse(effortText) as Effort, turn);
+  const effort = JSON.parse(effortText) as Effort;
+  const bench = await prepare({ isQuick: effort.samples < FULL.samples });
+  const outcomes = await measure(bench, findWorkload(suite, workloadName), effort, turn);
   await Promise.race([bench.close?.(), new Promise((resolve) => setTimeout(resolve, CLOSE_MILLISECONDS).unref())]);
   return { type: 'outcomes', outcomes };
 }

@@ -2,7 +2,7 @@ import type { Bench } from '../harness/outcome.ts';
 import type { SuiteName } from '../workloads/workload.ts';
 
 /** Prepares a workload. Called in a separate process for each workload. */
-export type Prepare = () => Bench | Promise<Bench>;
+export type Prepare = (run?: { readonly isQuick: boolean }) => Bench | Promise<Bench>;
 
 /**
  * Something that is measured: Troupe, a peer, or a limit (a prototype that shows what the machine allows,

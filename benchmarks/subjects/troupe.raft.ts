@@ -14,6 +14,7 @@ import { askBench } from '../workloads/round-trips.ts';
 import { scratch } from '../workloads/storage.ts';
 import { tallyBench } from '../workloads/tally-machine.ts';
 import type { Prepare } from './subject.ts';
+import { backups } from './troupe.raft.backup.ts';
 import { idleGroups } from './troupe.raft.groups.ts';
 import { BenchStore, BenchTally, Hog, SyncClock } from './troupe.raft.store.ts';
 
@@ -27,6 +28,7 @@ export const raft: Readonly<Record<string, Prepare>> = {
   'fail-over': failOver,
   'fail-over-hung': failOverHung,
   'idle-groups': idleGroups,
+  'backup-memory': backups,
 };
 
 const NODES = ['n1', 'n2', 'n3'];

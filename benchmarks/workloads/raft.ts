@@ -14,6 +14,8 @@ export const HANG_MILLISECONDS: number = 6 * ELECTION_TIMEOUT_MILLISECONDS;
 /** The timeouts of idle groups, which are etcd's defaults. */
 export const IDLE_ELECTION_TIMEOUT_MILLISECONDS = 1_000;
 export const IDLE_HEARTBEAT_MILLISECONDS = 100;
+/** The store that is backed up. */
+export const BACKUP = { megabytes: 300, quickMegabytes: 20, valueBytes: 2_000 } as const;
 /** The number of replication rounds needed for V8 to finish optimizing the replication path. */
 const WARM_ROUNDS = 20_000;
 
@@ -81,6 +83,13 @@ export const RAFT: readonly Workload[] = [
     about: `The CPU use and message rate of ${GROUPS} idle groups on three nodes, with a heartbeat every ${IDLE_HEARTBEAT_MILLISECONDS} ms.`,
     results: [cost('idle-groups', '% of a core'), cost('idle-groups-messages', 'messages/s')],
     count: GROUPS,
+    fixed: true,
+  },
+  {
+    name: 'backup-memory',
+    about: `The peak resident memory of a process during a backup, over the size of its data: ${BACKUP.megabytes} MB in values of ${BACKUP.valueBytes} bytes. One thread runs the only member, on disk, and writes the file. Also reports that thread's longest stall, and its ratio to the longest stall with a tenth of the data.`,
+    results: [cost('backup-memory', '× data'), cost('backup-stall', '× small'), cost('backup-stall-time', 'ms')],
+    count: 1,
     fixed: true,
   },
 ];

@@ -1,15 +1,15 @@
 /** What `defineRaft`, `definePaxos` and `definePbft` share. */
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { assertOption } from '@troupe/protocol';
-import {
-  type MachineCommand,
-  type MachineCopy,
-  type MachineResult,
-  machineOf,
-  type RunningMachine,
-  type SessionOptions,
-  type StateMachine,
+import type {
+  MachineCommand,
+  MachineCopy,
+  MachineResult,
+  RunningMachine,
+  SessionOptions,
+  StateMachine,
 } from '@troupe/state-machine';
+import { runningMachine } from '@troupe/state-machine/internal';
 import { answerWithinLimit, memberMachine } from './member-machine.ts';
 import { resultSender } from './result-blocks.ts';
 
@@ -74,11 +74,13 @@ export interface LogMachine {
  * has thrown, so the member then crashes.
  *
  * @param failure returns the error to crash with. Its code tells clients that a retry will not help.
+ * @param mayPage for Troupe's own services, whose storage accepts snapshots that are not one `Uint8Array`
  */
 export function logMachine<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   sessions: Partial<SessionOptions>,
   failure: (message: string, cause: unknown) => unknown,
+  mayPage = false,
 ): LogMachine {
   const replicated = memberMachine(machine, sessions);
   const encode = resultSender();
@@ -91,9 +93,9 @@ export function logMachine<State, Command, Query, Result, Answer>(
     }
   };
   return {
-    create: () => machineOf(replicated),
+    create: () => runningMachine(replicated, undefined, mayPage),
     snapshot: (run) => run.copy(),
-    restore: (copy) => machineOf(replicated, copy),
+    restore: (copy) => runningMachine(replicated, copy, mayPage),
     apply(run, command, isAwaited) {
       if (command.kind === 'query') return answerQueries(run, command.queries);
       const result = command.kind === 'apply' ? applyCommands(run, command) : run(command);

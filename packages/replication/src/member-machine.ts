@@ -14,7 +14,7 @@ import {
   type StateMachine,
   withSessions,
 } from '@troupe/state-machine';
-import { pagesAround } from '@troupe/state-machine/internal';
+import { pagesAround, snapshotPages } from '@troupe/state-machine/internal';
 import { type CopyAnswer, type CopyQuery, isCopyQuery, StateCopies } from './backup/state-copies.ts';
 import { type Block, BlockReader, isBlock } from './block.ts';
 
@@ -99,7 +99,7 @@ export function memberMachine<State, Command, Query, Result, Answer>(
       try {
         if (query.kind === 'position') return { kind: 'position', index: state.index };
         if (isCopyQuery(query))
-          return (state.copies ??= new StateCopies()).answer(query, state, () => snapshots.snapshotInTurns(state));
+          return (state.copies ??= new StateCopies()).answer(query, state, () => snapshotPages(snapshots, state));
         if (query.kind === 'copy') {
           const { buffer } = snapshots.snapshot(state);
           // Move the buffer, because a full store exceeds the size limit of a message.

@@ -1,3 +1,4 @@
+export { RESTART } from './backup/backup-format.ts';
 export { combinedPlan, openBackups } from './backup/backup-set.ts';
 export { RestoredCounters } from './backup/restored-counters.ts';
 export { fillTable } from './backup/table-backup.ts';
@@ -24,3 +25,4 @@ export { isLostCall, isServiceOutage, isStepRejection } from './steps/step-error
 export { uniqueKeyOf } from './steps/unique-key.ts';
 export { markInUse } from './volumes/directories-in-use.ts';
 export type { TableSource } from './volumes/locked-table.ts';
+export { type StorageHost, stepByStep, storageHost } from './volumes/storage-host.ts';

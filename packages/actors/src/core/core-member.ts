@@ -70,7 +70,7 @@ export class CoreMember<S extends GroupShape> {
     this.state = state;
     this.ctx = ctx;
     this.own = own;
-    this.storage = settings.storage?.(state.start, { disk: ctx.cell.kernel.host.disk }) ?? own.memory;
+    this.storage = settings.storage?.(state.start, { disk: ctx.cell.kernel.host.disk, owner: ctx }) ?? own.memory;
     own.records = this.storage === own.memory ? 'memory' : this.storage.lifetime;
     if (this.storage !== own.memory) monitorStore(ctx, ctx.cell.ref.name ?? ctx.cell.toString(), () => this.condition);
     // A killed actor does not run its `stopped` hook.

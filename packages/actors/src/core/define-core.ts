@@ -34,7 +34,14 @@ export interface CoreSettings<S extends CoreShape> {
    *
    * `host.disk` is the simulated disk in a simulation. Where it is undefined, use `localDisk` from `troupe/storage`.
    */
-  readonly storage?: (start: CoreStart<S>, host: { readonly disk: Disk | undefined }) => CoreStorage<S> | undefined;
+  readonly storage?: (
+    start: CoreStart<S>,
+    host: {
+      readonly disk: Disk | undefined;
+      /** @internal The member. */
+      readonly owner?: Context;
+    },
+  ) => CoreStorage<S> | undefined;
   /**
    * The state machine that applies the core's commands. It is required if the core applies any, and is recreated for
    * each incarnation.

@@ -6,8 +6,10 @@
  * copied. Participants are copied after the log. Either way, a part knows every transaction that the log has committed.
  */
 import type { NodeId } from '@troupe/protocol';
-import { copyState, rewriteSnapshot, StateCopy, withCopies } from '@troupe/replication';
+import { rewriteSnapshot, StateCopy } from '@troupe/replication';
+import { statePages, streamCopies } from '@troupe/replication/internal';
 import type { BackupPage, BackupRun, BackupSubject, ClientHost, OpenBackup } from '@troupe/service-kit';
+import { RESTART } from '@troupe/service-kit/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import {
   type DecisionLogState,
@@ -45,7 +47,7 @@ export async function* storePages(
   log: LogHandle,
   groups: ReadonlyMap<NodeId, GroupHandle>,
 ): AsyncGenerator<BackupPage, void> {
-  yield* await withCopies(run, async (attempt) => {
+  yield* streamCopies<BackupPage>(run, [LOG, RESTART], async function* (attempt) {
     using held = new DisposableStack();
     const copyOf = async ({ copySource }: LogHandle | GroupHandle) =>
       held.use(new StateCopy(run, await copySource(attempt)));
@@ -55,12 +57,11 @@ export async function* storePages(
     for (const copy of copies.values()) await copy.begin(true);
     await logCopy.begin();
     for (const copy of copies.values()) await copy.seal();
-    const pages = (await logCopy.read()).map((page): BackupPage => [LOG, page]);
+    for await (const page of logCopy.pages()) yield [LOG, page];
     for (const [name, copy] of copies) {
-      for (const page of await copy.read()) pages.push([name, page]);
-      for (const page of await copy.read('tail')) pages.push([tailOf(name), page]);
+      for await (const page of copy.pages()) yield [name, page];
+      for await (const page of copy.pages('tail')) yield [tailOf(name), page];
     }
-    return pages;
   });
 }
 
@@ -71,7 +72,7 @@ export async function* commitPages(
   participants: () => Promise<Iterable<string>>,
   readPage: (participant: string, after: TransactionId) => Promise<ParticipantPage>,
 ): AsyncGenerator<BackupPage, void> {
-  for (const page of (await copyState(run, log.copySource)).pages) yield [LOG, page];
+  yield* statePages(run, log.copySource, LOG);
   for (const name of await participants())
     for (let after: TransactionId | undefined = 0; after !== undefined; ) {
       const page = await readPage(name, after);

@@ -1,6 +1,7 @@
 /** The backup of a PBFT group: the machine's snapshot, and the position at which it was taken. */
 import { type NodeId, TroupeError } from '@troupe/protocol';
-import { type AskMember, copyState, STATE } from '@troupe/replication';
+import { type AskMember, STATE } from '@troupe/replication';
+import { statePages } from '@troupe/replication/internal';
 import { type BackupPage, type BackupRun, type BackupSource, encodeBackup, type OpenBackup } from '@troupe/service-kit';
 import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
 import { firstSnapshot } from '../core/checkpoints.ts';
@@ -13,9 +14,8 @@ const POSITION = 'position';
 
 export function pbftBackup(definition: string, ask: AskMember): BackupSource {
   async function* pagesOf(run: BackupRun): AsyncGenerator<BackupPage, void> {
-    const { index, time, pages } = await copyState(run, () => ask);
-    yield [POSITION, plainToBytes([index, time])];
-    for (const page of pages) yield [STATE, page];
+    const position = yield* statePages(run, () => ask, STATE);
+    yield [POSITION, plainToBytes(position)];
   }
   return (run) => encodeBackup(run, { service: 'pbft', definition }, pagesOf(run));
 }

@@ -16,7 +16,7 @@ import { onElectionTimeout, onHardStateDurable } from './election/election.ts';
 import { onTransferTimeout } from './election/leadership-transfer.ts';
 import { armElection, becomeFollower, putOffElection } from './election/roles.ts';
 import { abandonSnapshot, onPartDurable, onSnapshotData, onSnapshotDurable } from './log/compaction.ts';
-import { restoreMachine } from './log/snapshot-transfer.ts';
+import { onRestored, restoreMachine } from './log/snapshot-transfer.ts';
 import type { RaftResult } from './machine/machine.ts';
 import { leadConfiguration } from './membership/configuration-change.ts';
 import { onMessage } from './messages/on-message.ts';
@@ -159,8 +159,7 @@ function onResult(step: Step, token: RaftToken, result: RaftResult): void {
     case 'snapshot':
       return onSnapshotData(step, Number(token.slice('snapshot '.length)), result.data);
     case 'restored':
-      step.state.volatile.restoring--;
-      return;
+      return onRestored(step, result.data);
     default:
       return unreachable(result);
   }

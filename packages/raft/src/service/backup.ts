@@ -1,9 +1,10 @@
 /** Raft's own backup file: a SHA-256 checksum, followed by the whole state of the machine at one log index. */
 import { createHash } from 'node:crypto';
-import type { Disk } from '@troupe/actors';
-import { type CopySource, copyState } from '@troupe/replication';
+import { type CopySource, StateCopy } from '@troupe/replication';
+import { streamCopies } from '@troupe/replication/internal';
 import {
   type BackupSource,
+  type ClientHost,
   currentDisk,
   type Lifetime,
   mustMatchBackup,
@@ -11,15 +12,17 @@ import {
   restoreOptionsOf,
   type StorageOption,
 } from '@troupe/service-kit';
-import { type LogIndex, plainFromBytes, plainToBytes } from '../index.ts';
+import { RESTART } from '@troupe/service-kit/internal';
+import { PageReader, PageWriter } from '@troupe/state-machine/internal';
+import type { LogIndex } from '../index.ts';
 import { type BootstrapOptions, bootstrapFrom } from './bootstrap.ts';
 import { raftError } from './errors.ts';
 import { mustBeAnother } from './member-options.ts';
 
 const FORMAT = 'troupe raft backup 1';
 const CHECKSUM_BYTES = 32;
-/** How much is hashed or written in one turn. */
-const CHUNK_BYTES = 2 ** 22;
+/** How much is hashed in one turn. */
+const CHUNK_BYTES = 2 ** 20;
 
 /** The contents of a Raft backup file. */
 export interface Backup {
@@ -32,6 +35,8 @@ export interface Backup {
   readonly index: number;
   /** The log time of that command. */
   readonly time: number;
+  /** When it was taken, in milliseconds since 1970. Backups of release 0.2 have none. */
+  readonly createdAt?: number;
   readonly data: Uint8Array;
 }
 
@@ -39,17 +44,21 @@ export interface Backup {
 export function raftBackup(machine: string, source: CopySource): BackupSource<LogIndex> {
   return async function* (run) {
     const { host, name: cluster } = run.lifetime;
-    const { index, time, pages } = await copyState(run, source);
-    const data = new Uint8Array(Buffer.concat(pages));
-    const bytes = plainToBytes({ format: FORMAT, cluster, machine, index, time, data } satisfies Backup);
-    const hash = createHash('sha256');
-    const chunks: Uint8Array[] = [];
-    for (let at = 0; at < bytes.length; at += CHUNK_BYTES) chunks.push(bytes.subarray(at, at + CHUNK_BYTES));
-    for (const chunk of chunks) {
-      hash.update(chunk);
-      await host.nextTurn();
-    }
-    yield* [hash.digest(), ...chunks];
+    let index = 0;
+    yield* streamCopies(run, RESTART, async function* (attempt) {
+      using copy = new StateCopy(run, await source(attempt));
+      await copy.begin();
+      index = copy.index;
+      const writer = new PageWriter(false);
+      writer.beginObject({ format: FORMAT, cluster, machine, index, time: copy.time, createdAt: host.wall() }, 'data');
+      writer.plain.beginBytes(await copy.size());
+      const head = writer.plain.taken();
+      // The checksum precedes the state, which is read twice so that it need not be kept.
+      const hash = createHash('sha256').update(head);
+      for await (const page of copy.pages('state', false)) hash.update(page);
+      yield* [hash.digest(), head];
+      yield* copy.pages();
+    });
     return index as LogIndex;
   };
 }
@@ -73,7 +82,8 @@ export async function restore(file: string, options: BootstrapOptions): Promise<
  * @throws (rejects) TROUPE_RAFT_BACKUP_MISSING, TROUPE_RAFT_BACKUP_MALFORMED
  */
 export async function readBackup(file: string): Promise<Backup> {
-  return (await readVerified(currentDisk(), file)).backup;
+  const { backup } = await readVerified({ disk: currentDisk(), nextTurn: async () => {} }, file);
+  return { ...backup, data: backup.data.slice() };
 }
 
 /**
@@ -90,16 +100,18 @@ export async function restorePlanOf(
   if (storage !== 'memory' && storage.restore instanceof RestorePlan) return storage.restore;
   const options = restoreOptionsOf(storage, name);
   if (options === undefined) return undefined;
-  const { backup, checksum } = await readVerified(host.disk, options.file);
+  const { backup, checksum } = await readVerified(host, options.file);
   const got = { service: 'raft', name: backup.cluster, definition: backup.machine ?? machine ?? '' };
   mustMatchBackup(options, got, { service: 'raft', definition: machine });
   // The plan outlives the start, so it reads the file again instead of keeping the state in memory.
-  return new RestorePlan(options, checksum, loader(host.disk, options.file, checksum));
+  return new RestorePlan(options, checksum, loader(host, options.file, checksum), backup.createdAt);
 }
 
-function loader(disk: Disk, file: string, expected: string): RestorePlan['load'] {
+type Host = Pick<ClientHost, 'disk' | 'nextTurn'>;
+
+function loader(host: Host, file: string, expected: string): RestorePlan['load'] {
   return async () => {
-    const { backup, checksum } = await readVerified(disk, file);
+    const { backup, checksum } = await readVerified(host, file);
     if (checksum === expected) return backup.data;
     throw raftError('TROUPE_RAFT_BACKUP_MALFORMED', `The backup ${file} changed while it was being restored.`, {
       file,
@@ -107,7 +119,8 @@ function loader(disk: Disk, file: string, expected: string): RestorePlan['load']
   };
 }
 
-async function readVerified(disk: Disk, file: string): Promise<{ backup: Backup; checksum: string }> {
+/** The state in the result is a view of the file's bytes. */
+async function readVerified(host: Host, file: string): Promise<{ backup: Backup; checksum: string }> {
   const missing = (why: string, cause?: unknown): Error =>
     raftError(
       'TROUPE_RAFT_BACKUP_MISSING',
@@ -121,17 +134,20 @@ async function readVerified(disk: Disk, file: string): Promise<{ backup: Backup;
       `Cannot use the backup ${file}: ${why}. Nothing was written. Use another backup.`,
       { file },
     );
-  const bytes = await disk.readFile(file).catch((error: Error) => {
+  const bytes = await host.disk.readFile(file).catch((error: Error) => {
     throw missing(((error.cause ?? error) as Error).message, error);
   });
   if (bytes === undefined) throw missing('it does not exist (ENOENT)');
   const content = bytes.subarray(CHECKSUM_BYTES);
   const hash = createHash('sha256');
-  for (let at = 0; at < content.length; at += CHUNK_BYTES) hash.update(content.subarray(at, at + CHUNK_BYTES));
+  for (let at = 0; at < content.length; at += CHUNK_BYTES) {
+    if (at > 0) await host.nextTurn();
+    hash.update(content.subarray(at, at + CHUNK_BYTES));
+  }
   const checksum = hash.digest();
   if (!checksum.equals(bytes.subarray(0, CHECKSUM_BYTES)))
     throw malformed('its checksum does not match its content, or it is the backup of another service');
-  const backup = plainFromBytes(content) as Backup;
+  const backup = new PageReader(content).readObject<Backup>('data');
   if (backup.format !== FORMAT) throw malformed(`its format is '${String(backup.format)}', not '${FORMAT}'`);
   return { backup, checksum: checksum.toString('hex') };
 }

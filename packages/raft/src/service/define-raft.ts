@@ -3,6 +3,7 @@ import { type CoreDefinition, defineCore } from '@troupe/actors';
 import { assertOption, isTroupeError, type Ticks } from '@troupe/protocol';
 import { checkDefinition, logMachine } from '@troupe/replication';
 import type { OpenVolume } from '@troupe/service-kit';
+import { storageHost } from '@troupe/service-kit/internal';
 import {
   RAFT_DEFAULTS,
   type RaftOptions,
@@ -96,10 +97,14 @@ export function defineRaft<State, Command, Query, Result, Answer>(
     tickMilliseconds,
     startsAlone: true,
     memberEnded: (member): RaftRequest => ({ kind: 'member-ended', member }),
-    storage: ({ options: { place, machine } }, { disk }) =>
-      place === null ? undefined : diskStorage(place, openVolume, machine, disk, raiseCounters),
-    machine: logMachine(machine, sessions, (message, cause) =>
-      isTroupeError(cause, 'TROUPE_REFUSED') ? cause : raftError('TROUPE_RAFT_APPLY_FAILED', message, {}, cause),
+    storage: ({ options: { place, machine } }, { disk, owner }) =>
+      place === null ? undefined : diskStorage(place, openVolume, machine, disk, raiseCounters, storageHost(owner)),
+    machine: logMachine(
+      machine,
+      sessions,
+      (message, cause) =>
+        isTroupeError(cause, 'TROUPE_REFUSED') ? cause : raftError('TROUPE_RAFT_APPLY_FAILED', message, {}, cause),
+      true,
     ),
   });
   const all = { ...SESSION_DEFAULTS, ...sessions };

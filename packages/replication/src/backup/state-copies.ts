@@ -4,7 +4,8 @@
  */
 import type { Ticks } from '@troupe/protocol';
 import { PAGE_BYTES } from '@troupe/service-kit';
-import { type Applying, plainToBytes } from '@troupe/state-machine';
+import { type Applying, chunkAt, plainToBytes } from '@troupe/state-machine';
+import { asCoreData, type Page, pagedBytes, type SnapshotBytes } from '@troupe/state-machine/internal';
 
 /** A query about a copy of a member's state. `index` is the position at which the copy began. */
 export type CopyQuery =
@@ -17,6 +18,8 @@ export type CopyQuery =
       readonly index: number;
       readonly part: 'state' | 'tail';
       readonly offset: number;
+      /** Asks for the size of the part. Members of release 0.2 ignore it. */
+      readonly wantsSize?: boolean;
     }
   | { readonly kind: 'copy-end'; readonly id: string };
 
@@ -24,20 +27,21 @@ export type CopyQuery =
 export type CopyAnswer =
   | { readonly kind: 'copy-position'; readonly index: number; readonly time: Ticks }
   /** A page is empty, and not the last, while the state is being serialized. */
-  | { readonly kind: 'copy-page'; readonly data: Uint8Array; readonly isLast: boolean }
+  | { readonly kind: 'copy-page'; readonly data: Uint8Array; readonly isLast: boolean; readonly size?: number }
   /** The member does not have the copy, for example because it has restarted. */
   | { readonly kind: 'copy-lost' };
 
-type Serializer = Generator<void, readonly Uint8Array[], void>;
+type Serializer = Generator<void, readonly Page[], void>;
 
 interface Copy {
   readonly id: string;
   readonly index: number;
   readonly serializer: Serializer;
-  step: IteratorResult<void, readonly Uint8Array[]>;
+  /** Undefined until the serializer has ended. */
+  state: SnapshotBytes | undefined;
   /** The commands after the state, while they are being recorded. */
   recorded: (readonly [command: unknown, at: Applying])[] | undefined;
-  tail: readonly Uint8Array[];
+  tail: Uint8Array;
   usedAt: number;
 }
 
@@ -64,6 +68,17 @@ export class StateCopies {
     }
   }
 
+  /** @internal Serializes all copies, so that no page is empty. A copy whose serializer throws is lost. */
+  *complete(): Generator<void, void, void> {
+    for (const copy of this.#copies) {
+      try {
+        while ((copy.state ??= advance(copy.serializer)) === undefined) yield;
+      } catch {
+        this.#drop((each) => each === copy);
+      }
+    }
+  }
+
   /** @param serialize returns a generator whose first step fixes the state that it serializes */
   answer(
     query: CopyQuery,
@@ -83,9 +98,9 @@ export class StateCopies {
         id,
         index: at.index,
         serializer,
-        step: serializer.next(),
+        state: advance(serializer),
         recorded,
-        tail: [],
+        tail: new Uint8Array(),
         usedAt: at.time,
       });
       const oldest = this.#copies.at(-1 - COPIES_MAX);
@@ -96,14 +111,13 @@ export class StateCopies {
     if (copy === undefined) return LOST;
     copy.usedAt = at.time;
     if (query.kind === 'copy-seal') {
-      if (copy.recorded !== undefined) copy.tail = [plainToBytes(copy.recorded)];
+      if (copy.recorded !== undefined) copy.tail = plainToBytes(copy.recorded);
       copy.recorded = undefined;
       return position;
     }
-    if (query.part === 'tail') return pageOf(copy.tail, query.offset);
-    for (let count = 0; copy.step.done !== true && count < STEPS_PER_QUERY; count++) copy.step = copy.serializer.next();
-    const { done, value } = copy.step;
-    return done === true ? pageOf(value, query.offset) : { kind: 'copy-page', data: new Uint8Array(), isLast: false };
+    if (query.part === 'tail') return pageOf(copy.tail, query);
+    for (let count = 0; count < STEPS_PER_QUERY; count++) copy.state ??= advance(copy.serializer);
+    return copy.state ? pageOf(copy.state, query) : { kind: 'copy-page', data: new Uint8Array(), isLast: false };
   }
 
   #drop(isDropped: (copy: Copy) => boolean): void {
@@ -112,13 +126,17 @@ export class StateCopies {
   }
 }
 
-function pageOf(parts: readonly Uint8Array[], offset: number): CopyAnswer {
-  const pieces: Uint8Array[] = [];
-  let start = 0;
-  for (const part of parts) {
-    const [from, to] = [Math.max(0, offset - start), offset + PAGE_BYTES - start];
-    if (from < part.length && to > 0) pieces.push(part.subarray(from, to));
-    start += part.length;
-  }
-  return { kind: 'copy-page', data: new Uint8Array(Buffer.concat(pieces)), isLast: offset + PAGE_BYTES >= start };
+function advance(serializer: Serializer): SnapshotBytes | undefined {
+  const step = serializer.next();
+  return step.done === true ? pagedBytes(step.value) : undefined;
+}
+
+function pageOf(part: SnapshotBytes, { offset, wantsSize }: Extract<CopyQuery, { kind: 'copy-page' }>): CopyAnswer {
+  const data = chunkAt(asCoreData(part), offset, PAGE_BYTES);
+  return {
+    kind: 'copy-page',
+    data,
+    isLast: offset + PAGE_BYTES >= part.length,
+    ...(wantsSize && { size: part.length }),
+  };
 }

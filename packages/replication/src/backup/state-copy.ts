@@ -8,6 +8,7 @@ import {
   encodeBackup,
   type RequestOptions,
 } from '@troupe/service-kit';
+import { RESTART } from '@troupe/service-kit/internal';
 import type { MemberAnswer } from '../member-machine.ts';
 import type { CopyAnswer, CopyQuery } from './state-copies.ts';
 
@@ -19,6 +20,8 @@ export type CopySource = (attempt: number) => AskMember | Promise<AskMember>;
 
 /** The part of a backup that holds the state of a service's only group. */
 export const STATE = 'state';
+
+type Part = 'state' | 'tail';
 
 const ATTEMPTS = 4;
 
@@ -54,15 +57,31 @@ export class StateCopy implements Disposable {
   }
 
   /** Returns the pages of the state or of the tail. */
-  async read(part: 'state' | 'tail' = 'state'): Promise<Uint8Array[]> {
+  async read(part: Part = 'state'): Promise<Uint8Array[]> {
     const pages: Uint8Array[] = [];
+    for await (const page of this.pages(part)) pages.push(page);
+    return pages;
+  }
+
+  /** Yields the pages of the state or of the tail. Each is read when it is needed, and a part may be read again. */
+  async *pages(part: Part = 'state', countsAsProgress = true): AsyncGenerator<Uint8Array, void> {
     for (let offset = 0; ; ) {
       const query = { kind: 'copy-page', id: this.#id, index: this.index, part, offset } as const;
       const { data, isLast } = await this.#send(query, 'copy-page');
-      if (data.length > 0) pages.push(data);
       offset += data.length;
-      this.#run.copied(data.length);
-      if (isLast) return pages;
+      this.#run.copied(countsAsProgress ? data.length : 0);
+      if (data.length > 0) yield data;
+      if (isLast) return;
+    }
+  }
+
+  /** Returns the size of the state. A member of release 0.2 does not report it, so its pages are counted. */
+  async size(): Promise<number> {
+    for (let offset = 0; ; this.#run.copied(0)) {
+      const query = { kind: 'copy-page', id: this.#id, index: this.index, part: 'state', offset } as const;
+      const { data, isLast, size } = await this.#send({ ...query, wantsSize: true }, 'copy-page');
+      offset += data.length;
+      if (size !== undefined || isLast) return size ?? offset;
     }
   }
 
@@ -97,9 +116,55 @@ export async function withCopies<T>(run: BackupRun, work: (attempt: number) => P
       if (!(error instanceof CopyLost)) throw error;
     }
   }
-  const { name } = run.lifetime;
+  throw lostTooOften(run);
+}
+
+/**
+ * Yields the output of `work`, which must be the beginning of a backup. If a member loses one of its copies, yields
+ * `restart` to discard that output, and runs `work` again.
+ *
+ * @throws (rejects) as `withCopies` does
+ */
+export async function* streamCopies<T>(
+  run: BackupRun,
+  restart: T,
+  work: (attempt: number) => AsyncIterable<T>,
+): AsyncGenerator<T, void> {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    let hasOutput = false;
+    try {
+      for await (const item of work(attempt)) {
+        hasOutput = true;
+        yield item;
+      }
+      return;
+    } catch (error) {
+      if (!(error instanceof CopyLost)) throw error;
+    }
+    if (hasOutput) yield restart;
+  }
+  throw lostTooOften(run);
+}
+
+/** Yields a snapshot of a group's machine as the first part of a backup, and returns its position. */
+export async function* statePages(
+  run: BackupRun,
+  source: CopySource,
+  part: string,
+): AsyncGenerator<BackupPage, readonly [index: number, time: number]> {
+  let position: [number, number] = [0, 0];
+  yield* streamCopies<BackupPage>(run, [part, RESTART], async function* (attempt) {
+    using copy = new StateCopy(run, await source(attempt));
+    await copy.begin();
+    position = [copy.index, copy.time];
+    for await (const page of copy.pages()) yield [part, page];
+  });
+  return position;
+}
+
+function lostTooOften({ lifetime: { name } }: BackupRun): Error {
   const message = `Cannot back up '${name}': its members lost the copy ${ATTEMPTS} times, through restarts or leader changes. Retry later.`;
-  throw new TroupeError('TROUPE_SERVICE_UNAVAILABLE', message, { data: { name } });
+  return new TroupeError('TROUPE_SERVICE_UNAVAILABLE', message, { data: { name } });
 }
 
 /** Returns a snapshot of a group's machine that has every command that completed before the call. */
@@ -116,8 +181,5 @@ export function copyState(
 
 /** Returns the backup of a service whose data is the state of one group. */
 export function machineBackup(subject: BackupSubject, source: CopySource): BackupSource {
-  async function* pagesOf(run: BackupRun): AsyncGenerator<BackupPage, void> {
-    for (const page of (await copyState(run, source)).pages) yield [STATE, page];
-  }
-  return (run) => encodeBackup(run, subject, pagesOf(run));
+  return (run) => encodeBackup(run, subject, statePages(run, source, STATE));
 }

@@ -1,6 +1,7 @@
 /** The client of `allowAdmin`, which the command line uses. */
 import type { System } from '@troupe/actors';
 import { type ErrorCode, type ErrorKind, isTroupeError, TroupeError } from '@troupe/protocol';
+import { RESTART } from '../backup/backup-format.ts';
 import type { BackupOptions } from '../backup/backup-run.ts';
 import { writeBackup } from '../backup/write-backup.ts';
 import { type ClientHost, clientHost } from '../client-host.ts';
@@ -61,13 +62,18 @@ export class AdminClient {
   async backup(service: string, file: string, { timeout, signal, onProgress }: BackupOptions = {}): Promise<number> {
     const { ref } = this.#serverFor('backup', service);
     async function* download(): AsyncGenerator<Uint8Array, number> {
-      const id = await ask<number>(ref, { kind: 'backup', service, timeout }, TIMEOUT_DEFAULT, signal);
+      const id = await ask<number>(
+        ref,
+        { kind: 'backup', service, timeout, mayRestart: true },
+        TIMEOUT_DEFAULT,
+        signal,
+      );
       try {
         for (let bytes = 0; ; ) {
           const page = await ask<DownloadPage>(ref, { kind: 'backup-next', id }, PAGE_WAIT + TIMEOUT_DEFAULT, signal);
           onProgress?.({ bytes: page.copied });
-          bytes += page.data.length;
-          yield page.data;
+          bytes = page.restarts ? 0 : bytes + page.data.length;
+          yield page.restarts ? RESTART : page.data;
           if (page.isLast) return bytes;
         }
       } finally {

@@ -27,7 +27,12 @@ export interface AdminOptions {
 
 export type AdminRequest =
   | { readonly kind: 'describe' }
-  | { readonly kind: 'backup'; readonly service: string; readonly timeout: number | undefined }
+  | {
+      readonly kind: 'backup';
+      readonly service: string;
+      readonly timeout: number | undefined;
+      readonly mayRestart?: boolean;
+    }
   | { readonly kind: 'backup-next' | 'backup-end'; readonly id: number }
   | {
       readonly kind: 'members';
@@ -126,7 +131,7 @@ function serverOf(
     const limits = timeout === undefined ? {} : { timeout };
     if (request.kind === 'backup') {
       log.info({ service }, 'an administrator takes a backup');
-      return downloads.begin((options) => handle.backupChunks({ ...options, ...limits }));
+      return downloads.begin((options) => handle.backupChunks({ ...options, ...limits }), request.mayRestart);
     }
     const { method, member } = request;
     if (!MEMBER_METHODS.includes(method)) throw optionInvalid('method', `one of ${MEMBER_METHODS.join(', ')}`, method);

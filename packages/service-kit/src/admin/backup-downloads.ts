@@ -1,4 +1,6 @@
 /** The backups that administrators are reading from this process. Each advances only as fast as it is read. */
+
+import { RESTART } from '../backup/backup-format.ts';
 import { type BackupOptions, PAGE_BYTES } from '../backup/backup-run.ts';
 import type { Cancel, ClientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
@@ -8,6 +10,8 @@ export interface DownloadPage {
   readonly data: Uint8Array;
   readonly copied: number;
   readonly isLast: boolean;
+  /** Whether the file starts again after this page. */
+  readonly restarts?: boolean;
 }
 
 /** The longest wait for a page. @units milliseconds */
@@ -18,6 +22,8 @@ const IDLE_MAX = 60_000;
 interface Download {
   readonly chunks: AsyncGenerator<Uint8Array, unknown>;
   readonly ending: AbortController;
+  /** False for a client of release 0.2. */
+  readonly mayRestart: boolean;
   copied: number;
   /** The part of the last chunk that has not been sent. */
   rest: Uint8Array;
@@ -35,10 +41,10 @@ export class BackupDownloads {
   }
 
   /** Returns the id of a new download. */
-  begin(open: (options: BackupOptions) => Download['chunks']): number {
+  begin(open: (options: BackupOptions) => Download['chunks'], mayRestart = false): number {
     const ending = new AbortController();
     const chunks = open({ signal: ending.signal, onProgress: ({ bytes }) => (download.copied = bytes) });
-    const download: Download = { chunks, ending, copied: 0, rest: new Uint8Array() };
+    const download: Download = { chunks, ending, mayRestart, copied: 0, rest: new Uint8Array() };
     this.#downloads.set(++this.#lastId, download);
     this.#renew(this.#lastId, download);
     return this.#lastId;
@@ -59,6 +65,7 @@ export class BackupDownloads {
           const step = await Promise.race([(download.reading ??= download.chunks.next()), late.promise]);
           if (step === undefined) break;
           download.reading = undefined;
+          if (step.value === RESTART) return restartOf(download);
           if (step.done === true) isLast = true;
           else download.rest = step.value;
         }
@@ -89,4 +96,9 @@ export class BackupDownloads {
     download.cancelExpiry?.();
     download.cancelExpiry = this.#host.after(IDLE_MAX, () => this.end(id));
   }
+}
+
+function restartOf({ mayRestart, copied }: Download): DownloadPage {
+  if (mayRestart) return { data: new Uint8Array(), copied, isLast: false, restarts: true };
+  throw serviceError('TROUPE_SERVICE_UNAVAILABLE', 'A member lost its copy of the state. Repeat the backup.');
 }

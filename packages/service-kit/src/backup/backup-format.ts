@@ -34,6 +34,12 @@ export interface BackupSummary {
 /** One page of a part of a backup. A part's pages keep their order. */
 export type BackupPage = readonly [part: string, data: Uint8Array];
 
+/**
+ * A chunk, or the data of a page, that discards everything before it. A source yields it when it must start again,
+ * because the member that it was reading has lost its copy. It never reaches a file.
+ */
+export const RESTART: Uint8Array = new Uint8Array();
+
 export interface Header extends BackupSubject {
   readonly name: string;
   /** In milliseconds since 1970. */
@@ -59,7 +65,7 @@ export async function* encodeBackup(
   subject: BackupSubject,
   pages: AsyncIterable<BackupPage>,
 ): AsyncGenerator<Uint8Array, BackupSummary> {
-  const hash = createHash('sha256');
+  let hash = createHash('sha256');
   let bytes = CHECKSUM_BYTES;
   const counted = (chunk: Uint8Array): Uint8Array => {
     hash.update(chunk);
@@ -67,8 +73,14 @@ export async function* encodeBackup(
     return chunk;
   };
   const header = { version: VERSION, ...subject, name, createdAt: host.wall() };
-  yield counted(Buffer.concat([MAGIC, frameOf(Buffer.from(JSON.stringify(header)))]));
-  for await (const [part, data] of pages) yield counted(frameOf(frameOf(Buffer.from(part)), data));
+  const head = Buffer.concat([MAGIC, frameOf(Buffer.from(JSON.stringify(header)))]);
+  yield counted(head);
+  for await (const [part, data] of pages) {
+    if (data === RESTART) {
+      [hash, bytes] = [createHash('sha256'), CHECKSUM_BYTES];
+      yield* [RESTART, counted(head)];
+    } else yield counted(frameOf(frameOf(Buffer.from(part)), data));
+  }
   yield counted(frameOf());
   const checksum = hash.digest();
   yield checksum;

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
 import type { ClientHost } from '../client-host.ts';
 import { mustBeName } from '../groups/placement.ts';
+import { RESTART } from './backup-format.ts';
 
 /** Chunks are gathered up to this size, because each write is synced. */
 const WRITE_BYTES = 2 ** 22;
@@ -40,6 +41,10 @@ export async function writeBackup<Result>(
     let [gathered, bytes] = [[] as Uint8Array[], 0];
     let step = await chunks.next();
     for (; step.done !== true; step = await chunks.next()) {
+      if (step.value === RESTART) {
+        await disk.writeFile(path, '').catch(fail);
+        [gathered, bytes] = [[], 0];
+      }
       gathered.push(step.value);
       bytes += step.value.length;
       if (bytes < WRITE_BYTES) continue;

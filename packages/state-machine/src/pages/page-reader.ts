@@ -17,9 +17,14 @@ export class PageReader extends PartsReader {
     return this.reader.beginMap();
   }
 
-  /** Reads a `Uint8Array` as a view of the snapshot. */
-  bytesInPlace(): Uint8Array {
-    return this.reader.bytesInPlace();
+  /** Reads an object whose field `large` is a `Uint8Array`, which becomes a view instead of a copy. */
+  readObject<Fields>(large: string): Fields {
+    const fields: [string, unknown][] = [];
+    for (let left = this.reader.beginRecord(); left > 0; left--) {
+      const name = this.reader.string();
+      fields.push([name, name === large ? this.reader.bytesInPlace() : this.read()]);
+    }
+    return Object.fromEntries(fields) as Fields;
   }
 
   *readMap<Value>(): Generator<void, Map<string, Value>, void> {

@@ -143,3 +143,10 @@ export function restoreMachine({ state, out }: Step, data: Uint8Array): void {
   state.volatile.restoring++;
   out.apply({ kind: 'restore', data }, 'restore');
 }
+
+/** @param data the restored snapshot in a form that takes less memory, if the machine has one */
+export function onRestored({ state: { durable, volatile } }: Step, data: Uint8Array | undefined): void {
+  // The machine answers in order, so the snapshot can have been replaced only by one that is still to be restored.
+  if (--volatile.restoring === 0 && data !== undefined && durable.snapshot?.data.length === data.length)
+    durable.snapshot = { ...durable.snapshot, data };
+}

@@ -1,5 +1,6 @@
 /** A member's disk writes, and the messages that must wait for them. */
 import type { NodeId } from '@troupe/protocol';
+import { asCoreData, rangeOf } from '@troupe/state-machine/internal';
 import { type Entry, type LogIndex, type LogSnapshot, type Term, weightOf } from '../log/entry.ts';
 import { lastIndexOf, sliceFrom, termAt } from '../log/log.ts';
 import type { RaftMessage } from '../messages/messages.ts';
@@ -46,7 +47,7 @@ export function writeSnapshotPart(
     lastIncludedTerm,
     size: whole.length,
     offset,
-    data: whole.subarray(offset, end),
+    data: asCoreData(rangeOf(whole, offset, end)),
   });
   writeBegun(state.volatile.disk, 'log-snapshot-part', lastIncludedIndex, now);
 }

@@ -1,6 +1,7 @@
 /** The storage of one Raft member on disk. */
 import type { CoreStorage, Disk } from '@troupe/actors';
 import { type OpenVolume, type StoreLocation, volumeStorage } from '@troupe/service-kit';
+import { type StorageHost, stepByStep, storageHost } from '@troupe/service-kit/internal';
 import { raftError } from '../errors.ts';
 import type { MachineMark, RaftMember } from '../member.ts';
 import type { RaiseCounters } from '../pending-raise.ts';
@@ -14,6 +15,7 @@ export function diskStorage(
   machine?: MachineMark,
   disk?: Disk,
   raiseCounters?: RaiseCounters,
+  host: StorageHost = storageHost(undefined),
 ): CoreStorage<RaftMember> {
   let isLoaded = false;
   return volumeStorage(volumes.on(disk), place, open, (volume) => {
@@ -23,7 +25,7 @@ export function diskStorage(
     if (isLoaded && machine !== undefined) records.runs(machine);
     return {
       async load() {
-        const durable = records.load();
+        const durable = await stepByStep(host, records.loadIncrementally());
         const { cluster, self } = durable;
         if (cluster === place.cluster && self === place.self) {
           if (machine !== undefined) records.runs(machine);

@@ -4,6 +4,8 @@
  * replay them.
  */
 import { isTroupeError, type NodeId, type Ticks, TroupeError } from '@troupe/protocol';
+import { atOnce } from '@troupe/state-machine';
+import { bytesBetween } from '@troupe/state-machine/internal';
 import { type BlobChunk, type LogStore, VOLUME_BOUNDS, type Volume } from '@troupe/storage';
 import {
   type Configuration,
@@ -33,6 +35,8 @@ const MEMBERS = 'members';
 const REMEMBERED_MAX = 256;
 /** An upper bound of an entry's overhead in a store. @units bytes */
 const ENTRY_HEAD_BYTES = 1_024;
+/** How much of the log is read in one turn. */
+const READ_BYTES = 1 << 20;
 /** The largest command that a volume accepts. @units bytes */
 export const COMMAND_BYTES_MAX: number = VOLUME_BOUNDS.entryBytesMax - ENTRY_HEAD_BYTES;
 
@@ -70,7 +74,7 @@ export class RaftStore {
 
   /** The terms of the log's entries, computed on first use or by `load`. */
   private get terms(): TermRuns {
-    return (this.known ??= this.termsOf(this.readEntries()));
+    return (this.known ??= this.termsOf(atOnce(this.readEntries())));
   }
 
   private termsOf(entries: readonly Entry[]): TermRuns {
@@ -85,12 +89,17 @@ export class RaftStore {
 
   /** @throws TROUPE_RAFT_STORE_DAMAGED if the store has no identity */
   load(): RaftDurable {
+    return atOnce(this.loadIncrementally());
+  }
+
+  /** Like `load`, and yields every few megabytes. Nothing may be written meanwhile. */
+  *loadIncrementally(): Generator<void, RaftDurable, void> {
     const { store } = this;
     const identity = readValue<Identity>(store, 'identity');
     if (identity === undefined) throw damaged('an identity record', 'none');
     if (identity.format !== FORMAT && identity.format !== FORMAT_BEFORE) throw ofAnotherVersion(identity);
     const hardState = readValue<{ term: Term; vote: NodeId | null }>(store, 'hard-state');
-    const entries = this.readEntries();
+    const entries = yield* this.readEntries();
     this.known ??= this.termsOf(entries);
     return {
       cluster: identity.cluster,
@@ -99,7 +108,7 @@ export class RaftStore {
       joinedAfter: identity.joinedAfter,
       term: hardState?.term ?? (0 as Term),
       vote: hardState?.vote ?? null,
-      snapshot: this.readSnapshot(),
+      snapshot: yield* this.readSnapshot(),
       entries,
     };
   }
@@ -184,7 +193,7 @@ export class RaftStore {
     for (let offset = this.writtenOf(snapshot).bytes; offset + size < data.length; offset += size) {
       // Sync first, because the pending writes may already be at their limit.
       await this.store.sync();
-      const part = data.subarray(offset, offset + size);
+      const part = bytesBetween(data, offset, offset + size);
       this.writePart({ lastIncludedIndex, lastIncludedTerm, size: data.length, offset, data: part });
     }
   }
@@ -250,7 +259,7 @@ export class RaftStore {
       ...(isKept ? {} : { append: { from: next, entries: [] } }),
       values: { snapshot: plainToBytes(head), ...this.remembering([snapshot.configuration]) },
       dropBlobs: this.store.blobs().flatMap(({ name }) => (written.bytes > 0 && name === blob ? [] : [name])),
-      chunks: chunksOf(blob, written.chunks, data.subarray(written.bytes)),
+      chunks: chunksOf(blob, written.chunks, bytesBetween(data, written.bytes)),
     });
     this.begun = undefined;
     if (!isKept) this.terms.append(next, []);
@@ -258,17 +267,23 @@ export class RaftStore {
     this.snapshotIndex = index;
   }
 
-  private readEntries(): Entry[] {
+  private *readEntries(): Generator<void, Entry[], void> {
     const { store } = this;
-    return store.entries(store.firstIndex, store.lastIndex + 1).map(entryFromBytes);
+    const entries: Entry[] = [];
+    for (let index = store.firstIndex; index <= store.lastIndex; index = store.firstIndex + entries.length) {
+      if (entries.length > 0) yield;
+      for (const row of store.entries(index, store.lastIndex + 1, READ_BYTES)) entries.push(entryFromBytes(row));
+    }
+    return entries;
   }
 
-  private readSnapshot(): LogSnapshot | null {
+  private *readSnapshot(): Generator<void, LogSnapshot | null, void> {
     const head = readValue<SnapshotHead>(this.store, 'snapshot');
     if (head === undefined) return null;
     const { blob, bytes, ...snapshot } = head;
     const data = new Uint8Array(bytes);
     for (let at = 0, chunk = 0; at < bytes; chunk++) {
+      if (at >= READ_BYTES) yield;
       const part = this.store.chunk(blob, chunk);
       if (part === undefined) throw damaged(`${bytes} bytes of a log snapshot`, at);
       data.set(part, at);
@@ -344,7 +359,7 @@ function chunksOf(blob: string, first: number, data: Uint8Array): BlobChunk[] {
   return Array.from({ length: count }, (_, at) => ({
     blob,
     index: first + at,
-    bytes: data.subarray(at * size, (at + 1) * size),
+    bytes: bytesBetween(data, at * size, (at + 1) * size),
   }));
 }
 

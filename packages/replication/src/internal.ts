@@ -1,0 +1,1 @@
+export { statePages, streamCopies } from './backup/state-copy.ts';
