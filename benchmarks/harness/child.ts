@@ -10,6 +10,8 @@ import { type Effort, FULL, measure } from './measure.ts';
 import type { Report } from './runner.ts';
 
 const CLOSE_MILLISECONDS = 2_000;
+/** The share of a CPU core above which a subject that waits for its turn disturbs the others. */
+const WAITING_SHARE_MAX = 0.25;
 
 const [suite, workloadName, subjectName, effortText] = process.argv.slice(2) as [SuiteName, string, string, string];
 
@@ -28,7 +30,12 @@ async function job(): Promise<Report> {
 async function turn(): Promise<void> {
   process.channel?.ref();
   process.send?.({ type: 'waiting' } satisfies Report);
+  const [started, usage] = [performance.now(), process.cpuUsage()];
   await once(process, 'message');
+  const { user, system } = process.cpuUsage(usage);
+  const share = (user + system) / 1_000 / Math.max(1_000, performance.now() - started);
+  if (share > WAITING_SHARE_MAX)
+    console.error(`used ${Math.round(share * 100)}% of a CPU core while others were measured`);
   process.channel?.unref();
 }
 

@@ -67,7 +67,7 @@ test('takes the median of the ratios within each run, not the ratio of the media
     results: [result('ping-pong', 'troupe', ours), result('ping-pong', 'erlang', theirs)],
   }));
   const page = figuresPage(runs, SUBJECTS);
-  expect(page).toContain('| Erlang | **3×** synchronous handlers |');
+  expect(page).toContain('| Erlang | **3×** (2–10×) synchronous handlers |');
   expect(page).toContain('Repeated runs differed by up to 30×');
-  expect(page).toContain('| `ping-pong`, messages/s | 20.0 |');
+  expect(page).toContain('| `ping-pong`, messages/s | 20.0 (10.0–90.0) |');
 });

@@ -5,7 +5,7 @@ import type { Machine } from './machine.ts';
 import { compare, ratiosSection, times } from './ratios.ts';
 import { compact } from './report.ts';
 import type { Document, Result } from './result.ts';
-import { summarize } from './statistics.ts';
+import { acrossRuns, summarize } from './statistics.ts';
 
 const KINDS = ['troupe', 'peer', 'limit'] as const;
 /** The runs on one page must agree in these. */
@@ -28,8 +28,8 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
   return `${[
     '# Figures',
     `${conditions(first.machine)} \`node benchmarks/figures.ts\` generates this page.`,
-    `Each subject runs in its own process and is warmed up first. A figure is the median of ${samplesOf(results)} samples. ` +
-      'Where a workload was run several times, the page shows the median of the runs. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
+    `Each subject runs in its own process and is warmed up first. The subjects of a workload take turns. A figure is the median of ${samplesOf(results)} samples. ` +
+      'Where a workload was run several times, the page shows the median and the range of the runs, and otherwise the range of the samples. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
       variationOf(results) +
       'Compare figures within a row only. Even a ratio can differ severalfold between machines. ' +
       'The [benchmarks README](../benchmarks/README.md) describes the method and the peers.',
@@ -73,7 +73,9 @@ function section(
     .map(({ name, unit }) => {
       const cells = columns.map((subject) => {
         const found = own.filter((result) => result.workload === name && result.subject === subject.name);
-        return found.length === 0 ? '' : compact(summarize(found.map(({ median }) => median)).median);
+        if (found.length === 0) return '';
+        const { min, median, max } = acrossRuns(found);
+        return min === max ? compact(median) : `${compact(median)} (${compact(min)}–${compact(max)})`;
       });
       return row([`\`${name}\`, ${unit}`, ...cells]);
     });

@@ -56,6 +56,8 @@ export const FULL: Effort = {
   timeoutMilliseconds: 120_000,
 };
 
+/** More than one, so that a subject's deferred work, such as a checkpoint, mostly falls into its own samples. */
+const SAMPLES_PER_TURN = 3;
 const COUNT_FIRST = 500;
 const COUNT_GROWTH = 4;
 /** The maximum number of operations per call to `Bench.warm`. */
@@ -87,7 +89,7 @@ export async function measure(
   // them. Ordinary collections keep both. Forcing one after a warm-up would make every sample recompile.
   const isCold = workload.fixed === true && bench.warm === undefined;
   for (let sample = 0; sample < samples; sample++) {
-    if (workload.alternates === true) await turn?.();
+    if (sample % SAMPLES_PER_TURN === 0) await turn?.();
     if (isCold) globalThis.gc?.();
     outcomes.push(verified(await bench.run(count)));
   }

@@ -57,9 +57,9 @@ export function plan(options: Options, subjects: readonly Subject[]): readonly J
   return chosen;
 }
 
-/** Groups the jobs whose processes exist at the same time: all subjects of an alternating workload, otherwise one. */
+/** Groups the jobs whose processes exist at the same time: the subjects of one workload, which take turns. */
 export function heats(jobs: readonly Job[]): readonly (readonly [Job, ...Job[]])[] {
-  const groups = Map.groupBy(jobs, (job) => (job.workload.alternates === true ? job.workload : job));
+  const groups = Map.groupBy(jobs, (job) => job.workload);
   return [...groups.values()] as [Job, ...Job[]][];
 }
 

@@ -1,5 +1,5 @@
 /** Draws the headline ratios as an SVG chart, with a row per workload and a logarithmic axis around 1×. */
-import { type Comparison, type Ratio, SOCKETS_MARK, times } from './ratios.ts';
+import { type Comparison, marked, type Ratio, SOCKETS_MARK, times } from './ratios.ts';
 
 type Kind = 'best' | 'ordinary';
 /** Maps a ratio to its x coordinate. */
@@ -86,7 +86,7 @@ function row({ title, peer, best, ordinary }: Comparison, y: number, x: Scale): 
     const at = x(ratio.value);
     return [
       marker(kind, at, y),
-      text(at + (isRight ? 11 : -11), y + 4, times(ratio.value), kind, isRight ? 'start' : 'end'),
+      text(at + (isRight ? 11 : -11), y + 4, marked(ratio), kind, isRight ? 'start' : 'end'),
     ];
   };
   return [

@@ -19,8 +19,20 @@ const DHT = run('dht', { 'get-64': { troupe: 10, redis: 1 }, 'get-1': { troupe: 
 
 test('shows the ordinary case beside the best one', () => {
   expect(ratiosSection(compare([LOCAL]), '')).toContain(
-    '| Ping-pong on one thread | Erlang | **8×** synchronous handlers | **0.5×** async handlers |',
+    '| Ping-pong on one thread | Erlang | **8×** (8–8×) synchronous handlers | **0.5×** (0.5–0.5×) async handlers |',
   );
+});
+
+test('shows the range of the runs, and marks a range that includes 1', () => {
+  const runs = [9, 12, 15].map((troupe) => run('dht', { 'get-1': { troupe, redis: 10 } }));
+  expect(ratiosSection(compare(runs), '')).toMatch(/\*\*≈1.2×\*\* \(0.9–1.5×\).*\n≈ The range includes 1/s);
+  expect(ratioChart(compare(runs))).toContain('>≈1.2×<');
+  expect(ratiosSection(compare(runs.slice(1)), '')).not.toContain('≈');
+});
+
+test('takes the range of a single run from its samples', () => {
+  const results = DHT.results.map((result) => ({ ...result, min: result.median / 2, max: result.median * 2 }));
+  expect(compare([{ ...DHT, results }])[0]?.best).toMatchObject({ min: 2.5, value: 10, max: 40 });
 });
 
 test('inverts the ratio of a duration, so that a slower start is below 1', () => {

@@ -2,11 +2,14 @@
 import { type Case, casesOf, HEADLINES, type Headline, subjectsOf } from '../workloads/headlines.ts';
 import { findWorkload } from '../workloads/suites.ts';
 import type { Document } from './result.ts';
-import { summarize } from './statistics.ts';
+import { acrossRuns } from './statistics.ts';
 
 /** Troupe's speed divided by the peer's, under the conditions that `label` names. */
 export interface Ratio {
   readonly value: number;
+  /** The lowest and highest ratio among the runs. For a single run, among its pairs of samples. */
+  readonly min: number;
+  readonly max: number;
   readonly label: string;
 }
 
@@ -52,10 +55,18 @@ function ratioOf(runs: readonly Document[], headline: Headline, measured: Case):
       results.find((each) => each.suite === suite && each.workload === workload && each.subject === subject),
     );
     if (ours === undefined || theirs === undefined) return [];
-    return [isCost ? theirs.median / ours.median : ours.median / theirs.median];
+    const [a, b] = isCost ? [theirs, ours] : [ours, theirs];
+    return [{ min: a.min / b.max, median: a.median / b.median, max: a.max / b.min }];
   });
-  return ratios.length === 0 ? undefined : { value: summarize(ratios).median, label };
+  if (ratios.length === 0) return undefined;
+  const { min, median, max } = acrossRuns(ratios);
+  return { value: median, min, max, label };
 }
+
+const includesOne = (ratio: Ratio | undefined): boolean => ratio !== undefined && ratio.min <= 1 && ratio.max >= 1;
+
+/** Formats a ratio, with a mark if its range includes 1. */
+export const marked = (ratio: Ratio): string => `${includesOne(ratio) ? '≈' : ''}${times(ratio.value)}`;
 
 /** Formats a ratio with two significant digits. */
 export function times(value: number): string {
@@ -64,7 +75,10 @@ export function times(value: number): string {
 
 /** Returns the chart, the table and its notes as Markdown. `docs` is the path from the page to `docs/`. */
 export function ratiosSection(comparisons: readonly Comparison[], docs: string): string {
-  const cell = (ratio: Ratio | undefined) => (ratio === undefined ? '' : `**${times(ratio.value)}** ${ratio.label}`);
+  const cell = (ratio: Ratio | undefined) =>
+    ratio === undefined
+      ? ''
+      : `**${marked(ratio)}** (${times(ratio.min).slice(0, -1)}–${times(ratio.max)}) ${ratio.label}`;
   const table = [
     '| Workload | Compared with | Best case | Ordinary case |',
     '| --- | --- | --- | --- |',
@@ -74,9 +88,12 @@ export function ratiosSection(comparisons: readonly Comparison[], docs: string):
   ];
   const sockets = `${SOCKETS_MARK} The peer is a server behind loopback sockets, while Troupe runs in the client's process. This favours Troupe.`;
   return [
-    "Each figure is Troupe's speed divided by the peer's in the same run. Troupe is faster above 1×, and slower below it.",
+    "Each figure is Troupe's speed divided by the peer's in the same run, with its range. Troupe is faster above 1×, and slower below it.",
     `![The ratios of the following table on a logarithmic scale](${docs}${CHART_PATH})`,
     table.join('\n'),
+    ...(comparisons.some(({ best, ordinary }) => includesOne(best) || includesOne(ordinary))
+      ? ['≈ The range includes 1, so the measurement does not show which is faster.']
+      : []),
     ...(comparisons.some(({ peer }) => peer.endsWith(SOCKETS_MARK)) ? [sockets] : []),
   ].join('\n\n');
 }

@@ -11,7 +11,7 @@ function ask(inFlight: number, count: number): Workload {
     about: `Awaited requests to another process through one NATS server on loopback, with ${inFlight} in flight.`,
     results: [rate(name, 'asks/s')],
     count,
-    ...(inFlight === 1 && { warmsAfter: 10_000, alternates: true }),
+    ...(inFlight === 1 && { warmsAfter: 10_000 }),
   };
 }
 
@@ -33,6 +33,5 @@ export const CLUSTER: readonly Workload[] = [
     // A sample includes the restart of a process, and takes seconds. The samples of `isDraw` would take minutes.
     fixed: true,
     // The job's timeout then applies to each sample.
-    alternates: true,
   },
 ];

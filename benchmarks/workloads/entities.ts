@@ -46,7 +46,6 @@ export const ENTITIES: readonly Workload[] = [
     results: [rate('http-append-64', 'requests/s')],
     count: 50_000,
     warmsAfter: 3_000,
-    alternates: true,
   },
   {
     name: 'active-bytes',
@@ -69,7 +68,6 @@ export const ENTITIES: readonly Workload[] = [
     results: [rate('transfer-256', 'transfers/s')],
     count: 200_000,
     warmsAfter: 20_000,
-    alternates: true,
   },
   {
     name: 'activation',

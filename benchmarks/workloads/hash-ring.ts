@@ -12,7 +12,6 @@ export const HASH_RING: readonly Workload[] = [
     about: `Finds the owner of a string key such as 'user:1234567' in a ring of ${RING_NODES.length} nodes with ${RING_POINTS} points each. It cycles through ${KEY_COUNT} distinct keys.`,
     results: [rate('lookup', 'lookups/s')],
     count: 10_000_000,
-    alternates: true,
   },
 ];
 

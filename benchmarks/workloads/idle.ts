@@ -11,7 +11,7 @@ const SAMPLE_MILLISECONDS = 2_000;
 
 function workload(name: string, service: string, nodes = 'three'): Workload {
   const about = `The CPU use of a process with ${nodes} worker nodes and ${service}, while no request arrives.`;
-  return { name, about, results: [cost(name, '% of a core')], count: 1, fixed: true, alternates: true };
+  return { name, about, results: [cost(name, '% of a core')], count: 1, fixed: true };
 }
 
 /** What a service or a node costs while it does nothing. */

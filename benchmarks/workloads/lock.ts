@@ -13,7 +13,6 @@ export const LOCK: readonly Workload[] = [
     results: [rate('redis-cycle', 'cycles/s')],
     count: 50_000,
     warmsAfter: 10_000,
-    alternates: true,
   },
   {
     name: 'durable-cycle-64',

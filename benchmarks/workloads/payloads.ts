@@ -45,7 +45,6 @@ export const PAYLOADS: readonly Workload[] = Object.entries(VALUES).map(([name, 
   results: [rate(name, 'asks/s')],
   count,
   warmsAfter: 10 * count,
-  alternates: true,
 }));
 
 /** A request to the other thread, which answers with `checksum(request)`. */

@@ -28,7 +28,6 @@ export const QUEUE: readonly Workload[] = [
     results: [rate('keyed-jobs-64', 'jobs/s')],
     count: 50_000,
     warmsAfter: 10_000,
-    alternates: true,
   },
   {
     name: 'jobs-processes-64',
@@ -36,7 +35,6 @@ export const QUEUE: readonly Workload[] = [
     results: [rate('jobs-processes-64', 'jobs/s')],
     count: 50_000,
     warmsAfter: 80_000,
-    alternates: true,
   },
 ];
 

@@ -27,7 +27,7 @@ function putDurable(outstanding: number, count: number): Workload {
     results: [rate(name, 'puts/s'), rate(`${name}-sync`, '%')],
     count,
     limit: 'limit:fdatasync-log',
-    ...(outstanding === 1 && { warmsAfter: WARM_ROUNDS, alternates: true, isDraw: true }),
+    ...(outstanding === 1 && { warmsAfter: WARM_ROUNDS, isDraw: true }),
   };
 }
 

@@ -46,6 +46,5 @@ export const SPAWN: readonly Workload[] = [
     results: [cost('first-reply', 'ms')],
     count: 1,
     fixed: true,
-    alternates: true,
   },
 ];

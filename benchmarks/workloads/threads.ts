@@ -36,7 +36,6 @@ export const THREADS: readonly Workload[] = [
     results: [rate('counting-realistic-cold', 'messages/s')],
     count: 100_000,
     fixed: true,
-    alternates: true,
   },
   {
     name: 'ping-pong',
@@ -63,7 +62,6 @@ export const THREADS: readonly Workload[] = [
     count: 60,
     fixed: true,
     warmsAfter: 15_000,
-    alternates: true,
   },
   {
     name: 'timer-under-flood',

@@ -15,11 +15,6 @@ export interface Workload {
   readonly warmsAfter?: number;
   /** Whether each sample is a single random observation. More samples are then taken, to show the distribution. */
   readonly isDraw?: boolean;
-  /**
-   * Whether subjects take their samples in turn, so that changes in machine speed affect all equally. Only suitable if
-   * subjects are idle between samples, or their background work would disturb the others.
-   */
-  readonly alternates?: boolean;
   /** Whether preparing it takes so long that a quick run skips it, unless `--workload` names it. */
   readonly isSlow?: boolean;
   /** The subject that gives the upper bound for this workload. */
