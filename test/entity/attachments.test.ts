@@ -1,6 +1,8 @@
 /** Tests the data that an entity keeps outside its record: large outboxes, and older request ids. */
 
+import * as durable from 'troupe/durable';
 import { defineEntity } from 'troupe/entity';
+import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
 import { collect, type Disk, newDisk, start, watch } from './fixtures/kit.ts';
 
@@ -90,6 +92,19 @@ describe('tells that do not fit in the record', () => {
     const { disk, writer, pages, after } = await setUp();
     const error = await after(1_000, writer.ask.send({ pages: [1], bytes: 600_000, after: 'spoil' }));
     expect([error, await pages(), await partsIn(disk)]).toMatchObject([{ code: 'TROUPE_VALUE_REFUSED' }, [], 0]);
+  });
+
+  it.each([
+    [1, 5_000_000],
+    [68, 4_000_000],
+  ])('fail their handler under troupe/durable, with %i of %i bytes', async (count, bytes) => {
+    await using system = testSystem();
+    await durable.start(system, { entities: [Reader, Writer], storage: 'memory' });
+    const writer = system.entity(Writer, 'w');
+    await expect(writer.ask.send({ pages: range(count), bytes })).rejects.toMatchObject({
+      code: 'TROUPE_ENTITY_TOO_LARGE',
+    });
+    expect([await writer.ask.add(0), await system.entity(Reader, '0').ask.pages()]).toEqual([0, []]);
   });
 
   it('still arrive beyond the 256 MiB that one handler can save', async () => {

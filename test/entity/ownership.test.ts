@@ -1,10 +1,12 @@
 /** Handlers share a limiter, which runs each task in the async context of the task before it. */
 
 import { type Context, defineActor } from 'troupe';
+import * as durable from 'troupe/durable';
 import { defineEntity, type EntityContext, type EntityRef } from 'troupe/entity';
 import * as lock from 'troupe/lock';
 import * as queue from 'troupe/queue';
 import * as saga from 'troupe/saga';
+import { testSystem } from 'troupe/testkit';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { start, watch } from './fixtures/kit.ts';
 
@@ -205,6 +207,30 @@ describe('a cached ref', () => {
     expect(await after(900, system.entity(Buyer, 'slow').ask.run(shop))).toMatchObject({ code: 'TROUPE_REVOKED' });
     cached?.tell.add('main');
     expect(await shop.ask.list()).toEqual(['main']);
+  });
+
+  it('that two running handlers share causes a warning', async () => {
+    const { system, run, after, shop } = await setUp();
+    script = buy;
+    await after(900, system.entity(Buyer, 'first').ask.run(shop));
+    cached = undefined;
+    ['a', 'b', 'c'].forEach(run);
+    await system.advance(900);
+    expect(await shop.ask.list()).toEqual(['first', 'a', 'b', 'c']);
+    expect(system.logs.filter(({ text }) => text?.includes('share a ref'))).toHaveLength(1);
+  });
+
+  it('that two running handlers share fails the second under troupe/durable, which would lose its tell', async () => {
+    await using system = testSystem();
+    await durable.start(system, { entities: [Shop, Buyer], storage: 'memory' });
+    const run = (key: string) => watch(system.entity(Buyer, key).ask.run(system.entity(Shop, 'shop')));
+    script = buy;
+    run('first');
+    await system.advance(900);
+    cached = undefined;
+    const calls = ['throws', 'good'].map(run);
+    await system.advance(900);
+    expect(calls[1]?.outcome).toMatchObject({ code: 'TROUPE_REVOKED' });
   });
 
   it('of an actor joins the transaction of a handler', async () => {

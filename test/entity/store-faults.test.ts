@@ -85,7 +85,7 @@ it.each(['open', 'add'] as const)('reloads and reports a lost commit at the next
 it('accepts the messages of a new store whose numbers are lower, also after marks were dropped', async () => {
   await using system = testSystem();
   const queues = await queue.start(system, { queues: [Mail], storage: 'memory' });
-  for (const storage of ['memory', await newDisk()] as const) {
+  for (const storage of ['memory', await newDisk(), { ...(await newDisk()), storeId: 'second' }] as const) {
     const entities = await startEntities(system, { entities: [Stock], storage });
     for (let key = 0; key < 150; key++)
       await system
@@ -94,7 +94,7 @@ it('accepts the messages of a new store whose numbers are lower, also after mark
         .then(() => system.advance(10));
     await Promise.all([entities.close(), system.advance(1_000)]);
   }
-  expect(await queues.stats(Mail)).toMatchObject({ depth: 300 });
+  expect(await queues.stats(Mail)).toMatchObject({ depth: 450 });
 });
 
 it('gives a stored ref its methods, although another definition has the same name', async () => {

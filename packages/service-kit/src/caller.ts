@@ -83,6 +83,14 @@ export class Caller {
     return this.refCount > 0 && this.lastRefAt < (this.abandonedAt || this.endedAt);
   }
 
+  /** The running handler that may have found this one's ref in a cache, if a call through it is in that one's context. */
+  get possibleBorrower(): Caller | undefined {
+    const other = context.getStore();
+    return other !== this && other?.handler !== undefined && other.isRunning && other.lacksRefsOf(this)
+      ? other
+      : undefined;
+  }
+
   /** The caller of a request through a handle that this one has attached. Later handlers often keep using a handle. */
   get handleUser(): Caller | undefined {
     if (this.isRunning) return this;

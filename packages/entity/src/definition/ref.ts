@@ -12,10 +12,12 @@ import {
 } from '@troupe/actors';
 import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
+import { isTroupeError } from '@troupe/protocol';
 import { isCompensationKey } from '@troupe/service-kit/internal';
 import { encodeValue, tooLarge } from '../data/values.ts';
 import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from '../delivery/outgoing.ts';
 import { callerGate, type OutputGate, ownerGate, revoked } from '../delivery/output-gate.ts';
+import { checkSharedRef, isStrict, warnOfUnstored } from '../delivery/unsafe-tells.ts';
 import { entityError, nameOf } from '../errors.ts';
 import type { DurableSend } from '../routing/protocol.ts';
 import { type Request, routerFor } from '../routing/router.ts';
@@ -75,6 +77,7 @@ export interface EntityRef<P, E = unknown, V = unknown> {
    * once and in order. From elsewhere it is not saved, and a warning is logged if it fails.
    *
    * @throws TROUPE_VALUE_REFUSED, or TROUPE_MAILBOX_FULL if 65,536 calls from this thread are pending.
+   * @throws TROUPE_ENTITY_TOO_LARGE under `troupe/durable`, beyond 4 MiB, or a million tells or 256 MiB from one handler.
    */
   readonly tell: Tell<P>;
   /**
@@ -110,8 +113,6 @@ type Verb = 'tell' | 'ask' | 'send' | 'stream';
 
 /** The methods of each definition's refs. */
 const prototypes = new WeakMap<EntityInterface, Readonly<Record<Verb, object>>>();
-/** The kinds of tells that each node has warned about. */
-const warned = new WeakMap<BareKernel, Set<string>>();
 
 /** For each name, the handlers of all definitions that this thread has loaded. */
 const loaded = new Map<string, EntityInterface>();
@@ -209,13 +210,15 @@ function tell(target: EntityAddress, kind: string, payload: unknown): void {
   const gate = callerGate(undefined, RULES.ownerOfTell(target.owner));
   if (gate !== undefined && (gate.hasFailed || gate.isAbandoned) && gate === ownerGate(target.owner))
     return gate.dropTell();
+  if (gate?.isHolding) checkSharedRef(gate, `${definition.name}.${kind}`);
   const isStorable =
     gate?.isHolding && definition.isDurable && gate.activation.type.durable && gate.activation.kernel === kernel;
   const problem = isStorable ? post(gate, target, kind, payload, ATTACHED_MAX.payloadBytes) : undefined;
   if (isStorable && problem === undefined) return;
+  if (isTroupeError(problem, 'TROUPE_ENTITY_TOO_LARGE') && isStrict(gate as OutputGate)) throw problem;
   // A tell has no deadline, because its entity may be making progress with earlier ones.
   const request = requestOf(target, kind, payload, Number.POSITIVE_INFINITY);
-  if (problem !== undefined) warnOnce(gate as OutputGate, `${definition.name}.${kind}`, problem);
+  if (problem !== undefined) warnOfUnstored(gate as OutputGate, `${definition.name}.${kind}`, problem);
   const router = routerFor(kernel, request.type);
   const deliver = (): void =>
     void router
@@ -261,13 +264,6 @@ function tooManyTells({ activation: { type, key } }: OutputGate): Error {
   const { messages, bytes } = ATTACHED_MAX;
   const text = `A handler of ${nameOf(type.name, key)} cannot save more than ${messages} tells, or ${bytes} bytes of them. Tell the entity to send the rest in a later handler.`;
   return entityError('TROUPE_ENTITY_TOO_LARGE', text, { bytesMax: bytes });
-}
-
-function warnOnce({ activation }: OutputGate, to: string, err: unknown): void {
-  const kinds = warned.get(activation.kernel) ?? new Set();
-  if (kinds.has(to)) return;
-  warned.set(activation.kernel, kinds.add(to));
-  activation.log.warn({ to, err }, 'a tell between entities cannot be stored, so a crash or a stop can lose it');
 }
 
 /** Validates the options of a call, and returns its timeout. @throws TROUPE_OPTION_INVALID, TROUPE_REVOKED */

@@ -31,7 +31,7 @@ interface Party {
 
 /** The owner of an outbox and of output gates. */
 export interface Sender extends Party {
-  readonly surroundings: { nextSerial(): number; storeIdOf(type: string): string };
+  readonly surroundings: { readonly kind: string; nextSerial(): number; storeIdOf(type: string): string };
   readonly contents: { readonly outbox: Outbox | undefined; readonly attachments: Attachments };
   saveLater(): void;
   resume(): void;

@@ -88,6 +88,11 @@ export interface DueEntity extends EntityId {
 /** Durable storage for entities. */
 export interface EntityStore {
   /**
+   * A string that is new for each empty store and then never changes, such as a UUID that is saved with its tables.
+   * Without it, queues and workflows in another store can mistake a replacement store's messages for repeats.
+   */
+  readonly storeId?: string;
+  /**
    * Takes over shards, and resolves with a new, higher epoch for each, in the same order. From then on, no save with an
    * earlier epoch commits, and `load` sees all that did.
    */

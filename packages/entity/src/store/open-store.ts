@@ -1,5 +1,6 @@
 /** Opens the entity store that an option describes. */
 
+import { hash } from 'node:crypto';
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { isPool } from '@troupe/postgres/internal';
 import { checkStorage, clientHost, PLACEMENT_OPTIONS, type StorageOption } from '@troupe/service-kit';
@@ -7,6 +8,7 @@ import { DEFAULT_NAMES, type ServiceKind } from '../namespaces.ts';
 import { embeddedStore } from './embedded-store.ts';
 import type { EntityChange, EntityStore, OpenEntityStore } from './entity-store.ts';
 import { available } from './errors.ts';
+import { ID_LENGTH } from './identity.ts';
 import { memoryStore } from './memory-store.ts';
 import { type PostgresStoreOptions, postgresStore } from './postgres-store.ts';
 import { type RaftStoreOptions, raftStore } from './raft-store.ts';
@@ -72,5 +74,11 @@ function customStore(store: EntityStore): OpenEntityStore {
     ...change,
     record: change.record && new Uint8Array(change.record),
   });
-  return { ...wrapped, save: (changes) => wrapped.save(changes.map(owned)), isExclusive: false };
+  const id = typeof store.storeId === 'string' && hash('sha256', store.storeId, 'base64url').slice(0, ID_LENGTH);
+  return {
+    ...wrapped,
+    save: (changes) => wrapped.save(changes.map(owned)),
+    isExclusive: false,
+    ...(id && { identify: async (proposed) => ({ ...proposed, id }) }),
+  };
 }
