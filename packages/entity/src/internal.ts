@@ -1,4 +1,4 @@
-export { epochOf } from './activation/handler-access.ts';
+export { epochOf, throwIfAborted } from './activation/handler-access.ts';
 export { isTroupeFailure } from './delivery/blame.ts';
 export { DEFAULT_NAMES } from './namespaces.ts';
 export { RULES } from './rules.ts';

@@ -41,6 +41,7 @@ export class Caller {
   /** The number of calls of `run` on the stack. */
   private depth = 0;
   private controller: AbortController | undefined = undefined;
+  private aborted: { readonly reason: unknown } | undefined = undefined;
   private listeners: Set<() => void> | undefined = undefined;
 
   constructor(kernel: Pick<BareKernel, 'use'>) {
@@ -108,8 +109,15 @@ export class Caller {
     return this.abandonedAt !== 0;
   }
 
+  /** Whether `signal` has aborted. Unlike that getter, it creates no signal, which is slow. */
+  get isAborted(): boolean {
+    return this.aborted !== undefined;
+  }
+
   get signal(): AbortSignal {
-    if (this.controller === undefined) bySignal.set((this.controller = new AbortController()).signal, this);
+    if (this.controller !== undefined) return this.controller.signal;
+    bySignal.set((this.controller = new AbortController()).signal, this);
+    if (this.aborted !== undefined) this.controller.abort(this.aborted.reason);
     return this.controller.signal;
   }
 
@@ -130,7 +138,9 @@ export class Caller {
   }
 
   abort(reason: unknown): void {
-    if (!this.signal.aborted) this.run(() => this.controller?.abort(reason));
+    if (this.aborted !== undefined) return;
+    this.aborted = { reason };
+    if (this.controller !== undefined) this.run(() => this.controller?.abort(reason));
   }
 
   /** Gives the code up, and aborts its signal. */

@@ -31,6 +31,11 @@ export function abandonBackground(ctx: EntityContext, name: string, reason: unkn
   gateOf(ctx).activation.live?.abandonTask(name, reason);
 }
 
+/** Like `ctx.signal.throwIfAborted()`, but creates the signal only if it has aborted. */
+export function throwIfAborted(ctx: BackgroundContext): void {
+  if (gateOf(ctx).isAborted) ctx.signal.throwIfAborted();
+}
+
 /** Returns how often the next reliable message has been retried after a crash. A service must limit this itself. */
 export const messageRetries = (ctx: EntityContext): number => gateOf(ctx).activation.contents.inbox?.attempts ?? 0;
 

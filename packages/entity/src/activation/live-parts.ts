@@ -47,9 +47,9 @@ export class LiveParts {
     this.unfinished.add(gate);
     const run = async (): Promise<void> => {
       try {
-        if (!gate.signal.aborted && !activation.isClosed) await work(new CallContext(gate, 'background'));
+        if (!gate.isAborted && !activation.isClosed) await work(new CallContext(gate, 'background'));
       } catch (err) {
-        if (!gate.signal.aborted) activation.log.error({ name, err }, 'background work of an entity failed');
+        if (!gate.isAborted) activation.log.error({ name, err }, 'background work of an entity failed');
       }
       gate.end();
       if (this.tasks.get(name) === gate) this.tasks.delete(name);

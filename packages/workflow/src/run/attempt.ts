@@ -4,7 +4,7 @@ import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
-import { isTroupeFailure } from '@troupe/entity/internal';
+import { isTroupeFailure, throwIfAborted } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { JITTER_STEPS, type RetryPolicy, retryDelay } from '@troupe/protocol/internal';
 import {
@@ -124,7 +124,7 @@ export class Attempt {
     else await this.saving?.catch(() => {});
     this.report = report;
     while (shared.asking !== undefined && this.report !== undefined) await shared.asking;
-    task.signal.throwIfAborted();
+    throwIfAborted(task);
     if (this.report !== undefined)
       await (shared.asking = ask.report(report, UNLIMITED).finally(() => (shared.asking = undefined)));
     node.keepResult(id);
@@ -138,7 +138,7 @@ export class Attempt {
     try {
       const saved = hasCheckpoint && (await task.items.get<Uint8Array>(checkpointKey(this.run.generation, index)));
       this.startedAt = this.kernel.timers.now();
-      task.signal.throwIfAborted();
+      throwIfAborted(task);
       const context = this.contextOf(task, saved && decodeOn(this.kernel, 'workflow', saved));
       result = await containRejections({ onUnhandled }, () => this.plan.call(context));
     } catch (error) {
@@ -181,7 +181,9 @@ export class Attempt {
         return uniqueKeyOf(typeOf(workflow), task.key, startedAt, nonce, generation, name, kind);
       },
       attempt: failures + 1,
-      signal: task.signal,
+      get signal() {
+        return task.signal;
+      },
       ctx: task,
       checkpoint,
       heartbeat: (value) => this.heartbeat(task, value),
