@@ -9,10 +9,17 @@ export class KeyvStore {
   /** Keyv reads this to recognize its own adapters. */
   readonly opts: { readonly dialect: string; readonly url: string } = { dialect: 'troupe', url: '' };
   readonly #cache: CacheHandle;
+  #isKeyv6 = false;
 
   /** @internal Use `keyvStore`. */
   constructor(cache: CacheHandle) {
     this.#cache = cache;
+  }
+
+  /** @internal Keyv does not pass its version to an adapter, but only Keyv 6 reads this property. */
+  get capabilities(): undefined {
+    this.#isKeyv6 = true;
+    return undefined;
   }
 
   /** Returns the value as Keyv serialized it. */
@@ -54,9 +61,10 @@ export class KeyvStore {
     return existed;
   }
 
-  /** Removes the keys, and returns whether all of them had a value. */
+  /** Removes the keys, and returns whether all of them had a value. Keyv 6 gets an array with one answer for each key. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    return (await Promise.all(keys.map((key) => this.delete(key)))).every((existed) => existed);
+    const existed = await Promise.all(keys.map((key) => this.delete(key)));
+    return this.#isKeyv6 ? (existed as never) : existed.every(Boolean);
   }
 
   /** Removes all keys of the namespace. */
