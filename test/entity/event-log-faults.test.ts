@@ -5,6 +5,7 @@ import { followEvents, followView, openEntityStore, startEntities } from 'troupe
 import { nats } from 'troupe/nats';
 import type { ProcessWorld } from 'troupe/sim';
 import { expect, it } from 'vitest';
+import { repetitions } from '../repetitions.ts';
 import { replicas, simulateActors, simulateProcesses } from '../simulate.ts';
 import { Room } from './fixtures/room.ts';
 
@@ -16,11 +17,10 @@ const FAULTS = {
   threads: { delayMax: 6 },
   disk: { failurePerMille: 50 },
 };
-const SCALE = Number(process.env['TROUPE_SEED_SCALE'] ?? 1);
 const DEPLOYMENTS = [
-  { store: 'directory', processes: ['p'], seeds: 6 },
-  { store: 'shared', processes: ['p', 'q'], seeds: 3 },
-  { store: 'raft', processes: ['p', 'q', 'r'], seeds: 1 },
+  { store: 'directory', processes: ['p'], seeds: 40 },
+  { store: 'shared', processes: ['p', 'q'], seeds: 20 },
+  { store: 'raft', processes: ['p', 'q', 'r'], seeds: 8 },
 ];
 
 type World = ProcessWorld<Record<string, System>>;
@@ -70,24 +70,22 @@ function view(world: World, key: string): Promise<void> {
   });
 }
 
-it.each(DEPLOYMENTS.flatMap((each) => Array.from({ length: each.seeds * SCALE }, (_, seed) => ({ ...each, seed }))))(
-  'delivers every event once and in order on a $store store (seed $seed)',
-  { timeout: 120_000 },
-  async ({ store, processes, seed }) => {
-    const shared = { ...(await openEntityStore(undefined as never, 'memory')), isExclusive: false };
-    const main = async ({ name }: { readonly name: string }): Promise<System> => {
-      const cluster = processes.length > 1 && { cluster: nats({ ...CLUSTER, process: name }) };
-      const system = await createSystem({ nodes: cluster ? 1 : 2, askTimeout: 2_000, ...cluster });
-      const storage = store === 'shared' ? shared : { directory: 'data' };
-      await startEntities(system, { entities: [Room], storage, ...(store === 'raft' && { processes }) });
-      return system;
-    };
-    await simulateProcesses(
-      { seed, processes: replicas(processes, main), faults: FAULTS, safetyTicks: 3_000, livenessTicks: 60_000 },
-      (world) => Promise.all(KEYS.flatMap((key) => [write, read, view].map((client) => client(world, key)))),
-    );
-  },
-);
+it.each(
+  DEPLOYMENTS.flatMap((each) => Array.from({ length: repetitions(each.seeds) }, (_, seed) => ({ ...each, seed }))),
+)('delivers every event once and in order on a $store store (seed $seed)', async ({ store, processes, seed }) => {
+  const shared = { ...(await openEntityStore(undefined as never, 'memory')), isExclusive: false };
+  const main = async ({ name }: { readonly name: string }): Promise<System> => {
+    const cluster = processes.length > 1 && { cluster: nats({ ...CLUSTER, process: name }) };
+    const system = await createSystem({ nodes: cluster ? 1 : 2, askTimeout: 2_000, ...cluster });
+    const storage = store === 'shared' ? shared : { directory: 'data' };
+    await startEntities(system, { entities: [Room], storage, ...(store === 'raft' && { processes }) });
+    return system;
+  };
+  await simulateProcesses(
+    { seed, processes: replicas(processes, main), faults: FAULTS, safetyTicks: 3_000, livenessTicks: 60_000 },
+    (world) => Promise.all(KEYS.flatMap((key) => [write, read, view].map((client) => client(world, key)))),
+  );
+});
 
 it("gives a slow reader no other entity's events after their thread has restarted", async () => {
   await simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system, world) => {
