@@ -34,6 +34,7 @@ const OWN_PROCESS = [
   // They install a global tracer, or count the timers and listeners of the process.
   'packages/troupe/src/create-system.test.ts',
   'test/actors/shutdown.test.ts',
+  'test/langgraph/graphs.test.ts',
   'test/telemetry/{request-context,spans}.test.ts',
 ];
 

@@ -1,1 +1,2 @@
-export { IDENTITY } from './identity.ts';
+export { Checkpoints } from './checkpoints.ts';
+export { TroupeSaver, type TroupeSaverOptions } from './saver.ts';

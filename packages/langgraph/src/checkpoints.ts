@@ -1,0 +1,72 @@
+/** The entity that stores one LangGraph thread. Worker threads load this module, so it does not import LangGraph. */
+
+import { type AnyEntityDefinition, defineEntity, type EntityItems, type RangeOptions } from '@troupe/entity';
+import type { Manifest } from './document.ts';
+
+/** The most chunks in one message, and the most concurrent reads. */
+export const BATCH_CHUNKS = 32;
+
+type Chunks = readonly (readonly [hash: string, bytes: Uint8Array])[];
+
+/** A document has a key and an index entry that points to it, or is numbered after the others with its prefix. */
+export type Destination = { readonly key: string; readonly index: string } | { readonly prefix: string };
+
+interface Commit {
+  readonly to: Destination;
+  readonly manifest: Manifest;
+  readonly chunks: Chunks;
+}
+
+export interface ThreadProtocol {
+  upload(chunks: Chunks): void;
+  /** Stores a document if all of its chunks are stored. Returns the hashes of the missing ones. */
+  commit(commit: Commit): string[];
+  get(keys: readonly string[]): unknown[];
+  range(options: RangeOptions): [string, unknown][];
+  erase(): void;
+}
+
+export const chunkKey = (hash: string): string => `chunk/${hash}`;
+/** A small item, so that checking for a chunk does not read it. */
+const markerKey = (hash: string): string => `has/${hash}`;
+
+/**
+ * The entity definition in which a `TroupeSaver` stores threads. To use the application's own store, list it in the
+ * `entities` of `durable.start` or `entity.start`. Its handlers are not public.
+ */
+export const Checkpoints: AnyEntityDefinition = defineEntity(import.meta, 'troupe.langgraph', {
+  // The version also covers the format of the items.
+  version: 1,
+  init: () => ({ serial: 0 }),
+  readOnly: ['get', 'range'],
+  on: {
+    upload: (_state, chunks: Chunks, { items }) => putChunks(items, chunks),
+    async commit(state, { to, manifest, chunks }: Commit, { items }) {
+      putChunks(items, chunks);
+      const hashes = [...new Set(manifest.hashes)];
+      const markers = await getAll(items, hashes.map(markerKey));
+      const missing = hashes.filter((_, index) => markers[index] === undefined);
+      if (missing.length > 0) return missing;
+      if ('key' in to) items.put(to.index, to.key);
+      items.put('key' in to ? to.key : to.prefix + `${++state.serial}`.padStart(16, '0'), manifest);
+      return [];
+    },
+    get: (_state, keys: readonly string[], { items }) => getAll(items, keys),
+    range: (_state, options: RangeOptions, { items }) => items.range(options),
+    erase: (_state, _none: undefined, ctx) => ctx.erase(),
+  },
+});
+
+function putChunks(items: EntityItems, chunks: Chunks): void {
+  for (const [hash, bytes] of chunks) {
+    items.put(chunkKey(hash), bytes);
+    items.put(markerKey(hash), true);
+  }
+}
+
+async function getAll(items: EntityItems, keys: readonly string[]): Promise<unknown[]> {
+  const values: unknown[] = [];
+  for (let at = 0; at < keys.length; at += BATCH_CHUNKS)
+    values.push(...(await Promise.all(keys.slice(at, at + BATCH_CHUNKS).map((key) => items.get(key)))));
+  return values;
+}

@@ -1,0 +1,125 @@
+/** Reads and writes the documents of one LangGraph thread. No message carries more than a few megabytes. */
+
+import { attach, type EntityAsk, type EntityDefinition, type RangeOptions } from '@troupe/entity';
+import { clientHost } from '@troupe/service-kit';
+import { BATCH_CHUNKS, Checkpoints, chunkKey, type Destination, type ThreadProtocol } from './checkpoints.ts';
+import type { Connection } from './connection.ts';
+import { type Document, digest, joinDocument, type Manifest, type SplitDocument } from './document.ts';
+
+/** The longest id that fits in a key together with a prefix and a hash. */
+export const ID_LENGTH_MAX = 400;
+/** The most documents in a page. */
+const PAGE_MAX = 64;
+const INDEX = 'order/';
+
+/** Selects checkpoints. An absent field selects all. */
+export interface Selection {
+  readonly namespace: string | undefined;
+  readonly id: string | undefined;
+  readonly before?: string | undefined;
+}
+
+/** JSON keeps strings with different lone surrogates apart. */
+const digestOf = (...parts: string[]): string => digest(JSON.stringify(parts));
+const checkpointPrefix = (namespace: string): string => `checkpoint/${digestOf(namespace)}/`;
+const writesPrefix = (namespace: string, id: string): string => `writes/${digestOf(namespace, id)}/`;
+
+export class Thread {
+  readonly key: string;
+  private readonly connection: Connection;
+
+  private constructor(connection: Connection, key: string) {
+    this.connection = connection;
+    this.key = key;
+  }
+
+  static of(connection: Connection, id: string): Thread {
+    return new Thread(connection, id.length <= ID_LENGTH_MAX ? id : id.slice(0, ID_LENGTH_MAX) + digestOf(id));
+  }
+
+  static async *all(connection: Connection): AsyncGenerator<Thread> {
+    await using entities = await connection.call(async (system) => {
+      const service = (await system.services()).find(({ kind }) => kind === 'entity');
+      return await attach(system, service && { name: service.name });
+    });
+    const keys = entities.keys(Checkpoints)[Symbol.asyncIterator]();
+    for (;;) {
+      // An iterator that has failed is done, so a retry would cut the list short.
+      const [read] = await connection.call(() => Promise.allSettled([keys.next()]));
+      if (read.status === 'rejected') throw read.reason;
+      if (read.value.done) return;
+      yield new Thread(connection, read.value.value);
+    }
+  }
+
+  putCheckpoint(namespace: string, id: string, document: SplitDocument): Promise<void> {
+    return this.put(
+      { key: checkpointPrefix(namespace) + id, index: `${INDEX}${id}\0${digestOf(namespace)}` },
+      document,
+    );
+  }
+
+  putWrites(namespace: string, id: string, document: SplitDocument): Promise<void> {
+    return this.put({ prefix: writesPrefix(namespace, id) }, document);
+  }
+
+  /** Yields checkpoints, newest first. */
+  async *checkpoints<Header>({ namespace, id, before }: Selection): AsyncGenerator<Document<Header>> {
+    const prefix = namespace === undefined ? INDEX : checkpointPrefix(namespace);
+    const [end] = [before, id && `${id}\u0001`].sort();
+    const range = { prefix, from: id && prefix + id, before: end && prefix + end, reverse: true };
+    for await (const value of this.values(range, 1)) {
+      const [manifest] = typeof value === 'string' ? await this.ask((ask) => ask.get([value])) : [value];
+      if (manifest !== undefined) yield* this.load<Header>(manifest as Manifest);
+    }
+  }
+
+  /** Yields the writes to a checkpoint, oldest first. A call that was retried may occur twice. */
+  async *writes<Header>(namespace: string, id: string): AsyncGenerator<Document<Header>> {
+    for await (const manifest of this.values({ prefix: writesPrefix(namespace, id) }, PAGE_MAX))
+      yield* this.load<Header>(manifest as Manifest);
+  }
+
+  async erase(): Promise<void> {
+    // A retry must not delete a checkpoint that another process has saved since.
+    const requestId = await this.connection.call(
+      async (system) => `${clientHost(system).wall()}-${clientHost(system).randomId()}`,
+    );
+    await this.ask((ask) => ask.erase(undefined, { requestId }));
+  }
+
+  /** The document becomes visible in one save, after all of its chunks. */
+  private async put(to: Destination, { manifest, chunks }: SplitDocument): Promise<void> {
+    let missing: string[] = [];
+    do {
+      const batch = missing.splice(0, BATCH_CHUNKS).map((hash) => [hash, chunks.get(hash) as Uint8Array] as const);
+      if (missing.length > 0) await this.ask((ask) => ask.upload(batch));
+      else missing = await this.ask((ask) => ask.commit({ to, manifest, chunks: batch }));
+    } while (missing.length > 0);
+  }
+
+  /** Yields nothing if the thread has been deleted in the meantime. */
+  private async *load<Header>({ start, hashes }: Manifest): AsyncGenerator<Document<Header>> {
+    const chunks: unknown[] = [start];
+    for (let at = 0; at < hashes.length; at += BATCH_CHUNKS)
+      chunks.push(...(await this.ask((ask) => ask.get(hashes.slice(at, at + BATCH_CHUNKS).map(chunkKey)))));
+    if (!chunks.includes(undefined)) yield joinDocument(chunks as Uint8Array[]);
+  }
+
+  /** Pages grow from `firstLimit`, because most readers of checkpoints want only the latest. */
+  private async *values(bounds: RangeOptions, firstLimit: number): AsyncGenerator<unknown> {
+    let range = { ...bounds, limit: firstLimit };
+    for (;;) {
+      const page = await this.ask((ask) => ask.range(range));
+      const last = page.at(-1)?.[0];
+      if (last === undefined) return;
+      for (const [, value] of page) yield value;
+      range = { ...range, [range.reverse ? 'before' : 'after']: last, limit: Math.min(4 * range.limit, PAGE_MAX) };
+    }
+  }
+
+  private ask<T>(request: (ask: EntityAsk<ThreadProtocol>) => Promise<T>): Promise<T> {
+    const definition = Checkpoints as EntityDefinition<ThreadProtocol>;
+    return this.connection.call((system) => request(system.entity(definition, this.key).ask));
+  }
+}
