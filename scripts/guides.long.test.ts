@@ -6,6 +6,8 @@ it.each([
   ['docs/tutorial/threads.md', 'main.ts', ['n2', '4', 'true', '1']],
   ['docs/guides/mailboxes.md', 'main.ts', ['40200']],
   ['docs/guides/streams.md', 'main.ts', ['1', '2', '3']],
+  ['docs/guides/entity-events.md', 'main.ts', ['two', 'three', '2']],
+  ['docs/guides/langgraph.md', 'main.ts', ['Messages so far: 1']],
   ['docs/guides/routing.md', 'main.ts', ['10']],
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
   ['docs/guides/raft.md', 'main.ts', ['hello, world']],
