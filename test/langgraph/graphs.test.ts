@@ -57,10 +57,7 @@ async function exercise(checkpointer: BaseCheckpointSaver, durability: 'sync' | 
   for (const topic of ['ants', 'wasps']) await graph.updateState(history[0]?.config ?? {}, { topic }, 'review');
   for (const each of history) await graph.updateState(each.config, undefined, '__copy__');
   const states = await Array.fromAsync(graph.getStateHistory(config));
-  // Checkpoints of different branches that are made in one millisecond have no fixed order.
-  return states
-    .map(({ values, next, tasks }) => JSON.stringify([values, next, tasks.map(({ result }) => result)]))
-    .sort();
+  return states.map(({ values, next, tasks }) => JSON.stringify([values, next, tasks.map(({ result }) => result)]));
 }
 
 it("has the same history as MemorySaver, on an application's store and a worker thread", async () => {

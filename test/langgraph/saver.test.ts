@@ -79,13 +79,13 @@ it('stores the start of a growing list once, and again if the thread was deleted
   }
 });
 
-it('pages a long thread and many writes, and reads one checkpoint to find the latest', async () => {
+it('pages a long thread and many writes, and lists nothing to find the latest', async () => {
   const { saver, disk } = await open();
   const steps = Array.from({ length: 1_100 }, (_, step) => step);
   const configs = await Promise.all(steps.map((step) => put(saver, step, step)));
   const reads = vi.spyOn(disk, 'listItems');
   expect(await latest(saver)).toBe(1_099);
-  expect(reads.mock.settledResults.flatMap(({ value }) => value)).toHaveLength(1);
+  expect(reads.mock.settledResults.flatMap(({ value }) => value)).toEqual([]);
   const list = (options: object) => Array.fromAsync(saver.list(THREAD, options), ({ metadata }) => metadata?.step);
   expect(await list({})).toEqual(steps.toReversed());
   expect(await list({ before: configs[500], limit: 2 })).toEqual([499, 498]);
@@ -115,6 +115,14 @@ it("keeps a task's first result and latest error, also if they precede their che
     'task,__error__,2',
     'task,constructor,1',
   ]);
+});
+
+it('continues a thread whose ids have gone back with the clock', async () => {
+  const { saver } = await open();
+  await put(saver, 5, 'child', await put(saver, 9, 'parent'));
+  await put(saver, 1, 'imported');
+  expect(await latest(saver)).toBe('child');
+  expect(await Array.fromAsync(saver.list({ configurable: { checkpoint_id: '0005' } }))).toHaveLength(1);
 });
 
 it('applies a write once if its acknowledgement is lost, and gives up on a store that stays down', async () => {

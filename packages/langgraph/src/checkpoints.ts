@@ -8,8 +8,17 @@ export const BATCH_CHUNKS = 32;
 
 type Chunks = readonly (readonly [hash: string, bytes: Uint8Array])[];
 
-/** A document has a key and an index entry that points to it, or is numbered after the others with its prefix. */
-export type Destination = { readonly key: string; readonly index: string } | { readonly prefix: string };
+interface CheckpointKeys {
+  readonly key: string;
+  readonly parent: string | undefined;
+  /** The item that lists `key` among the checkpoints of all namespaces. */
+  readonly index: string;
+  /** The item that holds the key of the namespace's latest checkpoint. */
+  readonly latest: string;
+}
+
+/** A task's writes are numbered after the others with their prefix. */
+export type Destination = CheckpointKeys | { readonly prefix: string };
 
 interface Commit {
   readonly to: Destination;
@@ -47,7 +56,7 @@ export const Checkpoints: AnyEntityDefinition = defineEntity(import.meta, 'troup
       const markers = await getAll(items, hashes.map(markerKey));
       const missing = hashes.filter((_, index) => markers[index] === undefined);
       if (missing.length > 0) return missing;
-      if ('key' in to) items.put(to.index, to.key);
+      if ('key' in to) await indexCheckpoint(items, to);
       items.put('key' in to ? to.key : to.prefix + `${++state.serial}`.padStart(16, '0'), manifest);
       return [];
     },
@@ -56,6 +65,13 @@ export const Checkpoints: AnyEntityDefinition = defineEntity(import.meta, 'troup
     erase: (_state, _none: undefined, ctx) => ctx.erase(),
   },
 });
+
+async function indexCheckpoint(items: EntityItems, { key, parent, index, latest }: CheckpointKeys): Promise<void> {
+  const current = await items.get<string>(latest);
+  items.put(index, key);
+  // Ids are timestamps, so a child has a smaller id than its parent if its process's clock is behind.
+  if (current === undefined || key > current || parent === current) items.put(latest, key);
+}
 
 function putChunks(items: EntityItems, chunks: Chunks): void {
   for (const [hash, bytes] of chunks) {

@@ -81,11 +81,12 @@ export class TroupeSaver extends BaseCheckpointSaver implements AsyncDisposable 
   }
 
   /** Resolves with the checkpoint that `config` names, or with the latest of its thread and namespace. */
-  async getTuple({ configurable }: Config): Promise<CheckpointTuple | undefined> {
-    if (configurable?.['thread_id'] === undefined) return undefined;
-    const config = { configurable: { ...configurable, checkpoint_ns: configurable['checkpoint_ns'] ?? '' } };
-    for await (const tuple of this.list(config)) return tuple;
-    return undefined;
+  async getTuple(config: Config): Promise<CheckpointTuple | undefined> {
+    if (config.configurable?.['thread_id'] === undefined) return undefined;
+    const thread = this.#thread(config.configurable['thread_id']);
+    await this.#order.settled(thread.key);
+    const document = await thread.checkpoint<CheckpointHeader>(namespaceOf(config) ?? '', checkpointIdOf(config));
+    return document && (await this.#tupleOf(thread, document));
   }
 
   /** Yields a thread's checkpoints, newest first, and reads them in pages. Without a `thread_id`, it lists thread by thread. */
@@ -101,7 +102,7 @@ export class TroupeSaver extends BaseCheckpointSaver implements AsyncDisposable 
       for await (const document of thread.checkpoints<CheckpointHeader>(selection)) {
         const metadata = await this.serde.loadsTyped(...(document.values[0] as Serialized));
         if (!filter.every(([key, value]) => isDeepStrictEqual(metadata?.[key], value))) continue;
-        yield await this.#tupleOf(thread, document, metadata);
+        yield await this.#tupleOf(thread, document);
         if (--remaining <= 0) return;
       }
     }
@@ -123,7 +124,9 @@ export class TroupeSaver extends BaseCheckpointSaver implements AsyncDisposable 
     const header: CheckpointHeader = { threadId, namespace, parentId, channels };
     const document = this.#serialize(header, [metadata, rest, ...channels.map((channel) => values[channel])]);
     const thread = this.#thread(threadId);
-    await this.#order.run(thread.key, undefined, document, (split) => thread.putCheckpoint(namespace, id, split));
+    await this.#order.run(thread.key, undefined, document, (split) =>
+      thread.putCheckpoint(namespace, id, parentId, split),
+    );
     return configOf(header, id);
   }
 
@@ -164,13 +167,9 @@ export class TroupeSaver extends BaseCheckpointSaver implements AsyncDisposable 
     return splitDocument({ header, values: await Promise.all(values.map((value) => this.serde.dumpsTyped(value))) });
   }
 
-  async #tupleOf(
-    thread: Thread,
-    { header, values }: Document<CheckpointHeader>,
-    metadata: CheckpointMetadata,
-  ): Promise<CheckpointTuple> {
+  async #tupleOf(thread: Thread, { header, values }: Document<CheckpointHeader>): Promise<CheckpointTuple> {
     const { namespace, parentId, channels } = header;
-    const [rest, ...loaded] = await Promise.all(values.slice(1).map((value) => this.serde.loadsTyped(...value)));
+    const [metadata, rest, ...loaded] = await Promise.all(values.map((value) => this.serde.loadsTyped(...value)));
     const checkpoint: Checkpoint = {
       ...rest,
       channel_values: Object.fromEntries(channels.map((channel, index) => [channel, loaded[index]])),

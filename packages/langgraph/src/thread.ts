@@ -22,6 +22,7 @@ export interface Selection {
 /** JSON keeps strings with different lone surrogates apart. */
 const digestOf = (...parts: string[]): string => digest(JSON.stringify(parts));
 const checkpointPrefix = (namespace: string): string => `checkpoint/${digestOf(namespace)}/`;
+const latestKey = (namespace: string): string => `latest/${digestOf(namespace)}`;
 const writesPrefix = (namespace: string, id: string): string => `writes/${digestOf(namespace, id)}/`;
 
 export class Thread {
@@ -52,15 +53,20 @@ export class Thread {
     }
   }
 
-  putCheckpoint(namespace: string, id: string, document: SplitDocument): Promise<void> {
-    return this.put(
-      { key: checkpointPrefix(namespace) + id, index: `${INDEX}${id}\0${digestOf(namespace)}` },
-      document,
-    );
+  putCheckpoint(namespace: string, id: string, parentId: string | undefined, document: SplitDocument): Promise<void> {
+    const prefix = checkpointPrefix(namespace);
+    const index = `${INDEX}${id}\0${digestOf(namespace)}`;
+    const parent = parentId && prefix + parentId;
+    return this.put({ key: prefix + id, parent, index, latest: latestKey(namespace) }, document);
   }
 
   putWrites(namespace: string, id: string, document: SplitDocument): Promise<void> {
     return this.put({ prefix: writesPrefix(namespace, id) }, document);
+  }
+
+  /** Without an id, resolves with the latest checkpoint. */
+  checkpoint<Header>(namespace: string, id: string | undefined): Promise<Document<Header> | undefined> {
+    return this.load(id === undefined ? latestKey(namespace) : checkpointPrefix(namespace) + id);
   }
 
   /** Yields checkpoints, newest first. */
@@ -69,15 +75,17 @@ export class Thread {
     const [end] = [before, id && `${id}\u0001`].sort();
     const range = { prefix, from: id && prefix + id, before: end && prefix + end, reverse: true };
     for await (const value of this.values(range, 1)) {
-      const [manifest] = typeof value === 'string' ? await this.ask((ask) => ask.get([value])) : [value];
-      if (manifest !== undefined) yield* this.load<Header>(manifest as Manifest);
+      const document = await this.load<Header>(value);
+      if (document !== undefined) yield document;
     }
   }
 
   /** Yields the writes to a checkpoint, oldest first. A call that was retried may occur twice. */
   async *writes<Header>(namespace: string, id: string): AsyncGenerator<Document<Header>> {
-    for await (const manifest of this.values({ prefix: writesPrefix(namespace, id) }, PAGE_MAX))
-      yield* this.load<Header>(manifest as Manifest);
+    for await (const manifest of this.values({ prefix: writesPrefix(namespace, id) }, PAGE_MAX)) {
+      const document = await this.load<Header>(manifest);
+      if (document !== undefined) yield document;
+    }
   }
 
   async erase(): Promise<void> {
@@ -98,15 +106,18 @@ export class Thread {
     } while (missing.length > 0);
   }
 
-  /** Yields nothing if the thread has been deleted in the meantime. */
-  private async *load<Header>({ start, hashes }: Manifest): AsyncGenerator<Document<Header>> {
+  /** Takes a manifest, or the key of an item that leads to one. The thread may have been deleted in the meantime. */
+  private async load<Header>(item: unknown): Promise<Document<Header> | undefined> {
+    if (item === undefined) return undefined;
+    if (typeof item === 'string') return await this.load((await this.ask((ask) => ask.get([item])))[0]);
+    const { start, hashes } = item as Manifest;
     const chunks: unknown[] = [start];
     for (let at = 0; at < hashes.length; at += BATCH_CHUNKS)
       chunks.push(...(await this.ask((ask) => ask.get(hashes.slice(at, at + BATCH_CHUNKS).map(chunkKey)))));
-    if (!chunks.includes(undefined)) yield joinDocument(chunks as Uint8Array[]);
+    return chunks.includes(undefined) ? undefined : joinDocument(chunks as Uint8Array[]);
   }
 
-  /** Pages grow from `firstLimit`, because most readers of checkpoints want only the latest. */
+  /** Pages grow from `firstLimit`, because many readers of a history want only its latest checkpoints. */
   private async *values(bounds: RangeOptions, firstLimit: number): AsyncGenerator<unknown> {
     let range = { ...bounds, limit: firstLimit };
     for (;;) {
