@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { programsOf, TROUPE } from './guides.fixture.ts';
 
 it.each([
@@ -7,7 +7,6 @@ it.each([
   ['docs/guides/mailboxes.md', 'main.ts', ['40200']],
   ['docs/guides/streams.md', 'main.ts', ['1', '2', '3']],
   ['docs/guides/entity-events.md', 'main.ts', ['two', 'three', '2']],
-  ['docs/guides/langgraph.md', 'main.ts', ['Messages so far: 1']],
   ['docs/guides/routing.md', 'main.ts', ['10']],
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
   ['docs/guides/raft.md', 'main.ts', ['hello, world']],
@@ -31,6 +30,12 @@ it('the workflow runs each step once, and prints its result', () => {
     'reserve reserve tea',
     'shipped for ann',
   ]);
+});
+
+it('the LangGraph agent keeps its thread between runs', () => {
+  for (const name of Object.keys(process.env)) if (/^LANG(CHAIN|SMITH)_/.test(name)) vi.stubEnv(name, undefined);
+  const run = programsOf('docs/guides/langgraph.md');
+  expect([...run(['main.ts']), ...run(['main.ts'])]).toEqual(['Messages so far: 1', 'Messages so far: 3']);
 });
 
 it('the durable shop keeps its data between runs', () => {

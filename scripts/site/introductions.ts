@@ -20,6 +20,7 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/hash-ring': ['Assigns keys to nodes by consistent hashing.', 'guides/hash-ring', ['HashRing', 'Rendezvous', 'jumpHash']],
   'troupe/inspector': ['Shows a running system in the browser.', 'guides/inspector', ['inspect', 'allowInspector', 'InspectOptions']],
   'troupe/live': ['Shows the activity of a running system in the terminal.', 'guides/operations', ['LiveView', 'NodeMeter']],
+  'troupe/langgraph': ['A LangGraph checkpointer on entities.', 'guides/langgraph', ['TroupeSaver']],
   'troupe/lock': ['Distributed locks with fencing tokens, on Raft, Redis, ZooKeeper or etcd.', 'guides/locks', ['start', 'attach', 'connect', 'FencingGuard']],
   'troupe/membership': ['Tracks the members of a group, and detects their failures.', 'guides/membership', ['start', 'attach', 'LoadBalancer']],
   'troupe/nats': ['Connects processes into a cluster through NATS.', 'guides/cluster', ['nats', 'clusterStatus']],

@@ -12,9 +12,9 @@ import {
   START,
   StateGraph,
 } from '@langchain/langgraph';
-import { Checkpoints, TroupeSaver } from '@troupe/langgraph';
 import { createSystem } from 'troupe';
 import { start } from 'troupe/durable';
+import { Checkpoints, TroupeSaver } from 'troupe/langgraph';
 import { afterAll, expect, it, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { NO_TRACING } from './fixtures/no-tracing.ts';

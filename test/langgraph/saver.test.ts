@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { emptyCheckpoint } from '@langchain/langgraph-checkpoint';
-import { Checkpoints, TroupeSaver } from '@troupe/langgraph';
+import { Checkpoints, TroupeSaver } from 'troupe/langgraph';
 import { expect, it, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { type Disk, newDisk, start } from '../entity/fixtures/kit.ts';

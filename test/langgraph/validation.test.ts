@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { deltaChannelHistoryTests, validate } from '@langchain/langgraph-checkpoint-validation';
-import { TroupeSaver } from '@troupe/langgraph';
+import { TroupeSaver } from 'troupe/langgraph';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { suiteDirectory } from '../directories.ts';
 
