@@ -32,7 +32,7 @@ interface Queued {
 }
 
 /** The commands for one partition. */
-interface Lane {
+interface Pipeline {
   readonly partition: number;
   queue: Queued[];
   /** The batch that has been sent. It has an `origin` if it may have been executed. */
@@ -55,9 +55,9 @@ export class Router {
   readonly #host: ClientHost;
   readonly #settings: CacheSettings;
   readonly #onView: () => void;
-  readonly #lanes: readonly Lane[];
-  /** The lanes with commands, in the order in which they are served. */
-  readonly #active = new Set<Lane>();
+  readonly #pipelines: readonly Pipeline[];
+  /** The pipelines with commands, in the order in which they are served. */
+  readonly #active = new Set<Pipeline>();
   /** The members with a request in flight, or in a pause after a failure. */
   readonly #busy = new Set<string | undefined>();
   readonly #refreshing = new Set<MemberRef>();
@@ -72,16 +72,16 @@ export class Router {
     this.id = client;
     this.view = view;
     this.directory = new Directory(host, settings);
-    this.#lanes = Array.from({ length: PARTITIONS }, (_, partition) => {
+    this.#pipelines = Array.from({ length: PARTITIONS }, (_, partition) => {
       return { partition, queue: [], batch: undefined, isInFlight: false, failing: undefined };
     });
   }
 
   send<C extends Command>(partition: number, command: C, call: Call): Promise<Results[C['kind']]> {
-    const lane = this.#lanes[partition] as Lane;
-    this.#active.add(lane);
+    const pipeline = this.#pipelines[partition] as Pipeline;
+    this.#active.add(pipeline);
     this.#schedule();
-    return new Promise((resolve, reject) => lane.queue.push({ command, call, resolve, reject }));
+    return new Promise((resolve, reject) => pipeline.queue.push({ command, call, resolve, reject }));
   }
 
   /** Calls `done` when all commands have been answered. */
@@ -106,10 +106,10 @@ export class Router {
   /** Rejects every command that has not been answered. */
   close(errorFor: (mayHaveEffect: boolean) => Error): void {
     this.directory.close();
-    for (const lane of this.#active) {
-      for (const { command, reject } of lane.batch?.entries ?? []) reject(errorFor(isWrite(command)));
-      for (const { reject } of lane.queue.splice(0)) reject(errorFor(false));
-      lane.batch = undefined;
+    for (const pipeline of this.#active) {
+      for (const { command, reject } of pipeline.batch?.entries ?? []) reject(errorFor(isWrite(command)));
+      for (const { reject } of pipeline.queue.splice(0)) reject(errorFor(false));
+      pipeline.batch = undefined;
     }
     this.#active.clear();
     for (const done of this.#idleListeners.splice(0)) done();
@@ -129,31 +129,33 @@ export class Router {
       this.#isScheduled = false;
       const waiting = this.#active.values().filter(({ isInFlight }) => !isInFlight);
       const byPrimary = Map.groupBy(waiting, ({ partition }) => this.view?.placements[partition]?.holders[0]);
-      for (const [id, lanes] of byPrimary) if (!this.#busy.has(id)) void this.#serve(id, lanes);
+      for (const [id, pipelines] of byPrimary) if (!this.#busy.has(id)) void this.#serve(id, pipelines);
     });
   }
 
-  async #serve(id: string | undefined, waiting: readonly Lane[]): Promise<void> {
+  async #serve(id: string | undefined, waiting: readonly Pipeline[]): Promise<void> {
     const host = this.#host;
     const { view } = this;
     const startedAt = host.now();
     const budget = { length: REQUEST_LENGTH_MAX, bytes: MESSAGE_BYTES };
-    const lanes = waiting.filter((lane) => budget.length > 0 && budget.bytes > 0 && this.#fill(lane, budget));
+    const pipelines = waiting.filter(
+      (pipeline) => budget.length > 0 && budget.bytes > 0 && this.#fill(pipeline, budget),
+    );
     this.#busy.add(id);
     const attempt: Attempt = { startedAt, error: undefined };
-    const reply = lanes.length === 0 ? [] : await this.#ask(id, view, lanes, attempt);
-    for (const [at, lane] of lanes.entries()) {
-      if (typeof reply !== 'string') this.#answer(lane, reply[at] ?? []);
-      else this.#onUnanswered(lane, reply === 'interrupted' ? originOf(view, lane) : undefined, attempt);
-      lane.isInFlight = false;
-      // The lane moves to the end.
-      if (this.#active.delete(lane)) this.#active.add(lane);
+    const reply = pipelines.length === 0 ? [] : await this.#ask(id, view, pipelines, attempt);
+    for (const [at, pipeline] of pipelines.entries()) {
+      if (typeof reply !== 'string') this.#answer(pipeline, reply[at] ?? []);
+      else this.#onUnanswered(pipeline, reply === 'interrupted' ? originOf(view, pipeline) : undefined, attempt);
+      pipeline.isInFlight = false;
+      // The pipeline moves to the end.
+      if (this.#active.delete(pipeline)) this.#active.add(pipeline);
     }
     const pause = typeof reply === 'string' ? this.#backOff(waiting, attempt) : undefined;
-    for (const lane of waiting) {
-      if (lane.batch !== undefined || lane.queue.length > 0) continue;
-      lane.failing = undefined;
-      this.#active.delete(lane);
+    for (const pipeline of waiting) {
+      if (pipeline.batch !== undefined || pipeline.queue.length > 0) continue;
+      pipeline.failing = undefined;
+      this.#active.delete(pipeline);
     }
     if (this.#active.size === 0) for (const done of this.#idleListeners.splice(0)) done();
     const resume = (): void => {
@@ -166,62 +168,68 @@ export class Router {
   }
 
   /** @param origin set if the batch may have been executed */
-  #onUnanswered(lane: Lane, origin: string | undefined, attempt: Attempt): void {
-    if (origin !== undefined && lane.batch !== undefined) lane.batch.origin ??= origin;
-    if (lane.batch?.origin === undefined) this.#requeue(lane);
+  #onUnanswered(pipeline: Pipeline, origin: string | undefined, attempt: Attempt): void {
+    if (origin !== undefined && pipeline.batch !== undefined) pipeline.batch.origin ??= origin;
+    if (pipeline.batch?.origin === undefined) this.#requeue(pipeline);
     const { name, voters } = this.#settings;
-    const failing = this.#failing(lane, attempt);
+    const failing = this.#failing(pipeline, attempt);
     if (failing.countLoss(attempt.error, voters.length, attempt.startedAt, this.#host.now()))
-      this.#giveUp(lane, `A member of cache '${name}' crashed in ${failing.losses} attempts of the same request.`);
+      this.#giveUp(pipeline, `A member of cache '${name}' crashed in ${failing.losses} attempts of the same request.`);
   }
 
-  /** Fails the lanes that have had no answer for too long, and returns the pause before the next request. */
-  #backOff(lanes: readonly Lane[], attempt: Attempt): number {
+  /** Fails the pipelines that have had no answer for too long, and returns the pause before the next request. */
+  #backOff(pipelines: readonly Pipeline[], attempt: Attempt): number {
     const now = this.#host.now();
     let pause: number = PAUSE.min;
-    for (const lane of lanes.filter(({ isInFlight }) => !isInFlight)) {
-      const failing = this.#failing(lane, attempt);
+    for (const pipeline of pipelines.filter(({ isInFlight }) => !isInFlight)) {
+      const failing = this.#failing(pipeline, attempt);
       pause = Math.max(pause, failing.backoff(PAUSE, now));
-      if (failing.isOverdue(now)) this.#giveUp(lane, this.#noMajority());
+      if (failing.isOverdue(now)) this.#giveUp(pipeline, this.#noMajority());
     }
     return pause;
   }
 
-  #failing(lane: Lane, { startedAt }: Attempt): CallRecord {
-    return (lane.failing ??= new CallRecord(retryLimit(this.#settings), undefined, false).start(startedAt));
+  #failing(pipeline: Pipeline, { startedAt }: Attempt): CallRecord {
+    return (pipeline.failing ??= new CallRecord(retryLimit(this.#settings), undefined, false).start(startedAt));
   }
 
-  /** Gives the lane a batch. Returns false if it has nothing to send. */
-  #fill(lane: Lane, budget: { length: number; bytes: number }): boolean {
+  /** Gives the pipeline a batch. Returns false if it has nothing to send. */
+  #fill(pipeline: Pipeline, budget: { length: number; bytes: number }): boolean {
     // A partition that has started empty has lost the session, so the batch could apply twice.
-    if (lane.batch !== undefined && lane.batch.origin !== originOf(this.view, lane)) this.#abandonBatch(lane);
+    if (pipeline.batch !== undefined && pipeline.batch.origin !== originOf(this.view, pipeline))
+      this.#abandonBatch(pipeline);
     const spend = ({ command }: Queued): void => {
       budget.length--;
       budget.bytes -=
         ('key' in command ? command.key.length : 0) + (('value' in command && command.value?.length) || 0);
     };
-    if (lane.batch !== undefined) lane.batch.entries.forEach(spend);
+    if (pipeline.batch !== undefined) pipeline.batch.entries.forEach(spend);
     else {
       const entries: Queued[] = [];
       let taken = 0;
-      while (taken < lane.queue.length && budget.length > 0 && budget.bytes > 0) {
-        const entry = lane.queue[taken++] as Queued;
+      while (taken < pipeline.queue.length && budget.length > 0 && budget.bytes > 0) {
+        const entry = pipeline.queue[taken++] as Queued;
         if (entry.call.isSettled) continue;
         if (isWrite(entry.command)) entry.call.beginAttempt();
         spend(entry);
         entries.push(entry);
       }
-      lane.queue.splice(0, taken);
-      if (entries.length > 0) lane.batch = { number: ++this.#batches, entries };
+      pipeline.queue.splice(0, taken);
+      if (entries.length > 0) pipeline.batch = { number: ++this.#batches, entries };
     }
-    lane.isInFlight = lane.batch !== undefined;
-    return lane.isInFlight;
+    pipeline.isInFlight = pipeline.batch !== undefined;
+    return pipeline.isInFlight;
   }
 
-  async #ask(id: string | undefined, view: View | undefined, lanes: readonly Lane[], attempt: Attempt): Promise<Reply> {
+  async #ask(
+    id: string | undefined,
+    view: View | undefined,
+    pipelines: readonly Pipeline[],
+    attempt: Attempt,
+  ): Promise<Reply> {
     const ref = id === undefined ? undefined : this.directory.refs.get(id);
     if (ref === undefined || view === undefined) return 'rejected';
-    const batches = lanes.map(({ partition, batch }) => {
+    const batches = pipelines.map(({ partition, batch }) => {
       return { partition, number: batch?.number ?? 0, commands: batch?.entries.map(({ command }) => command) ?? [] };
     });
     const request = { view: view.id, client: this.id, batches };
@@ -234,36 +242,36 @@ export class Router {
     }
   }
 
-  #answer(lane: Lane, answers: readonly Answer[]): void {
+  #answer(pipeline: Pipeline, answers: readonly Answer[]): void {
     const postponed: Queued[] = [];
-    for (const [at, entry] of lane.batch?.entries.entries() ?? []) {
+    for (const [at, entry] of pipeline.batch?.entries.entries() ?? []) {
       const answer = answers[at];
       if (typeof answer !== 'object' || answer === null) entry.resolve(answer as never);
       else if (answer.kind === 'postponed') postponed.push(entry);
       else if (answer.kind === 'failed') entry.reject(errorOf(answer));
       else entry.resolve(answer as never);
     }
-    if (postponed.length > 0) lane.queue = [...postponed, ...lane.queue];
-    lane.batch = undefined;
-    lane.failing = undefined;
+    if (postponed.length > 0) pipeline.queue = [...postponed, ...pipeline.queue];
+    pipeline.batch = undefined;
+    pipeline.failing = undefined;
   }
 
   /** Undoes `fill` for a batch that had no effect. */
-  #requeue(lane: Lane): void {
-    const entries = lane.batch?.entries ?? [];
+  #requeue(pipeline: Pipeline): void {
+    const entries = pipeline.batch?.entries ?? [];
     for (const { command, call } of entries) if (isWrite(command)) call.endAttempt(false);
-    lane.queue = [...entries, ...lane.queue];
-    lane.batch = undefined;
+    pipeline.queue = [...entries, ...pipeline.queue];
+    pipeline.batch = undefined;
   }
 
   /** Rejects the writes of a batch that may have been executed, and queues its queries again. */
-  #abandonBatch(lane: Lane): void {
-    const entries = lane.batch?.entries ?? [];
+  #abandonBatch(pipeline: Pipeline): void {
+    const entries = pipeline.batch?.entries ?? [];
     const message = `Cache '${this.#settings.name}' did not confirm a write, which may still take effect. Read the key, or repeat the call.`;
     for (const { command, reject } of entries)
       if (isWrite(command)) reject(dhtError('TROUPE_DHT_OUTCOME_UNKNOWN', message));
-    lane.queue = [...entries.filter(({ command }) => !isWrite(command)), ...lane.queue];
-    lane.batch = undefined;
+    pipeline.queue = [...entries.filter(({ command }) => !isWrite(command)), ...pipeline.queue];
+    pipeline.batch = undefined;
   }
 
   #noMajority(): string {
@@ -272,12 +280,12 @@ export class Router {
     return `Cache '${name}' needs answers from a majority of [${listed.join(', ')}], and can see [${seen.join(', ')}].`;
   }
 
-  #giveUp(lane: Lane, reason: string): void {
+  #giveUp(pipeline: Pipeline, reason: string): void {
     const message = `${reason} The call had no effect. Retry later.`;
-    this.#abandonBatch(lane);
-    for (const { reject } of lane.queue.splice(0)) reject(dhtError('TROUPE_DHT_UNAVAILABLE', message));
+    this.#abandonBatch(pipeline);
+    for (const { reject } of pipeline.queue.splice(0)) reject(dhtError('TROUPE_DHT_UNAVAILABLE', message));
   }
 }
 
-const originOf = (view: View | undefined, { partition }: Lane): string =>
+const originOf = (view: View | undefined, { partition }: Pipeline): string =>
   `${view?.lineage}/${view?.placements[partition]?.origin}`;

@@ -65,7 +65,7 @@ export interface Round {
 }
 
 /** Each kind of call has a queue of its own, so that reads wait neither for a disk nor for large values. */
-interface Lane {
+interface Pipeline {
   readonly run: (round: Round) => void;
   /** The calls that wait for a round, in batches. */
   readonly waiting: { readonly calls: Call[]; bytes: number }[];
@@ -74,17 +74,17 @@ interface Lane {
   bytes: number;
 }
 
-/** The limits of one lane. Further calls wait in the client, where no timeout runs. */
+/** The limits of one pipeline. Further calls wait in the client, where no timeout runs. */
 const ROUNDS_MAX = 4;
-const LANE_BYTES_MAX = 2 * BATCH_BYTES_MAX;
+const PIPELINE_BYTES_MAX = 2 * BATCH_BYTES_MAX;
 
 export class DirectPath {
   readonly #host: DirectHost;
   readonly #session: Session;
   readonly #gatherer: Gatherer;
-  readonly #reads: Lane = { run: readRound, waiting: [], running: 0, bytes: 0 };
-  readonly #largeReads: Lane = { run: readRound, waiting: [], running: 0, bytes: 0 };
-  readonly #writes: Lane = { run: writeRound, waiting: [], running: 0, bytes: 0 };
+  readonly #reads: Pipeline = { run: readRound, waiting: [], running: 0, bytes: 0 };
+  readonly #largeReads: Pipeline = { run: readRound, waiting: [], running: 0, bytes: 0 };
+  readonly #writes: Pipeline = { run: writeRound, waiting: [], running: 0, bytes: 0 };
   /** The size of the writes that replicas have not acknowledged. It includes those of rounds that have their quorum. */
   #unacknowledgedBytes = 0;
   #routes: Routes | undefined;
@@ -125,30 +125,30 @@ export class DirectPath {
   }
 
   #advance(): void {
-    for (const lane of [this.#reads, this.#largeReads, this.#writes]) {
-      while (lane.running < ROUNDS_MAX && lane.bytes < LANE_BYTES_MAX) {
-        const batch = lane.waiting.shift();
+    for (const pipeline of [this.#reads, this.#largeReads, this.#writes]) {
+      while (pipeline.running < ROUNDS_MAX && pipeline.bytes < PIPELINE_BYTES_MAX) {
+        const batch = pipeline.waiting.shift();
         if (batch === undefined) break;
-        this.#run(lane, batch.calls, lane === this.#largeReads ? LARGE_REPLY_BYTES : batch.bytes);
+        this.#run(pipeline, batch.calls, pipeline === this.#largeReads ? LARGE_REPLY_BYTES : batch.bytes);
       }
     }
   }
 
-  #run(lane: Lane, calls: readonly Call[], bytes: number): void {
+  #run(pipeline: Pipeline, calls: readonly Call[], bytes: number): void {
     const session = this.#session;
-    lane.running++;
-    lane.bytes += bytes;
+    pipeline.running++;
+    pipeline.bytes += bytes;
     const view = session.view();
     if (this.#routes?.context.state.view.ring !== view.ring) {
       const state = { self: session.preferred, settings: this.#host.settings, view, suspected: [] };
       this.#routes = new Routes({ state, rules: RULES });
     }
     const inTransit = this.#unacknowledgedBytes + this.#largeReads.bytes;
-    lane.run({
+    pipeline.run({
       calls,
       routes: this.#routes,
       session,
-      isLarge: lane === this.#largeReads,
+      isLarge: pipeline === this.#largeReads,
       avoided: [...session.avoided(), ...this.overdue],
       turn: this.#turn++,
       gather: (requests, done, onLate) =>
@@ -162,8 +162,8 @@ export class DirectPath {
       },
       repeat: (call, isLarge) => enqueue(isLarge ? this.#largeReads : this.#reads, call),
       end: () => {
-        lane.running--;
-        lane.bytes -= bytes;
+        pipeline.running--;
+        pipeline.bytes -= bytes;
         this.#advance();
       },
     });
@@ -179,7 +179,7 @@ export class DirectPath {
   }
 }
 
-function enqueue({ waiting }: Lane, call: Call): void {
+function enqueue({ waiting }: Pipeline, call: Call): void {
   let batch = waiting.at(-1);
   if (batch === undefined || batch.calls.length >= BATCH_LENGTH_MAX || batch.bytes >= BATCH_BYTES_MAX) {
     waiting.push((batch = { calls: [], bytes: 0 }));
@@ -188,7 +188,7 @@ function enqueue({ waiting }: Lane, call: Call): void {
   batch.bytes += bytesOf(call);
 }
 
-function fitInOneBatch({ waiting }: Lane, calls: readonly Call[]): boolean {
+function fitInOneBatch({ waiting }: Pipeline, calls: readonly Call[]): boolean {
   if (calls.length <= 1) return true;
   const batch = waiting.at(-1);
   if ((batch?.calls.length ?? 0) + calls.length > BATCH_LENGTH_MAX) return false;

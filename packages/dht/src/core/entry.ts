@@ -141,7 +141,7 @@ function columnsOf(versions: VersionSet<Value>): Column[] {
   return columns.sort((a, b) => compareIds(a[0], b[0]));
 }
 
-/** Two lanes of 24 bits. `wide` can have up to 53 bits. */
+/** Two halves of 24 bits. `wide` can have up to 53 bits. */
 function hashNumbers(seed: number, wide: number, narrow: number): number {
   const low = wide | 0;
   const high = (wide / 2 ** 32) | 0;

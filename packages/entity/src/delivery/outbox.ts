@@ -40,7 +40,7 @@ export class Outbox {
   bytes = 0;
   private readonly activation: Sender;
   /** The last message for each receiver. */
-  private readonly lanes = new Map<string, Outgoing>();
+  private readonly tails = new Map<string, Outgoing>();
   /** The messages in the record, oldest first. */
   private readonly inRecord = new Set<Outgoing>();
   private attachedTells: AttachedTells | undefined = undefined;
@@ -68,7 +68,7 @@ export class Outbox {
   }
 
   get isEmpty(): boolean {
-    return this.lanes.size === 0;
+    return this.tails.size === 0;
   }
 
   /** Whether handlers should wait, so that a fast sender does not fill the outbox. */
@@ -85,7 +85,7 @@ export class Outbox {
 
   /** Returns whether a receiver has not yet confirmed all of its messages. */
   hasMessagesFor(id: string): boolean {
-    return this.lanes.has(id);
+    return this.tails.has(id);
   }
 
   /** @throws TROUPE_MAILBOX_FULL */
@@ -119,7 +119,7 @@ export class Outbox {
   /** Sends the messages that are waiting for another attempt. */
   resend(): void {
     this.isRetryPending = false;
-    for (const last of this.lanes.values())
+    for (const last of this.tails.values())
       for (const message of upTo(last)) if (message.status === 'waiting') this.send(message);
   }
 
@@ -172,9 +172,9 @@ export class Outbox {
   }
 
   private append(message: Outgoing): void {
-    message.previous = this.lanes.get(message.to);
+    message.previous = this.tails.get(message.to);
     if (message.previous !== undefined) message.previous.next = message;
-    this.lanes.set(message.to, message);
+    this.tails.set(message.to, message);
     if (message.position !== undefined) return this.attached.add(message.position[0], message);
     this.inRecord.add(message);
     this.bytes += message.size;
@@ -183,7 +183,7 @@ export class Outbox {
   /** Removes the messages to a receiver up to and including `last`. */
   private remove(last: Outgoing): readonly Outgoing[] {
     const removed = upTo(last);
-    if (last.next === undefined) this.lanes.delete(last.to);
+    if (last.next === undefined) this.tails.delete(last.to);
     else last.next.previous = undefined;
     for (const message of removed) {
       message.status = 'removed';
@@ -225,7 +225,7 @@ export class Outbox {
 
   private renumber(stale: Outgoing): void {
     const { to } = stale;
-    const renewed = this.remove(this.lanes.get(to) as Outgoing).map(({ kind, payload, context, position }) =>
+    const renewed = this.remove(this.tails.get(to) as Outgoing).map(({ kind, payload, context, position }) =>
       Object.assign(new Outgoing(to, kind, payload, context), { position, isRenumbered: true }),
     );
     for (const each of renewed) this.add(each);

@@ -28,7 +28,7 @@ import { RemoteCalls } from './remote-calls.ts';
 /** The most calls that one node may have pending. `room` waits for a quarter of it. */
 const PENDING_MAX = 65_536;
 /** A shard may always have this many calls pending, so that a stuck entity does not block the calls to other shards. */
-const LANE_RESERVE = 64;
+const PIPELINE_RESERVE = 64;
 /** The delay between attempts to send waiting calls, in milliseconds. It doubles while none can be sent. */
 const RETRY = { min: 2, max: 100 } as const;
 const REROUTE_TIMEOUT = 2_000;
@@ -59,13 +59,13 @@ interface Route {
 
 /** A call in flight. */
 interface Sent {
-  readonly lane: Lane;
+  readonly pipeline: Pipeline;
   readonly route: Route;
   readonly pending: Pending;
 }
 
 /** The calls for one shard. */
-interface Lane {
+interface Pipeline {
   readonly shard: number;
   queue: Pending[];
   inFlight: number;
@@ -84,9 +84,9 @@ export class Router implements KernelListener {
   /** Whether the service or its system has begun to stop. */
   isStopping = false;
   private routes = new Map<number, Route>();
-  private readonly lanes = new Map<number, Lane>();
-  /** The lanes that have calls which could not be sent yet. */
-  private readonly waiting = new Set<Lane>();
+  private readonly pipelines = new Map<number, Pipeline>();
+  /** The pipelines that have calls which could not be sent yet. */
+  private readonly waiting = new Set<Pipeline>();
   private readonly remote: RemoteCalls<Sent>;
   private fetching: Promise<unknown> | undefined = undefined;
   private waitReason: string | undefined = undefined;
@@ -94,7 +94,7 @@ export class Router implements KernelListener {
   private pending = 0;
   private serial = 0;
   /** The senders that wait in `room`. */
-  private readonly crowded = new Map<Lane, PromiseWithResolvers<void>>();
+  private readonly crowded = new Map<Pipeline, PromiseWithResolvers<void>>();
 
   constructor(kernel: BareKernel, namespace: Namespace) {
     this.kernel = kernel;
@@ -106,7 +106,7 @@ export class Router implements KernelListener {
 
   /** @throws TROUPE_MAILBOX_FULL */
   mustHaveRoom({ type, key }: Request): void {
-    if (this.pending < PENDING_MAX || !isCrowded(this.lanes.get(shardOf(type, key)))) return;
+    if (this.pending < PENDING_MAX || !isCrowded(this.pipelines.get(shardOf(type, key)))) return;
     throw actorError(
       'TROUPE_MAILBOX_FULL',
       `Cannot send to ${nameOf(type, key)}: ${PENDING_MAX} calls to entities are pending on ${this.kernel.name}. Await ref.room() before sending again.`,
@@ -114,10 +114,10 @@ export class Router implements KernelListener {
   }
 
   async room(type: string, key: string): Promise<void> {
-    const lane = this.pending < PENDING_MAX / 4 ? undefined : this.lanes.get(shardOf(type, key));
-    if (lane === undefined || !isCrowded(lane)) return;
-    const waiters = this.crowded.get(lane) ?? Promise.withResolvers<void>();
-    this.crowded.set(lane, waiters);
+    const pipeline = this.pending < PENDING_MAX / 4 ? undefined : this.pipelines.get(shardOf(type, key));
+    if (pipeline === undefined || !isCrowded(pipeline)) return;
+    const waiters = this.crowded.get(pipeline) ?? Promise.withResolvers<void>();
+    this.crowded.set(pipeline, waiters);
     await waiters.promise;
   }
 
@@ -126,23 +126,29 @@ export class Router implements KernelListener {
     if (signal?.aborted === true) return Promise.reject(cancelled(request, signal));
     if (this.kernel.nodes.isClosed) return Promise.reject(stopped());
     const shard = shardOf(request.type, request.key);
-    const lane = this.lanes.get(shard) ?? { shard, queue: [], inFlight: 0, used: undefined, bounced: undefined };
-    this.lanes.set(shard, lane);
+    const pipeline = this.pipelines.get(shard) ?? {
+      shard,
+      queue: [],
+      inFlight: 0,
+      used: undefined,
+      bounced: undefined,
+    };
+    this.pipelines.set(shard, pipeline);
     this.pending++;
     const call = new CallRecord(request.timeout, signal, true).start(this.kernel.timers.now());
-    if (signal !== undefined) this.cancelOn(lane, call, signal);
+    if (signal !== undefined) this.cancelOn(pipeline, call, signal);
     return new Promise((resolve, reject) => {
-      lane.queue.push({ request, serial: this.serial++, call, resolve, reject });
+      pipeline.queue.push({ request, serial: this.serial++, call, resolve, reject });
       // The sends must not belong to the calling actor, because they include other callers' messages.
-      this.kernel.current.as(undefined, () => this.pump(lane));
+      this.kernel.current.as(undefined, () => this.pump(pipeline));
     });
   }
 
   /** Takes a call out of its queue when its signal aborts. The kernel cancels a call that has been sent. */
-  private cancelOn(lane: Lane, call: CallRecord, signal: AbortSignal): void {
+  private cancelOn(pipeline: Pipeline, call: CallRecord, signal: AbortSignal): void {
     call.endWith(signal, () =>
       this.failQueued(
-        lane,
+        pipeline,
         ({ request }) => cancelled(request, signal),
         (pending) => pending.call.signal === signal,
       ),
@@ -153,8 +159,9 @@ export class Router implements KernelListener {
   async reroute(): Promise<void> {
     await this.fetching;
     await this.fetch();
-    const isCurrent = ({ shard, inFlight, used }: Lane): boolean => inFlight === 0 || used === this.routes.get(shard);
-    await until(this.kernel, REROUTE_TIMEOUT, () => this.lanes.values().every(isCurrent));
+    const isCurrent = ({ shard, inFlight, used }: Pipeline): boolean =>
+      inFlight === 0 || used === this.routes.get(shard);
+    await until(this.kernel, REROUTE_TIMEOUT, () => this.pipelines.values().every(isCurrent));
   }
 
   endStreams(): void {
@@ -169,46 +176,46 @@ export class Router implements KernelListener {
   }
 
   close(): void {
-    for (const lane of this.lanes.values()) this.failQueued(lane, stopped);
+    for (const pipeline of this.pipelines.values()) this.failQueued(pipeline, stopped);
   }
 
-  private pump(lane: Lane): void {
-    const route = this.routes.get(lane.shard);
-    if (lane.used !== route && lane.inFlight === 0) {
-      lane.used = route;
-      lane.queue.sort((a, b) => a.serial - b.serial);
+  private pump(pipeline: Pipeline): void {
+    const route = this.routes.get(pipeline.shard);
+    if (pipeline.used !== route && pipeline.inFlight === 0) {
+      pipeline.used = route;
+      pipeline.queue.sort((a, b) => a.serial - b.serial);
     }
     let sent = 0;
-    if (route !== undefined && lane.used === route)
-      while (sent < lane.queue.length && this.canSend(lane, route))
-        this.send(lane, route, lane.queue[sent++] as Pending);
-    lane.queue.splice(0, sent);
-    if (lane.queue.length === 0) this.waiting.delete(lane);
+    if (route !== undefined && pipeline.used === route)
+      while (sent < pipeline.queue.length && this.canSend(pipeline, route))
+        this.send(pipeline, route, pipeline.queue[sent++] as Pending);
+    pipeline.queue.splice(0, sent);
+    if (pipeline.queue.length === 0) this.waiting.delete(pipeline);
     else {
-      this.waiting.add(lane);
+      this.waiting.add(pipeline);
       if (!this.isRetrying) void this.retry();
     }
   }
 
-  private canSend(lane: Lane, route: Route): boolean {
+  private canSend(pipeline: Pipeline, route: Route): boolean {
     const { nodeIndex } = route.host as unknown as ActorRef;
     const { kernel } = this;
     if (nodeIndex === kernel.index) return true;
     if (kernel.nodes.accepts(nodeIndex)) return kernel.host.transport.hasRoom(nodeIndex);
-    this.invalidate(lane, route);
+    this.invalidate(pipeline, route);
     return false;
   }
 
-  private send(lane: Lane, route: Route, pending: Pending): void {
+  private send(pipeline: Pipeline, route: Route, pending: Pending): void {
     const { type, key, kind, payload, requestId, origin } = pending.request;
     // Round the time left, because the kernel keeps one list of deadlines for each timeout value.
     const left = Math.ceil(pending.call.timeLeft(this.kernel.timers.now()) / 100) * 100;
     const timeout = Math.min(pending.request.timeout, left);
     const { signal } = pending.call;
     pending.call.beginAttempt();
-    lane.inFlight++;
+    pipeline.inFlight++;
     const isRemote = this.kernel.nodes.isRemote((route.host as unknown as ActorRef).nodeIndex);
-    const sent = isRemote ? { lane, route, pending } : undefined;
+    const sent = isRemote ? { pipeline, route, pending } : undefined;
     if (sent !== undefined) this.remote.add(route.host, sent);
     route.host.ask
       .call(
@@ -216,9 +223,10 @@ export class Router implements KernelListener {
         signal === undefined ? { timeout } : { timeout, signal },
       )
       .then(
-        (answer) => this.isAwaited(sent) && this.onAnswer(lane, route, pending, answer),
+        (answer) => this.isAwaited(sent) && this.onAnswer(pipeline, route, pending, answer),
         (error: unknown) =>
-          this.isAwaited(sent) && this.onAnswer(lane, route, pending, this.answerOf(lane, route, pending, error)),
+          this.isAwaited(sent) &&
+          this.onAnswer(pipeline, route, pending, this.answerOf(pipeline, route, pending, error)),
       );
   }
 
@@ -229,12 +237,12 @@ export class Router implements KernelListener {
   /** Ends the calls to a host whose process is gone. If it does run them later, the next owner's epoch fences them. */
   private abandon(host: HostRef, calls: readonly Sent[]): void {
     for (const [shard, route] of this.routes) if (route.host === host) this.routes.delete(shard);
-    for (const { lane, route, pending } of calls)
-      this.onAnswer(lane, route, pending, [Outcome.Error, hostDown(pending.request)]);
+    for (const { pipeline, route, pending } of calls)
+      this.onAnswer(pipeline, route, pending, [Outcome.Error, hostDown(pending.request)]);
   }
 
   /** Interprets a failure to reach the host. */
-  private answerOf(lane: Lane, route: Route, pending: Pending, error: unknown): Answer {
+  private answerOf(pipeline: Pipeline, route: Route, pending: Pending, error: unknown): Answer {
     if (isTroupeError(error, 'TROUPE_DEAD_REF')) return [Outcome.Moved];
     if (isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) {
       // The owner may be hung, and may have been replaced.
@@ -244,35 +252,35 @@ export class Router implements KernelListener {
     if (isTroupeError(error, 'TROUPE_ASK_CANCELLED') || isTroupeError(error, 'TROUPE_STOPPED'))
       return [Outcome.Error, uncertain(error)];
     if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) return [Outcome.Error, error];
-    this.invalidate(lane, route);
+    this.invalidate(pipeline, route);
     return [Outcome.Error, hostDown(pending.request, error)];
   }
 
-  private onAnswer(lane: Lane, route: Route, pending: Pending, [outcome, value]: Answer): void {
+  private onAnswer(pipeline: Pipeline, route: Route, pending: Pending, [outcome, value]: Answer): void {
     pending.call.endAttempt(outcome !== Outcome.Moved);
-    lane.inFlight--;
+    pipeline.inFlight--;
     if (outcome === Outcome.Moved) {
-      this.invalidate(lane, route);
-      lane.bounced = route;
-      lane.queue.push(pending);
+      this.invalidate(pipeline, route);
+      pipeline.bounced = route;
+      pipeline.queue.push(pending);
     } else {
-      this.settled(lane, pending.call);
+      this.settled(pipeline, pending.call);
       if (outcome === Outcome.Value) pending.resolve({ host: route.host, value });
       else pending.reject(value);
     }
-    if (this.kernel.nodes.isClosed) this.failQueued(lane, stopped);
-    else if (lane.queue.length > 0) this.pump(lane);
+    if (this.kernel.nodes.isClosed) this.failQueued(pipeline, stopped);
+    else if (pipeline.queue.length > 0) this.pump(pipeline);
   }
 
-  private invalidate({ shard }: Lane, route: Route): void {
+  private invalidate({ shard }: Pipeline, route: Route): void {
     if (this.routes.get(shard) === route) this.routes.delete(shard);
   }
 
-  private settled(lane: Lane, call: CallRecord): void {
+  private settled(pipeline: Pipeline, call: CallRecord): void {
     call.settle();
     this.pending--;
     if (this.crowded.size === 0) return;
-    for (const each of this.pending < PENDING_MAX / 4 ? this.crowded.keys() : isCrowded(lane) ? [] : [lane]) {
+    for (const each of this.pending < PENDING_MAX / 4 ? this.crowded.keys() : isCrowded(pipeline) ? [] : [pipeline]) {
       this.crowded.get(each)?.resolve();
       this.crowded.delete(each);
     }
@@ -282,18 +290,18 @@ export class Router implements KernelListener {
     this.isRetrying = true;
     for (let delay = 0; this.waiting.size > 0; delay = nextPause(RETRY, delay)) {
       if (delay > 0) await sleep(this.kernel, delay);
-      const hasNoRoute = ({ shard }: Lane): boolean => !this.routes.has(shard);
+      const hasNoRoute = ({ shard }: Pipeline): boolean => !this.routes.has(shard);
       const needsRoutes = this.waiting.values().some(hasNoRoute);
       const failure = await (needsRoutes ? this.fetch() : undefined);
       const now = this.kernel.timers.now();
-      for (const lane of [...this.waiting]) {
-        if (failure !== undefined && hasNoRoute(lane)) this.failQueued(lane, () => failure);
+      for (const pipeline of [...this.waiting]) {
+        if (failure !== undefined && hasNoRoute(pipeline)) this.failQueued(pipeline, () => failure);
         this.failQueued(
-          lane,
+          pipeline,
           (pending) => timedOut(pending, undefined, this.waitReason),
           ({ call }) => call.isOverdue(now),
         );
-        this.pump(lane);
+        this.pump(pipeline);
       }
       if (!needsRoutes) delay = 0;
     }
@@ -303,11 +311,15 @@ export class Router implements KernelListener {
     if (this.waiting.size > 0) void this.retry();
   }
 
-  private failQueued(lane: Lane, error: (pending: Pending) => unknown, isFailed = (_: Pending): boolean => true): void {
-    const failed = lane.queue.filter(isFailed);
-    if (failed.length > 0) lane.queue = lane.queue.filter((pending) => !isFailed(pending));
+  private failQueued(
+    pipeline: Pipeline,
+    error: (pending: Pending) => unknown,
+    isFailed = (_: Pending): boolean => true,
+  ): void {
+    const failed = pipeline.queue.filter(isFailed);
+    if (failed.length > 0) pipeline.queue = pipeline.queue.filter((pending) => !isFailed(pending));
     for (const pending of failed) {
-      this.settled(lane, pending.call);
+      this.settled(pipeline, pending.call);
       pending.reject(error(pending));
     }
   }
@@ -329,7 +341,7 @@ export class Router implements KernelListener {
     for (const { host, leases } of hosts)
       for (const [shard, epoch] of leases) {
         const isSame = (route: Route | undefined): route is Route => route?.epoch === epoch && route.host === host;
-        if (epoch <= (routes.get(shard)?.epoch ?? 0) || isSame(this.lanes.get(shard)?.bounced)) continue;
+        if (epoch <= (routes.get(shard)?.epoch ?? 0) || isSame(this.pipelines.get(shard)?.bounced)) continue;
         const known = this.routes.get(shard);
         routes.set(shard, isSame(known) ? known : { host, epoch });
       }
@@ -341,8 +353,8 @@ export class Router implements KernelListener {
 /** Returns the router of a type's namespace. */
 export const routerFor = (kernel: BareKernel, type: string): Router => partOf(kernel, Router, namespaceOf(type));
 
-const isCrowded = (lane: Lane | undefined): boolean =>
-  lane !== undefined && lane.queue.length + lane.inFlight >= LANE_RESERVE;
+const isCrowded = (pipeline: Pipeline | undefined): boolean =>
+  pipeline !== undefined && pipeline.queue.length + pipeline.inFlight >= PIPELINE_RESERVE;
 
 function hostDown(request: Request, cause?: unknown): Error {
   const { type, key } = request;
