@@ -86,6 +86,8 @@ export const abd: Core<Abd> = {
   }),
   // Each record is at least as new as the one before, so only the last one matters.
   fold: (_durable, record) => record,
+  // A finished operation has reached a majority, so another member has its entry or a newer one.
+  rebuild: (_options, others) => others.reduce((a, b) => (isNewer(b, a) ? b : a), EMPTY),
   step(state, event, out) {
     if (event.kind === 'request' && event.id !== null) {
       // Request ids are never reused, even after a restart, so this name is unique in the group.

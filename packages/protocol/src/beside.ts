@@ -8,6 +8,7 @@ import type { Effects } from './effects.ts';
 import type { Event } from './event.ts';
 import type { Name, ScopedName } from './name.ts';
 import { asRecord } from './part-port.ts';
+import { recoveryOf } from './part-recovery.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
 /** Identifies one of the two cores passed to `beside`. */
@@ -84,8 +85,13 @@ class BesideCore implements AnyCore {
     this.#right = right;
     this.#leftPort = new SidePort(left, 'left');
     this.#rightPort = new SidePort(right, 'right');
+    const empty = (): BesideDurable => ({ left: undefined, right: undefined });
+    Object.assign(
+      this,
+      recoveryOf({ left, right }, (state) => state, empty),
+    );
     if (left.fold === undefined && right.fold === undefined) return;
-    this.fold = (durable = { left: undefined, right: undefined }, { side, record }) => {
+    this.fold = (durable = empty(), { side, record }) => {
       durable[side] = (side === 'left' ? left : right).fold?.(durable[side], record);
       return durable;
     };

@@ -44,4 +44,19 @@ export interface Core<S extends CoreShape> {
    * mutate `durable`, but not any object that came from a record, because the core may still read that object.
    */
   fold?(durable: S['Durable'] | undefined, record: S['Record']): S['Durable'];
+
+  /**
+   * Returns a count that every working member eventually reaches, such as the number of delivered messages. The health
+   * report of a service uses it to find a member that is catching up or stuck. It must not change the state.
+   */
+  progress?(state: S['State']): number;
+
+  /**
+   * Returns a new durable state for a member whose store is lost or outdated. A service calls it for `storage.join`.
+   * The result must keep every promise that the member may have made, such as a vote or an acknowledgement.
+   *
+   * @param others The durable states of all other members at one moment, except those that have stored nothing. They are
+   * copies, which the function may change.
+   */
+  rebuild?(options: S['Options'], others: readonly S['Durable'][]): S['Durable'] | undefined;
 }

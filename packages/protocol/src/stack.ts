@@ -6,6 +6,7 @@ import type { Event, RequestId } from './event.ts';
 import { ExchangeQueue } from './exchange-queue.ts';
 import type { Name, ScopedName } from './name.ts';
 import { asRecord, PartPort } from './part-port.ts';
+import { recoveryOf } from './part-recovery.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
 type AnyCore = Core<AnyShape>;
@@ -92,8 +93,13 @@ class StackedCore implements AnyCore {
     this.layers = layers;
     this.name = layers.map((layer) => layer.name).join('/');
     this.#ports = layers.map((layer, index) => new LayerPort(layer, index, layers.length - 1, this.#queue));
+    const empty = (): unknown[] => layers.map(() => undefined);
+    Object.assign(
+      this,
+      recoveryOf(layers, (state) => state.layers, empty),
+    );
     if (layers.every((layer) => layer.fold === undefined)) return;
-    this.fold = (durable = layers.map(() => undefined), { layer, record }) => {
+    this.fold = (durable = empty(), { layer, record }) => {
       durable[layer] = this.#layer(layer).fold?.(durable[layer], record);
       return durable;
     };

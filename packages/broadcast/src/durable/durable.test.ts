@@ -98,7 +98,7 @@ describe.each([...broadcasts, durableLeadership() as Core<AnyShape>])('$name', (
 
 describe('a member on an old copy of its disk', () => {
   /** Copies the disk of n3, and broadcasts in each of its later incarnations. Its next start is from the copy. */
-  function rolledBack(core: Core<AnyShape>, sender: NodeId, incarnations = 1) {
+  function rolledBack(core: Core<AnyShape>, sender: NodeId, incarnations = 1, options = {}) {
     let copy: unknown;
     let starts = 0;
     const init: typeof core.init = (options, durable) => {
@@ -106,7 +106,7 @@ describe('a member on an old copy of its disk', () => {
       if (++starts === 2) copy = structuredClone(durable);
       return core.init(options, starts === incarnations + 2 ? copy : durable);
     };
-    const network = networkOf({ ...core, init });
+    const network = networkOf({ ...core, init }, options);
     for (let message = 0; message <= incarnations; message++) {
       network.restart(n3);
       network.request(sender, { kind: 'broadcast', message });
@@ -127,8 +127,19 @@ describe('a member on an old copy of its disk', () => {
     expect(replies(network)).toEqual([]);
   });
 
-  it.each([1, 3])('fails when it reaches a peer, after %i broadcasts in a partition', (count) => {
+  it('accepts no broadcast while it is cut off', () => {
     const network = rolledBack(fifo, n3);
+    network.connected = () => false;
+    network.restart(n3);
+    network.request(n3, request);
+    network.run(5_000);
+    network.connected = () => true;
+    expect(() => network.run(1_000)).toThrow('old copy');
+    expect(replies(network)).toEqual([]);
+  });
+
+  it.each([1, 3])('with a restartQuorum of 1, fails at the end of a partition with %i broadcasts', (count) => {
+    const network = rolledBack(fifo, n3, 1, { restartQuorum: 1 });
     network.connected = () => false;
     network.restart(n3);
     for (let sent = 0; sent < count; sent++) network.request(n3, request);
@@ -151,6 +162,33 @@ describe('a member on an old copy of its disk', () => {
     expect(replies(network)).toEqual(['accepted']);
     for (const node of nodes)
       expect(indications(network, node).at(-1)).toMatchObject({ message: 'new', index: incarnations + 2 });
+  });
+});
+
+describe.each(broadcasts)('a rebuilt member of $name', (core) => {
+  it.each([n1, n2])('has a message that only %s still has, and broadcasts while that member is down', (holder) => {
+    const other = holder === n1 ? n2 : n1;
+    const disks = new Map<NodeId, unknown>();
+    const init: typeof core.init = (options, durable) => {
+      if (options.self === n3) return core.init(options, durable && core.rebuild?.(options, [...disks.values()]));
+      disks.set(options.self, structuredClone(durable));
+      return core.init(options, durable);
+    };
+    const network = networkOf({ ...core, init });
+    const broadcast = (message: number): void => {
+      network.request(n3, { kind: 'broadcast', message });
+      network.run(2_000);
+    };
+    broadcast(0);
+    network.crash(other);
+    broadcast(1);
+    for (const node of [holder, n3]) network.crash(node);
+    network.log.length = 0;
+    for (const node of nodes) network.restart(node);
+    network.crash(holder);
+    broadcast(2);
+    expect(replies(network)).toEqual(['accepted']);
+    for (const node of [other, n3]) expect(indications(network, node).map(({ message }) => message)).toEqual([0, 1, 2]);
   });
 });
 

@@ -10,6 +10,13 @@ export interface DurableBroadcastOptions extends GroupOptions {
   readonly logBytesMax?: number;
   /** How long a member waits before it checks for lost messages, or retries a failed write. @default 50 */
   readonly retransmitTicks?: Ticks;
+  /**
+   * How many members, including itself, a restarted member must compare its store with before it accepts a broadcast.
+   * If the store is an old copy and none of them can tell, the new broadcasts can be lost.
+   *
+   * @default a majority
+   */
+  readonly restartQuorum?: number;
 }
 
 /** A request to a crash-recovery broadcast. A message is plain data of at most 4 MiB. */

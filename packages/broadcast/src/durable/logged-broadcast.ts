@@ -6,10 +6,12 @@
  * whatever its origin. An entry is dropped when every member has stored it and a checkpoint covers it.
  *
  * A restarted member probes its peers before it writes. Their echoes show whether it runs on an old copy of its disk.
+ * Its own messages wait for `restartQuorum` members, however long that takes.
  *
  * A vector has one count of messages for each origin, in the order of the sorted group.
  */
 import {
+  assertOption,
   type Core,
   type Effects,
   type NodeId,
@@ -121,6 +123,7 @@ interface LoggedState {
   readonly unanswered: Set<NodeId>;
   /** How many more periods writes wait for those peers. */
   waitPeriods: number;
+  readonly restartQuorum: number;
   /** By origin and sequence number: messages that wait for earlier ones. */
   readonly early: readonly Map<number, Entry>[];
   readonly peers: Map<NodeId, Peer>;
@@ -149,8 +152,9 @@ export type LoggedBroadcast<M, State = unknown> = Shape<{
 type Out = Effects<LoggedBroadcast<unknown>>;
 
 /**
- * Creates a broadcast that survives restarts, and delivers each sender's messages in order. It needs no majority and no
- * `perfectLink`. After a restart, a member indicates its latest checkpoint and then replays the later deliveries.
+ * Creates a broadcast that survives restarts, and delivers each sender's messages in order. It needs no `perfectLink`.
+ * After a restart, a member indicates its latest checkpoint and then replays the later deliveries. It needs a majority
+ * only once, before its next broadcast.
  *
  * Members keep a message until all have stored it. While one is down, the logs of the others fill up to their limits.
  *
@@ -180,6 +184,8 @@ function loggedBroadcast(name: string, isCausal: boolean): Core<LoggedBroadcast<
       if (record.base > base) entries.splice(0, record.base - base);
       return { ...record, entries, checkpoint: record.checkpoint ?? checkpoint };
     },
+    progress: ({ log }) => log.delivered,
+    rebuild,
     step(state, event, out) {
       if (event.kind === 'start') onStart(state, event.restarted, out);
       else if (event.kind === 'request') onRequest(state, event, out);
@@ -199,10 +205,32 @@ function loggedBroadcast(name: string, isCausal: boolean): Core<LoggedBroadcast<
   };
 }
 
+/** Extends one member's log with the messages that only others have. Each log is in causal order, and so is the result. */
+function rebuild(options: DurableBroadcastOptions, others: readonly StoredLog[]): StoredLog | undefined {
+  for (const other of others) mustHaveFormat(other);
+  const [first, ...rest] = others;
+  if (first === undefined) return undefined;
+  const nodes = sortedGroup(options);
+  const [counts, nonces] = [[...first.counts], [...first.nonces]];
+  for (const entry of rest.flatMap(({ entries }) => entries)) {
+    const at = nodes.indexOf(entry.origin);
+    if (entry.sequence !== counts[at]) continue;
+    counts[at] = entry.sequence + 1;
+    nonces[at] = entry.nonce;
+    first.entries.push(entry);
+  }
+  return { ...first, counts, nonces };
+}
+
 function recover(options: DurableBroadcastOptions, durable: StoredLog | undefined, isCausal: boolean): LoggedState {
   mustHaveFormat(durable);
   const nodes = sortedGroup(options);
-  const { self } = options;
+  const { self, restartQuorum = Math.floor(nodes.length / 2) + 1 } = options;
+  assertOption(
+    Number.isInteger(restartQuorum) && restartQuorum >= 1 && restartQuorum <= nodes.length,
+    `options.restartQuorum to be an integer from 1 to ${nodes.length}`,
+    restartQuorum,
+  );
   const zeros = nodes.map(() => 0);
   const { base = 0, entries = [], checkpoint = null, counts = zeros, nonces = zeros } = durable ?? {};
   const log = { ...createLog<Entry>(options), base, checkpoint };
@@ -219,6 +247,7 @@ function recover(options: DurableBroadcastOptions, durable: StoredLog | undefine
     nonce: 0,
     unanswered: new Set(),
     waitPeriods: RESTART_PERIODS,
+    restartQuorum,
     early: nodes.map(() => new Map()),
     peers: new Map(nodes.filter((id) => id !== self).map((id) => [id, { stored: dropped, probe: 0, probed: null }])),
     requests: new Map(),
@@ -292,8 +321,9 @@ function mustHaveCurrentDisk(state: LoggedState, peer: NodeId, echo: Echo): void
       ? state.nonces[at]
       : state.log.entries.findLast(({ origin, sequence }) => origin === self && sequence === count)?.previousNonce;
   const hasOwn = count <= (stored.counts[at] as number) && (nonce === undefined || nonce === echo.nonce);
-  if (hasOwn && covers(stored.counts, echo.acknowledged)) return;
-  const message = `The member ${self} lacks messages that ${peer} knows it to have stored, so its store is an old copy or was lost. Start it on its current disk, or restore all members from one backup.`;
+  // A rebuilt store lacks the member's own messages that no peer has received.
+  if (hasOwn && covers(stored.counts, echo.acknowledged.with(at, 0))) return;
+  const message = `The member ${self} lacks messages that ${peer} knows it to have stored, so its store is an old copy or was lost. Start it on its current disk, or move the store away and start with storage.join.`;
   throw new TroupeError('TROUPE_CORE_OPTIONS', message, { data: { member: self, peer } });
 }
 
@@ -329,12 +359,18 @@ function probe(state: LoggedState, to: NodeId, peer: Peer, out: Out): void {
   out.send(to, { kind: 'probe', probe: peer.probe });
 }
 
+function awaitsEchoes({ self, nodes, unanswered, waitPeriods, restartQuorum, received, stored }: LoggedState): boolean {
+  if (unanswered.size === 0) return false;
+  const at = nodes.indexOf(self);
+  return waitPeriods > 0 || (nodes.length - unanswered.size < restartQuorum && received[at] !== stored.counts[at]);
+}
+
 function write(state: LoggedState, out: Out): void {
   const { log, stored } = state;
   const { base } = log;
   const [index, checkpoint] = [lastIndex(log), log.checkpoint?.index ?? 0];
   const isStored = index === stored.index && checkpoint === stored.checkpoint && base === stored.base;
-  if (isStored || state.writing !== null || (state.unanswered.size > 0 && state.waitPeriods > 0)) return;
+  if (isStored || state.writing !== null || awaitsEchoes(state)) return;
   const counts = [...state.received];
   state.writing = { base, index, checkpoint, counts };
   out.persist('log', {

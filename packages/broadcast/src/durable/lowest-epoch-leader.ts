@@ -67,6 +67,8 @@ const core: Core<DurableLeadership> = {
     return { epoch: (durable?.epoch ?? 0) + 1, periodTicks, candidates, write: 'due', leader: null };
   },
   fold: (_, record) => record,
+  // With the highest epoch, the new member does not replace the leader.
+  rebuild: (_, others) => ({ format: FORMAT, epoch: Math.max(0, ...others.map(({ epoch }) => epoch)) }),
   step(state, event, out) {
     if (event.kind === 'message') onHeartbeat(state.candidates.get(event.from), event.message?.epoch, out);
     else if (event.kind === 'persist-failed') state.write = 'due';

@@ -43,7 +43,7 @@ import type {
 const BACKOFF_MAX = 16;
 
 /** The options of `durableTotalOrder`. */
-export interface DurableTotalOrderOptions extends DurableBroadcastOptions {
+export interface DurableTotalOrderOptions extends Omit<DurableBroadcastOptions, 'restartQuorum'> {
   /** The shortest time without a leader before an election. Heartbeats are five times as frequent. @default 150 */
   readonly electionTimeoutTicks?: Ticks;
 }
@@ -159,7 +159,21 @@ const core: Core<Ordered> = {
       ? { ...durable, format: record.format, incarnation: record.incarnation }
       : { ...durable, raft: raft.fold?.(durable.raft, record) },
   step: (state, event, out) => new Step(state, event.now, out).run(event),
+  progress: ({ log }) => log.delivered,
+  rebuild({ self }, others) {
+    for (const other of others) mustHaveFormat(other);
+    const logs = others.flatMap((other) => other.raft ?? []);
+    const [latest] = logs.sort((a, b) => lastTermOf(b) - lastTermOf(a) || lengthOf(b) - lengthOf(a));
+    // The most up-to-date log has every committed entry. The vote for itself rules out a second vote in the latest term.
+    const term = Math.max(...logs.map((log) => log.term)) as Raft['Durable']['term'];
+    return { format: FORMAT, incarnation: 0, raft: latest && { ...latest, self, term, vote: self } };
+  },
 };
+
+const lastTermOf = ({ entries, snapshot }: Raft['Durable']): number =>
+  entries.at(-1)?.term ?? snapshot?.lastIncludedTerm ?? 0;
+const lengthOf = ({ entries, snapshot }: Raft['Durable']): number =>
+  (snapshot?.lastIncludedIndex ?? 0) + entries.length;
 
 /** One step of the core. It is also the `out` of the embedded Raft member. */
 class Step extends PartPort {

@@ -1,0 +1,34 @@
+/** Combines `progress` and `rebuild` for an operator that keeps the state of each part under a key. */
+import type { Core } from './core.ts';
+import type { AnyShape } from './shape.ts';
+
+type AnyCore = Core<AnyShape>;
+
+/**
+ * The result has `progress` if any part has it, and `rebuild` if every part with durable state has it.
+ *
+ * @param statesOf returns the states of the parts, by key
+ * @param emptyDurable returns the operator's durable state before any record
+ */
+export function recoveryOf(
+  parts: readonly AnyCore[] | Readonly<Record<string, AnyCore>>,
+  statesOf: (state: AnyShape['State']) => AnyShape['State'],
+  emptyDurable: () => AnyShape['Durable'],
+): Pick<AnyCore, 'progress' | 'rebuild'> {
+  const entries = Object.entries(parts);
+  const recovery: Pick<AnyCore, 'progress' | 'rebuild'> = {};
+  if (entries.some(([, part]) => part.progress !== undefined))
+    recovery.progress = (state) =>
+      entries.reduce((sum, [key, part]) => sum + (part.progress?.(statesOf(state)[key]) ?? 0), 0);
+  const stored = entries.filter(([, part]) => part.fold !== undefined);
+  if (stored.length > 0 && stored.every(([, part]) => part.rebuild !== undefined))
+    recovery.rebuild = (options, others) => {
+      const durable = emptyDurable();
+      for (const [key, part] of stored) {
+        const theirs = others.map((other) => other[key]).filter((other) => other !== undefined);
+        durable[key] = part.rebuild?.(options, theirs);
+      }
+      return durable;
+    };
+  return recovery;
+}
