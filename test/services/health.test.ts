@@ -3,7 +3,7 @@ import { createSystem, type Health, type HealthPart } from 'troupe';
 import { clusterStatus, nats } from 'troupe/nats';
 import { describe, expect, it } from 'vitest';
 import { all, forEachService, membersOf, onDisk, onNodes } from './fixtures/scenarios.ts';
-import { simulate, type World } from './fixtures/simulated.ts';
+import { healthOf, problemsOf, simulate, until, type World } from './fixtures/simulated.ts';
 import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
 
 const CLUSTER = { servers: 'broker:4222', name: 'test' };
@@ -21,20 +21,8 @@ function mainOf(subject: Subject, placement: Any, nodes: Any = 'inline') {
   };
 }
 
-const healthOf = (world: World, name: string): Promise<Health> => world.call(name, ({ system }) => system.health());
-const problemsOf = ({ parts }: Health): HealthPart[] => parts.filter(({ state }) => state !== 'ok');
-
 const write = (world: World, subject: Subject, number: number, options?: Any): Promise<number> =>
   world.call('a', async ({ system, starting }) => subject.write(await starting, number, options, system));
-
-async function until(world: World, name: string, field: 'isReady' | 'isHealthy', value = true): Promise<Health> {
-  await world.whenUp(name);
-  for (const deadline = world.now + 20_000; ; await world.sleep(250)) {
-    const health = await healthOf(world, name);
-    if (health[field] === value) return health;
-    if (world.now > deadline) throw new Error(`${name}.${field} is ${!value}: ${JSON.stringify(problemsOf(health))}`);
-  }
-}
 
 describe('in a cluster', () => {
   const isReplicated = ({ isUnplaced }: Subject): boolean => isUnplaced !== true;

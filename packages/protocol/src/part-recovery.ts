@@ -17,9 +17,10 @@ export function recoveryOf(
 ): Pick<AnyCore, 'progress' | 'rebuild'> {
   const entries = Object.entries(parts);
   const recovery: Pick<AnyCore, 'progress' | 'rebuild'> = {};
-  if (entries.some(([, part]) => part.progress !== undefined))
+  const counted = entries.filter(([, part]) => typeof part.progress === 'function');
+  if (counted.length > 0)
     recovery.progress = (state) =>
-      entries.reduce((sum, [key, part]) => sum + (part.progress?.(statesOf(state)[key]) ?? 0), 0);
+      counted.reduce((sum, [key, part]) => sum + (part.progress?.(statesOf(state)[key]) ?? 0), 0);
   const stored = entries.filter(([, part]) => part.fold !== undefined);
   if (stored.length > 0 && stored.every(([, part]) => part.rebuild !== undefined))
     recovery.rebuild = (options, others) => {

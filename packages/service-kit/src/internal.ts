@@ -15,6 +15,7 @@ export { RecordKeeper, type RecordOptions } from './groups/record-keeper.ts';
 export { recordOf } from './groups/start-members.ts';
 export { warnOfUnusedStores } from './groups/unused-stores.ts';
 export { membersBehind } from './monitoring/group-health.ts';
+export { type Progress, trackProgress } from './monitoring/member-progress.ts';
 export { MemoryGuard, memoryFull } from './monitoring/memory-guard.ts';
 export { monitorRestored } from './monitoring/service-monitor.ts';
 export { type RetryOptions, retryPolicy, StepRejection } from './retry-options.ts';

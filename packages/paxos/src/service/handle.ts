@@ -153,6 +153,11 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
     return statuses;
   }
 
+  /** @internal Asks one member. @throws (rejects) the error of the ask */
+  statusOf(member: NodeId, timeout: number): Promise<PaxosStatus> {
+    return this.#members.statusOf(member, timeout);
+  }
+
   /**
    * Calls a listener whenever a member reports another leader.
    *

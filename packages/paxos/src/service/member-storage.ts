@@ -22,7 +22,7 @@ export const volumes: Volumes = new Volumes({
   missing: 'TROUPE_PAXOS_STORE_MISSING',
   missingAdvice: 'A new group needs storage: { directory, create: true } and a directory without stores.',
   lostAdvice:
-    'If the store is lost, its member can never vote again. The group runs without it while the other stores form both quorums.',
+    'If the store is lost, its member can never vote again. The group runs without it while the other stores form both quorums. To get it back, stop writing, call handle.backup, and start all members on empty directories with storage.restore.',
   exists: foreign,
   foreign,
   closed: 'TROUPE_PAXOS_CLOSED',
@@ -30,7 +30,7 @@ export const volumes: Volumes = new Volumes({
 });
 
 /** Other quorums might not intersect those that chose the stored slots, so a store keeps its configuration. */
-const identityOf = (options: PaxosOptions, version: string): string =>
+export const identityOf = (options: PaxosOptions, version: string): string =>
   `${paxosSettings(options).configuration}; machine ${version}`;
 
 export function createStores(

@@ -1,14 +1,17 @@
 /** The health and metrics of a Paxos group that this process has started. */
+
+import type { NodeId } from '@troupe/protocol';
 import {
   addCheck,
-  catchesUp,
   countLeaderChanges,
+  type GroupView,
   groupFindings,
   type Lifetime,
   membersIn,
   type StorageOption,
   watchStoreSize,
 } from '@troupe/service-kit';
+import { type Progress, recordOf, trackProgress } from '@troupe/service-kit/internal';
 import type { PaxosStatus } from '../index.ts';
 import type { PaxosHandle } from './handle.ts';
 
@@ -22,26 +25,37 @@ interface Group {
 
 export function monitorGroup(
   lifetime: Lifetime,
-  handle: Pick<PaxosHandle<never, never, unknown, unknown>, 'status' | 'watch'>,
+  handle: Pick<PaxosHandle<never, never, unknown, unknown>, 'status' | 'statusOf' | 'watch'>,
   { isClustered, storage, acceptors, quorum }: Group,
 ): void {
   const onLeader = countLeaderChanges(lifetime, 'paxos');
-  const isCatchingUp = catchesUp();
   handle.watch(({ indication }) => onLeader(indication.leader, indication.ballot));
   watchStoreSize(lifetime, 'paxos', storage);
-  addCheck(lifetime, 'paxos', async ({ timeout }) => {
+  const track = trackProgress(lifetime.host, async (id, timeout) =>
+    progressOf(await handle.statusOf(id as NodeId, timeout)),
+  );
+  const view = async (timeout: number): Promise<GroupView> => {
+    const deadline = lifetime.host.now() + timeout;
     const statuses = await handle.status({ timeout });
-    const [leader] = [...statuses.values()]
-      .filter((status): status is PaxosStatus => !(status instanceof Error) && status.role === 'leader')
-      .sort((a, b) => b.ballot - a.ballot);
+    const answers = [...statuses.values()].filter((status): status is PaxosStatus => !(status instanceof Error));
+    const [leader] = answers.filter(({ role }) => role === 'leader').sort((a, b) => b.ballot - a.ballot);
     // The first leader may have been reported before the watch began.
     if (leader !== undefined) onLeader(leader.self, leader.ballot);
-    const members = membersIn(statuses, (status, id) => {
-      const problem = status.diskFailure ?? undefined;
-      if (leader === undefined) return { problem };
-      const lag = Math.max(0, leader.chosen - status.chosen);
-      return { problem, lag, isCatchingUp: isCatchingUp(id, status.leader !== null, lag) };
-    }).map((member) => ({ ...member, isVoter: acceptors.includes(member.id) }));
-    return groupFindings(lifetime, 'paxos', { isClustered, members, quorum, leader: leader?.self ?? null });
-  });
+    const views = membersIn(statuses, ({ diskFailure }) => ({ problem: diskFailure ?? undefined })).map((member) => ({
+      ...member,
+      isVoter: acceptors.includes(member.id),
+    }));
+    const found = new Map(answers.map((status) => [status.self, progressOf(status)]));
+    const members = await track(views, { found, goal: leader?.chosen, deadline });
+    return { isClustered, members, quorum, leader: leader?.self ?? null };
+  };
+  addCheck(lifetime, 'paxos', async ({ timeout }) =>
+    groupFindings(lifetime, 'paxos', await recordOf(lifetime).complete(view(timeout), timeout)),
+  );
 }
+
+const progressOf = ({ chosen, writes, leader }: PaxosStatus): Progress => ({
+  position: chosen,
+  writes,
+  isDetached: leader === null,
+});

@@ -27,7 +27,7 @@ import type { PaxosDefinition } from './define-paxos.ts';
 import { paxosError } from './errors.ts';
 import { PaxosHandle } from './handle.ts';
 import { type PaxosEvent, PaxosListener } from './listener.ts';
-import { createStores, type MemberRef, volumes } from './member-storage.ts';
+import { createStores, identityOf, type MemberRef, volumes } from './member-storage.ts';
 import { monitorGroup } from './monitor.ts';
 
 /** The options of `attach`. */
@@ -62,7 +62,7 @@ const ROLE_OPTIONS = ['acceptors', 'proposers', 'phase1Quorum', 'phase2Quorum'] 
 
 /**
  * Starts a Multi-Paxos group and returns a handle to it. Closing the handle stops the members. A member whose store is
- * lost is left out if the others form both quorums. After any other failure, no member is left running.
+ * lost or outdated is left out if the others form both quorums. After any other failure, no member is left running.
  *
  * With `processes`, every listed process makes the same call and starts only its own member.
  *
@@ -89,6 +89,7 @@ export async function start<Command, Query, Result, Answer>(
   const roles = Object.fromEntries(ROLE_OPTIONS.map((role) => [role, options[role]]));
   const shared = { ...machine.limits, ...roles, nodes };
   const { acceptors, proposers, phase1Quorum, phase2Quorum } = paxosSettings({ ...shared, self: nodes[0] as NodeId });
+  const version = identityOf({ ...shared, self: nodes[0] as NodeId }, machine.version);
   return await startService(owner, name, async (lifetime) => {
     const definition = acceptMachine ? undefined : machine.version;
     const restore = (await openBackup(lifetime, storage, { service: 'paxos', definition }))?.plan(STATE);
@@ -110,6 +111,11 @@ export async function start<Command, Query, Result, Answer>(
         running.some((id) => proposers.includes(id)) &&
         running.filter((id) => acceptors.includes(id)).length >= Math.max(phase1Quorum, phase2Quorum),
       whenLoaded: (member, load) => member.ask.request({ kind: 'status' }, load),
+      record: { machine: { version, isAccepted: acceptMachine, code: 'TROUPE_PAXOS_FOREIGN_STORE' } },
+      async positionOf(member) {
+        const reply = await member.ask.request({ kind: 'status' });
+        return (reply.kind === 'status' && reply.status.writes?.finished) || 0;
+      },
     });
     const handle = new PaxosHandle<Command, Query, Result, Answer>({
       lifetime,

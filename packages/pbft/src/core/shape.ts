@@ -50,6 +50,8 @@ export interface PbftStatus {
   /** The sequence number of the last stable checkpoint, which is the low watermark. */
   readonly stableCheckpoint: number;
   readonly pendingRequests: number;
+  /** The number of records that the replica has begun to write, and that are on its disk. Absent in release 0.2. */
+  readonly writes?: { readonly begun: number; readonly finished: number };
   /** The replicas against which this replica holds an equivocation proof. */
   readonly equivocators: readonly NodeId[];
   /** The clients whose requests need a quorum's endorsement because a MAC of theirs failed. */

@@ -40,6 +40,7 @@ export function statusOf(state: PbftState): PbftStatus {
     index: state.index,
     stableCheckpoint: durable.stable.sequence,
     pendingRequests: state.pending.size,
+    writes: { begun: durable.records, finished: durable.records - state.disk.unacknowledged.length },
     equivocators: [...durable.proofs.keys()].sort(),
     dropped: { ...state.dropped },
     suspectedClients: [...state.suspects].sort(),

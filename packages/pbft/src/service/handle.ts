@@ -170,6 +170,13 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     return statuses;
   }
 
+  /** @internal Asks one replica. @throws (rejects) the error that `status` would return */
+  async statusOf(id: NodeId, timeout: number): Promise<PbftStatus> {
+    const status = statusIn(await this.#ask(id, 'status', timeout), id, this.#parts.group);
+    if (status === undefined) throw invalidStatus(id);
+    return status;
+  }
+
   /** Collects proofs of equivocation from the replicas. Returns one per guilty replica, after verifying its signatures. */
   async proofs(options: RequestOptions = {}): Promise<EquivocationProof[]> {
     const proven = new Map<NodeId, EquivocationProof>();
@@ -210,13 +217,16 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   }
 
   #askAll(kind: 'status' | 'proofs', options: RequestOptions): Promise<Map<NodeId, { reply: unknown } | Error>> {
+    return memberStatuses(this.scheduler, this.nodes, options, async (id, timeout) => ({
+      reply: await this.#ask(id, kind, timeout),
+    }));
+  }
+
+  async #ask(id: NodeId, kind: 'status' | 'proofs', timeout: number): Promise<unknown> {
     const { replicas, lifetime } = this.#parts;
-    return memberStatuses(this.scheduler, this.nodes, options, async (id, timeout) => {
-      const replica = replicas.get(id);
-      if (replica === undefined) return notFound(id);
-      const ask = () => replica.ask.request({ kind }, { timeout });
-      return { reply: await lifetime.host.detached(ask) };
-    });
+    const replica = replicas.get(id);
+    if (replica === undefined) throw notFound(id);
+    return await lifetime.host.detached(() => replica.ask.request({ kind }, { timeout }));
   }
 }
 

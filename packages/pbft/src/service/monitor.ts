@@ -1,13 +1,17 @@
 /** The health and metrics of a PBFT group that this process has started. They rest on the replicas' unverified reports. */
+
+import type { NodeId } from '@troupe/protocol';
 import {
   addCheck,
   countLeaderChanges,
+  type GroupView,
   groupFindings,
   type Lifetime,
   membersIn,
   type StorageOption,
   watchStoreSize,
 } from '@troupe/service-kit';
+import { type Progress, recordOf, trackProgress } from '@troupe/service-kit/internal';
 import type { PbftStatus } from '../index.ts';
 import type { PbftHandle } from './handle.ts';
 
@@ -20,7 +24,7 @@ interface Group {
 
 export function monitorGroup(
   lifetime: Lifetime,
-  handle: Pick<PbftHandle<never, never, unknown, unknown>, 'status' | 'watch'>,
+  handle: Pick<PbftHandle<never, never, unknown, unknown>, 'status' | 'statusOf' | 'watch'>,
   { isClustered, storage, quorum, faults }: Group,
 ): void {
   const onLeader = countLeaderChanges(lifetime, 'pbft');
@@ -28,7 +32,11 @@ export function monitorGroup(
   onLeader('', 0);
   handle.watch(({ indication }) => indication.kind === 'view-changed' && onLeader(indication.primary, indication.view));
   watchStoreSize(lifetime, 'pbft', storage);
-  addCheck(lifetime, 'pbft', async ({ timeout }) => {
+  const track = trackProgress(lifetime.host, async (id, timeout) =>
+    progressOf(await handle.statusOf(id as NodeId, timeout)),
+  );
+  const view = async (timeout: number): Promise<GroupView> => {
+    const deadline = lifetime.host.now() + timeout;
     const statuses = await handle.status({ timeout });
     const answers = [...statuses.values()].filter((status): status is PbftStatus => !(status instanceof Error));
     // At least one correct replica has come this far.
@@ -37,10 +45,21 @@ export function monitorGroup(
     const primary = serving.find(
       ({ self, primary, view }) => self === primary && serving.filter((other) => other.view === view).length >= quorum,
     );
-    const members = membersIn(statuses, ({ lastExecuted, mode }) => ({
-      lag: executed === undefined ? undefined : Math.max(0, executed - lastExecuted),
-      isCatchingUp: mode === 'state-transfer',
-    }));
-    return groupFindings(lifetime, 'pbft', { isClustered, members, quorum, leader: primary?.self ?? null });
-  });
+    const found = new Map(answers.map((status) => [status.self, progressOf(status)]));
+    const members = (await track(membersIn(statuses), { found, goal: executed, deadline })).map((member) =>
+      answers.some(({ self, mode }) => self === member.id && mode === 'state-transfer')
+        ? { ...member, isCatchingUp: true }
+        : member,
+    );
+    return { isClustered, members, quorum, leader: primary?.self ?? null };
+  };
+  addCheck(lifetime, 'pbft', async ({ timeout }) =>
+    groupFindings(lifetime, 'pbft', await recordOf(lifetime).complete(view(timeout), timeout)),
+  );
 }
+
+const progressOf = ({ lastExecuted, writes, mode }: PbftStatus): Progress => ({
+  position: lastExecuted,
+  writes,
+  isDetached: mode === 'view-change',
+});

@@ -37,7 +37,7 @@ const LOG = 'pbft';
 export const volumes = new Volumes({
   missing: 'TROUPE_PBFT_STORE_MISSING',
   missingAdvice: 'Create the stores of a new group with: npx troupe pbft bootstrap.',
-  lostAdvice: "If one store is lost, run bootstrap with that replica's name alone.",
+  lostAdvice: "If one store is lost, move any remains of it away, and run bootstrap with that replica's name alone.",
   exists: 'TROUPE_PBFT_STORE_EXISTS',
   foreign: 'TROUPE_PBFT_FOREIGN_STORE',
   closed: 'TROUPE_PBFT_CLOSED',
@@ -64,7 +64,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<void> {
 }
 
 /** A replica claims its store before it writes anything else. */
-function isUnused(volume: Volume): boolean {
+export function isUnused(volume: Volume): boolean {
   return volume.stores().every((name) => name === LOG && volume.open(LOG).get('keys') === undefined);
 }
 

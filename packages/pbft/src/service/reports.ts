@@ -23,13 +23,14 @@ const isNames = (value: unknown): boolean => Array.isArray(value) && value.every
 /** Returns the status in a reply of the replica `id`, or undefined if it is malformed. */
 export function statusIn(reply: unknown, id: NodeId, group: GroupOptions): PbftStatus | undefined {
   const status = fieldsOf(fieldsOf(reply)['status']);
-  const { self, view, primary, mode, equivocators, suspectedClients, dropped } = status;
+  const { self, view, primary, mode, equivocators, suspectedClients, dropped, writes } = status;
   const isValid =
     self === id &&
     isCount(view) &&
     primary === primaryOf(group, view) &&
     (mode === 'normal' || mode === 'view-change' || mode === 'state-transfer') &&
     ['lastExecuted', 'index', 'stableCheckpoint', 'pendingRequests'].every((name) => isCount(status[name])) &&
+    (writes === undefined || ['begun', 'finished'].every((name) => isCount(fieldsOf(writes)[name]))) &&
     isNames(equivocators) &&
     isNames(suspectedClients) &&
     fieldsOf(dropped) === dropped &&

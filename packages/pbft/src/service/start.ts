@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { GroupEvents } from '@troupe/replication';
 import {
   type ClientOwner,
@@ -14,6 +15,7 @@ import {
   startMembers,
   startService,
 } from '@troupe/service-kit';
+import { pbftSettings } from '../index.ts';
 import { type AttachOptions, nameOf, prepare } from './attach.ts';
 import { restoredRecord } from './backup.ts';
 import { serviceError } from './errors.ts';
@@ -21,7 +23,7 @@ import { PbftHandle } from './handle.ts';
 import { deriveKeys, type KeySet, keysFor } from './keys.ts';
 import { type PbftEvent, PbftListener } from './listener.ts';
 import { monitorGroup } from './monitor.ts';
-import { createStores, volumes } from './replica-storage.ts';
+import { createStores, isUnused, volumes } from './replica-storage.ts';
 
 /** The options of `start`. */
 export interface StartOptions<Command, Query, Result, Answer>
@@ -41,13 +43,14 @@ export interface StartOptions<Command, Query, Result, Answer>
 }
 
 /**
- * Starts a group of replicas and returns a handle to it. Closing the handle stops the group. If one replica cannot
- * start, none is left running.
+ * Starts a group of replicas and returns a handle to it. Closing the handle stops the group. Up to f replicas whose
+ * stores are older copies are left out. After any other failure, no replica is left running.
  *
  * With `processes`, every listed process makes the same call, and starts and stops only its own replica.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_CORE_OPTIONS, TROUPE_PBFT_TOO_FEW_REPLICAS, TROUPE_PBFT_KEYS_…,
- * TROUPE_PBFT_STORE_MISSING, TROUPE_PBFT_FOREIGN_STORE, TROUPE_PBFT_OTHER_MACHINE, TROUPE_STORAGE_…, and the errors of `spawn`.
+ * TROUPE_PBFT_STORE_MISSING, TROUPE_PBFT_FOREIGN_STORE, TROUPE_PBFT_OTHER_MACHINE, TROUPE_GROUP_STORE_OUTDATED,
+ * TROUPE_STORAGE_…, and the errors of `spawn`.
  * With `processes`, also TROUPE_GROUP_INCOMPLETE, TROUPE_GROUP_MISMATCH and TROUPE_CORE_STORAGE_LOST
  * @example
  * ```ts
@@ -82,6 +85,9 @@ export async function start<Command, Query, Result, Answer>(
       members.join(', '),
     );
   const keysHash = hash('sha256', keys.replicas.map(({ signing }) => signing).join(), 'base64url');
+  const { faults, authentication, sessionsMax, chunkBytes } = pbftSettings({ ...shared, self: members[0] as NodeId });
+  // Replicas that differ in these settings reject each other's messages or checkpoints.
+  const version = `${machine.version} ${JSON.stringify({ faults, authentication, sessionsMax, chunkBytes, keys: keysHash })}`;
   return await startService(owner, name, async (lifetime) => {
     const definition = acceptMachine ? undefined : machine.version;
     const restore = await openBackup(lifetime, storage, { service: 'pbft', definition });
@@ -106,6 +112,14 @@ export async function start<Command, Query, Result, Answer>(
       }),
       subscriber: events.listener,
       whenLoaded: (replica, load) => replica.ask.request({ kind: 'status' }, load),
+      record: { faults, machine: { version, isAccepted: acceptMachine, code: 'TROUPE_PBFT_OTHER_MACHINE' } },
+      async positionOf(replica) {
+        const reply = await replica.ask.request({ kind: 'status' });
+        return (reply.kind === 'status' && reply.status.writes?.finished) || 0;
+      },
+      isUnused: machine.settings.openVolume === undefined ? isUnused : undefined,
+      canRunWith: (_running, errors) =>
+        errors.length <= faults && errors.every((error) => isTroupeError(error, 'TROUPE_GROUP_STORE_OUTDATED')),
     });
     const handle = new PbftHandle<Command, Query, Result, Answer>({
       lifetime,
@@ -116,7 +130,7 @@ export async function start<Command, Query, Result, Answer>(
       version: machine.version,
       ownsGroup: !isClustered,
     });
-    monitorGroup(lifetime, handle, { isClustered, storage, quorum: group.quorum, faults: group.faults });
+    monitorGroup(lifetime, handle, { isClustered, storage, quorum: group.quorum, faults });
     return handle;
   });
 }

@@ -11,6 +11,7 @@ import {
 } from '@troupe/actors';
 import { mustBeFunction } from '@troupe/actors/host';
 import { type AnyShape, type Core, isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
+import type { Volume } from '@troupe/storage';
 import { openBackup } from '../backup/restore.ts';
 import { type ClientOwner, clientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
@@ -23,15 +24,15 @@ import {
   type StorageOption,
 } from '../groups/placement.ts';
 import { startMembers } from '../groups/start-members.ts';
-import { groupFindings, membersIn } from '../monitoring/group-health.ts';
-import { addCheck, watchStoreSize } from '../monitoring/service-monitor.ts';
+import { watchStoreSize } from '../monitoring/service-monitor.ts';
 import { createdOnFirstUse, serviceName } from '../options.ts';
 import { attachService, mustRunDefinition, startService } from '../service-handle.ts';
 import { CoreHandle, type RepeatSettings } from './core-handle.ts';
-import { HAS_LEFT } from './crash-stop-watch.ts';
 import { isOwnReply, type Member, type MemberRef, memberCore } from './member-core.ts';
 import { memberStorage, raiseRestored, restoreLog, volumes, writeIdentity } from './member-storage.ts';
 import { Members, PROTOCOL } from './members.ts';
+import { monitorService } from './monitor.ts';
+import { rebuildMember } from './rebuild-member.ts';
 import { subjectOf } from './service-backup.ts';
 
 /** The settings of `defineService`. */
@@ -131,7 +132,10 @@ export function defineService<S extends GroupShape, Details = undefined>(
     async start(owner, given) {
       const group = serviceName(`${name}.start`, given, [...PLACEMENT_OPTIONS, 'storage', 'options'], name);
       const placement = placementOf(clientHost(owner), given);
-      const storage = createdOnFirstUse(given.storage);
+      const storage = createdOnFirstUse(given.storage, true);
+      const mayJoin = storage !== 'memory' && storage.join === true;
+      if (mayJoin && core.fold !== undefined && typeof core.rebuild !== 'function')
+        throw optionInvalid('storage.join', 'false, because the core has durable state and no rebuild function', true);
       const { options = {} } = given;
       mustBeObject('options', options);
       for (const key of ['self', 'nodes'] as const)
@@ -146,6 +150,11 @@ export function defineService<S extends GroupShape, Details = undefined>(
         mustRunDefinition(lifetime.host, elsewhere, 'the service', definition);
         const identity = { service: name, version, members: nodes };
         const restore = await openBackup(lifetime, storage, subjectOf(identity));
+        const refill = async (self: NodeId, volume: Volume): Promise<void> => {
+          const others = new Members(lifetime, definition, new Map(), nodes);
+          writeIdentity(volume, identity);
+          await rebuildMember(lifetime, others, core as Core<AnyShape>, { ...options, self, nodes }, volume);
+        };
         const refs = await startMembers<Member>(lifetime, {
           protocol: PROTOCOL,
           group,
@@ -166,19 +175,17 @@ export function defineService<S extends GroupShape, Details = undefined>(
             }),
           optionsOf: (self: NodeId, storeLocation) => ({ ...options, self, nodes, storeLocation }),
           whenLoaded: (member, limit) => member.ask.request({ kind: 'status' }, limit).catch(throwFailure),
+          // A core without durable state has nothing to forget.
+          record: core.fold && {
+            machine: { version: `${name} version ${version}`, code: 'TROUPE_GROUP_MISMATCH' },
+          },
+          positionOf: async (member) => (await member.ask.request({ kind: 'status' })).progress.writes?.finished ?? 0,
+          refill: mayJoin ? refill : undefined,
         });
         const members = new Members(lifetime, definition, refs, nodes);
         const handle = new CoreHandle<S, Details>(lifetime, members, handleSettings, name);
         watchStoreSize(lifetime, name, storage);
-        addCheck(lifetime, name, async ({ timeout }) => {
-          const view = {
-            isClustered: placement.isClustered,
-            members: membersIn(await handle.status({ timeout }), ({ hasLeft }) =>
-              hasLeft ? { problem: `It ${HAS_LEFT}` } : {},
-            ),
-          };
-          return groupFindings(lifetime, name, view);
-        });
+        monitorService(lifetime, name, members, placement.isClustered);
         return handle;
       });
     },

@@ -1,6 +1,7 @@
 /** Wraps a user's core as a member of a service. The wrapper answers status and backup requests, which the core never sees. */
 import type { CoreProtocol, GroupShape, Ref } from '@troupe/actors';
 import type { AnyShape, Core, Event, NodeId, Shape, Ticks } from '@troupe/protocol';
+import type { Progress } from '../monitoring/member-progress.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import { CrashStopWatch } from './crash-stop-watch.ts';
 import { type CopyRequest, copiers, serveCopy } from './member-copy.ts';
@@ -37,7 +38,12 @@ export interface StatusReply {
   readonly members: readonly NodeId[];
   readonly status: unknown;
   readonly hasLeft?: boolean;
+  /** Absent in release 0.2. */
+  readonly progress?: Progress;
 }
+
+/** The disk writes of each running member, by the location object in its options. `finished` is the last to succeed. */
+export const diskWrites: WeakMap<StoreLocation, { begun: number; finished: number }> = new WeakMap();
 
 /** Whether a reply is the wrapper's and not the core's. */
 export const isOwnReply = (reply: unknown): boolean =>
@@ -52,6 +58,14 @@ export function memberCore(
   pauseTicks: Ticks,
   statusOf?: (state: never) => unknown,
 ): Core<Member> {
+  const statusReply = ({ members, location, hasLeft, core: inner }: Member['State']): StatusReply => {
+    const writes = location && diskWrites.get(location);
+    const progress = {
+      position: typeof core.progress === 'function' ? core.progress(inner) : 0,
+      ...(writes && { writes: { ...writes } }),
+    };
+    return { kind: STATUS, members, status: statusOf?.(inner as never), progress, ...(hasLeft && { hasLeft }) };
+  };
   return {
     name: core.name,
     init: (options, durable) => ({
@@ -82,8 +96,7 @@ export function memberCore(
         if (request.step === 'pause') out.setTimer(COPY, pauseTicks);
         return out.reply(id, serveCopy(location, request));
       }
-      const reply: StatusReply = { kind: STATUS, members: state.members, status: statusOf?.(state.core as never) };
-      out.reply(id, state.hasLeft ? { ...reply, hasLeft: true } : reply);
+      out.reply(id, statusReply(state));
     },
     ...(core.fold !== undefined && { fold: core.fold.bind(core) }),
   };

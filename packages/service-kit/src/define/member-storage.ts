@@ -2,6 +2,7 @@
 import { type CoreStorage, optionInvalid } from '@troupe/actors';
 import type { Core, NodeId } from '@troupe/protocol';
 import type { Volume } from '@troupe/storage';
+import type { BackupPage } from '../backup/backup-format.ts';
 import type { OpenBackup } from '../backup/restore.ts';
 import { serviceError } from '../errors.ts';
 import { haveSameMembers } from '../groups/founding.ts';
@@ -10,7 +11,7 @@ import { RecordLog } from '../volumes/record-log.ts';
 import { volumeStorage } from '../volumes/volume-storage.ts';
 import { Volumes } from '../volumes/volumes.ts';
 import { Copier, copiers } from './member-copy.ts';
-import { type Member, NO_RECORDS } from './member-core.ts';
+import { diskWrites, type Member, NO_RECORDS } from './member-core.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 /** A store opens only for the identity that it was created with. */
@@ -28,6 +29,8 @@ const values = { encode: encodeValue, decode: decodeValue };
 export const volumes: Volumes = new Volumes({
   missing: 'TROUPE_SERVICE_STORE_MISSING',
   missingAdvice: 'A new service needs a directory without stores, and storage.create must not be false.',
+  lostAdvice:
+    'If the store is lost, start with storage.join, which needs a core with a rebuild function, or restore all members from one backup.',
   exists: foreign,
   foreign,
   closed: 'TROUPE_SERVICE_CLOSED',
@@ -57,6 +60,29 @@ export function raiseRestored(volume: Volume, core: Core<Member>, raise: (durabl
   log.replace(raised);
 }
 
+/** Reads the logs of other members through a new store, and leaves the result of `rebuild` in it. Returns that result. */
+export async function rebuildLog(
+  volume: Volume,
+  core: Core<Member>,
+  pages: AsyncIterable<BackupPage>,
+  rebuild: (others: unknown[]) => unknown,
+): Promise<unknown> {
+  const store = volume.open(LOG);
+  const log = new RecordLog(core, store, { foreign, values });
+  const others: unknown[] = [];
+  let current: string | undefined;
+  for await (const [member, entry] of pages) {
+    if (member !== current) others.push(log.load());
+    const from = store.lastIndex + 1;
+    store.write({ ...(member !== current && { compact: from }), append: { from, entries: [entry] } });
+    current = member;
+    await volume.sync();
+  }
+  log.replace(rebuild([...others, log.load()].filter((durable) => durable !== undefined)));
+  store.write({ values: { started: Uint8Array.of(1) } });
+  return log.load();
+}
+
 export function memberStorage(
   core: Core<Member>,
   location: StoreLocation,
@@ -65,6 +91,8 @@ export function memberStorage(
 ): CoreStorage<Member> {
   const copier = new Copier();
   copiers.set(location, copier);
+  const writes = { begun: 0, finished: 0 };
+  diskWrites.set(location, writes);
   let opened: Copier['store'];
   const storage = volumeStorage<Member>(onDisk, location, undefined, (volume) => {
     mustHaveIdentity(volume, location.path, identity);
@@ -91,6 +119,7 @@ export function memberStorage(
       .finally(() => (reopening = undefined));
   };
   const append = async (records: Parameters<typeof storage.append>[0]): Promise<void> => {
+    const write = records.length > 0 ? ++writes.begun : writes.finished;
     while (records.length > 0 && (copier.paused ?? reopening) !== undefined) await (copier.paused ?? reopening);
     copier.reopen = undefined;
     try {
@@ -102,6 +131,7 @@ export function memberStorage(
       throw error;
     }
     copier.store = opened;
+    writes.finished = write;
   };
   const close = (): ReturnType<NonNullable<typeof storage.close>> => {
     copier.expire();

@@ -85,15 +85,23 @@ export class Members {
     return () => void this.#listeners.delete(listener);
   }
 
-  async statusOf(id: NodeId, timeout: number): Promise<MemberStatus<unknown> | Error> {
+  statusOf(id: NodeId, timeout: number): Promise<MemberStatus<unknown> | Error> {
+    return this.ask(id, timeout).then(
+      ({ node, status, hasLeft }) => ({ node, details: status, ...(hasLeft && { hasLeft }) }),
+      (error: Error) => error,
+    );
+  }
+
+  /** Asks a member for its status. @throws (rejects) TROUPE_SERVICE_UNAVAILABLE, and the error of the ask */
+  async ask(id: NodeId, timeout: number): Promise<StatusReply & { readonly node: string }> {
     const ref = this.reachable(id);
-    if (ref === undefined) return this.unreachable(id);
+    if (ref === undefined) throw this.unreachable(id);
     try {
       const reply: StatusReply = await this.#host.detached(() => ref.ask.request({ kind: 'status' }, { timeout }));
       this.listed = reply.members;
-      return { node: ref.node, details: reply.status, ...(reply.hasLeft && { hasLeft: true }) };
+      return { ...reply, node: ref.node };
     } catch (error) {
-      return unwrapRejection(error) as Error;
+      throw unwrapRejection(error);
     }
   }
 

@@ -31,7 +31,12 @@ export function serviceBackup(members: Members, service: Omit<Identity, 'members
   };
 }
 
-async function* pagesOf(run: BackupRun, members: Members, ids: readonly NodeId[]): AsyncGenerator<BackupPage, void> {
+/** Yields the log entries of these members at one moment, one member after another. */
+export async function* pagesOf(
+  run: BackupRun,
+  members: Members,
+  ids: readonly NodeId[],
+): AsyncGenerator<BackupPage, void> {
   const { host, name } = run.lifetime;
   const copy = { kind: 'copy', id: `${host.randomId()}/${host.now()}` } as const;
   const ask = async (id: NodeId, request: CopyRequest, limits = run.limits()): Promise<CopyReply> => {

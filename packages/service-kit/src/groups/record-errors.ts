@@ -36,20 +36,20 @@ export function foreignStore(
 export interface MachineClaim {
   /** Identifies the machine and every setting that its results depend on. */
   readonly version: string;
-  /** Whether the program has declared an upgrade, so that other members may run another version. */
-  readonly isAccepted: boolean;
+  /** Whether the program has declared an upgrade, so that other members may run another version. Absent if it cannot. */
+  readonly isAccepted?: boolean;
   readonly code: ErrorCode;
 }
 
 export function otherMachine(
-  { version, code }: MachineClaim,
+  { version, code, isAccepted }: MachineClaim,
   group: string,
   member: NodeId,
   known: string,
 ): TroupeError {
   return new TroupeError(
     code,
-    `This process cannot be a member of '${group}': it runs the machine ${version}, but ${member} runs ${known}. The same commands could give different results. Use the same version and settings everywhere, or upgrade the existing members first (acceptMachine).`,
+    `This process cannot be a member of '${group}': it runs the machine ${version}, but ${member} runs ${known}. The same commands could give different results. Use the same version and settings everywhere${isAccepted === undefined ? '' : ', or upgrade the existing members first (acceptMachine)'}.`,
     { data: { known, version, member } },
   );
 }

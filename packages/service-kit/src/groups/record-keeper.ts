@@ -93,6 +93,11 @@ export class RecordKeeper {
     return this.#rejections.get(self);
   }
 
+  /** Records why the group runs without a member, for the health report. */
+  leftOut(self: NodeId, reason: TroupeError): void {
+    this.#rejections.set(self, reason);
+  }
+
   /** @throws the result of `rejectionOf` */
   mustMatch(self: NodeId): void {
     if (this.#rejections.has(self)) throw this.#rejections.get(self);

@@ -1,12 +1,15 @@
 import type { CoreDefinition, CoreProtocol, CoreStart, GroupShape, OwnedRef } from '@troupe/actors';
 import { assertDefined, isTroupeError, type NodeId } from '@troupe/protocol';
+import type { Volume } from '@troupe/storage';
 import { unwrapRejection } from '../ask-member.ts';
 import type { Lifetime } from '../lifetime.ts';
 import type { StoreLocation } from '../volumes/location.ts';
+import { BootstrappedStores } from './bootstrapped-stores.ts';
 import { readMarker } from './creation-marker.ts';
 import { spawnMember } from './member-actors.ts';
-import { type GroupPlan, prepareGroup } from './prepare-group.ts';
+import { type GroupPlan, type PreparedGroup, prepareGroup } from './prepare-group.ts';
 import type { RecordKeeper } from './record-keeper.ts';
+import { replaceStore } from './replace-store.ts';
 import { warnOfUnusedStores } from './unused-stores.ts';
 
 /** The argument of `startMembers`. */
@@ -16,14 +19,18 @@ export interface MembersPlan<S extends GroupShape> extends GroupPlan {
   readonly optionsOf: (self: NodeId, location: StoreLocation | null) => CoreStart<S>['options'];
   readonly subscriber?: CoreStart<S>['subscriber'];
   /**
-   * Whether a group on threads may start with only these members, because the stores of the others are missing or damaged.
-   * By default every member must start.
+   * Whether a group on threads may start with only these members, because the stores of the others are missing,
+   * damaged or outdated. By default every member must start.
    */
-  readonly canRunWith?: (running: readonly NodeId[]) => boolean;
+  readonly canRunWith?: (running: readonly NodeId[], errors: readonly unknown[]) => boolean;
   /** Asks a member something that it answers once its store is loaded, without the help of other members. */
   readonly whenLoaded: (member: OwnedRef<CoreProtocol<S>>, options: { readonly timeout: number }) => Promise<unknown>;
   /** @internal With `record`, returns a number that changes when the member stores something. */
   readonly positionOf?: (member: OwnedRef<CoreProtocol<S>>) => Promise<number>;
+  /** @internal Fills a new store for a member whose own is missing, damaged or outdated. The others have started. */
+  readonly refill?: ((self: NodeId, volume: Volume) => Promise<void>) | undefined;
+  /** @internal For a protocol that replaces a lost store with an empty one: whether no member has run on this volume. */
+  readonly isUnused?: ((volume: Volume) => boolean) | undefined;
 }
 
 const records = new WeakMap<Lifetime, RecordKeeper>();
@@ -47,7 +54,7 @@ export async function startMembers<S extends GroupShape>(
   plan: MembersPlan<S>,
 ): Promise<Map<NodeId, OwnedRef<CoreProtocol<S>>>> {
   const { host } = lifetime;
-  const { protocol, group, placement, definition, subscriber, positionOf } = plan;
+  const { protocol, group, placement, definition, subscriber, positionOf, refill, isUnused } = plan;
   await warnOfUnusedStores(host, plan);
   const prepared = lifetime.own(await prepareGroup(host, plan));
   const spawned = new Map<NodeId, AsyncDisposable>();
@@ -59,9 +66,12 @@ export async function startMembers<S extends GroupShape>(
   const { record } = prepared;
   records.set(lifetime, record);
   lifetime.defer(() => record.close());
-  const starting = [...placement.local].map(async ([self, node]) => {
+  const bootstrapped = isUnused && new BootstrappedStores(host, plan, prepared, isUnused);
+  const startMember = async (self: NodeId) => {
     record.mustMatch(self);
-    const start = { group, options: plan.optionsOf(self, prepared.locate(self)), ...(subscriber && { subscriber }) };
+    const [location, node] = [prepared.locate(self), placement.local.get(self) as string];
+    if (location !== null) await bootstrapped?.admit(location);
+    const start = { group, options: plan.optionsOf(self, location), ...(subscriber && { subscriber }) };
     const where = { protocol, node, isClustered: placement.isClustered };
     const ref = await spawnMember(host, definition, start, where);
     spawned.set(self, ref);
@@ -74,25 +84,48 @@ export async function startMembers<S extends GroupShape>(
       record.mustMatch(self);
     }
     return [self, ref] as const;
-  });
+  };
   // A member that is still spawning when another fails would be left running.
-  const outcomes = await Promise.allSettled(starting);
+  const outcomes = await Promise.allSettled([...placement.local.keys()].map(startMember));
   const running = new Map(outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : [])));
   const errors = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
-  if (errors.length === 0) return running;
+  if (errors.length === 0) {
+    await bootstrapped?.identify([...running.keys()].flatMap((self) => prepared.locate(self) ?? []));
+    return running;
+  }
+  const lost = [...placement.local.keys()].filter((member) => !running.has(member));
+  const isRefilled = refill !== undefined && lost.length === 1 && placement.members.length > 1;
+  if (!isRefilled && (placement.isClustered || plan.canRunWith?.([...running.keys()], errors) !== true))
+    throw errors[0];
+  await mustBeLostStores(host, plan, prepared, errors);
+  for (const member of lost) await spawned.get(member)?.[Symbol.asyncDispose]();
+  if (isRefilled) {
+    const [self] = lost as [NodeId];
+    const location = prepared.locate(self) as StoreLocation;
+    await replaceStore(host, prepared, plan.volumes, location, (volume) => refill(self, volume));
+    return running.set(...(await startMember(self)));
+  }
+  for (const [at, member] of lost.entries()) record.leftOut(member, errors[at]);
+  host.log.error({ group, lost, err: errors[0] }, 'the group starts without the members whose stores are lost');
+  return running;
+}
+
+/** Rethrows an error, unless all of them report a lost store of a group that has run. */
+async function mustBeLostStores(
+  { disk }: Lifetime['host'],
+  { placement, volumes }: GroupPlan,
+  prepared: PreparedGroup,
+  errors: readonly unknown[],
+): Promise<void> {
   const first = prepared.locate(placement.members.toSorted()[0] as NodeId);
-  if (first === null || placement.isClustered || plan.canRunWith?.([...running.keys()]) !== true) throw errors[0];
+  if (first === null) throw errors[0];
   const lostCodes = [
-    plan.volumes.errors.missing,
+    volumes.errors.missing,
     'TROUPE_GROUP_STORE_OUTDATED',
     'TROUPE_STORAGE_CORRUPT',
     'TROUPE_STORAGE_TRUNCATED',
   ] as const;
   for (const error of errors) if (!lostCodes.some((code) => isTroupeError(error, code))) throw error;
   // The stores of an unfinished creation must not run, because a later start would create them again.
-  if ((await readMarker(host.disk, first)) !== undefined) throw errors[0];
-  for (const [member, ref] of spawned) if (!running.has(member)) await ref[Symbol.asyncDispose]();
-  const lost = placement.members.filter((member) => !running.has(member));
-  host.log.error({ group, lost, err: errors[0] }, 'the group starts without the members whose stores are lost');
-  return running;
+  if ((await readMarker(disk, first)) !== undefined) throw errors[0];
 }

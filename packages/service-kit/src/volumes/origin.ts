@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import type { Disk } from '@troupe/actors';
 import { currentDisk } from './current-disk.ts';
-import { readText } from './durable-file.ts';
+import { readText, writeDurably } from './durable-file.ts';
 import type { StoreLocation } from './location.ts';
 
 /** Returns a new origin. That of a restored cluster ends with the id and the time of its restore. */
@@ -30,6 +30,11 @@ const fileOf = ({ path }: StoreLocation): string => join(path, 'origin');
 export async function writeOrigin(location: StoreLocation, origin: string, disk: Disk = currentDisk()): Promise<void> {
   await disk.writeFile(fileOf(location), origin);
   await disk.syncDirectory(location.path);
+}
+
+/** Like `writeOrigin`, for a store that is in use. A crash cannot leave a part of the origin. */
+export function replaceOrigin(location: StoreLocation, origin: string, disk: Disk): Promise<void> {
+  return writeDurably(disk, fileOf(location), origin);
 }
 
 /** Returns a store's origin, or undefined if it has none or cannot be read. The replica reports the latter when it starts. */

@@ -163,7 +163,7 @@ function onTakeSnapshot(step: Step, id: RequestId | null, slot: Slot): void {
 
 const ROLES = { following: 'follower', polling: 'candidate', preparing: 'candidate', leading: 'leader' } as const;
 
-function statusOf({ settings, role, leader, log, diskFailure }: PaxosState): PaxosStatus {
+function statusOf({ settings, role, leader, log, diskFailure, writes, nextToken }: PaxosState): PaxosStatus {
   return {
     self: settings.self,
     nodes: settings.nodes,
@@ -174,5 +174,6 @@ function statusOf({ settings, role, leader, log, diskFailure }: PaxosState): Pax
     snapshot: log.snapshot?.slot ?? 0,
     entries: log.entries.size,
     diskFailure,
+    writes: { begun: nextToken, finished: nextToken - writes.length },
   };
 }
