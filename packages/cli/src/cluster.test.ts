@@ -24,13 +24,22 @@ describe('troupe cluster', { timeout: 60_000 }, () => {
         logLevel: 'fatal',
       });
       const store = await raft.start(system, { machine: Store, processes: ['a'], storage: 'memory' });
-      await allowAdmin(system, { services: [store], commands: ['members'] });
+      await allowAdmin(system, { services: [store], commands: ['members', 'compare'] });
       const run = (...args: string[]) => troupe([...args, '--name', 'shop', '--postgres']);
       expect(await run('cluster', 'status')).toMatchObject({
         code: 0,
         stdout: expect.stringMatching(/^a +up .*^Store +raft/ms),
       });
       expect(await run('members', 'list')).toMatchObject({ code: 0, stdout: expect.stringContaining('Store') });
+      expect(await run('compare', '--service', 'Store')).toMatchObject({
+        code: 1,
+        stdout: expect.stringMatching(/^Store: not compared\n {2}a was skipped/),
+      });
+      const nodes = { x: 'main', y: 'main' };
+      const pair = await raft.start(system, { machine: Store, name: 'pair', nodes, storage: 'memory' });
+      await allowAdmin(system, { services: [pair], commands: ['compare'] });
+      const { code, stdout } = await run('compare', '--service', 'pair', '--json');
+      expect([code, JSON.parse(stdout)]).toMatchObject([0, { ok: true, groups: [{ matching: ['x', 'y'] }] }]);
       expect(await run('cluster', 'status', '--tls')).toMatchObject({
         code: 2,
         stderr: expect.stringContaining('is for NATS'),

@@ -22,6 +22,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   cluster: async () => (await import('./cluster.ts')).cluster,
   backup: async () => (await import('./backup.ts')).backup,
   compact: async () => (await import('./compact.ts')).compact,
+  compare: async () => (await import('./compare.ts')).compare,
   members: async () => (await import('./members.ts')).members,
 };
 

@@ -108,6 +108,7 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
     version: FORMAT_VERSION,
     init: newState,
     hooks: {
+      addsWork: ({ kind }) => kind === 'add' || kind === 'addCommitted' || kind === 'fireSchedule',
       activated(state, ctx) {
         // The lanes of release 0.2 lack some fields.
         for (const [name, lane] of state.lanes) state.lanes.set(name, { ...newLane(), ...lane });

@@ -38,14 +38,22 @@ export type MemberAnswer<Answer> =
   | { readonly kind: 'copy'; readonly index: LogIndex; readonly time: Ticks; readonly data: ArrayBuffer }
   | CopyAnswer;
 
-interface MemberState<State, Result> {
+/** @internal */
+export interface MemberState<State, Result> {
   readonly inner: Sessions<State, Result>;
   /** The index and time of the last command. */
   index: LogIndex;
   time: Ticks;
   /** The backups that this member is serving. They are not replicated. */
   copies?: StateCopies;
+  /** Called when the marker of a comparison is applied. */
+  onMarker?: (id: string) => void;
 }
+
+type Marker = SessionCommand<never> & { readonly marker?: string };
+
+/** Returns the command at which members compare their states. No session has the id 0, so every release ignores it. */
+export const markerOf = (id: string): Marker => ({ kind: 'keep-session', session: 0, marker: id });
 
 const FORMAT = 'member 1';
 
@@ -85,7 +93,11 @@ export function memberMachine<State, Command, Query, Result, Answer>(
       state.index = at.index;
       state.time = at.time;
       state.copies?.record(command, at);
-      if (!isBlock(command)) return inner.apply(state.inner, command, at);
+      if (!isBlock(command)) {
+        const marker = (command as Marker | undefined)?.marker;
+        if (marker !== undefined) state.onMarker?.(marker);
+        return inner.apply(state.inner, command, at);
+      }
       const results: SessionResult<Result>[] = [];
       const isWhole = blocks.each(command, (session, answeredBelow) => {
         const applied = inner.commandsOf(state.inner, session, answeredBelow, at);

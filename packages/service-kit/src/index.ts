@@ -67,6 +67,7 @@ export { limitedCall, memberStatuses, withinLimits } from './limited-call.ts';
 export { acceptInvitations, CHANGE_TIMEOUT, withInvitation } from './members/invitations.ts';
 export { type MemberChanges, memberChanges } from './members/member-changes.ts';
 export type { AddMemberOptions, MemberGroup, MemberRole } from './members/member-group.ts';
+export type { ReplicaComparison } from './members/replica-comparison.ts';
 export { ReplicatedHandle } from './members/replicated-handle.ts';
 export { catchesUp, type GroupView, groupFindings, type MemberView, membersIn } from './monitoring/group-health.ts';
 export { addCheck, countLeaderChanges, seriesOf, watchStoreSize } from './monitoring/service-monitor.ts';

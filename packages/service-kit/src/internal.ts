@@ -16,6 +16,7 @@ export { recordOf } from './groups/start-members.ts';
 export { warnOfUnusedStores } from './groups/unused-stores.ts';
 export { membersBehind } from './monitoring/group-health.ts';
 export { type Progress, trackProgress } from './monitoring/member-progress.ts';
+export { setMemoryAlarm, watchMemoryAlarms } from './monitoring/memory-alarm.ts';
 export { MemoryGuard, memoryFull } from './monitoring/memory-guard.ts';
 export { monitorRestored } from './monitoring/service-monitor.ts';
 export { type RetryOptions, retryPolicy, StepRejection } from './retry-options.ts';

@@ -14,6 +14,8 @@ export interface RunningMachine {
   restore(data: Uint8Array): Generator<void, MachineResult, void>;
   /** Returns a copy from which `machineOf` can create an equal machine. */
   copy(): MachineCopy;
+  /** @internal Returns the current state, which the caller must not change. */
+  state?(): unknown;
 }
 
 /** The serialized form of a `RunningMachine`. */
@@ -95,7 +97,7 @@ export function runningMachine<State, Command, Query, Result, Answer>(
     if (data !== null) taking = taken(data);
     return { state: bytesBetween(atOnce(take())), taking: data && bytesBetween(data) };
   };
-  return Object.assign(run, { restore, copy });
+  return Object.assign(run, { restore, copy, state: () => state });
 }
 
 /** Wraps a finished snapshot as a generator. */

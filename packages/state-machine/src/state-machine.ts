@@ -69,4 +69,25 @@ export interface StateMachine<State, Command, Query, Result, Answer> {
    * absent only if a machine that wraps this one does not pass it on.
    */
   raiseCounters?(state: State, margin: number, raise?: (counter: number) => number): void;
+  /**
+   * Returns whether a command would add data. While a member is out of memory, such commands are rejected with
+   * TROUPE_SERVICE_MEMORY_FULL before they enter the log. Without this method, only health reports the shortage.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: a machine that spreads another may have other commands.
+  growsState?(state: State, command: any): boolean;
+  /**
+   * Returns the approximate size of the state in bytes, in constant time. With it, a state of steady size is never
+   * rejected, and deleting data makes room immediately.
+   */
+  stateSize?(state: State): number;
+  /** The quota that `apply` enforces. Health degrades when `stateSize` reaches 90% of it. @units bytes */
+  readonly stateSizeMax?: number;
+  /**
+   * Lists the state as small items of plain data, in any order, for the comparison of replicas. The items must show the
+   * state as it was at the first one, although commands are applied in between. Change `version` when their form changes.
+   *
+   * By default the snapshot is compared. Up to 4 MiB from `plainToBytes`, JSON or `v8.serialize` are compared by value.
+   * Of other snapshots, only the count of each byte value is compared, which misses values that are swapped.
+   */
+  digestItems?(state: State): Iterable<unknown>;
 }

@@ -22,6 +22,7 @@ export {
   type NameOptions,
   type PlacementOptions,
   type RepeatSettings,
+  type ReplicaComparison,
   type ReplicatedHandle,
   type RequestOptions,
   type RestoreOptions,

@@ -21,6 +21,7 @@ import type { Milliseconds } from '../host/host.ts';
 import type { Timer } from '../kernel/timers.ts';
 import type { ActorRef, Ref } from '../send/ref.ts';
 import type { Committed, CoreSubscriber, ProcessRecord } from '../snapshot/core-record.ts';
+import type { Companion } from './companion.ts';
 import type { Surviving } from './core-member.ts';
 import type { CoreStep, IncarnationStep } from './core-step.ts';
 import type { CoreStorage } from './core-storage.ts';
@@ -56,6 +57,7 @@ export class CoreProcess<S extends CoreShape> {
   private readonly self: NodeId;
   private readonly settings: CoreSettings<S>;
   private readonly machine: unknown;
+  private readonly companion: Companion | undefined;
   private readonly storage: CoreStorage<S>;
   /** What the core or its machine threw. It becomes the cause of the asks that are lost. */
   failure: unknown = undefined;
@@ -100,6 +102,7 @@ export class CoreProcess<S extends CoreShape> {
       record === undefined
         ? machine?.create(start.options)
         : machine?.restore?.(record.machine as never, start.options);
+    this.companion = settings.companion?.(ctx, start, this.machine as never);
     this.waiting = new RequestQueue(ctx, record?.requests);
     const events: LinkEvents = {
       hasRoomAgain: () => this.later(ADMIT),
@@ -228,6 +231,8 @@ export class CoreProcess<S extends CoreShape> {
    * @throws TROUPE_REFUSED if too many are pending or queued
    */
   request(request: S['Request']): void {
+    const answer = this.companion?.answer(request);
+    if (answer !== undefined) return replyOrFail(deferReply(this.ctx), answer);
     if (this.isHeldUp || this.waiting.size > 0) {
       this.waiting.add(request);
       return;
@@ -290,6 +295,7 @@ export class CoreProcess<S extends CoreShape> {
     if (this.isOver) return;
     this.isOver = true;
     this.settings.onStop?.(this.driver.state);
+    this.companion?.stop();
     this.commit.close();
     this.links.close();
     for (const timer of this.timers.values()) this.ctx.cell.kernel.timers.cancel(timer);
@@ -375,19 +381,21 @@ export class CoreProcess<S extends CoreShape> {
   private execute({ command, token }: Committed<S>): Generator<void, void, void> | undefined {
     const { machine } = this.settings;
     const work = machine?.applyInTurns?.(this.machine as never, command);
-    if (work !== undefined) return this.incrementally(work, token);
-    this.applied(token, machine?.apply(this.machine as never, command, token !== undefined));
+    if (work !== undefined) return this.incrementally(work, command, token);
+    this.applied(command, token, machine?.apply(this.machine as never, command, token !== undefined));
     return undefined;
   }
 
   private *incrementally(
     work: Generator<void, S['Result'], void>,
+    command: S['Command'],
     token: S['Token'] | undefined,
   ): Generator<void, void, void> {
-    this.applied(token, yield* work);
+    this.applied(command, token, yield* work);
   }
 
-  private applied(token: S['Token'] | undefined, result: unknown): void {
+  private applied(command: S['Command'], token: S['Token'] | undefined, result: unknown): void {
+    this.companion?.onApplied(command, result);
     if (token !== undefined) this.later({ what: 'applied', token, result });
   }
 

@@ -13,6 +13,7 @@ import { actorError } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
 import type { Ref, TiedKind } from '../send/ref.ts';
 import type { CoreSubscriber } from '../snapshot/core-record.ts';
+import type { Companion } from './companion.ts';
 import { CoreMembers } from './core-members.ts';
 import type { CoreStorage } from './core-storage.ts';
 import { deferReply, replyOrFail } from './deferred-reply.ts';
@@ -71,6 +72,8 @@ export interface CoreSettings<S extends CoreShape> {
   readonly unheard?: (reply: S['Reply']) => S['Request'] | undefined;
   /** @internal Called when an incarnation stops running the core, before another one starts. */
   readonly onStop?: (state: S['State']) => void;
+  /** @internal Creates the companion of an incarnation. `machine` is the state of `settings.machine`. */
+  companion?(ctx: Context, start: Omit<CoreStart<CoreShape>, 'subscriber'>, machine: never): Companion;
 }
 
 /** The default values of `CoreSettings`. */
@@ -83,6 +86,7 @@ const SETTINGS: { readonly [K in keyof Required<CoreSettings<CoreShape>>]: true 
   memberEnded: true,
   unheard: true,
   onStop: true,
+  companion: true,
 };
 
 /** A deterministic, synchronous state machine to which a group member applies its core's commands. */

@@ -81,12 +81,16 @@ export class Receptionist implements OfferPort, KernelListener {
     return [...this.offered.of(cell)];
   }
 
-  private withdrawAll(cell: Cell): void {
+  /** @internal Ends one registration of an actor, if it exists. */
+  withdraw(cell: Cell, key: string): void {
+    if (!this.offered.delete(cell, key)) return;
     const { ref } = cell;
-    for (const key of this.offered.take(cell)) {
-      if (this.kernel.index === MAIN_NODE) this.withdrawHere(key, ref);
-      else if (this.kernel.isUp(MAIN_NODE)) this.channel.send(MAIN_NODE, { op: 'withdraw', key, ref });
-    }
+    if (this.kernel.index === MAIN_NODE) this.withdrawHere(key, ref);
+    else if (this.kernel.isUp(MAIN_NODE)) this.channel.send(MAIN_NODE, { op: 'withdraw', key, ref });
+  }
+
+  private withdrawAll(cell: Cell): void {
+    for (const key of this.offersOf(cell)) this.withdraw(cell, key);
   }
 
   offerHere(key: string, ref: ActorRef): void {

@@ -207,6 +207,11 @@ export class TransactionalStore extends CoordinatorClient<StoreStatus> {
     const { timeout = TIMEOUT_DEFAULT, signal } = options;
     const parts = buffer.parts();
     for (const [name, part] of parts) mustBePlain(`The transaction's part in ${name}`, part, PART_BYTES_MAX);
+    for (const [name, { writes }] of parts) {
+      const { admission } = this.#group(name).checks;
+      const [rejection] = admission.isActive ? await admission.rejectionsOf([{ writes }]) : [];
+      if (rejection !== undefined) throw rejection;
+    }
     const limits = this.#isLegacy
       ? {}
       : { ...options, timeout: Math.max(COMMIT_MILLISECONDS_MIN, deadline - this.#host.now()) };

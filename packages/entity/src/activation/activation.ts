@@ -22,6 +22,7 @@ import { namespaceOf } from '../namespaces.ts';
 import { type Answer, type Command, Outcome } from '../routing/protocol.ts';
 import { CallContext } from './call-context.ts';
 import { Contents } from './contents.ts';
+import { mustNotGrow } from './growth.ts';
 import type { Running } from './invoker.ts';
 import { LiveParts } from './live-parts.ts';
 import { type Phase, transition } from './phase.ts';
@@ -361,6 +362,7 @@ export class Activation implements Sender, Receiver<CallContext> {
       const { requestId } = work;
       const kept = requestId === undefined ? undefined : encodeReply(value);
       contents.mustHaveRoomForTells(gate);
+      if (this.surroundings.fullMembers.length > 0) mustNotGrow(this, work, step, ctx);
       let hasNewRefs = false;
       const visit = ({ owner }: EntityAddress): unknown => (hasNewRefs ||= owner !== this.stateOwner);
       if (ctx.isErased) contents.erase(contents.initialState());

@@ -95,6 +95,15 @@ export class CallContext implements EntityContext {
       else this.#gate.sends.push(activation.liveParts.addTask(name, task, this));
   }
 
+  /** The number of items that the handler has put, less those that it has deleted. */
+  get itemBalance(): number {
+    return this.#items?.changes.values().reduce((sum, value) => sum + (value === undefined ? -1 : 1), 0) ?? 0;
+  }
+
+  get hasEvents(): boolean {
+    return this.#events !== undefined;
+  }
+
   get key(): string {
     return this.#activation.key;
   }

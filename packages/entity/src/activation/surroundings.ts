@@ -19,6 +19,8 @@ export interface Surroundings {
   readonly kernel: BareKernel;
   /** Whether no other system can reach the store. */
   readonly isExclusive: boolean;
+  /** The members of the Raft store that are out of memory. */
+  readonly fullMembers: readonly string[];
   readonly context: Context | undefined;
   readonly refs: RefResolver;
   readonly invoker: Invoker;

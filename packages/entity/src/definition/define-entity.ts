@@ -39,6 +39,8 @@ export interface EntityHooks<S> {
   indexOf?(state: S): string | undefined;
   /** @internal Keeps the request ids of asks to one handler apart if it returns different strings for them. */
   requestScope?(state: S, payload: unknown): string;
+  /** @internal Whether a handler of a service adds work. Only such a handler fails while the store is out of memory. */
+  addsWork?(call: { readonly kind: string; readonly isMessage: boolean; readonly isNew: boolean }): boolean;
 }
 
 /** The third argument of `defineEntity`. */
@@ -217,7 +219,7 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S, E>>
   mustHaveOnly('the hooks of an entity', hooks, [
     'activated',
     'passivated',
-    ...(namespace === 'entity' ? [] : ['releasing', 'versionOf', 'indexOf', 'requestScope']),
+    ...(namespace === 'entity' ? [] : ['releasing', 'versionOf', 'indexOf', 'requestScope', 'addsWork']),
   ]);
   if (!Object.values(hooks).every((hook) => hook === undefined || typeof hook === 'function'))
     throw invalid('hooks to be an object of functions');

@@ -14,7 +14,7 @@ export function isTroupeFailure(thrown: unknown): boolean {
     if (!isTroupeError(error)) continue;
     if (error.code === 'TROUPE_REVOKED') return error.data['handler'] !== undefined;
     // Another error of Troupe, such as a step's rejection, is a decision that its cause does not change.
-    return error.code === 'TROUPE_ENTITY_STORE_UNAVAILABLE';
+    return error.code === 'TROUPE_ENTITY_STORE_UNAVAILABLE' || error.code === 'TROUPE_SERVICE_MEMORY_FULL';
   }
   return false;
 }

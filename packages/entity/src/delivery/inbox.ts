@@ -8,6 +8,7 @@
 
 import { actorError } from '@troupe/actors';
 import { assert, assertDefined } from '@troupe/protocol';
+import { memoryFull } from '@troupe/service-kit/internal';
 import { digestOfEncoded } from '../data/payload-digest.ts';
 import type { Extras, InboxRow } from '../data/record.ts';
 import { entityError, nameOf } from '../errors.ts';
@@ -127,11 +128,16 @@ export class Inbox {
       const marks = (this.marks ??= new Marks({}));
       if (marks.shouldPrune) void marks.prune((senders) => activation.surroundings.findDone(senders, activation.id));
       const sender = senderOf(message);
-      const receipt = marks.check(sender, message) ?? (this.isFull ? 'retry' : undefined);
+      const receipt = marks.check(sender, message) ?? (this.isFull || this.lacksMemory ? 'retry' : undefined);
       if (receipt !== undefined) return answer(receipt);
       marks.set(sender, message.sequence);
     } else if (work.requestId !== undefined && contents.replyTo(requestKind, work.requestId, digest))
       return answer('accepted');
+    else if (this.lacksMemory)
+      return work.answer([
+        Outcome.Error,
+        memoryFull(activation.surroundings.name, activation.surroundings.fullMembers),
+      ]);
     else if (this.isFull) {
       const text = `Cannot send '${kind}' to ${nameOf(type.name, key)}: its inbox is full. Try again later.`;
       return work.answer([Outcome.Error, actorError('TROUPE_MAILBOX_FULL', text)]);
@@ -143,6 +149,13 @@ export class Inbox {
     this.bytes += sizeOf(row);
     contents.onActivity();
     answer('accepted');
+  }
+
+  /** While the store is out of memory, an existing entity accepts one message at a time, because it may delete data. */
+  private get lacksMemory(): boolean {
+    const { surroundings, contents, type, id } = this.activation;
+    if (surroundings.fullMembers.length === 0 || !type.durable || namespaceOf(id) !== 'entity') return false;
+    return contents.isBlank || this.messages.length > 0;
   }
 
   private runNext(): void {

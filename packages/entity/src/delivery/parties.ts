@@ -40,11 +40,14 @@ export interface Sender extends Party {
 /** The owner of an inbox. The inbox passes a handler's `Context` on without using it. */
 export interface Receiver<Context = unknown> extends Party {
   readonly surroundings: {
+    readonly name: string;
+    readonly fullMembers: readonly string[];
     readonly refs: RefResolver;
     nextSerial(): number;
     findDone(senders: readonly string[], receiver: string): Promise<readonly string[]>;
   };
   readonly contents: {
+    readonly isBlank: boolean;
     requestKind(kind: string, work: Work, digest: number | undefined): string;
     replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | undefined;
     remember(kind: string, requestId: string, digest: number | undefined, reply: Uint8Array): void;

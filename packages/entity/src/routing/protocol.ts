@@ -220,6 +220,8 @@ export interface HostSettings extends Description {
   readonly handoffTimeout: number;
   /** Whether no other system can claim shards of the store. */
   readonly isExclusive: boolean;
+  /** The name of the Raft group of a replicated store. */
+  readonly group?: string;
   readonly hasCollections: boolean;
 }
 

@@ -97,6 +97,7 @@ export async function startRuntime<H extends EntityServiceHandle>(
       handoffTimeout,
       isExclusive: store.isExclusive && cluster === undefined,
       hasCollections: store.listItems !== undefined,
+      ...(store.group && { group: store.group.name }),
       ...(store.staging && { staging: store.staging.target }),
     };
     // A timer that never ends would keep a test with a custom store from running out of virtual time.

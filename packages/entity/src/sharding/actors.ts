@@ -3,6 +3,7 @@
 import { actorError, type Context, type Definition, defineActor, type Ref } from '@troupe/actors';
 import { type BareKernel, type DeferredReply, deferReply } from '@troupe/actors/host';
 import { addCallerCheck, clientHost } from '@troupe/service-kit';
+import { watchMemoryAlarms } from '@troupe/service-kit/internal';
 import { type EntityType, findEntityType } from '../definition/define-entity.ts';
 import { mustNotBeAbandoned } from '../delivery/output-gate.ts';
 import { type Namespace, partOf } from '../namespaces.ts';
@@ -62,6 +63,11 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
       start: (settings, _none: undefined, ctx) => {
         const [{ kernel }, host] = [ctx.cell, hostOf(settings, ctx)];
         host.context = ctx;
+        host.fullMembers = [];
+        if (settings.group !== undefined)
+          watchMemoryAlarms(clientHost(ctx), { protocol: 'raft', group: settings.group }, (members) => {
+            host.fullMembers = [...members.keys()];
+          });
         clientHost(ctx).sharesHandles = true;
         addCallerCheck(mustNotBeAbandoned);
         return replyLater(ctx, async () => {

@@ -61,6 +61,7 @@ export class ShardHost implements Surroundings, KernelListener {
   readonly monitor: NodeMonitor;
   /** The context of this node's host actor, which owns the handles that entities attach. */
   context: Context | undefined = undefined;
+  fullMembers: readonly string[] = [];
   readonly refs: RefResolver = (name, key) => {
     const host = partOf(this.kernel, ShardHost, namespaceOf(name));
     return host.types.get(name)?.refOn(this.kernel as never, key) ?? refByName(this.kernel, name, key);

@@ -32,10 +32,19 @@ export interface EntityData {
 
 export class EntityTables {
   readonly data: EntityData;
+  /** The approximate size of the data. */
+  bytes = 0;
+  private readonly collectionBytes = new Map<string, number>();
   private readonly reminded = new DueIndex();
 
   constructor(data: EntityData = { epochs: new Array(SHARDS).fill(0), types: new Map(), collections: new Map() }) {
     this.data = data;
+    for (const rows of data.types.values()) for (const [key, { record }] of rows) this.bytes += sizeOf(key, record);
+    for (const [name, items] of data.collections)
+      this.resize(
+        name,
+        items.entries().reduce((sum, item) => sum + sizeOf(...item), 0),
+      );
     for (const [type, rows] of data.types)
       for (const [key, { shard, dueAt }] of rows)
         if (dueAt !== undefined) this.reminded.add(shard, { type, key, dueAt });
@@ -98,6 +107,7 @@ export class EntityTables {
     const rows = types.get(type) ?? new Map<string, Row>();
     types.set(type, rows);
     const old = rows.get(key);
+    this.bytes += sizeOf(key, record) - sizeOf(key, old?.record);
     const newDueAt = record === undefined ? undefined : dueAt;
     if (old?.dueAt !== newDueAt || old?.shard !== shard) {
       if (old?.dueAt !== undefined) this.reminded.delete(old.shard, { type, key, dueAt: old.dueAt });
@@ -105,7 +115,7 @@ export class EntityTables {
     }
     // Copy the record, because it may be a view of a much larger buffer.
     setOrdered(rows, key, record && { shard, record: new Uint8Array(record), dueAt });
-    if (RULES.clearsItems(change)) this.data.collections.delete(nameOf(change));
+    if (RULES.clearsItems(change) && this.data.collections.delete(nameOf(change))) this.resize(nameOf(change), 0);
     if (record !== undefined && change.items?.length) this.writeItems(change);
   }
 
@@ -113,11 +123,33 @@ export class EntityTables {
     const { collections } = this.data;
     const name = nameOf(change);
     const items = collections.get(name) ?? new Map<string, Uint8Array>();
-    for (const [key, value] of change.items ?? []) setOrdered(items, key, value && new Uint8Array(value));
+    let bytes = this.collectionBytes.get(name) ?? 0;
+    for (const [key, value] of change.items ?? []) {
+      bytes += sizeOf(key, value) - sizeOf(key, items.get(key));
+      setOrdered(items, key, value && new Uint8Array(value));
+    }
+    this.resize(name, bytes);
     if (items.size === 0) collections.delete(name);
     else collections.set(name, items);
+  }
+
+  private resize(collection: string, bytes: number): void {
+    this.bytes += bytes - (this.collectionBytes.get(collection) ?? 0);
+    if (bytes === 0) this.collectionBytes.delete(collection);
+    else this.collectionBytes.set(collection, bytes);
   }
 }
 
 /** The name of a type has no slash. */
 const nameOf = ({ type, key }: EntityId): string => `${type}/${key}`;
+
+const ENTRY_BYTES = 64;
+const sizeOf = (key: string, value: Uint8Array | undefined): number =>
+  value ? ENTRY_BYTES + key.length + value.length : 0;
+
+/** Lists the data as it is at the first step. Later writes replace rows and values, and never change them in place. */
+export function* digestItems({ epochs, types, collections }: EntityData): Generator<unknown, void> {
+  const copies = [...types, ...collections].map(([name, map]) => [name, [...map.keys()], [...map.values()]] as const);
+  yield epochs;
+  for (const [name, keys, values] of copies) for (const [at, key] of keys.entries()) yield [name, key, values[at]];
+}

@@ -25,7 +25,7 @@ import {
   itemSize,
   type OpenEntityStore,
 } from './entity-store.ts';
-import { type EntityData, EntityTables } from './entity-tables.ts';
+import { digestItems, type EntityData, EntityTables } from './entity-tables.ts';
 import { available } from './errors.ts';
 import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
 import { restored, writeSnapshot } from './raft-snapshot.ts';
@@ -87,6 +87,8 @@ const machine: StateMachine<EntityData, Command, Query, readonly number[], Answe
     return first;
   },
   ...pagedSnapshots(writeSnapshot, restored),
+  stateSize: (data) => tablesOf(data).bytes,
+  digestItems,
   raiseCounters({ epochs }, margin, raise = (counter) => counter + margin) {
     for (const [shard, epoch] of epochs.entries()) epochs[shard] = raise(epoch);
   },

@@ -12,12 +12,14 @@ import {
   type Reader,
   KeyValueStore as SharedKeyValueStore,
 } from '@troupe/replication';
+import { GroupChecks } from '@troupe/replication/internal';
 import {
   type BackupSource,
   type ClientHost,
   checkRequestOptions,
   type Lifetime,
   memberStatuses,
+  type ReplicaComparison,
   type RequestOptions,
   seriesOf,
   TIMEOUT_DEFAULT,
@@ -65,6 +67,8 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
   #isClosed = false;
   readonly #proposer: Proposer<PaxosRequest, PaxosReply>;
   readonly #readers: ReadonlyMap<string, Reader<PaxosRequest, PaxosReply>>;
+  /** @internal */
+  readonly checks: GroupChecks;
 
   /** @internal */
   constructor({ lifetime, refs, events, client, version, nodes }: HandleParts) {
@@ -72,6 +76,8 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
     const { host, name: group } = lifetime;
     const members = new Members(host, refs, nodes);
     members.commitLatency = seriesOf(lifetime, 'paxos', 'troupe.commit.duration');
+    this.checks = new GroupChecks(lifetime, 'paxos', { ids: () => refs.keys(), find: (id) => refs.get(id) });
+    members.admission = this.checks.admission;
     this.#host = host;
     this.#version = version;
     this.#members = members;
@@ -156,6 +162,17 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
   /** @internal Asks one member. @throws (rejects) the error of the ask */
   statusOf(member: NodeId, timeout: number): Promise<PaxosStatus> {
     return this.#members.statusOf(member, timeout);
+  }
+
+  /**
+   * Compares the members' states at one log index, while commands continue. `system.health` then names a member that
+   * differs. The timeout applies to each step.
+   *
+   * @returns a list with one result, as for the services that have several groups
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_SERVICE_UNAVAILABLE, TROUPE_SERVICE_CANCELLED, TROUPE_SERVICE_CLOSED
+   */
+  async compareReplicas(options?: RequestOptions): Promise<ReplicaComparison[]> {
+    return [await this.checks.compare(() => this.status(), options)];
   }
 
   /**

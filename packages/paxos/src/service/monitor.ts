@@ -25,11 +25,12 @@ interface Group {
 
 export function monitorGroup(
   lifetime: Lifetime,
-  handle: Pick<PaxosHandle<never, never, unknown, unknown>, 'status' | 'statusOf' | 'watch'>,
+  handle: Pick<PaxosHandle<never, never, unknown, unknown>, 'status' | 'statusOf' | 'watch' | 'checks'>,
   { isClustered, storage, acceptors, quorum }: Group,
 ): void {
   const onLeader = countLeaderChanges(lifetime, 'paxos');
   handle.watch(({ indication }) => onLeader(indication.leader, indication.ballot));
+  handle.checks.monitor();
   watchStoreSize(lifetime, 'paxos', storage);
   const track = trackProgress(lifetime.host, async (id, timeout) =>
     progressOf(await handle.statusOf(id as NodeId, timeout)),

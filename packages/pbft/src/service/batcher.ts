@@ -1,6 +1,7 @@
 /** Packs the commands, or the queries, of one turn into operations, and settles each call with its result or its timeout. */
 
 import { BlockWriter, PendingCall, refusedPart } from '@troupe/replication';
+import type { Admission } from '@troupe/replication/internal';
 import { checkCaller, type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import { plainCopy, plainSize } from '@troupe/state-machine';
 import type { PbftOutcome } from '../index.ts';
@@ -17,6 +18,7 @@ const QUEUED_BYTES_MAX = 256 << 20;
 export interface BatcherOptions {
   readonly kind: 'command' | 'query';
   readonly requestBytesMax: number;
+  readonly admission?: Admission | undefined;
   /** Sends an operation. @returns a function that abandons it */
   send(operation: Uint8Array, done: (outcome: PbftOutcome) => void): () => void;
 }
@@ -134,18 +136,19 @@ export class Batcher {
       earliest = Math.min(earliest, call.deadline);
     }
     this.alarm.ringBy(earliest);
+    const end = this.options.admission?.admitted(queue, () => this.schedule()) ?? queue.length;
     let taken = 0;
-    while (taken < queue.length && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX) taken = this.sendFrom(taken);
+    while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX) taken = this.sendFrom(taken, end);
     if (taken > 0) this.queue = queue.slice(taken);
   }
 
-  /** Sends one operation with the queued calls from `start` on. @returns the position of the first call left */
-  private sendFrom(start: number): number {
+  /** Sends one operation with the queued calls from `start` to `end`. @returns the position of the first call left */
+  private sendFrom(start: number, end: number): number {
     const { blocks, queue } = this;
     const calls: PendingCall[] = [];
     blocks.begin(0, 0);
     let at = start;
-    for (; at < queue.length && calls.length < CALLS_PER_OPERATION_MAX; at++) {
+    for (; at < end && calls.length < CALLS_PER_OPERATION_MAX; at++) {
       const call = queue[at] as PendingCall;
       if (!call.isSettled && !this.pack(call, calls)) break;
       this.queuedBytes -= call.bytes;

@@ -1,6 +1,7 @@
 import { type CoreDefinition, defineCore, mustBeObject } from '@troupe/actors';
 import type { Core } from '@troupe/protocol';
 import { checkDefinition } from '@troupe/replication';
+import { memoryChecks } from '@troupe/replication/internal';
 import type { OpenVolume } from '@troupe/service-kit';
 import type { StateMachine } from '@troupe/state-machine';
 import { type Cryptography, type Pbft, type PbftOptions, type PbftSettings, pbft } from '../index.ts';
@@ -90,6 +91,7 @@ export function definePbft<State, Command, Query, Result, Answer>(
   };
   const core = defineCore(meta, name, replica, {
     startsAlone: true,
+    companion: memoryChecks('pbft', machine),
     machine: replicaMachine(machine),
     storage: ({ options: { store, ...options } }, { disk }) =>
       store && replicaStorage(inner, options, store, settings.openVolume, disk),

@@ -1,6 +1,7 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
+import { GroupChecks } from '@troupe/replication/internal';
 import {
   type BackupSource,
   checkRequestOptions,
@@ -73,6 +74,8 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   readonly #copies: Batcher;
   /** The latest view that each replica has reported. */
   readonly #views = new Map<NodeId, number>();
+  /** @internal */
+  readonly checks: GroupChecks;
 
   /** @internal */
   constructor(parts: HandleParts) {
@@ -81,6 +84,8 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     const { host } = lifetime;
     this.#parts = parts;
     this.nodes = group.nodes;
+    const members = { ids: () => group.nodes, find: (id: NodeId) => replicas.get(id) };
+    this.checks = new GroupChecks(lifetime, 'pbft', members, group.faults);
     const client = keys.privateKeys[0]?.name as string;
     const cryptography = cryptographyOf(keys);
     this.#verifier = cryptography;
@@ -107,6 +112,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
       new Batcher(host, {
         kind,
         requestBytesMax: group.requestBytesMax,
+        admission: kind === 'command' ? this.checks.admission : undefined,
         send: (operation, done) => connection.request(method(), operation, kind === 'command' ? timed(done) : done),
       });
     this.#connection = connection;

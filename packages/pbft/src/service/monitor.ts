@@ -24,13 +24,14 @@ interface Group {
 
 export function monitorGroup(
   lifetime: Lifetime,
-  handle: Pick<PbftHandle<never, never, unknown, unknown>, 'status' | 'statusOf' | 'watch'>,
+  handle: Pick<PbftHandle<never, never, unknown, unknown>, 'status' | 'statusOf' | 'watch' | 'checks'>,
   { isClustered, storage, quorum, faults }: Group,
 ): void {
   const onLeader = countLeaderChanges(lifetime, 'pbft');
   // Every later view is a change.
   onLeader('', 0);
   handle.watch(({ indication }) => indication.kind === 'view-changed' && onLeader(indication.primary, indication.view));
+  handle.checks.monitor();
   watchStoreSize(lifetime, 'pbft', storage);
   const track = trackProgress(lifetime.host, async (id, timeout) =>
     progressOf(await handle.statusOf(id as NodeId, timeout)),

@@ -2,6 +2,7 @@
 import { type CoreDefinition, defineCore } from '@troupe/actors';
 import { assertOption, isTroupeError, type Ticks } from '@troupe/protocol';
 import { checkDefinition, logMachine } from '@troupe/replication';
+import { logChecks } from '@troupe/replication/internal';
 import type { OpenVolume } from '@troupe/service-kit';
 import { storageHost } from '@troupe/service-kit/internal';
 import {
@@ -96,6 +97,7 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   const core = defineCore(meta, name, raftMember, {
     tickMilliseconds,
     startsAlone: true,
+    companion: logChecks('raft', machine),
     memberEnded: (member): RaftRequest => ({ kind: 'member-ended', member }),
     storage: ({ options: { place, machine } }, { disk, owner }) =>
       place === null ? undefined : diskStorage(place, openVolume, machine, disk, raiseCounters, storageHost(owner)),

@@ -2,6 +2,7 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
 import { answerOf, type CopySource, type FollowOptions, GroupHandle } from '@troupe/replication';
+import { GroupChecks } from '@troupe/replication/internal';
 import {
   type AddMemberOptions,
   type BackupOptions,
@@ -13,6 +14,7 @@ import {
   memberChanges,
   memberStatuses,
   mustBeBoolean,
+  type ReplicaComparison,
   type RequestOptions,
   seriesOf,
   TIMEOUT_DEFAULT,
@@ -75,6 +77,8 @@ export class RaftHandle<Command, Query, Result, Answer>
   private readonly proposer: RaftProposer;
   private readonly admin: AdminRequests;
   private readonly readers = new Map<ReadConsistency, RaftReader>();
+  /** @internal */
+  readonly checks: GroupChecks;
 
   /** @internal */
   constructor(parts: HandleParts) {
@@ -86,11 +90,14 @@ export class RaftHandle<Command, Query, Result, Answer>
     this.members.probesSlowLeader = parts.probesSlowLeader;
     this.members.mayMissMembers = lifetime.host.process !== undefined || parts.launcher === undefined;
     this.members.commitLatency = seriesOf(lifetime, 'raft', 'troupe.commit.duration');
+    this.checks = new GroupChecks(lifetime, 'raft', { ids: () => this.nodes, find: (id) => this.members.find(id) });
+    this.members.admission = this.checks.admission;
     this.admin = new AdminRequests(this.members);
     this.proposer = this.members.proposer(parts);
     this.roster = new Roster(parts, this.members);
     this.membership = new Membership(this.roster, this.members, this.admin);
     this.memberGroup = new RaftMemberGroup(lifetime, this.roster, this.membership);
+    this.memberGroup.compare = (options) => this.checks.compare(() => this.status(), options);
     this.changes = memberChanges(lifetime, async () => [this.memberGroup]);
     events.watch(({ indication }) => {
       if (indication.kind === 'leader-changed') this.members.reportLeader(indication.leader, indication.term as Term);
@@ -198,6 +205,17 @@ export class RaftHandle<Command, Query, Result, Answer>
     for (const id of missing) statuses.set(id, this.members.notFound(id));
     this.roster.discover(missing);
     return statuses;
+  }
+
+  /**
+   * Compares the members' states at one log index, while commands continue. `system.health` then names a member that
+   * differs. The timeout applies to each step.
+   *
+   * @returns a list with one result, as for the services that have several groups
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_SERVICE_UNAVAILABLE, TROUPE_SERVICE_CANCELLED, TROUPE_SERVICE_CLOSED
+   */
+  async compareReplicas(options?: RequestOptions): Promise<ReplicaComparison[]> {
+    return [await this.checks.compare(() => this.status(), options)];
   }
 
   /**

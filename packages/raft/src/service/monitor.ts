@@ -18,7 +18,7 @@ type Statuses = ReadonlyMap<NodeId, RaftStatus | Error>;
 
 export function monitorGroup(
   lifetime: Lifetime,
-  handle: Pick<RaftHandle<never, never, unknown, unknown>, 'status' | 'watch'>,
+  handle: Pick<RaftHandle<never, never, unknown, unknown>, 'status' | 'watch' | 'checks'>,
   isClustered: boolean,
   storage: StorageOption,
   atStart: readonly RaftStatus[],
@@ -29,6 +29,7 @@ export function monitorGroup(
   handle.watch(
     ({ indication }) => indication.kind === 'leader-changed' && onLeader(indication.leader, indication.term),
   );
+  handle.checks.monitor();
   watchStoreSize(lifetime, 'raft', storage);
   addCheck(lifetime, 'raft', async ({ timeout }) =>
     groupFindings(lifetime, 'raft', { isClustered, ...viewOf(await handle.status({ timeout }), isCatchingUp) }),

@@ -39,12 +39,12 @@ export class CallQueue {
   }
 
   /** Removes the next batch from the queue. Usually that is the whole queue, and the array is reused. */
-  takeBatch(unknownOutcomes: UnknownOutcomes, onSettleAttempt: () => void): PendingCall[] {
+  takeBatch(unknownOutcomes: UnknownOutcomes, onSettleAttempt: () => void, limit = this.waiting.length): PendingCall[] {
     const { waiting } = this;
     let bytes = 0;
     let count = 0;
     let end = 0;
-    for (let isAlone = false; end < waiting.length; end++) {
+    for (let isAlone = false; end < limit; end++) {
       const item = waiting[end] as PendingCall;
       if (item.isSettled) continue;
       if (item.settledMin > unknownOutcomes.settled) {

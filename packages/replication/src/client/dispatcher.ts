@@ -118,13 +118,14 @@ export class Dispatcher<Request, Reply, Answer> {
     this.isScheduled = false;
     this.queue.startTimeouts(this.now());
     while (this.cancelRetry === undefined && this.window.hasCapacity && this.work.isReady()) {
-      const items = this.queue.takeBatch(this.group.unknownOutcomes, this.onSettleAttempt);
+      const admitted = this.work.hasEffects ? this.group.admission?.admitted(this.queue.calls, this.resume) : undefined;
+      const items = this.queue.takeBatch(this.group.unknownOutcomes, this.resume, admitted);
       if (items.length === 0) return;
       this.send(items);
     }
   };
 
-  private readonly onSettleAttempt = (): void => this.schedule();
+  private readonly resume = (): void => this.schedule();
 
   private send(taken: readonly PendingCall[]): void {
     const { request, items } = this.work.requestOf(taken);

@@ -1,6 +1,7 @@
 /** A group of replicas as one client sees it: which replica leads, and how to send a request to a replica. */
 import type { NodeId } from '@troupe/protocol';
 import type { Cancel, Scheduler } from '@troupe/service-kit';
+import type { Admission } from '../checks/admission.ts';
 import type { ClientErrors, FailureReason } from './client-errors.ts';
 import { UnknownOutcomes } from './unknown-outcomes.ts';
 
@@ -36,6 +37,8 @@ export abstract class ReplicaGroup<Request, Reply> {
   machineFailure: Error | undefined;
   /** Receives the time from the first call of each batch of commands until its answer, in milliseconds. */
   commitLatency: { observe(milliseconds: number): void } | undefined;
+  /** @internal Screens commands while a replica is out of memory. */
+  admission: Admission | undefined;
   private readonly listeners = new Set<(leader: NodeId) => void>();
   private knownLeader: NodeId | null = null;
   private term = 0;

@@ -24,6 +24,8 @@ export interface SagaLog {
   release(): Promise<void>;
   /** Bounds the wait for the calls that are still to come, because the orchestrator is stopping. */
   stopSoon?(): void;
+  /** Returns the error for a new saga while the log is out of memory. Started sagas can still be written. */
+  memoryError?(): Error | undefined;
   /** If set, `write` must be called this often to keep the log, even with no writes. @units milliseconds */
   readonly renewEvery?: number;
 }

@@ -3,6 +3,7 @@ import type { Context } from '@troupe/actors';
 import type { RaftHandle } from '@troupe/raft/service';
 import { attach, defineRaft, type RaftDefinition } from '@troupe/raft/service';
 import { clientHost } from '@troupe/service-kit';
+import { memoryFull, watchMemoryAlarms } from '@troupe/service-kit/internal';
 import type { StateMachine } from '@troupe/state-machine';
 import { copyOfMap, PageReader, type PageWriter, pagedSnapshots } from '@troupe/state-machine/internal';
 import { applyToSharedLog, createSharedLog, decodeWrite, type SharedLog, type SharedLogCommand } from '../index.ts';
@@ -20,10 +21,29 @@ const RELEASE_TIMEOUT = 500;
 /** How long it waits for its last write. The last process of a cluster to stop has no quorum. @units milliseconds */
 const LAST_WRITE_TIMEOUT = 1_000;
 
+const sizes = new WeakMap<SharedLog<Uint8Array>, number>();
+function sizeOf(log: SharedLog<Uint8Array>): number {
+  if (!sizes.has(log))
+    sizes.set(
+      log,
+      log.sagas.values().reduce((sum, { length }) => sum + length, 0),
+    );
+  return sizes.get(log) as number;
+}
+
 const machine: StateMachine<SharedLog<Uint8Array>, Command, number, number | null, Uint8Array[]> = {
   version: 'saga log 1',
   create: createSharedLog,
-  apply: (log, command, { time }) => applyToSharedLog(log, command, time),
+  apply(log, command, { time }) {
+    const writes = command.kind === 'write' ? command.writes : [];
+    const written = (): number => writes.reduce((sum, [id]) => sum + (log.sagas.get(id)?.length ?? 0), 0);
+    const rest = sizeOf(log) - written();
+    const epoch = applyToSharedLog(log, command, time);
+    sizes.set(log, rest + written());
+    return epoch;
+  },
+  stateSize: sizeOf,
+  digestItems: ({ sagas, epoch, holder, expiresAt }) => [[epoch, holder, expiresAt], ...sagas.values()],
   query({ sagas }, skip) {
     const page: Uint8Array[] = [];
     let bytes = 0;
@@ -79,11 +99,19 @@ export class ReplicatedLog implements SagaLog {
   #epoch: number | null = null;
   /** Cleared when another orchestrator is seen to hold the log, so that two with one name do not take turns forever. */
   #isRestart = true;
+  #fullMembers: readonly string[] = [];
 
   constructor(ctx: Context, options: ReplicatedLogOptions) {
     this.#ctx = ctx;
     this.#options = options;
     this.renewEvery = options.lease / 4;
+    watchMemoryAlarms(clientHost(ctx), { protocol: 'raft', group: options.cluster }, (members) => {
+      this.#fullMembers = [...members.keys()];
+    });
+  }
+
+  memoryError(): Error | undefined {
+    return this.#fullMembers.length === 0 ? undefined : memoryFull(this.#options.cluster, this.#fullMembers);
   }
 
   async claim(): Promise<Claim | undefined> {

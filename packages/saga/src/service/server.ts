@@ -141,6 +141,9 @@ export class Server {
     const known = this.session.state.runs.get(id)?.latest;
     if (known !== undefined && !isSameValue(known.data, data))
       return this.#reject('TROUPE_SAGA_ID_CONFLICT', id, respond);
+    // A repeated start may have had an effect.
+    const error = known === undefined && firstSent === undefined ? this.#setup.log.memoryError?.() : undefined;
+    if (error !== undefined) return respond({ kind: 'rejected', error });
     const stored = kind === 'run' ? () => this.#wait(id, respond) : () => respond({ kind: 'done', value: null });
     if (firstSent === undefined || known !== undefined)
       return this.#change({ kind: 'start', id, data }, respond, stored);

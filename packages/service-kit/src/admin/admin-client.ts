@@ -7,6 +7,7 @@ import { writeBackup } from '../backup/write-backup.ts';
 import { type ClientHost, clientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import type { MemberRole } from '../members/member-group.ts';
+import type { ReplicaComparison } from '../members/replica-comparison.ts';
 import { TIMEOUT_DEFAULT } from '../request-options.ts';
 import {
   ADMIN_KEY,
@@ -96,6 +97,11 @@ export class AdminClient {
   ): Promise<Map<string, MemberRole>> {
     const { ref } = this.#serverFor('members', service, member);
     return await ask(ref, { kind: 'members', service, method, member, timeout }, timeout + 2 * TIMEOUT_DEFAULT);
+  }
+
+  /** Compares the replicas of a service. @throws (rejects) TROUPE_ADMIN_NOT_ALLOWED, and the errors of `compareReplicas` */
+  async compare(service: string, timeout: number): Promise<ReplicaComparison[]> {
+    return await ask(this.#serverFor('compare', service).ref, { kind: 'compare', service }, timeout);
   }
 
   /** @param avoided a process that may be about to restart */

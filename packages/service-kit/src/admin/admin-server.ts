@@ -7,9 +7,10 @@ import { type ClientHost, clientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import { spawnReachable } from '../groups/member-actors.ts';
 import type { MemberChanges } from '../members/member-changes.ts';
+import type { ReplicatedHandle } from '../members/replicated-handle.ts';
 import { BackupDownloads } from './backup-downloads.ts';
 
-const COMMANDS = ['backup', 'members'] as const;
+const COMMANDS = ['backup', 'members', 'compare'] as const;
 export const MEMBER_METHODS = ['listMembers', 'addMember', 'removeMember', 'replaceMember'] as const;
 export const ADMIN_KEY = 'troupe/admin';
 
@@ -21,7 +22,7 @@ export type MemberMethod = (typeof MEMBER_METHODS)[number];
 export interface AdminOptions {
   /** The handles of the services, which must have different names. */
   readonly services: readonly Pick<DurableHandle<unknown, unknown>, 'name' | 'backup'>[];
-  /** `backup` reads all data of the services, and `members` changes where it is stored. */
+  /** `backup` reads all data of the services, `members` changes where it is stored, and `compare` checks its replicas. */
   readonly commands: readonly AdminCommand[];
 }
 
@@ -33,6 +34,7 @@ export type AdminRequest =
       readonly timeout: number | undefined;
       readonly mayRestart?: boolean;
     }
+  | { readonly kind: 'compare'; readonly service: string; readonly timeout?: undefined }
   | { readonly kind: 'backup-next' | 'backup-end'; readonly id: number }
   | {
       readonly kind: 'members';
@@ -82,7 +84,7 @@ export const AdminServer = defineActor(import.meta, 'AdminServer', {
 });
 
 /**
- * Lets the commands `troupe backup` and `troupe members` use these services, until the result is disposed. Everyone who
+ * Lets the commands `troupe backup`, `members` and `compare` use these services, until the result is disposed. Everyone who
  * may use the cluster's NATS subjects can then run the listed commands.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID
@@ -97,7 +99,7 @@ export async function allowAdmin(system: System, options: AdminOptions): Promise
   const { services, commands } = options;
   if (host.process === undefined) throw optionInvalid('the system', "one with the option 'cluster'", 'one without');
   if (!Array.isArray(commands) || !commands.every((command) => COMMANDS.includes(command)))
-    throw optionInvalid('commands', `a list of ${COMMANDS.join(' and ')}`, commands);
+    throw optionInvalid('commands', `a list of ${COMMANDS.join(', ')}`, commands);
   if (!Array.isArray(services) || !services.every((service) => service instanceof DurableHandle))
     throw optionInvalid('services', 'a list of handles of durable services', services);
   const handles = new Map<string, DurableHandle>(services.map((service) => [service.name, service]));
@@ -133,6 +135,7 @@ function serverOf(
       log.info({ service }, 'an administrator takes a backup');
       return downloads.begin((options) => handle.backupChunks({ ...options, ...limits }), request.mayRestart);
     }
+    if (request.kind === 'compare') return await compare(handle);
     const { method, member } = request;
     if (!MEMBER_METHODS.includes(method)) throw optionInvalid('method', `one of ${MEMBER_METHODS.join(', ')}`, method);
     if (!(method in handle))
@@ -150,6 +153,12 @@ function serverOf(
     }
     return await changes.listMembers(method === 'listMembers' ? limits : {});
   };
+}
+
+function compare(handle: DurableHandle & Partial<Pick<ReplicatedHandle, 'compareReplicas'>>): Promise<unknown> {
+  if (handle.compareReplicas !== undefined) return handle.compareReplicas();
+  const message = `'${handle.name}' does not run on Raft or Paxos.`;
+  throw serviceError('TROUPE_SERVICE_UNSUPPORTED', message, { service: handle.name }, undefined, 'invalid');
 }
 
 export function notAllowed(command: AdminCommand, service: string | undefined): Error {

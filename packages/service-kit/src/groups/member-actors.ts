@@ -26,8 +26,8 @@ export interface GroupName {
 export const RESTART_BACKOFF = { min: 1_000, max: 30_000, factor: 2, jitter: 0.2 } as const;
 
 /** The keys differ, so that processes can each run a local group of the same name. */
-const localKey = ({ protocol, group }: GroupName): string => `troupe/${protocol}/${group}`;
-const clusterKey = ({ protocol, group }: GroupName): string => `troupe/cluster/${protocol}/${group}`;
+export const localKey = ({ protocol, group }: GroupName): string => `troupe/${protocol}/${group}`;
+export const clusterKey = ({ protocol, group }: GroupName): string => `troupe/cluster/${protocol}/${group}`;
 
 /**
  * Spawns one member of a group. With `isClustered`, other processes can reach it, and it finds its peers there.

@@ -1,5 +1,6 @@
 /** The interface that a replication protocol implements so that the members of its services can change. */
 import type { RequestOptions } from '../request-options.ts';
+import type { ReplicaComparison } from './replica-comparison.ts';
 
 /** A learner receives the data but does not vote. A witness votes but keeps no data. */
 export type MemberRole = 'voter' | 'learner' | 'witness';
@@ -25,6 +26,8 @@ export interface MemberGroup {
   list(options: RequestOptions): Promise<Map<string, MemberRole>>;
   /** Starts the member in this process with an empty store, and makes it a voter. It does nothing for a voter. */
   add(member: string, options: AddMemberOptions): Promise<void>;
+  /** @internal Compares the states of the members. */
+  compare?(options?: RequestOptions): Promise<ReplicaComparison>;
   /** Removes the member, and stops it if this process runs it. Returns whether it was a member. */
   remove(member: string, options: RequestOptions): Promise<boolean>;
 }

@@ -11,6 +11,7 @@ import { pagedSnapshots } from '../pages/paged-snapshots.ts';
 import { isSamePlain, plainSize } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
 import { fingerprintsAt, hasOtherHistory } from './fingerprints.ts';
+import { digestItems, growsState } from './key-value-checks.ts';
 import { restored, snapshotOf } from './key-value-snapshot.ts';
 import {
   changesAfter,
@@ -60,6 +61,10 @@ export function keyValue(
     apply,
     query: (state, query) => answerQuery(state, query, all),
     ...pagedSnapshots(snapshotOf, (data) => restored(data, all), { apply }),
+    growsState,
+    stateSize: ({ bytes }) => bytes,
+    stateSizeMax: storeBytesMax,
+    digestItems,
     raiseCounters(state, margin, raise = (counter) => counter + margin) {
       state.revision = raise(state.revision);
       state.leases.granted = raise(state.leases.granted);

@@ -69,6 +69,8 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       versionOf: ({ version = 1 }) => version,
       indexOf: ({ indexed }) => indexed,
       requestScope: ({ startedAt }, payload) => `${startedAt}/${(payload as Payload<'event'> | undefined)?.name}`,
+      // A message may start a child, without which its parent could not finish.
+      addsWork: ({ isNew, isMessage }) => isNew && !isMessage,
       releasing(state, ctx) {
         if (!state.pending.some(isInFlight)) return;
         const run = new Run(definition, state, ctx);

@@ -78,6 +78,16 @@ export const transactionalStore: StateMachine<
   version: `${FORMAT} ${JSON.stringify({ keyLengthMax, valueBytesMax, storeBytesMax })}`,
   create: () => stateOf([new Array<number>(DELETION_BUCKETS).fill(0), [], [], FIRST_HORIZON], inner.create()),
   apply,
+  stateSize: (state) => state.inner.bytes,
+  stateSizeMax: storeBytesMax,
+  // The client screens a transaction's writes before it begins. The requests of a coordinator always pass.
+  growsState: (state, { writes = [] }: Partial<StorePart>) =>
+    writes.some(([key, value]) => value !== undefined && inner.growsState?.(state.inner, { kind: 'put', key, value })),
+  *digestItems({ inner: store, deletions, prepared, finished, horizon }) {
+    const own = [[...deletions], horizon, ...prepared, ...finished];
+    yield* inner.digestItems?.(store) ?? [];
+    yield* own;
+  },
   query: (state, query) =>
     query.kind === 'get'
       ? { kind: 'value', ...read(state, query.key) }

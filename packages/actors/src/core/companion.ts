@@ -1,0 +1,8 @@
+/** @internal Code that runs beside a member's core, for work that is not replicated and that needs the host. */
+export interface Companion {
+  /** Returns the reply to a request of its own, or undefined to pass the request to the core. */
+  answer(request: unknown): object | undefined;
+  /** Called after the machine has executed a command. */
+  onApplied(command: unknown, result: unknown): void;
+  stop(): void;
+}

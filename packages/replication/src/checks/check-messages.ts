@@ -1,0 +1,54 @@
+/** The requests that a member answers without its core. A member of release 0.2 rejects them as malformed. */
+import type { AskOptions } from '@troupe/actors';
+import { askMember, type ClientHost } from '@troupe/service-kit';
+import type { StateMachine } from '@troupe/state-machine';
+import type { StateDigest } from './state-digest.ts';
+
+export type AnyMachine = StateMachine<unknown, never, never, unknown, unknown>;
+
+/** The actor of a member of any protocol. */
+export interface CheckedMember {
+  readonly ask: { request(request: never, options: AskOptions): Promise<unknown> };
+}
+
+export type DigestRequest =
+  /** Asks the member to fix its state when it applies the marker with this id. */
+  | { readonly kind: 'digest-expect'; readonly id: string }
+  /** Asks it to hash a little more. */
+  | { readonly kind: 'digest-continue'; readonly id: string }
+  | { readonly kind: 'digest-end'; readonly id: string; readonly verdict: Verdict | undefined };
+
+export interface Verdict {
+  readonly index: number;
+  /** The members that this one differs from. It is empty if the member belongs to the majority. */
+  readonly differsFrom: readonly string[];
+  readonly hasMajority: boolean;
+}
+
+export type CheckRequest =
+  | { readonly kind: 'list-problems' }
+  | { readonly kind: 'screen-commands'; readonly commands: readonly unknown[] }
+  | DigestRequest;
+
+export type DigestReply =
+  | { readonly kind: 'digest-waiting' | 'digest-working' | 'digest-ended' }
+  | { readonly kind: 'digest-failed'; readonly reason: string }
+  | ({ readonly kind: 'digest'; readonly index: number } & StateDigest);
+
+export type CheckReply =
+  /** Each problem is the text after the member's name. */
+  | { readonly kind: 'problems'; readonly problems: readonly string[] }
+  /** Whether each command must be rejected, or null if the machine cannot tell which commands add data. */
+  | { readonly kind: 'screened'; readonly rejected: readonly boolean[] | null }
+  | DigestReply;
+
+/** Resolves with a member's reply, or with undefined if there is none in time. */
+export async function askCheck<Reply = CheckReply, Request = CheckRequest>(
+  host: ClientHost,
+  member: CheckedMember | undefined,
+  request: NoInfer<Request>,
+  options: AskOptions,
+): Promise<Reply | undefined> {
+  const outcome = member && (await askMember(host, member, request as never, options));
+  return outcome?.kind === 'replied' ? (outcome.reply as Reply) : undefined;
+}

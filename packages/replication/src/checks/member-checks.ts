@@ -1,0 +1,68 @@
+/** Connects the checks of a member to its actor, as the `companion` of `defineCore`. */
+import type { Context } from '@troupe/actors';
+import type { Companion } from '@troupe/actors/internal';
+import { clientHost } from '@troupe/service-kit';
+import type { MachineCommand, MachineResult, RunningMachine } from '@troupe/state-machine';
+import type { MemberState } from '../member-machine.ts';
+import type { AnyMachine, CheckReply, CheckRequest } from './check-messages.ts';
+import { MemberDigests } from './member-digests.ts';
+import { MemberMemory } from './member-memory.ts';
+
+interface Start {
+  readonly group: string;
+  readonly options: { readonly self: string; readonly nodes: readonly string[] };
+  readonly peersKey?: string;
+}
+
+type Checks<Running> = (ctx: Context, start: Start, running: Running) => Companion;
+
+/** Returns the memory guard and the digests of a member that runs `logMachine`. */
+export function logChecks(protocol: string, machine: AnyMachine): Checks<RunningMachine> {
+  return (ctx, start, running) => {
+    const { self, nodes } = start.options;
+    const state = () => running.state?.() as MemberState<unknown, unknown>;
+    const rank = nodes.includes(self) ? nodes.indexOf(self) : nodes.length;
+    const name = { protocol, group: start.group };
+    return companionOf(
+      memoryOf(ctx, start, protocol, machine, () => state().inner.inner),
+      new MemberDigests({ host: clientHost(ctx), name, self, rank, machine, state }),
+    );
+  };
+}
+
+/** Returns only the memory guard, for a protocol that compares its replicas itself. */
+export function memoryChecks(protocol: string, machine: AnyMachine): Checks<{ readonly state: unknown }> {
+  return (ctx, start, running) => companionOf(memoryOf(ctx, start, protocol, machine, () => running.state));
+}
+
+function memoryOf(ctx: Context, start: Start, protocol: string, machine: AnyMachine, state: () => unknown) {
+  const { group, peersKey } = start;
+  return new MemberMemory({ ctx, name: { protocol, group }, isClustered: peersKey !== undefined, machine, state });
+}
+
+function companionOf(memory: MemberMemory, digests?: MemberDigests): Companion {
+  return {
+    answer(request: CheckRequest | undefined): CheckReply | undefined {
+      switch (request?.kind) {
+        case 'list-problems':
+          return { kind: 'problems', problems: memory.problems().concat(digests?.problem ?? []) };
+        case 'screen-commands':
+          return { kind: 'screened', rejected: memory.screen(request.commands) };
+        case 'digest-expect':
+        case 'digest-continue':
+        case 'digest-end':
+          return digests?.answer(request);
+        default:
+          return undefined;
+      }
+    },
+    onApplied(command, result) {
+      memory.refresh();
+      digests?.onApplied(command as MachineCommand, result as MachineResult);
+    },
+    stop() {
+      memory.stop();
+      digests?.stop();
+    },
+  };
+}

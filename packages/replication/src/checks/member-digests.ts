@@ -1,0 +1,156 @@
+/**
+ * The member's side of a comparison. It also starts a comparison some time after its state has changed, unless another
+ * member does so first. An idle member has no timer.
+ */
+import { type Cancel, type ClientHost, findMembers, type GroupName } from '@troupe/service-kit';
+import type { MachineCommand, MachineResult } from '@troupe/state-machine';
+import { isBlock } from '../block.ts';
+import type { MemberState } from '../member-machine.ts';
+import type { AnyMachine, CheckedMember, DigestReply, DigestRequest, Verdict } from './check-messages.ts';
+import { Comparison } from './comparison.ts';
+import { digestOf, ONE_STEP_BYTES_MAX, type StateDigest } from './state-digest.ts';
+
+/** The time from a change to a background comparison, and how much longer each further member waits. @units milliseconds */
+const DELAY = { first: 60_000, perRank: 5_000 } as const;
+/** Each millisecond of hashing delays the next background comparison by this many. */
+const PAUSE_PER_WORK = 200;
+/** The pause between two turns of a background comparison. @units milliseconds */
+const BACKGROUND_PAUSE = 10;
+const TURN = { milliseconds: 2, steps: 256 } as const;
+/** A digest whose coordinator has crashed is dropped after this time. @units milliseconds */
+const ABANDONED_AFTER = 30_000;
+/** Beginning a further digest drops the oldest. */
+const DIGESTS_MAX = 8;
+const LOST: DigestReply = { kind: 'digest-failed', reason: 'It has restarted or installed a snapshot.' };
+
+interface Digest {
+  reply: DigestReply;
+  index: number;
+  work?: Generator<void, StateDigest, void>;
+  cancelExpiry?: Cancel;
+}
+
+export interface DigestSetup {
+  readonly host: ClientHost;
+  readonly name: GroupName;
+  readonly self: string;
+  /** The member's position in its group. */
+  readonly rank: number;
+  readonly machine: AnyMachine;
+  state(): MemberState<unknown, unknown>;
+}
+
+export class MemberDigests {
+  /** How this member differed in the last comparison, as the text after its name. */
+  problem: string | undefined;
+  readonly #setup: DigestSetup;
+  readonly #digests = new Map<string, Digest>();
+  #cancelTimer: Cancel | undefined;
+  #pausedUntil = 0;
+  #snapshotBytes = 0;
+
+  constructor(setup: DigestSetup) {
+    this.#setup = setup;
+  }
+
+  onApplied(command: MachineCommand, result: MachineResult): void {
+    if (command.kind === 'apply') {
+      // The commands that keep sessions alive continue while the group is idle.
+      if (this.#cancelTimer === undefined && command.commands.some(({ data }) => isBlock(data))) this.#schedule();
+    } else if (command.kind === 'restore') {
+      this.stop();
+      this.problem = undefined;
+      this.#snapshotBytes = command.data.length;
+      this.#schedule();
+    } else if (result.kind === 'snapshot' && result.data !== null) this.#snapshotBytes = result.data.length;
+  }
+
+  answer(request: DigestRequest): DigestReply {
+    const { id } = request;
+    if (request.kind === 'digest-end') {
+      if (request.verdict !== undefined && this.#digests.has(id)) this.#record(request.verdict);
+      this.#drop(id);
+      return { kind: 'digest-ended' };
+    }
+    if (request.kind === 'digest-expect' && !this.#digests.has(id)) {
+      if (this.#digests.size >= DIGESTS_MAX) this.#drop(this.#digests.keys().next().value as string);
+      this.#digests.set(id, { reply: { kind: 'digest-waiting' }, index: 0 });
+      this.#setup.state().onMarker = (marker) => this.#begin(marker);
+    }
+    const digest = this.#digests.get(id);
+    if (digest === undefined) return LOST;
+    digest.cancelExpiry?.();
+    digest.cancelExpiry = this.#setup.host.after(ABANDONED_AFTER, () => this.#drop(id));
+    this.#advance(digest, TURN.steps);
+    return digest.reply;
+  }
+
+  stop(): void {
+    this.#cancelTimer = void this.#cancelTimer?.();
+    for (const id of this.#digests.keys()) this.#drop(id);
+  }
+
+  /** A marker that is not expected, as in a replay of the log, costs nothing. */
+  #begin(id: string): void {
+    const digest = this.#digests.get(id);
+    if (digest?.reply.kind !== 'digest-waiting') return;
+    const { index, inner: sessions } = this.#setup.state();
+    this.#cancelTimer = void this.#cancelTimer?.();
+    digest.index = index;
+    digest.reply = { kind: 'digest-working' };
+    digest.work = digestOf(this.#setup.machine, sessions.inner);
+    this.#advance(digest, 1);
+  }
+
+  #advance(digest: Digest, steps: number): void {
+    const { host } = this.#setup;
+    const begin = host.now();
+    try {
+      for (let left = steps; left > 0 && digest.reply.kind === 'digest-working'; left--) {
+        const step = digest.work?.next();
+        if (step?.done === true) digest.reply = { kind: 'digest', index: digest.index, ...step.value };
+        if (host.now() >= begin + TURN.milliseconds) break;
+      }
+    } catch (error) {
+      digest.reply = { kind: 'digest-failed', reason: `Its machine threw: ${(error as Error | undefined)?.message}` };
+    }
+    this.#pausedUntil = Math.max(this.#pausedUntil, begin) + PAUSE_PER_WORK * (host.now() - begin);
+  }
+
+  #drop(id: string): void {
+    const digest = this.#digests.get(id);
+    this.#digests.delete(id);
+    digest?.cancelExpiry?.();
+    digest?.work?.return(undefined as never);
+  }
+
+  #record({ index, differsFrom, hasMajority }: Verdict): void {
+    const { host, name, self } = this.#setup;
+    const wasEqual = this.problem === undefined;
+    const advice = hasMajority ? 'then replace this member' : 'because no state has a majority';
+    this.problem =
+      differsFrom.length === 0
+        ? undefined
+        : `has another state than ${differsFrom.join(', ')} at index ${index}. Check that the machine is deterministic, ${advice}`;
+    if (wasEqual && this.problem !== undefined)
+      host.log.error({ group: name.group, member: self, index, differsFrom }, 'the state of a replica differs');
+  }
+
+  #schedule(): void {
+    const { host, rank, machine } = this.#setup;
+    const isIncremental = (machine.digestItems ?? machine.snapshotInTurns) !== undefined;
+    const delay = Math.max(DELAY.first, this.#pausedUntil - host.now()) + rank * DELAY.perRank;
+    this.#cancelTimer = host.after(delay, () => {
+      this.#cancelTimer = undefined;
+      if (host.now() < this.#pausedUntil) this.#schedule();
+      // Health reports a group without a leader, and its next change starts another comparison.
+      else if (isIncremental || this.#snapshotBytes <= ONE_STEP_BYTES_MAX) this.#compare().catch(() => {});
+    });
+  }
+
+  async #compare(): Promise<void> {
+    const { host, name } = this.#setup;
+    const members = await findMembers<CheckedMember>(host, name);
+    if (members.size > 1) await new Comparison(host, name.group, members, {}, BACKGROUND_PAUSE).run();
+  }
+}

@@ -1,0 +1,89 @@
+/** Watches the memory and the quota of one member. It never changes what the member applies. */
+import type { Context } from '@troupe/actors';
+import { type Cancel, clientHost, type GroupName } from '@troupe/service-kit';
+import { MemoryGuard, setMemoryAlarm } from '@troupe/service-kit/internal';
+import type { AnyMachine } from './check-messages.ts';
+
+const NEAR_QUOTA = 0.9;
+/** While the alarm is raised, no command may arrive that would clear it. @units milliseconds */
+const RECHECK_INTERVAL = 1_000;
+
+export interface MemorySetup {
+  readonly ctx: Context;
+  readonly name: GroupName;
+  readonly isClustered: boolean;
+  readonly machine: AnyMachine;
+  state(): unknown;
+}
+
+export class MemberMemory {
+  readonly #setup: MemorySetup;
+  readonly #guard: MemoryGuard;
+  /** Unknown at first, because a system snapshot restores the alarm. */
+  #isRaised: boolean | undefined;
+  #cancelRecheck: Cancel | undefined;
+  #hasWarned = false;
+
+  constructor(setup: MemorySetup) {
+    this.#setup = setup;
+    this.#guard = new MemoryGuard(setup.ctx, () => this.#size());
+  }
+
+  /** Updates the alarm, and returns whether it is raised. */
+  refresh(): boolean {
+    const isFull = this.#guard.isFull();
+    if (isFull !== this.#isRaised) this.#setAlarm(isFull);
+    return isFull;
+  }
+
+  screen(commands: readonly unknown[]): boolean[] | null {
+    const { machine, state } = this.#setup;
+    const isFull = this.refresh();
+    if (machine.growsState === undefined || !Array.isArray(commands)) return null;
+    return commands.map((command) => isFull && !!attempt(() => machine.growsState?.(state(), command as never)));
+  }
+
+  problems(): string[] {
+    this.refresh();
+    const [size = 0, quota = Infinity] = [this.#size(), this.#setup.machine.stateSizeMax];
+    const near = size >= NEAR_QUOTA * quota ? `is near its quota: it stores ${size} of ${quota} bytes` : undefined;
+    return [this.#guard.problem(), near].filter((problem) => problem !== undefined);
+  }
+
+  stop(): void {
+    this.#setAlarm(false);
+  }
+
+  #setAlarm(isRaised: boolean): void {
+    const { ctx, name, isClustered } = this.#setup;
+    this.#isRaised = isRaised;
+    this.#cancelRecheck?.();
+    setMemoryAlarm(ctx, name, isClustered, isRaised);
+    if (!isRaised) return;
+    // At the limit, every delete clears the alarm and the next write raises it.
+    if (!this.#hasWarned) ctx.log.warn({ group: name.group }, `a member ${this.#guard.problem()}`);
+    this.#hasWarned = true;
+    this.#recheckLater();
+  }
+
+  #recheckLater(): void {
+    this.#cancelRecheck = clientHost(this.#setup.ctx).after(RECHECK_INTERVAL, () => {
+      if (this.refresh()) this.#recheckLater();
+    });
+  }
+
+  #size(): number | undefined {
+    const { machine, state } = this.#setup;
+    const size = attempt(() => machine.stateSize?.(state()));
+    return Number.isFinite(size) ? size : undefined;
+  }
+}
+
+/** An optional method of the user's machine must not crash the member, for example on a malformed command. */
+function attempt<T>(run: () => T): T | undefined {
+  try {
+    return run();
+  } catch {
+    return undefined;
+  }
+}

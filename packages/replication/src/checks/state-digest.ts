@@ -1,0 +1,122 @@
+/**
+ * Hashes a machine's state so that equal states match, however they were built. A replica that was restored from a
+ * snapshot may order its maps differently, or hold the same strings and numbers in another internal form.
+ * The hashes have 32 bits, as etcd's do. They detect accidents, and not a member that lies.
+ */
+import { deserialize } from 'node:v8';
+import { crc32 } from 'node:zlib';
+import { instanceParts, isInstance } from '@troupe/protocol';
+import { plainFromBytes, snapshotInTurns } from '@troupe/state-machine';
+import type { AnyMachine } from './check-messages.ts';
+
+export interface StateDigest {
+  /** Only digests of the same scheme are comparable. */
+  readonly scheme: string;
+  /** The hash of the state's values, unless its snapshot could not be decoded. */
+  readonly values: number | undefined;
+  /** The hash of how often each byte occurs in the snapshot, which no reordering changes. */
+  readonly bytes: number | undefined;
+}
+
+/** A larger snapshot takes too long to write or decode in one step. */
+export const ONE_STEP_BYTES_MAX = 4 << 20;
+/** Raise it with every change to the hashes. */
+const FORMAT = 1;
+const STEP = { items: 16, bytes: 1 << 16 } as const;
+/** From this length on, a native call is faster than a loop. */
+const NATIVE_LENGTH_MIN = 64;
+const Seed = { String: 1, Number: 2, Other: 3, Bytes: 4, List: 5, Unordered: 6 } as const;
+const V8_HEADER = 0xff;
+
+/** Hashes the state as it is at the first step. */
+export function* digestOf(machine: AnyMachine, state: unknown): Generator<void, StateDigest, void> {
+  const scheme = `${FORMAT} ${machine.version}`;
+  if (machine.digestItems === undefined) {
+    const parts = yield* snapshotInTurns(machine, state);
+    // A new snapshot format needs no new version, so the code that writes it is part of the scheme.
+    const code = hashOf(`${machine.snapshot}${machine.snapshotInTurns}`);
+    yield;
+    return { scheme: `${scheme} ${code}`, bytes: yield* hashOfCounts(parts), values: hashOfDecoded(parts) };
+  }
+  let [values, count] = [0, 0];
+  for (const item of machine.digestItems(state)) {
+    values = (values + hashOf(item)) | 0;
+    if (count++ % STEP.items === 0) yield;
+  }
+  return { scheme, values, bytes: undefined };
+}
+
+function* hashOfCounts(parts: readonly Uint8Array[]): Generator<void, number | undefined, void> {
+  // V8 has several encodings of one value.
+  if (parts[0]?.[0] === V8_HEADER) return undefined;
+  const counts = new Uint32Array(256);
+  for (const part of parts)
+    for (let start = 0; start < part.length; start += STEP.bytes) {
+      for (const byte of part.subarray(start, start + STEP.bytes)) counts[byte] = (counts[byte] as number) + 1;
+      yield;
+    }
+  return hashOf(counts);
+}
+
+const DECODERS: readonly ((bytes: Buffer) => unknown)[] = [
+  plainFromBytes,
+  (bytes) => JSON.parse(bytes.toString()),
+  (bytes) => (bytes[0] === V8_HEADER ? deserialize(bytes) : undefined),
+];
+
+/** It does not call the machine's `restore`, which may have effects on the running state. */
+function hashOfDecoded(parts: readonly Uint8Array[]): number | undefined {
+  if (parts.reduce((sum, { length }) => sum + length, 0) > ONE_STEP_BYTES_MAX) return undefined;
+  const bytes = Buffer.concat(parts);
+  for (const decode of DECODERS) {
+    try {
+      const value = decode(bytes);
+      if (value !== undefined) return hashOf(value);
+    } catch {
+      // The snapshot has another format.
+    }
+  }
+  return undefined;
+}
+
+function mix(hash: number, value: number): number {
+  const first = Math.imul(Math.imul(hash, 0x9e3779b1) ^ value, 0x85ebca6b);
+  const second = Math.imul(first ^ (first >>> 15), 0xc2b2ae35);
+  return second ^ (second >>> 16);
+}
+
+/** Ignores the order of maps, sets, object keys and lists of pairs, which is how a map is usually serialized. */
+export function hashOf(value: unknown): number {
+  if (typeof value === 'string') return hashOfText(Seed.String, value);
+  if (typeof value === 'number' && (value | 0) === value) return mix(Seed.Number, value);
+  if (typeof value !== 'object' || value === null) return hashOfText(Seed.Other, String(value));
+  if (Array.isArray(value)) return value.findIndex(isNoPair) < 0 ? unordered(value, ordered) : ordered(value);
+  if (value instanceof Uint8Array) return mix(Seed.Bytes, crc32(value));
+  if (value instanceof ArrayBuffer) return hashOf(new Uint8Array(value));
+  if (ArrayBuffer.isView(value)) return ordered(value as Float64Array);
+  if (value instanceof Map) return unordered(value, ordered);
+  if (value instanceof Set) return unordered(value, hashOf);
+  if (value instanceof Date) return hashOf(value.getTime());
+  return isInstance(value) ? hashOf(instanceParts(value)) : unordered(Object.entries(value), ordered);
+}
+
+const isNoPair = (item: unknown): boolean => !Array.isArray(item) || item.length !== 2;
+
+function ordered(items: Iterable<unknown>): number {
+  let hash: number = Seed.List;
+  for (const item of items) hash = mix(hash, hashOf(item));
+  return hash;
+}
+
+function unordered<T>(items: Iterable<T>, hash: (item: T) => number): number {
+  let sum = 0;
+  for (const item of items) sum = (sum + hash(item)) | 0;
+  return mix(Seed.Unordered, sum);
+}
+
+function hashOfText(seed: number, text: string): number {
+  if (text.length >= NATIVE_LENGTH_MIN) return mix(seed, crc32(text));
+  let hash = mix(seed, text.length);
+  for (let at = 0; at < text.length; at++) hash = mix(hash, text.charCodeAt(at));
+  return hash;
+}

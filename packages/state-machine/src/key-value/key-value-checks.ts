@@ -1,0 +1,30 @@
+/** What the memory guard and the comparison of replicas need to know about a key-value machine. */
+import { plainSize } from '../plain/plain-data.ts';
+import { type KeyValueState, type StoredEntry, sizeOf } from './key-value-state.ts';
+import type { KeyValueCommand } from './key-value-types.ts';
+
+/** Leases are small, and their number has its own limit. */
+export function growsState({ entries }: KeyValueState, command: KeyValueCommand): boolean {
+  if (command.kind !== 'put' && command.kind !== 'compare-and-set') return false;
+  return sizeOf(command.key, plainSize(command.value) ?? 0) > (entries.get(command.key)?.bytes ?? 0);
+}
+
+/** Leaves out the history of changes, whose limits may differ between members. */
+export function* digestItems(state: KeyValueState): Generator<unknown, void> {
+  const { revision, entries, copies, leases } = state;
+  const keys = state.keys.keep();
+  const rows = leases.all().map(({ id, ticks, expiresAt }) => [id, ticks, expiresAt]);
+  const copy = { revision, gone: new Map<string, StoredEntry>() };
+  copies.push(copy);
+  try {
+    yield [revision, leases.granted];
+    yield* rows;
+    for (const block of keys)
+      for (const key of block) {
+        const entry = copy.gone.get(key) ?? (entries.get(key) as StoredEntry);
+        yield [key, entry.value, entry.revision, entry.lease];
+      }
+  } finally {
+    copies.splice(copies.indexOf(copy), 1);
+  }
+}
