@@ -7,6 +7,7 @@ it.each([
   ['docs/guides/mailboxes.md', 'main.ts', ['40200']],
   ['docs/guides/streams.md', 'main.ts', ['1', '2', '3']],
   ['docs/guides/entity-events.md', 'main.ts', ['two', 'three', '2']],
+  ['docs/guides/replica-checks.md', 'main.ts', ["[ 'a', 'b', 'c' ] []"]],
   ['docs/guides/routing.md', 'main.ts', ['10']],
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
   ['docs/guides/raft.md', 'main.ts', ['hello, world']],

@@ -31,7 +31,7 @@ async function problems(world: World): Promise<string> {
 async function setLevel(world: World, names: readonly string[], level: string, allowance = 0): Promise<string> {
   for (const name of names)
     await world.call(name, ({ system }) => {
-      system.kernel.host.memory = () => ({ level, resource: 'heap', used: 0, limit: 200 * allowance });
+      system.kernel.host.memory = () => ({ level, resource: 'container', used: 0, limit: 200 * allowance });
     });
   await world.sleep(500);
   const found = await problems(world);
@@ -68,6 +68,27 @@ it.each(['raft', 'paxos', 'pbft'])('%s: degrades, and then rejects only the writ
     await setLevel(world, ['c'], 'ok');
     await propose('put', '5');
     expect(await setLevel(world, short, 'ok')).toBe('');
+  }),
+);
+
+it.each(['raft', 'paxos'])('%s: a member that is short of memory releases deleted values with a snapshot', LONG, (id) =>
+  run(SUBJECTS[id] as Subject, async (world) => {
+    await setLevel(world, ['c'], 'high', 10);
+    const reported = new Set<string>();
+    await use(
+      world,
+      'a',
+      async (handle) =>
+        void handle.watch(
+          ({ node, indication }: Any) => indication.kind === 'log-snapshot-taken' && reported.add(node),
+        ),
+    );
+    for (const kind of ['put', 'delete'])
+      await use(world, 'a', (handle) => handle.propose({ kind, key: 'k', value: TEXT }));
+    await world.sleep(1_000);
+    const statuses = await use<Map<string, Any>>(world, 'a', (handle) => handle.status());
+    const hasSnapshot = (member: string): boolean => reported.has(member) || statuses.get(member).snapshot > 0;
+    expect(THREE.filter(hasSnapshot)).toEqual(['c']);
   }),
 );
 

@@ -2,8 +2,8 @@
 import { assertDefined, unreachable } from '@troupe/protocol';
 import { atOnce, join, restoreInTurns, snapshotInTurns } from './incremental-snapshots.ts';
 import type { MachineCommand, MachineResult } from './machine-commands.ts';
-import { asCoreData, bytesBetween, wholeBytes } from './pages/paged-bytes.ts';
-import { sharedForm, snapshotBytes } from './pages/paged-snapshots.ts';
+import { asCoreData, bytesBetween, pagedBytes, wholeBytes } from './pages/paged-bytes.ts';
+import { isPaged, sharedForm, snapshotBytes } from './pages/paged-snapshots.ts';
 import { answerCopy } from './plain/answer-copy.ts';
 import type { StateMachine } from './state-machine.ts';
 
@@ -16,6 +16,8 @@ export interface RunningMachine {
   copy(): MachineCopy;
   /** @internal Returns the current state, which the caller must not change. */
   state?(): unknown;
+  /** @internal Set it to keep further snapshots off the heap, instead of sharing values with the state. */
+  copiesValues?: boolean;
 }
 
 /** The serialized form of a `RunningMachine`. */
@@ -52,6 +54,8 @@ export function runningMachine<State, Command, Query, Result, Answer>(
   let taking = from?.taking == null ? undefined : taken(from.taking);
 
   function* take(): Generator<void, Uint8Array, void> {
+    if (mayPage && running.copiesValues && isPaged(machine))
+      return asCoreData(pagedBytes(yield* snapshotInTurns(machine, state)));
     if (mayPage) return asCoreData(yield* snapshotBytes(machine, state));
     return yield* join(yield* snapshotInTurns(machine, state));
   }
@@ -60,7 +64,7 @@ export function runningMachine<State, Command, Query, Result, Answer>(
     // The core no longer wants the snapshot in progress.
     taking = undefined;
     state = yield* restoreInTurns(machine, yield* wholeBytes(data));
-    const shared = mayPage ? yield* sharedForm(machine, state, data) : undefined;
+    const shared = mayPage && !running.copiesValues ? yield* sharedForm(machine, state, data) : undefined;
     return shared === undefined ? { kind: 'restored' } : { kind: 'restored', data: asCoreData(shared) };
   }
 
@@ -97,7 +101,8 @@ export function runningMachine<State, Command, Query, Result, Answer>(
     if (data !== null) taking = taken(data);
     return { state: bytesBetween(atOnce(take())), taking: data && bytesBetween(data) };
   };
-  return Object.assign(run, { restore, copy, state: () => state });
+  const running: RunningMachine = Object.assign(run, { restore, copy, state: () => state });
+  return running;
 }
 
 /** Wraps a finished snapshot as a generator. */

@@ -30,6 +30,8 @@ test('garbage does not raise the level, even between two forced collections', ()
 
 test('the level rises with live data, and falls when the data has become garbage', () => {
   const { memory, meter, levelAt } = rig();
+  memory.live = 10;
+  meter.onCollected();
   expect(levelAt({ live: 75 })).toBe('ok');
   meter.onCollected();
   expect([levelAt({}), memory.collections]).toEqual(['high', 0]);
@@ -41,6 +43,10 @@ test('a container is full only after the other threads have had time to collect,
   const { levelAt } = rig({ resource: 'container', releaseTime: 100, collect: () => true });
   expect([levelAt({ live: 50, garbage: 45 }), levelAt({ garbage: 0, time: 100 })]).toEqual(['ok', 'ok']);
   expect(levelAt({}, 45)).toBe('full');
+});
+
+test('the first reading does not wait for a collection of V8', () => {
+  expect(rig().levelAt({ live: 75 })).toBe('high');
 });
 
 test('without forced collections, the level follows those of V8', () => {

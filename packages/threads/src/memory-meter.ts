@@ -96,7 +96,8 @@ export class MemoryMeter {
     const suspected = Math.max(this.#estimate, resource === 'heap' ? raw - URGENT_SHARE * limit : raw) + reserve;
     if (level !== 'full' && suspected >= SHARES[resource].full * limit)
       return now() >= this.#forcedAt + PAUSES.urgent * duration;
-    if (level === 'ok') return false;
+    // A store that has just been loaded may see no collection for a long time.
+    if (level === 'ok') return this.#estimate === 0 && raw + reserve >= SHARES[resource].high * limit;
     return now() >= Math.max(this.#forcedAt, this.#okAt) + Math.max(RECHECK_MILLISECONDS_MIN, PAUSES[level] * duration);
   }
 }

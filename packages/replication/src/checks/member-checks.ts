@@ -4,7 +4,8 @@ import type { Companion } from '@troupe/actors/internal';
 import { clientHost } from '@troupe/service-kit';
 import type { MachineCommand, MachineResult, RunningMachine } from '@troupe/state-machine';
 import type { MemberState } from '../member-machine.ts';
-import type { AnyMachine, CheckReply, CheckRequest } from './check-messages.ts';
+import { type AnyMachine, askCheck, type CheckReply, type CheckRequest } from './check-messages.ts';
+import { EarlySnapshots } from './early-snapshots.ts';
 import { MemberDigests } from './member-digests.ts';
 import { MemberMemory } from './member-memory.ts';
 
@@ -23,9 +24,14 @@ export function logChecks(protocol: string, machine: AnyMachine): Checks<Running
     const state = () => running.state?.() as MemberState<unknown, unknown>;
     const rank = nodes.includes(self) ? nodes.indexOf(self) : nodes.length;
     const name = { protocol, group: start.group };
+    const host = clientHost(ctx);
+    const memory = memoryOf(ctx, start, protocol, machine, () => state().inner.inner);
+    const takeSnapshot = () =>
+      askCheck<unknown, object>(host, ctx.self as never, { kind: 'take-snapshot', slot: state().index }, {});
     return companionOf(
-      memoryOf(ctx, start, protocol, machine, () => state().inner.inner),
-      new MemberDigests({ host: clientHost(ctx), name, self, rank, machine, state }),
+      memory,
+      new MemberDigests({ host, name, self, rank, machine, state }),
+      machine.snapshotInTurns && new EarlySnapshots(memory, running, takeSnapshot),
     );
   };
 }
@@ -40,7 +46,7 @@ function memoryOf(ctx: Context, start: Start, protocol: string, machine: AnyMach
   return new MemberMemory({ ctx, name: { protocol, group }, isClustered: peersKey !== undefined, machine, state });
 }
 
-function companionOf(memory: MemberMemory, digests?: MemberDigests): Companion {
+function companionOf(memory: MemberMemory, digests?: MemberDigests, snapshots?: EarlySnapshots): Companion {
   return {
     answer(request: CheckRequest | undefined): CheckReply | undefined {
       switch (request?.kind) {
@@ -58,6 +64,7 @@ function companionOf(memory: MemberMemory, digests?: MemberDigests): Companion {
     },
     onApplied(command, result) {
       memory.refresh();
+      snapshots?.onApplied(command as MachineCommand, result as MachineResult);
       digests?.onApplied(command as MachineCommand, result as MachineResult);
     },
     stop() {

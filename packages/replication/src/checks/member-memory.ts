@@ -26,7 +26,11 @@ export class MemberMemory {
 
   constructor(setup: MemorySetup) {
     this.#setup = setup;
-    this.#guard = new MemoryGuard(setup.ctx, () => this.#size());
+    this.#guard = new MemoryGuard(setup.ctx, () => this.size());
+  }
+
+  get reading(): MemoryGuard['reading'] {
+    return this.#guard.reading;
   }
 
   /** Updates the alarm, and returns whether it is raised. */
@@ -45,7 +49,7 @@ export class MemberMemory {
 
   problems(): string[] {
     this.refresh();
-    const [size = 0, quota = Infinity] = [this.#size(), this.#setup.machine.stateSizeMax];
+    const [size = 0, quota = Infinity] = [this.size(), this.#setup.machine.stateSizeMax];
     const near = size >= NEAR_QUOTA * quota ? `is near its quota: it stores ${size} of ${quota} bytes` : undefined;
     return [this.#guard.problem(), near].filter((problem) => problem !== undefined);
   }
@@ -72,7 +76,7 @@ export class MemberMemory {
     });
   }
 
-  #size(): number | undefined {
+  size(): number | undefined {
     const { machine, state } = this.#setup;
     const size = attempt(() => machine.stateSize?.(state()));
     return Number.isFinite(size) ? size : undefined;

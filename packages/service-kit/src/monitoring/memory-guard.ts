@@ -2,7 +2,7 @@
  * Decides when a store that is kept in memory must stop growing.
  *
  * Full memory alone rejects nothing, because other code may be using it and a store of steady size does no harm. The
- * store may still grow by a small allowance. Deleting data makes room immediately, whenever the memory is released.
+ * store may still grow by a small allowance. Deleting data makes room immediately, even before the memory is released.
  */
 import { type Context, System } from '@troupe/actors';
 import type { MemoryReading } from '@troupe/actors/internal';
@@ -11,6 +11,8 @@ import { serviceError } from '../errors.ts';
 
 /** The share of the limit by which a store may grow after the memory has become full. */
 const ALLOWANCE = 0.005;
+/** If the use rises by this further share, deletes have released nothing yet. A store of this share then stops growing. */
+const OVERRUN = 0.08;
 const SAMPLE_MILLISECONDS = 10;
 
 /** Guards one store on the node of its owner. It sets no timer. */
@@ -19,12 +21,18 @@ export class MemoryGuard {
   readonly #size: () => number | undefined;
   #reading: MemoryReading | undefined;
   #readAt = Number.NEGATIVE_INFINITY;
-  #ceiling: number | undefined;
+  /** The store's largest allowed size, and the memory in use when that was set. */
+  #ceiling: { readonly size: number; readonly used: number } | undefined;
 
   /** @param size returns the approximate bytes in the store. A store of unknown size gets no allowance. */
   constructor(owner: System | Context, size: () => number | undefined) {
     this.#host = (owner instanceof System ? owner : owner.cell).kernel.host;
     this.#size = size;
+  }
+
+  /** The reading that the last `isFull` used. */
+  get reading(): MemoryReading | undefined {
+    return this.#reading;
   }
 
   /** Whether writes that grow the store must be rejected. It usually costs one clock reading. */
@@ -42,7 +50,10 @@ export class MemoryGuard {
       this.#ceiling = undefined;
       return false;
     }
-    return size === undefined || size >= (this.#ceiling ??= size + ALLOWANCE * this.#reading.limit);
+    if (size === undefined) return true;
+    const { used, limit } = this.#reading;
+    const ceiling = (this.#ceiling ??= { size: size + ALLOWANCE * limit, used });
+    return size >= ceiling.size || Math.min(ceiling.size, used - ceiling.used) > OVERRUN * limit;
   }
 
   /** Describes a shortage of memory, as the text after the name of a member. Returns undefined if there is none. */
