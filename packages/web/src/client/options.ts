@@ -1,0 +1,47 @@
+import { GatewayError } from './gateway-error.ts';
+
+/** The options of `createClient`. */
+export interface ClientOptions {
+  /** The gateway's URL, with its prefix. In a browser it can be relative, such as `/api`. */
+  readonly url: string | URL;
+  /**
+   * The headers with the credentials. A function runs again for every attempt and every reconnect. `isRejected` means
+   * that the last credentials were rejected or have expired, so a cached token must be renewed.
+   */
+  readonly headers?:
+    | Record<string, string>
+    | ((attempt: { readonly isRejected: boolean }) => Record<string, string> | Promise<Record<string, string>>);
+  /** The default `timeout` of calls. @default 30000 */
+  readonly timeout?: number;
+  /** Replaces the global `fetch`, for example to send cookies to another origin. Pass `init` on. */
+  readonly fetch?: (request: Request, init: RequestInit) => Promise<Response>;
+}
+
+/** The options of a call. They follow the input, so pass undefined first if the route takes none. */
+export interface CallOptions {
+  /** How long to wait and retry, in milliseconds, up to 300,000. @default the client's `timeout` */
+  readonly timeout?: number;
+  /** Ends the wait. A call that was already sent may still take effect. */
+  readonly signal?: AbortSignal;
+  /** Identifies the call, so that it can be repeated after an error or a reload. @default a random id */
+  readonly requestId?: string;
+}
+
+/** The options of a stream. They follow the input, so pass undefined first if the route takes none. */
+export interface FollowOptions {
+  /** Ends the iteration without an error. */
+  readonly signal?: AbortSignal;
+  /** Called when the stream opens, and when it has lost its connection. */
+  readonly onStatus?: (status: 'connected' | 'reconnecting') => void;
+}
+
+/** Half the time for which an entity remembers a request id. A later retry could be applied again. */
+const TIMEOUT_MAX = 300_000;
+
+export const optionInvalid = (message: string): GatewayError =>
+  new GatewayError({ code: 'TROUPE_OPTION_INVALID', kind: 'invalid', message });
+
+export function checkedTimeout(timeout = 30_000): number {
+  if (typeof timeout === 'number' && timeout > 0 && timeout <= TIMEOUT_MAX) return timeout;
+  throw optionInvalid(`Expected timeout to be from 1 to ${TIMEOUT_MAX} ms, got ${timeout}.`);
+}

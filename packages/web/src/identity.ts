@@ -1,2 +1,0 @@
-/** The name of this package, for logs and errors. */
-export const IDENTITY = '@troupe/web';

@@ -1,0 +1,38 @@
+/** Reads a request's body. Unlike oRPC's adapters, it accepts only JSON: no forms, files or event streams. */
+
+import { invalid, webError } from '../errors.ts';
+import type { GatewayRequest } from './options.ts';
+
+export async function readBody(
+  headers: GatewayRequest['headers'],
+  read: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  bytesMax: number,
+): Promise<unknown> {
+  const tooLarge = (): Error => webError('TROUPE_WEB_TOO_LARGE', `The body exceeds ${bytesMax} bytes. Send less.`);
+  if (headers['content-length'] === '0') return undefined;
+  if (Number(headers['content-length']) > bytesMax) throw tooLarge();
+  const source = read();
+  const chunks: Uint8Array[] = [];
+  let bytes = 0;
+  try {
+    for await (const chunk of source) {
+      bytes += chunk.length;
+      if (bytes > bytesMax) break;
+      chunks.push(chunk);
+    }
+  } catch {
+    throw webError('TROUPE_WEB_UNAVAILABLE', 'The body was cut off. Send the request again.');
+  }
+  if (bytes > bytesMax) throw tooLarge();
+  if (bytes > 0 && !/^application\/json\s*(;|$)/i.test(headers['content-type'] ?? ''))
+    throw invalid('The body must have the content type application/json. With curl, use --json.');
+  return parseJson(Buffer.concat(chunks).toString());
+}
+
+export function parseJson(text: string): unknown {
+  try {
+    return text === '' ? undefined : JSON.parse(text);
+  } catch {
+    throw invalid('The input is not valid JSON.');
+  }
+}

@@ -1,0 +1,52 @@
+/** Decides what a client learns about an error. The messages of other services name paths, nodes and stores. */
+
+import type { Logger } from '@troupe/actors';
+import { type ErrorKind, isTroupeError } from '@troupe/protocol';
+import type { Failure } from '../contract.ts';
+
+type Description = readonly [status: number, message?: string];
+
+const BY_KIND: Readonly<Record<ErrorKind, Description>> = {
+  cancelled: [503, 'The server cancelled the request.'],
+  timeout: [504, 'The request timed out.'],
+  unavailable: [503, 'The service is unavailable. Try again later.'],
+  'not-running': [503, 'The service is not running. Try again later.'],
+  closed: [503, 'The service has stopped. Try again later.'],
+  'outcome-unknown': [504, 'The request may have taken effect.'],
+  overloaded: [429, 'The service is overloaded. Try again later.'],
+  invalid: [400, 'The service rejected the request.'],
+  failed: [500, "The request failed. The cause is in the server's log."],
+};
+
+/** These errors are part of normal use, and are not logged. Those without a message here keep their message and data. */
+const BY_CODE: Readonly<Record<string, Description>> = {
+  TROUPE_REFUSED: [422],
+  TROUPE_WEB_REQUEST_INVALID: [400],
+  TROUPE_WEB_UNAUTHENTICATED: [401],
+  TROUPE_WEB_FORBIDDEN: [403],
+  TROUPE_WEB_NOT_FOUND: [404],
+  TROUPE_WEB_TOO_LARGE: [413],
+  TROUPE_WEB_OVERLOADED: [429],
+  TROUPE_WEB_UNAVAILABLE: [503],
+  TROUPE_WEB_OUTCOME_UNKNOWN: [409],
+  TROUPE_ENTITY_CURSOR_INVALID: [400, 'The cursor is malformed. Pass the cursor of an event.'],
+  TROUPE_ENTITY_CURSOR_EXPIRED: [410, 'The events after this cursor are gone. Start again without a cursor.'],
+  TROUPE_ENTITY_REPLY_DISCARDED: [409, 'The call has been applied, but its reply is gone. Do not repeat it.'],
+  TROUPE_QUEUE_ID_CONFLICT: [409, 'This key was used for another message. Use a new key.'],
+  TROUPE_WORKFLOW_ID_CONFLICT: [409, 'A run with this key has another input. Use a new key.'],
+  TROUPE_WORKFLOW_FINISHED: [409, 'The run has already ended.'],
+  TROUPE_WORKFLOW_NOT_FOUND: [404, 'No run has this key.'],
+};
+
+export const statusOf = ({ code, kind }: Failure): number => (BY_CODE[code] ?? BY_KIND[kind])[0];
+
+/** Returns the public form of an error, and logs what that hides. */
+export function failureOf(error: unknown, log: Logger, route: string): Failure {
+  const known = isTroupeError(error) && error.kind in BY_KIND ? error : undefined;
+  const { code, kind } = known ?? ({ code: 'TROUPE_WEB_INTERNAL', kind: 'failed' } as const);
+  const isRetryable = kind !== 'invalid' && kind !== 'failed' && code !== 'TROUPE_ENTITY_HANDLER_TIMEOUT';
+  if (!(code in BY_CODE)) log[isRetryable ? 'debug' : 'error']({ route, err: error }, 'a gateway request failed');
+  const [, message] = BY_CODE[code] ?? BY_KIND[kind];
+  if (message !== undefined) return { code, kind, message, isRetryable };
+  return { code, kind, message: known?.message as string, data: known?.data ?? {}, isRetryable };
+}

@@ -1,0 +1,36 @@
+/** Connects a responder to servers that use `Request` and `Response`, such as Hono. */
+
+import type { EventStream, Responder } from './responder.ts';
+
+export async function handleFetch(responder: Responder, request: Request): Promise<Response> {
+  const url = new URL(request.url);
+  const { status, headers, body } = await responder.respond({
+    method: request.method,
+    url,
+    headers: { host: url.host, ...Object.fromEntries(request.headers) },
+    raw: request,
+    read: () => request.body?.values({ preventCancel: true }) ?? [],
+  });
+  return new Response(typeof body === 'string' ? body : streamOf(body, request.signal), { status, headers });
+}
+
+function streamOf({ feed, chunks }: EventStream, signal: AbortSignal): ReadableStream<Uint8Array> {
+  const close = (): void => feed.close();
+  if (signal.aborted) close();
+  signal.addEventListener('abort', close);
+  return new ReadableStream(
+    {
+      start(controller) {
+        feed.onStall = () => controller.error(new Error("The reader exceeded the gateway's limits.stallTimeout."));
+      },
+      async pull(controller) {
+        const { done, value } = await chunks.next();
+        if (!done) return controller.enqueue(Buffer.from(value));
+        close();
+        controller.close();
+      },
+      cancel: close,
+    },
+    { highWaterMark: 0 },
+  );
+}

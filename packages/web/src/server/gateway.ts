@@ -1,0 +1,73 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { System } from '@troupe/actors';
+import { clientHost } from '@troupe/service-kit';
+import type { Routes } from '../contract.ts';
+import { exposeOn, tableOf } from '../routes/expose.ts';
+import type { GatewayUser } from '../routes/route.ts';
+import { handleFetch } from './fetch.ts';
+import { handleNode } from './node-http.ts';
+import { type GatewayOptions, settingsOf } from './options.ts';
+import { Responder } from './responder.ts';
+
+/** An HTTP gateway. Pass its type to `createClient`. Its functions need no `this`. */
+export interface Gateway<R extends Routes = Routes> extends Disposable {
+  /** The result of the `routes` option. */
+  readonly routes: R;
+  /** Answers a request of `node:http`, Express or Fastify. Outside the prefix, it calls `next`, or else responds with 404. */
+  handle(request: IncomingMessage, response: ServerResponse, next?: () => void): void;
+  /** Answers a request of Hono, or of another server that uses the Fetch API. */
+  fetch(request: Request): Promise<Response>;
+  /** Resolves with the OpenAPI 3.1 document of the plain routes. Authenticated users get it from `PREFIX/openapi.json`. */
+  openapi(): Promise<object>;
+  /** Ends a user's streams on this gateway, so that they are authenticated and authorized again. */
+  disconnect(userId: string): void;
+  /**
+   * Ends all streams, and answers new requests with 503. Calls in flight finish. Call it before `server.close`, which
+   * waits for streams. A gateway also closes when its system begins to stop.
+   */
+  close(): void;
+}
+
+/**
+ * Creates an HTTP gateway to the listed entities, named actors, queues and workflows. It does not listen by itself.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ * @example
+ * ```ts
+ * const gateway = createGateway(system, {
+ *   authenticate: ({ headers }) => sessions.get(headers.authorization),
+ *   routes(expose) {
+ *     const room = expose.entity(Room, ({ user, key }) => key === user.id);
+ *     return { room: { messages: room.events() } };
+ *   },
+ * });
+ * createServer(gateway.handle).listen(8080);
+ * ```
+ */
+export function createGateway<User extends GatewayUser, R extends Routes>(
+  system: System,
+  options: GatewayOptions<User, R>,
+): Gateway<R> {
+  const host = clientHost(system);
+  const settings = settingsOf(options);
+  const routes = options.routes(exposeOn(system));
+  const responder = new Responder(host, settings, tableOf(routes));
+  const hooks: (() => void)[] = [];
+  const close = (): void => {
+    for (const remove of hooks.splice(0)) remove();
+    responder.streams.close();
+  };
+  hooks.push(
+    host.beforeShutdown(async () => close()),
+    host.onEnd(close),
+  );
+  return {
+    routes,
+    handle: (request, response, next) => handleNode(responder, request, response, next),
+    fetch: (request) => handleFetch(responder, request),
+    openapi: () => responder.openapi(),
+    disconnect: (userId) => responder.streams.disconnect(userId),
+    close,
+    [Symbol.dispose]: close,
+  };
+}

@@ -1,0 +1,146 @@
+/** Answers a request, whichever server received it. It checks the origin, the user and the body before oRPC sees it. */
+
+import { StandardRPCJsonSerializer, StandardRPCSerializer } from '@orpc/client/standard';
+import { OpenAPIGenerator } from '@orpc/openapi';
+import { StandardOpenAPIHandler } from '@orpc/openapi/standard';
+import type { AnyRouter } from '@orpc/server';
+import { StandardRPCHandler } from '@orpc/server/standard';
+import { optionInvalid } from '@troupe/actors';
+import type { ClientHost } from '@troupe/service-kit';
+import { RPC_PATH, SERIALIZERS, type Update } from '../contract.ts';
+import { notFound, stopping, unauthenticated, webError } from '../errors.ts';
+import type { GatewayUser, RouteTable } from '../routes/route.ts';
+import { readBody } from './body.ts';
+import { Calls } from './calls.ts';
+import { failureOf, statusOf } from './failures.ts';
+import type { Feed } from './feed.ts';
+import type { GatewayRequest, Settings } from './options.ts';
+import { checkOrigin } from './origins.ts';
+import { type RequestContext, routersOf, toOrpcError } from './procedures.ts';
+import { Streams } from './streams.ts';
+
+export interface Inbound extends GatewayRequest {
+  readonly method: string;
+  readonly read: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+}
+
+export interface EventStream {
+  readonly feed: Feed;
+  readonly chunks: AsyncGenerator<string>;
+}
+
+export interface Outbound {
+  readonly status: number;
+  readonly headers: Record<string, string>;
+  readonly body: string | EventStream;
+}
+
+const CODEC = { customJsonSerializers: SERIALIZERS };
+const serializer = new StandardRPCSerializer(new StandardRPCJsonSerializer(CODEC));
+
+export class Responder {
+  readonly streams: Streams;
+  readonly #host: ClientHost;
+  readonly #settings: Settings;
+  readonly #router: AnyRouter;
+  readonly #rpc: StandardRPCHandler<RequestContext>;
+  readonly #plain: StandardOpenAPIHandler<RequestContext>;
+
+  constructor(host: ClientHost, settings: Settings, table: RouteTable) {
+    this.streams = new Streams(host, table, settings.limits);
+    this.#host = host;
+    this.#settings = settings;
+    const { rpc, plain } = routersOf(table, new Calls(settings.limits), this.streams, host.log);
+    this.#router = plain;
+    this.#rpc = new StandardRPCHandler(rpc, { ...CODEC });
+    this.#plain = new StandardOpenAPIHandler(plain, { ...CODEC, customErrorResponseBodyEncoder: ({ data }) => data });
+  }
+
+  isBelowPrefix({ pathname }: URL): boolean {
+    return pathname.startsWith(`${this.#settings.prefix}/`);
+  }
+
+  openapi(): Promise<object> {
+    const info = { title: 'Troupe gateway', version: '1' };
+    return new OpenAPIGenerator().generate(this.#router, { info, servers: [{ url: this.#settings.prefix || '/' }] });
+  }
+
+  /** Never rejects. */
+  async respond(request: Inbound): Promise<Outbound> {
+    const { pathname } = request.url;
+    const isRpc = pathname.startsWith(`${this.#settings.prefix}${RPC_PATH}/`);
+    let cors: Record<string, string> | undefined;
+    let response: Outbound;
+    try {
+      if (!this.isBelowPrefix(request.url)) throw notFound();
+      cors = checkOrigin(request.headers, this.#settings.origins);
+      response = request.method === 'OPTIONS' ? json(200, null) : await this.#dispatch(request, isRpc);
+    } catch (error) {
+      const failure = failureOf(error, this.#host.log, pathname);
+      response = json(statusOf(failure), isRpc ? serializer.serialize(toOrpcError(failure).toJSON()) : failure);
+    }
+    Object.assign(response.headers, cors);
+    return response;
+  }
+
+  async #dispatch(request: Inbound, isRpc: boolean): Promise<Outbound> {
+    const { method, url, headers } = request;
+    const { prefix, limits } = this.#settings;
+    if (this.streams.isClosed) throw stopping();
+    const user = await this.#authenticate(request);
+    if (method === 'GET' && url.pathname === `${prefix}/openapi.json`) return json(200, await this.openapi());
+    // oRPC would accept a GET, which a link can trigger.
+    if (isRpc && method !== 'POST') throw notFound();
+    const body = method === 'POST' ? await readBody(headers, request.read, limits.bodyBytes) : undefined;
+    const context: RequestContext = { request, user, feed: undefined };
+    const { response } = await (isRpc ? this.#rpc : this.#plain).handle(
+      { method, url, headers, body: async () => body, signal: undefined },
+      { context, prefix: (isRpc ? prefix + RPC_PATH : prefix) as `/${string}` },
+    );
+    if (response === undefined) throw notFound();
+    if (context.feed === undefined) return json(response.status, response.body);
+    return {
+      status: 200,
+      // These keep compression middleware and nginx from holding events back.
+      headers: {
+        'content-type': 'text/event-stream',
+        'cache-control': 'no-store, no-transform',
+        'x-accel-buffering': 'no',
+      },
+      body: { feed: context.feed, chunks: serverSentEvents(response.body as AsyncIterable<never>, isRpc) },
+    };
+  }
+
+  async #authenticate({ headers, url, raw }: Inbound): Promise<GatewayUser> {
+    let user: GatewayUser | undefined | null;
+    try {
+      user = await this.#settings.authenticate({ headers, url, raw });
+    } catch (err) {
+      this.#host.log.error({ err }, "a gateway's authenticate threw; return undefined for wrong credentials");
+      throw webError('TROUPE_WEB_UNAVAILABLE', 'The credentials could not be checked. Try again later.');
+    }
+    if (!user) throw unauthenticated();
+    const { id, expiresAt = Infinity } = user;
+    if (typeof id !== 'string') throw optionInvalid('the id that authenticate returns', 'a string', id);
+    if (typeof expiresAt !== 'number') throw optionInvalid('expiresAt', 'milliseconds since the Unix epoch', expiresAt);
+    if (!(expiresAt > this.#host.wall())) throw unauthenticated();
+    return user;
+  }
+}
+
+const json = (status: number, value: unknown): Outbound => ({
+  status,
+  headers: { 'content-type': 'application/json', 'cache-control': 'no-store' },
+  body: JSON.stringify(value ?? null),
+});
+
+async function* serverSentEvents(batches: AsyncIterable<readonly Update[]>, isRpc: boolean): AsyncGenerator<string> {
+  for await (const batch of batches)
+    yield isRpc ? `event: message\ndata: ${JSON.stringify(batch)}\n\n` : batch.map(plainEvent).join('') || ':\n\n';
+}
+
+function plainEvent({ value, cursor, isDone, error }: Update): string {
+  if (error !== undefined) return `event: error\ndata: ${JSON.stringify(error)}\n\n`;
+  if (isDone) return 'event: done\ndata: null\n\n';
+  return `${cursor === undefined ? '' : `id: ${cursor}\n`}${value ? `data: ${JSON.stringify(value[0])}` : ':'}\n\n`;
+}
