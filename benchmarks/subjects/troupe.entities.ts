@@ -11,6 +11,7 @@ import type { Prepare } from './subject.ts';
 import { Account, Counter } from './troupe.entities.definitions.ts';
 
 const SERVER = join(import.meta.dirname, 'troupe.entities.server.ts');
+const GATEWAY = join(import.meta.dirname, 'troupe.entities.gateway.ts');
 const MIB = 2 ** 20;
 /** The accounts that each account pays. */
 const PAYEES = 16;
@@ -29,6 +30,13 @@ export const entities: Readonly<Record<string, Prepare>> = {
   'memory-1m-keys': () => memory('1m-keys', 1_000_000),
 };
 
+export const webEntities: Readonly<Record<string, Prepare>> = httpWorkloads((port, folder) => [
+  process.execPath,
+  ...process.execArgv,
+  GATEWAY,
+  String(port),
+  folder,
+]);
 export const emptyEntities: Readonly<Record<string, Prepare>> = {
   'http-append-64': () => appends(serve('conversations'), 0),
 };

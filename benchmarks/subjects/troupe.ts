@@ -8,7 +8,7 @@ import { cluster } from './troupe.cluster.ts';
 import { codec, copy } from './troupe.codec.ts';
 import { commit } from './troupe.commit.ts';
 import { dht } from './troupe.dht.ts';
-import { emptyEntities, entities, noTellEntities } from './troupe.entities.ts';
+import { emptyEntities, entities, noTellEntities, webEntities } from './troupe.entities.ts';
 import { explorer } from './troupe.explore.ts';
 import { hashRing } from './troupe.hash-ring.ts';
 import { idle, idleNodes } from './troupe.idle.ts';
@@ -158,6 +158,12 @@ export const subjects: readonly Subject[] = [
     suites: { queue: { 'jobs-processes-64': () => jobsInProcesses('nats') } },
   },
   { name: 'troupe:short', ...installed, note: 'with a history of 100 entries', suites: { workflow: shortWorkflow } },
+  {
+    name: 'troupe:web',
+    ...installed,
+    note: 'through a plain JSON route of the gateway, without request ids',
+    suites: { entities: webEntities },
+  },
   { name: 'troupe:empty', ...installed, note: 'the conversations start empty', suites: { entities: emptyEntities } },
   { name: 'troupe:no-tell', ...installed, note: 'the debit without its tell', suites: { entities: noTellEntities } },
 ];

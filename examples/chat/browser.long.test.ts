@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { existsSync, mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -32,7 +31,7 @@ const expectTexts = (page: Page, texts: string[]) =>
   expect.poll(() => page.locator('#messages p').allTextContents(), POLL).toEqual(texts);
 
 it.skipIf(executablePath === undefined)(
-  'shows markup as text and keeps the history after SIGKILL (needs Chromium)',
+  'shows each message once, as text, across SIGKILL, and only to those who may read it (needs Chromium)',
   OPTIONS,
   async () => {
     using directory = mkdtempDisposableSync(join(tmpdir(), 'troupe-chat-'));
@@ -48,41 +47,35 @@ it.skipIf(executablePath === undefined)(
     expect(await ann.locator('#messages strong').allTextContents()).toEqual(['ann', '<i>bob</i>']);
     expect(await ann.locator('#messages :is(img, b, i)').count()).toBe(0);
 
+    const burst = Array.from({ length: 40 }, (_, index) => `message ${index}`);
+    await ann.evaluate(`for (text.value of ${JSON.stringify(burst)}) post.requestSubmit()`);
+    await bob.getByText('message 0').waitFor();
     await first.kill('SIGKILL');
     await expectStatus(ann, 'Reconnecting…');
     await say(ann, 'Is the server down?');
-    await expectStatus(ann, 'Reconnecting… (1 to send)');
 
     await using _second = await startServer(directory.path, first.url.port);
-    const history = ['Hello 👋', MARKUP, 'Is the server down?'];
+    const history = ['Hello 👋', MARKUP, ...burst, 'Is the server down?'];
     await expectTexts(ann, history);
     await expectTexts(bob, history);
     await ann.reload();
     await expectTexts(ann, history);
 
-    await bob.getByLabel('Room').fill('other');
-    await bob.getByRole('button', { name: 'Join' }).click();
-    await bob.waitForURL(/room=other/);
-    await say(bob, 'A new room');
-    await expectTexts(bob, ['A new room']);
+    await ann.locator('a[href*=private]').click();
+    await ann.waitForURL(/private/);
+    await say(ann, 'A secret');
+    await expectTexts(ann, ['A secret']);
+    await bob.goto(ann.url());
+    await expect.poll(() => bob.textContent('#status'), POLL).toContain('may not use');
+    await expectTexts(bob, []);
+
+    const followed = await bob.evaluate(`import('/chat.js').then(({ client }) =>
+      Promise.all(Array.from({ length: 50 }, async (_, index) => {
+        await new Promise((resolve) => setTimeout(resolve, 20 * index));
+        const { ask, follow } = client.room('room-' + index);
+        const [{ value }] = await Promise.all([follow.messages().next(), ask.post({ author: 'bob', text: '#' + index })]);
+        return value.event.text;
+      })))`);
+    expect(followed).toEqual(Array.from({ length: 50 }, (_, index) => `#${index}`));
   },
 );
-
-it('closes a connection that sends an invalid frame, and continues to serve', OPTIONS, async () => {
-  using directory = mkdtempDisposableSync(join(tmpdir(), 'troupe-chat-'));
-  await using server = await startServer(directory.path);
-  const tooLong = JSON.stringify({ id: 'a', author: 'ann', text: 'x'.repeat(1_001) });
-  for (const [frame, code] of [
-    ['not JSON', 1008],
-    ['null', 1008],
-    [tooLong, 1008],
-    ['x'.repeat(10_000), 1009],
-  ] as const) {
-    const socket = new WebSocket(`ws://${server.url.host}/rooms/lobby`);
-    const [history] = await once(socket, 'message');
-    expect(JSON.parse(history.data)).toEqual({ messages: [] });
-    socket.send(frame);
-    expect((await once(socket, 'close'))[0].code).toBe(code);
-  }
-  expect(await server.kill('SIGTERM')).toBe(0);
-});

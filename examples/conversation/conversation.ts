@@ -2,7 +2,13 @@
  * One entity for each conversation. The messages are in its collection, so a turn costs the same however long the
  * history is. The model runs as background work, so `cancel` and `page` do not wait for it.
  */
-import { type BackgroundContext, defineEntity, type EntityContext, type EntityDefinition } from 'troupe/entity';
+import {
+  type BackgroundContext,
+  defineEntity,
+  type EntityContext,
+  type EntityDefinition,
+  eventLog,
+} from 'troupe/entity';
 import { generate, type Message } from './model.ts';
 
 export interface StoredMessage extends Message {
@@ -38,21 +44,23 @@ export interface ConversationProtocol {
   import(messages: readonly Message[]): number | null;
   /** Replies with the latest messages before an index, oldest first. */
   page(range: { readonly before?: number; readonly limit: number }): Promise<StoredMessage[]>;
-  /** Yields every saved message from an index on. */
-  messages(from: number): AsyncGenerator<StoredMessage>;
   /** Yields null once it has subscribed, and then the live tokens, which are not saved. */
   tokens(): AsyncGenerator<Token | null>;
   finish(answer: { readonly turn: number; readonly text: string }): void;
   resume(): void;
 }
 
-export const Conversation: EntityDefinition<ConversationProtocol> = defineEntity(import.meta, 'Conversation', {
+type Definition = EntityDefinition<ConversationProtocol, StoredMessage>;
+
+export const Conversation: Definition = defineEntity(import.meta, 'Conversation', {
   init: (): State => ({ count: 0, turn: null }),
+  eventLog: eventLog<StoredMessage>({ keep: 100 }),
   readOnly: ['page'],
   on: {
     say(state, text: string, ctx) {
       if (state.turn !== null) return null;
-      state.turn = append(state, { role: 'user', text }, ctx);
+      state.turn = store(state, { role: 'user', text }, ctx);
+      ctx.append({ index: state.turn, role: 'user', text });
       ctx.remind('resume', RESUME_PERIOD, { every: RESUME_PERIOD });
       answer(state.turn, ctx);
       return state.turn;
@@ -65,20 +73,11 @@ export const Conversation: EntityDefinition<ConversationProtocol> = defineEntity
     },
     import(state, messages: readonly Message[], ctx) {
       if (state.turn !== null) return null;
-      for (const { role, text } of messages) append(state, { role, text }, ctx);
+      for (const { role, text } of messages) store(state, { role, text }, ctx);
       return state.count;
     },
     page: (state, { before = state.count, limit }: { before?: number; limit: number }, ctx) =>
       latest(ctx, before, limit),
-    async *messages(_state, from: number, ctx) {
-      let next = from;
-      for await (const { count } of ctx.changes())
-        while (next < count) {
-          const items = await ctx.items.range<StoredMessage>({ from: keyOf(next), before: keyOf(count), limit: 100 });
-          for (const [, message] of items) yield message;
-          next += items.length;
-        }
-    },
     async *tokens(_state, _none: undefined, ctx) {
       const tokens = ctx.events<Token>();
       yield null;
@@ -105,12 +104,12 @@ function answer(turn: number, ctx: EntityContext): void {
 }
 
 function endTurn(state: State, message: Omit<StoredMessage, 'index'>, ctx: EntityContext): void {
-  append(state, message, ctx);
+  ctx.append({ index: store(state, message, ctx), ...message });
   state.turn = null;
   ctx.cancelReminder('resume');
 }
 
-function append(state: State, message: Omit<StoredMessage, 'index'>, ctx: EntityContext): number {
+function store(state: State, message: Omit<StoredMessage, 'index'>, ctx: EntityContext): number {
   const index = state.count++;
   ctx.items.put(keyOf(index), { index, ...message });
   return index;

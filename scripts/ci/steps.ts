@@ -126,7 +126,9 @@ function simulationSteps(): { seeds: Step[]; explorations: Step[] } {
     ]);
   });
   const explorations = packaged.filter(({ command }) => command.includes('explore'));
-  const examples = files.sort().map((file) => troupeStep('sim', file, ...seedOptions(file)));
+  const examples = [...files.sort(), 'test/web/simulation.ts'].map((file) =>
+    troupeStep('sim', file, ...seedOptions(file)),
+  );
   return {
     seeds: [SERVICE_SEEDS, ...packaged.filter((step) => !explorations.includes(step)), ...examples],
     explorations,

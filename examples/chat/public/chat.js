@@ -1,48 +1,26 @@
-const RECONNECT_MILLISECONDS = 500;
+import { createClient } from 'troupe/client';
+
 const SHOWN_MAX = 1_000;
 
-const [title, status, list, form, author, text] = ['title', 'status', 'messages', 'post', 'author', 'text'].map((id) =>
-  document.getElementById(id),
-);
-const requested = new URLSearchParams(location.search).get('room') ?? '';
-const room = /^[\w-]{1,40}$/.test(requested) ? requested : 'lobby';
-/** The frames that the server has not acknowledged, by id. They are sent again after a reconnect. */
-const unsaved = new Map();
-let socket;
-let isConnected = false;
+const ids = ['title', 'status', 'messages', 'post', 'author', 'text', 'private'];
+const [title, status, list, form, author, text, link] = ids.map((id) => document.getElementById(id));
+const name = new URLSearchParams(location.search).get('room') || 'lobby';
+localStorage.secret ??= crypto.randomUUID();
+export const client = createClient({ url: '/api', headers: { authorization: localStorage.secret }, timeout: 300_000 });
+const room = client.room(name);
 
-function connect() {
-  socket = new WebSocket(`${location.origin.replace('http', 'ws')}/rooms/${room}`);
-  socket.onopen = () => {
-    for (const frame of unsaved.values()) socket.send(frame);
-  };
-  socket.onmessage = ({ data }) => {
-    const { messages, saved } = JSON.parse(data);
-    if (messages === undefined) unsaved.delete(saved);
-    else {
-      // The first messages of a connection are the whole history.
-      if (!isConnected) list.replaceChildren();
-      isConnected = true;
-      show(messages);
-    }
-    showStatus();
-  };
-  socket.onclose = () => {
-    isConnected = false;
-    showStatus();
-    setTimeout(connect, RECONNECT_MILLISECONDS);
-  };
+async function follow() {
+  const onStatus = (state) => showStatus(state === 'connected' ? 'Connected' : 'Reconnecting…');
+  for await (const { event } of room.follow.messages({ last: 200 }, { onStatus })) show(event);
 }
 
-function show(messages) {
+function show(message) {
   const wasAtEnd = list.scrollHeight - list.scrollTop - list.clientHeight < 40;
-  for (const message of messages) {
-    const time = new Date(message.sentAt).toLocaleTimeString([], { timeStyle: 'short' });
-    const item = element('li', element('strong', message.author), element('time', time), element('p', message.text));
-    item.classList.toggle('own', message.author === author.value);
-    list.append(item);
-  }
-  while (list.childElementCount > SHOWN_MAX) list.firstElementChild.remove();
+  const time = new Date(message.sentAt).toLocaleTimeString([], { timeStyle: 'short' });
+  const item = element('li', element('strong', message.author), element('time', time), element('p', message.text));
+  item.classList.toggle('own', message.author === author.value);
+  list.append(item);
+  if (list.childElementCount > SHOWN_MAX) list.firstElementChild.remove();
   if (wasAtEnd) list.scrollTop = list.scrollHeight;
 }
 
@@ -53,24 +31,25 @@ function element(tag, ...children) {
   return created;
 }
 
-function showStatus() {
-  const waiting = unsaved.size === 0 ? '' : ` (${unsaved.size} to send)`;
-  status.textContent = isConnected ? 'Connected' : `Reconnecting…${waiting}`;
-  status.classList.toggle('connected', isConnected);
+function showStatus(message) {
+  status.textContent = message;
+  status.classList.toggle('connected', message === 'Connected');
 }
 
+// Each post waits for the one before, so that retries cannot reorder them.
+let posted = Promise.resolve();
 form.onsubmit = (event) => {
   event.preventDefault();
-  const id = crypto.randomUUID();
-  unsaved.set(id, JSON.stringify({ id, author: author.value, text: text.value }));
-  if (socket.readyState === WebSocket.OPEN) socket.send(unsaved.get(id));
-  sessionStorage.setItem('author', author.value);
+  const post = { author: author.value, text: text.value };
+  posted = posted.then(() => room.ask.post(post)).catch((error) => showStatus(error.message));
+  sessionStorage.author = author.value;
   text.value = '';
-  showStatus();
 };
 
-title.textContent = `#${room}`;
-document.title = `#${room} · Troupe chat`;
-author.value = sessionStorage.getItem('author') ?? '';
+title.textContent = `#${name}`;
+document.title = `#${name} · Troupe chat`;
+author.value = sessionStorage.author ?? '';
 (author.value === '' ? author : text).focus();
-connect();
+follow().catch((error) => showStatus(error.message));
+const digest = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(localStorage.secret));
+link.href = `?room=private-${Array.from(new Uint8Array(digest, 0, 16), (byte) => byte.toString(16).padStart(2, '0')).join('')}`;

@@ -2,8 +2,8 @@
 
 import { RPCLink } from '@orpc/client/fetch';
 import { StandardRPCJsonSerializer } from '@orpc/client/standard';
-import { GatewayError } from './gateway-error.ts';
 import { type Failure, RPC_PATH, SERIALIZERS } from '../contract.ts';
+import { GatewayError } from './gateway-error.ts';
 import { type ClientOptions, optionInvalid } from './options.ts';
 
 export type Attempt = { readonly output: object; readonly failure?: undefined } | { readonly failure: Failure };

@@ -1,4 +1,7 @@
-import type { AnyDefinition, Streams, System, Tell } from '@troupe/actors';
+import type { AnyDefinition, Ref, Streams, System, Tell } from '@troupe/actors';
+import { optionInvalid } from '@troupe/actors';
+import type { ActorRef } from '@troupe/actors/host';
+import { clientHost } from '@troupe/service-kit';
 import type { Route } from '../contract.ts';
 import { webError } from '../errors.ts';
 import { callRoute, guardOf, itemsOf, type RouteInput, streamRoute } from './route.ts';
@@ -42,10 +45,16 @@ export interface UntypedRef {
 export type Handler = 'handler';
 
 export function actorRoutes(system: System, definition: AnyDefinition, authorize: unknown): object {
+  if (typeof definition?.key !== 'string') throw optionInvalid('the definition', 'one made by defineActor', definition);
+  function isExposed(ref: Ref<unknown>): boolean {
+    const { key, name } = (ref as unknown as ActorRef).interface;
+    // The key contains a module's URL, which can differ in another process.
+    return clientHost(system).isRemote(ref) ? name === definition.name : key === definition.key;
+  }
   async function find(name: string): Promise<UntypedRef> {
     const ref = await system.whereis(name);
     // All actors share one namespace, so a client could otherwise name one with another definition.
-    if (ref !== undefined && isRefOf(ref, definition)) return ref as never;
+    if (ref !== undefined && isExposed(ref)) return ref as never;
     throw webError('TROUPE_WEB_NOT_FOUND', `No such actor has the name ${JSON.stringify(name)}.`);
   }
   const streaming =

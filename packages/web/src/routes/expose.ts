@@ -55,7 +55,11 @@ function byName<T, R>(what: string, record: Record<string, T>, convert: (name: s
   return new Map(
     Object.entries(record).map(([name, value]) => {
       if (NAME.test(name) && !(name in {})) return [name, convert(name, value)];
-      throw optionInvalid(`each name in ${what}`, "an identifier other than 'rpc', 'then', 'toJSON' and Object's methods", name);
+      throw optionInvalid(
+        `each name in ${what}`,
+        "an identifier other than 'rpc', 'then', 'toJSON' and Object's methods",
+        name,
+      );
     }),
   );
 }

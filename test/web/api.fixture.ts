@@ -1,0 +1,56 @@
+import type { System } from 'troupe';
+import { type StartOptions, start } from 'troupe/durable';
+import { type Access, createGateway, type GatewayLimits, type GatewayUser } from 'troupe/web';
+import { z } from 'zod';
+import { Counter, Jobs, Room, Sum } from './definitions.fixture.ts';
+
+export type Api = Awaited<ReturnType<typeof startApi>>['gateway'];
+
+/** A token is `USER` or `USER EXPIRY`. A key `USER:…` is private. */
+export async function startApi(
+  system: System,
+  storage: NonNullable<StartOptions['storage']>,
+  limits: GatewayLimits = {},
+) {
+  const { queues, workflows } = await start(system, { entities: [Room], queues: [Jobs], workflows: [Sum], storage });
+  const banned = new Set<string>();
+  const authorize = ({ user, key }: Access<GatewayUser>): boolean =>
+    !banned.has(user.id) && (!key.includes(':') || key.startsWith(`${user.id}:`));
+  const gateway = createGateway(system, {
+    limits,
+    origins: ['https://app.test'],
+    authenticate({ headers }) {
+      const [id, expiry = Infinity] = headers.authorization?.split(' ') ?? [];
+      return id === undefined ? undefined : { id, expiresAt: Number(expiry) };
+    },
+    routes(expose) {
+      const room = expose.entity(Room, authorize);
+      const counter = expose.actor(Counter, authorize);
+      const job = expose.queue(queues, Jobs, authorize);
+      const sum = expose.workflow(workflows, Sum, authorize);
+      return {
+        room: {
+          post: room.ask('post', z.string().max(20), (text, { user }) => `${user.id}: ${text}`),
+          echo: room.ask('echo', z.any()),
+          fail: room.ask('fail', z.boolean()),
+          events: room.events(),
+          count: room.view('count'),
+          greeting: room.view('greeting', undefined, (_none, { user }) => user.id),
+          numbers: room.stream('numbers', z.int()),
+          live: room.follow('numbers', z.int()),
+          flood: room.stream('flood'),
+        },
+        counter: { add: counter.ask('add'), letters: counter.stream('letters') },
+        job: { add: job.enqueue(z.string()), get: job.get(), cancel: job.cancel() },
+        sum: {
+          begin: sum.begin(z.int()),
+          add: sum.send('number', z.int()),
+          get: sum.get(),
+          cancel: sum.cancel(),
+          progress: sum.progress(),
+        },
+      };
+    },
+  });
+  return { system, gateway, queues, banned };
+}

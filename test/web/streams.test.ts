@@ -1,0 +1,137 @@
+import { once } from 'node:events';
+import { get } from 'node:http';
+import { expect, it } from 'vitest';
+import { until } from '../until.ts';
+import { KEPT, Room } from './definitions.fixture.ts';
+import { serve, take } from './server.fixture.ts';
+
+it('follows 50 entities on one request, and resumes each after a cut', async () => {
+  const { system, server, ann, signal } = await serve();
+  let requests = 0;
+  server.on('request', () => requests++);
+  const keys = Array.from({ length: 50 }, (_, index) => `room-${index}`);
+  const logs = keys.map((key) => ann.room(key).follow.events({}, { signal }));
+  for (const round of [1, 2, 3]) {
+    await Promise.all(keys.map((key) => system.entity(Room, key).ask.post(`${key} ${round}`)));
+    const received = await Promise.all(logs.map(async (log) => (await log.next()).value.event));
+    expect(received).toEqual(keys.map((key) => `${key} ${round}`));
+    expect(requests).toBe(round);
+    server.closeAllConnections();
+  }
+});
+
+it('misses nothing if it is cut before its first event, and repeats no view', async () => {
+  const { system, server, ann, signal } = await serve();
+  const { ask } = system.entity(Room, 'a');
+  await ask.post('old');
+  const statuses: string[] = [];
+  const count = ann.room('b').follow.count(undefined, { signal });
+  const next = ann
+    .room('a')
+    .follow.events({ last: 0 }, { signal, onStatus: (each) => statuses.push(each) })
+    .next();
+  expect(await take(count, 1)).toEqual([0]);
+  const changed = take(count, 1);
+  await until(() => statuses.length > 0);
+  server.closeAllConnections();
+  await ask.post('new');
+  expect((await next).value.event).toBe('new');
+  expect(statuses).toEqual(['connected', 'reconnecting', 'connected']);
+  await system.entity(Room, 'b').ask.post('x');
+  expect(await changed).toEqual([1]);
+});
+
+it('fails one stream without the others', async () => {
+  const { system, ann, signal } = await serve();
+  const { follow } = ann.room('a');
+  await ann.room('a').ask.post('first');
+  const log = follow.events();
+  const { cursor } = (await log.next()).value;
+  await log.return?.();
+  for (let count = 0; count <= KEPT; count += 500) await system.entity(Room, 'a').ask.fill(500);
+  const streams = [
+    follow.events({ after: cursor }),
+    follow.events({ after: '?' }),
+    follow.events({ last: -1 }),
+    ann.room('bob:a').follow.events(),
+    follow.greeting(undefined, { signal }),
+  ];
+  expect(await Promise.all(streams.map((stream) => stream.next().catch(({ code }) => code)))).toEqual([
+    'TROUPE_ENTITY_CURSOR_EXPIRED',
+    'TROUPE_ENTITY_CURSOR_INVALID',
+    'TROUPE_WEB_REQUEST_INVALID',
+    'TROUPE_WEB_FORBIDDEN',
+    { done: false, value: 'hello ann' },
+  ]);
+});
+
+it('pauses a stream that is not read, and resumes it without a gap', async () => {
+  const { system, server, ann, signal } = await serve();
+  for (const count of [600, 600]) await system.entity(Room, 'a').ask.fill(count);
+  const paused = once(server, 'request').then(([, response]) => once(response, 'close'));
+  const log = ann.room('a').follow.events({}, { signal });
+  const first = await take(log, 1);
+  await paused;
+  const events = [...first, ...(await take(log, 1_199))].map(({ event }) => event);
+  expect(events).toEqual(Array.from({ length: 1_200 }, (_, index) => String(index)));
+});
+
+it('ends a `stream` at a cut, and starts a `follow` again', async () => {
+  const { server, ann, signal } = await serve();
+  const { stream, follow } = ann.room('a');
+  expect(await Array.fromAsync(stream.numbers(3))).toEqual([0, 1, 2]);
+  const [single, live] = [stream.numbers(1), follow.live(1, { signal })];
+  await Promise.all([single.next(), live.next()]);
+  server.closeAllConnections();
+  await expect(single.next()).rejects.toMatchObject({ code: 'TROUPE_WEB_UNAVAILABLE' });
+  expect(await take(live, 1)).toEqual([0]);
+});
+
+it('checks a disconnected user again', async () => {
+  const { gateway, banned, ann, clientOf } = await serve();
+  const headers = { authorization: 'bob' };
+  const [first, second] = [ann.room('a').follow.count(), clientOf('', { headers }).room('a').follow.count()];
+  await Promise.all([first.next(), second.next()]);
+  banned.add('ann');
+  headers.authorization = 'bob 1';
+  for (const user of ['ann', 'bob']) gateway.disconnect(user);
+  await expect(first.next()).rejects.toMatchObject({ code: 'TROUPE_WEB_FORBIDDEN' });
+  await expect(second.next()).rejects.toMatchObject({ code: 'TROUPE_WEB_UNAUTHENTICATED' });
+});
+
+it('limits the open streams, and frees those that end', async () => {
+  const { clientOf, curl, signal } = await serve({ streams: 2, streamsPerUser: 1 });
+  const open = (user: string) => clientOf(user).room('a').follow.count(undefined, { signal });
+  const overloaded = { code: 'TROUPE_WEB_OVERLOADED', kind: 'overloaded' };
+  const first = open('ann');
+  await first.next();
+  await expect(open('ann').next()).rejects.toMatchObject(overloaded);
+  await open('bob').next();
+  await expect(open('eve').next()).rejects.toMatchObject(overloaded);
+  expect((await curl('/room/a/count')).status).toBe(429);
+  await first.return?.();
+  await until(async () => (await curl('/room/a/count')).ok);
+});
+
+it('closes the connection of a reader that has stalled', async () => {
+  const { server, url } = await serve({ stallTimeout: 200 });
+  const request = get(`${url}/room/a/flood`, { headers: { authorization: 'ann' } }, (response) => response.pause());
+  request.on('error', () => {});
+  const [, response] = await once(server, 'request');
+  let buffered = 0;
+  await until(() => {
+    buffered = Math.max(buffered, response.writableLength);
+    return response.destroyed;
+  });
+  expect(buffered).toBeLessThan(2 ** 20);
+  request.destroy();
+});
+
+it('ends its streams when the system stops, so that the server can close', async () => {
+  const { system, server, curl } = await serve();
+  const response = await curl('/room/a/count');
+  await system.drain();
+  expect(await response.text()).toMatch(/event: error\ndata: .*"isRetryable":true/);
+  expect((await curl('/room/a/post', '"x"')).status).toBe(503);
+  await once(server.close(), 'close');
+});
