@@ -32,6 +32,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   // About 15 seconds, because each seed starts the whole shop.
   'examples/shop/simulation.ts': 13,
   'examples/webhooks/simulation.ts': 20,
+  'test/web/simulation.ts': 12,
 };
 
 const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269 };

@@ -4,7 +4,7 @@
  * `simTest` run.
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -13,6 +13,8 @@ import { type Manifest, type Package, ROOT, readJson } from '../workspace.ts';
 import { trySimTest } from './sim-test.ts';
 
 const EXAMPLE = join(ROOT, 'examples', 'plain-javascript');
+/** The adapters import these optional peers. The toolchain tests check that no other entry point does. */
+const PEER_SCOPES = ['@orpc', '@langchain'];
 
 export async function smoke(packages: readonly Package[], tarballs: readonly string[]): Promise<string[]> {
   const project = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-smoke-')));
@@ -30,6 +32,11 @@ export async function smoke(packages: readonly Package[], tarballs: readonly str
       ...tarballs,
     ] as const;
     if (!(await runTool(['npm', ...install], project))) return ['smoke: npm could not install the tarballs together'];
+    for (const scope of PEER_SCOPES) {
+      const link = join(project, 'node_modules', scope);
+      rmSync(link, { recursive: true, force: true });
+      symlinkSync(join(ROOT, 'node_modules', scope), link, 'junction');
+    }
     return [
       ...(await compareExports(packages, project)),
       ...(await compileDeclarations(packages, project)),

@@ -11,6 +11,7 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/bundler': ['Lets worker threads find the definitions of a bundled program.', 'guides/bundling', ['troupePlugin']],
   'troupe/cache': ['A replicated in-memory cache that threads or processes share.', 'guides/cache', ['start', 'attach', 'keyvStore']],
   'troupe/check': ['Checks recorded histories for linearizability, serializability and weaker consistency.', 'guides/checking-histories', ['HistoryRecorder', 'checkLinearizability', 'defineModel', 'readHistory']],
+  'troupe/client': ['Calls and follows the routes of a gateway, from browsers and Node.js.', 'guides/web', ['createClient', 'GatewayError']],
   'troupe/clocks': ['Logical and hybrid clocks, and time-based ids.', 'guides/clocks', ['lamportClock', 'vectorClock', 'hybridLogicalClock', 'Snowflake', 'UuidV7']],
   'troupe/commit': ['Commits a transaction at all of your participants or at none.', 'guides/commit', ['defineParticipant', 'start', 'attach', 'postgresHooks']],
   'troupe/dht': ['A partitioned, replicated key-value store with tunable consistency.', 'guides/dht', ['start', 'attach']],
@@ -19,6 +20,7 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/queue': ['Durable queues and topics, with retries and dead letters.', 'guides/queues', ['defineQueue', 'defineDurableTopic', 'start', 'Queues']],
   'troupe/hash-ring': ['Assigns keys to nodes by consistent hashing.', 'guides/hash-ring', ['HashRing', 'Rendezvous', 'jumpHash']],
   'troupe/inspector': ['Shows a running system in the browser.', 'guides/inspector', ['inspect', 'allowInspector', 'InspectOptions']],
+  'troupe/langgraph': ['Stores the checkpoints of LangGraph agents.', 'guides/langgraph', ['TroupeSaver', 'Checkpoints']],
   'troupe/live': ['Shows the activity of a running system in the terminal.', 'guides/operations', ['LiveView', 'NodeMeter']],
   'troupe/langgraph': ['A LangGraph checkpointer on entities.', 'guides/langgraph', ['TroupeSaver']],
   'troupe/lock': ['Distributed locks with fencing tokens, on Raft, Redis, ZooKeeper or etcd.', 'guides/locks', ['start', 'attach', 'connect', 'FencingGuard']],
@@ -41,6 +43,7 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/testkit': ['Tests actors with virtual time and probes.', 'guides/testing', ['testSystem', 'TestSystem', 'Probe']],
   'troupe/transactions': ['A key-value store with serializable transactions across Raft groups.', 'guides/transactions', ['start', 'attach']],
   'troupe/vitest': ['Runs simulations as tests.', 'guides/simulation', ['simTest', 'runSeeds']],
+  'troupe/web': ['An HTTP gateway to entities, actors, queues and workflows.', 'guides/web', ['createGateway', 'Expose']],
   'troupe/workflow': ['Runs async functions whose steps, timers and events survive restarts.', 'guides/workflows', ['defineWorkflow', 'start', 'attach', 'beginWorkflow', 'StepRejection']],
 };
 

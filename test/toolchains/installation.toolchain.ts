@@ -37,9 +37,10 @@ test.skipIf(process.env['TROUPE_LONG'] === 'short')('npm installs from a Git URL
   expect(await project.run('node_modules/.bin/troupe', 'sim', '--list')).toContain('raft');
 });
 
-test('every entry point loads without the optional peer dependencies', async () => {
+test('every entry point but the adapters loads without the optional peer dependencies', async () => {
   const { exports } = JSON.parse(readFileSync(join(inject('installed'), 'node_modules/troupe/package.json'), 'utf8'));
-  const entries = Object.keys(exports).filter((name) => exports[name] !== null);
+  const adapters = ['./web', './client', './langgraph'];
+  const entries = Object.keys(exports).filter((name) => exports[name] !== null && !adapters.includes(name));
   const main = `${entries.map((name) => `import 'troupe${name.slice(1)}';`).join('\n')} console.log('loaded');`;
   expect(await installed('entries', { 'main.js': main }).run('node', 'main.js')).toBe('loaded\n');
 });

@@ -13,6 +13,8 @@ import { backoff, type Transport, UNAUTHENTICATED, unavailable } from './transpo
 const GATHER = 10;
 /** How long a request is kept after its first response, despite such changes. */
 const LIFETIME_MIN = 200;
+/** The backoff starts again after a request has lasted this long. */
+const STABLE = 1_000;
 /** A connection that delivers nothing for this long is dead, even if the socket does not notice. */
 const IDLE_MAX = 2.5 * HEARTBEAT;
 
@@ -126,7 +128,6 @@ export class Connection {
     else if (update.isDone) this.#end(reader);
     else {
       reader.receive(update);
-      if (this.#failures > 0 && [...this.#readers].every(({ status }) => status === 'connected')) this.#failures = 0;
       if (reader.isFull && reader.request.verb === 'follow') this.remove(reader);
     }
   }
@@ -141,6 +142,7 @@ export class Connection {
     const isOverLimit = failure.code === 'TROUPE_WEB_OVERLOADED' && !reader.hasConnected;
     if (isRejected ? mayRenew : failure.isRetryable && reader.request.verb === 'follow' && !isOverLimit) {
       reader.report('reconnecting');
+      if (performance.now() - this.#openedAt > STABLE) this.#failures = 0;
       this.#timer ??= setTimeout(() => this.#connect(), backoff(this.#failures++));
     } else this.#end(reader, failure);
   }

@@ -45,7 +45,9 @@ export function failureOf(error: unknown, log: Logger, route: string): Failure {
   const known = isTroupeError(error) && error.kind in BY_KIND ? error : undefined;
   const { code, kind } = known ?? ({ code: 'TROUPE_WEB_INTERNAL', kind: 'failed' } as const);
   const isRetryable = kind !== 'invalid' && kind !== 'failed' && code !== 'TROUPE_ENTITY_HANDLER_TIMEOUT';
-  if (!(code in BY_CODE)) log[isRetryable ? 'debug' : 'error']({ route, err: error }, 'a gateway request failed');
+  // Services report their own outages, but one that was never started cannot.
+  const level = isRetryable && kind !== 'not-running' ? 'debug' : 'error';
+  if (!(code in BY_CODE)) log[level]({ route, err: error }, 'a gateway request failed');
   const [, message] = BY_CODE[code] ?? BY_KIND[kind];
   if (message !== undefined) return { code, kind, message, isRetryable };
   return { code, kind, message: known?.message as string, data: known?.data ?? {}, isRetryable };

@@ -38,6 +38,7 @@ export class Streams {
   /** Opens streams on one connection. Each fails without affecting the others. */
   openAll(user: GatewayUser, requests: readonly StreamRequest[]): Feed {
     if (!Array.isArray(requests) || !requests.every(isWellFormed)) throw invalid('Expected a list of streams.');
+    if (requests.length > this.#limits.streamsPerUser) throw tooMany(this.#limits.streamsPerUser);
     const feed = this.#newFeed();
     for (const [index, request] of requests.entries()) {
       const stream = { feed, index, signal: feed.add(index), cursor: request.cursor };
@@ -82,7 +83,7 @@ export class Streams {
     const { streams, streamsPerUser } = this.#limits;
     const own = this.#byUser.get(id) ?? new Set();
     if (own.size >= streamsPerUser)
-      throw webError('TROUPE_WEB_OVERLOADED', `This user has ${streamsPerUser} open streams. Close some.`);
+      throw tooMany(streamsPerUser);
     if (this.#count >= streams)
       throw webError('TROUPE_WEB_OVERLOADED', 'The gateway has too many open streams. Try again later.');
     this.#byUser.set(id, own.add(stream));
@@ -141,6 +142,9 @@ async function forward(stream: Stream, item: Item): Promise<void> {
   stream.cursor = cursor ?? stream.cursor;
   await stream.feed.push({ ...item, index: stream.index, cursor });
 }
+
+const tooMany = (max: number): Error =>
+  webError('TROUPE_WEB_OVERLOADED', `A user can have at most ${max} open streams. Close some.`);
 
 const isWellFormed = (request: Partial<StreamRequest> | null): boolean =>
   [request?.verb, request?.group, request?.name, request?.key, request?.cursor ?? ''].every(
