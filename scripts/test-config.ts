@@ -31,6 +31,7 @@ const OWN_PROCESS = [
   // They load libraries that keep timers and connections between calls.
   'examples/webhooks/*.test.ts',
   'test/sim/node/*.test.ts',
+  'test/web/*.test.ts',
   // They install a global tracer, or count the timers and listeners of the process.
   'packages/troupe/src/create-system.test.ts',
   'test/actors/shutdown.test.ts',

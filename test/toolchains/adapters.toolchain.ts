@@ -43,7 +43,15 @@ const FILES = {
     const { messages } = await graph.invoke({ messages: ['Hello'] }, { configurable: { thread_id: 'a' } });
     console.log(messages.length);`,
   'tsconfig.json': JSON.stringify({
-    compilerOptions: { strict: true, noEmit: true, module: 'nodenext', target: 'esnext', allowImportingTsExtensions: true, types: ['node'], typeRoots: [tool('@types')] },
+    compilerOptions: {
+      strict: true,
+      noEmit: true,
+      module: 'nodenext',
+      target: 'esnext',
+      allowImportingTsExtensions: true,
+      types: ['node'],
+      typeRoots: [tool('@types')],
+    },
   }),
 };
 

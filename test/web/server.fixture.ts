@@ -13,7 +13,14 @@ type Mount = (gateway: Api) => RequestListener | Promise<RequestListener>;
 export async function serve(limits: GatewayLimits = {}, mount: Mount = (gateway) => gateway.handle) {
   const errors: unknown[] = [];
   const ignore = (): void => {};
-  const logger = { trace: ignore, fatal: ignore, debug: ignore, info: ignore, warn: ignore, error: (fields: unknown) => void errors.push(fields) };
+  const logger = {
+    trace: ignore,
+    fatal: ignore,
+    debug: ignore,
+    info: ignore,
+    warn: ignore,
+    error: (fields: unknown) => void errors.push(fields),
+  };
   const api = await startApi(await createSystem({ nodes: 'inline', logger, askTimeout: 60_000 }), 'memory', limits);
   const server = createServer(await mount(api.gateway));
   await once(server.listen(0, '127.0.0.1'), 'listening');

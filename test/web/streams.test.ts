@@ -106,9 +106,11 @@ it('limits the open streams, and frees those that end', async () => {
   const first = open('ann');
   await first.next();
   await expect(open('ann').next()).rejects.toMatchObject(overloaded);
-  await open('bob').next();
+  const bob = clientOf('bob').room('a').follow;
+  await bob.count(undefined, { signal }).next();
   await expect(open('eve').next()).rejects.toMatchObject(overloaded);
   expect((await curl('/room/a/count')).status).toBe(429);
+  await expect(bob.greeting().next()).rejects.toMatchObject(overloaded);
   await first.return?.();
   await until(async () => (await curl('/room/a/count')).ok);
 });

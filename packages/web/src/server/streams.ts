@@ -82,8 +82,7 @@ export class Streams {
   #register({ id, expiresAt = Infinity }: GatewayUser, stream: Stream): void {
     const { streams, streamsPerUser } = this.#limits;
     const own = this.#byUser.get(id) ?? new Set();
-    if (own.size >= streamsPerUser)
-      throw tooMany(streamsPerUser);
+    if (own.size >= streamsPerUser) throw tooMany(streamsPerUser);
     if (this.#count >= streams)
       throw webError('TROUPE_WEB_OVERLOADED', 'The gateway has too many open streams. Try again later.');
     this.#byUser.set(id, own.add(stream));
