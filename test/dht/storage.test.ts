@@ -86,6 +86,40 @@ describe('a store on disk', () => {
       }
     }));
 
+  it('rejects an older copy of a member, and refills it once the copy is deleted', () =>
+    simulate(3, async (system, world) => {
+      expect(await opened(system, THREE)).toBe('resolved');
+      const older = world.disk.copy('/data/members/n3');
+      expect(await opened(system, THREE)).toBe('resolved');
+      world.disk.replace(older);
+      expect(await opened(system, THREE)).toBe('TROUPE_GROUP_STORE_OUTDATED');
+      await world.disk.remove('/data/members/n3');
+      for (const _ of [1, 2]) expect(await opened(system, THREE)).toBe('resolved');
+    }));
+
+  it.each([
+    [['raft/n1', 'raft/n2'], 2],
+    [['raft'], undefined],
+  ])('recovers from one member without %j', (logs, strong) =>
+    simulate(3, async (system, world) => {
+      const options = { ...THREE, nodes: ['n1', 'n2'], strongPrefixes: ['!'] };
+      {
+        await using store = await start(system, options);
+        await store.join('n3');
+        await Promise.all([store.put('key', 1, { w: 3 }), store.put('!key', 2)]);
+      }
+      for (const path of ['members/n1', 'members/n2', ...logs]) await world.disk.remove(`/data/${path}`);
+      expect(await opened(system, options)).toBe('TROUPE_STORAGE_MISSING');
+      for (const acceptDataLoss of [true, false]) {
+        await using store = await start(system, { ...options, acceptDataLoss });
+        await store.rebalanced();
+        expect(await store.getMany(['key', '!key'])).toEqual([1, strong]);
+        expect((await store.status()).members.get('n1')).toMatchObject({ keys: 1 });
+        expect(await world.disk.volumesIn('/data/raft')).toEqual(THREE.nodes);
+      }
+    }),
+  );
+
   it('refills a lost member, but never starts empty unless the loss is accepted', () =>
     simulate(3, async (system, world) => {
       expect(await opened(system, { ...THREE, storage: { directory: '/data', create: false } })).toBe(

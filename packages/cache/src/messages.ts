@@ -93,6 +93,8 @@ export interface Welcome {
   readonly client: string;
   /** Undefined unless the member is serving. */
   readonly view: View | undefined;
+  /** Describes the member's shortage of memory, if it has one. */
+  readonly memoryProblem?: string | undefined;
 }
 
 /** The new state of a record. `expiresAt` is on the receiver's clock. */

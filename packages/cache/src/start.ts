@@ -153,7 +153,12 @@ export async function start<V = unknown>(system: System, options: StartOptions):
     const client = await clientOfStarted(host, settings, refs);
     lifetime.defer(() => lifetime.untilDone((done) => client.router.whenIdle(done)));
     const handle = new CacheHandle<V>(lifetime, client);
-    monitorCache(lifetime, handle, settings);
+    monitorCache(
+      lifetime,
+      handle,
+      settings,
+      [...nodes.keys()].map((id, at) => ({ id, ref: refs[at] as MemberRef })),
+    );
     return handle;
   });
 }

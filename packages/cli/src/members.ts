@@ -9,15 +9,15 @@ const NAME = 'members';
 
 const HELP = `Usage: troupe members list|add|remove|replace [PROCESS] --name CLUSTER [OPTION …]
 
-Lists or changes the members of the services that run on Raft, while they serve. A process of the cluster must allow
+Lists or changes the members of DHTs and of services on Raft, while they serve. A process of the cluster must allow
 it with allowAdmin of troupe/service. After a failure, repeat the command.
 
   list             Prints the members of each service.
   add PROCESS      Adds a member. The process must be running, or start while the command waits.
-  remove PROCESS   Removes a member. Its data is kept.
+  remove PROCESS   Removes a member. Its data is kept, unless it is running and hands it over, as in a DHT.
   replace PROCESS  Removes a member that has lost its disk, and adds it again.
 
-  --service NAME   Only this service. It can be repeated. Default: all that run on Raft.
+  --service NAME   Only this service. It can be repeated. Default: all whose members can change.
   --timeout S      How long to wait, in seconds. Default: 10 for list, otherwise 120.
 ${CONNECTION_HELP}`;
 
@@ -59,7 +59,7 @@ export const members: Command = {
       // The changes run concurrently, because a process starts its services in an order that only it knows.
       const services = (await Promise.all([...new Set(values.service ?? client.services(NAME))].map(change))).flat();
       const ok = services.length > 0 && services.every((outcome) => 'members' in outcome);
-      const text = services.map(lineOf).join('\n') || 'No service runs on Raft.';
+      const text = services.map(lineOf).join('\n') || 'No service has members that can change.';
       process.stdout.write(`${isJson ? JSON.stringify({ ok, services }) : text}\n`);
       return ok ? 0 : 1;
     });

@@ -17,6 +17,11 @@ export function isPlainMessagePack(bytes: Uint8Array, allows?: (type: number) =>
   return skipValues(bytes, 0, 1, 0, allows) === bytes.length;
 }
 
+/** Returns the offset after the value at `at`. For invalid input the result is greater than `bytes.length`. */
+export function endOfPlainValue(bytes: Uint8Array, at: number): number {
+  return skipValue(bytes, at, 0, undefined);
+}
+
 type Allows = ((type: number) => boolean) | undefined;
 
 /** Returns the offset after `count` values. For invalid input the result is greater than `bytes.length`. */

@@ -9,6 +9,7 @@ export { CallRecord, hadNoEffect } from './calls/call-record.ts';
 export { isLoss, isLostTooOften } from './calls/losses.ts';
 export { limitStoreCall } from './calls/store-call.ts';
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
+export { askPresences } from './groups/presence.ts';
 export { warnIfPrivate } from './groups/private-service.ts';
 export { outdatedStore } from './groups/record-errors.ts';
 export { RecordKeeper, type RecordOptions } from './groups/record-keeper.ts';
@@ -27,4 +28,5 @@ export { isLostCall, isServiceOutage, isStepRejection } from './steps/step-error
 export { uniqueKeyOf } from './steps/unique-key.ts';
 export { markInUse } from './volumes/directories-in-use.ts';
 export type { TableSource } from './volumes/locked-table.ts';
+export { readOrigin } from './volumes/origin.ts';
 export { type StorageHost, stepByStep, storageHost } from './volumes/storage-host.ts';

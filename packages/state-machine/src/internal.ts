@@ -1,3 +1,4 @@
+export { snapshotsBy } from './incremental-snapshots.ts';
 export { runningMachine } from './machine-of.ts';
 export { PageReader } from './pages/page-reader.ts';
 export { copyOfMap, type MapCopy, PageWriter } from './pages/page-writer.ts';

@@ -127,6 +127,7 @@ export class CoreProcess<S extends CoreShape> {
       at === undefined
         ? new CoreDriver(core, start.options, this.host(), durable)
         : CoreDriver.resume(core, this.host(), { ...at.record.situation, state: at.state });
+    this.settings.onStart?.(this.driver.state, ctx);
   }
 
   /** Starts the core when all members have been found, or immediately with `startsAlone`. */

@@ -70,6 +70,8 @@ export interface CoreSettings<S extends CoreShape> {
    * out would otherwise never be released.
    */
   readonly unheard?: (reply: S['Reply']) => S['Request'] | undefined;
+  /** @internal Called before an incarnation passes its first event to the core. */
+  readonly onStart?: (state: S['State'], ctx: Context) => void;
   /** @internal Called when an incarnation stops running the core, before another one starts. */
   readonly onStop?: (state: S['State']) => void;
   /** @internal Creates the companion of an incarnation. `machine` is the state of `settings.machine`. */
@@ -85,6 +87,7 @@ const SETTINGS: { readonly [K in keyof Required<CoreSettings<CoreShape>>]: true 
   startsAlone: true,
   memberEnded: true,
   unheard: true,
+  onStart: true,
   onStop: true,
   companion: true,
 };

@@ -39,7 +39,12 @@ export const CacheMember = defineActor(import.meta, 'CacheMember', {
       return undefined as never;
     },
     recordNearHits: (state, nearHits: readonly string[], ctx): void => memberOf(state, ctx).recordNearHits(nearHits),
-    stats: (state, _none: undefined, ctx): CacheStats => memberOf(state, ctx).stats(),
+    // A further handler for the report would make earlier system snapshots unrestorable. Release 0.2 ignores the argument.
+    stats(state, report: 'memory-full' | undefined, ctx): CacheStats {
+      const member = memberOf(state, ctx);
+      if (report === 'memory-full') member.memory.onReport();
+      return member.stats();
+    },
     sweep: (state, _none: undefined, ctx): void => sweep(state, ctx),
     probe: (state, from: string, ctx): MemberStatus => memberOf(state, ctx).probe(from),
     prepare: (state, ballot: { number: number; incarnation: string }, ctx): Report | undefined =>

@@ -17,6 +17,7 @@ import { isQuorum } from '../quorum.ts';
 import { relaySender } from '../relay.ts';
 import { type CacheSettings, invalidationTopic } from '../settings.ts';
 import { addName, isReplicated, type Names, partitionOf, type Report, type View } from '../view.ts';
+import { MemoryPressure } from './memory.ts';
 import { entryName, Partition } from './partition.ts';
 import { Primary } from './primary.ts';
 import { byRank, changeViewIfNeeded } from './view-change.ts';
@@ -27,6 +28,7 @@ export class Member {
   readonly settings: CacheSettings;
   readonly host: ClientHost;
   readonly directory: Directory;
+  readonly memory: MemoryPressure;
   readonly counts: CacheStats = emptyStats();
   /** For each primary, the records of its latest round. Other replicas may not have received that round. */
   readonly unsettled = new Map<string, { readonly round: number; readonly names: Names }>();
@@ -57,6 +59,8 @@ export class Member {
     };
     // On threads, the first view waits for a client or a sweep, so that it has all members.
     this.directory = new Directory(host, settings, () => (isClustered || this.view) && this.#checkIfUnstable());
+    const size = (): number => this.#partitions.values().reduce((sum, { bytes }) => sum + bytes, 0);
+    this.memory = new MemoryPressure(host, this.directory, size);
     this.#send = near && isClustered ? relaySender(host, name) : (keys) => ctx.publish(invalidationTopic(name), keys);
     this.#clearNearCaches = near && !isClustered ? () => ctx.publish(invalidationTopic(name), null) : () => {};
   }
@@ -73,7 +77,12 @@ export class Member {
   /** @param hasFailed whether a request of the client has failed, which suggests that a member is unresponsive */
   welcome(hasFailed: boolean): Welcome {
     if (hasFailed) this.checkView();
-    return { settings: this.settings, client: `${this.incarnation}/${++this.#clients}`, view: this.#servingView };
+    return {
+      settings: this.settings,
+      client: `${this.incarnation}/${++this.#clients}`,
+      view: this.#servingView,
+      memoryProblem: this.memory.guard.problem(),
+    };
   }
 
   submit(request: Request, reply: (reply: Reply) => void): void {
@@ -194,7 +203,9 @@ export class Member {
       addName(unsettled, index, name);
     }
     this.#filled.push(...filled);
-    return this.host.now();
+    const now = this.host.now();
+    if (changes.length > 0) this.memory.check(now);
+    return now;
   }
 
   get #servingView(): View | undefined {

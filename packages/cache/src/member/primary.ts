@@ -81,7 +81,9 @@ export class Primary {
   async #run(unsettled: Names): Promise<void> {
     const { host } = this.#member;
     for (let changed = unsettled; !this.isStopped && !host.isEnded; changed = new Map()) {
-      const round = new Round(this.share, host.now(), changed);
+      const now = host.now();
+      const round = new Round(this.share, now, changed);
+      if (this.#member.memory.check(now)) round.preventGrowth();
       const taken: Pending[] = [];
       try {
         await this.#runRound(round, taken);

@@ -69,6 +69,12 @@ export class Round {
     }
   }
 
+  /** Makes the round evict as much as it adds. */
+  preventGrowth(): void {
+    this.#freeEntries = Math.min(this.#freeEntries, 0);
+    this.#freeBytes = Math.min(this.#freeBytes, 0);
+  }
+
   /** Whether the round should take no further request. */
   get isFull(): boolean {
     return Math.max(this.#writtenBytes, this.#removedBytes, this.#readBytes) >= MESSAGE_BYTES;

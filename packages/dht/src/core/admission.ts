@@ -2,6 +2,7 @@
 import { addSibling, type Entry, registerOf, tombstoneOf, valuesOf } from './entry.ts';
 import { type Failure, failure, invalid } from './errors.ts';
 import { mergeKey } from './journal.ts';
+import { checkMemory } from './memory.ts';
 import { getEntry } from './merkle-store.ts';
 import { checkOperation, isStrongKey, type Operation, type Result } from './operations.ts';
 import { majority } from './options.ts';
@@ -36,6 +37,8 @@ export function admit(step: Step, operation: Operation): Pending | Result {
       `Cannot ${operation.kind} ${JSON.stringify(operation.key)} with w = ${w}: the key has only the replicas ${quorum.holders.join(', ')}. Add members or lower w.`,
     );
   }
+  const shortage = checkMemory(state, operation, quorum);
+  if (shortage !== undefined) return shortage;
   if (layout.conflicts === 'last-writer') {
     const answered = quorum.holders.includes(state.self) ? [state.self] : [];
     return { operation, partition, phase: 'clock', quorum, entry: null, answered, answers: [] };
@@ -56,6 +59,7 @@ function checkMember(state: DhtState, { kind, key }: Operation): Failure | undef
       `Member '${self}' is leaving or outside the ring at epoch ${view.ring.epoch}. Use another member.`,
     );
   }
+  if (state.isOutdated) return outdated(state);
   if (mayServe(state, kind === 'get')) return undefined;
   return failure(
     'TROUPE_DHT_PARTITIONED',
@@ -63,8 +67,13 @@ function checkMember(state: DhtState, { kind, key }: Operation): Failure | undef
   );
 }
 
-/** Returns whether the partition strategy lets this member serve a read or a write. */
+export function outdated({ self }: DhtState): Failure {
+  return failure('TROUPE_DHT_UNAVAILABLE', `Member '${self}' runs on an older copy of its files. Use another member.`);
+}
+
+/** Returns whether its records and the partition strategy let this member serve a read or a write. */
 export function mayServe(state: DhtState, isRead: boolean): boolean {
+  if (state.isOutdated) return false;
   const strategy = state.settings.partitionStrategy;
   if (state.suspected.length === 0 || strategy === 'continue' || (strategy === 'read-only' && isRead)) return true;
   return countReachable(state) >= majority(state.view.active.length);

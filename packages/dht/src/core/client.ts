@@ -54,6 +54,7 @@ export interface DhtClientOptions {
 const RETRY_BATCH_LENGTH_MAX = 16;
 /** The number of members that a call tries in one round. */
 const ATTEMPTS_MAX = 5;
+const MEMORY_FULL = 'TROUPE_SERVICE_MEMORY_FULL';
 const NONE: readonly NodeId[] = [];
 
 /**
@@ -214,10 +215,10 @@ export class DhtClient {
   }
 
   /** A write of siblings goes to an owner, because every other coordinator adds an entry to the key's version vector. */
-  #route({ operation, tried }: Call, order: readonly NodeId[]): NodeId {
+  #route({ operation, tried, rejection }: Call, order: readonly NodeId[]): NodeId {
     const { layout } = this.#ring;
     let candidates = order;
-    if (layout.conflicts === 'siblings' && operation.kind === 'put') {
+    if (operation.kind === 'put' && (layout.conflicts === 'siblings' || rejection?.code === MEMORY_FULL)) {
       const { holders } = this.#replicas[partitionOf(layout, operation.key)] as Replicas;
       candidates = [...holders.filter((id) => order.includes(id)), ...order];
     }
@@ -243,8 +244,15 @@ export class DhtClient {
     });
   }
 
+  /** An owner may find that the put does not enlarge its key. */
+  #needsOwner({ operation }: Call, member: NodeId, { code }: Failure): boolean {
+    if (code !== MEMORY_FULL) return false;
+    return !(this.#replicas[partitionOf(this.#ring.layout, operation.key)] as Replicas).holders.includes(member);
+  }
+
   #settle(call: Call, member: NodeId, result: Result): void {
-    if (result.kind !== 'failed' || !isTransient(result)) return call.done(result);
+    if (result.kind !== 'failed' || !(isTransient(result) || this.#needsOwner(call, member, result)))
+      return call.done(result);
     const giveUp = (): void => call.done(call.rejection ?? result);
     const retry = (): void => (call.isAbandoned?.() ? giveUp() : this.#requeue(call));
     call.tried = [...call.tried, member];

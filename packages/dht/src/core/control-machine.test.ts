@@ -1,6 +1,7 @@
 import type { Applying } from '@troupe/state-machine';
 import { expect, it } from 'vitest';
 import { type ControlCommand, type ControlResult, controlMachine } from './control-machine.ts';
+import { packVersioned } from './packing.ts';
 import { createRing } from './ring.ts';
 
 const ring = createRing({ store: 's', strongPrefixes: ['lock:'] }, ['a', 'b']);
@@ -59,4 +60,14 @@ it('restores a snapshot taken during a transition', () => {
   apply({ kind: 'leave', id: 'a' });
   apply({ kind: 'ready', id: 'b', epoch: 2 });
   expect(machine.restore(machine.snapshot(state))).toEqual(state);
+});
+
+it.each([0, 15, 16, 5_000, 2 ** 16])('writes a snapshot of %i keys in pages, as one MessagePack array', (count) => {
+  const state = controlMachine(ring).create();
+  const values = ['text', Uint8Array.of(1), '\ud800'];
+  const rows = Array.from({ length: count }, (_, at) => [`lock:${at}`, values[at % 3] as string, at + 1] as const);
+  for (const [key, value] of rows) started(state)({ kind: 'put', key, value });
+  const whole = packVersioned([ring, [], count, rows]);
+  expect(Buffer.compare(machine.snapshot(machine.restore(whole)), whole)).toBe(0);
+  expect([...(machine.snapshotInTurns?.(state) ?? [])].length > 0).toBe(count > 16);
 });

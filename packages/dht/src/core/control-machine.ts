@@ -1,7 +1,9 @@
 /** The state that needs consensus: the ring and the `strong` keys. One Raft group runs this machine for a store. */
 import type { StateMachine } from '@troupe/state-machine';
+import { snapshotsBy } from '@troupe/state-machine/internal';
+import { readSnapshot, rowBytes, writeSnapshot } from './control-snapshot.ts';
 import { errorOf, type Failure, failure, invalid } from './errors.ts';
-import { isArrayOf, isFields, isInteger, isString } from './guards.ts';
+import { isFields, isString } from './guards.ts';
 import {
   checkOperation,
   equalValues,
@@ -11,7 +13,6 @@ import {
   type Result,
   type Value,
 } from './operations.ts';
-import { malformed, packVersioned, unpackVersioned } from './packing.ts';
 import { activeMembers, changeRing, checkSameLayout, isRing, type Ring, type RingCommand, settleRing } from './ring.ts';
 
 /** The state of the control machine. */
@@ -22,15 +23,27 @@ export interface ControlState {
   ready: string[];
   /** The number of writes to strong keys. A key's version is this count after its last write. */
   revision: number;
+  /** An estimate of the memory that `keys` takes. */
+  bytes?: number;
   readonly keys: Map<string, readonly [value: Value, version: number]>;
 }
 
-/** A ring change, or an operation on a strong key. `create` sets the ring if there is none, and returns the current ring. */
-export type ControlCommand = { readonly kind: 'create'; readonly ring: Ring } | RingCommand | Operation;
+/**
+ * A ring change, or an operation on a strong key. `create` sets the ring if there is none, and returns the current ring.
+ * `recover` continues after a lost majority, from the given ring if that is the newer one.
+ */
+export type ControlCommand =
+  | { readonly kind: 'create'; readonly ring: Ring }
+  | { readonly kind: 'recover'; readonly ring: Ring }
+  | RingCommand
+  | Operation;
 /** A request for the ring, or a `get` of a strong key. Only a linearizable read keeps the `strong` promise. */
 export type ControlQuery = { readonly kind: 'ring' } | Extract<Operation, { kind: 'get' }>;
 /** The ring after a ring command or query, or the result of an operation. */
 export type ControlResult = { readonly kind: 'ring'; readonly ring: Ring } | Result;
+
+/** A recovery skips the epochs and versions that the lost majority may have issued. */
+const SKIPPED = { epochs: 1_000, revisions: 1e12 } as const;
 
 /**
  * Creates the state machine that orders ring changes and stores the `strong` keys. Wrap it in client sessions so that a
@@ -43,34 +56,29 @@ export function controlMachine(
 ): StateMachine<ControlState, ControlCommand, ControlQuery, ControlResult, ControlResult> {
   return {
     version: 'dht-control/1',
-    create: () => ({ ring: first, ready: [], revision: 0, keys: new Map() }),
+    create: () => ({ ring: first, ready: [], revision: 0, bytes: 0, keys: new Map() }),
     apply,
+    stateSize: ({ bytes = 0 }) => bytes,
+    growsState({ keys }, command: Partial<Record<'key' | 'value', unknown>> | null) {
+      const { key, value } = command ?? {};
+      return isString(key) && isValue(value) && value.length > (keys.get(key)?.[0].length ?? -1);
+    },
+    digestItems: ({ ring, ready, revision, keys }) => [[ring, ready, revision], ...keys],
     query(state, query) {
       const { ring } = state;
       if (ring === null) return notCreated();
       if (query?.kind === 'ring') return { kind: 'ring', ring };
       return query?.kind === 'get' ? operate(state, ring, query) : invalid('a ring or get query', query);
     },
-    snapshot({ ring, ready, revision, keys }) {
-      const rows = [...keys].map(([key, [value, version]]) => [key, value, version]);
-      return packVersioned([ring, ready, revision, rows]);
-    },
-    restore(data) {
-      const [ring, ready, revision, rows] = unpackVersioned(data);
-      if (
-        (ring !== null && !isRing(ring)) ||
-        !isArrayOf(ready, isString) ||
-        !isInteger(revision) ||
-        !isArrayOf(rows, isRow)
-      ) {
-        throw malformed('the snapshot has unexpected fields');
-      }
+    ...snapshotsBy(writeSnapshot, function* (data) {
+      const state = yield* readSnapshot(data);
+      const { ring } = state;
       if (ring !== null && first !== null && ring.layout.store !== first.layout.store) {
         const message = `The snapshot belongs to store '${ring.layout.store}', not '${first.layout.store}'.`;
         throw errorOf(failure('TROUPE_DHT_WRONG_RING', message));
       }
-      return { ring, ready, revision, keys: new Map(rows.map(([key, value, version]) => [key, [value, version]])) };
-    },
+      return state;
+    }),
   };
 }
 
@@ -81,6 +89,7 @@ function apply(state: ControlState, command: ControlCommand): ControlResult {
     state.ring ??= command.ring;
     return checkSameLayout(state.ring.layout, command.ring.layout) ?? { kind: 'ring', ring: state.ring };
   }
+  if (command.kind === 'recover') return recover(state, command.ring);
   const current = state.ring;
   if (current === null) return notCreated();
   switch (command.kind) {
@@ -101,6 +110,15 @@ function apply(state: ControlState, command: ControlCommand): ControlResult {
     default:
       return operate(state, current, command);
   }
+}
+
+function recover(state: ControlState, known: Ring): ControlResult {
+  if (!isRing(known)) return invalid('a ring', known);
+  const ring = state.ring !== null && state.ring.epoch >= known.epoch ? state.ring : known;
+  state.ring = { ...ring, epoch: ring.epoch + SKIPPED.epochs, next: ring.next ?? ring.members };
+  state.ready = [];
+  state.revision += SKIPPED.revisions;
+  return { kind: 'ring', ring: state.ring };
 }
 
 /** Returns the ring, which is settled if this member was the last to become ready. */
@@ -127,18 +145,16 @@ function operate(state: ControlState, { layout }: Ring, operation: Operation): R
     const matches = typeof expected === 'number' ? expected === version : equalValues(expected, value);
     if (!matches) return { kind: 'mismatch', value, version };
   }
-  if (operation.kind === 'delete' || operation.value === null) {
+  const written = operation.kind === 'delete' ? null : operation.value;
+  state.bytes = (state.bytes ?? 0) + rowBytes(key, written) - rowBytes(key, value);
+  if (written === null) {
     state.keys.delete(key);
     return { kind: 'written', version: 0 };
   }
-  state.keys.set(key, [operation.value, ++state.revision]);
+  state.keys.set(key, [written, ++state.revision]);
   return { kind: 'written', version: state.revision };
 }
 
 function notCreated(): Failure {
   return failure('TROUPE_DHT_UNAVAILABLE', `The store has no ring yet. Submit the 'create' command first.`);
-}
-
-function isRow(row: unknown): row is [string, Value, number] {
-  return Array.isArray(row) && isString(row[0]) && isValue(row[1]) && isInteger(row[2]);
 }

@@ -67,10 +67,11 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     const message = `Member '${self}' was given the records of member '${meta.self}'. Give each member its own directory.`;
     throw errorOf(failure('TROUPE_DHT_WRONG_RING', message));
   }
-  const { store, clock } = durable?.index ?? completed(indexEntries(ring.layout, durable?.entries ?? []));
+  const { store, clock } = durable?.index ?? indexEntries(ring.layout, durable?.entries ?? []);
   const incarnation = meta?.incarnation ?? 0;
   return {
     self,
+    origin: options.origin,
     settings,
     boot: { ring: options.ring, hasRecords: meta !== null, restarted: options.restarted === true },
     incarnation,
@@ -78,8 +79,11 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     nextId: 0,
     clock: Math.max(clock, meta?.clock ?? 0),
     generation: meta?.generation ?? 0,
+    isOutdated: false,
     view: viewOf(ring, self, incarnation),
     suspected: [],
+    full: [],
+    memoryProblem: undefined,
     lostPartitions: [],
     store,
     actors: new Map(),
@@ -109,12 +113,6 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
       tombstonesPurged: 0,
     },
   };
-}
-
-function completed<T>(work: Generator<void, T>): T {
-  let next = work.next();
-  while (!next.done) next = work.next();
-  return next.value;
 }
 
 function dispatch(step: Step, event: Event<Dht>): void {

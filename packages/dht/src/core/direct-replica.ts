@@ -62,7 +62,8 @@ export function onFetch(step: Step, id: RequestId | null, request: FetchRequest)
 
 export function onReserve(step: Step, id: RequestId | null, { epoch, token }: ReserveRequest): void {
   const { state, out, now, rules } = step;
-  const canStore = state.journal.failure === null && state.batches.size < BATCHES_MAX;
+  const canStore =
+    state.journal.failure === null && state.batches.size < BATCHES_MAX && !state.full.includes(state.self);
   if (!canStore || !serves(step, epoch, false)) return decline(step, id, epoch);
   const reservation = openBatch(step, token, epoch).id;
   out.reply(id, { kind: 'reserved', reservation, stamp: rules.stamp(state.clock, now), now });

@@ -29,7 +29,7 @@ export type DhtErrorCode = keyof typeof DHT_ERRORS;
 /** A failed operation or ring change, as plain data. It had no effect unless the code is `TROUPE_DHT_OUTCOME_UNKNOWN`. */
 export interface Failure {
   readonly kind: 'failed';
-  readonly code: DhtErrorCode;
+  readonly code: DhtErrorCode | 'TROUPE_SERVICE_MEMORY_FULL';
   readonly message: string;
 }
 

@@ -107,6 +107,15 @@ export function isEmpty({ keys, hasMeta }: Changes): boolean {
   return keys.size === 0 && !hasMeta;
 }
 
-function envelope({ view: { ring }, clock }: DhtState, body: Body, generation: number): DhtMessage {
-  return { version: MESSAGE_VERSION, store: ring.layout.store, epoch: ring.epoch, generation, clock, body };
+function envelope({ view: { ring }, clock, full, self, origin }: DhtState, body: Body, generation: number): DhtMessage {
+  const message: DhtMessage = {
+    version: MESSAGE_VERSION,
+    store: ring.layout.store,
+    origin,
+    epoch: ring.epoch,
+    generation,
+    clock,
+    body,
+  };
+  return full.includes(self) ? { ...message, isFull: true } : message;
 }

@@ -3,7 +3,7 @@
  * leaves. A hash is the sum of the entry hashes below it, so a write updates the tree in constant time.
  */
 import { hashKey } from '@troupe/hash-ring';
-import { type Entry, expiryOf, HASH_MODULUS, hashEntry, isTombstone } from './entry.ts';
+import { type Entry, entryBytes, expiryOf, HASH_MODULUS, hashEntry, isTombstone } from './entry.ts';
 import { rangeOf } from './placement.ts';
 import type { Layout } from './ring.ts';
 
@@ -19,6 +19,8 @@ export interface MerkleStore {
   readonly roots: number[];
   /** The number of entries in each partition. */
   readonly sizes: number[];
+  /** An estimate of the memory that the entries take. */
+  bytes: number;
   readonly tombstones: Set<string>;
   /** For each leaf with values that expire, a lower bound on their expiry times. */
   readonly expiries: Map<number, number>;
@@ -26,6 +28,8 @@ export interface MerkleStore {
 
 /** Written and never read. Without it, the compiler would remove the loads of `prefetch`. */
 const PREFETCHED = [0];
+/** The objects and map slots of one key. */
+const KEY_OVERHEAD_BYTES = 160;
 
 export function createStore({ partitions, leaves }: Layout): MerkleStore {
   return {
@@ -33,6 +37,7 @@ export function createStore({ partitions, leaves }: Layout): MerkleStore {
     leaves: new Array(partitions * leaves).fill(null),
     roots: new Array(partitions).fill(0),
     sizes: new Array(partitions).fill(0),
+    bytes: 0,
     tombstones: new Set(),
     expiries: new Map(),
   };
@@ -64,6 +69,8 @@ export function setEntry(store: MerkleStore, key: string, entry: Entry | null, k
   leaf.hash = wrap(leaf.hash + change);
   store.roots[partition] = wrap((store.roots[partition] as number) + change);
   (store.sizes[partition] as number) += Number(entry !== null) - Number(old !== undefined);
+  if (entry !== null) store.bytes += KEY_OVERHEAD_BYTES + entryBytes(key, entry);
+  if (old !== undefined) store.bytes -= KEY_OVERHEAD_BYTES + entryBytes(key, old);
   if (entry !== null && isTombstone(entry)) store.tombstones.add(key);
   else if (old !== undefined && isTombstone(old)) store.tombstones.delete(key);
   const expiresAt = entry === null ? undefined : expiryOf(entry);

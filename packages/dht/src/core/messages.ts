@@ -9,12 +9,15 @@ export const MESSAGE_VERSION = 1;
 export interface DhtMessage {
   readonly version: typeof MESSAGE_VERSION;
   readonly store: string;
+  readonly origin?: string | undefined;
   /** Members exchange data only within one epoch. */
   readonly epoch: number;
   /** The sender's purge generation when it read or created the entries in the body. */
   readonly generation: number;
   readonly clock: number;
   readonly body: Body;
+  /** Present while the sender is out of memory. */
+  readonly isFull?: true;
 }
 
 export interface Entries {

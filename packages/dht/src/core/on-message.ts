@@ -3,6 +3,7 @@ import { type NodeId, unreachable } from '@troupe/protocol';
 import { onValues, onWritten } from './coordinator.ts';
 import { onHandedOff, onHandoff } from './handoff.ts';
 import { send } from './journal.ts';
+import { noteMemory } from './memory.ts';
 import { type DhtMessage, isDhtMessage } from './messages.ts';
 import { onPurge, onPurged } from './purge.ts';
 import { onRead, onWrite } from './replica.ts';
@@ -16,8 +17,13 @@ export function onMessage(step: Step, from: NodeId, message: DhtMessage): void {
   const { ring, me, active } = state.view;
   if (!isDhtMessage(ring.layout, message)) return out.ignore('malformed message');
   const { store, epoch, generation, clock, body } = message;
-  if (store !== ring.layout.store) return out.ignore('message from another ring');
+  const isForeign = state.origin !== undefined && (message.origin ?? state.origin) !== state.origin;
+  if (store !== ring.layout.store || isForeign) return out.ignore('message from another ring');
+  if (epoch === ring.epoch && me !== null && rules.hasMissedPurge(state.generation, generation))
+    state.isOutdated = true;
+  if (state.isOutdated) return out.ignore('message for a member with outdated records');
   if (clock > state.clock) state.clock = clock;
+  if (from !== state.self) noteMemory(state, from, message.isFull === true);
   if (body.kind === 'ring') {
     if (body.ring.epoch <= ring.epoch) return;
     if (checkSameLayout(ring.layout, body.ring.layout) !== undefined) return out.ignore('message from another ring');
@@ -30,7 +36,15 @@ export function onMessage(step: Step, from: NodeId, message: DhtMessage): void {
   if (me === null) return out.ignore('message for a member outside the ring');
   if (!active.includes(from)) return out.ignore('message from outside the ring');
   if (generation < state.generation - 1) return out.ignore('message from before a purge');
+  dispatch(step, from, message);
+}
+
+function dispatch(step: Step, from: NodeId, { generation, body }: DhtMessage): void {
+  const { state, out } = step;
   switch (body.kind) {
+    case 'ping':
+    case 'ring':
+      return;
     case 'write':
       return onWrite(step, from, body);
     case 'written':

@@ -1,5 +1,6 @@
 /** Validates and dispatches the host's requests. */
 import type { RequestId } from '@troupe/protocol';
+import { outdated } from './admission.ts';
 import { startBatch } from './coordinator.ts';
 import { onFetch, onReserve, onStore } from './direct-replica.ts';
 import { checkDirectRequest } from './direct-requests.ts';
@@ -34,7 +35,7 @@ export function onRequest(step: Step, id: RequestId | null, request: DhtRequest)
     case 'store':
       return onStore(step, id, request);
     case 'list':
-      return out.reply(id, list(step, request));
+      return out.reply(id, state.isOutdated ? outdated(state) : list(step, request));
     case 'ring':
       adoptRing(step, request.ring);
       return out.reply(id, { kind: 'done' });
@@ -107,6 +108,8 @@ function statusOf(state: DhtState): DhtStatus {
     lostPartitions: state.lostPartitions,
     transfer: progressOf(state),
     diskFailure: journal.failure,
+    ...(state.isOutdated && { isOutdated: true }),
+    ...(state.memoryProblem !== undefined && { memoryProblem: state.memoryProblem }),
     counters: { ...counters },
   };
 }

@@ -54,6 +54,8 @@ export interface DhtOptions extends Optional<DhtSettings> {
    * before it serves. A `start` event with `restarted` has the same effect.
    */
   readonly restarted?: boolean | undefined;
+  /** Tells stores of the same name apart. Members with different origins ignore each other. */
+  readonly origin?: string | undefined;
 }
 
 type Optional<T> = { readonly [K in keyof T]?: T[K] | undefined };

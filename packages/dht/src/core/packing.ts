@@ -1,5 +1,6 @@
 /** Versioned MessagePack: an array whose first element is the format version. */
 import { isPlainMessagePack } from '@troupe/codec';
+import { endOfPlainValue } from '@troupe/codec/internal';
 import type { TroupeError } from '@troupe/protocol';
 import { Packr } from 'msgpackr';
 import { errorOf, failure } from './errors.ts';
@@ -9,6 +10,8 @@ import { isInteger } from './guards.ts';
 export const FORMAT_VERSION = 1;
 /** The version of records in which a key has a time to live. */
 export const EXPIRING_FORMAT_VERSION = 2;
+
+const [FIXARRAY, ARRAY_16, ARRAY_32] = [0x90, 0xdc, 0xdd];
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true, copyBuffers: true });
 
@@ -25,16 +28,57 @@ export function packVersioned(fields: readonly unknown[], version: number = FORM
 /** @throws TROUPE_DHT_RECORD_MALFORMED */
 export function unpackVersioned(bytes: Uint8Array, newest: number = FORMAT_VERSION): unknown[] {
   if (!isPlainMessagePack(bytes)) throw malformed('it is not plain MessagePack');
-  let fields: unknown;
-  try {
-    // msgpackr attaches a property to its input, so it gets a view of its own.
-    fields = fromPackable(packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)));
-  } catch (error) {
-    throw malformed(`it is not valid MessagePack (${String(error).slice(0, 100)})`);
-  }
+  const fields = unpack(bytes);
   if (!Array.isArray(fields)) throw malformed('it is not an array');
   if (!isInteger(fields[0], FORMAT_VERSION, newest)) throw malformed(`its version ${String(fields[0])} is unknown`);
   return fields.slice(1);
+}
+
+/** Returns the header of an array whose elements are packed separately. */
+export function arrayHeader(length: number): Uint8Array {
+  if (length < 16) return Uint8Array.of(FIXARRAY | length);
+  if (length < 2 ** 16) return Uint8Array.of(ARRAY_16, length >> 8, length);
+  return Uint8Array.of(ARRAY_32, length >> 24, length >> 16, length >> 8, length);
+}
+
+/** Packs consecutive elements of an array. */
+export function packElements(elements: readonly unknown[]): Uint8Array {
+  return new Uint8Array(packr.pack(elements.map(toPackable)).subarray(arrayHeader(elements.length).length));
+}
+
+/** Reads large arrays one element at a time. Every method may throw TROUPE_DHT_RECORD_MALFORMED. */
+export class Unpacker {
+  readonly #bytes: Uint8Array;
+  #at = 0;
+
+  constructor(bytes: Uint8Array) {
+    if (!isPlainMessagePack(bytes)) throw malformed('it is not plain MessagePack');
+    this.#bytes = bytes;
+  }
+
+  /** Returns the number of elements that follow. */
+  beginArray(): number {
+    const type = this.#bytes[this.#at++] ?? 0;
+    if ((type & 0xf0) === FIXARRAY) return type & 0x0f;
+    if (type !== ARRAY_16 && type !== ARRAY_32) throw malformed('it is not an array');
+    const digits = this.#bytes.subarray(this.#at, (this.#at += type === ARRAY_16 ? 2 : 4));
+    return digits.reduce((length, digit) => 256 * length + digit, 0);
+  }
+
+  next(): unknown {
+    const start = this.#at;
+    this.#at = endOfPlainValue(this.#bytes, start);
+    return unpack(this.#bytes.subarray(start, this.#at));
+  }
+}
+
+function unpack(bytes: Uint8Array): unknown {
+  try {
+    // msgpackr attaches a property to its input, so it gets a view of its own.
+    return fromPackable(packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)));
+  } catch (error) {
+    throw malformed(`it is not valid MessagePack (${String(error).slice(0, 100)})`);
+  }
 }
 
 export function malformed(reason: string): TroupeError {

@@ -66,15 +66,12 @@ it('marks a record with a time to live as version 2', () => {
   expect(decodeRecord(encodeRecord(expiring))).toEqual(expiring);
 });
 
-it('indexes entries in bounded steps, and a member takes the index over', () => {
+it('indexes entries, and a member takes the index over', () => {
   const ring = createRing({ store: 'test' }, ['a']);
   const entries = new Map(Array.from({ length: 10_000 }, (_, i): [string, Entry] => [`key-${i}`, [i, 1, 'value']]));
-  const indexing = indexEntries(ring.layout, entries);
-  let [step, steps] = [indexing.next(), 1];
-  for (; !step.done; steps++) step = indexing.next();
-  expect(steps).toBe(5);
+  const index = indexEntries(ring.layout, entries);
   const options = { self: 'a' as NodeId, nodes: [], ring };
-  const state = dht.init(options, { meta: null, entries, index: step.value });
-  expect(state.store).toBe(step.value.store);
+  const state = dht.init(options, { meta: null, entries, index });
+  expect(state.store).toBe(index.store);
   expect([state.clock, state.store.roots]).toEqual([9_999, dht.init(options, { meta: null, entries }).store.roots]);
 });

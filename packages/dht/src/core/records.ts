@@ -27,7 +27,7 @@ export interface DhtRecord {
 export interface DhtDurable {
   meta: Meta | null;
   readonly entries: Map<string, Entry>;
-  /** The index of `entries`, if the host has built it in advance. The member takes it over. */
+  /** Replaces `entries` if the host has indexed the records while it read them. The member takes it over. */
   index?: EntryIndex;
 }
 
@@ -37,18 +37,16 @@ export interface EntryIndex {
   clock: number;
 }
 
-const INDEXED_PER_STEP = 2_048;
-
-/** Indexes entries incrementally. It yields wherever the thread may do other work. */
-export function* indexEntries(layout: Layout, entries: Iterable<[string, Entry]>): Generator<void, EntryIndex> {
+export function indexEntries(layout: Layout, entries: Iterable<[string, Entry]>): EntryIndex {
   const index = { store: createStore(layout), clock: 0 };
-  let count = 0;
-  for (const [key, entry] of entries) {
-    setEntry(index.store, key, entry);
-    if (isRegister(entry)) index.clock = Math.max(index.clock, entry[0]);
-    if (++count % INDEXED_PER_STEP === 0) yield;
-  }
+  for (const [key, entry] of entries) indexEntry(index, key, entry);
   return index;
+}
+
+/** Adds an entry to an index, or removes the key if the entry is `null`. */
+export function indexEntry(index: EntryIndex, key: string, entry: Entry | null): void {
+  setEntry(index.store, key, entry);
+  if (entry !== null && isRegister(entry)) index.clock = Math.max(index.clock, entry[0]);
 }
 
 export function foldRecord(durable: DhtDurable | undefined, { meta, keys, entries }: DhtRecord): DhtDurable {

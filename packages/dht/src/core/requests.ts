@@ -114,6 +114,10 @@ export interface DhtStatus {
   readonly transfer: TransferProgress;
   /** The reason for the last failed disk write, or `null` once a write has succeeded. */
   readonly diskFailure: string | null;
+  /** Present if the member has stopped serving, because its records are older than a purge that it acknowledged. */
+  readonly isOutdated?: true;
+  /** Present while the member is low on memory. */
+  readonly memoryProblem?: string;
   readonly counters: Readonly<DhtCounters>;
 }
 

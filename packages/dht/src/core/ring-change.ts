@@ -26,7 +26,8 @@ export function newTransfer(total: number): Transfer {
 export function adoptRing(step: Step, ring: Ring): void {
   const { state } = step;
   const before = state.view;
-  if (ring.epoch <= before.ring.epoch) return;
+  // Generations restart with each epoch, so the others would accept an outdated member's keys again.
+  if (ring.epoch <= before.ring.epoch || state.isOutdated) return;
   abortJobs(step);
   state.view = viewOf(ring, state.self, state.incarnation);
   state.generation = 0;

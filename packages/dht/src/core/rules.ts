@@ -10,6 +10,8 @@ import type { Pending, Quorum } from './state.ts';
 export interface Rules {
   /** Whether a purge phase is complete while these members have not acknowledged it. */
   isPurgePhaseComplete(waiting: readonly NodeId[]): boolean;
+  /** Whether a peer's generation shows that this member has forgotten a purge phase that it acknowledged. */
+  hasMissedPurge(ours: number, theirs: number): boolean;
   /** The entry that an owner stores when it receives a hint. */
   applyHint(ours: Entry | null, hint: Entry): Entry;
   /** Whether a ring change drops the entries of a partition that this member does not hold in the new ring. */
@@ -45,6 +47,7 @@ export interface Rules {
 /** The correct decisions. */
 export const RULES: Rules = {
   isPurgePhaseComplete: (waiting) => waiting.length === 0,
+  hasMissedPurge: (ours, theirs) => theirs > ours + 1,
   applyHint: mergeEntries,
   dropsPartition: (wasOwner, hasSettled) => wasOwner && hasSettled,
   nextOwners: ({ next }) => next,

@@ -35,6 +35,7 @@ export interface Step {
 /** @internal The state of a member. */
 export interface DhtState {
   readonly self: NodeId;
+  readonly origin: string | undefined;
   readonly settings: DhtSettings;
   /** What `start` needs from the options and the records. */
   readonly boot: { readonly ring: Ring; readonly hasRecords: boolean; readonly restarted: boolean };
@@ -44,8 +45,14 @@ export interface DhtState {
   nextId: number;
   clock: number;
   generation: number;
+  /** Whether the records have turned out to be an older copy. The member then takes no further part. */
+  isOutdated: boolean;
   view: View;
   suspected: readonly NodeId[];
+  /** The members that are out of memory, which can include this one. */
+  full: readonly NodeId[];
+  /** The host's description of a shortage of memory. */
+  memoryProblem: string | undefined;
   /** The partitions that have lost every replica since this member started. */
   lostPartitions: readonly number[];
   readonly store: MerkleStore;

@@ -177,10 +177,12 @@ function ask(step: Step, job: Job): void {
 }
 
 function transmit(step: Step, job: Job, id: number): void {
-  const { store } = step.state;
+  const { store, full, self } = step.state;
   const { peer, partitions } = job.sources[0] as Job['sources'][number];
   const { cursor } = job;
   job.sentAt = step.now;
+  // A transfer can bring any amount of data, so it waits for free memory.
+  if (cursor !== null && job.purpose === 'transfer' && full.includes(self)) return;
   if (cursor === null) {
     send(step, peer, {
       kind: 'compare',

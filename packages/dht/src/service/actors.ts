@@ -17,6 +17,7 @@ import {
   type PartitionStrategy,
   type Ring,
 } from '../index.ts';
+import { guardMemory, withMemoryGuard } from './member-memory.ts';
 import { memberStorage, type VolumeLocation } from './member-storage.ts';
 import { closeReadTable, withReadTable } from './shared-reads/publisher.ts';
 import { TableRegistry } from './shared-reads/table-registry.ts';
@@ -44,19 +45,22 @@ export interface MemberEvent {
 export type ControlHandle = RaftHandle<ControlCommand, ControlQuery, ControlResult, ControlResult>;
 export type MemberRef = Ref<CoreProtocol<Dht>>;
 
-const member = withReadTable(dht);
+const member = withReadTable(withMemoryGuard(dht));
 
 /** One member. Its options also hold `volume`, which the core ignores. */
 export const DhtMember = defineCore(import.meta, 'DhtMember', member, {
+  onStart: guardMemory,
   onStop: closeReadTable,
   startsAlone: true,
-  storage: ({ options }, { disk }) => memberStorage((options as { readonly volume?: VolumeLocation }).volume, disk),
+  storage: ({ options }, { disk }) =>
+    memberStorage((options as { readonly volume?: VolumeLocation }).volume, options.ring.layout, disk),
 });
 
 const { fold: _fold, ...withoutRecords } = member;
 
 /** A member in memory, on a thread. It has no storage of its own, so a system snapshot records and restores its keys. */
 export const DhtMemoryMember = defineCore(import.meta, 'DhtMemoryMember', withoutRecords, {
+  onStart: guardMemory,
   onStop: closeReadTable,
   startsAlone: true,
 });

@@ -5,7 +5,8 @@
 import { System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { attach } from '@troupe/raft/service';
-import { copyState, rewriteSnapshot } from '@troupe/replication';
+import { rewriteSnapshot } from '@troupe/replication';
+import { statePages } from '@troupe/replication/internal';
 import {
   type BackupPage,
   type BackupRun,
@@ -43,7 +44,7 @@ async function* pagesOf(run: BackupRun, connection: Connection): AsyncGenerator<
     const group = await attach(host.owner, { machine: DhtControl, name: controlName(store) });
     // An actor shares this handle with its connection.
     await using _closing = host.owner instanceof System ? group : undefined;
-    for (const page of (await copyState(run, group.copySource)).pages) yield [STRONG, page];
+    yield* statePages(run, group.copySource, STRONG);
   }
   for await (const { keys, entries } of entryPages(connection)) {
     const bytes = encodeRecord({ meta: null, keys, entries });

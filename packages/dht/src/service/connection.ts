@@ -3,7 +3,7 @@
  * `DhtClient`, which batches, routes and retries.
  */
 import type { RefOf } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { attach } from '@troupe/raft/service';
 import { type Cancel, type ClientHost, type ClientOwner, cachedClient, clientHost } from '@troupe/service-kit';
 import { hadNoEffect } from '@troupe/service-kit/internal';
@@ -191,6 +191,8 @@ export class Connection {
 /** Translates an error of the Raft client. */
 export function raftFailure(error: unknown, isWrite: boolean): Failure {
   const detail = error instanceof Error ? error.message : String(error);
+  if (isTroupeError(error, 'TROUPE_SERVICE_MEMORY_FULL') && hadNoEffect(error))
+    return { kind: 'failed', code: 'TROUPE_SERVICE_MEMORY_FULL', message: detail };
   if (isWrite && !hadNoEffect(error)) {
     const message = `The store's Raft group did not confirm the change, which may still take effect. ${detail}`;
     return { kind: 'failed', code: 'TROUPE_DHT_OUTCOME_UNKNOWN', message };

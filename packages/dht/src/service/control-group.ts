@@ -10,6 +10,9 @@ import { clientHost } from '@troupe/service-kit';
 import { type ControlResult, errorOf, type Ring, type RingCommand } from '../index.ts';
 import { type ControlHandle, controlName, DhtControl } from './actors.ts';
 import { raftFailure } from './connection.ts';
+import { dhtError, REFILL_ADVICE } from './errors.ts';
+import type { StoreSettings } from './options.ts';
+import { Recovery } from './recovery.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
 export const VOTERS_MAX = 5;
@@ -39,14 +42,54 @@ export class ControlGroup {
    * @param voters the node of each voter
    */
   async start(voters: ReadonlyMap<string, string>, ring: Ring): Promise<Ring> {
+    return await this.#create(await this.#open(voters), ring);
+  }
+
+  /**
+   * Starts the voters of a store on disk. With `acceptDataLoss`, it replaces a group that has lost its majority.
+   *
+   * @param placed returns the node of each voter
+   * @throws (rejects) TROUPE_STORAGE_MISSING
+   */
+  async reopen(
+    files: StoreDirectory,
+    { firstRing, acceptDataLoss }: StoreSettings,
+    placed: (ids: readonly string[]) => ReadonlyMap<string, string>,
+  ): Promise<Ring> {
+    const recovery = new Recovery(clientHost(this.#system), this.#store, files);
+    if (!(await recovery.isPrepared)) {
+      const found = await files.voters();
+      const raft = found.length === 0 ? undefined : await this.#open(placed(found));
+      const [newest] = raft === undefined ? [] : newestFirst(await raft.status());
+      const voters = newest?.configuration.voters ?? found;
+      const missing = voters.filter((id) => !found.includes(id));
+      if (raft !== undefined && 2 * missing.length < voters.length) return await this.#create(raft, firstRing);
+      await raft?.close();
+      if (!acceptDataLoss) {
+        const message = `The Raft logs of ${missing.join(', ') || 'all voters'} are missing from ${files.raftPath}, so the store has no majority. Check the mount. To continue with the remaining files, start once with acceptDataLoss: true.`;
+        throw dhtError('TROUPE_STORAGE_MISSING', message, { path: files.raftPath, missing });
+      }
+      await recovery.prepare(newest?.self, firstRing);
+    }
+    const stored = await files.members();
+    const listed = firstRing.members.map(({ id }): string => id);
+    const voter = (listed.find((id) => stored.includes(id)) ?? stored[0] ?? listed[0]) as string;
+    await recovery.finish(voter);
+    return await this.start(placed([voter]), firstRing);
+  }
+
+  #open(voters: ReadonlyMap<string, string>): Promise<ControlHandle> {
     const name = controlName(this.#store);
-    const raft = await start(this.#system, {
+    return start(this.#system, {
       machine: DhtControl,
       // Clients never find a rebuilt group, so they cannot mistake a lost strong key for an absent one.
       name: this.#generation === 0 ? name : `${name}-${this.#generation}`,
       nodes: Object.fromEntries(voters),
       storage: this.#directory?.raftStorage(this.#directory.isNew) ?? 'memory',
-    });
+    }).catch(explainRejectedLog);
+  }
+
+  async #create(raft: ControlHandle, ring: Ring): Promise<Ring> {
     try {
       const current = ringOf(await raft.propose({ kind: 'create', ring }));
       this.#raft = raft;
@@ -127,7 +170,7 @@ export class ControlGroup {
 }
 
 /** Returns the statuses of the voters that answered, beginning with the most recent log. */
-export function newestFirst(statuses: ReadonlyMap<string, RaftStatus | Error>): RaftStatus[] {
+function newestFirst(statuses: ReadonlyMap<string, RaftStatus | Error>): RaftStatus[] {
   const answers = [...statuses.values()].filter((status): status is RaftStatus => !(status instanceof Error));
   return answers.sort((a, b) => b.term - a.term || b.lastLogIndex - a.lastLogIndex);
 }
@@ -135,6 +178,15 @@ export function newestFirst(statuses: ReadonlyMap<string, RaftStatus | Error>): 
 /** The members that are neither joining nor leaving. */
 function eligibleVoters({ members, next }: Ring): string[] {
   return members.map(({ id }) => id).filter((id) => next === null || next.some((member) => member.id === id));
+}
+
+/** Raft's own advice names options that a DHT does not have. */
+export function explainRejectedLog(error: unknown): never {
+  if (isTroupeError(error, 'TROUPE_GROUP_STORE_OUTDATED'))
+    error.message = `The Raft log at ${error.data['path']} is an older copy. Mount the current files. ${REFILL_ADVICE} If all members were set back on purpose, delete every group.json.`;
+  else if (isTroupeError(error, 'TROUPE_RAFT_FOREIGN_STORE'))
+    error.message += " If the DHT was recovered from another process, delete this process's folder 'raft'.";
+  throw error;
 }
 
 /** Commits a command and returns the resulting ring. */

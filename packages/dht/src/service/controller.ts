@@ -6,13 +6,14 @@
  */
 import type { Cluster, RefOf, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { type ClientHost, clientHost, mustBePlaceable } from '@troupe/service-kit';
+import { type ClientHost, clientHost, limitedCall, mustBePlaceable } from '@troupe/service-kit';
 import { activeMembers, isLeaving, type NewMember, type Ring, type RingCommand } from '../index.ts';
 import { type DhtDirectory, type MemberEvent, memberTopic, ringTopic } from './actors.ts';
 import { ControlGroup, type Reconciled, VOTERS_MAX } from './control-group.ts';
 import { dhtError, handleClosed } from './errors.ts';
 import { MemberActors } from './member-actors.ts';
 import { listMismatch, mustHaveReplicas, reportLostKeys } from './member-list.ts';
+import type { LocalHealth } from './monitor.ts';
 import type { StoreSettings } from './options.ts';
 import { ProcessGroup } from './process-group.ts';
 import { Rebalancer } from './rebalancer.ts';
@@ -23,6 +24,7 @@ type DirectoryRef = RefOf<typeof DhtDirectory> & AsyncDisposable;
 
 /** How long a process with a stored member waits for the Raft group before it starts without it, in milliseconds. */
 const QUORUM_WAIT = 2_000;
+const VOTER_POLL_DELAY = 100;
 
 export class Controller {
   readonly rebalancer: Rebalancer;
@@ -100,8 +102,9 @@ export class Controller {
       this.#unfinishedJoins.add(id);
       if (!this.#nodes.has(id)) this.#nodes.set(id, node);
     }
-    const voters = (await files?.voters()) ?? [...this.#nodes.keys()].slice(0, VOTERS_MAX);
-    this.#ring = await control.start(this.#placed(voters), this.#ring);
+    this.#ring = await (files === undefined
+      ? control.start(this.#placed([...this.#nodes.keys()].slice(0, VOTERS_MAX)), this.#ring)
+      : control.reopen(files, this.#settings, (ids) => this.#placed(ids)));
     const mismatch = files && listMismatch(this.#settings, this.#ring, files.founders, [...this.#unfinishedJoins]);
     if (mismatch !== undefined) this.#host.log.warn({ store: this.#settings.name }, mismatch);
     const ids: string[] = activeMembers(this.#ring).map(({ id }) => id);
@@ -109,11 +112,13 @@ export class Controller {
     if (mismatch === undefined && ignored.length > 0 && files?.founders === undefined) {
       this.#host.log.warn({ store: this.#settings.name, ignored }, 'the stored ring lacks these members: call join()');
     }
+    await this.#members.records.check(ids);
     await this.#startMembers(this.#placed(ids), files !== undefined);
   }
 
   async #startInCluster(control: ProcessGroup): Promise<void> {
-    const committed = await control.start();
+    await this.#members.records.check([...this.#nodes.keys()]);
+    const committed = await control.start(() => this.#isDescribed && this.#reconciler.request());
     this.#ring = committed ?? this.#ring;
     await this.#startMembers(this.#nodes, control.hasRun);
     for (const id of this.#members.ids) {
@@ -141,7 +146,10 @@ export class Controller {
     this.rebalancer.begin(this.#ring.epoch);
     this.#subscriptions.push(
       this.#system.subscribe(memberTopic(this.#settings.name), (event) => this.#onMemberEvent(event)),
-      this.#host.onNodeUp(() => this.#reconciler.request()),
+      this.#host.onNodeUp(() => {
+        this.#reconciler.request();
+        if (this.isOnDisk) for (const id of this.#members.ids) this.#members.catchUp.begin(id);
+      }),
     );
     await this.#members.startAll(nodes, this.#ring, restarted);
   }
@@ -189,6 +197,7 @@ export class Controller {
 
   async leave(id: string): Promise<void> {
     await this.joined(id);
+    await this.#voters?.mustHaveSuccessor(this.#ring, id);
     await this.submit({ kind: 'leave', id });
   }
 
@@ -199,6 +208,27 @@ export class Controller {
       if (!isTroupeError(error, 'TROUPE_DHT_NOT_MEMBER') || !this.#members.ids.includes(id)) throw error;
       await this.#retire(id, 0, false);
     });
+  }
+
+  /** Resolves when a member that has left the ring no longer votes, so that its process can be stopped. */
+  async departed(id: string): Promise<void> {
+    const isMember = (): boolean => activeMembers(this.#ring).some((member) => member.id === id);
+    while (!isMember() && (await this.#voters?.has(id).catch(() => true))) {
+      this.#mustBeOpen();
+      await this.#host.sleep(VOTER_POLL_DELAY);
+    }
+  }
+
+  /** @param timeout how long to wait for members that are catching up, which usually takes a moment */
+  async health(timeout: number): Promise<LocalHealth> {
+    const { catchUp, ids, records } = this.#members;
+    await limitedCall(this.#host, 'catching up', { timeout }, () => catchUp.finished).catch(() => {});
+    const catchingUp = ids.filter((id) => catchUp.has(id) || this.#voters?.isJoining);
+    return { catchingUp, rejected: records.rejected, missingVoters: this.#voters?.vacancies ?? 0 };
+  }
+
+  get #voters(): ProcessGroup['voters'] {
+    return this.#control instanceof ProcessGroup ? this.#control.voters : undefined;
   }
 
   async submit(command: RingCommand): Promise<void> {
@@ -310,7 +340,10 @@ export class Controller {
   #reconcileOnce(): Promise<Reconciled> {
     const control = this.#control;
     if (control instanceof ProcessGroup)
-      return control.reconcile(() => this.#members.ids.some((id) => !this.#retiring.has(id)));
+      return control.reconcile(
+        () => this.#members.ids.some((id) => !this.#retiring.has(id)),
+        (ring) => this.#adopt(ring),
+      );
     return control.reconcile(
       () => this.#ring,
       (id) => this.#nodes.get(id) ?? id,

@@ -19,6 +19,9 @@ export const dhtError: ErrorFactory<
   keyof typeof DHT_SERVICE_ERRORS | DhtErrorCode | 'TROUPE_GROUP_MISMATCH' | 'TROUPE_STORAGE_MISSING'
 > = createError;
 
+export const REFILL_ADVICE =
+  "To have the member refilled from the other replicas, delete its folders in 'members' and 'raft', and start again.";
+
 /** Creates the error for a store that is not running. */
 export function notRunning(store: string): TroupeError {
   const message = `The store '${store}' is not running. Start it first, or check the name.`;

@@ -143,7 +143,8 @@ export class DhtHandle<V = unknown> extends DurableHandle<StoreStatus> {
   /**
    * Stores a copy of the value. With a merge function and no context, it merges the value into the stored one.
    *
-   * @throws (rejects) TROUPE_VALUE_REFUSED if the value could not be read back equal; TROUPE_DHT_TOO_MANY_SIBLINGS
+   * @throws (rejects) TROUPE_VALUE_REFUSED if the value could not be read back equal; TROUPE_DHT_TOO_MANY_SIBLINGS;
+   * TROUPE_SERVICE_MEMORY_FULL if the key would grow on a replica that is out of memory
    */
   async put(key: string, value: V, options?: PutOptions): Promise<void> {
     const encoded = encodeValue(value);

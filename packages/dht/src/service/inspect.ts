@@ -29,7 +29,7 @@ export interface StoreStatus {
 }
 
 /** The comparison of a large store takes much longer than an operation on one key. */
-const SYNC_OPTIONS: AskOptions = { timeout: 300_000 };
+export const SYNC_OPTIONS: AskOptions = { timeout: 300_000 };
 
 /** A member may take half of the caller's timeout, so that the answers of the others are returned in time. */
 export async function storeStatus(connection: Connection, callTimeout = Infinity): Promise<StoreStatus> {

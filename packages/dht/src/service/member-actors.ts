@@ -1,10 +1,12 @@
 /** Starts and stops the member actors of a store, each with its failure detector. */
 import type { CoreSubscriber, OwnedRef, Ref, System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { clientHost, listMember, spawnMember } from '@troupe/service-kit';
-import { activeMembers, type Dht, type DhtRequest, type DhtStatus, type Ring } from '../index.ts';
+import { clientHost, spawnMember } from '@troupe/service-kit';
+import { activeMembers, type BatchReply, type Dht, type DhtRequest, type DhtStatus, type Ring } from '../index.ts';
 import { DhtMember, DhtMemoryMember, groupName } from './actors.ts';
+import { CatchUp } from './catch-up.ts';
 import { FailureDetector } from './failure-detector.ts';
+import { MemberRecords } from './member-records.ts';
 import { MemberRefs } from './member-refs.ts';
 import type { StoreSettings } from './options.ts';
 import { ProcessDetector } from './process-detector.ts';
@@ -12,17 +14,18 @@ import type { StoreDirectory } from './store-directory.ts';
 
 /** A member answers its first request only after it has loaded its records. In milliseconds. */
 const START_TIMEOUT = 600_000;
+const EMPTY_BATCH = { kind: 'batch', operations: [], token: 0, epoch: Number.MAX_SAFE_INTEGER } as const;
 
 export class MemberActors {
   readonly refs: MemberRefs;
+  readonly records: MemberRecords;
+  readonly catchUp: CatchUp;
   readonly detector: FailureDetector | ProcessDetector;
   readonly #system: System;
   readonly #settings: StoreSettings;
   readonly #directory: StoreDirectory | undefined;
   readonly #subscriber: Ref<CoreSubscriber<Dht>>;
   readonly #running = new Map<string, Promise<OwnedRef<unknown>>>();
-  /** Shows the member of a store across processes in `troupe cluster status`. */
-  #listing: AsyncDisposable | undefined;
 
   /**
    * @param subscriber receives the members' indications
@@ -40,6 +43,8 @@ export class MemberActors {
     this.#directory = directory;
     this.#subscriber = subscriber;
     this.refs = new MemberRefs(clientHost(system), settings.name);
+    this.records = new MemberRecords(clientHost(system), settings, directory);
+    this.catchUp = new CatchUp(clientHost(system), this.refs);
     const { name, process } = settings;
     const suspect = (id: string, members: readonly NodeId[]): void => this.tell(id, { kind: 'suspect', members });
     const ids = (): NodeId[] => activeMembers(ring()).map(({ id }) => id);
@@ -62,6 +67,7 @@ export class MemberActors {
     const members = [...nodes].map(([id, node]) => this.#spawn(id, node, ring, restarted));
     const outcomes = await Promise.allSettled([...members, this.detector.start(nodes, this.#settings)]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+    if (restarted && this.#directory !== undefined) for (const id of nodes.keys()) this.catchUp.begin(id);
   }
 
   /** Starts a member that the ring does not list yet. */
@@ -86,6 +92,7 @@ export class MemberActors {
   }
 
   async close(): Promise<void> {
+    await this.records.close();
     this.refs.close();
     await Promise.all([this.detector.close(), ...this.ids.map((id) => this.#stop(id))]);
   }
@@ -93,20 +100,25 @@ export class MemberActors {
   async #spawn(id: string, node: string, ring: Ring, restarted: boolean): Promise<void> {
     const { name, core, process } = this.#settings;
     const self = id as NodeId;
-    const options = { ...core, self, nodes: [self], ring, restarted, volume: this.#directory?.volumeOf(id) };
+    const origin = process && (await this.records.originOf(self));
+    const options = { ...core, self, nodes: [self], ring, restarted, origin, volume: this.#directory?.volumeOf(id) };
     const start = { group: name, options, subscriber: this.#subscriber };
     const where = { ...groupName(name), node, isClustered: process !== undefined };
     const definition = process === undefined && !core.durable ? DhtMemoryMember : DhtMember;
     const spawning = spawnMember(clientHost(this.#system), definition, start, where);
     this.#running.set(id, spawning);
     await spawning;
-    if (process !== undefined) this.#listing = await listMember(clientHost(this.#system), groupName(name), self);
     await this.ringOf(id);
+    // The token is the member's clock, which every write advances.
+    const position = async () => (await this.refs.ask<BatchReply>(self, EMPTY_BATCH, {})).token;
+    await this.records.started(self, process ? origin : this.#directory?.id, { stop: () => this.stop(id), position });
   }
 
   async #stop(id: string): Promise<void> {
+    this.catchUp.end(id);
     const ref = await this.#running.get(id)?.catch(() => undefined);
-    await Promise.all([ref, this.#listing].map((actor) => actor?.[Symbol.asyncDispose]()));
+    await this.records.stopped(id as NodeId);
+    await ref?.[Symbol.asyncDispose]();
     this.#running.delete(id);
   }
 }

@@ -3,6 +3,7 @@ import type { ClientHost } from '@troupe/service-kit';
 import { lostPartitionsOf } from '../core/placement.ts';
 import { activeMembers, findMember, placementOf, type Ring } from '../index.ts';
 import { dhtError } from './errors.ts';
+import type { StoreStatus } from './inspect.ts';
 import type { StoreSettings } from './options.ts';
 
 /** Checks the list of a start that continues an interrupted creation. @throws TROUPE_GROUP_MISMATCH */
@@ -59,6 +60,21 @@ export function mustHaveReplicas(settings: StoreSettings, ring: Ring, missing: r
   if (!placementOf(ring).some(({ owners }) => isEmptied(owners))) return;
   const message = `The files of ${missing.join(', ')} are missing from ${path}, and some keys have no other replica. Check the mount, or restore the files. To go without those keys, start once with acceptDataLoss: true.`;
   throw dhtError('TROUPE_STORAGE_MISSING', message, { path, missing });
+}
+
+/** Returns how a member can go without taking the last replica of any key with it. @throws TROUPE_DHT_UNAVAILABLE */
+export function departureOf({ ring, members }: StoreStatus, member: string): 'leave' | 'remove' {
+  const hasKeys = (id: string): boolean => {
+    const status = members.get(id);
+    return (
+      !(status instanceof Error) && !status?.isOutdated && (status?.role === 'active' || status?.role === 'leaving')
+    );
+  };
+  if (hasKeys(member)) return 'leave';
+  if (placementOf(ring).every(({ owners }) => owners.every((id) => id !== member) || owners.some(hasKeys)))
+    return 'remove';
+  const message = `Cannot remove '${member}': it does not answer, and some of its keys have no other running replica. Start it, or call store.remove to go without those keys.`;
+  throw dhtError('TROUPE_DHT_UNAVAILABLE', message, { member });
 }
 
 /** Logs an error if a ring change leaves further partitions without any replica. */

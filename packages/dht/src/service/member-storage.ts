@@ -3,8 +3,8 @@ import type { CoreStorage, Disk } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type VolumeErrors, Volumes, volumeStorage } from '@troupe/service-kit';
 import { localDisk } from '@troupe/storage';
-import { indexEntries } from '../core/records.ts';
-import type { Dht } from '../index.ts';
+import { indexEntries, indexEntry, type Meta } from '../core/records.ts';
+import type { Dht, Layout, Ring } from '../index.ts';
 import { RecordLog } from './record-log.ts';
 
 export interface VolumeLocation {
@@ -34,7 +34,11 @@ const ERRORS: VolumeErrors = {
  * Creates a missing volume when the member starts. That is safe, because a restarted member without records is refilled
  * before it serves. A volume that is reopened after a disk failure must exist.
  */
-export function memberStorage(location: VolumeLocation | undefined, disk: Disk = localDisk): CoreStorage<Dht> {
+export function memberStorage(
+  location: VolumeLocation | undefined,
+  layout: Layout,
+  disk: Disk = localDisk,
+): CoreStorage<Dht> {
   if (location === undefined) return NO_STORAGE;
   const { path, owner } = location;
   const at = owner.lastIndexOf('/');
@@ -48,13 +52,15 @@ export function memberStorage(location: VolumeLocation | undefined, disk: Disk =
     let isLoaded = false;
     return {
       async load() {
-        const durable = await log.load(pause);
+        // Each page goes straight into the index, so reopening needs no more memory than running.
+        const index = indexEntries(layout, []);
+        let meta: Meta | null = null;
+        await log.load(pause, (record) => {
+          meta = record.meta ?? meta;
+          for (const [at, key] of record.keys.entries()) indexEntry(index, key, record.entries[at] ?? null);
+        });
         hasStarted = isLoaded = true;
-        if (durable?.meta == null) return durable;
-        for (const indexing = indexEntries(durable.meta.ring.layout, durable.entries); ; await pause()) {
-          const { done, value } = indexing.next();
-          if (done) return { ...durable, index: value };
-        }
+        return meta === null ? undefined : { meta, entries: new Map(), index };
       },
       writeAll(records) {
         if (isLoaded) return void log.append(records);
@@ -66,4 +72,20 @@ export function memberStorage(location: VolumeLocation | undefined, disk: Disk =
       },
     };
   });
+}
+
+/** Returns the newest ring in the records of a stopped member. */
+export async function storedRing(disk: Disk, location: VolumeLocation): Promise<Ring | undefined> {
+  const volume = await disk.openVolume(location);
+  try {
+    if (!volume.stores().includes(LOG_NAME)) return undefined;
+    let ring: Ring | undefined;
+    await new RecordLog(volume.open(LOG_NAME)).load(
+      () => disk.exists(location.path),
+      ({ meta }) => (ring = meta?.ring ?? ring),
+    );
+    return ring;
+  } finally {
+    await volume.close();
+  }
 }

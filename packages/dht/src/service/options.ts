@@ -42,8 +42,9 @@ export interface StartOptions<V = unknown> {
    * Instead of `nodes`, runs one member in each process of a cluster that calls `start`. These processes create the store
    * and order its changes. Any other process joins it by making the same call.
    *
-   * The first five by name form a Raft group. Changes of members, and the start of a process without data, need its
-   * majority. `rebalance`, `onProgress` and the check for lost files apply to each process's own member.
+   * The first five by name form a Raft group, and another member takes the vote of one that leaves. Changes of members,
+   * and the start of a process without data, need its majority. `rebalance`, `onProgress` and the check for lost files
+   * apply to each process's own member.
    */
   readonly processes?: readonly (string | NewMember)[];
   /** With `processes`, the node that runs this process's member. @default 'main' */
@@ -88,8 +89,22 @@ export interface StartOptions<V = unknown> {
    * @default 'memory'
    */
   readonly storage?: StorageOption;
-  /** Starts a store on disk although the files of every replica of some keys are missing. @default false */
+  /**
+   * Starts a store on disk although the files of every replica of some keys are missing. With `nodes`, it also recovers a
+   * store that has lost the Raft logs of half of its voters or more.
+   *
+   * @default false
+   */
   readonly acceptDataLoss?: boolean;
+  /**
+   * With `processes`, recovers a store on disk that has permanently lost half of its voters or more, from the files of the
+   * named process. Writes that only the lost processes had are gone. Name a process that was running until the loss, and
+   * a voter if one is left, because only voters hold strong keys.
+   *
+   * Stop all processes, delete `raft` in the directories of the others, and start the named process first. The option has
+   * no further effect until that process has started without it.
+   */
+  readonly recoverFrom?: string;
   /** The number of hash ranges, which are the units of ownership and transfer. @default 256 */
   readonly partitions?: number;
   /** The interval between a member's anti-entropy exchanges. @default 1000 */
@@ -106,6 +121,8 @@ export interface ProcessSettings {
   readonly self: string;
   readonly node: string;
   readonly removeAfter: number;
+  /** Whether `recoverFrom` names this process. */
+  readonly recovers: boolean;
 }
 
 /** Validated options. */
@@ -144,6 +161,7 @@ const OPTIONS: { readonly [K in keyof Required<StartOptions>]: true } = {
   quorumTimeout: true,
   storage: true,
   acceptDataLoss: true,
+  recoverFrom: true,
   partitions: true,
   antiEntropyInterval: true,
   probeInterval: true,
@@ -211,9 +229,9 @@ export function storeSettings<V>(options: StartOptions<V>, system?: System): Sto
 }
 
 function processSettings<V>(options: StartOptions<V>, system: System | undefined): ProcessSettings | undefined {
-  const { nodes, processes, node = 'main', removeAfter = 300_000 } = options;
+  const { nodes, processes, node = 'main', removeAfter = 300_000, recoverFrom, storage = 'memory' } = options;
   if (processes === undefined) {
-    for (const name of ['node', 'removeAfter'] as const)
+    for (const name of ['node', 'removeAfter', 'recoverFrom'] as const)
       if (options[name] !== undefined) throw optionInvalid(name, "absent unless 'processes' is given", options[name]);
     return undefined;
   }
@@ -223,7 +241,10 @@ function processSettings<V>(options: StartOptions<V>, system: System | undefined
   if (system?.cluster === undefined)
     throw optionInvalid('processes', "absent in a system without the option 'cluster' (use 'nodes')", processes);
   mustBePositive({ removeAfter }, true);
-  return { self: system.cluster.process, node, removeAfter };
+  if (recoverFrom !== undefined && (typeof recoverFrom !== 'string' || storage === 'memory'))
+    throw optionInvalid('recoverFrom', 'the name of a process, for a store on disk', recoverFrom);
+  const self = system.cluster.process;
+  return { self, node, removeAfter, recovers: recoverFrom === self };
 }
 
 /** @throws TROUPE_OPTION_INVALID */

@@ -1,16 +1,17 @@
 /**
- * The Raft group of a store across processes. The processes that created the store are its voters, and the others are
- * its clients. Each process keeps its own member in the ring, and removes members that have left `system.cluster`.
+ * The Raft group of a store across processes. Some of its processes are voters, and the others are
+ * clients. Each process keeps its own member in the ring, and removes members that have left `system.cluster`.
  */
 import type { Cluster, System } from '@troupe/actors';
-import { isTroupeError, type NodeId } from '@troupe/protocol';
-import { membersOf } from '@troupe/raft';
+import { isTroupeError } from '@troupe/protocol';
 import { start } from '@troupe/raft/service';
-import { type ClientHost, clientHost, type RequestOptions } from '@troupe/service-kit';
+import { type ClientHost, clientHost, findMembers, type RequestOptions } from '@troupe/service-kit';
 import { activeMembers, findMember, type Ring, type RingCommand } from '../index.ts';
 import { type ControlHandle, controlName, DhtControl } from './actors.ts';
-import { commit, newestFirst, type Reconciled, ringOf, VOTERS_MAX } from './control-group.ts';
+import { commit, explainRejectedLog, type Reconciled, ringOf, VOTERS_MAX } from './control-group.ts';
 import type { ProcessSettings, StoreSettings } from './options.ts';
+import { ProcessVoters } from './process-voters.ts';
+import { Recovery } from './recovery.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
 /** A start waits this long for a majority of the voters, which may be restarting too. */
@@ -19,6 +20,8 @@ const STARTING = { timeout: 60_000 } as const;
 export class ProcessGroup {
   /** Whether the store has run before this start. A member without records has then lost them. */
   hasRun = false;
+  /** Undefined until the group has started. */
+  voters: ProcessVoters | undefined;
   readonly #system: System;
   readonly #host: ClientHost;
   readonly #settings: StoreSettings;
@@ -27,7 +30,8 @@ export class ProcessGroup {
   /** For each member that is not in the cluster's view, when this process noticed it. */
   readonly #absentSince = new Map<string, number>();
   #raft: ControlHandle | undefined;
-  #mayLackVote = false;
+  /** Whether the ring has listed this process's member before. */
+  #wasMember = false;
 
   constructor(system: System, settings: StoreSettings, own: ProcessSettings, directory: StoreDirectory | undefined) {
     this.#system = system;
@@ -40,32 +44,39 @@ export class ProcessGroup {
   /**
    * Starts this process's voter, if it has one, and returns the store's ring. A process whose member remembers a ring
    * needs no quorum, and gets undefined.
+   *
+   * @param onVotersChanged called when the group has a new configuration
    */
-  async start(): Promise<Ring | undefined> {
-    const { firstRing } = this.#settings;
+  async start(onVotersChanged: () => void): Promise<Ring | undefined> {
+    const { name, firstRing, acceptDataLoss } = this.#settings;
     const { self } = this.#own;
     const directory = this.#directory;
     const voters: string[] = firstRing.members.map(({ id }) => id).slice(0, VOTERS_MAX);
     const hasMember = directory?.isNew === false && (await directory.hasMember(self));
     this.hasRun = directory?.isNew === false || !voters.includes(self);
-    this.#mayLackVote = directory?.isNew === false && voters.includes(self);
+    this.#wasMember = directory?.isNew === false || findMember(firstRing.members, self) !== undefined;
+    if (directory !== undefined) await new Recovery(this.#host, name, directory).inCluster(this.#own, firstRing);
     try {
-      this.#raft = await this.#open(voters, !hasMember);
+      this.#raft = await this.#open(voters, directory?.isNew !== false || (acceptDataLoss && !hasMember));
     } catch (error) {
       const isLost =
         isTroupeError(error, 'TROUPE_CORE_STORAGE_LOST') || isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING');
-      if (!isLost || voters.length === 1) throw error;
+      if (!isLost) throw error;
+      // The founders may all have left.
+      const running = await findMembers(this.#host, { protocol: 'raft', group: controlName(name) });
+      const others = [...new Set([...voters, ...running.keys()])].filter((id) => id !== self);
+      if (others.length === 0) throw error;
       this.hasRun = true;
       // If this start is killed, the next one must also know that the store has run.
       await directory?.created();
-      this.#raft = await this.#open(
-        voters.filter((id) => id !== self),
-        false,
-      );
-      await this.#replaceVoter(this.#raft);
+      this.#raft = await this.#open(others, false);
     }
+    this.voters = new ProcessVoters(this.#host, this.#settings, directory, this.#raft);
+    this.#raft.watch(({ indication }) => indication.kind === 'configuration-changed' && onVotersChanged());
     if (hasMember) return undefined;
-    const ring = ringOf(await this.#raft.propose({ kind: 'create', ring: firstRing }, STARTING));
+    const ring = ringOf(
+      await this.#raft.propose({ kind: 'create', ring: firstRing }, STARTING).catch(explainNoMajority),
+    );
     this.hasRun &&= findMember(activeMembers(ring), self) !== undefined;
     return ring;
   }
@@ -79,23 +90,33 @@ export class ProcessGroup {
     return commit(this.#raft, command);
   }
 
-  /** @param isServing whether this process's member is running and has not left on purpose */
-  async reconcile(isServing: () => boolean): Promise<Reconciled> {
+  /**
+   * @param isServing whether this process's member is running and has not left on purpose
+   * @param onRing receives the committed ring before the voters change, which can take long or fail
+   */
+  async reconcile(isServing: () => boolean, onRing: (ring: Ring) => void): Promise<Reconciled> {
     const { self } = this.#own;
     const { name: store, firstRing } = this.#settings;
     let ring = await this.ring();
     if (isServing() && findMember(activeMembers(ring), self) === undefined) {
+      if (this.#wasMember)
+        this.#host.log.warn(
+          { store, member: self },
+          'this process is not in the ring, as after a removal: it joins again without its former keys',
+        );
       const { weight, zone } = findMember(firstRing.members, self) ?? {};
       ring = await this.submit({ kind: 'join', store, member: { id: self, weight: weight ?? 1, zone: zone ?? null } });
     }
+    this.#wasMember = true;
     const overdue = this.#overdue(ring);
     if (overdue !== undefined)
       ring = await this.submit({ kind: 'remove', id: overdue }).catch((error: unknown) =>
         // Another process was faster.
         isTroupeError(error, 'TROUPE_DHT_NOT_MEMBER') ? ring : Promise.reject(error),
       );
-    if (this.#mayLackVote) await this.#regainVote(this.#raft as ControlHandle);
-    return { ring, isHealthy: this.#absentSince.size === 0 && ring.next === null };
+    onRing(ring);
+    const hasVoters = await (this.voters as ProcessVoters).reconcile(ring);
+    return { ring, isHealthy: hasVoters && this.#absentSince.size === 0 && ring.next === null };
   }
 
   async close(): Promise<void> {
@@ -109,30 +130,7 @@ export class ProcessGroup {
       processes,
       node: this.#own.node,
       storage: this.#directory?.raftStorage(create) ?? 'memory',
-    });
-  }
-
-  /** This process has lost its log, so it leaves the Raft group and joins it again. */
-  async #replaceVoter(raft: ControlHandle): Promise<void> {
-    const { self, node } = this.#own;
-    await raft.remove(self, STARTING).catch((error: unknown) => {
-      // An earlier start has removed it already.
-      if (!isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE')) throw error;
-    });
-    await raft.join(self, { node, ...STARTING });
-  }
-
-  /** Finishes a replacement of this process's voter that a crash has interrupted. */
-  async #regainVote(raft: ControlHandle): Promise<void> {
-    const node = this.#own.self as NodeId;
-    const [newest] = newestFirst(await raft.status());
-    if (newest === undefined) return;
-    const { configuration } = newest;
-    if (!membersOf(configuration).includes(node))
-      await raft.changeMembership({ kind: 'simple', change: { kind: 'add-learner', node } });
-    if (!configuration.voters.includes(node))
-      await raft.changeMembership({ kind: 'simple', change: { kind: 'add-voter', node } });
-    this.#mayLackVote = false;
+    }).catch(explainRejectedLog);
   }
 
   /**
@@ -150,4 +148,10 @@ export class ProcessGroup {
     if (atRisk >= this.#settings.core.w || active.length - absent.length < ring.layout.n) return undefined;
     return absent.find((id) => now - (this.#absentSince.get(id) as number) >= this.#own.removeAfter);
   }
+}
+
+function explainNoMajority(error: unknown): never {
+  if (isTroupeError(error, 'TROUPE_RAFT_NO_LEADER'))
+    error.message += " If half of the store's voters have lost their files, see the option recoverFrom of dht.start.";
+  throw error;
 }

@@ -33,7 +33,9 @@ it('replays to the same state as the uncleaned records, across reopenings', asyn
       log = new RecordLog(store, 0);
       await log.load(pause);
     }
-    expect(await new RecordLog(store).load(pause)).toEqual(expected);
+    let replayed: DhtDurable | undefined;
+    await new RecordLog(store).load(pause, (record) => (replayed = dht.fold?.(replayed, record)));
+    expect(replayed).toEqual(expected);
   });
   await fc.assert(property, { numRuns: repetitions(40) });
 });

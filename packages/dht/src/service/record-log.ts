@@ -5,7 +5,7 @@
  */
 
 import type { LogStore } from '@troupe/storage';
-import { type DhtDurable, type DhtRecord, decodeRecord, dht, encodeRecord } from '../index.ts';
+import { type DhtRecord, decodeRecord, encodeRecord } from '../index.ts';
 
 /** The position of a record, shared by all its keys. */
 interface Slot {
@@ -36,19 +36,18 @@ export class RecordLog {
    * Replays the log. Call it once, before `append`.
    *
    * @param pause is awaited between reads, so that a large log does not block the thread
+   * @param onRecord receives each record, beginning with the oldest
    * @throws (rejects) TROUPE_DHT_RECORD_MALFORMED
    */
-  async load(pause: () => Promise<unknown>): Promise<DhtDurable | undefined> {
+  async load(pause: () => Promise<unknown>, onRecord?: (record: DhtRecord) => void): Promise<void> {
     const store = this.#store;
-    let durable: DhtDurable | undefined;
     for (let index = store.firstIndex; index <= store.lastIndex; await pause()) {
       for (const bytes of store.entries(index, store.lastIndex + 1, READ_BYTES)) {
         const record = decodeRecord(bytes);
         this.#note(record, index++, bytes.length);
-        durable = dht.fold?.(durable, record);
+        onRecord?.(record);
       }
     }
-    return durable;
   }
 
   /** Writes the records and the cleaning in one atomic batch. After a throw, the log must be reopened. */

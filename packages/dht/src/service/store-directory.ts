@@ -156,6 +156,10 @@ export class StoreDirectory {
     return this.#finishCreation !== undefined;
   }
 
+  get id(): string {
+    return this.#manifest.id;
+  }
+
   get founders(): readonly string[] | undefined {
     return this.#manifest.founders;
   }
@@ -179,12 +183,14 @@ export class StoreDirectory {
     for (const id of ids) await restoreMember(host, backup, ring, id as NodeId, this.volumeOf(id));
   }
 
-  /** Lists the members that have a Raft log. @throws (rejects) TROUPE_STORAGE_MISSING if there is none */
-  async voters(): Promise<readonly string[]> {
-    const voters = await this.#disk.volumesIn(this.raftPath);
-    if (voters.length > 0) return voters;
-    const message = `The store in ${this.path} has lost all its Raft logs in ${this.raftPath}. Check the mount, or restore the directory from a backup.`;
-    throw dhtError('TROUPE_STORAGE_MISSING', message, { path: this.raftPath });
+  /** Lists the members that have a Raft log. */
+  voters(): Promise<readonly string[]> {
+    return this.#disk.volumesIn(this.raftPath);
+  }
+
+  /** Lists the members that have a volume for their keys. */
+  members(): Promise<readonly string[]> {
+    return this.#disk.volumesIn(join(this.path, 'members'));
   }
 
   volumeOf(id: string): VolumeLocation {
@@ -212,8 +218,8 @@ export class StoreDirectory {
     await this.joins.delete(id);
   }
 
-  deleteVoter(id: string): Promise<void> {
-    return removeDurably(this.#disk, join(this.raftPath, id));
+  async deleteVoter(id: string): Promise<void> {
+    if (await this.#disk.exists(this.raftPath)) await removeDurably(this.#disk, join(this.raftPath, id));
   }
 
   async #mustBelongTo(self: string): Promise<void> {

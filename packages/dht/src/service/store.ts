@@ -3,13 +3,26 @@
 import { join } from 'node:path';
 import { optionInvalid, type System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { clientHost, mustBePlaceable, type RequestOptions, spawnReachable, startService } from '@troupe/service-kit';
-import { createRing } from '../index.ts';
+import {
+  type AddMemberOptions,
+  CHANGE_TIMEOUT,
+  checkRequestOptions,
+  clientHost,
+  type MemberChanges,
+  type MemberRole,
+  mustBeName,
+  mustBePlaceable,
+  type RequestOptions,
+  spawnReachable,
+  startService,
+} from '@troupe/service-kit';
+import { activeMembers, createRing, findMember } from '../index.ts';
 import { DhtDirectory, directoryKey, directoryName, groupName } from './actors.ts';
 import { connectionTo } from './connection.ts';
 import { Controller } from './controller.ts';
 import { DhtHandle } from './handle.ts';
 import { type Call, HandleCalls } from './handle-calls.ts';
+import { departureOf } from './member-list.ts';
 import { monitorStore } from './monitor.ts';
 import { type MemberOptions, type Merge, placedMember, type StartOptions, storeSettings } from './options.ts';
 import type { RebalanceProgress } from './rebalancer.ts';
@@ -59,7 +72,7 @@ export async function start<V = unknown>(system: System, options: StartOptions<V
     const connection = await connectionTo(system, name);
     lifetime.defer(() => connection.close());
     const store = new DhtStore(new HandleCalls(lifetime, connection), merge, controller);
-    monitorStore(lifetime, store, settings);
+    monitorStore(lifetime, store, settings, (timeout) => controller.health(timeout));
     return store;
   });
 }
@@ -68,7 +81,7 @@ export async function start<V = unknown>(system: System, options: StartOptions<V
  * The handle that `start` returns. It can also change the members. `close` waits for the system's operations in flight,
  * and then stops the members. In-memory data is lost.
  */
-export class DhtStore<V = unknown> extends DhtHandle<V> {
+export class DhtStore<V = unknown> extends DhtHandle<V> implements MemberChanges {
   readonly #calls: HandleCalls;
   readonly #controller: Controller;
 
@@ -101,12 +114,17 @@ export class DhtStore<V = unknown> extends DhtHandle<V> {
   }
 
   /**
-   * Hands a running member's keys to the others, then stops the member and deletes its files.
+   * Hands a running member's keys and vote to the others, then stops the member and deletes its files.
    *
    * @throws (rejects) TROUPE_DHT_NOT_MEMBER, TROUPE_DHT_UNAVAILABLE; TROUPE_DHT_INVALID for the last member
    */
   async leave(id: string, options: ChangeOptions = {}): Promise<RebalanceProgress> {
-    return await this.#change('leave', options, () => this.#controller.leave(id));
+    return await this.#change(
+      'leave',
+      options,
+      () => this.#controller.leave(id),
+      () => this.#controller.departed(id),
+    );
   }
 
   /**
@@ -115,7 +133,12 @@ export class DhtStore<V = unknown> extends DhtHandle<V> {
    * @throws (rejects) as `leave` does
    */
   async remove(id: string, options: ChangeOptions = {}): Promise<RebalanceProgress> {
-    return await this.#change('remove', options, () => this.#controller.remove(id));
+    return await this.#change(
+      'remove',
+      options,
+      () => this.#controller.remove(id),
+      () => this.#controller.departed(id),
+    );
   }
 
   /** Resolves when no member is joining, leaving or being refilled after a crash. Every member must be up or removed. */
@@ -124,6 +147,52 @@ export class DhtStore<V = unknown> extends DhtHandle<V> {
       await this.#untilAllActive(call);
       await this.#controller.settled();
     });
+  }
+
+  /** Returns the members. A `'learner'` is still receiving its keys, and a `'voter'` counts for the quorums of its keys. */
+  async listMembers(options: RequestOptions = {}): Promise<Map<string, MemberRole>> {
+    const { ring } = await this.status(options);
+    const owners = ring.members.filter(({ id }) => !ring.lost.includes(id));
+    return new Map(activeMembers(ring).map(({ id }) => [id, findMember(owners, id) ? 'voter' : 'learner']));
+  }
+
+  /**
+   * Resolves when the store has this member, and the member has its keys. On threads, it calls `join` if needed. In a
+   * cluster, it waits for the process to start the store. The default timeout is a minute.
+   *
+   * @throws (rejects) as `join` does, and TROUPE_DHT_ABANDONED
+   */
+  async addMember(member: string, options: AddMemberOptions = {}): Promise<void> {
+    mustBeName('member', member);
+    checkRequestOptions('store.addMember', options, ['node']);
+    const { node = member, timeout = CHANGE_TIMEOUT, ...limits } = options;
+    await this.#calls.limited('store.addMember', { ...limits, timeout }, async (call) => {
+      call.mayHaveEffect = true;
+      const isListed = findMember(activeMembers(this.ring), member) !== undefined;
+      if (!isListed && this.#calls.connection.description.isOnThreads) await this.join({ id: member, node });
+      while (!call.isAbandoned()) {
+        const status = (await this.status()).members.get(member);
+        if (!(status instanceof Error) && status?.role === 'active' && !status.isOutdated) return;
+        await this.#calls.lifetime.host.sleep(MEMBER_POLL_DELAY);
+      }
+      this.#calls.mustBeOpen();
+    });
+  }
+
+  /**
+   * Calls `leave` for a member that answers, and `remove` for one that does not. The default timeout is a minute.
+   *
+   * @throws (rejects) as `leave` does; TROUPE_DHT_UNAVAILABLE if some keys would be left without a running replica
+   */
+  async removeMember(member: string, options: RequestOptions = {}): Promise<void> {
+    mustBeName('member', member);
+    const status = await this.status(options);
+    await this[departureOf(status, member)](member, { ...options, timeout: options.timeout ?? CHANGE_TIMEOUT });
+  }
+
+  /** The same as `addMember`, because a member that starts without its files is refilled by the others. */
+  replaceMember(member: string, options?: AddMemberOptions): Promise<void> {
+    return this.addMember(member, options);
   }
 
   /** A member that has just restarted asks for a new ring only after a moment. */
@@ -187,3 +256,4 @@ export class DhtStore<V = unknown> extends DhtHandle<V> {
 
 /** In milliseconds. */
 const POLL_DELAY = 20;
+const MEMBER_POLL_DELAY = 200;

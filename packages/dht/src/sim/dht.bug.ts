@@ -19,6 +19,7 @@ const MESSAGES_ONLY = { openTable: undefined };
 export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
   bug('dht-1', 'tombstones are purged although one member has not acknowledged them', {
     isPurgePhaseComplete: (waiting) => waiting.length <= 1,
+    hasMissedPurge: () => false,
   }),
   bug('dht-2', 'a late hint overwrites newer data', { applyHint: (_, hint) => hint }),
   bug('dht-3', 'hints are dropped when the ring changes', { dropsPartition: () => true }),

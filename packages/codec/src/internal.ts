@@ -1,0 +1,1 @@
+export { endOfPlainValue } from './plain-message-pack.ts';

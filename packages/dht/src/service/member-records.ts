@@ -1,0 +1,113 @@
+/**
+ * Keeps the record of the group in the volumes of this process's members, so that an older copy or another store's volume
+ * is rejected. A store's origin is that of its first Raft group. The members keep it when a recovery replaces that group.
+ */
+import { join } from 'node:path';
+import type { NodeId } from '@troupe/protocol';
+import { type ClientHost, listMember, type StoreLocation, writeDurably } from '@troupe/service-kit';
+import { askPresences, RecordKeeper, readOrigin } from '@troupe/service-kit/internal';
+import { controlName, groupName } from './actors.ts';
+import { REFILL_ADVICE } from './errors.ts';
+import type { StoreSettings } from './options.ts';
+import type { StoreDirectory } from './store-directory.ts';
+
+export class MemberRecords {
+  readonly #keeper: RecordKeeper;
+  readonly #host: ClientHost;
+  readonly #settings: StoreSettings;
+  readonly #files: StoreDirectory | undefined;
+  readonly #checked: NodeId[] = [];
+  /** Answers the other processes, and shows the member in `troupe cluster status`. */
+  #listing: AsyncDisposable | undefined;
+
+  constructor(host: ClientHost, settings: StoreSettings, files: StoreDirectory | undefined) {
+    this.#host = host;
+    this.#settings = settings;
+    this.#files = files;
+    this.#keeper = new RecordKeeper(host, {
+      ...groupName(settings.name),
+      placement: { members: this.#checked, isClustered: settings.process !== undefined },
+      locate: (self) => this.#locate(self),
+      errors: { foreign: 'TROUPE_DHT_FOREIGN_DIRECTORY', lostAdvice: REFILL_ADVICE },
+    });
+  }
+
+  /**
+   * Compares the volumes of the members that are about to start with the group.
+   *
+   * @throws (rejects) TROUPE_GROUP_STORE_OUTDATED, TROUPE_DHT_FOREIGN_DIRECTORY
+   */
+  async check(ids: readonly string[]): Promise<void> {
+    const { name, process } = this.#settings;
+    const keeper = this.#files && this.#keeper;
+    if (process !== undefined)
+      this.#listing = await listMember(this.#host, groupName(name), process.self as NodeId, keeper);
+    this.#checked.push(...(ids as readonly NodeId[]));
+    await keeper?.check(this.#checked);
+    for (const id of this.#checked) keeper?.mustMatch(id);
+  }
+
+  /** In a cluster, returns the origin in a member's volume, or else the one that the voters report. */
+  async originOf(self: NodeId): Promise<string | undefined> {
+    const { name } = this.#settings;
+    const location = this.#locate(self);
+    if (location === null) return undefined;
+    const stored = await readOrigin(location, this.#host.disk);
+    if (stored !== undefined) return stored;
+    const all = await askPresences(this.#host);
+    const voters = all.filter(({ group, phase }) => group === controlName(name) && phase === 'running');
+    const members = all.filter(({ protocol, group }) => protocol === 'dht' && group === name);
+    const known = members.find((each) => each.record?.origin && voters.some((voter) => voter.self === each.self));
+    return known?.record?.origin ?? voters[0]?.origin;
+  }
+
+  /** Begins to stamp the volume of a member that has loaded it. */
+  async started(
+    self: NodeId,
+    origin: string | undefined,
+    member: Parameters<RecordKeeper['started']>[1],
+  ): Promise<void> {
+    const { disk, log } = this.#host;
+    const location = this.#locate(self);
+    if (location === null) return;
+    try {
+      if ((await readOrigin(location, disk)) === undefined) {
+        // The origin comes last, because a volume with an origin and no record counts as an older copy.
+        await this.#keeper.created(self);
+        if (origin !== undefined) await writeDurably(disk, join(location.path, 'origin'), origin);
+      }
+    } catch (err) {
+      // A member with a full disk still serves reads.
+      return log.warn({ member: self, err }, 'cannot write the record of a group');
+    }
+    await this.#keeper.started(self, member);
+  }
+
+  async stopped(self: NodeId): Promise<void> {
+    await this.#keeper.stopped(self);
+    // The listing may be answering the report that stops this member, so it stays.
+    if (this.#keeper.rejectionOf(self) === undefined) await this.#listing?.[Symbol.asyncDispose]();
+  }
+
+  /** Call it before the members stop. */
+  async close(): Promise<void> {
+    await this.#keeper.close();
+    await this.#listing?.[Symbol.asyncDispose]();
+  }
+
+  /** The members that were stopped because of their volumes. */
+  get rejected(): Map<string, Error> {
+    return new Map(
+      this.#checked.flatMap((id) => {
+        const error = this.#keeper.rejectionOf(id);
+        return error === undefined ? [] : [[id, error]];
+      }),
+    );
+  }
+
+  #locate(self: NodeId): StoreLocation | null {
+    return this.#files === undefined
+      ? null
+      : { path: this.#files.volumeOf(self).path, cluster: this.#settings.name, self };
+  }
+}

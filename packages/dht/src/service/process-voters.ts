@@ -1,0 +1,95 @@
+/**
+ * Keeps the voters of a store across processes among its members. The group has as many voters as `processes` lists, up to
+ * five. Further members only fill vacancies, so a process that comes and goes never weakens the majority.
+ */
+import { clusterSupports } from '@troupe/actors/internal';
+import type { NodeId } from '@troupe/protocol';
+import { CHANGE_TIMEOUT, type ClientHost, findMembers } from '@troupe/service-kit';
+import { activeMembers, findMember, type Ring } from '../index.ts';
+import { type ControlHandle, groupName } from './actors.ts';
+import { VOTERS_MAX } from './control-group.ts';
+import { dhtError } from './errors.ts';
+import type { StoreSettings } from './options.ts';
+import type { StoreDirectory } from './store-directory.ts';
+
+const ADDING = { timeout: CHANGE_TIMEOUT } as const;
+const REMOVING = { timeout: 10_000 } as const;
+
+export class ProcessVoters {
+  /** Whether this process is becoming a voter. */
+  isJoining = false;
+  /** The number of voters that the group lacked when it was last reconciled. */
+  vacancies = 0;
+  readonly #host: ClientHost;
+  readonly #settings: StoreSettings;
+  readonly #directory: StoreDirectory | undefined;
+  readonly #raft: ControlHandle;
+  readonly #self: NodeId;
+
+  constructor(host: ClientHost, settings: StoreSettings, directory: StoreDirectory | undefined, raft: ControlHandle) {
+    this.#host = host;
+    this.#settings = settings;
+    this.#directory = directory;
+    this.#raft = raft;
+    this.#self = host.process as NodeId;
+  }
+
+  /**
+   * Adds or stops this process's voter, and removes the voters that have left the ring. Calls must not overlap.
+   *
+   * @returns whether nothing was left to do
+   */
+  async reconcile(ring: Ring): Promise<boolean> {
+    const self = this.#self;
+    const group = this.#raft.memberGroup;
+    const roles = await group.list({});
+    const hasLog = (await this.#raft.roster.running(self)) !== undefined;
+    // A voter that has lost its log has forgotten its votes, so it must join as a new one.
+    if (roles.has(self) !== hasLog) {
+      this.isJoining = !hasLog;
+      await this.#remove(self);
+      roles.delete(self);
+    }
+    const members = (ring.next ?? ring.members).map(({ id }) => id);
+    const others = members.filter((id) => roles.get(id) !== 'voter');
+    const wanted = Math.min(VOTERS_MAX, this.#settings.firstRing.members.length, members.length);
+    this.vacancies = Math.max(0, wanted - (members.length - others.length));
+    const running = await findMembers(this.#host, groupName(this.#settings.name));
+    const successors = this.#ranked(others.filter((id) => running.has(id))).slice(0, this.vacancies);
+    this.isJoining = successors.includes(self);
+    const departed = [...roles.keys()].filter((id) => findMember(activeMembers(ring), id) === undefined);
+    const voting = await findMembers(this.#host, { protocol: 'raft', group: group.name });
+    // A voter that still runs helps the majority until its successor votes.
+    for (const id of departed) if (successors.length === 0 || !voting.has(id as NodeId)) await this.#remove(id);
+    if (this.isJoining) {
+      await group.add(self, ADDING);
+      this.isJoining = false;
+      this.vacancies--;
+    } else if (roles.get(self) === 'learner') await this.#remove(self);
+    return this.vacancies === 0 && departed.length === 0;
+  }
+
+  async has(id: string): Promise<boolean> {
+    return (await this.#raft.memberGroup.list({})).has(id);
+  }
+
+  /** @throws (rejects) TROUPE_DHT_INVALID if the only voter would leave, and no member may take its vote */
+  async mustHaveSuccessor(ring: Ring, id: string): Promise<void> {
+    const others = (ring.next ?? ring.members).flatMap((member) => (member.id === id ? [] : [member.id]));
+    if (others.length === 0 || this.#ranked(others).length > 0) return;
+    if ((await this.#raft.memberGroup.list({})).keys().some((voter) => voter !== id)) return;
+    const message = `Member '${id}' is the store's only voter, and cannot pass on its vote while the cluster has processes of Troupe 0.2. Finish the upgrade first.`;
+    throw dhtError('TROUPE_DHT_INVALID', message, { id });
+  }
+
+  /** Listed processes come first. A process of release 0.2 votes only if it is listed. */
+  #ranked(ids: readonly NodeId[]): NodeId[] {
+    const listed = ids.filter((id) => findMember(this.#settings.firstRing.members, id) !== undefined);
+    return clusterSupports(this.#host.owner, '0.3') ? [...new Set([...listed, ...ids])] : listed;
+  }
+
+  async #remove(id: string): Promise<void> {
+    await this.#raft.memberGroup.remove(id, REMOVING);
+    if (id === this.#self) await this.#directory?.deleteVoter(id);
+  }
+}
