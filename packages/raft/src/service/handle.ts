@@ -37,6 +37,7 @@ import { backupSource } from './client/backup-source.ts';
 import { follow } from './client/follow-query.ts';
 import type { RaftEvent } from './client/listener.ts';
 import { Members } from './client/members.ts';
+import { nodeChangesIn } from './client/membership-checks.ts';
 import type { RaftProposer, RaftReader } from './client/raft-group.ts';
 import { clientErrors } from './client/rejections.ts';
 import { RaftMemberGroup } from './member-group.ts';
@@ -241,7 +242,10 @@ export class RaftHandle<Command, Query, Result, Answer>
     checkRequestOptions('handle.changeMembership', options, ['force']);
     // null, 0 and 1 are unambiguous, whereas 'false' would force the change.
     if (options.force && (options.force as unknown) !== 1) mustBeBoolean('force', options.force);
-    return await this.membership.change(change, options, false);
+    const configuration = await this.membership.change(change, options, false);
+    for (const { kind, node } of nodeChangesIn(change))
+      await this.roster.record.setIntent(node, kind === 'remove' ? 'removed' : 'member');
+    return configuration;
   }
 
   /**
@@ -316,7 +320,9 @@ export class RaftHandle<Command, Query, Result, Answer>
    */
   async remove(member: string, options: RequestOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.remove', options);
-    return await this.membership.remove(nodeId(member), options);
+    const configuration = await this.membership.remove(nodeId(member), options);
+    await this.roster.record.setIntent(nodeId(member), 'removed');
+    return configuration;
   }
 
   /**

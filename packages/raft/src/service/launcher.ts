@@ -1,7 +1,7 @@
 /** Creates the stores of members and spawns their actors. Only a handle that knows the group's storage has a launcher. */
 import { join } from 'node:path';
 import { memberName, type OwnedRef, optionInvalid, type Ref } from '@troupe/actors';
-import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
+import { isTroupeError, type NodeId, type Ticks, type TroupeError } from '@troupe/protocol';
 import { restoredSnapshot } from '@troupe/replication';
 import {
   type ClientHost,
@@ -19,13 +19,15 @@ import {
   writeDurably,
   writeOrigin,
 } from '@troupe/service-kit';
-import { warnOfUnusedStores } from '@troupe/service-kit/internal';
+import { outdatedStore, type RecordKeeper, warnOfUnusedStores } from '@troupe/service-kit/internal';
+import type { Volume } from '@troupe/storage';
 import { type LogPosition, RAFT_DEFAULTS } from '../index.ts';
 import { createStores, firstRecords, makeJoining } from './bootstrap.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { isLost, volumes } from './store/locations.ts';
 import { isUnused, memberStore, RaftStore } from './store/raft-store.ts';
 import { beginReplacement, finishReplacement, isBeingReplaced } from './store/replaced-stores.ts';
+import { leadersAhead, remoteStatuses } from './store-age.ts';
 
 export const groupName = (group: string): GroupName => ({ protocol: 'raft', group });
 
@@ -53,6 +55,8 @@ export class Launcher {
   private readonly thriftyTicks: Ticks;
   /** The members whose join this handle has begun and not finished. */
   private readonly joining = new Set<NodeId>();
+  /** The members whose log lacks entries that they had stored. */
+  private readonly shortened = new Map<NodeId, TroupeError>();
 
   private constructor({ host, name }: Lifetime, plan: LaunchPlan, prepared: PreparedGroup) {
     const { machine, placement, storage } = plan;
@@ -81,6 +85,9 @@ export class Launcher {
       volumes,
       openVolume: machine.settings.openVolume,
       restore,
+      record: {
+        machine: { version: machine.version, isAccepted: plan.acceptMachine, code: 'TROUPE_RAFT_OTHER_MACHINE' },
+      },
       async createStores(locations, origin, { disk }) {
         const snapshot = await restoredSnapshot(lifetime.host, machine.stateMachine, restore);
         const first = snapshot && { records: firstRecords(snapshot, placement.members), machine: machine.version };
@@ -88,6 +95,33 @@ export class Launcher {
       },
     });
     return new Launcher(lifetime, plan, lifetime.own(prepared));
+  }
+
+  get record(): RecordKeeper {
+    return this.prepared.record;
+  }
+
+  /** Whether the store of a member has been found to be an older copy. */
+  isOutdated(self: NodeId): boolean {
+    return this.shortened.has(self) || this.record.rejectionOf(self)?.code === 'TROUPE_GROUP_STORE_OUTDATED';
+  }
+
+  /** Returns why the store of a stopped member does not match the group. The member itself reports an unreadable store. */
+  async checkStore(self: NodeId): Promise<TroupeError | undefined> {
+    const { host, record } = this;
+    const location = this.inspectable(self);
+    const hasEvidence = this.isClustered || record.positionOf(self) > 0 || record.rejectionOf(self) !== undefined;
+    if (location === undefined || !hasEvidence) return undefined;
+    const log = await volumes
+      .on(host.disk)
+      .use(location, undefined, (volume) => ({ lastIndex: memberStore(volume).lastIndex, isBlank: isBlank(volume) }))
+      .catch((error: unknown) => (isTroupeError(error, 'TROUPE_STORAGE_LOCKED') ? Promise.reject(error) : undefined));
+    if (log === undefined || (log.isBlank && !(await host.disk.exists(join(location.path, JOINING.name)))))
+      return undefined;
+    const statuses = this.isClustered ? await remoteStatuses(host, groupName(this.name)) : [];
+    const witnesses = log.lastIndex < record.positionOf(self) ? [self] : leadersAhead(statuses, self, log.lastIndex);
+    if (witnesses.length > 0) this.shortened.set(self, outdatedStore(volumes.errors, location, witnesses));
+    return record.rejectionOf(self) ?? this.shortened.get(self);
   }
 
   /** Returns the node for a joining member that specifies none. */
@@ -115,17 +149,22 @@ export class Launcher {
   async reasonToJoin(self: NodeId): Promise<'lost' | 'interrupted' | undefined> {
     const location = this.inspectable(self);
     if (location === undefined) return undefined;
-    // A join that was killed before it wrote its marker leaves an unused store that knows no founders.
+    if (this.isOutdated(self)) return 'lost';
     const isEmpty = await volumes
       .on(this.host.disk)
-      .use(
-        location,
-        undefined,
-        (volume) => isUnused(volume) && new RaftStore(memberStore(volume)).everMembers === undefined,
-      )
+      .use(location, undefined, isBlank)
       .catch((error: unknown) => (isLost(error) ? 'lost' : Promise.reject(error)));
     if (isEmpty !== 'lost' && (await this.isJoining(self, false))) return 'interrupted';
     return isEmpty === false ? undefined : 'lost';
+  }
+
+  /** Whether a stopped voter has lost its data. @throws (rejects) TROUPE_RAFT_FOREIGN_STORE */
+  async hasLostData(self: NodeId): Promise<boolean> {
+    if (this.plan.storage === 'memory') return true;
+    await this.record.check([self]);
+    const fault = await this.checkStore(self);
+    if (fault !== undefined && !this.isOutdated(self)) throw fault;
+    return (await this.reasonToJoin(self)) === 'lost';
   }
 
   /** Moves the store of a former member out of the way. It is never deleted. */
@@ -150,6 +189,8 @@ export class Launcher {
       const origin = await this.prepared.originForJoin();
       if (origin !== undefined) await writeOrigin(location, origin, disk);
     }
+    await this.record.created(self);
+    this.shortened.delete(self);
     await this.prepared.joined(self);
     this.joining.add(self);
     const marker = this.markerOf(self);
@@ -158,6 +199,7 @@ export class Launcher {
 
   /** Whether a join has created this member and has not finished. Without a store, that ends when the member stops. */
   async isJoining(self: NodeId, isRunning: boolean): Promise<boolean> {
+    if (this.isOutdated(self)) return false;
     const marker = this.markerOf(self);
     return marker === undefined ? isRunning && this.joining.has(self) : await this.host.disk.exists(marker);
   }
@@ -256,6 +298,11 @@ export async function interruptedReplacements(
   for (const self of placement.local.keys())
     if (await isBeingReplaced(disk, locationOf(disk.resolve(storage.directory), name, self))) members.push(self);
   return members;
+}
+
+/** A join that was killed before it wrote its marker leaves an unused store that knows no founders. */
+function isBlank(volume: Volume): boolean {
+  return isUnused(volume) && new RaftStore(memberStore(volume)).everMembers === undefined;
 }
 
 function readEverMembers({ disk }: ClientHost, location: StoreLocation): Promise<readonly NodeId[] | undefined> {

@@ -7,6 +7,8 @@ import type { Launcher } from './launcher.ts';
 import type { Membership } from './membership.ts';
 import type { Roster } from './roster.ts';
 
+const STATUS_MILLISECONDS = 1_000;
+
 export class RaftMemberGroup implements MemberGroup {
   readonly name: string;
   readonly #lifetime: Lifetime;
@@ -23,8 +25,7 @@ export class RaftMemberGroup implements MemberGroup {
   }
 
   get spansProcesses(): boolean {
-    const { launcher, members } = this.#roster;
-    return launcher?.isClustered ?? members.ids.some((id) => this.#lifetime.host.isRemote(members.ref(id)));
+    return this.#roster.spansProcesses;
   }
 
   canStart(member: string, node: string | undefined): boolean {
@@ -41,16 +42,22 @@ export class RaftMemberGroup implements MemberGroup {
     return new Map(membersOf(configuration).map((id) => [id, roleOf(configuration, id)]));
   }
 
+  async isRunning(member: string): Promise<boolean> {
+    return (await this.#roster.members.ask(nodeId(member), { kind: 'status' }, STATUS_MILLISECONDS)).kind === 'replied';
+  }
+
   add(member: string, options: AddMemberOptions): Promise<void> {
     const adding = this.#adding.then(() => this.#add(nodeId(member), options));
     this.#adding = adding.catch(() => {});
     return adding;
   }
 
-  async remove(member: string, options: RequestOptions): Promise<boolean> {
+  async remove(member: string, options: RequestOptions, returns = false): Promise<boolean> {
+    const { record } = this.#roster;
     const id = nodeId(member);
     let wasMember = false;
     for (const left = this.#timeLeft(options); membersOf(await this.#configuration(id, left())).includes(id); ) {
+      if (returns && !wasMember) await record.setIntent(id, 'expected');
       wasMember = true;
       await this.#membership.remove(id, left()).catch((error: unknown) => {
         // The configuration shows the outcome, also that of a concurrent removal.
@@ -60,8 +67,10 @@ export class RaftMemberGroup implements MemberGroup {
         return this.#mustBeGoneOrRetryable(id, error, left());
       });
     }
+    // This also abandons an unfinished replacement.
+    const wasIntended = !returns && (await record.setIntent(id, 'removed', wasMember ? undefined : ['expected']));
     await this.#roster.stop(id);
-    return wasMember;
+    return wasMember || wasIntended;
   }
 
   async #mustBeGoneOrRetryable(id: NodeId, error: unknown, options: RequestOptions): Promise<void> {
@@ -73,6 +82,7 @@ export class RaftMemberGroup implements MemberGroup {
     const launcher = this.#roster.launcher as Launcher;
     const left = this.#timeLeft(options);
     const isRunning = (await this.#roster.running(id)) !== undefined;
+    const node = given ?? launcher.placedNodeOf(id);
     // An interrupted join keeps its store. It may already be a voter that the majority needs.
     if (!(await launcher.isJoining(id, isRunning))) {
       const configuration = await this.#configuration(id, left());
@@ -82,11 +92,14 @@ export class RaftMemberGroup implements MemberGroup {
           left(),
           true,
         ));
-      if (configuration.voters.includes(id) && !configuration.witnesses.includes(id)) return;
-      await this.remove(id, left());
+      const isVoter = configuration.voters.includes(id) && !configuration.witnesses.includes(id);
+      if (isVoter && isRunning) return;
+      await launcher.record.mustAdmit();
+      if (isVoter && !(await launcher.hasLostData(id))) return await this.#roster.startLater(id, node);
+      await this.remove(id, left(), true);
       await launcher.moveStoreAway(id);
     }
-    await this.#membership.join(id, { ...left(), node: given ?? launcher.placedNodeOf(id) });
+    await this.#membership.join(id, { ...left(), node });
   }
 
   async #configuration(id: NodeId, options: RequestOptions): Promise<Configuration> {

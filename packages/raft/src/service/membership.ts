@@ -96,12 +96,14 @@ export class Membership {
           `Cannot join ${id}: it is already running. Use handle.changeMembership to change its role.`,
           { node: id },
         );
+      await launcher.record.mustAdmit();
       const systemNode = node ?? launcher.nodeOf(id);
       const added = await (isResumed
         ? this.resume(id, running ?? systemNode, as, its)
         : this.add(id, systemNode, as, its));
       const isPromoted = as === 'voter' && added.learners.includes(id);
       const joined = isPromoted ? await this.changeNode({ kind: 'add-voter', node: id }, its).catch(unfinished) : added;
+      if (launcher.record.intentOf(id) !== undefined) await launcher.record.setIntent(id, 'member');
       await launcher.finishJoin(id);
       return joined;
     } finally {
@@ -132,7 +134,7 @@ export class Membership {
     as: JoinRole,
     options: RequestOptions,
   ): Promise<Configuration> {
-    if (typeof where === 'string') await this.roster.start(id, where);
+    if (typeof where === 'string') await this.roster.startLater(id, where);
     else if (this.members.find(id) !== where) this.roster.adopt(id, where);
     const { configuration } = await confirmedStatus(this.members, id, options).catch(unfinished);
     if (!membersOf(configuration).includes(id)) return await this.admit(id, as, options).catch(unfinished);

@@ -11,14 +11,16 @@ import {
   type StorageOption,
   watchStoreSize,
 } from '@troupe/service-kit';
+import { membersBehind } from '@troupe/service-kit/internal';
 import { membersOf, type RaftStatus } from '../index.ts';
+import type { Members } from './client/members.ts';
 import type { RaftHandle } from './handle.ts';
 
 type Statuses = ReadonlyMap<NodeId, RaftStatus | Error>;
 
 export function monitorGroup(
   lifetime: Lifetime,
-  handle: Pick<RaftHandle<never, never, unknown, unknown>, 'status' | 'watch' | 'checks'>,
+  handle: Pick<RaftHandle<never, never, unknown, unknown>, 'status' | 'watch' | 'checks' | 'roster'>,
   isClustered: boolean,
   storage: StorageOption,
   atStart: readonly RaftStatus[],
@@ -31,14 +33,64 @@ export function monitorGroup(
   );
   handle.checks.monitor();
   watchStoreSize(lifetime, 'raft', storage);
+  const { host } = lifetime;
+  let earlierGoal = Number.POSITIVE_INFINITY;
+  const inspect = async (timeout: number): Promise<GroupView> => {
+    const deadline = host.now() + timeout;
+    const statuses = await handle.status({ timeout });
+    const leader = leaderIn(statuses);
+    const left = deadline - host.now();
+    let behind = new Set<NodeId>();
+    if (leader !== undefined) {
+      // A new leader does not know yet how much of its log is committed.
+      const committed = leader.commitTerm === leader.term ? leader.commitIndex : leader.lastLogIndex;
+      // If an unresponsive member has used up the time, the others cannot be asked again.
+      const goal = left < timeout / 4 ? Math.min(committed, earlierGoal) : committed;
+      earlierGoal = committed;
+      behind = await followersBehind(lifetime, handle.roster.members, answersIn(statuses), leader, goal, left);
+    }
+    return { isClustered, mustSurviveLoss: true, ...viewOf(statuses, behind, isCatchingUp) };
+  };
   addCheck(lifetime, 'raft', async ({ timeout }) =>
-    groupFindings(lifetime, 'raft', { isClustered, ...viewOf(await handle.status({ timeout }), isCatchingUp) }),
+    groupFindings(lifetime, 'raft', await handle.roster.record.complete(inspect(timeout), timeout)),
   );
 }
 
-function viewOf(statuses: Statuses, isCatchingUp: ReturnType<typeof catchesUp>): Omit<GroupView, 'isClustered'> {
-  const answers = [...statuses.values()].filter((status): status is RaftStatus => !(status instanceof Error));
-  const [leader] = answers.filter(({ role }) => role === 'leader').sort((a, b) => b.term - a.term);
+const answersIn = (statuses: Statuses): RaftStatus[] =>
+  [...statuses.values()].filter((status): status is RaftStatus => !(status instanceof Error));
+
+const leaderIn = (statuses: Statuses): RaftStatus | undefined =>
+  answersIn(statuses)
+    .filter(({ role }) => role === 'leader')
+    .sort((a, b) => b.term - a.term)[0];
+
+/** Returns the followers that do not store and acknowledge the log up to `goal` in time. */
+function followersBehind(
+  { host }: Lifetime,
+  members: Members,
+  answers: readonly RaftStatus[],
+  leader: RaftStatus,
+  goal: number,
+  timeout: number,
+): Promise<Set<NodeId>> {
+  const hasReached = (own: RaftStatus, { progress }: RaftStatus): boolean =>
+    own.leader !== null &&
+    !own.isRestoring &&
+    Math.min(own.durableIndex, progress.find(({ node }) => node === own.self)?.matchIndex ?? goal) >= goal;
+  const followers = answers.filter((each) => each !== leader && membersOf(leader.configuration).includes(each.self));
+  const trailing = followers.filter((each) => !hasReached(each, leader)).map(({ self }) => self);
+  return membersBehind(host, trailing, timeout, async (id, left) =>
+    hasReached(...(await Promise.all([members.statusOf(id, left), members.statusOf(leader.self, left)]))),
+  );
+}
+
+function viewOf(
+  statuses: Statuses,
+  behind: ReadonlySet<NodeId>,
+  isCatchingUp: ReturnType<typeof catchesUp>,
+): Omit<GroupView, 'isClustered'> {
+  const answers = answersIn(statuses);
+  const leader = leaderIn(statuses);
   const latest = leader ?? answers.toSorted((a, b) => b.term - a.term || b.commitIndex - a.commitIndex)[0];
   const problemOf = (id: NodeId): string | undefined => {
     const status = statuses.get(id) ?? new Error('It has not been found.');
@@ -58,7 +110,8 @@ function viewOf(statuses: Statuses, isCatchingUp: ReturnType<typeof catchesUp>):
       return { ...member, lag: Math.max(0, leader.commitIndex - matchIndex) };
     }
     const lag = Math.max(0, leader.commitIndex - status.lastApplied);
-    return { ...member, lag, isCatchingUp: isCatchingUp(id, status.leader !== null && !status.isRestoring, lag) };
+    const isBehind = behind.has(id);
+    return { ...member, lag, isBehind, isCatchingUp: isCatchingUp(id, !isBehind && !status.isRestoring, lag) };
   });
   // A quiescent group replaces a lost leader with the next request, so it is not without one.
   const sleeping = answers.every(({ isQuiescent }) => isQuiescent) ? latest?.leader : undefined;

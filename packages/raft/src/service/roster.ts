@@ -3,10 +3,17 @@ import { memberName, type OwnedRef } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { GroupEvents, ProposerOptions } from '@troupe/replication';
 import { type Cancel, type ClientHost, type Lifetime, watchMembers } from '@troupe/service-kit';
+import { RecordKeeper } from '@troupe/service-kit/internal';
 import type { LogPosition } from '../index.ts';
 import type { RaftEvent } from './client/listener.ts';
 import type { MemberRef, Members } from './client/members.ts';
 import { groupName, type Launcher } from './launcher.ts';
+import { volumes } from './store/locations.ts';
+import { positionOf } from './store-age.ts';
+
+/** How long a member may take to load its store. @units milliseconds */
+export const LOAD_MILLISECONDS = 60_000;
+const POSITION_MILLISECONDS = 2_000;
 
 /** Everything that a handle is created with. */
 export interface HandleParts extends ProposerOptions {
@@ -28,6 +35,8 @@ export class Roster {
   private listed: ReadonlyMap<NodeId, MemberRef> = new Map();
   /** Called after this handle has started a member. */
   readonly startListeners = new Set<(id: NodeId, node: string) => void>();
+  /** Called after a member has been stopped, because its store does not match the group. */
+  onRejected: ((id: NodeId) => void) | undefined;
   private readonly subscriptions: readonly Cancel[];
 
   constructor(parts: HandleParts, members: Members) {
@@ -45,6 +54,10 @@ export class Roster {
       host.onNodeUp(resubscribe),
       watchMembers<MemberRef>(host, groupName(name), (found) => {
         this.listed = found;
+        // Another handle has replaced the member, and keeps its record now.
+        for (const [id, ref] of found)
+          if (!host.isRemote(ref) && this.owned.has(id) && this.owned.get(id) !== (ref as unknown))
+            void this.record.stopped(id);
         const remote = [...found].filter(([, ref]) => host.isRemote(ref));
         for (const [id, ref] of remote) members.add(id, ref);
         resubscribe();
@@ -60,10 +73,44 @@ export class Roster {
     return this.parts.launcher;
   }
 
+  /** Whether each member runs in a process of its own. */
+  get spansProcesses(): boolean {
+    return this.launcher?.isClustered ?? this.members.ids.some((id) => this.host.isRemote(this.members.ref(id)));
+  }
+
+  /** The record of the group. A handle without a launcher has no store, and only consults the members' processes. */
+  get record(): RecordKeeper {
+    if (this.launcher !== undefined) return this.launcher.record;
+    const placement = { members: [], isClustered: this.spansProcesses };
+    const plan = { ...groupName(this.parts.lifetime.name), placement, locate: () => null, errors: volumes.errors };
+    return new RecordKeeper(this.host, plan);
+  }
+
+  /** Begins to keep the record of a member that this handle has started, and that has loaded its store. */
+  async keepRecord(id: NodeId): Promise<void> {
+    const ref = this.owned.get(id);
+    if (ref === undefined) return;
+    await this.record.started(id, {
+      position: async () => positionOf(await this.members.statusOf(id, POSITION_MILLISECONDS)),
+      stop: async () => {
+        await ref[Symbol.asyncDispose]();
+        this.onRejected?.(id);
+      },
+    });
+  }
+
+  /** Starts a member while the group runs. If it cannot load its store, the change that waits for it reports that. */
+  async startLater(id: NodeId, systemNode: string, joinedAfter?: LogPosition): Promise<void> {
+    await this.start(id, systemNode, joinedAfter);
+    void this.members.ask(id, { kind: 'status' }, LOAD_MILLISECONDS).then(async ({ kind }) => {
+      if (kind === 'replied') await this.keepRecord(id);
+    });
+  }
+
   /** Starts a new member with an empty store. */
   async startJoining(id: NodeId, systemNode: string, joinedAfter: LogPosition): Promise<void> {
     await (this.parts.launcher as Launcher).makeStore(id, joinedAfter);
-    await this.start(id, systemNode, joinedAfter);
+    await this.startLater(id, systemNode, joinedAfter);
   }
 
   async start(id: NodeId, systemNode: string, joinedAfter?: LogPosition): Promise<void> {
@@ -122,6 +169,7 @@ export class Roster {
     // A lost member may never have run in this system.
     const ref = (this.members.find(id) ?? (await this.running(id))) as OwnedRef<unknown> | undefined;
     this.owned.delete(id);
+    await this.launcher?.record.stopped(id);
     // A member in another process stops when that process closes its handle.
     if (ref !== undefined && !this.host.isRemote(ref)) await ref[Symbol.asyncDispose]();
     // Forget it only now. Earlier, a follower could still name it as leader, and `discover` would adopt it again.
@@ -130,6 +178,7 @@ export class Roster {
 
   /** Forgets a member that another handle has stopped. */
   forget(id: NodeId): void {
+    void this.launcher?.record.stopped(id);
     this.owned.delete(id);
     this.members.delete(id);
   }
@@ -140,6 +189,7 @@ export class Roster {
     const { host, launcher } = this;
     // They are the owner's children, and have stopped with it.
     if (host.isEnded) return;
+    await launcher?.record.close();
     // Let lagging followers receive and write the last entries, so that any one store is enough for `recover`.
     const lag = launcher?.thriftyMilliseconds ?? 0;
     if (this.owned.size > 0 && lag > 0) await host.sleep(2 * lag).catch(() => {});

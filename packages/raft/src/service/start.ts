@@ -28,9 +28,9 @@ import { type RaftEvent, RaftListener } from './client/listener.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { RaftHandle } from './handle.ts';
 import { groupName, interruptedReplacements, Launcher, withJoinedMember } from './launcher.ts';
-import { warnIfOutdated, warnOfUnknownNames } from './member-list.ts';
+import { warnIfOutdated, warnOfOwnMember } from './member-list.ts';
 import { monitorGroup } from './monitor.ts';
-import type { Roster } from './roster.ts';
+import { LOAD_MILLISECONDS, type Roster } from './roster.ts';
 import { isLost } from './store/locations.ts';
 
 /** The options of `start`. */
@@ -53,8 +53,8 @@ export interface StartOptions<Command, Query, Result, Answer> extends PlacementO
   readonly acceptMachine?: boolean;
 }
 
-/** How long a member may take to load its store. @units milliseconds */
-const LOAD_MILLISECONDS = 60_000;
+/** The pause between two attempts to replace an outdated member. @units milliseconds */
+const REFILL_PAUSE = 5_000;
 
 /**
  * Starts a cluster and returns a handle to it. Closing the handle stops the members. A cluster in memory starts empty. A cluster
@@ -65,7 +65,7 @@ const LOAD_MILLISECONDS = 60_000;
  * `storage.join` adds a member that has no usable store to the running cluster.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_STORE_MISSING, TROUPE_RAFT_FOREIGN_STORE, TROUPE_RAFT_OTHER_MACHINE,
- * TROUPE_RAFT_STORE_DAMAGED, TROUPE_STORAGE_…, and the errors of `spawn`. With `processes`, also
+ * TROUPE_RAFT_STORE_DAMAGED, TROUPE_GROUP_STORE_OUTDATED, TROUPE_STORAGE_…, and the errors of `spawn`. With `processes`, also
  * TROUPE_GROUP_INCOMPLETE, TROUPE_GROUP_MISMATCH and TROUPE_CORE_STORAGE_LOST
  * @example
  * ```ts
@@ -95,18 +95,21 @@ export async function start<Command, Query, Result, Answer>(
       true,
     );
     const mayJoin = given !== 'memory' && given.join === true ? [...placement.local.keys()] : replaced;
+    await checkStores(launcher, placement, mayJoin);
     const joining = await joinersOf(launcher, placement, mayJoin);
     const [self] = placement.isClustered ? placement.local.keys() : [];
     const former = self && (await launcher.everMembers(self));
     const handle = await createHandle(lifetime, machine, launcher);
+    const refills = options.storage !== 'memory' && options.storage.join === true;
+    if (refills) handle.roster.onRejected = (id) => void refill(lifetime, launcher, handle.memberGroup, id);
     const statuses = await startLocalMembers(handle, new Map([...placement.local].filter(([id]) => !joining.has(id))));
     monitorGroup(lifetime, handle, placement.isClustered, storage, statuses);
+    await Promise.all(statuses.map((own) => handle.roster.keepRecord(own.self)));
+    if (!refills) for (const own of statuses) launcher.record.mustMatch(own.self);
     for (const [id, reason] of joining) await joinAtStart(lifetime, handle, id, reason);
     if (placement.isClustered) acceptInvitations(lifetime, handle.memberGroup);
-    if (!placement.isClustered && joining.size === 0) warnIfOutdated(lifetime, statuses);
-    else if (placement.isClustered)
-      for (const own of statuses)
-        await warnOfUnknownNames(lifetime, handle.roster.members, listed.members, own, former);
+    if (placement.isClustered) await warnOfOwnMember(lifetime, handle.roster, statuses[0], listed.members, former);
+    else if (joining.size === 0) warnIfOutdated(lifetime, statuses);
     return handle;
   });
 }
@@ -152,6 +155,36 @@ export async function createHandle<Command, Query, Result, Answer>(
   });
 }
 
+/** Rejects the stores that do not match the group, except for older copies that a majority of the others can replace. */
+async function checkStores(
+  launcher: Launcher,
+  { local, isClustered }: Placement,
+  mayJoin: readonly NodeId[],
+): Promise<void> {
+  let outdated = 0;
+  for (const id of local.keys()) {
+    const fault = await launcher.checkStore(id);
+    if (fault === undefined) continue;
+    outdated++;
+    const hasMajority = isClustered || 2 * outdated < local.size;
+    if (!(launcher.isOutdated(id) && mayJoin.includes(id) && hasMajority)) throw fault;
+  }
+}
+
+/** Replaces a member whose store has turned out to be an older copy after it started. It waits for a majority. */
+async function refill(lifetime: Lifetime, launcher: Launcher, group: MemberGroup, member: NodeId): Promise<void> {
+  const { host, name } = lifetime;
+  if (!launcher.isOutdated(member)) return;
+  while (!lifetime.isClosed && launcher.record.intentOf(member) !== 'removed') {
+    try {
+      return await group.add(member, { timeout: CHANGE_TIMEOUT });
+    } catch (err) {
+      if (!lifetime.isClosed) host.log.warn({ name, member, err }, 'an outdated member could not be replaced yet');
+      await host.sleep(REFILL_PAUSE).catch(() => {});
+    }
+  }
+}
+
 type JoinReason = NonNullable<Awaited<ReturnType<Launcher['reasonToJoin']>>>;
 
 /** Returns the candidates that must join. Unfinished joins come first, because they may be voters already. */
@@ -172,13 +205,19 @@ async function joinersOf(
 
 async function joinAtStart(
   { host, name }: Lifetime,
-  { memberGroup }: { readonly memberGroup: MemberGroup },
+  { memberGroup, roster: { record } }: { readonly memberGroup: MemberGroup; readonly roster: Roster },
   member: NodeId,
   reason: JoinReason,
 ): Promise<void> {
   const limit = { timeout: CHANGE_TIMEOUT };
+  await record.mustAdmit();
+  if (record.intentOf(member) === 'removed')
+    host.log.warn(
+      { name, member },
+      'a member that was removed joins its group again, because of storage.join or addMember',
+    );
   host.log.warn({ name, member }, 'a member has no usable store, and joins its group');
-  if (reason === 'lost') await memberGroup.remove(member, limit);
+  if (reason === 'lost') await memberGroup.remove(member, limit, true);
   await memberGroup.add(member, limit);
 }
 

@@ -87,7 +87,11 @@ export function listMember(
   self: NodeId,
   record?: RecordSource,
 ): Promise<AsyncDisposable> {
-  return announce(host, () => ({ ...name, self, members: [self], phase: 'running', origin: undefined }), record);
+  return announce(
+    host,
+    () => ({ ...name, self, members: [self], phase: 'running', origin: record?.report.origin }),
+    record,
+  );
 }
 
 /** Asks every process for its groups. Processes that do not answer in time are left out. */

@@ -11,7 +11,6 @@ import { GroupKnowledge } from './group-knowledge.ts';
 import { type GroupRecord, historyAfter, type Intent, NO_HISTORY, type RecordReport, stamped } from './group-record.ts';
 import type { GroupName } from './member-actors.ts';
 import type { Placement } from './placement.ts';
-import { watchPresences } from './presence.ts';
 import { foreignStore, type MachineClaim, otherMachine, outdatedStore, type RecordErrors } from './record-errors.ts';
 import { RecordFile } from './record-file.ts';
 import { RecordPeers } from './record-peers.ts';
@@ -141,9 +140,10 @@ export class RecordKeeper {
     const run = `${Math.floor(this.#host.wall()).toString(36)}-${this.#host.randomId().slice(0, 8)}`;
     this.#running.set(self, { ...member, run });
     this.#compare();
-    this.#watch();
     await this.#stamp(self, undefined);
-    await this.#share(SHARE_TIMEOUT);
+    const sharing = this.#share(SHARE_TIMEOUT);
+    this.#watch();
+    await sharing;
   }
 
   /** Ends the writes to the store of a member that is about to stop. */
@@ -178,7 +178,7 @@ export class RecordKeeper {
 
   /** Adds the intended members, the rejected stores and the machines that differ to a protocol's view of the group. */
   async complete(pending: GroupView | Promise<GroupView>, timeout: number): Promise<GroupView> {
-    const [view] = await Promise.all([pending, this.#exchange(timeout)]);
+    const [view] = await Promise.all([pending, this.#within(timeout, this.#exchange(timeout))]);
     const members = view.members.map((member) => ({
       ...member,
       problem: member.problem && (this.#rejections.get(member.id as NodeId)?.message ?? member.problem),
@@ -238,6 +238,8 @@ export class RecordKeeper {
 
   async #exchange(timeout: number, sendsReport = true): Promise<void> {
     if (!this.#plan.placement.isClustered || this.#host.isEnded) return;
+    // Only a process with a running member watches the others.
+    if (this.#running.size === 0) this.#peers.forgetProcesses();
     const before = new Map(this.#known.reports);
     const report = sendsReport ? this.report : undefined;
     this.#isShared = await this.#peers.exchange(report, timeout, (id, theirs) => this.#take(id, theirs));
@@ -332,14 +334,12 @@ export class RecordKeeper {
   }
 
   #watch(): void {
-    if (this.#subscriptions.length > 0 || this.#files.size === 0) return;
+    if (this.#subscriptions.length > 0 || this.#closing !== undefined) return;
     const host = this.#host;
     this.#subscriptions.push(host.beforeShutdown(async (phase) => phase === 'stopping' && (await this.close())));
     if (this.#plan.placement.isClustered)
-      this.#subscriptions.push(
-        watchPresences(host, (refs) => this.#peers.hasNew(refs) && this.#exchange(CHECK_TIMEOUT)),
-      );
-    this.#schedule();
+      this.#subscriptions.push(this.#peers.watch(() => void this.#exchange(CHECK_TIMEOUT)));
+    if (this.#files.size > 0) this.#schedule();
   }
 
   #schedule(): void {
@@ -365,8 +365,15 @@ export class RecordKeeper {
     return !this.#plan.placement.isClustered && this.#running.size < 2;
   }
 
-  async #close(): Promise<void> {
+  /** Waits for some work, until the timeout expires or the owner ends. */
+  async #within(timeout: number, work: Promise<void>): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
+    const cancels = [this.#host.after(timeout, resolve), this.#host.onEnd(resolve)];
+    await Promise.race([promise, work]);
+    for (const cancel of cancels) cancel();
+  }
+
+  async #close(): Promise<void> {
     const stampAll = async (): Promise<void> => {
       const members = [...this.#running.keys()].filter((self) => this.#files.has(self));
       if (members.length > 0 && !this.#isAlone) {
@@ -376,8 +383,7 @@ export class RecordKeeper {
       await Promise.all(members.map((self) => this.stopped(self)));
     };
     this.#cancelTimer?.();
-    this.#subscriptions.push(this.#host.after(CLOSE_TIMEOUT, resolve), this.#host.onEnd(resolve));
-    await Promise.race([promise, stampAll()]);
+    await this.#within(CLOSE_TIMEOUT, stampAll());
     this.#running.clear();
     for (const cancel of this.#subscriptions) cancel();
   }

@@ -1,9 +1,9 @@
 /** The reports of a group's other processes, which travel in the requests and replies of their presence actors. */
 import type { NodeId } from '@troupe/protocol';
-import type { ClientHost } from '../client-host.ts';
+import type { Cancel, ClientHost } from '../client-host.ts';
 import { isReport, type RecordReport } from './group-record.ts';
 import type { GroupName } from './member-actors.ts';
-import { askPresence, findPresences, type PresenceRef } from './presence.ts';
+import { askPresence, findPresences, type PresenceRef, watchPresences } from './presence.ts';
 
 /** Receives the report of a process, or undefined if its release keeps no record. */
 export type ReportListener = (process: NodeId, report: RecordReport | undefined) => void;
@@ -13,15 +13,25 @@ export class RecordPeers {
   readonly #name: GroupName;
   /** Whether each presence that has answered belongs to this group. */
   readonly #isPeer = new WeakMap<PresenceRef, boolean>();
+  #refs: readonly PresenceRef[] | undefined;
 
   constructor(host: ClientHost, name: GroupName) {
     this.#host = host;
     this.#name = name;
   }
 
-  /** Whether some of these presences have never answered. */
-  hasNew(refs: readonly PresenceRef[]): boolean {
-    return refs.some((ref) => this.#host.isRemote(ref) && !this.#isPeer.has(ref));
+  /** Makes the next exchange search the cluster. A search waits for processes that have crashed recently. */
+  forgetProcesses(): void {
+    this.#refs = undefined;
+  }
+
+  /** Keeps the list of processes current, and calls `onAppeared` when one starts or becomes reachable again. */
+  watch(onAppeared: () => void): Cancel {
+    return watchPresences(this.#host, (refs) => {
+      const before = this.#refs ?? [];
+      this.#refs = refs;
+      if (refs.some((ref) => !before.includes(ref) && this.#isPeer.get(ref) !== false)) onAppeared();
+    });
   }
 
   /** Sends a report to the group's processes and collects theirs. Returns whether all have answered. Never rejects. */
@@ -36,7 +46,8 @@ export class RecordPeers {
       if (isPeer && (isValid || answer.record === undefined)) listener(answer.self, answer.record);
       return true;
     };
-    const refs = await findPresences(this.#host).catch(() => []);
+    const refs = this.#refs ?? (await findPresences(this.#host).catch(() => []));
+    this.#refs ??= refs;
     return (await Promise.all(refs.filter((ref) => this.#isPeer.get(ref) !== false).map(ask))).every(Boolean);
   }
 }

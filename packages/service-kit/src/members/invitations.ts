@@ -3,6 +3,7 @@
  * that names the group and the member. A process that finds its invitation joins, while it starts or while it runs.
  */
 import { defineActor } from '@troupe/actors';
+import { isTroupeError, TroupeError } from '@troupe/protocol';
 import type { ClientHost } from '../client-host.ts';
 import { spawnReachable } from '../groups/member-actors.ts';
 import type { StorageOption } from '../groups/placement.ts';
@@ -16,6 +17,19 @@ const RETRY_MILLISECONDS = 1_000;
 export const Invitation = defineActor(import.meta, 'Invitation', { init: (_member: string) => ({}), on: {} });
 
 const keyOf = (group: string, member: string): string => `troupe/invitation/${JSON.stringify([group, member])}`;
+
+/** A process with another machine declines, by registering an actor under this key for as long as it is invited. */
+const declinedKeyOf = (group: string, member: string): string => `${keyOf(group, member)}/other-machine`;
+
+/** Repeating a member change cannot fix this error. */
+export const OTHER_MACHINE = 'TROUPE_RAFT_OTHER_MACHINE';
+
+/** @throws (rejects) TROUPE_RAFT_OTHER_MACHINE */
+export async function mustNotHaveDeclined(host: ClientHost, group: string, member: string): Promise<void> {
+  if ((await host.find(declinedKeyOf(group, member))).length === 0) return;
+  const message = `The process '${member}' cannot join '${group}': it runs another version of the machine, or other settings. Its log shows both. Start it with those of the members, and repeat the call.`;
+  throw new TroupeError(OTHER_MACHINE, message, { data: { name: group, member } });
+}
 
 /** Invites a process to a group until the result is disposed. */
 export function invite(host: ClientHost, group: string, member: string): Promise<AsyncDisposable> {
@@ -34,8 +48,11 @@ export function acceptInvitations(lifetime: Lifetime, group: MemberGroup): void 
   const member = host.process as string;
   let invitations: readonly unknown[] = [];
   let isJoining = false;
+  const decline = async (): Promise<AsyncDisposable> =>
+    lifetime.own(await spawnReachable(host, Invitation, member, { offer: declinedKeyOf(group.name, member) }));
   const join = async (): Promise<void> => {
     isJoining = true;
+    let declined: AsyncDisposable | undefined;
     for (let accepted: readonly unknown[] = []; invitations.some((each) => !accepted.includes(each)); ) {
       try {
         const current = invitations;
@@ -44,15 +61,17 @@ export function acceptInvitations(lifetime: Lifetime, group: MemberGroup): void 
       } catch (err) {
         if (lifetime.isClosed) return;
         host.log.warn({ group: group.name, err }, 'this process was invited to a group, and could not join it yet');
+        if (isTroupeError(err, OTHER_MACHINE)) declined ??= await decline().catch(() => undefined);
         await host.sleep(RETRY_MILLISECONDS).catch(() => {});
       }
     }
     isJoining = false;
+    await declined?.[Symbol.asyncDispose]();
   };
   lifetime.onClose(
     host.watch(keyOf(group.name, member), (refs) => {
       invitations = refs;
-      if (!isJoining) void join();
+      if (!isJoining) join().catch(() => {});
     }),
   );
 }

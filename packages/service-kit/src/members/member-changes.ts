@@ -5,7 +5,7 @@ import { serviceError } from '../errors.ts';
 import { mustBeName } from '../groups/placement.ts';
 import type { Lifetime } from '../lifetime.ts';
 import { checkRequestOptions, type RequestOptions } from '../request-options.ts';
-import { CHANGE_TIMEOUT, invite } from './invitations.ts';
+import { CHANGE_TIMEOUT, invite, mustNotHaveDeclined, OTHER_MACHINE } from './invitations.ts';
 import type { AddMemberOptions, MemberGroup, MemberRole } from './member-group.ts';
 
 /** The methods that change the members of a service on Raft. The service keeps serving, and needs a majority. */
@@ -25,14 +25,14 @@ export interface MemberChanges {
    */
   addMember(member: string, options?: AddMemberOptions): Promise<void>;
   /**
-   * Removes a member. Its store is kept.
+   * Removes a member, or abandons its unfinished replacement. Its store is kept.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID if there is no such member, TROUPE_SERVICE_UNSUPPORTED, TROUPE_RAFT_…
    */
   removeMember(member: string, options?: RequestOptions): Promise<void>;
   /**
-   * Removes a member whose store is lost or damaged, and adds it again like `addMember`. What is left of its store is
-   * moved to the subdirectory `.replaced`.
+   * Removes a member whose store is lost, damaged or outdated, and adds it again like `addMember`. What is left of its store is
+   * moved to the subdirectory `.replaced`. The group is not healthy until the member votes again.
    *
    * @throws (rejects) as `addMember` does
    */
@@ -97,8 +97,9 @@ class Change {
     return new Map(entries.map(([id, role]) => [id, lists.every((list) => list.get(id) === role) ? role : 'learner']));
   }
 
-  async remove(member: string): Promise<boolean> {
-    for (const group of this.#groups) if (await this.#step(group.remove(member, this.#left()))) this.#hasBegun = true;
+  async remove(member: string, returns = false): Promise<boolean> {
+    for (const group of this.#groups)
+      if (await this.#step(group.remove(member, this.#left(), returns))) this.#hasBegun = true;
     return this.#hasBegun;
   }
 
@@ -112,7 +113,7 @@ class Change {
         'an attached one',
       );
     if (!isLocal && node !== undefined) throw optionInvalid('node', 'absent for a member of another process', node);
-    if (replaces) await this.remove(member);
+    if (replaces) await this.remove(member, true);
     if (!isLocal) return await this.#step(this.#invite(member));
     for (const group of this.#groups) {
       await this.#step(group.add(member, { ...this.#options, ...this.#left() }));
@@ -122,7 +123,9 @@ class Change {
 
   async #invite(member: string): Promise<void> {
     const { host, name } = this.#lifetime;
-    const isVoter = async (): Promise<boolean> => (await this.list(this.#left())).get(member) === 'voter';
+    const isVoter = async (): Promise<boolean> =>
+      (await this.list(this.#left())).get(member) === 'voter' &&
+      !(await Promise.all(this.#groups.map((group) => group.isRunning?.(member)))).includes(false);
     if (await isVoter()) return;
     this.#hasBegun = true;
     await using invitations = new AsyncDisposableStack();
@@ -135,6 +138,7 @@ class Change {
       } catch (error) {
         if (this.#left().timeout > 0) throw error;
       }
+      for (const group of this.#groups) await mustNotHaveDeclined(host, group.name, member);
       if (this.#left().timeout > POLL_MILLISECONDS) continue;
       const message = `The process '${member}' did not join '${name}' in time. Check that it starts the service, and read its log.`;
       throw serviceError('TROUPE_SERVICE_OUTCOME_UNKNOWN', message, { name, member });
@@ -149,7 +153,8 @@ class Change {
   /** After an earlier step has had an effect, no error may promise that the call had none. */
   #step<T>(step: Promise<T>): Promise<T> {
     return step.catch((error: unknown) => {
-      if (!this.#hasBegun || !isTroupeError(error) || error.kind === 'failed') throw error;
+      if (!this.#hasBegun || !isTroupeError(error) || error.kind === 'failed' || error.code === OTHER_MACHINE)
+        throw error;
       const message = `${error.message} The change is not finished. Repeat the call.`;
       throw new TroupeError(error.code, message, { data: error.data, cause: error, kind: 'outcome-unknown' });
     });

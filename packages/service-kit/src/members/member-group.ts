@@ -24,10 +24,16 @@ export interface MemberGroup {
   canStart(member: string, node: string | undefined): boolean;
   /** Returns the members that a majority has confirmed. */
   list(options: RequestOptions): Promise<Map<string, MemberRole>>;
-  /** Starts the member in this process with an empty store, and makes it a voter. It does nothing for a voter. */
+  /** Starts the member in this process with an empty store, and makes it a voter. A voter keeps a usable store. */
   add(member: string, options: AddMemberOptions): Promise<void>;
   /** @internal Compares the states of the members. */
   compare?(options?: RequestOptions): Promise<ReplicaComparison>;
-  /** Removes the member, and stops it if this process runs it. Returns whether it was a member. */
-  remove(member: string, options: RequestOptions): Promise<boolean>;
+  /**
+   * Removes the member, and stops it if this process runs it. Returns whether it was a member.
+   *
+   * @param returns whether the member will be added again. The group is not healthy until then.
+   */
+  remove(member: string, options: RequestOptions, returns?: boolean): Promise<boolean>;
+  /** Whether the member answers. */
+  isRunning?(member: string): Promise<boolean>;
 }

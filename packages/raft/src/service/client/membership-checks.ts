@@ -23,7 +23,7 @@ import type { Members } from './members.ts';
 import { clientErrors } from './rejections.ts';
 
 /** Tolerates a malformed change, which the leader rejects. */
-function nodeChangesIn(change: MembershipChange): readonly NodeChange[] {
+export function nodeChangesIn(change: MembershipChange): readonly NodeChange[] {
   const { kind, change: one, changes } = (change ?? {}) as { kind?: string; change?: unknown; changes?: unknown };
   const all = kind === 'simple' ? [one] : kind === 'joint' && Array.isArray(changes) ? changes : [];
   return (all as (NodeChange | null | undefined)[]).filter((each) => each != null);
