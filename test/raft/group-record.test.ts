@@ -49,6 +49,9 @@ describe('an older copy of a store', () => {
       world.disk('c').replace(old);
       await world.start('c');
       expect(await startError(world, 'c')).toMatchObject(OUTDATED);
+      await call(world, 'a', 'transferLeadership', 'b');
+      await world.restart('c');
+      expect(await startError(world, 'c')).toMatchObject(OUTDATED);
       world.kill('c');
       world.disk('c').replace(current);
       await world.start('c');

@@ -11,7 +11,6 @@ export { limitStoreCall } from './calls/store-call.ts';
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
 export { askPresences } from './groups/presence.ts';
 export { warnIfPrivate } from './groups/private-service.ts';
-export { outdatedStore } from './groups/record-errors.ts';
 export { RecordKeeper, type RecordOptions } from './groups/record-keeper.ts';
 export { recordOf } from './groups/start-members.ts';
 export { warnOfUnusedStores } from './groups/unused-stores.ts';

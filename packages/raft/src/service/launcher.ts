@@ -19,7 +19,7 @@ import {
   writeDurably,
   writeOrigin,
 } from '@troupe/service-kit';
-import { outdatedStore, type RecordKeeper, warnOfUnusedStores } from '@troupe/service-kit/internal';
+import { type RecordKeeper, warnOfUnusedStores } from '@troupe/service-kit/internal';
 import type { Volume } from '@troupe/storage';
 import { type LogPosition, RAFT_DEFAULTS } from '../index.ts';
 import { createStores, firstRecords, makeJoining } from './bootstrap.ts';
@@ -55,8 +55,6 @@ export class Launcher {
   private readonly thriftyTicks: Ticks;
   /** The members whose join this handle has begun and not finished. */
   private readonly joining = new Set<NodeId>();
-  /** The members whose log lacks entries that they had stored. */
-  private readonly shortened = new Map<NodeId, TroupeError>();
 
   private constructor({ host, name }: Lifetime, plan: LaunchPlan, prepared: PreparedGroup) {
     const { machine, placement, storage } = plan;
@@ -103,7 +101,7 @@ export class Launcher {
 
   /** Whether the store of a member has been found to be an older copy. */
   isOutdated(self: NodeId): boolean {
-    return this.shortened.has(self) || this.record.rejectionOf(self)?.code === 'TROUPE_GROUP_STORE_OUTDATED';
+    return this.record.rejectionOf(self)?.code === 'TROUPE_GROUP_STORE_OUTDATED';
   }
 
   /** Returns why the store of a stopped member does not match the group. The member itself reports an unreadable store. */
@@ -120,8 +118,8 @@ export class Launcher {
       return undefined;
     const statuses = this.isClustered ? await remoteStatuses(host, groupName(this.name)) : [];
     const witnesses = log.lastIndex < record.positionOf(self) ? [self] : leadersAhead(statuses, self, log.lastIndex);
-    if (witnesses.length > 0) this.shortened.set(self, outdatedStore(volumes.errors, location, witnesses));
-    return record.rejectionOf(self) ?? this.shortened.get(self);
+    if (witnesses.length > 0) await record.markOutdated(location, witnesses);
+    return record.rejectionOf(self);
   }
 
   /** Returns the node for a joining member that specifies none. */
@@ -190,7 +188,6 @@ export class Launcher {
       if (origin !== undefined) await writeOrigin(location, origin, disk);
     }
     await this.record.created(self);
-    this.shortened.delete(self);
     await this.prepared.joined(self);
     this.joining.add(self);
     const marker = this.markerOf(self);

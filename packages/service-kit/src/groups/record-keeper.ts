@@ -92,6 +92,14 @@ export class RecordKeeper {
     return this.#rejections.get(self);
   }
 
+  /** Rejects a store that a protocol's own check has found to be an older copy. */
+  async markOutdated(location: StoreLocation, outdatedBy: readonly NodeId[]): Promise<void> {
+    if (this.#rejections.has(location.self)) return;
+    this.#rejections.set(location.self, outdatedStore(this.#plan.errors, location, outdatedBy));
+    // Other members may be down at the next start, whereas the store's own record is always available.
+    if (!outdatedBy.includes(location.self)) await this.#update(location.self, () => ({ outdatedBy }));
+  }
+
   /** Records why the group runs without a member, for the health report. */
   leftOut(self: NodeId, reason: TroupeError): void {
     this.#rejections.set(self, reason);
