@@ -6,8 +6,8 @@
  * copied. Participants are copied after the log. Either way, a part knows every transaction that the log has committed.
  */
 import type { NodeId } from '@troupe/protocol';
-import { rewriteSnapshot, StateCopy } from '@troupe/replication';
-import { statePages, streamCopies } from '@troupe/replication/internal';
+import { copyState, rewriteSnapshot, StateCopy } from '@troupe/replication';
+import { streamCopies } from '@troupe/replication/internal';
 import type { BackupPage, BackupRun, BackupSubject, ClientHost, OpenBackup } from '@troupe/service-kit';
 import { RESTART } from '@troupe/service-kit/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
@@ -69,11 +69,14 @@ export async function* storePages(
 export async function* commitPages(
   run: BackupRun,
   log: LogHandle,
-  participants: () => Promise<Iterable<string>>,
+  participants: () => Iterable<string>,
   readPage: (participant: string, after: TransactionId) => Promise<ParticipantPage>,
 ): AsyncGenerator<BackupPage, void> {
-  yield* statePages(run, log.copySource, LOG);
-  for (const name of await participants())
+  const { pages } = await copyState(run, log.copySource);
+  for (const page of pages) yield [LOG, page];
+  // An attached handle does not know a participant that is down, and the backup needs it if it has work left.
+  const { open } = await decodeLog(run.lifetime.host, new Uint8Array(Buffer.concat(pages)));
+  for (const name of new Set([...participants(), ...open.values().flatMap((each) => each.participants)]))
     for (let after: TransactionId | undefined = 0; after !== undefined; ) {
       const page = await readPage(name, after);
       const bytes = plainToBytes(page);
@@ -117,7 +120,11 @@ export async function restoredParticipant(host: ClientHost, backup: OpenBackup, 
 const isDecided = ({ open }: DecisionLogState, id: TransactionId): boolean => open.get(id)?.decision !== null;
 
 async function logOf(host: ClientHost, backup: OpenBackup): Promise<DecisionLogState> {
+  return await decodeLog(host, await backup.read(LOG));
+}
+
+async function decodeLog(host: ClientHost, snapshot: Uint8Array): Promise<DecisionLogState> {
   let log: DecisionLogState | undefined;
-  await rewriteSnapshot(host, decisionLog, await backup.read(LOG), (state) => void (log = state));
+  await rewriteSnapshot(host, decisionLog, snapshot, (state) => void (log = state));
   return log as DecisionLogState;
 }

@@ -149,13 +149,7 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
   protected backupSource(): BackupSource {
     return (run) => {
       const { listed, refs } = this.#roster;
-      // An attached handle does not know a participant that is down, and the backup needs it if it has work left.
-      const participants = async (): Promise<Set<string>> =>
-        new Set([
-          ...listed,
-          ...refs.keys(),
-          ...(await this.pending(run.limits())).flatMap((open) => open.participants),
-        ]);
+      const participants = (): string[] => [...listed, ...refs.keys()];
       const readPage = (name: string, after: TransactionId) => this.#copyPage(run, name, after);
       return encodeBackup(run, COMMIT_SUBJECT, commitPages(run, this.log, participants, readPage));
     };

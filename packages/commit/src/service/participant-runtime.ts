@@ -164,9 +164,11 @@ export class ParticipantRuntime {
   }
 
   #written(from: number, to: number, failure: unknown): void {
+    const wasFailing = this.#failedWrite !== undefined;
     this.#failedWrite = failure === undefined ? undefined : { error: failure, at: this.#host.now() };
     if (failure === undefined) return this.#driver.step((driver, now) => driver.persisted(now, to - 1));
-    if (!this.#host.isEnded) this.#host.log.error({ err: failure }, 'cannot write the log of a participant');
+    if (!wasFailing && !this.#host.isEnded)
+      this.#host.log.error({ err: failure }, 'cannot write the log of a participant');
     for (let sequence = from; sequence < to; sequence++)
       this.#driver.step((driver, now) => driver.persistFailed(now, sequence, String(failure)));
   }

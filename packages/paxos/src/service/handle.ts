@@ -65,6 +65,8 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
   readonly #events: GroupEvents<PaxosEvent>;
   readonly #version: string;
   #isClosed = false;
+  /** A backup must work on full disks, so it does not settle unknown outcomes first. */
+  readonly #copies: Reader<PaxosRequest, PaxosReply>;
   readonly #proposer: Proposer<PaxosRequest, PaxosReply>;
   readonly #readers: ReadonlyMap<string, Reader<PaxosRequest, PaxosReply>>;
   /** @internal */
@@ -83,6 +85,7 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
     this.#members = members;
     this.#events = events;
     this.#proposer = members.proposer(client);
+    this.#copies = members.reader('linearizable', false);
     this.#readers = new Map((['linearizable', 'stale'] as const).map((level) => [level, members.reader(level)]));
     lifetime.defer(
       watchMembers<MemberRef>(host, { protocol: 'paxos', group }, (found) => {
@@ -99,7 +102,7 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
     });
     lifetime.defer(() => {
       const error = clientErrors.closed();
-      for (const reader of this.#readers.values()) reader.close(error);
+      for (const reader of [...this.#readers.values(), this.#copies]) reader.close(error);
       return lifetime.untilDone((done) => this.#proposer.close(error, done));
     });
   }
@@ -233,9 +236,8 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
 
   /** @internal The leader makes the copy. */
   protected backupSource(): BackupSource {
-    const reader = this.#readers.get('linearizable') as Reader<PaxosRequest, PaxosReply>;
     const subject = { service: 'paxos', definition: this.#version };
-    return machineBackup(subject, () => (query, options) => reader.read(query, options));
+    return machineBackup(subject, () => (query, options) => this.#copies.read(query, options));
   }
 }
 

@@ -76,9 +76,10 @@ export abstract class PaxosGroup extends ReplicaGroup<PaxosRequest, PaxosReply> 
   }
 
   /** Creates a reader for one consistency level. */
-  reader(consistency: 'linearizable' | 'stale'): Reader<PaxosRequest, PaxosReply> {
+  reader(consistency: 'linearizable' | 'stale', waitsForOutcomes?: boolean): Reader<PaxosRequest, PaxosReply> {
     return new Reader<PaxosRequest, PaxosReply>(this, {
       isForAnyMember: consistency === 'stale',
+      waitsForOutcomes,
       requestOf: (queries) => ({ kind: 'read', queries, consistency }),
       answersIn: (reply) => (reply.kind === 'read' ? (reply.answers as readonly MemberAnswer<unknown>[]) : []),
     });

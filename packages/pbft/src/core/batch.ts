@@ -1,8 +1,9 @@
 /** Client requests and the batches in which the primary orders them. A batch is the MessagePack array `[time, frames]`. */
+
 import type { Verifier } from './cryptography.ts';
 import { decode } from './frames.ts';
 import { pack, unpackArray } from './message-pack.ts';
-import { isCount, type MessageOf, REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
+import { isCount, isUnordered, type MessageOf, REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
 import { isPrintable, type PbftSettings } from './options.ts';
 
 /** A well-formed request from a known client. Parsing does not authenticate it. */
@@ -101,7 +102,7 @@ export function parseBatch(
   const requests: ClientRequest[] = [];
   for (const frame of frames) {
     const request = parseRequest(frame, settings, verifier, origin);
-    if (request === undefined || request.message.mode === 'read') return undefined;
+    if (request === undefined || isUnordered(request.message.mode)) return undefined;
     requests.push(request);
   }
   return { digest: digestOf(time, requests, verifier), time, requests, bytes };

@@ -6,11 +6,12 @@
  *
  * @paper Castro & Liskov §4.1, §5.1
  */
+
 import { assertOption, type NodeId, type Ticks } from '@troupe/protocol';
 import type { Cryptography } from './cryptography.ts';
 import { pbftError } from './errors.ts';
 import { decode, encodeFrame, equalBytes, isAuthentic, serialize } from './frames.ts';
-import { type MessageOf, REQUESTS_IN_FLIGHT_MAX, type RequestMode } from './messages.ts';
+import { isUnordered, type MessageOf, REQUESTS_IN_FLIGHT_MAX, type RequestMode } from './messages.ts';
 import { assertName, type GroupOptions, type GroupSettings, groupSettings, positiveInteger } from './options.ts';
 import { sendingTicks } from './pacing.ts';
 import { SESSION_VERSION } from './sessions.ts';
@@ -165,6 +166,18 @@ export class PbftClient {
   }
 
   /**
+   * Runs a query on the state that a quorum has executed, even if nothing can be ordered. It is not linearizable, and is
+   * sent only once.
+   *
+   * @internal
+   */
+  peek(_now: Ticks, query: Uint8Array, done: (outcome: PbftOutcome) => void): number {
+    const call = this.#call('peek', query, done);
+    this.#transmit(this.#reads, call, call.id, call.id, Number.POSITIVE_INFINITY);
+    return call.id;
+  }
+
+  /**
    * Abandons a call, so that its callback never runs. An operation that was already sent is still retransmitted,
    * because later operations execute only after it.
    *
@@ -222,7 +235,7 @@ export class PbftClient {
       if (other === reply || (other.nextEpoch === reply.nextEpoch && equalBytes(other.result, reply.result)))
         matching++;
     }
-    if (sent.call.mode === 'read') this.#onReadReply(now, sent, reply, matching);
+    if (isUnordered(sent.call.mode)) this.#onReadReply(now, sent, reply, matching);
     else if (matching > this.#settings.faults) this.#complete(now, sent, reply);
   }
 
@@ -294,7 +307,7 @@ export class PbftClient {
     if (matching >= quorum) {
       this.#reads.delete(reply.request);
       call.done?.({ kind: 'result', result: reply.result });
-    } else if (replies.size === nodes.length) {
+    } else if (replies.size === nodes.length && call.mode === 'read') {
       this.#orderRead(now, reply.request, call);
     }
   }

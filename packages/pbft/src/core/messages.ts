@@ -8,7 +8,10 @@ export const REQUESTS_IN_FLIGHT_MAX = 64;
 export const NULL_DIGEST = '';
 
 /** `open` and `close` start and end a session, `query` is an ordered read, and `read` uses the read-only path. */
-export type RequestMode = 'open' | 'close' | 'write' | 'query' | 'read';
+export type RequestMode = 'open' | 'close' | 'write' | 'query' | 'read' | 'peek';
+
+/** Whether a request is answered without being ordered. */
+export const isUnordered = (mode: RequestMode): boolean => mode === 'read' || mode === 'peek';
 
 /** An entry of a P or Q set: the latest view in which a batch prepared or pre-prepared at a sequence number. */
 export type SetEntry = readonly [sequence: number, digest: string, view: number];
@@ -23,7 +26,12 @@ export const isDigest = (value: unknown): value is string =>
   value === NULL_DIGEST || (isName(value) && isPrintable(value));
 const isBoolean = (value: unknown): value is boolean => typeof value === 'boolean';
 const isMode = (value: unknown): value is RequestMode =>
-  value === 'write' || value === 'read' || value === 'query' || value === 'open' || value === 'close';
+  value === 'write' ||
+  value === 'read' ||
+  value === 'peek' ||
+  value === 'query' ||
+  value === 'open' ||
+  value === 'close';
 const isSetEntry = (value: unknown): value is SetEntry =>
   Array.isArray(value) && value.length === 3 && isCount(value[0]) && isDigest(value[1]) && isCount(value[2]);
 

@@ -116,7 +116,7 @@ function onEvent(replica: Replica, event: Event<Pbft>): void {
         onVote(replica, replica.settings.self, { kind: 'commit', ...commit });
       return;
     case 'persist-failed':
-      replica.state.disk.hasFailed = true;
+      replica.state.disk.hasFailed = replica.state.disk.isFailing = true;
       return replica.out.forget(event.token);
     default:
       unreachable(event);
@@ -125,6 +125,7 @@ function onEvent(replica: Replica, event: Event<Pbft>): void {
 
 function onStart(replica: Replica, isRestart: boolean): void {
   const { state, settings, durable, out } = replica;
+  state.preparedAtStart = replica.rules.readBarrier(state);
   state.hasLostState = isRestart && !settings.persistence;
   const identity = identityOf(settings);
   if (durable.identity !== identity) persist(replica, { kind: 'identity', identity });
@@ -169,6 +170,7 @@ function onRequest(replica: Replica, id: RequestId | null, input: PbftRequest): 
   // A request that executed is authentic. Skipping its check keeps a replica at one per request.
   if (!wasExecuted(replica, request) && !hasValidTag(replica, request)) return drop(replica, id, 'unauthenticated');
   if (request.message.mode === 'read') addRead(replica, request, id, replica.rules.readBarrier(state));
+  else if (request.message.mode === 'peek') addRead(replica, request, id, state.preparedAtStart ?? 0);
   else if (admit(replica, request, id) === 'overloaded') drop(replica, id, 'overloaded');
 }
 

@@ -7,6 +7,7 @@
  *
  * @paper Castro & Liskov §5.1
  */
+import type { Ticks } from '@troupe/protocol';
 import { drop, type Replica, reply } from './replica.ts';
 import { REQUEST_AGE_MAX, release } from './requests.ts';
 import { awaitsLostState, needsState } from './state.ts';
@@ -16,7 +17,12 @@ export function runReads({ state, out }: Replica): void {
   state.reading = state.reads.filter(({ barrier }) => barrier <= state.lastExecuted);
   if (state.reading.length === 0) return;
   state.reads = state.reads.filter(({ barrier }) => barrier > state.lastExecuted);
-  out.apply({ kind: 'query', queries: state.reading.map(({ request }) => request.message.operation) }, 'query');
+  const queries = state.reading.map(({ request }) => request.message.operation);
+  const hasPeek = state.reading.some(({ request }) => request.message.mode === 'peek');
+  out.apply(
+    { kind: 'query', queries, ...(hasPeek && { at: { index: state.index, time: state.time as Ticks } }) },
+    'query',
+  );
 }
 
 export function onAnswers(replica: Replica, results: readonly Uint8Array[]): void {

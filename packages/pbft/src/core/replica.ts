@@ -63,6 +63,7 @@ export function onPersisted({ state: { disk }, out }: Replica, number: number): 
   // A record that follows a failed write does not count, because `fold` may skip it.
   if (disk.unacknowledged[0]?.number !== number) return [];
   disk.unacknowledged.shift();
+  disk.isFailing &&= disk.unacknowledged.length > 0;
   const waiting = disk.held.findIndex(({ after }) => after > number);
   const commits: OwnCommit[] = [];
   for (const { to, message } of disk.held.splice(0, waiting === -1 ? disk.held.length : waiting)) {

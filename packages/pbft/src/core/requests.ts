@@ -14,11 +14,12 @@
  *
  * @paper Clement et al.: Making Byzantine fault tolerant systems tolerate Byzantine faults (NSDI 2009)
  */
+
 import type { NodeId, RequestId } from '@troupe/protocol';
 import { startRetransmission, takeRetransmission } from '@troupe/state-machine';
 import { type ClientRequest, parseRequest, requestFrameBytesMax } from './batch.ts';
 import { equalTags } from './frames.ts';
-import { REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
+import { isUnordered, REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
 import { primaryOf } from './options.ts';
 import { sendingTicks } from './pacing.ts';
 import { broadcast, drop, type Replica, reply, send } from './replica.ts';
@@ -107,7 +108,7 @@ export function onEndorse(replica: Replica, sender: NodeId, digest: string): voi
 
 export function onForward(replica: Replica, sender: NodeId, frame: Uint8Array): void {
   const request = parseRequest(frame, replica.settings, replica.cryptography);
-  if (request === undefined || request.message.mode === 'read') return replica.ignore('invalid forward');
+  if (request === undefined || isUnordered(request.message.mode)) return replica.ignore('invalid forward');
   onEndorse(replica, sender, request.digest);
   if (!authenticateRelayed(replica, request) || !(wasExecuted(replica, request) || isProvable(replica, request)))
     return replica.ignore('unauthenticated forward');

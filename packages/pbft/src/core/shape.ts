@@ -52,6 +52,8 @@ export interface PbftStatus {
   readonly pendingRequests: number;
   /** The number of records that the replica has begun to write, and that are on its disk. Absent in release 0.2. */
   readonly writes?: { readonly begun: number; readonly finished: number };
+  /** Present while the replica cannot write its records. */
+  readonly isDiskFailing?: true;
   /** The replicas against which this replica holds an equivocation proof. */
   readonly equivocators: readonly NodeId[];
   /** The clients whose requests need a quorum's endorsement because a MAC of theirs failed. */
@@ -93,7 +95,12 @@ export interface PbftOperation {
 /** A command for the host's state machine. The machine must be deterministic and must not throw, whatever bytes a client sends. */
 export type PbftCommand =
   | { readonly kind: 'execute'; readonly operations: readonly PbftOperation[] }
-  | { readonly kind: 'query'; readonly queries: readonly Uint8Array[] }
+  | {
+      readonly kind: 'query';
+      readonly queries: readonly Uint8Array[];
+      /** The position of the last operation. Present if a query is a peek. */
+      readonly at?: Pick<PbftOperation, 'index' | 'time'>;
+    }
   | { readonly kind: 'snapshot' }
   | { readonly kind: 'restore'; readonly data: Uint8Array };
 

@@ -25,6 +25,8 @@ export interface PbftState {
   lastProposed: number;
   /** A read waits until this sequence number has executed. */
   lastPrepared: number;
+  /** A peek waits until this sequence number has executed, because an earlier incarnation may have executed it. */
+  preparedAtStart?: number;
 
   lastExecuted: number;
   index: number;
@@ -81,6 +83,8 @@ export interface Disk {
   readonly held: { readonly after: number; readonly to: NodeId; readonly message: Uint8Array | OwnCommit }[];
   heldBytes: number;
   hasFailed: boolean;
+  /** Set from a failed write until all records are durable. */
+  isFailing?: boolean | undefined;
 }
 
 export interface OwnCommit extends Vote {

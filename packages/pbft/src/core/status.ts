@@ -43,6 +43,7 @@ export function statusOf(state: PbftState): PbftStatus {
     writes: { begun: durable.records, finished: durable.records - state.disk.unacknowledged.length },
     equivocators: [...durable.proofs.keys()].sort(),
     dropped: { ...state.dropped },
+    ...(state.disk.isFailing === true && { isDiskFailing: true }),
     suspectedClients: [...state.suspects].sort(),
   };
 }

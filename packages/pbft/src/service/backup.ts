@@ -1,6 +1,6 @@
 /** The backup of a PBFT group: the machine's snapshot, and the position at which it was taken. */
 import { type NodeId, TroupeError } from '@troupe/protocol';
-import { type AskMember, STATE } from '@troupe/replication';
+import { type CopySource, STATE } from '@troupe/replication';
 import { statePages } from '@troupe/replication/internal';
 import { type BackupPage, type BackupRun, type BackupSource, encodeBackup, type OpenBackup } from '@troupe/service-kit';
 import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
@@ -12,9 +12,9 @@ import type { KeySet } from './keys.ts';
 
 const POSITION = 'position';
 
-export function pbftBackup(definition: string, ask: AskMember): BackupSource {
+export function pbftBackup(definition: string, source: CopySource): BackupSource {
   async function* pagesOf(run: BackupRun): AsyncGenerator<BackupPage, void> {
-    const position = yield* statePages(run, () => ask, STATE);
+    const position = yield* statePages(run, source, STATE);
     yield [POSITION, plainToBytes(position)];
   }
   return (run) => encodeBackup(run, { service: 'pbft', definition }, pagesOf(run));

@@ -1,5 +1,7 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
+import { clusterSupports } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
+import type { AskMember } from '@troupe/replication';
 import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
 import { GroupChecks } from '@troupe/replication/internal';
 import {
@@ -15,6 +17,7 @@ import type { EquivocationProof, PbftOutcome, PbftSettings, PbftStatus, Verifier
 import { pbftBackup } from './backup.ts';
 import { Batcher } from './batcher.ts';
 import { Connection } from './connection.ts';
+import { copySource } from './copy-source.ts';
 import { cryptographyOf } from './cryptography.ts';
 import { CLIENT_ERRORS, serviceError } from './errors.ts';
 import type { KeySet } from './keys.ts';
@@ -72,6 +75,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   readonly #commands: Batcher;
   readonly #queries: Batcher;
   readonly #copies: Batcher;
+  readonly #peeks: Batcher;
   /** The latest view that each replica has reported. */
   readonly #views = new Map<NodeId, number>();
   /** @internal */
@@ -108,7 +112,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
         done(outcome);
       };
     };
-    const batcher = (kind: 'command' | 'query', method: () => 'submit' | 'read' | 'readInOrder'): Batcher =>
+    const batcher = (kind: 'command' | 'query', method: () => Parameters<Connection['request']>[0]): Batcher =>
       new Batcher(host, {
         kind,
         requestBytesMax: group.requestBytesMax,
@@ -118,6 +122,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     this.#connection = connection;
     this.#commands = batcher('command', () => 'submit');
     this.#queries = batcher('query', readMethod);
+    this.#peeks = batcher('query', () => 'peek');
     this.#copies = batcher('query', () => 'readInOrder');
     this.watch(({ node, indication }) => {
       if (indication.kind === 'view-changed') this.#views.set(node, indication.view);
@@ -207,11 +212,17 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     });
   }
 
-  /** @internal Every page is an ordered query, so it is confirmed like any other result. */
+  /** @internal Every page is confirmed like any other result. */
   protected backupSource(): BackupSource {
+    const { version, group, lifetime } = this.#parts;
+    const through =
+      (batcher: Batcher): AskMember =>
+      (query, options) =>
+        batcher.call({ [COPY]: query }, options, checkReadOptions) as Promise<never>;
+    const peek = clusterSupports(lifetime.host.owner, '0.3') ? through(this.#peeks) : undefined;
     return pbftBackup(
-      this.#parts.version,
-      (query, options) => this.#copies.call({ [COPY]: query }, options, checkReadOptions) as Promise<never>,
+      version,
+      copySource({ faults: group.faults, inOrder: through(this.#copies), peek, status: () => this.status() }),
     );
   }
 
@@ -219,6 +230,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     this.#connection.close(!isUnapplied && !this.#parts.ownsGroup);
     this.#commands.close(error, isUnapplied);
     this.#queries.close(error, isUnapplied);
+    this.#peeks.close(error, isUnapplied);
     this.#copies.close(error, isUnapplied);
   }
 

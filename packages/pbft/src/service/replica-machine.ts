@@ -52,7 +52,7 @@ export function replicaMachine<State, Command, Query>(
         case 'execute':
           return { kind: 'results', results: command.operations.map((operation) => execute(running, operation)) };
         case 'query':
-          return { kind: 'results', results: command.queries.map((data) => query(running, data)) };
+          return { kind: 'results', results: command.queries.map((data) => query(running, data, command.at)) };
         case 'snapshot':
           return { kind: 'snapshot', data: machine.snapshot(running.state) };
         case 'restore':

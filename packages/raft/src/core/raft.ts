@@ -147,6 +147,7 @@ function onPersistFailed(step: Step, kind: WriteKind, reason: string): void {
   const { state } = step;
   onWriteFailed(step, kind, reason);
   if (kind === 'log-snapshot' || kind === 'log-snapshot-part') abandonSnapshot(step);
+  if (state.leadership !== null) state.volatile.resignedTerm = state.durable.term;
   if (state.leadership !== null || state.candidacy !== null) becomeFollower(step, state.durable.term, null);
 }
 

@@ -54,6 +54,8 @@ export interface VolatileState {
   ledAt?: Ticks;
   /** The member has stopped its timers, because the group is idle. Absent until it first does. */
   isQuiescent?: boolean;
+  /** The last term in which the member stepped down as leader because a write failed. */
+  resignedTerm?: Term;
   /** Absent until a large command first outlasts the election timeout. */
   backoff?: ElectionBackoff | undefined;
   readonly configurations: Configurations;

@@ -35,6 +35,7 @@ import { raftBackup } from './backup.ts';
 import { AdminRequests } from './client/admin-requests.ts';
 import { backupSource } from './client/backup-source.ts';
 import { follow } from './client/follow-query.ts';
+import { leaderlessSource } from './client/leaderless-copy.ts';
 import type { RaftEvent } from './client/listener.ts';
 import { Members } from './client/members.ts';
 import { nodeChangesIn } from './client/membership-checks.ts';
@@ -357,8 +358,13 @@ export class RaftHandle<Command, Query, Result, Answer>
   }
 
   /** @internal Chooses the member that a backup copies. Later attempts ask the leader. */
-  readonly copySource: CopySource = async (attempt) =>
-    backupSource(this.members, this.reader('read-index'), attempt < 2 ? await this.status() : new Map());
+  readonly copySource: CopySource = async (attempt) => {
+    const statuses = await this.status();
+    return (
+      leaderlessSource(this.members, statuses, () => this.status()) ??
+      backupSource(this.members, this.reader('read-index'), attempt < 2 ? statuses : new Map())
+    );
+  };
 
   /** @internal */
   protected backupSource(): BackupSource<LogIndex> {

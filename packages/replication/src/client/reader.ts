@@ -16,6 +16,8 @@ const DEFERRED = { reason: 'too-many-outstanding', detail: 'it waited behind rea
 export interface ReadProtocol<Request, Reply> {
   /** Whether a replica other than the leader may answer. */
   readonly isForAnyMember: boolean;
+  /** Whether a query waits until the client's unknown outcomes are settled, which needs a write. @default !isForAnyMember */
+  readonly waitsForOutcomes?: boolean | undefined;
   requestOf(queries: readonly unknown[]): Request;
   /** Returns the answer to each query, in order. */
   answersIn(reply: Reply): readonly MemberAnswer<unknown>[];
@@ -47,7 +49,7 @@ export class Reader<Request, Reply> {
       },
       hasEffects: false,
       isForAnyMember: protocol.isForAnyMember,
-      waitsForOutcomes: !protocol.isForAnyMember,
+      waitsForOutcomes: protocol.waitsForOutcomes ?? !protocol.isForAnyMember,
     });
   }
 

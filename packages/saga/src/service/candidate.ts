@@ -18,6 +18,8 @@ import { UnwrittenOutcomes } from './unwritten.ts';
 /** Open calls are answered with `pending` this often, which shows callers that the orchestrator is alive. */
 export const PENDING_MILLISECONDS = 2_000;
 const RETRY_MILLISECONDS = { min: 50, max: 5_000 };
+/** A failure that recurs within this time is not logged again. A claim may succeed in between. */
+const SAME_FAILURE_MILLISECONDS = 60_000;
 /** A step may block its thread for its timeout without causing a takeover, but for no longer than this. */
 const BLOCK_MILLISECONDS_MAX = 60_000;
 
@@ -69,7 +71,10 @@ export class Candidate {
   #peers: readonly OrchestratorRef[] = [];
   readonly #ended: Promise<void>;
   #server: Server | undefined;
+  /** The last server of a local log. It has every stored saga for as long as the disk is full. */
+  #lastServer: Server | undefined;
   #error: unknown;
+  #lastFailure: { readonly code: string; readonly at: number } | undefined;
   /** The phase of the shutdown of the system or the service, once it has begun. */
   #shutdown: ShutdownPhase | undefined;
   #isStopping = false;
@@ -108,7 +113,8 @@ export class Candidate {
       if (this.#shutdown !== 'stopping') this.#shutdown = call.phase;
       this.#server?.session.notify(call.phase);
       respond({ kind: 'done', value: null });
-    } else if (this.#server === undefined) respond({ kind: 'inactive', error: this.#error, mayHaveArrived: false });
+    } else if (call.kind === 'copy' && this.#lastServer !== undefined) this.#lastServer.serve(call, respond);
+    else if (this.#server === undefined) respond({ kind: 'inactive', error: this.#error, mayHaveArrived: false });
     else this.#server.serve(call, respond);
   }
 
@@ -153,12 +159,10 @@ export class Candidate {
         }
         onClaim(undefined);
       } catch (error) {
-        this.#error = error;
+        this.#noteFailure(error);
         // A Raft group may have no leader until more processes have started, so only its contents can fail `start`.
         const isAboutContents = isTroupeError(error) && error.code in SAGA_ERRORS;
         onClaim(this.#log instanceof ReplicatedLog && !isAboutContents ? undefined : error);
-        if (!this.#isStopping)
-          this.#host.log.error({ err: error }, 'The orchestrator cannot use its log, and will try again.');
         delay = Math.min(2 * delay, RETRY_MILLISECONDS.max);
       }
       // If this fails, the lease expires instead.
@@ -166,6 +170,16 @@ export class Candidate {
       if (!this.#isStopping) await this.#sleep(delay);
       while (!this.#isStopping && (await this.#wasActiveBlocked())) await this.#sleep(4 * (this.#log.renewEvery ?? 0));
     }
+  }
+
+  #noteFailure(error: unknown): void {
+    const [last, at] = [this.#lastFailure, this.#host.now()];
+    const code = isTroupeError(error) ? error.code : String(error);
+    this.#error = error;
+    this.#lastFailure = { code, at };
+    if (code !== 'TROUPE_STORAGE_FULL') this.#lastServer = undefined;
+    if (this.#isStopping || (last?.code === code && at - last.at < SAME_FAILURE_MILLISECONDS)) return;
+    this.#host.log.error({ err: error }, 'The orchestrator cannot use its log, and will try again.');
   }
 
   /** Waits while the active orchestrator is blocked. It then needs time to renew its lease. */
@@ -184,6 +198,7 @@ export class Candidate {
     };
     let cancel = this.#host.after(PENDING_MILLISECONDS, tick);
     this.#server = server;
+    if (this.#log instanceof DiskLog) this.#lastServer = server;
     try {
       await server.session.run(this.#shutdown);
     } finally {

@@ -125,7 +125,8 @@ export function memberStorage(
     try {
       await storage.append(records);
     } catch (error) {
-      // The log may hold records that the core takes for lost.
+      // After a lack of space, the log's records become durable with the next sync. Otherwise they may be lost.
+      if (storage.isFull?.(error) === true && copier.store !== undefined) throw error;
       copier.store = undefined;
       copier.reopen = reopen;
       throw error;

@@ -33,12 +33,17 @@ export function isFull(error: unknown): boolean {
  */
 export async function wasOutOfSpace(error: unknown, path: string, bytes: number): Promise<boolean> {
   if ((error as { code?: unknown }).code !== EIO) return isFull(error);
+  return await lacksSpace(path, 2 * bytes + MARGIN_BYTES);
+}
+
+/** Returns whether the data file cannot grow by this many bytes. */
+export async function lacksSpace(path: string, bytes: number): Promise<boolean> {
   const probe = join(path, `.${randomUUID()}.room`);
   try {
     const { size } = await stat(dataFile(path));
     await using file = await open(probe, 'wx');
-    for (let at = 0; at < 2 * bytes + MARGIN_BYTES; at += PIECE_BYTES)
-      await file.write(Buffer.alloc(PIECE_BYTES), 0, PIECE_BYTES, size + at);
+    const piece = Buffer.alloc(Math.min(bytes, PIECE_BYTES));
+    for (let at = 0; at < bytes; ) at += (await file.write(piece, 0, piece.length, size + at)).bytesWritten;
     return false;
   } catch (refusal) {
     return isFull(refusal);

@@ -16,6 +16,7 @@ import { setImmediate } from 'node:timers';
 import type { Key, RootDatabase } from 'lmdb';
 import { hasDurableWrites, syncFile } from '../sync-path.ts';
 import { lmdbUnavailable } from '../volume-errors.ts';
+import { FullDisk } from './full-disk.ts';
 import type { Operations } from './log-state.ts';
 import { dataFile } from './read-volume.ts';
 import { guarded, guardedAsync, type ThreadGuard, threadGuard } from './thread-guard.ts';
@@ -56,6 +57,8 @@ export class Environment {
   private readonly guard: ThreadGuard;
   private readonly addon: Addon['nativeAddon'];
   /** The commit in flight, if any. */
+  /** Set from a failed commit until the next one succeeds. Only a lack of space is ever retried. */
+  private full: FullDisk | undefined = undefined;
   private committing: PromiseWithResolvers<boolean> | undefined;
 
   static async open(path: string): Promise<Environment> {
@@ -123,6 +126,17 @@ export class Environment {
    * durable, or to false if the version differs. Calls must not overlap.
    */
   commitIf(key: Buffer, version: number, write: (out: Operations) => void): Promise<boolean> {
+    if (this.full === undefined) return this.commitNow(key, version, write);
+    return this.full
+      .admit(write)
+      .then((repeat) => this.commitNow(key, version, repeat))
+      .then((isOurs) => {
+        this.full = undefined;
+        return isOurs;
+      });
+  }
+
+  private commitNow(key: Buffer, version: number, write: (out: Operations) => void): Promise<boolean> {
     const { database } = this;
     // An operation fails only together with its transaction, whose promise reports the error.
     const ignore = () => {};
@@ -233,10 +247,23 @@ export class Environment {
     };
     hidden.env['startWriting'] = (address, tell) =>
       start(address, (status: unknown) => {
+        if (PROGRESS.has(status)) return (tell as Method)(status);
+        this.full ??= new FullDisk(this.path);
         // lmdb-js reports every other kind of failure before the immediate runs.
-        if (!PROGRESS.has(status)) setImmediate(giveUp, this.committing, status);
-        return (tell as Method)(status);
+        setImmediate(giveUp, this.committing, status);
+        return withoutStacks(() => (tell as Method)(status));
       });
+  }
+}
+
+/** lmdb-js prints the stack of each failed commit. One short line is kept, because LMDB's own output lacks a newline. */
+function withoutStacks(run: () => unknown): unknown {
+  const { error } = console;
+  Reflect.set(console, 'error', (cause: unknown) => error(` LMDB: ${String(cause)}`));
+  try {
+    return run();
+  } finally {
+    Reflect.set(console, 'error', error);
   }
 }
 

@@ -141,6 +141,10 @@ export interface RaftStatus {
   readonly leaseUntil: Ticks | null;
   /** Present while the member is quiescent. `leader` and `progress` then date from when the group became idle. */
   readonly isQuiescent?: true;
+  /** @internal With a `diskFailure`, the term at `durableIndex`, and the last term that the member led until a write failed. */
+  readonly durableTerm?: Term | undefined;
+  /** @internal */
+  readonly resignedTerm?: Term | undefined;
 }
 
 /** A leader's view of another member. */

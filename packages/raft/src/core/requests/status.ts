@@ -34,6 +34,10 @@ export function statusOf(step: Step): RaftStatus {
       shieldTicks,
     })),
     leaseUntil: leadership === null ? null : leaseUntil(step, leadership),
+    ...(volatile.disk.failure !== null && {
+      durableTerm: termAt(log, volatile.disk.durableIndex),
+      resignedTerm: volatile.resignedTerm,
+    }),
     ...(volatile.isQuiescent === true && { isQuiescent: true }),
   };
 }
