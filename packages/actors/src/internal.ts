@@ -4,5 +4,6 @@ export type { Companion } from './core/companion.ts';
 export type { MemoryGauge, MemoryReading } from './host/memory.ts';
 export { clusterSupports, FEATURE_LEVEL } from './nodes/feature-level.ts';
 export type { ClusterSnapshots, Enlistment } from './nodes/remote-nodes.ts';
+export { STORE_NOTICES } from './observers/store-notices.ts';
 export { RestoredActors } from './snapshot/restored-actors.ts';
 export { BLOCKING_ALLOWANCE, DurableWork } from './system/durable-work.ts';

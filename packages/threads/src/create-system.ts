@@ -40,7 +40,7 @@ export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<
   /**
    * The minimum level of the default logger.
    *
-   * @default 'warn'
+   * @default 'warn', and the `info` line for each store that is created or restored
    */
   readonly logLevel?: LogLevel;
   /**
@@ -161,7 +161,7 @@ interface Runtime {
 }
 
 function realRuntime(options: CreateOptions): Runtime {
-  const log = options.logger ?? jsonLogger(options.logLevel ?? 'warn', stderrWriter());
+  const log = options.logger ?? jsonLogger(options.logLevel, stderrWriter());
   const { nodes = 'inline' } = options;
   return {
     connect: (cluster) => cluster.connect(options.definitions, loadModule),

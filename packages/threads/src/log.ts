@@ -1,6 +1,7 @@
 /** The default logger, which writes JSON lines in pino's format. */
 
 import { type Logger, type LogLevel, loggerOf, plainError, readable } from '@troupe/actors';
+import { STORE_NOTICES } from '@troupe/actors/internal';
 
 /** The numeric levels that pino uses. */
 const LEVELS: { readonly [L in LogLevel]: number } = { trace: 10, debug: 20, info: 30, warn: 40, error: 50, fatal: 60 };
@@ -11,12 +12,13 @@ export const LOG_LEVELS: ReadonlySet<LogLevel> = new Set(Object.keys(LEVELS) as 
 /**
  * Creates a logger that formats each record as one line of JSON, in pino's format.
  *
- * @param least The lowest level to log.
+ * @param least The lowest level to log. By default, it logs warnings, errors and the creation of stores.
  * @param write Receives each line, including its newline.
  */
-export function jsonLogger(least: LogLevel, write: (line: string) => void): Logger {
+export function jsonLogger(least: LogLevel | undefined, write: (line: string) => void): Logger {
+  const notices: readonly unknown[] = least === undefined ? Object.values(STORE_NOTICES) : [];
   return loggerOf((level) => (fields, text) => {
-    if (LEVELS[level] < LEVELS[least]) return;
+    if (LEVELS[level] < LEVELS[least ?? 'warn'] && !notices.includes(text)) return;
     write(
       `${JSON.stringify({ level: LEVELS[level], time: Date.now(), ...jsonFields(fields), ...(text === undefined ? {} : { msg: text }) })}\n`,
     );

@@ -1,6 +1,7 @@
 /** An entity store in PostgreSQL, which any number of processes can share. */
 
 import { type Logger, optionInvalid } from '@troupe/actors';
+import { STORE_NOTICES } from '@troupe/actors/internal';
 import type { PostgresConnectionOptions } from '@troupe/postgres';
 import { byteaArray, Connections, mustBeTableName, sqlStateOf } from '@troupe/postgres/internal';
 import { createError } from '@troupe/service-kit';
@@ -124,7 +125,7 @@ async function openRecords(query: Query, table: string, create: boolean, log: Lo
     throw createError('TROUPE_STORAGE_MISSING', message, { database, table });
   }
   await prepareTables(query, table, 'records');
-  if (!isFound) log.info({ database, table }, 'created a new, empty store');
+  if (!isFound) log.info({ database, table }, STORE_NOTICES.created);
   return new ServerWatch(server);
 }
 

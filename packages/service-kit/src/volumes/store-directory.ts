@@ -2,7 +2,9 @@
  * Decides whether a directory holds a service's store, or may get a new one. Stored data is never silently replaced by
  * an empty store.
  */
+
 import { join } from 'node:path';
+import { STORE_NOTICES } from '@troupe/actors/internal';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
 import { isStray } from '@troupe/storage/internal';
 import { holdsOtherData, type RestoreId, unfinishedRestore } from '../backup/restore.ts';
@@ -128,6 +130,6 @@ export function logCreated(
   { protocol, group, restore }: GroupName & Pick<DirectoryPlan, 'restore'>,
   path: string,
 ): void {
-  if (restore === undefined) log.info({ service: protocol, name: group, path }, 'created a new, empty store');
-  else log.info({ service: protocol, name: group, path, backup: restore.file }, 'restored a store from a backup');
+  if (restore === undefined) log.info({ service: protocol, name: group, path }, STORE_NOTICES.created);
+  else log.info({ service: protocol, name: group, path, backup: restore.file }, STORE_NOTICES.restored);
 }
