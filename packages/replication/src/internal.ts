@@ -1,3 +1,4 @@
+export { restoredPages } from './backup/restored-state.ts';
 export { statePages, streamCopies } from './backup/state-copy.ts';
 
 export type { Admission } from './checks/admission.ts';

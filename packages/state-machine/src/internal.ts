@@ -1,3 +1,4 @@
+export type { Snapshots } from './incremental-snapshots.ts';
 export { snapshotsBy } from './incremental-snapshots.ts';
 export { runningMachine } from './machine-of.ts';
 export { PageReader } from './pages/page-reader.ts';
@@ -6,6 +7,7 @@ export {
   asCoreData,
   bytesBetween,
   bytesOfPage,
+  PAGED_BYTES_MIN,
   type Page,
   type PagedBytes,
   pagedBytes,
@@ -14,4 +16,11 @@ export {
   type SnapshotBytes,
   wholeBytes,
 } from './pages/paged-bytes.ts';
-export { ownSnapshots, pagedSnapshots, pagesAround, snapshotBytes, snapshotPages } from './pages/paged-snapshots.ts';
+export {
+  ownSnapshots,
+  pagedSnapshots,
+  pagesAround,
+  sharedForm,
+  snapshotBytes,
+  snapshotPages,
+} from './pages/paged-snapshots.ts';

@@ -2,6 +2,7 @@ import { type CoreDefinition, defineCore, mustBeObject } from '@troupe/actors';
 import type { Core } from '@troupe/protocol';
 import { checkDefinition, logMachine, type ProposerOptions } from '@troupe/replication';
 import { logChecks } from '@troupe/replication/internal';
+import { storageHost } from '@troupe/service-kit/internal';
 import { SESSION_DEFAULTS, type SessionOptions, type StateMachine } from '@troupe/state-machine';
 import { multiPaxos, PAXOS_DEFAULTS, type PaxosLimits } from '../index.ts';
 import { paxosError } from './errors.ts';
@@ -59,9 +60,12 @@ export function definePaxos<State, Command, Query, Result, Answer>(
   const core = defineCore(meta, name, multiPaxos as Core<PaxosMember>, {
     startsAlone: true,
     companion: logChecks('paxos', machine),
-    storage: ({ options }, { disk }) => memberStorage(options, version, disk),
-    machine: logMachine(machine, sessions, (message, cause) =>
-      paxosError('TROUPE_PAXOS_MACHINE_FAILED', message, {}, cause),
+    storage: ({ options }, { disk, owner }) => memberStorage(options, version, disk, storageHost(owner)),
+    machine: logMachine(
+      machine,
+      sessions,
+      (message, cause) => paxosError('TROUPE_PAXOS_MACHINE_FAILED', message, {}, cause),
+      true,
     ),
   });
   const client = { commandBytesMax: limits.commandBytesMax, sessionLifetime: sessions.lifetimeTicks };

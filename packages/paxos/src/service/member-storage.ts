@@ -2,9 +2,11 @@
 import type { CoreProtocol, CoreStorage, Disk, Ref } from '@troupe/actors';
 import type { Shape } from '@troupe/protocol';
 import type { MemberSnapshot } from '@troupe/replication';
-import { RecordLog, type StoreLocation, Volumes, volumeStorage } from '@troupe/service-kit';
-import { type MultiPaxos, multiPaxos, type PaxosDurable, type PaxosOptions, paxosSettings } from '../index.ts';
+import { type StoreLocation, Volumes, volumeStorage } from '@troupe/service-kit';
+import type { StorageHost } from '@troupe/service-kit/internal';
+import { type MultiPaxos, type PaxosOptions, paxosSettings } from '../index.ts';
 import { paxosError } from './errors.ts';
+import { memberLog } from './member-log.ts';
 
 /** @internal The shape of a member's core. `location` is null for a member in memory. */
 export type PaxosMember = Shape<
@@ -40,15 +42,16 @@ export function createStores(
   options: Omit<PaxosOptions, 'self'>,
   version: string,
   restored: MemberSnapshot | undefined,
+  host: StorageHost,
 ): Promise<void> {
-  return volumes.createAll(locations, undefined, origin, (volume, { self }) => {
+  return volumes.createAll(locations, undefined, origin, async (volume, { self }) => {
     const identity = Buffer.from(identityOf({ ...options, self }, version));
     const store = volume.open(LOG, { create: true });
     store.write({ values: { identity } });
     if (restored === undefined) return;
     const snapshot = { slot: Math.max(1, restored.index), time: restored.time, data: restored.data };
     const record = { promised: 0, watermark: { ballot: 0, slot: 0 }, entries: [], snapshot };
-    new RecordLog(multiPaxos, store, { foreign }).append([record]);
+    await memberLog(store, host).append([record]);
   });
 }
 
@@ -56,6 +59,7 @@ export function memberStorage(
   options: PaxosMember['Options'],
   version: string,
   disk: Disk | undefined,
+  host: StorageHost,
 ): CoreStorage<PaxosMember> | undefined {
   const { location } = options;
   if (location === null) return undefined;
@@ -71,8 +75,8 @@ export function memberStorage(
       if (!isUpgrade || options.acceptMachine !== true) throw mismatch(path, expected, got, isUpgrade);
       store.write({ values: { identity: Buffer.from(expected) } });
     }
-    const log = new RecordLog(multiPaxos, store, { foreign });
-    return { load: () => log.load() as PaxosDurable, writeAll: (records) => void log.append(records) };
+    const log = memberLog(store, host);
+    return { load: () => log.load(), writeAll: (records) => log.append(records) };
   });
 }
 

@@ -2,7 +2,8 @@
 
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { GroupEvents, restoredSnapshot, STATE } from '@troupe/replication';
+import { GroupEvents, STATE } from '@troupe/replication';
+import { restoredPages } from '@troupe/replication/internal';
 import {
   attachService,
   type ClientOwner,
@@ -22,6 +23,7 @@ import {
   startMembers,
   startService,
 } from '@troupe/service-kit';
+import { storageHost } from '@troupe/service-kit/internal';
 import { type PaxosOptions, paxosSettings } from '../index.ts';
 import type { PaxosDefinition } from './define-paxos.ts';
 import { paxosError } from './errors.ts';
@@ -101,8 +103,8 @@ export async function start<Command, Query, Result, Answer>(
       volumes,
       restore,
       async createStores(locations, origin, onDisk) {
-        const restored = await restoredSnapshot(host, machine.stateMachine, restore);
-        await createStores(onDisk, locations, origin, shared, machine.version, restored);
+        const restored = await restoredPages(host, machine.stateMachine, restore);
+        await createStores(onDisk, locations, origin, shared, machine.version, restored, storageHost(host.owner));
       },
       definition: machine.core,
       optionsOf: (self, location) => ({ ...shared, self, location, acceptMachine }),

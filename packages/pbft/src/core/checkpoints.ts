@@ -7,10 +7,11 @@
  * @paper Castro & Liskov §4.3
  */
 import { assert, type NodeId } from '@troupe/protocol';
-import { manifestOf } from '@troupe/state-machine';
+import { atOnce, chunkAt, manifestOf } from '@troupe/state-machine';
+import { asCoreData, bytesBetween, type PagedBytes, pagedBytes, pagesIn } from '@troupe/state-machine/internal';
 import type { Verifier } from './cryptography.ts';
 import { type Certificate, deleteWhere, type Snapshot } from './durable.ts';
-import { pack, unpackArray } from './message-pack.ts';
+import { pack, packHead, unpackArray } from './message-pack.ts';
 import type { MessageOf } from './messages.ts';
 import { broadcastFrame, persist, type Replica, sign } from './replica.ts';
 import { answerPending } from './requests.ts';
@@ -19,33 +20,85 @@ import { rowsOf, type SessionRows, tableOf } from './sessions.ts';
 import type { PbftResult } from './shape.ts';
 
 const SNAPSHOT_VERSION = 2;
+/** How much of a large checkpoint is hashed in one step. */
+const HASHED_BYTES = 1 << 19;
 
 type Contents = [version: number, index: number, time: number, rows: SessionRows, machine: Uint8Array];
 
 export function onSnapshot(replica: Replica, result: PbftResult): void {
-  assert(result.kind === 'snapshot' && result.data instanceof Uint8Array, "the machine's snapshot to be a Uint8Array");
-  const { lastExecuted, index, time, sessions } = replica.state;
-  if (lastExecuted < replica.durable.stable.sequence) return;
-  const snapshot = snapshotOf(replica, lastExecuted, [SNAPSHOT_VERSION, index, time, rowsOf(sessions), result.data]);
+  assert(
+    result.kind === 'snapshot' && (result.data instanceof Uint8Array || hasPages(result.data)),
+    "the machine's snapshot to be a Uint8Array",
+  );
+  const { index, time, sessions } = replica.state;
+  hashCheckpoint(replica, encode([SNAPSHOT_VERSION, index, time, rowsOf(sessions), result.data]), []);
+}
+
+/** Hashes the next chunks of the checkpoint at `lastExecuted`. After the last one, stores it and votes for it. */
+export function hashCheckpoint(replica: Replica, data: Uint8Array, manifest: string[]): void {
+  const { state, durable, cryptography, out } = replica;
+  if (state.lastExecuted < durable.stable.sequence) return;
+  if (!extendManifest(replica, data, manifest)) {
+    // The answer to an empty query arrives after other work has run.
+    state.running = { kind: 'hash', data, manifest };
+    return out.apply({ kind: 'query', queries: [] }, 'execute');
+  }
+  const snapshot = { sequence: state.lastExecuted, digest: manifestDigest(manifest, cryptography), manifest, data };
   persist(replica, { kind: 'snapshot', snapshot });
   voteFor(replica, snapshot);
 }
 
 /** Returns the first checkpoint of a group that is restored from a backup. Replicas vote for it when they start. */
-export function firstSnapshot(hasher: Hasher, index: number, time: number, machine: Uint8Array): Snapshot {
+export function firstSnapshot(
+  hasher: Hasher,
+  index: number,
+  time: number,
+  machine: Uint8Array,
+): Generator<void, Snapshot, void> {
   return snapshotOf(hasher, hasher.settings.checkpointInterval, [SNAPSHOT_VERSION, index, time, [], machine]);
 }
 
 type Hasher = Pick<Replica, 'settings'> & { readonly cryptography: Verifier };
 
-function snapshotOf({ settings, cryptography }: Hasher, sequence: number, contents: Contents): Snapshot {
-  const data = pack(contents);
-  const manifest = manifestOf(data, settings.chunkBytes, (chunk) => cryptography.digest(chunk));
-  return { sequence, digest: manifestDigest(manifest, cryptography), manifest, data };
+function* snapshotOf(hasher: Hasher, sequence: number, contents: Contents): Generator<void, Snapshot, void> {
+  const data = encode(contents);
+  const manifest: string[] = [];
+  while (!extendManifest(hasher, data, manifest)) yield;
+  return { sequence, digest: manifestDigest(manifest, hasher.cryptography), manifest, data };
+}
+
+/** Returns whether the manifest is complete. Only pages take more than one call. */
+function extendManifest(
+  { settings: { chunkBytes }, cryptography }: Hasher,
+  data: Uint8Array,
+  manifest: string[],
+): boolean {
+  const from = manifest.length * chunkBytes;
+  const to = hasPages(data) ? from + Math.ceil(HASHED_BYTES / chunkBytes) * chunkBytes : data.length;
+  for (const digest of manifestOf(bytesBetween(data, from, to), chunkBytes, (chunk) => cryptography.digest(chunk)))
+    manifest.push(digest);
+  return to >= data.length;
+}
+
+const hasPages = (data: unknown): boolean => Array.isArray((data as Partial<PagedBytes> | null)?.pages);
+const withHead = (head: Uint8Array, machine: Uint8Array): Uint8Array =>
+  asCoreData(pagedBytes([head, ...pagesIn(machine)]));
+
+function encode(contents: Contents): Uint8Array {
+  const machine = contents[4];
+  return hasPages(machine) ? withHead(packHead(contents.slice(0, 4), machine.length), machine) : pack(contents);
+}
+
+/** @param machine the machine's part of the restored snapshot, in a form that takes less memory */
+export function onRestored({ state, durable: { snapshots } }: Replica, machine: Uint8Array): void {
+  const snapshot = snapshots.get(state.lastExecuted);
+  if (snapshot === undefined) return;
+  const head = chunkAt(snapshot.data, 0, snapshot.data.length - machine.length);
+  snapshots.set(snapshot.sequence, { ...snapshot, data: withHead(head, machine) });
 }
 
 function contentsOf({ sequence, data }: Snapshot): Contents {
-  const values = unpackArray(data);
+  const values = unpackArray(bytesBetween(data));
   assert(values?.[0] === SNAPSHOT_VERSION || values?.[0] === 1, 'a snapshot of a known version', { sequence });
   return values as Contents;
 }
@@ -55,9 +108,12 @@ function contentsOf({ sequence, data }: Snapshot): Contents {
  * until a certificate shows which of the two the group has agreed on.
  */
 function upgraded(replica: Replica, snapshot: Snapshot): Snapshot {
-  const [version, index, time, rows, machine] = contentsOf(snapshot);
-  if (version === SNAPSHOT_VERSION) return snapshot;
-  return snapshotOf(replica, snapshot.sequence, [SNAPSHOT_VERSION, index, time, rowsOf(tableOf(rows)), machine]);
+  // The version follows the one-byte header of the array.
+  if (bytesBetween(snapshot.data, 1, 2)[0] === SNAPSHOT_VERSION) return snapshot;
+  const [, index, time, rows, machine] = contentsOf(snapshot);
+  return atOnce(
+    snapshotOf(replica, snapshot.sequence, [SNAPSHOT_VERSION, index, time, rowsOf(tableOf(rows)), machine]),
+  );
 }
 
 function adoptUpgraded(replica: Replica, { sequence, digest }: Certificate): void {

@@ -9,6 +9,18 @@ export function pack(value: readonly unknown[]): Uint8Array {
   return packr.pack(value);
 }
 
+const BINARY_32 = 0xc6;
+
+/** Returns the start of `pack([...values, binary])`, up to the contents of a binary of at least 64 KiB. */
+export function packHead(values: readonly unknown[], binaryLength: number): Uint8Array {
+  const packed = pack([...values, null]);
+  const head = new Uint8Array(packed.length + 4);
+  head.set(packed);
+  head[packed.length - 1] = BINARY_32;
+  new DataView(head.buffer).setUint32(packed.length, binaryLength);
+  return head;
+}
+
 const SLAB_BYTES = 8_192;
 let slab: Uint8Array = new Uint8Array(0);
 let used = 0;

@@ -6,7 +6,7 @@
 import { type Core, type Event, type NodeId, type RequestId, unreachable } from '@troupe/protocol';
 import { batchBytesMax, parseRequest } from './batch.ts';
 import { advanceCatchUp, missingBatches, onBatch, onExecutedReport, onFetchBatch, retryFetches } from './catch-up.ts';
-import { onCheckpoint, onSnapshot, restore, voteFor } from './checkpoints.ts';
+import { hashCheckpoint, onCheckpoint, onRestored, onSnapshot, restore, voteFor } from './checkpoints.ts';
 import type { Cryptography } from './cryptography.ts';
 import { checkOwner, emptyDurable, fold, identityOf } from './durable.ts';
 import { onConflict } from './equivocation.ts';
@@ -147,9 +147,19 @@ function onPeriod(replica: Replica): void {
   trimRetained(replica);
   revalidate(replica);
   ageReads(replica);
-  runViewTimer(replica, agePending(replica));
+  // Requests that wait for this replica's own machine show neither a faulty primary nor lost messages.
+  if (isMachineBusy(replica.state)) replica.state.idlePeriods = 0;
+  else runViewTimer(replica, agePending(replica));
   reportLostSessions(replica);
   replica.out.setTimer('retransmit', replica.settings.retransmitTicks);
+}
+
+/** Call it once in each period. Returns whether a large state has occupied the machine since the previous one. */
+function isMachineBusy({ running }: Pbft['State']): boolean {
+  if (running === null) return false;
+  const isBusy = running.kind === 'hash' || running.isFromEarlierPeriod === true;
+  running.isFromEarlierPeriod = true;
+  return isBusy;
 }
 
 function onApplied(replica: Replica, token: Pbft['Token'], result: PbftResult): void {
@@ -159,6 +169,8 @@ function onApplied(replica: Replica, token: Pbft['Token'], result: PbftResult): 
   state.running = null;
   if (running?.kind === 'execute') onExecuted(replica, running.executed, running.ordered, result);
   else if (running?.kind === 'snapshot') onSnapshot(replica, result);
+  else if (running?.kind === 'hash') hashCheckpoint(replica, running.data, running.manifest);
+  else if (result?.kind === 'restored' && result.data !== undefined) onRestored(replica, result.data);
 }
 
 function onRequest(replica: Replica, id: RequestId | null, input: PbftRequest): void {

@@ -109,4 +109,5 @@ export type PbftResult =
   /** One result per operation or query, in order. */
   | { readonly kind: 'results'; readonly results: readonly Uint8Array[] }
   | { readonly kind: 'snapshot'; readonly data: Uint8Array }
-  | { readonly kind: 'restored' };
+  /** `data` is the same snapshot in a form that takes less memory. */
+  | { readonly kind: 'restored'; readonly data?: Uint8Array };

@@ -33,7 +33,7 @@ export interface PbftState {
   time: number;
   sessions: SessionTable;
   /** The command that the machine is running, apart from read-only queries. */
-  running: Running | null;
+  running: (Running & { isFromEarlierPeriod?: boolean }) | null;
 
   /** Authenticated requests that have no result yet, by digest, oldest first. */
   readonly pending: Map<string, Pending>;
@@ -137,6 +137,8 @@ export interface Read {
 export type Running =
   /** `executed` are the requests that the machine runs. `ordered` also has the digests of duplicates and skipped requests. */
   | { readonly kind: 'execute'; readonly executed: readonly ClientRequest[]; readonly ordered: readonly string[] }
+  /** A large checkpoint whose chunks are being hashed. */
+  | { readonly kind: 'hash'; readonly data: Uint8Array; readonly manifest: string[] }
   | { readonly kind: 'snapshot' | 'restore' };
 
 /** @internal */

@@ -1,14 +1,23 @@
 /** The backup of a PBFT group: the machine's snapshot, and the position at which it was taken. */
 import { type NodeId, TroupeError } from '@troupe/protocol';
-import { type CopySource, STATE } from '@troupe/replication';
+import { type CopySource, incrementally, STATE } from '@troupe/replication';
 import { statePages } from '@troupe/replication/internal';
-import { type BackupPage, type BackupRun, type BackupSource, encodeBackup, type OpenBackup } from '@troupe/service-kit';
-import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
+import {
+  type BackupPage,
+  type BackupRun,
+  type BackupSource,
+  type ClientHost,
+  encodeBackup,
+  type OpenBackup,
+} from '@troupe/service-kit';
+import { plainFromBytes, plainToBytes, restoreInTurns, type StateMachine } from '@troupe/state-machine';
+import { ownSnapshots } from '@troupe/state-machine/internal';
 import { firstSnapshot } from '../core/checkpoints.ts';
 import { RECORD_VERSION } from '../core/durable.ts';
 import { type PbftOptions, type PbftRecord, pbftSettings } from '../index.ts';
 import { cryptographyOf } from './cryptography.ts';
 import type { KeySet } from './keys.ts';
+import { checkpointOf } from './replica-machine.ts';
 
 const POSITION = 'position';
 
@@ -26,6 +35,7 @@ export function pbftBackup(definition: string, source: CopySource): BackupSource
  * @throws (rejects) TROUPE_BACKUP_MISMATCH if the machine cannot read the state
  */
 export async function restoredRecord(
+  host: ClientHost,
   backup: OpenBackup,
   machine: StateMachine<unknown, never, never, unknown, unknown>,
   options: Omit<PbftOptions, 'self'>,
@@ -35,14 +45,18 @@ export async function restoredRecord(
   const [index, time] = plainFromBytes(await backup.read(POSITION)) as [number, number];
   let data = await backup.read(STATE);
   try {
-    const state = machine.restore(data);
+    const snapshots = ownSnapshots(machine);
+    const state = await incrementally(host, restoreInTurns(snapshots, data));
     machine.raiseCounters?.(state, margin, backup.counters.raise);
-    data = machine.snapshot(state);
+    data = await incrementally(host, checkpointOf(snapshots, state));
   } catch (cause) {
     const message = `Cannot restore ${file}: the machine rejected its state: ${(cause as Error).message}`;
     throw new TroupeError('TROUPE_BACKUP_MISMATCH', message, { data: { file }, cause });
   }
   const settings = pbftSettings({ ...options, self: options.nodes[0] as NodeId });
-  const snapshot = firstSnapshot({ settings, cryptography: cryptographyOf(keys) }, index, time, data);
+  const snapshot = await incrementally(
+    host,
+    firstSnapshot({ settings, cryptography: cryptographyOf(keys) }, index, time, data),
+  );
   return { version: RECORD_VERSION, number: 1, changes: [{ kind: 'snapshot', snapshot }] };
 }

@@ -3,6 +3,7 @@ import type { Core } from '@troupe/protocol';
 import { checkDefinition } from '@troupe/replication';
 import { memoryChecks } from '@troupe/replication/internal';
 import type { OpenVolume } from '@troupe/service-kit';
+import { storageHost } from '@troupe/service-kit/internal';
 import type { StateMachine } from '@troupe/state-machine';
 import { type Cryptography, type Pbft, type PbftOptions, type PbftSettings, pbft } from '../index.ts';
 import { cryptographyOf } from './cryptography.ts';
@@ -93,8 +94,8 @@ export function definePbft<State, Command, Query, Result, Answer>(
     startsAlone: true,
     companion: memoryChecks('pbft', machine),
     machine: replicaMachine(machine),
-    storage: ({ options: { store, ...options } }, { disk }) =>
-      store && replicaStorage(inner, options, store, settings.openVolume, disk),
+    storage: ({ options: { store, ...options } }, { disk, owner }) =>
+      store && replicaStorage(inner, options, store, settings.openVolume, disk, storageHost(owner)),
   });
   return { name, core, settings, stateMachine: machine, version: `${name}: ${machine.version ?? 'no version'}` };
 }

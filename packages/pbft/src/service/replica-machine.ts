@@ -2,7 +2,18 @@
 import type { Machine } from '@troupe/actors';
 import type { Ticks } from '@troupe/protocol';
 import { type CopyQuery, StateCopies } from '@troupe/replication';
-import type { LogIndex, StateMachine } from '@troupe/state-machine';
+import { atOnce, type LogIndex, restoreInTurns, type StateMachine } from '@troupe/state-machine';
+import {
+  asCoreData,
+  ownSnapshots,
+  PAGED_BYTES_MIN,
+  pagedBytes,
+  pagesIn,
+  type Snapshots,
+  sharedForm,
+  snapshotBytes,
+  snapshotPages,
+} from '@troupe/state-machine/internal';
 import type { PbftCommand, PbftOperation, PbftResult } from '../index.ts';
 import { decodeOperation, encodeResults } from './operations.ts';
 import type { Replica } from './replica.ts';
@@ -18,16 +29,29 @@ export const COPY = 'troupe/copy';
 
 type Position = { readonly index: number; readonly time: Ticks };
 
+type Work = Generator<void, PbftResult, void>;
+
+/** Serializes a state. A large one is returned as pages, which the core hashes incrementally. */
+export function* checkpointOf<State>(machine: Snapshots<State>, state: State): Generator<void, Uint8Array, void> {
+  const data = yield* snapshotBytes(machine, state);
+  return asCoreData(data.length < PAGED_BYTES_MIN ? data : pagedBytes(pagesIn(data)));
+}
+
 /** A faulty client can send any command, so an exception in `apply` or `query` fails that call and not the replica. */
 export function replicaMachine<State, Command, Query>(
   machine: StateMachine<State, Command, Query, unknown, unknown>,
 ): Machine<Replica> {
+  const snapshots = ownSnapshots(machine);
+
   /** Correct replicas give equal answers, because they run these queries at the same position. */
   const copy = (running: Running<State>, request: CopyQuery, at: Position | undefined): unknown => {
     if (at === undefined) return { kind: 'copy-lost' };
-    return (running.copies ??= new StateCopies()).answer({ ...request, hasTail: false } as CopyQuery, at, function* () {
-      return [new Uint8Array(machine.snapshot(running.state))];
-    });
+    const copies = (running.copies ??= new StateCopies());
+    // An answer must not depend on how far this replica has come. `applyInTurns` has usually done this work.
+    if (request.kind === 'copy-page') atOnce(copies.complete());
+    return copies.answer({ ...request, hasTail: false } as CopyQuery, at, () =>
+      snapshotPages(snapshots, running.state),
+    );
   };
 
   const query = (running: Running<State>, data: Uint8Array, at?: Position): Uint8Array =>
@@ -43,14 +67,40 @@ export function replicaMachine<State, Command, Query>(
     return encodeResults(decodeOperation(data), (each) => machine.apply(running.state, each as Command, at));
   };
 
+  const executeAll = (running: Running<State>, operations: readonly PbftOperation[]): PbftResult => ({
+    kind: 'results',
+    results: operations.map((operation) => execute(running, operation)),
+  });
+
+  function* executeAfterCopies(running: Running<State>, operations: readonly PbftOperation[]): Work {
+    yield* running.copies?.complete() ?? [];
+    return executeAll(running, operations);
+  }
+
+  function* checkpoint({ state }: Running<State>): Work {
+    return { kind: 'snapshot', data: yield* checkpointOf(snapshots, state) };
+  }
+
+  function* restore(running: Running<State>, data: Uint8Array): Work {
+    running.state = yield* restoreInTurns(snapshots, data);
+    const shared = yield* sharedForm(snapshots, running.state, data);
+    return shared === undefined ? { kind: 'restored' } : { kind: 'restored', data: asCoreData(shared) };
+  }
+
   return {
+    applyInTurns(running: Running<State>, command: PbftCommand): Work | undefined {
+      if (command.kind === 'snapshot' && snapshots.snapshotInTurns !== undefined) return checkpoint(running);
+      if (command.kind === 'restore' && snapshots.restoreInTurns !== undefined) return restore(running, command.data);
+      const waits = command.kind === 'execute' && running.copies?.isComplete === false;
+      return waits ? executeAfterCopies(running, command.operations) : undefined;
+    },
     create: (): Running<State> => ({ state: machine.create() }),
     snapshot: ({ state }: Running<State>): Uint8Array => machine.snapshot(state),
     restore: (data: Uint8Array): Running<State> => ({ state: machine.restore(data) }),
     apply(running: Running<State>, command: PbftCommand): PbftResult {
       switch (command.kind) {
         case 'execute':
-          return { kind: 'results', results: command.operations.map((operation) => execute(running, operation)) };
+          return executeAll(running, command.operations);
         case 'query':
           return { kind: 'results', results: command.queries.map((data) => query(running, data, command.at)) };
         case 'snapshot':

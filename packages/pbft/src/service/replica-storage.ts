@@ -7,18 +7,19 @@ import {
   mustBeName,
   type NameOptions,
   type OpenVolume,
-  RecordLog,
   type StoreLocation,
   serviceName,
   Volumes,
   volumeStorage,
 } from '@troupe/service-kit';
+import { type StorageHost, storageHost } from '@troupe/service-kit/internal';
 import type { LogStore, Volume } from '@troupe/storage';
 import { fold } from '../core/durable.ts';
 import type { Pbft, PbftDurable, PbftOptions, PbftRecord } from '../index.ts';
 import { serviceError } from './errors.ts';
 import { isName } from './keys.ts';
 import type { Replica, StoreOptions } from './replica.ts';
+import { replicaLog } from './replica-log.ts';
 
 /** The options of `bootstrap`. */
 export interface BootstrapOptions extends NameOptions {
@@ -74,10 +75,11 @@ export async function createStores(
   volumes: Volumes,
   openVolume?: OpenVolume,
   first?: PbftRecord,
+  host: StorageHost = storageHost(undefined),
 ): Promise<void> {
-  await volumes.createAll(locations, openVolume, origin, (volume) => {
+  await volumes.createAll(locations, openVolume, origin, async (volume) => {
     const store = volume.open(LOG, { create: true });
-    if (first !== undefined) new RecordLog({ fold } as Core<Pbft>, store, volumes.errors).append([first]);
+    if (first !== undefined) await replicaLog({ fold } as Core<Pbft>, store, host).append([first]);
   });
 }
 
@@ -87,6 +89,7 @@ export function replicaStorage(
   options: StoreOptions,
   open: OpenVolume | undefined,
   disk: Disk | undefined,
+  host: StorageHost,
 ): CoreStorage<Replica> {
   return volumeStorage<Replica>(volumes.on(disk), options.location, open, (volume) => {
     if (!volume.stores().includes(LOG))
@@ -96,16 +99,16 @@ export function replicaStorage(
       );
     const store = volume.open(LOG);
     checkClaim(store, options);
-    const log = new RecordLog(core, store, volumes.errors);
+    const log = replicaLog(core, store, host);
     return {
-      load() {
-        const durable = log.load();
+      async load() {
+        const durable = await log.load();
         // `init` rejects a store with other settings. Here that fails `start`. Later it would cause a restart loop.
         core.init(coreOptions, durable);
         store.write({ values: { keys: Buffer.from(options.keys), machine: Buffer.from(options.machine) } });
         return durable as PbftDurable;
       },
-      writeAll: (records) => void log.append(records),
+      writeAll: (records) => log.append(records),
     };
   });
 }

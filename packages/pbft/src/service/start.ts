@@ -15,6 +15,7 @@ import {
   startMembers,
   startService,
 } from '@troupe/service-kit';
+import { storageHost } from '@troupe/service-kit/internal';
 import { pbftSettings } from '../index.ts';
 import { type AttachOptions, nameOf, prepare } from './attach.ts';
 import { restoredRecord } from './backup.ts';
@@ -100,8 +101,9 @@ export async function start<Command, Query, Result, Answer>(
       openVolume: machine.settings.openVolume,
       restore,
       async createStores(locations, origin, onDisk) {
-        const first = restore && (await restoredRecord(restore, machine.stateMachine, shared, clientKeys));
-        await createStores(locations, origin, onDisk, undefined, first);
+        const first =
+          restore && (await restoredRecord(lifetime.host, restore, machine.stateMachine, shared, clientKeys));
+        await createStores(locations, origin, onDisk, undefined, first, storageHost(lifetime.host.owner));
       },
       definition: machine.core,
       optionsOf: (self, location) => ({

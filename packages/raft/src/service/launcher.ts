@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { memberName, type OwnedRef, optionInvalid, type Ref } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks, type TroupeError } from '@troupe/protocol';
-import { restoredSnapshot } from '@troupe/replication';
+import { restoredPages } from '@troupe/replication/internal';
 import {
   type ClientHost,
   type GroupName,
@@ -87,7 +87,7 @@ export class Launcher {
         machine: { version: machine.version, isAccepted: plan.acceptMachine, code: 'TROUPE_RAFT_OTHER_MACHINE' },
       },
       async createStores(locations, origin, { disk }) {
-        const snapshot = await restoredSnapshot(lifetime.host, machine.stateMachine, restore);
+        const snapshot = await restoredPages(lifetime.host, machine.stateMachine, restore);
         const first = snapshot && { records: firstRecords(snapshot, placement.members), machine: machine.version };
         await createStores(locations, placement.members, { disk, origin, ...first });
       },

@@ -1,14 +1,8 @@
 /** Turns a member's snapshot from a backup into the first snapshot of a new group. */
 import { type Ticks, TroupeError } from '@troupe/protocol';
 import type { ClientHost, RestorePlan } from '@troupe/service-kit';
-import {
-  type Applying,
-  join,
-  plainFromBytes,
-  restoreInTurns,
-  type StateMachine,
-  snapshotInTurns,
-} from '@troupe/state-machine';
+import { type Applying, plainFromBytes, restoreInTurns, type StateMachine } from '@troupe/state-machine';
+import { asCoreData, snapshotBytes, wholeBytes } from '@troupe/state-machine/internal';
 import { type MemberCommand, memberMachine } from '../member-machine.ts';
 
 /** A snapshot of a member's machine, with the position of its last command. */
@@ -41,16 +35,25 @@ export async function rewriteSnapshot<State, Command>(
   data: Uint8Array,
   change: (state: State, replay: Replay) => void,
 ): Promise<MemberSnapshot> {
+  return await inOnePiece(host, await rewritePages(host, machine, data, change));
+}
+
+const inOnePiece = async (host: Host, snapshot: MemberSnapshot): Promise<MemberSnapshot> => ({
+  ...snapshot,
+  data: await incrementally(host, wholeBytes(snapshot.data)),
+});
+
+const rewritePages: typeof rewriteSnapshot = async (host, machine, data, change) => {
   const member = memberMachine(machine, {});
   const state = await incrementally(host, restoreInTurns(member, data));
   change(state.inner.inner, (tail) => {
-    for (const [command, at] of plainFromBytes(tail) as [MemberCommand<Command>, Applying][])
+    for (const [command, at] of plainFromBytes(tail) as [MemberCommand<never>, Applying][])
       member.apply(state, command, at);
   });
   state.inner.sessions.clear();
-  const parts = await incrementally(host, snapshotInTurns(member, state));
-  return { index: state.index, time: state.time, data: await incrementally(host, join(parts)) };
-}
+  const pages = await incrementally(host, snapshotBytes(member, state));
+  return { index: state.index, time: state.time, data: asCoreData(pages) };
+};
 
 /**
  * Loads the snapshot of a restore and raises the machine's counters. Returns undefined if the group starts empty.
@@ -62,15 +65,21 @@ export async function restoredSnapshot(
   machine: StateMachine<unknown, never, never, unknown, unknown>,
   plan: RestorePlan | undefined,
 ): Promise<MemberSnapshot | undefined> {
+  const snapshot = await restoredPages(host, machine, plan);
+  return snapshot && (await inOnePiece(host, snapshot));
+}
+
+/** Like `restoredSnapshot`, for a store that accepts `PagedBytes`. */
+export const restoredPages: typeof restoredSnapshot = async (host, machine, plan) => {
   const data = await plan?.load();
   if (plan === undefined || data === undefined) return undefined;
   const { file, margin } = plan;
   try {
-    return await rewriteSnapshot(host, machine, data, (state) =>
+    return await rewritePages(host, machine, data, (state) =>
       machine.raiseCounters?.(state, margin, plan.counters.raise),
     );
   } catch (cause) {
     const message = `Cannot restore ${file}: the machine rejected its state: ${(cause as Error).message}`;
     throw new TroupeError('TROUPE_BACKUP_MISMATCH', message, { data: { file }, cause });
   }
-}
+};

@@ -68,6 +68,11 @@ export class StateCopies {
     }
   }
 
+  /** @internal Whether all copies have been serialized. */
+  get isComplete(): boolean {
+    return this.#copies.every(({ state }) => state !== undefined);
+  }
+
   /** @internal Serializes all copies, so that no page is empty. A copy whose serializer throws is lost. */
   *complete(): Generator<void, void, void> {
     for (const copy of this.#copies) {

@@ -27,6 +27,7 @@ import { startMembers } from '../groups/start-members.ts';
 import { watchStoreSize } from '../monitoring/service-monitor.ts';
 import { createdOnFirstUse, serviceName } from '../options.ts';
 import { attachService, mustRunDefinition, startService } from '../service-handle.ts';
+import { storageHost } from '../volumes/storage-host.ts';
 import { CoreHandle, type RepeatSettings } from './core-handle.ts';
 import { isOwnReply, type Member, type MemberRef, memberCore } from './member-core.ts';
 import { memberStorage, raiseRestored, restoreLog, volumes, writeIdentity } from './member-storage.ts';
@@ -228,10 +229,16 @@ function defineMember(
   return defineCore<Member>(meta, name, member, {
     startsAlone: true,
     tickMilliseconds,
-    storage: ({ options: { storeLocation, nodes } }, { disk }) =>
+    storage: ({ options: { storeLocation, nodes } }, { disk, owner }) =>
       storeLocation === null
         ? undefined
-        : memberStorage(member, storeLocation, { service: name, version, members: nodes }, volumes.on(disk)),
+        : memberStorage(
+            member,
+            storeLocation,
+            { service: name, version, members: nodes },
+            volumes.on(disk),
+            storageHost(owner),
+          ),
     ...(machine && { machine: machine as Machine<Member> }),
     ...(memberEnded && { memberEnded: (id) => wrap(memberEnded(id)) }),
     unheard(reply) {

@@ -1,8 +1,10 @@
 /**
  * Copies a member's log for a backup. A core may depend on any order between the writes of its members, so the copies
- * must show one moment. Each member therefore copies its log and pauses its writes, until all members have done so. The
+ * must show one moment. Each member therefore marks the end of its log and pauses its writes, until all members have done so. The
  * copies then equal the disks after a power loss at that moment.
  */
+
+import { isTroupeError } from '@troupe/protocol';
 import type { LogStore } from '@troupe/storage';
 import { PAGE_BYTES } from '../backup/backup-run.ts';
 import type { StoreLocation } from '../volumes/location.ts';
@@ -28,6 +30,42 @@ export function serveCopy(location: StoreLocation | null, request: CopyRequest):
   return location === null ? reply('in-memory') : (copiers.get(location)?.serve(request) ?? reply('lost'));
 }
 
+/** The entries that a log had at one moment. They are read from the store when they are requested, in order. */
+class LogCopy {
+  readonly id: string;
+  readonly #store: LogStore;
+  readonly #first: number;
+  readonly #count: number;
+  /** The entries in memory, from the position `#from` in the copy. */
+  #entries: Uint8Array[] = [];
+  #from = 0;
+
+  constructor(id: string, store: LogStore) {
+    this.id = id;
+    this.#store = store;
+    this.#first = store.firstIndex;
+    this.#count = store.lastIndex + 1 - store.firstIndex;
+    if (this.#count > 0) this.#read(0, PAGE_BYTES);
+  }
+
+  /** Returns null after the last entry. @throws TROUPE_STORAGE_… if the volume has been closed */
+  entry(position: number): Uint8Array | null | undefined {
+    if (position >= this.#count) return null;
+    if (position >= this.#from + this.#entries.length) this.#read(position, PAGE_BYTES);
+    return this.#entries[position - this.#from];
+  }
+
+  /** Reads all remaining entries. */
+  detach(store: LogStore): void {
+    if (store === this.#store && this.#from + this.#entries.length < this.#count) this.#read(this.#from);
+  }
+
+  #read(from: number, bytesMax?: number): void {
+    this.#entries = this.#store.entries(this.#first + from, this.#first + this.#count, bytesMax);
+    this.#from = from;
+  }
+}
+
 /** It keeps one copy. A second backup makes the first start again. */
 export class Copier {
   /** The log, while its volume is open. */
@@ -35,7 +73,7 @@ export class Copier {
   /** Starts to reopen the volume. It is set from a failed write until the next write, which would reopen it too. */
   reopen: (() => void) | undefined;
   #pause: PromiseWithResolvers<void> | undefined;
-  #copy: { readonly id: string; readonly entries: readonly Uint8Array[] } | undefined;
+  #copy: LogCopy | undefined;
 
   /** Resolves when the member may write again. Undefined if it may write now. */
   get paused(): Promise<void> | undefined {
@@ -48,11 +86,18 @@ export class Copier {
     this.#resume();
   }
 
+  /** Call it before the log drops entries. */
+  beforeCompaction(store: LogStore): void {
+    this.#copy?.detach(store);
+  }
+
   serve(request: CopyRequest): CopyReply {
     if (request.step === 'pause') return this.#begin(request.id);
     if (this.#copy?.id !== request.id) return reply('lost');
     if (request.step === 'page') {
-      const data = this.#copy.entries[request.entry]?.subarray(request.offset, request.offset + PAGE_BYTES);
+      const entry = this.#entry(request.entry);
+      if (entry === undefined) return reply('lost');
+      const data = entry?.subarray(request.offset, request.offset + PAGE_BYTES);
       return { kind: 'troupe/copy', outcome: 'page', data: data === undefined ? null : new Uint8Array(data) };
     }
     this.#resume();
@@ -60,14 +105,21 @@ export class Copier {
     return reply('done');
   }
 
+  #entry(position: number): Uint8Array | null | undefined {
+    try {
+      return this.#copy?.entry(position);
+    } catch (error) {
+      // The volume has failed. That must end the backup, not the member.
+      if (isTroupeError(error)) return undefined;
+      throw error;
+    }
+  }
+
   #begin(id: string): CopyReply {
     const { store } = this;
     this.reopen?.();
     if (store === undefined) return reply('reopening');
-    const entries: Uint8Array[] = [];
-    for (let index = store.firstIndex; index <= store.lastIndex; index = store.firstIndex + entries.length)
-      for (const entry of store.entries(index, store.lastIndex + 1, PAGE_BYTES)) entries.push(entry);
-    this.#copy = { id, entries };
+    this.#copy = new LogCopy(id, store);
     this.#pause ??= Promise.withResolvers();
     return reply('done');
   }

@@ -8,6 +8,7 @@ import { serviceError } from '../errors.ts';
 import { haveSameMembers } from '../groups/founding.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import { RecordLog } from '../volumes/record-log.ts';
+import { type StorageHost, stepByStep } from '../volumes/storage-host.ts';
 import { volumeStorage } from '../volumes/volume-storage.ts';
 import { Volumes } from '../volumes/volumes.ts';
 import { Copier, copiers } from './member-copy.ts';
@@ -88,6 +89,7 @@ export function memberStorage(
   location: StoreLocation,
   identity: Identity,
   onDisk: Volumes,
+  host: StorageHost,
 ): CoreStorage<Member> {
   const copier = new Copier();
   copiers.set(location, copier);
@@ -99,10 +101,11 @@ export function memberStorage(
     const store = volume.open(LOG);
     copier.store = opened = store;
     const log = new RecordLog(core, store, { foreign, values });
+    log.beforeCompaction = () => copier.beforeCompaction(store);
     return {
       async load() {
         if (store.get('started') !== undefined) {
-          const durable = log.load();
+          const durable = await stepByStep(host, log.loadIncrementally());
           return durable === undefined ? NO_RECORDS : durable;
         }
         store.write({ values: { started: Uint8Array.of(1) } });

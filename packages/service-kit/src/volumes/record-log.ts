@@ -10,6 +10,8 @@ import type { LogStore } from '@troupe/storage';
 import { Packr } from 'msgpackr';
 
 const VERSION = 1;
+/** The version of an entry that refers to blobs. Only a `SnapshotLog` reads and writes it. */
+export const BLOB_VERSION = 2;
 const ENTRY_BYTES_MAX = 4 << 20;
 const SLACK_BYTES = 4 << 20;
 
@@ -34,6 +36,8 @@ export class RecordLog<S extends CoreShape> {
   private readonly slackBytes: number;
   private readonly foreign: ErrorCode;
   private readonly values: RecordLogOptions['values'];
+  /** @internal Called while the entries that a new base replaces can still be read. */
+  beforeCompaction: (() => void) | undefined;
   private baseBytes = 0;
   private groupBytes = 0;
   /** A private copy of the durable state in a user's log. Undefined if it must be read again. */
@@ -49,14 +53,23 @@ export class RecordLog<S extends CoreShape> {
 
   /** Reads and folds the whole log. @throws the `foreign` code for an unknown format version */
   load(): S['Durable'] | undefined {
+    for (const work = this.loadIncrementally(); ; ) {
+      const step = work.next();
+      if (step.done === true) return step.value;
+    }
+  }
+
+  /** @internal Like `load`, and yields every few megabytes. Nothing may be written meanwhile. */
+  *loadIncrementally(newest: number = VERSION): Generator<void, S['Durable'] | undefined, void> {
     const { store } = this;
     let durable: S['Durable'] | undefined;
     let parts: Uint8Array[] = [];
     this.groupBytes = 0;
     for (let index = store.firstIndex; index <= store.lastIndex; ) {
+      if (index > store.firstIndex) yield;
       for (const entry of store.entries(index, store.lastIndex + 1, ENTRY_BYTES_MAX)) {
         index++;
-        if (entry[0] !== VERSION) throw unknownVersion(this.foreign, entry[0]);
+        if (entry[0] !== VERSION && entry[0] !== newest) throw unknownVersion(this.foreign, entry[0], newest);
         parts.push(entry.subarray(2));
         if (entry[1] === 1) continue;
         const bytes = Buffer.concat(parts);
@@ -72,27 +85,34 @@ export class RecordLog<S extends CoreShape> {
 
   /** Writes the records atomically. They are durable after the volume's next sync. */
   append(records: readonly S['Record'][]): void {
-    const from = this.store.lastIndex + 1;
     // A user's log starts with a base, so that a fold that cannot be stored fails now and not at the first compaction.
-    const needsBase = this.values !== undefined && from === 1;
-    if (!needsBase && this.groupBytes <= this.baseBytes + this.slackBytes) {
-      const encoded = this.encode(records);
-      // A record that makes a user's fold throw must fail now. Once stored, it would prevent every restart.
-      const folded = this.values && { durable: this.fold(this.takeFolded(), this.decode(encoded)) };
-      const bytes = packr.pack({ records: encoded });
-      this.store.write({ append: { from, entries: entriesOf(bytes) } });
-      this.folded = folded;
-      this.groupBytes += bytes.length;
-      return;
-    }
-    this.replace(this.fold(this.takeFolded(), records));
+    const needsBase = this.values !== undefined && this.store.lastIndex === 0;
+    if (needsBase || this.excessBytes > 0) this.replace(this.fold(this.takeFolded(), records));
+    else this.appendGroup(records);
+  }
+
+  /** @internal By how much the groups have outgrown the base. */
+  get excessBytes(): number {
+    return this.groupBytes - this.baseBytes - this.slackBytes;
+  }
+
+  /** @internal Like `append`, without compaction. */
+  appendGroup(records: readonly S['Record'][], version: number = VERSION): void {
+    const encoded = this.encode(records);
+    // A record that makes a user's fold throw must fail now. Once stored, it would prevent every restart.
+    const folded = this.values && { durable: this.fold(this.takeFolded(), this.decode(encoded)) };
+    const bytes = packr.pack({ records: encoded });
+    this.store.write({ append: { from: this.store.lastIndex + 1, entries: entriesOf(bytes, version) } });
+    this.folded = folded;
+    this.groupBytes += bytes.length;
   }
 
   /** Replaces the whole log with a base, atomically. It is durable after the volume's next sync. */
-  replace(durable: S['Durable'] | undefined): void {
+  replace(durable: S['Durable'] | undefined, version: number = VERSION): void {
+    this.beforeCompaction?.();
     const from = this.store.lastIndex + 1;
     const bytes = packr.pack({ base: this.encode(durable) });
-    this.store.write({ compact: from, append: { from, entries: entriesOf(bytes) } });
+    this.store.write({ compact: from, append: { from, entries: entriesOf(bytes, version) } });
     this.baseBytes = bytes.length;
     this.groupBytes = 0;
     this.folded = undefined;
@@ -113,21 +133,22 @@ export class RecordLog<S extends CoreShape> {
     return this.values === undefined ? stored : (this.values.decode(stored as Uint8Array) as T);
   }
 
-  private fold(durable: S['Durable'] | undefined, records: readonly S['Record'][]): S['Durable'] | undefined {
+  /** @internal */
+  fold(durable: S['Durable'] | undefined, records: readonly S['Record'][]): S['Durable'] | undefined {
     return records.reduce((folded, record) => this.core.fold?.(folded, record), durable);
   }
 }
 
-function entriesOf(bytes: Uint8Array): Uint8Array[] {
+function entriesOf(bytes: Uint8Array, version: number): Uint8Array[] {
   const entries: Uint8Array[] = [];
   for (let at = 0; at < bytes.length; at += ENTRY_BYTES_MAX) {
     const end = at + ENTRY_BYTES_MAX;
-    entries.push(Buffer.concat([Uint8Array.of(VERSION, end < bytes.length ? 1 : 0), bytes.subarray(at, end)]));
+    entries.push(Buffer.concat([Uint8Array.of(version, end < bytes.length ? 1 : 0), bytes.subarray(at, end)]));
   }
   return entries;
 }
 
-function unknownVersion(code: ErrorCode, version: number | undefined): Error {
-  const message = `The store has format version ${version}, and this release reads version ${VERSION}. Upgrade Troupe.`;
+function unknownVersion(code: ErrorCode, version: number | undefined, newest: number): Error {
+  const message = `The store has format version ${version}, and this release reads version ${newest}. Upgrade Troupe.`;
   return new TroupeError(code, message, { data: { version } });
 }

@@ -1,4 +1,4 @@
-import type { Context } from '@troupe/actors';
+import type { Context, System } from '@troupe/actors';
 import { clusterSupports } from '@troupe/actors/internal';
 
 /** What a member's storage needs from its node to read and write large states. */
@@ -9,11 +9,12 @@ export interface StorageHost {
   isUpgraded(): boolean;
 }
 
-/** Returns the host of a member's storage. Outside an actor, work is not interrupted. */
-export function storageHost(owner: Context | undefined): StorageHost {
+/** Returns the host of a member's storage. Without an owner, work is not interrupted. */
+export function storageHost(owner: Context | System | undefined): StorageHost {
   if (owner === undefined) return { nextTurn: async () => {}, isUpgraded: () => true };
+  const { host } = 'cell' in owner ? owner.cell.kernel : owner.kernel;
   return {
-    nextTurn: () => new Promise((resolve) => owner.cell.kernel.host.turns.later(resolve)),
+    nextTurn: () => new Promise((resolve) => host.turns.later(resolve)),
     isUpgraded: () => clusterSupports(owner, '0.3'),
   };
 }

@@ -1,6 +1,7 @@
 /** The learner applies the chosen prefix of the log, and compacts it. */
 import { assertDefined, type RequestId, type Ticks } from '@troupe/protocol';
 import { activePositions, compactionPoint, type LogIndex } from '@troupe/state-machine';
+import { PAGED_BYTES_MIN } from '@troupe/state-machine/internal';
 import { dropUpTo, type Entry, type PaxosSnapshot, type Slot, type Watermark } from './log.ts';
 import type { PaxosState, Step } from './state.ts';
 
@@ -113,5 +114,11 @@ export function restore({ state, out }: Step, snapshot: PaxosSnapshot): void {
   state.appliedBytes = 0;
   state.taking = null;
   state.incoming = null;
-  out.apply({ kind: 'restore', data: snapshot.data });
+  const isLarge = snapshot.data.length >= PAGED_BYTES_MIN;
+  out.apply({ kind: 'restore', data: snapshot.data }, isLarge ? snapshot.slot : undefined);
+}
+
+/** @param data the restored snapshot in a form that takes less memory */
+export function onRestored({ state: { log } }: Step, slot: RequestId, data: Uint8Array): void {
+  if (log.snapshot?.slot === slot) log.snapshot = { ...log.snapshot, data };
 }

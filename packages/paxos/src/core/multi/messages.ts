@@ -122,7 +122,8 @@ export type PaxosResult =
   | { readonly kind: 'answered'; readonly answers: readonly unknown[] }
   /** `data` is null if the log snapshot is not ready. */
   | { readonly kind: 'snapshot'; readonly data: Uint8Array | null }
-  | { readonly kind: 'restored' };
+  /** `data` is the same snapshot in a form that takes less memory. */
+  | { readonly kind: 'restored'; readonly data?: Uint8Array };
 
 const isDecree = (decree: Decree): boolean =>
   isCount(decree?.time) && isCount(decree.bytes) && isCount(decree.barrier ?? 0) && Array.isArray(decree.commands);

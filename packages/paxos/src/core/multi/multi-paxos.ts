@@ -4,7 +4,7 @@ import { leadIfReady, onElectionTimeout, onNack, onPromise, onSupport } from './
 import { onFetch, onLearn, onSnapshotChunk } from './catch-up.ts';
 import { onAccept, onHeartbeat, onPoll, onPrepare, startElectionTimer } from './follower.ts';
 import { onAccepted, onHeartbeatAck, onHeartbeatTimeout, onPropose, onRead } from './leader.ts';
-import { applyNext, onSnapshotTaken, onWritten, restore, takeSnapshot, write } from './learner.ts';
+import { applyNext, onRestored, onSnapshotTaken, onWritten, restore, takeSnapshot, write } from './learner.ts';
 import { emptyLog, fold, type Slot } from './log.ts';
 import { isMessage, isRequest, type PaxosMessage, type PaxosRequest, type PaxosStatus } from './messages.ts';
 import { paxosSettings } from './options.ts';
@@ -82,6 +82,7 @@ function onEvent(step: Step, event: Event<MultiPaxos>): void {
       if (result.kind === 'applied') out.reply(token, { kind: 'committed', results: result.results });
       else if (result.kind === 'answered') out.reply(token, { kind: 'read', answers: result.answers });
       else if (result.kind === 'snapshot') onSnapshotTaken(step, token, result.data);
+      else if (result.data !== undefined) onRestored(step, token, result.data);
     }
   }
 }
