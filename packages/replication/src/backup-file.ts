@@ -1,12 +1,10 @@
 /** A backup file holds the whole state of a machine at one log index, preceded by a SHA-256 checksum. */
 import { createHash, randomUUID } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { type FileHandle, open, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { Disk } from '@troupe/actors';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { currentDisk } from '@troupe/service-kit';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
-import { syncDirectory } from '@troupe/storage';
-import { renameWithRetry } from '@troupe/storage/internal';
 
 const CHECKSUM_BYTES = 32;
 
@@ -38,20 +36,20 @@ export interface Backup<Name extends string = string> {
  * A backup file being written. It has a temporary name until it is complete, so a killed process does not block the next backup.
  * Disposing of an incomplete file removes it.
  *
- * @deprecated Use `handle.backup`, which writes through the host's disk.
+ * @deprecated Use `handle.backup`, which does not hold the state in memory.
  */
 export class BackupFile implements AsyncDisposable {
   private readonly format: BackupFormat;
   private readonly file: string;
-  private readonly handle: FileHandle;
+  private readonly disk: Disk;
   private currentPath: string;
   private isDurable = false;
 
-  private constructor(format: BackupFormat, file: string, path: string, handle: FileHandle) {
+  private constructor(format: BackupFormat, file: string, path: string, disk: Disk) {
     this.format = format;
     this.file = file;
     this.currentPath = path;
-    this.handle = handle;
+    this.disk = disk;
   }
 
   /**
@@ -61,10 +59,12 @@ export class BackupFile implements AsyncDisposable {
    */
   static async create(format: BackupFormat, file: string): Promise<BackupFile> {
     try {
-      mustNotExist(file);
+      const disk = currentDisk();
+      await mustNotExist(disk, file);
       // A random name is unique among concurrent backups, and is not too long even if `file` nearly is.
       const path = join(dirname(file), `backup-${randomUUID()}.part`);
-      return new BackupFile(format, file, path, await open(path, 'wx'));
+      await disk.writeFile(path, '', { exclusive: true });
+      return new BackupFile(format, file, path, disk);
     } catch (error) {
       throw writeFailed(format, file, error);
     }
@@ -79,12 +79,11 @@ export class BackupFile implements AsyncDisposable {
     const backup: Backup = { format: this.format.name, ...content };
     try {
       const bytes = plainToBytes(backup);
-      await this.handle.writeFile(Buffer.concat([checksum(bytes), bytes]));
-      await this.handle.sync();
-      mustNotExist(this.file);
-      await renameWithRetry(this.currentPath, this.file);
+      await this.disk.appendFile(this.currentPath, Buffer.concat([checksum(bytes), bytes]));
+      await mustNotExist(this.disk, this.file);
+      await this.disk.rename(this.currentPath, this.file);
       this.currentPath = this.file;
-      await syncDirectory(dirname(this.file));
+      await this.disk.syncDirectory(dirname(this.file));
       this.isDurable = true;
     } catch (error) {
       throw writeFailed(this.format, this.file, error);
@@ -92,8 +91,7 @@ export class BackupFile implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.handle.close();
-    if (!this.isDurable) await rm(this.currentPath, { force: true });
+    if (!this.isDurable) await this.disk.remove(this.currentPath);
   }
 }
 
@@ -108,10 +106,14 @@ export async function readBackupFile<Name extends string>(
   file: string,
 ): Promise<Backup<Name>> {
   const data = { file };
-  const bytes = await readFile(file).catch((cause: Error) => {
+  const missing = (error: Error): never => {
+    const cause = (error.cause ?? error) as Error;
     const message = `Cannot read the backup ${file}: ${cause.message}. Nothing was written.`;
     throw new TroupeError(format.missing, message, { data, cause });
-  });
+  };
+  const bytes =
+    (await currentDisk().readFile(file).catch(missing)) ??
+    missing(Object.assign(new Error('it does not exist'), { code: 'ENOENT' }));
   const malformed = (why: string): Error =>
     new TroupeError(
       format.malformed,
@@ -127,15 +129,16 @@ export async function readBackupFile<Name extends string>(
 }
 
 /** `rename` would silently replace an existing file. */
-function mustNotExist(file: string): void {
-  if (existsSync(file)) throw Object.assign(new Error('the file already exists'), { code: 'EEXIST' });
+async function mustNotExist(disk: Disk, file: string): Promise<void> {
+  if (await disk.exists(file)) throw Object.assign(new Error('the file already exists'), { code: 'EEXIST' });
 }
 
 function checksum(content: Uint8Array): Buffer {
   return createHash('sha256').update(content).digest();
 }
 
-function writeFailed(format: BackupFormat, file: string, cause: unknown): Error {
+function writeFailed(format: BackupFormat, file: string, error: unknown): Error {
+  const cause = (error as Error).cause ?? error;
   const { message, code } = cause as NodeJS.ErrnoException;
   return new TroupeError(format.failed, `Cannot write the backup ${file}: ${message}. No partial file was kept.`, {
     data: { file, reason: code },

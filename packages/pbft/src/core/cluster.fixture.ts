@@ -49,6 +49,8 @@ export class Cluster {
   delivers: (sent: Sent) => boolean = () => true;
   /** The replicas that clients reach. */
   reaches: (position: number) => boolean = () => true;
+  /** If set, it collects the functions that complete the machines' snapshots. */
+  slowSnapshots: (() => void)[] | undefined;
   readonly #options: ClusterOptions;
   readonly #work: (() => void)[] = [];
   readonly #waiters: ((reply: PbftReply) => void)[] = [];
@@ -117,7 +119,9 @@ export class Cluster {
         apply: (command, token) => {
           if (command.kind === 'execute') node.executed.push(...command.operations);
           const result = machine(command);
-          later(() => driver.applied(this.now, token as Pbft['Token'], result));
+          const complete = () => later(() => driver.applied(this.now, token as Pbft['Token'], result));
+          if (command.kind === 'snapshot' && this.slowSnapshots) this.slowSnapshots.push(complete);
+          else complete();
         },
         reply: (id, reply) => this.#waiters[id as number]?.(reply),
         indicate: (indication) => node.indications.push(indication),
