@@ -1,5 +1,6 @@
 /** A state that is large enough to be kept as shared pages, and to be stored in several chunks. */
 import { clientHost, writeBackup } from '@troupe/service-kit';
+import { createSystem, type SystemSnapshot } from 'troupe';
 import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
@@ -84,5 +85,23 @@ describe.each([
       await startAll(world, { storage: { directory: '/restored', restore: '/copy' } });
       expect(await use(world, 'c', wrongKeys)).toEqual([]);
     });
+  });
+});
+
+it('raft in memory keeps a large log snapshot in a system snapshot, and sends it to a new member', async () => {
+  let restore: SystemSnapshot | undefined;
+  const main = async () => {
+    const system = await createSystem({ nodes: ['n1'], logLevel: 'fatal', ...(restore && { restore }) });
+    const options = { machine: RaftLarge, nodes: ['main'], storage: 'memory' } as const;
+    return { system, handle: await raft.start(system, options) };
+  };
+  await simulate(['a'], main, async (world) => {
+    await use(world, 'a', fill);
+    restore = await use<SystemSnapshot>(world, 'a', (_, system) => system.snapshot({ whenIdle: true }));
+    world.kill('a');
+    await world.start('a');
+    await use(world, 'a', (handle) => handle.addMember('n1'));
+    await use(world, 'a', (handle) => handle.removeMember('main'));
+    expect(await use(world, 'a', wrongKeys)).toEqual([]);
   });
 });

@@ -22,6 +22,7 @@ it('syncs the directory of a backup, so that its name survives a power loss', as
     vi.spyOn(file, 'sync').mockImplementation(async () => void synced.push(path));
     return file;
   });
+  const writing = vi.spyOn(promises, 'writeFile');
   syncBuiltinESMExports();
   try {
     const path = join(directory, 'backup');
@@ -29,10 +30,12 @@ it('syncs the directory of a backup, so that its name survives a power loss', as
       await using file = await BackupFile.create(BACKUP_FORMAT, path);
       await file.write({ cluster: 'c', index: 1, time: 0, data: new Uint8Array(3) });
     }
-    expect(synced).toEqual([expect.stringContaining(join(directory, 'backup-')), directory]);
+    expect(writing.mock.lastCall?.[2]).toMatchObject({ flush: true });
+    expect(synced).toEqual([directory]);
     expect(await readBackup(path)).toMatchObject({ cluster: 'c', index: 1 });
   } finally {
     opening.mockRestore();
+    writing.mockRestore();
     syncBuiltinESMExports();
   }
 });
