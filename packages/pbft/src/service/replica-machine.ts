@@ -22,6 +22,8 @@ interface Running<State> {
   state: State;
   /** The backups that this replica is serving. They are not replicated. */
   copies?: StateCopies;
+  /** The position of the last ordered query about a copy. */
+  copiedAt?: Position;
 }
 
 /** The only key of a query that belongs to a backup. */
@@ -44,8 +46,11 @@ export function replicaMachine<State, Command, Query>(
   const snapshots = ownSnapshots(machine);
 
   /** Correct replicas give equal answers, because they run these queries at the same position. */
-  const copy = (running: Running<State>, request: CopyQuery, at: Position | undefined): unknown => {
+  const copy = (running: Running<State>, request: CopyQuery, ordered: Position | undefined): unknown => {
+    // A query that is retransmitted while it runs is repeated without a position. A page is the same at any position.
+    const at = ordered ?? (request.kind === 'copy-page' ? running.copiedAt : undefined);
     if (at === undefined) return { kind: 'copy-lost' };
+    running.copiedAt = at;
     const copies = (running.copies ??= new StateCopies());
     // An answer must not depend on how far this replica has come. `applyInTurns` has usually done this work.
     if (request.kind === 'copy-page') atOnce(copies.complete());

@@ -1,0 +1,26 @@
+import type { Ticks } from '@troupe/protocol';
+import { BlockWriter, type CopyQuery } from '@troupe/replication';
+import { keyValue } from '@troupe/state-machine';
+import { expect, it } from 'vitest';
+import { decodeResults, encodeOperation } from './operations.ts';
+import { COPY, replicaMachine } from './replica-machine.ts';
+
+function operationOf(query: CopyQuery): Uint8Array {
+  const writer = new BlockWriter('query', 1_024);
+  writer.begin(0, 0);
+  writer.add(0, { [COPY]: query });
+  return encodeOperation(writer.taken());
+}
+
+it('serves a page of a backup to a retransmitted query, which is not ordered', () => {
+  const store = keyValue();
+  const machine = replicaMachine(store);
+  const running = machine.create({} as never) as never;
+  const data = operationOf({ kind: 'copy-begin', id: 'a', hasTail: false });
+  machine.apply(running, { kind: 'execute', operations: [{ index: 3, time: 0 as Ticks, isQuery: true, data }] }, true);
+  const page = operationOf({ kind: 'copy-page', id: 'a', index: 3, part: 'state', offset: 0 });
+  const result = machine.apply(running, { kind: 'query', queries: [page] }, true);
+  expect(result.kind === 'results' && result.results.map(decodeResults)).toStrictEqual([
+    [{ kind: 'copy-page', data: store.snapshot(store.create()), isLast: true }],
+  ]);
+});
