@@ -25,6 +25,7 @@ import { byRank, changeViewIfNeeded } from './view-change.ts';
 export class Member {
   readonly id: string;
   readonly incarnation: string;
+  readonly startedAt: number;
   readonly settings: CacheSettings;
   readonly host: ClientHost;
   readonly directory: Directory;
@@ -52,6 +53,7 @@ export class Member {
     const { name, near, isClustered } = settings;
     this.id = id;
     this.incarnation = `${id}/${host.wall()}/${host.randomId()}`;
+    this.startedAt = host.now();
     this.settings = settings;
     this.host = host;
     this.fail = (error) => {

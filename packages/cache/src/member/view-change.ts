@@ -38,6 +38,7 @@ export async function changeViewIfNeeded(member: Member): Promise<void> {
   );
   const chosen = connected(answered.toSorted((a, b) => byRank(settings)(a.id, b.id)));
   if (chosen[0]?.id !== self || !member.isQuorum(chosen.map(({ id }) => id)) || isAdequate(member.view, chosen)) return;
+  if (isStillDiscovering(member, chosen)) return;
 
   const number = Math.max(...chosen.map(({ promised }) => promised)) + 1;
   const askAll = <T>(send: (candidate: Candidate) => Promise<T>): Promise<T[]> =>
@@ -53,6 +54,15 @@ export async function changeViewIfNeeded(member: Member): Promise<void> {
   if (emptied > 0 && reports.some(({ view }) => view !== undefined))
     host.log.warn({ ...fields, partitions: emptied }, 'a cache lost the replicas of some keys, which start empty');
   else host.log.debug(fields, 'a cache changed its view');
+}
+
+/**
+ * A restarted process finds the others one by one. With only some of them, it could not prove which view was the last, and
+ * would empty the cache.
+ */
+function isStillDiscovering({ host, settings, view, startedAt }: Member, chosen: readonly Candidate[]): boolean {
+  if (!settings.isClustered || view !== undefined || host.now() - startedAt >= settings.quorumTimeout) return false;
+  return chosen.some(({ peers }) => peers.some((peer) => !chosen.some(({ id }) => id === peer)));
 }
 
 /** Returns members that can all see each other. Earlier ones are preferred. */
