@@ -29,16 +29,20 @@ const main =
     return { system, outcome: await codeOf(starting), store: await starting.catch(() => undefined as never) };
   };
 
-/** Starts the founders, and stores `KEYS` and a strong key. */
-function scripted(options: StartOptions, run: (world: World) => Promise<void>) {
+/** Starts the founders, and stores `KEYS` and a strong key. The log must contain `logged` afterwards. */
+async function scripted(options: StartOptions, run: (world: World) => Promise<void>, logged?: string): Promise<void> {
   const founders = (options.processes ?? FOUNDERS) as string[];
   const processes = replicas([...'abcdef'], main(options));
-  return simulateProcesses<Record<string, App>>({ processes, safetyTicks: 600_000, seed: 1 }, async (world) => {
-    for (const name of world.processes) if (!founders.includes(name)) world.kill(name);
-    await Promise.all(founders.map(world.whenUp));
-    await fill(world, 'first', founders.length);
-    await run(world);
-  });
+  const { logs } = await simulateProcesses<Record<string, App>>(
+    { processes, safetyTicks: 600_000, seed: 1 },
+    async (world) => {
+      for (const name of world.processes) if (!founders.includes(name)) world.kill(name);
+      await Promise.all(founders.map(world.whenUp));
+      await fill(world, 'first', founders.length);
+      await run(world);
+    },
+  );
+  if (logged !== undefined) expect(JSON.stringify(logs)).toContain(logged);
 }
 
 async function fill(world: World, value: string, w = 3): Promise<void> {
@@ -94,28 +98,31 @@ describe('the members of a DHT across processes', { timeout: 120_000 }, () => {
   );
 
   it('is degraded without a removed member, which returns with a warning and without its deleted keys', async () => {
-    const { logs } = await scripted({}, async (world) => {
-      await world.stop('c');
-      await world.call(
-        'a',
-        async ({ system, store }) => void (await allowAdmin(system, { services: [store], commands: ['members'] })),
-      );
-      await world.sleep(500);
-      const remove = async ({ system }: App) => [
-        ...(await (await AdminClient.connect(system)).members('dht', 'removeMember', 'c', 60_000)),
-      ];
-      expect(Object.fromEntries(await world.call('b', remove))).toEqual({ a: 'voter', b: 'voter' });
-      expect(await healthAt(world, 'a')).toMatchObject({
-        state: 'degraded',
-        reason: expect.stringContaining('2 of 3 members.'),
-      });
-      await world.call('a', ({ store }) => store.delete('key-0'));
-      await world.sleep(3_000);
-      expect(await started(world, 'c')).toBe('resolved');
-      await world.sleep(5_000);
-      expect([await keysAt(world, 'c'), await votersAt(world, 'a')]).toEqual([KEYS.length - 1, FOUNDERS]);
-    });
-    expect(JSON.stringify(logs)).toContain('as after a removal');
+    await scripted(
+      {},
+      async (world) => {
+        await world.stop('c');
+        await world.call(
+          'a',
+          async ({ system, store }) => void (await allowAdmin(system, { services: [store], commands: ['members'] })),
+        );
+        await world.sleep(500);
+        const remove = async ({ system }: App) => [
+          ...(await (await AdminClient.connect(system)).members('dht', 'removeMember', 'c', 60_000)),
+        ];
+        expect(Object.fromEntries(await world.call('b', remove))).toEqual({ a: 'voter', b: 'voter' });
+        expect(await healthAt(world, 'a')).toMatchObject({
+          state: 'degraded',
+          reason: expect.stringContaining('2 of 3 members.'),
+        });
+        await world.call('a', ({ store }) => store.delete('key-0'));
+        await world.sleep(3_000);
+        expect(await started(world, 'c')).toBe('resolved');
+        await world.sleep(5_000);
+        expect([await keysAt(world, 'c'), await votersAt(world, 'a')]).toEqual([KEYS.length - 1, FOUNDERS]);
+      },
+      'as after a removal',
+    );
   });
 
   it('does not remove the last replica of a key', () =>
