@@ -6,6 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import { createSystem } from 'troupe';
 import { defineRaft, KeyValueStore, keyValue, start } from 'troupe/raft';
 import type { Bench } from '../harness/outcome.ts';
+import { residentBytes } from '../peers/http/counter-server.ts';
 import { BACKUP } from '../workloads/raft.ts';
 import { scratch } from '../workloads/storage.ts';
 
@@ -49,6 +50,7 @@ export async function backups({ isQuick } = { isQuick: true }): Promise<Bench> {
       const { resident, stall, milliseconds, size } = await backUp();
       const figures = {
         'backup-memory': resident / dataBytes,
+        'backup-memory-mapped': residentBytes(process.pid).mapped / dataBytes,
         'backup-stall': stall / smallStall,
         'backup-stall-time': stall,
       };

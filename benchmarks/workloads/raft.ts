@@ -87,8 +87,13 @@ export const RAFT: readonly Workload[] = [
   },
   {
     name: 'backup-memory',
-    about: `The peak resident memory of a process during a backup, over the size of its data: ${BACKUP.megabytes} MB in values of ${BACKUP.valueBytes} bytes. One thread runs the only member, on disk, and writes the file. Also reports that thread's longest stall, and its ratio to the longest stall with a tenth of the data.`,
-    results: [cost('backup-memory', '× data'), cost('backup-stall', '× small'), cost('backup-stall-time', 'ms')],
+    about: `The peak resident memory of a process during a backup, over the size of its data: ${BACKUP.megabytes} MB in values of ${BACKUP.valueBytes} bytes. One thread runs the only member, on disk, and writes the file. Also reports the part of that memory that is page cache, the thread's longest stall, and the ratio of that stall to the longest stall with a tenth of the data.`,
+    results: [
+      cost('backup-memory', '× data'),
+      cost('backup-memory-mapped', '× data'),
+      cost('backup-stall', '× small'),
+      cost('backup-stall-time', 'ms'),
+    ],
     count: 1,
     fixed: true,
   },

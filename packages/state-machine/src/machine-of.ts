@@ -2,8 +2,8 @@
 import { assertDefined, unreachable } from '@troupe/protocol';
 import { atOnce, join, restoreInTurns, snapshotInTurns } from './incremental-snapshots.ts';
 import type { MachineCommand, MachineResult } from './machine-commands.ts';
-import { asCoreData, bytesBetween, pagedBytes, wholeBytes } from './pages/paged-bytes.ts';
-import { isPaged, sharedForm, snapshotBytes } from './pages/paged-snapshots.ts';
+import { asCoreData, bytesBetween, wholeBytes } from './pages/paged-bytes.ts';
+import { sharedForm, snapshotBytes } from './pages/paged-snapshots.ts';
 import { answerCopy } from './plain/answer-copy.ts';
 import type { StateMachine } from './state-machine.ts';
 
@@ -54,9 +54,7 @@ export function runningMachine<State, Command, Query, Result, Answer>(
   let taking = from?.taking == null ? undefined : taken(from.taking);
 
   function* take(): Generator<void, Uint8Array, void> {
-    if (mayPage && running.copiesValues && isPaged(machine))
-      return asCoreData(pagedBytes(yield* snapshotInTurns(machine, state)));
-    if (mayPage) return asCoreData(yield* snapshotBytes(machine, state));
+    if (mayPage) return asCoreData(yield* snapshotBytes(machine, state, !running.copiesValues));
     return yield* join(yield* snapshotInTurns(machine, state));
   }
 

@@ -24,6 +24,8 @@ interface Running<State> {
   copies?: StateCopies;
   /** The position of the last ordered query about a copy. */
   copiedAt?: Position;
+  /** If so, checkpoints copy their values. Sharing would keep replaced values on the heap. */
+  isHeapShort?: () => boolean;
 }
 
 /** The only key of a query that belongs to a backup. */
@@ -34,8 +36,12 @@ type Position = { readonly index: number; readonly time: Ticks };
 type Work = Generator<void, PbftResult, void>;
 
 /** Serializes a state. A large one is returned as pages, which the core hashes incrementally. */
-export function* checkpointOf<State>(machine: Snapshots<State>, state: State): Generator<void, Uint8Array, void> {
-  const data = yield* snapshotBytes(machine, state);
+export function* checkpointOf<State>(
+  machine: Snapshots<State>,
+  state: State,
+  mayShare = true,
+): Generator<void, Uint8Array, void> {
+  const data = yield* snapshotBytes(machine, state, mayShare);
   return asCoreData(data.length < PAGED_BYTES_MIN ? data : pagedBytes(pagesIn(data)));
 }
 
@@ -82,13 +88,13 @@ export function replicaMachine<State, Command, Query>(
     return executeAll(running, operations);
   }
 
-  function* checkpoint({ state }: Running<State>): Work {
-    return { kind: 'snapshot', data: yield* checkpointOf(snapshots, state) };
+  function* checkpoint({ state, isHeapShort }: Running<State>): Work {
+    return { kind: 'snapshot', data: yield* checkpointOf(snapshots, state, !isHeapShort?.()) };
   }
 
   function* restore(running: Running<State>, data: Uint8Array): Work {
     running.state = yield* restoreInTurns(snapshots, data);
-    const shared = yield* sharedForm(snapshots, running.state, data);
+    const shared = running.isHeapShort?.() ? undefined : yield* sharedForm(snapshots, running.state, data);
     return shared === undefined ? { kind: 'restored' } : { kind: 'restored', data: asCoreData(shared) };
   }
 

@@ -37,8 +37,16 @@ export function logChecks(protocol: string, machine: AnyMachine): Checks<Running
 }
 
 /** Returns only the memory guard, for a protocol that compares its replicas itself. */
-export function memoryChecks(protocol: string, machine: AnyMachine): Checks<{ readonly state: unknown }> {
-  return (ctx, start, running) => companionOf(memoryOf(ctx, start, protocol, machine, () => running.state));
+export function memoryChecks(
+  protocol: string,
+  machine: AnyMachine,
+): Checks<{ readonly state: unknown; isHeapShort?: () => boolean }> {
+  return (ctx, start, running) => {
+    const memory = memoryOf(ctx, start, protocol, machine, () => running.state);
+    // A checkpoint cannot be taken early, so checkpoints move off the heap sooner than in `EarlySnapshots`.
+    running.isHeapShort = () => memory.reading?.resource === 'heap' && 4 * memory.reading.used > memory.reading.limit;
+    return companionOf(memory);
+  };
 }
 
 function memoryOf(ctx: Context, start: Start, protocol: string, machine: AnyMachine, state: () => unknown) {

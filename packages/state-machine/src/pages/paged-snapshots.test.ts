@@ -69,3 +69,8 @@ it('shares nothing with a derived machine, which may mutate values or have its o
   const own = ownSnapshots({ ...machine, snapshot: () => Uint8Array.of(7) });
   expect(atOnce(snapshotBytes(own, machine.create()))).toEqual(Uint8Array.of(7));
 });
+
+it('copies all values on request', () => {
+  const data = atOnce(snapshotBytes(machine, filled(), false));
+  expect(heldBytes(data)).toBe(data.length);
+});

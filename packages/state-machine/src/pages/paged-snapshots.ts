@@ -66,8 +66,12 @@ export function snapshotPages<State>(machine: Snapshots<State>, state: State): P
 }
 
 /** Like `snapshotPages`, for a snapshot that is kept. A user's machine may reuse its parts, so those are copied. */
-export function* snapshotBytes<State>(machine: Snapshots<State>, state: State): Generator<void, SnapshotBytes, void> {
-  const data = pagedBytes(yield* snapshotPages(machine, state));
+export function* snapshotBytes<State>(
+  machine: Snapshots<State>,
+  state: State,
+  mayShare = true,
+): Generator<void, SnapshotBytes, void> {
+  const data = pagedBytes(yield* (mayShare ? snapshotPages : snapshotInTurns)(machine, state));
   return data.length >= PAGED_BYTES_MIN && isPaged(machine) ? data : yield* join(data.pages as Uint8Array[]);
 }
 
