@@ -34,6 +34,8 @@ export interface SnapshotLayout<S extends CoreShape> {
 
 /** A snapshot of up to one chunk stays in its record. */
 const CHUNK_BYTES = VOLUME_BOUNDS.chunkBytesMax;
+/** Between truncations, a new base would only repeat the log in one turn. This bounds a log that is never truncated. */
+const EXCESS_BYTES_MAX = 2 ** 27;
 
 /** The records of one member. Calls must not overlap. */
 export class SnapshotLog<S extends CoreShape> {
@@ -72,7 +74,10 @@ export class SnapshotLog<S extends CoreShape> {
     };
     const records = given.map((record) => layout.mapRecord(record, copy));
     const hasBlobs = large.length > 0 || this.#blobBytes > 0;
-    const compacts = this.#log.excessBytes > this.#blobBytes || (hasBlobs && records.some(layout.truncates));
+    const { excessBytes } = this.#log;
+    const compacts = records.some(layout.truncates)
+      ? hasBlobs || excessBytes > 0
+      : excessBytes > this.#blobBytes + EXCESS_BYTES_MAX;
     if (large.length > 0 || compacts) return this.#appendIncrementally(records, large, compacts);
     this.#log.appendGroup(records);
     return undefined;
