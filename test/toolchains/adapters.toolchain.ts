@@ -1,8 +1,8 @@
 /** The entry points that adapt an optional peer dependency. */
-import { rmSync, symlinkSync } from 'node:fs';
+import { cpSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, inject, test } from 'vitest';
-import { NPM_INSTALL, Project, tool } from './project.fixture.ts';
+import { Project, tool } from './project.fixture.ts';
 
 const FILES = {
   'counter.ts': `
@@ -65,13 +65,11 @@ test.each([
 });
 
 test('the gateway, its client and the checkpointer work with their peers', async () => {
-  const project = new Project(join(inject('outside'), 'adapters'), FILES);
-  await project.run(...NPM_INSTALL, inject('tarball'));
-  for (const scope of ['@orpc', '@langchain']) {
-    const link = join(project.folder, 'node_modules', scope);
-    rmSync(link, { recursive: true, force: true });
-    symlinkSync(tool(scope), link, 'junction');
-  }
+  const project = new Project(join(inject('installed'), 'adapters'), FILES);
+  const modules = join(project.folder, 'node_modules');
+  // Only this copy of Troupe finds the peers, so the other tests still run without them.
+  cpSync(join(inject('installed'), 'node_modules/troupe'), join(modules, 'troupe'), { recursive: true });
+  for (const scope of ['@orpc', '@langchain']) symlinkSync(tool(scope), join(modules, scope), 'junction');
   await project.run('node', tool('typescript/bin/tsc'));
   expect(await project.run('node', 'web.ts')).toBe('2\n');
   expect([await project.run('node', 'graph.js'), await project.run('node', 'graph.js')]).toEqual(['2\n', '4\n']);
