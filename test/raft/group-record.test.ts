@@ -110,6 +110,23 @@ describe('an older copy of a store', () => {
       expect(await holds(world, subject, first)).toBe(true);
     }));
 
+  it.each([true, false])('is not confused with the new store of a killed rejoin (origin written: %s)', (hasOrigin) =>
+    inGroup(async (world) => {
+      const disk = world.disk('c');
+      await call(world, 'c', 'removeMember', 'c');
+      await disk.remove('/data/c');
+      disk.slow(10);
+      call(world, 'c', 'addMember', 'c').catch(() => {});
+      while (!(await disk.exists('/data/c/origin')));
+      world.kill('c');
+      expect(await disk.exists('/data/c/group.json')).toBe(false);
+      if (!hasOrigin) await disk.remove('/data/c/origin');
+      await world.start('c');
+      expect(await startError(world, 'c')).toBeUndefined();
+      expect(await health(world, 'c')).toMatch(/^ok.*3 of 3/);
+    }),
+  );
+
   it('is not suspected after a kill during a start or a stop, or with a damaged record', () =>
     inGroup(async (world) => {
       world.disk('c').slow(3);

@@ -104,18 +104,23 @@ export class Launcher {
     return this.record.rejectionOf(self)?.code === 'TROUPE_GROUP_STORE_OUTDATED';
   }
 
-  /** Returns why the store of a stopped member does not match the group. The member itself reports an unreadable store. */
-  async checkStore(self: NodeId): Promise<TroupeError | undefined> {
+  /**
+   * Returns why the store of a stopped member does not match the group. It is `unfinished` if a rejoin was killed before it
+   * superseded the member's former store. The member itself reports an unreadable store.
+   */
+  async checkStore(self: NodeId): Promise<TroupeError | 'unfinished' | undefined> {
     const { host, record } = this;
     const location = this.inspectable(self);
-    const hasEvidence = this.isClustered || record.positionOf(self) > 0 || record.rejectionOf(self) !== undefined;
+    const isSuspect = record.lacksStamp(self) || this.isOutdated(self);
+    const hasEvidence = this.isClustered || record.positionOf(self) > 0 || isSuspect;
     if (location === undefined || !hasEvidence) return undefined;
     const log = await volumes
       .on(host.disk)
       .use(location, undefined, (volume) => ({ lastIndex: memberStore(volume).lastIndex, isBlank: isBlank(volume) }))
       .catch((error: unknown) => (isTroupeError(error, 'TROUPE_STORAGE_LOCKED') ? Promise.reject(error) : undefined));
-    if (log === undefined || (log.isBlank && !(await host.disk.exists(join(location.path, JOINING.name)))))
-      return undefined;
+    if (log === undefined) return undefined;
+    if (log.isBlank && !(await host.disk.exists(join(location.path, JOINING.name))))
+      return isSuspect ? 'unfinished' : undefined;
     const statuses = this.isClustered ? await remoteStatuses(host, groupName(this.name)) : [];
     const witnesses = log.lastIndex < record.positionOf(self) ? [self] : leadersAhead(statuses, self, log.lastIndex);
     if (witnesses.length > 0) await record.markOutdated(location, witnesses);
@@ -161,7 +166,7 @@ export class Launcher {
     if (this.plan.storage === 'memory') return true;
     await this.record.check([self]);
     const fault = await this.checkStore(self);
-    if (fault !== undefined && !this.isOutdated(self)) throw fault;
+    if (fault instanceof Error && !this.isOutdated(self)) throw fault;
     return (await this.reasonToJoin(self)) === 'lost';
   }
 

@@ -95,8 +95,7 @@ export async function start<Command, Query, Result, Answer>(
       true,
     );
     const mayJoin = given !== 'memory' && given.join === true ? [...placement.local.keys()] : replaced;
-    await checkStores(launcher, placement, mayJoin);
-    const joining = await joinersOf(launcher, placement, mayJoin);
+    const joining = await joinersOf(launcher, placement, await checkStores(launcher, placement, mayJoin));
     const [self] = placement.isClustered ? placement.local.keys() : [];
     const former = self && (await launcher.everMembers(self));
     const handle = await createHandle(lifetime, machine, launcher);
@@ -105,7 +104,7 @@ export async function start<Command, Query, Result, Answer>(
     const statuses = await startLocalMembers(handle, new Map([...placement.local].filter(([id]) => !joining.has(id))));
     monitorGroup(lifetime, handle, placement.isClustered, storage, statuses);
     await Promise.all(statuses.map((own) => handle.roster.keepRecord(own.self)));
-    if (!refills) for (const own of statuses) launcher.record.mustMatch(own.self);
+    for (const own of statuses) if (!(refills && launcher.isOutdated(own.self))) launcher.record.mustMatch(own.self);
     for (const [id, reason] of joining) await joinAtStart(lifetime, handle, id, reason);
     if (placement.isClustered) acceptInvitations(lifetime, handle.memberGroup);
     if (placement.isClustered) await warnOfOwnMember(lifetime, handle.roster, statuses[0], listed.members, former);
@@ -155,20 +154,26 @@ export async function createHandle<Command, Query, Result, Answer>(
   });
 }
 
-/** Rejects the stores that do not match the group, except for older copies that a majority of the others can replace. */
+/**
+ * Rejects the stores that do not match the group, except for older copies that a majority of the others can replace.
+ * Returns `mayJoin`, and the members whose rejoin is unfinished.
+ */
 async function checkStores(
   launcher: Launcher,
   { local, isClustered }: Placement,
   mayJoin: readonly NodeId[],
-): Promise<void> {
+): Promise<NodeId[]> {
+  const candidates = new Set(mayJoin);
   let outdated = 0;
   for (const id of local.keys()) {
     const fault = await launcher.checkStore(id);
-    if (fault === undefined) continue;
+    if (fault === 'unfinished') candidates.add(id);
+    if (!(fault instanceof Error)) continue;
     outdated++;
     const hasMajority = isClustered || 2 * outdated < local.size;
     if (!(launcher.isOutdated(id) && mayJoin.includes(id) && hasMajority)) throw fault;
   }
+  return [...candidates];
 }
 
 /** Replaces a member whose store has turned out to be an older copy after it started. It waits for a majority. */

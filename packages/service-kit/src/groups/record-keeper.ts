@@ -92,6 +92,12 @@ export class RecordKeeper {
     return this.#rejections.get(self);
   }
 
+  /** Whether the group remembers a stamp that a checked store lacks, even if the store has no origin or record yet. */
+  lacksStamp(self: NodeId): boolean {
+    const file = this.#files.get(self);
+    return file !== undefined && this.#known.witnessesAgainst(self, file.origin, file.record).length > this.#faults;
+  }
+
   /** Rejects a store that a protocol's own check has found to be an older copy. */
   async markOutdated(location: StoreLocation, outdatedBy: readonly NodeId[]): Promise<void> {
     if (this.#rejections.has(location.self)) return;
