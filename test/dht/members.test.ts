@@ -125,6 +125,13 @@ describe('the members of a DHT across processes', { timeout: 120_000 }, () => {
     );
   });
 
+  it('is degraded while the disk of a member hangs', () =>
+    scripted({}, async (world) => {
+      world.disk('c').slow(15_000);
+      await world.call('a', ({ store }) => store.put('key', 1));
+      expect(await healthAt(world, 'a')).toMatchObject({ reason: expect.stringContaining('behind the group: c') });
+    }));
+
   it('does not remove the last replica of a key', () =>
     scripted({ n: 1, processes: ['a'], partitions: 16 }, async (world) => {
       await world.start('b');

@@ -83,6 +83,7 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     view: viewOf(ring, self, incarnation),
     suspected: [],
     full: [],
+    sampleAtBytes: 0,
     memoryProblem: undefined,
     lostPartitions: [],
     store,

@@ -51,6 +51,8 @@ export interface DhtState {
   suspected: readonly NodeId[];
   /** The members that are out of memory, which can include this one. */
   full: readonly NodeId[];
+  /** The size of the store at which the host next measures its memory. */
+  sampleAtBytes: number;
   /** The host's description of a shortage of memory. */
   memoryProblem: string | undefined;
   /** The partitions that have lost every replica since this member started. */

@@ -219,12 +219,15 @@ export class Controller {
     }
   }
 
-  /** @param timeout how long to wait for members that are catching up, which usually takes a moment */
+  /** @param timeout how long to wait for disks, and for members that are catching up */
   async health(timeout: number): Promise<LocalHealth> {
     const { catchUp, ids, records } = this.#members;
-    await limitedCall(this.#host, 'catching up', { timeout }, () => catchUp.finished).catch(() => {});
+    const [stalled] = await Promise.all([
+      this.#members.stalled(this.#ring, timeout),
+      limitedCall(this.#host, 'catching up', { timeout }, () => catchUp.finished).catch(() => {}),
+    ]);
     const catchingUp = ids.filter((id) => catchUp.has(id) || this.#voters?.isJoining);
-    return { catchingUp, rejected: records.rejected, missingVoters: this.#voters?.vacancies ?? 0 };
+    return { catchingUp, stalled, rejected: records.rejected, missingVoters: this.#voters?.vacancies ?? 0 };
   }
 
   get #voters(): ProcessGroup['voters'] {

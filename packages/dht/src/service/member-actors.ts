@@ -1,7 +1,7 @@
 /** Starts and stops the member actors of a store, each with its failure detector. */
 import type { CoreSubscriber, OwnedRef, Ref, System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { clientHost, spawnMember } from '@troupe/service-kit';
+import { clientHost, limitedCall, spawnMember } from '@troupe/service-kit';
 import { activeMembers, type BatchReply, type Dht, type DhtRequest, type DhtStatus, type Ring } from '../index.ts';
 import { DhtMember, DhtMemoryMember, groupName } from './actors.ts';
 import { CatchUp } from './catch-up.ts';
@@ -79,6 +79,21 @@ export class MemberActors {
   /** Returns the newest ring that a member knows. */
   async ringOf(id: string): Promise<Ring> {
     return (await this.refs.ask<DhtStatus>(id as NodeId, { kind: 'status' }, { timeout: START_TIMEOUT })).ring;
+  }
+
+  /** Returns the members, also of other processes, whose writes so far are not on disk within the timeout. */
+  async stalled(ring: Ring, timeout: number): Promise<string[]> {
+    if (this.#directory === undefined) return [];
+    const probe = { kind: 'fetch', epoch: ring.epoch, keys: [], compared: [], durable: true, large: false } as const;
+    const probes = activeMembers(ring).map(({ id }) =>
+      limitedCall(clientHost(this.#system), `the disk of ${id}`, { timeout }, () =>
+        this.refs.ask(id, probe, { timeout }),
+      ).then(
+        () => [],
+        () => [id],
+      ),
+    );
+    return (await Promise.all(probes)).flat();
   }
 
   async stop(id: string): Promise<void> {

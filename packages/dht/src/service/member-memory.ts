@@ -6,6 +6,9 @@ import { setOwnMemory } from '../core/memory.ts';
 import { RULES } from '../core/rules.ts';
 import type { Dht, DhtState } from '../core/state.ts';
 
+/** The growth after which the gauge is read again. Reading it for every request would slow small ones down. */
+const SAMPLE_BYTES = 2 ** 16;
+
 /** Guards are not plain data, so they stay out of the state and its snapshots. */
 const guards = new WeakMap<DhtState, MemoryGuard>();
 
@@ -13,19 +16,24 @@ export function guardMemory(state: DhtState, ctx: Context): void {
   // The system snapshots of earlier releases lack these fields. The guard needs only the changes of the size.
   state.full ??= [];
   state.store.bytes ??= 0;
+  state.sampleAtBytes = 0;
   guards.set(state, new MemoryGuard(ctx, () => Math.max(0, state.store.bytes)));
 }
 
-/** Reads the gauge before each event. */
+/** Reads the gauge as the store grows, on each tick, and before each event while memory is full. */
 export function withMemoryGuard(core: Core<Dht>): Core<Dht> {
   return {
     ...core,
     step(state, event, out) {
+      const isStatus = event.kind === 'request' && event.request?.kind === 'status';
+      if (state.store.bytes < state.sampleAtBytes && state.full.length === 0 && event.kind !== 'timeout' && !isStatus)
+        return core.step(state, event, out);
       const guard = guards.get(state);
       const isFull = guard?.isFull() === true;
       if (isFull !== state.full.includes(state.self))
         setOwnMemory({ state, out, now: event.now, rules: RULES }, isFull);
-      if (event.kind === 'request' && event.request?.kind === 'status') state.memoryProblem = guard?.problem();
+      state.sampleAtBytes = state.store.bytes + SAMPLE_BYTES;
+      if (isStatus) state.memoryProblem = guard?.problem();
       core.step(state, event, out);
     },
   };

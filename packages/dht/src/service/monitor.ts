@@ -18,6 +18,8 @@ export interface LocalHealth {
   readonly catchingUp: readonly string[];
   /** The members that were stopped because of their files. */
   readonly rejected: ReadonlyMap<string, Error>;
+  /** The members whose disk is slow or hung. */
+  readonly stalled: readonly string[];
   readonly missingVoters: number;
 }
 
@@ -33,7 +35,10 @@ export function monitorStore(
   const isClustered = process !== undefined;
   watchStoreSize(lifetime, 'dht', storage);
   addCheck(lifetime, 'dht', async ({ timeout }) => {
-    const [store, local] = await Promise.all([handle.status({ timeout: 0.7 * timeout }), localHealth?.(timeout / 3)]);
+    const [store, local] = await Promise.all([
+      handle.status({ timeout: 0.7 * timeout }),
+      localHealth?.(Math.ceil(0.7 * timeout)),
+    ]);
     const members = membersOf(store, settings, local);
     const problem = problemsOf(store, settings, local).join(' ') || undefined;
     const samples = [...store.members].flatMap(([member, status]) => {
@@ -53,6 +58,7 @@ function membersOf({ members }: StoreStatus, { storage }: Settings, local: Local
   const isBlocked = storage !== 'memory' && members.values().some((status) => status instanceof Error);
   return membersIn(new Map([...members, ...(local?.rejected ?? [])]), (status, id) => ({
     problem: status.isOutdated ? `Its files are an older copy. ${REFILL_ADVICE}` : (status.diskFailure ?? undefined),
+    isBehind: local?.stalled.includes(id) === true,
     isCatchingUp: !isBlocked && (isFilling(status) || local?.catchingUp.includes(id) === true),
   }));
 }
