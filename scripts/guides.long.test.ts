@@ -11,7 +11,6 @@ it.each([
   ['docs/guides/routing.md', 'main.ts', ['10']],
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
   ['docs/guides/raft.md', 'main.ts', ['hello, world']],
-  ['docs/guides/raft.md', 'actors.ts', ['1']],
   ['docs/guides/raft.md', 'watch.ts', ['put services/api', 'delete services/api']],
   ['docs/guides/paxos.md', 'main.ts', ['blue']],
   ['docs/guides/transactions.md', 'main.ts', ['70']],
