@@ -14,12 +14,17 @@ export async function startApi(
 ) {
   const { queues, workflows } = await start(system, { entities: [Room], queues: [Jobs], workflows: [Sum], storage });
   const banned = new Set<string>();
-  const authorize = ({ user, key }: Access<GatewayUser>): boolean =>
-    !banned.has(user.id) && (!key.includes(':') || key.startsWith(`${user.id}:`));
+  /** The errors that the next calls of each function throw. */
+  const faults = { authenticate: [] as object[], authorize: [] as object[] };
+  const authorize = ({ user, key }: Access<GatewayUser>): boolean => {
+    if (faults.authorize.length > 0) throw faults.authorize.shift();
+    return !banned.has(user.id) && (!key.includes(':') || key.startsWith(`${user.id}:`));
+  };
   const gateway = createGateway(system, {
     limits,
     origins: ['https://app.test'],
     authenticate({ headers }) {
+      if (faults.authenticate.length > 0) throw faults.authenticate.shift();
       const [id, expiry = Infinity] = headers.authorization?.split(' ') ?? [];
       return id === undefined ? undefined : { id, expiresAt: Number(expiry) };
     },
@@ -52,5 +57,5 @@ export async function startApi(
       };
     },
   });
-  return { system, gateway, queues, banned };
+  return { system, gateway, queues, banned, faults };
 }

@@ -113,6 +113,24 @@ it('renews rejected credentials', async () => {
   expect(await client.room('a').ask.post('x')).toBe(1);
 });
 
+it.each([
+  [{ name: 'TokenExpiredError' }, true],
+  [{ name: 'JsonWebTokenError', message: 'invalid signature' }, true],
+  [{ code: 'ERR_JWT_EXPIRED' }, true],
+  [{ name: 'JsonWebTokenError', message: 'error in secret or public key callback: timeout' }, false],
+  [{ code: 'ERR_JWKS_TIMEOUT' }, false],
+])('renews the token if authenticate throws %j: %s', async (fields, renews) => {
+  const { clientOf, faults } = await serve();
+  faults.authenticate.push(Object.assign(new Error(), fields));
+  const attempts: boolean[] = [];
+  const headers = ({ isRejected }: { isRejected: boolean }) => {
+    attempts.push(isRejected);
+    return { authorization: 'ann' };
+  };
+  await clientOf('ann', { headers }).room('a').ask.post('x');
+  expect(attempts).toEqual([false, renews]);
+});
+
 it('reports whether a call that failed may have taken effect', async () => {
   const { clientOf } = await serve();
   const post = (options: Parameters<typeof clientOf>[1]) => clientOf('ann', options).room('a').ask.post('x');

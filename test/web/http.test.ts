@@ -16,6 +16,8 @@ const MOUNTS: Record<string, Parameters<typeof serve>[1]> = {
       .use(express.json({ strict: false }))
       .use('/api', gateway.handle)
       .use((_request, response) => response.end('own')),
+  'Express, after a text parser': (gateway) =>
+    express().use(express.text({ type: '*/*' }), gateway.handle, (_request, response) => response.end('own')),
   async Fastify(gateway) {
     const app = Fastify().get('/own', () => 'own');
     await app.addHook('onRequest', (request, reply, next) => gateway.handle(request.raw, reply.raw, next)).ready();
@@ -28,7 +30,7 @@ const MOUNTS: Record<string, Parameters<typeof serve>[1]> = {
 };
 
 it.each(Object.entries(MOUNTS))('mounts in %s', async (_name, mount) => {
-  const { ann, curl, url } = await serve({ bodyBytes: 1_000, streams: 1 }, mount);
+  const { ann, curl, url, gateway } = await serve({ bodyBytes: 1_000, streams: 1 }, mount);
   expect(await ann.room('a').ask.post('one')).toBe(1);
   expect(await (await curl('/room/a/post', '"two"')).json()).toBe(2);
   expect(await (await curl('/../own')).text()).toBe('own');
@@ -42,8 +44,10 @@ it.each(Object.entries(MOUNTS))('mounts in %s', async (_name, mount) => {
   expect(chunked.status).toBe(413);
   const count = ann.room('a').follow.count();
   expect((await count.next()).value).toBe(2);
-  await count.return?.();
+  await count.return();
   await until(async () => (await curl('/room/a/count')).ok, 'the stream to be released');
+  gateway.close();
+  expect((await curl('/room/a/count')).headers.get('connection')).toBe('close');
 });
 
 it('has plain routes, with Idempotency-Key, Last-Event-ID and an OpenAPI document', async () => {

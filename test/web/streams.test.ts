@@ -129,6 +129,34 @@ it('closes the connection of a reader that has stalled', async () => {
   request.destroy();
 });
 
+it('does not wait for a stalled reader once it has closed', async () => {
+  const { gateway, url } = await serve({ stallTimeout: 3_600_000 });
+  const { body } = await gateway.fetch(new Request(`${url}/room/a/count`, { headers: { authorization: 'ann' } }));
+  const reader = body?.getReader();
+  await reader?.read();
+  gateway.close();
+  await expect(reader?.closed).rejects.toThrow('stalled');
+});
+
+it("resumes after a proxy's own pages and an authorize that throws, but reports a URL that never worked", async () => {
+  const statuses = [404];
+  const { ann, server, faults, errors, signal } = await serve({}, (gateway) => (request, response) => {
+    const status = request.url?.endsWith('subscribe') ? statuses.shift() : undefined;
+    if (status === undefined) gateway.handle(request, response);
+    else response.writeHead(status, { 'content-type': 'text/html' }).end('Back soon');
+  });
+  const { ask, follow } = ann.room('a');
+  await expect(follow.count().next()).rejects.toMatchObject({ code: 'TROUPE_WEB_NOT_FOUND' });
+  const counts = follow.count(undefined, { signal });
+  await counts.next();
+  statuses.push(404, 200);
+  faults.authorize.push(new Error('The database is down.'));
+  server.closeAllConnections();
+  await until(() => errors.length > 0);
+  await ask.post('x');
+  expect((await counts.next()).value).toBe(1);
+});
+
 it('ends its streams when the system stops, so that the server can close', async () => {
   const { system, server, curl } = await serve();
   const response = await curl('/room/a/count');

@@ -86,7 +86,10 @@ export class Connection {
     if (this.#request !== request) return;
     this.#onOpened();
     const mayRenew = !this.#isRejected;
-    for (const index of this.#served.keys()) this.#fail(index, failure, mayRenew);
+    // A URL that has worked is not wrong. During a deployment, a proxy may answer with 404 or with a page of its own.
+    const isMissing = failure.code === 'TROUPE_WEB_NOT_FOUND';
+    for (const [index, reader] of this.#served.entries())
+      this.#fail(index, isMissing && reader?.hasConnected ? lost() : failure, mayRenew);
   }
 
   #onOpened(): void {

@@ -17,7 +17,9 @@ type Methods<Group, Verb extends 'ask' | 'follow' | 'stream'> = {
     : never]: Group[Name] extends Route<Verb, infer Input, infer Output>
     ? Verb extends 'ask'
       ? (...args: Arguments<Input, CallOptions>) => Promise<Output>
-      : (...args: Arguments<Input, FollowOptions>) => AsyncIterableIterator<Output>
+      : (
+          ...args: Arguments<Input, FollowOptions>
+        ) => AsyncIterableIterator<Output> & { return(): Promise<IteratorResult<Output>> }
     : never;
 };
 

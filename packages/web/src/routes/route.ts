@@ -24,7 +24,10 @@ export interface Access<User> {
   readonly name: string;
 }
 
-/** Allows a request by returning true. It runs for every call, and whenever a stream connects. */
+/**
+ * Allows a request by returning true. It runs for every call, and whenever a stream connects. If it throws an error
+ * other than Troupe's, a call fails and a followed stream tries again.
+ */
 export type Authorize<User> = (access: Access<User>) => boolean | Promise<boolean>;
 
 /**

@@ -29,6 +29,9 @@ export async function readBody(
   return parseJson(Buffer.concat(chunks).toString());
 }
 
+export const alreadyRead = (): Error =>
+  new Error("The request's body has already been read. Mount the gateway before the body parser.");
+
 export function parseJson(text: string): unknown {
   try {
     return text === '' ? undefined : JSON.parse(text);

@@ -40,6 +40,13 @@ const BY_CODE: Readonly<Record<string, Description>> = {
 
 export const statusOf = ({ code, kind }: Failure): number => (BY_CODE[code] ?? BY_KIND[kind])[0];
 
+/** Whether `jose` or `jsonwebtoken` has rejected a token. A failure to fetch the keys is an outage instead. */
+export function isTokenError(error: unknown): boolean {
+  const { name, code, message } = (error ?? {}) as Record<string, unknown>;
+  if (name === 'JsonWebTokenError') return !String(message).includes('secret or public key');
+  return name === 'TokenExpiredError' || /^ERR_JW[ST]_/.test(String(code));
+}
+
 /** Returns the public form of an error, and logs what that hides. */
 export function failureOf(error: unknown, log: Logger, route: string): Failure {
   const known = isTroupeError(error) && error.kind in BY_KIND ? error : undefined;

@@ -3,11 +3,16 @@
 import type { ClientHost } from '@troupe/service-kit';
 import { HEARTBEAT, type Update } from '../contract.ts';
 
+/** The stall timeout of a gateway that has closed, in milliseconds. */
+const CLOSING_STALL = 1_000;
+
 export class Feed {
   /** Closes the connection of a reader that has stalled. */
   onStall: (() => void) | undefined = undefined;
   readonly #host: ClientHost;
-  readonly #stallTimeout: number;
+  #stallTimeout: number;
+  /** When the reader was handed a batch, until it asks for the next. */
+  #busySince: number | undefined = undefined;
   #waiting: Update[] = [];
   #taken = Promise.withResolvers<void>();
   #wake: (() => void) | undefined = undefined;
@@ -45,6 +50,15 @@ export class Feed {
     this.#taken.resolve();
   }
 
+  /** Keeps a stalled reader from delaying the server's shutdown. */
+  shortenStallTimeout(): void {
+    this.#stallTimeout = Math.min(this.#stallTimeout, CLOSING_STALL);
+    if (this.#busySince === undefined) return;
+    // A timer would not fire once the system has stopped.
+    if (this.#host.now() - this.#busySince >= this.#stallTimeout) this.#cut();
+    else this.#watchForStall();
+  }
+
   /** Releases all streams, because the reader has left. */
   close(): void {
     for (const controller of this.#open.values()) controller.abort();
@@ -67,15 +81,19 @@ export class Feed {
       this.#taken.resolve();
       this.#taken = Promise.withResolvers();
       this.#watchForStall();
+      this.#busySince = this.#host.now();
       yield this.#waiting.splice(0);
+      this.#busySince = undefined;
     }
   }
 
   #watchForStall(): void {
     this.#cancelTimer();
-    this.#cancelTimer = this.#host.after(this.#stallTimeout, () => {
-      this.close();
-      this.onStall?.();
-    });
+    this.#cancelTimer = this.#host.after(this.#stallTimeout, () => this.#cut());
+  }
+
+  #cut(): void {
+    this.close();
+    this.onStall?.();
   }
 }

@@ -1,5 +1,6 @@
 /** Connects a responder to servers that use `Request` and `Response`, such as Hono. */
 
+import { alreadyRead } from './body.ts';
 import type { EventStream, Responder } from './responder.ts';
 
 export async function handleFetch(responder: Responder, request: Request): Promise<Response> {
@@ -9,8 +10,13 @@ export async function handleFetch(responder: Responder, request: Request): Promi
     url,
     headers: { host: url.host, ...Object.fromEntries(request.headers) },
     raw: request,
-    read: () => request.body?.values({ preventCancel: true }) ?? [],
+    read() {
+      if (request.bodyUsed) throw alreadyRead();
+      return request.body?.values({ preventCancel: true }) ?? [];
+    },
   });
+  // A client's retries would keep its connection busy, and `server.close` would never finish.
+  if (responder.streams.isClosed) headers['connection'] = 'close';
   return new Response(typeof body === 'string' ? body : streamOf(body, request.signal), { status, headers });
 }
 
@@ -21,7 +27,7 @@ function streamOf({ feed, chunks }: EventStream, signal: AbortSignal): ReadableS
   return new ReadableStream(
     {
       start(controller) {
-        feed.onStall = () => controller.error(new Error("The reader exceeded the gateway's limits.stallTimeout."));
+        feed.onStall = () => controller.error(new Error('The gateway closed a stream whose reader had stalled.'));
       },
       async pull(controller) {
         const { done, value } = await chunks.next();

@@ -3,6 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { alreadyRead } from './body.ts';
 import type { Inbound, Responder } from './responder.ts';
 
 /** Express adds these fields. */
@@ -53,7 +54,10 @@ async function answer(responder: Responder, request: NodeRequest, response: Serv
 function chunksOf(request: NodeRequest): ReturnType<Inbound['read']> {
   if (!request.readableDidRead) return request.iterator({ destroyOnReturn: false });
   const { body } = request;
-  if (body === undefined)
-    throw new Error("The request's body has already been read. Mount the gateway before the body parser.");
+  if (body === undefined) throw alreadyRead();
+  // A text parser leaves the whole body. A string from a JSON parser is shorter, because it has lost its quotes.
+  const { 'content-length': length, 'content-encoding': encoding } = request.headers;
+  if (typeof body === 'string' && encoding === undefined && Buffer.byteLength(body) === Number(length))
+    return [Buffer.from(body)];
   return [body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body))];
 }

@@ -36,7 +36,8 @@ export interface GatewayLimits {
 export interface GatewayOptions<User extends GatewayUser, R extends Routes> {
   /**
    * Returns the user of a request, or undefined to reject it with status 401. If it throws, the error is logged and
-   * the client tries again. Write it before `routes`, so that TypeScript knows the user's type there.
+   * the client tries again. The errors of `jose` and `jsonwebtoken` for a wrong or expired token count as undefined.
+   * Write it before `routes`, so that TypeScript knows the user's type there.
    */
   readonly authenticate: (request: GatewayRequest) => User | undefined | null | Promise<User | undefined | null>;
   /** Returns all that clients can reach, as `{ group: { name: route } }`. */

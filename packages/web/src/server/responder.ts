@@ -12,7 +12,7 @@ import { notFound, stopping, unauthenticated, webError } from '../errors.ts';
 import type { GatewayUser, RouteTable } from '../routes/route.ts';
 import { readBody } from './body.ts';
 import { Calls } from './calls.ts';
-import { failureOf, statusOf } from './failures.ts';
+import { failureOf, isTokenError, statusOf } from './failures.ts';
 import type { Feed } from './feed.ts';
 import type { GatewayRequest, Settings } from './options.ts';
 import { checkOrigin } from './origins.ts';
@@ -116,6 +116,7 @@ export class Responder {
     try {
       user = await this.#settings.authenticate({ headers, url, raw });
     } catch (err) {
+      if (isTokenError(err)) throw unauthenticated();
       this.#host.log.error({ err }, "a gateway's authenticate threw; return undefined for wrong credentials");
       throw webError('TROUPE_WEB_UNAVAILABLE', 'The credentials could not be checked. Try again later.');
     }

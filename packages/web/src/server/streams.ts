@@ -2,6 +2,7 @@
 
 import { hash } from 'node:crypto';
 import { StandardRPCJsonSerializer } from '@orpc/client/standard';
+import { isTroupeError } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
 import { type Failure, type Item, SERIALIZERS, type StreamRequest } from '../contract.ts';
 import { invalid, notFound, stopping, unauthenticated, webError } from '../errors.ts';
@@ -65,13 +66,17 @@ export class Streams {
     }
   }
 
-  disconnect(userId: string, error: Error = unauthenticated()): void {
-    for (const { feed } of this.#byUser.get(userId) ?? []) feed.fail(this.#failure(error));
+  disconnect(userId: string): void {
+    for (const { feed } of this.#byUser.get(userId) ?? []) feed.fail(this.#failure(unauthenticated()));
   }
 
   close(): void {
     this.isClosed = true;
-    for (const userId of this.#byUser.keys()) this.disconnect(userId, stopping());
+    for (const streams of this.#byUser.values())
+      for (const { feed } of streams) {
+        feed.fail(this.#failure(stopping()));
+        feed.shortenStallTimeout();
+      }
   }
 
   #newFeed(): Feed {
@@ -101,7 +106,17 @@ export class Streams {
   async #admit(user: GatewayUser, { verb, group, name, key, input }: StreamRequest): Promise<[StreamRoute, Admitted]> {
     const route = this.#table.get(group)?.get(name);
     if (route === undefined || route.verb === 'ask' || route.verb !== verb) throw notFound();
-    return [route, await admit(route, { user, key, name }, input, this.#limits.depth)];
+    // Every reconnect is authorized, so a short outage of the application's database must not end the stream.
+    const authorize: StreamRoute['authorize'] = async (access) => {
+      try {
+        return await route.authorize(access);
+      } catch (err) {
+        if (isTroupeError(err)) throw err;
+        this.#host.log.error({ route: `${group}.${name}`, err }, "a gateway's authorize threw; return false to deny");
+        throw webError('TROUPE_WEB_UNAVAILABLE', 'The permission could not be checked. Try again later.');
+      }
+    };
+    return [route, await admit({ ...route, authorize }, { user, key, name }, input, this.#limits.depth)];
   }
 
   async #run(stream: Stream, request: StreamRequest, start: () => Promise<[StreamRoute, Admitted]>): Promise<void> {
