@@ -10,6 +10,7 @@ import { type ProcessRunOutcome, runProcesses } from '../../packages/sim/src/ind
 import { chooserOf } from '../../packages/sim/src/run/strategy.ts';
 import type { ServiceSimulation } from '../../packages/simulations/src/stack/focus.ts';
 import type { ServiceBug } from '../../packages/simulations/src/stack/method.bug.ts';
+import { MISTAKE_CONDITIONS } from '../../packages/simulations/src/stack/mistakes.ts';
 import * as stack from '../../packages/simulations/src/stack/stack.ts';
 import * as standalone from '../../packages/simulations/src/stack/standalone.ts';
 import { bugs as stackBugs } from '../../packages/simulations/src/stack.bug.ts';
@@ -82,8 +83,9 @@ for (const [{ default: whole, focused }, bugs] of [
   }
   if (selected.length > 0 && !selected.includes(whole.name)) continue;
   // These seeds can combine two services. They must reach the conditions that belong to no service.
+  // Each mistake is rare, so mistakes.long.test.ts forces them instead.
   const general = Object.entries(whole.sometimes ?? {}).filter(
-    ([name]) => !focused.some(({ sometimes }) => sometimes?.[name]),
+    ([name]) => !MISTAKE_CONDITIONS.includes(name) && !focused.some(({ sometimes }) => sometimes?.[name]),
   );
   await check({ ...whole, sometimes: Object.fromEntries(general) }, [], 0);
   const { hash } = await run(whole, 1);

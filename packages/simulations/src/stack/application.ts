@@ -1,5 +1,5 @@
 /** The code that runs inside each process: it starts the services of the run, and performs the clients' operations. */
-import { type Context, defineActor } from '@troupe/actors';
+import { type Context, defineActor, type System } from '@troupe/actors';
 import { nats } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import type { SimulatedProcess } from '@troupe/sim';
@@ -21,19 +21,34 @@ export interface Request {
 }
 
 /** What a process offers to clients. */
-export type Application = (request: Request) => Promise<Result<unknown>>;
+export interface Application extends Pick<System, 'health'> {
+  perform(request: Request): Promise<Result<unknown>>;
+}
 
 /** The kinds of error that promise that a call had no effect. */
 const NO_EFFECT = ['unavailable', 'overloaded', 'timeout', 'not-running', 'cancelled', 'closed'];
 /** The codes of other kinds for which a service's guide makes that promise. */
 const NO_EFFECT_CODES = ['TROUPE_COMMIT_ABORTED'];
 
+/** The codes with which a start rejects each mistake. */
+const REJECTIONS = {
+  'an older copy': /GROUP_STORE_OUTDATED/,
+  'a wrong volume': /FOREIGN/,
+  'another machine': /OTHER_MACHINE|PAXOS_FOREIGN_STORE/,
+} as const;
+
 /** The start-up code of every process. */
 export async function main(process: SimulatedProcess<Run>): Promise<Application> {
   try {
     return await startServices(process);
   } catch (error) {
-    if (isTroupeError(error)) process.observed.startErrors.add(error);
+    if (!isTroupeError(error)) throw error;
+    const { startErrors, rejections, mistake } = process.observed;
+    startErrors.add(error);
+    if (mistake?.process === process.name && REJECTIONS[mistake.kind].test(error.code)) {
+      rejections.add(error);
+      mistake.advice = error.message;
+    }
     throw error;
   }
 }
@@ -41,9 +56,14 @@ export async function main(process: SimulatedProcess<Run>): Promise<Application>
 async function startServices({ name, observed: run, sleep }: SimulatedProcess<Run>): Promise<Application> {
   const { settings } = run;
   const system = await createSystem(systemOptions(run, name));
-  const services = new Map<string, Application>();
+  const services = new Map<string, Application['perform']>();
   const start = async (workload: Workload): Promise<void> => {
-    const handle = await workload.start(system, run.placementOf(workload, name), settings);
+    const isOther = run.mistake?.process === name && run.mistake.kind === 'another machine';
+    const handle = await workload[isOther ? 'startOtherMachine' : 'start']?.(
+      system,
+      run.placementOf(workload, name),
+      settings,
+    );
     const agent = await system.spawn(Agent, settings, { node: settings.hasWorker ? 'n1' : 'main' });
     services.set(workload.name, (request) =>
       request.isFromActor
@@ -59,7 +79,10 @@ async function startServices({ name, observed: run, sleep }: SimulatedProcess<Ru
     const reason = isTroupeError(error, 'TROUPE_STOPPED') ? await system.whenEnded : undefined;
     throw reason?.kind === 'error' ? reason.error : error;
   }
-  return (request) => (services.get(request.service) as Application)(request);
+  return {
+    perform: (request) => (services.get(request.service) as Application['perform'])(request),
+    health: () => system.health(),
+  };
 }
 
 function systemOptions({ settings: { hasWorker }, threads, clusterTimeouts }: Run, process: string): CreateOptions {

@@ -56,10 +56,10 @@ export class Clients {
     }
   }
 
-  /** Runs the clients to their end, and reads the final state. */
-  async complete(): Promise<void> {
+  /** Runs the clients to their end, and reads the final state once the operator has finished. */
+  async complete(operating?: Promise<void>): Promise<void> {
     const { observed, whenUp } = this.#world;
-    await this.operate();
+    await Promise.all([this.operate(), operating]);
     await Promise.all(observed.processesOf(this.#workload).map(whenUp));
     await this.#workload.finish(this.#all[0] as StackClient, observed.historyOf(this.#workload));
   }
@@ -162,7 +162,7 @@ class StackClient implements Client<AnyOperations> {
     const request = { service, name, argument, timeout, abortAfter, isFromActor: this.id === CLIENTS - 1 };
     const options = { timeout: TIMEOUT + 300, label: `${service} ${name} ${JSON.stringify(argument)}` };
     const result = await world
-      .call(this.#process, (application) => application(request), options)
+      .call(this.#process, (application) => application.perform(request), options)
       .catch((error): Result<never> => {
         const type = isTroupeError(error, 'TROUPE_SIM_NOT_DELIVERED') ? 'fail' : 'info';
         return { type, code: error.code?.startsWith('TROUPE_SIM_') ? error.code : UNEXPECTED, message: error.message };

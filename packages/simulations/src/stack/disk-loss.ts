@@ -19,6 +19,5 @@ export async function loseDisk(world: ProcessWorld<Record<string, Application>, 
   world.kill(process);
   world.disk(process).wipe();
   run.replaced = process;
-  await world.start(process);
-  run.reached.add(REPLACED);
+  void world.start(process).then(() => run.reached.add(REPLACED));
 }

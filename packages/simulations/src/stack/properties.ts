@@ -24,12 +24,19 @@ export function propertiesOf(
         return exit === undefined || `'${exit.process}' ${exit.reason}: ${String(exit.error)}`;
       },
       'a valid call fails only with a typed error': ({ observed }) => observed.unexpectedError ?? true,
+      'a member with the wrong disk or machine is rejected': ({ observed }) => observed.admitted ?? true,
+      'a group that is reported as healthy survives the loss of one member': ({ observed: { stalled, memberLoss } }) =>
+        stalled === undefined || memberLoss === undefined || `${memberLoss.description}: ${stalled}`,
       'every service makes progress after the faults end': ({ observed }) => observed.stalled ?? true,
     },
     finally: Object.assign({ ...BACKUP_PROMISE }, ...workloads.map(promisesOf)),
     sometimes: {
+      // These are asked after every event, so they skip the lookup until the end.
       ...Object.fromEntries(
-        [...CONDITIONS, ...more, ...conditions].map((name) => [name, ({ observed }) => observed.reached.has(name)]),
+        [...CONDITIONS, ...more, ...conditions].map((name) => [
+          name,
+          ({ observed }) => observed.isFinished && observed.reached.has(name),
+        ]),
       ),
       'a process stops gracefully': ({ exits }) => exits.at(-1)?.reason === 'stopped',
       'a process loses power': ({ exits }) => exits.at(-1)?.reason === 'power-loss',
@@ -38,9 +45,10 @@ export function propertiesOf(
 }
 
 /** A start may fail if the broker or other processes are unreachable, a thread crashes or the disk fails. It is then repeated. */
-function isExpected({ process, reason, error }: ProcessExit, { startErrors, replaced }: Run): boolean {
+function isExpected({ process, reason, error }: ProcessExit, { startErrors, rejections, replaced }: Run): boolean {
   if (reason !== 'failed') return reason !== 'completed';
   if (!isTroupeError(error) || !startErrors.has(error)) return false;
+  if (rejections.has(error)) return true;
   if (process === replaced && error.kind === 'outcome-unknown') return true;
   return ['unavailable', 'timeout'].includes(error.kind) || START_FAILURES.includes(error.code);
 }

@@ -5,6 +5,14 @@ const LARGE_LENGTHS = [0, 0, 20_000, 150_000];
 /** Shorter than the defaults, so that a short fault also makes nodes go down and processes be evicted. */
 const SHORT_TIMEOUTS = { peerTimeout: 1_500, evictAfter: 3_000 };
 
+/** What an operator has given a process by mistake. */
+export interface Mistake {
+  readonly kind: 'an older copy' | 'a wrong volume' | 'another machine';
+  readonly process: string;
+  /** The message of the error that has rejected its start. */
+  advice?: string;
+}
+
 /** The `observed` value of the simulation. */
 export class Run {
   readonly settings: Settings;
@@ -19,6 +27,16 @@ export class Run {
   tornBackup: string | undefined = undefined;
   /** The errors with which a start has failed. */
   readonly startErrors = new WeakSet<object>();
+  /** The errors that have rejected a mistake. */
+  readonly rejections = new WeakSet<object>();
+  /** Set until the operator has corrected it. */
+  mistake: Mistake | undefined = undefined;
+  /** The first mistake that was not rejected. */
+  admitted: string | undefined = undefined;
+  /** Set while a group that was reported as healthy must serve without one member. */
+  memberLoss: { readonly description: string; readonly ended: Promise<void> } | undefined = undefined;
+  /** Whether the scenario has ended. */
+  isFinished = false;
   /** The process that has lost its disk, and now starts with `storage.join`. */
   replaced: string | undefined = undefined;
   /** The thread of each member, if one process runs them all. Undefined in a cluster. */

@@ -8,6 +8,8 @@ import { type Application, main } from './application.ts';
 import { Clients, type World } from './clients.ts';
 import { loseDisk, REPLACED } from './disk-loss.ts';
 import { focusOnEach } from './focus.ts';
+import { loseMemberWhenHealthy, SURVIVED } from './health-reports.ts';
+import { MISTAKE_CONDITIONS, MistakenOperator } from './mistakes.ts';
 import { propertiesOf } from './properties.ts';
 import { Run } from './run.ts';
 import type { Workload } from './workload.ts';
@@ -28,18 +30,32 @@ export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Recor
     async run(world) {
       const chosen = world.observed.workloads;
       if (!chosen.some(({ processes }) => processes.includes('d'))) world.kill('d');
-      await Promise.all([loseDisk(world), ...chosen.map((workload) => use(world, workload))]);
+      const mistaken = MistakenOperator.choose(world);
+      await mistaken?.prepare();
+      const operating = operate(world, mistaken);
+      await Promise.all(chosen.map((workload) => use(world, workload, operating)));
+      world.observed.isFinished = true;
     },
-    ...propertiesOf(workloads, [REPLACED]),
+    ...propertiesOf(workloads, [REPLACED, SURVIVED, ...MISTAKE_CONDITIONS]),
   });
 }
 
-async function use(world: World, workload: Workload): Promise<void> {
+/** The health report is read while the group is being repaired, because it is most likely to be wrong then. */
+async function operate(world: World, mistaken: MistakenOperator | undefined): Promise<void> {
+  const run = world.observed;
+  await (mistaken?.makeMistake() ?? loseDisk(world));
+  const [workload, second] = run.workloads as [Workload, Workload?];
+  const isDamaged = mistaken !== undefined || run.replaced !== undefined;
+  const isChecked = second === undefined && (isDamaged || world.choose('member loss', 3) === 2);
+  await Promise.all([mistaken?.correctMistake(), isChecked && loseMemberWhenHealthy(world, workload)]);
+}
+
+async function use(world: World, workload: Workload, operating: Promise<void>): Promise<void> {
   const clients = new Clients(world, workload);
   const hasBackup = 'backup' in workload.operations && world.choose('backup', 3) === 2;
   const backingUp =
     hasBackup && world.sleep(world.choose('time of the backup', SAFETY_TICKS)).then(() => clients.backUp());
-  await Promise.all([backingUp, clients.complete()]);
+  await Promise.all([backingUp, clients.complete(operating)]);
 }
 
 export default stackOf(WORKLOADS);

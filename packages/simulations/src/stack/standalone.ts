@@ -41,6 +41,7 @@ export function standaloneOf(workloads: readonly Workload[]): ProcessSimulation<
     livenessTicks: 180_000,
     async run(world) {
       await Promise.all(world.observed.workloads.map((workload) => use(world, workload)));
+      world.observed.isFinished = true;
     },
     ...propertiesOf(workloads, [CHANGED, RESTORED, BACKED_UP]),
   });

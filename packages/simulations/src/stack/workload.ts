@@ -9,12 +9,18 @@ export interface Workload<Handle = unknown, Operations = AnyOperations, History 
   readonly processes: readonly string[];
   /** Whether a process can replace its lost disk with `storage.join`. */
   readonly canJoin?: boolean;
+  /** Whether a process with an empty disk gets its data back without an option. */
+  readonly refills?: boolean;
+  /** A call that needs a quorum and is part of no history. Absent if the service needs all of its processes. */
+  readonly probe?: readonly [operation: keyof Operations & string, argument: unknown];
   /** Whether the service can keep its data in one local store, without members. */
   readonly canBeLocal?: boolean;
   /** Whether the service changes a resource that its backup does not include. */
   readonly hasResource?: boolean;
   /** The start-up code, which every listed process runs. */
   start(system: System, placement: Placement, settings: Settings): Promise<Handle>;
+  /** Starts the service with another version of its state machine. */
+  startOtherMachine?(system: System, placement: Placement, settings: Settings): Promise<Handle>;
   /** Opens a handle inside an actor. */
   attach(ctx: Context, settings: Settings): Promise<Handle>;
   /** The code that runs inside a process. Each function takes a `Caller` and one plain argument, and returns plain data. */

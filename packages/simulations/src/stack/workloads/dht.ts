@@ -29,6 +29,8 @@ const keyOf = (id: number): string => `key/${id}`;
 export const dhtWorkload = defineWorkload({
   name: 'dht',
   processes: THREE,
+  probe: ['put', [`${STRONG}probe`, 0, 'strong']],
+  refills: true,
   start: (system, placement): Promise<DhtCaller['handle']> =>
     dht.start<string>(system, { ...placement, strongPrefixes: [STRONG], partitions: 16, quorumTimeout: 500 }),
   attach: (ctx) => dht.attach<string>(ctx),

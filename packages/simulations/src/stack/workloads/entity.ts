@@ -118,6 +118,7 @@ const counter = defineModel<number, Call, unknown>({
 export const entityWorkload = defineWorkload({
   name: 'entity',
   processes: THREE,
+  probe: ['get', 'probe'],
   canJoin: true,
   canBeLocal: true,
   start: (system, { node: _node, ...placement }) => entity.start(system, { entities: ENTITIES, ...placement }),

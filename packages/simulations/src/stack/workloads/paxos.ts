@@ -1,6 +1,7 @@
 /** A Paxos key-value store, with frequent snapshots. */
 import * as paxos from '@troupe/paxos/service';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
+import * as other from './other-machines.ts';
 import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
 
 export const PaxosStore = paxos.definePaxos(import.meta, 'PaxosStore', paxos.keyValue(), {
@@ -13,7 +14,10 @@ type PaxosCaller = Caller<ReturnType<typeof open>>;
 export const paxosWorkload = defineWorkload({
   name: 'paxos',
   processes: THREE,
+  probe: ['put', ['probe', 0]],
   start: async (system, placement) => open(await paxos.start(system, { machine: PaxosStore, ...placement })),
+  startOtherMachine: async (system, placement) =>
+    open(await paxos.start(system, { machine: other.PaxosStore, ...placement })),
   attach: async (ctx) => open(await paxos.attach(ctx, { machine: PaxosStore })),
   operations: {
     ...storeOperations,

@@ -1,6 +1,7 @@
 /** A PBFT key-value store with four correct replicas, and frequent checkpoints. */
 import * as pbft from '@troupe/pbft/service';
 import { defineWorkload, THREE } from '../workload.ts';
+import * as other from './other-machines.ts';
 import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
 
 export const PbftStore = pbft.definePbft(import.meta, 'PbftStore', pbft.keyValue(), {
@@ -13,11 +14,16 @@ const open = (group: pbft.KeyValueHandle) => ({ group, store: new pbft.KeyValueS
 export const pbftWorkload = defineWorkload({
   name: 'pbft',
   processes: REPLICAS,
+  probe: ['put', ['probe', 0]],
   async start(system, placement, settings) {
     settings.keys ??= pbft.generateKeys({ nodes: REPLICAS });
     const { keys, authentication } = settings;
     return open(await pbft.start(system, { machine: PbftStore, ...placement, keys, authentication }));
   },
+  startOtherMachine: async (system, placement, { keys, authentication }) =>
+    open(
+      await pbft.start(system, { machine: other.PbftStore, ...placement, keys: keys as pbft.KeySet, authentication }),
+    ),
   attach: async (ctx, { keys, authentication }) =>
     open(await pbft.attach(ctx, { machine: PbftStore, keys: keys as pbft.KeySet, authentication })),
   operations: storeOperations,

@@ -82,6 +82,7 @@ function consume(queues: queue.Queues): queue.Queues {
 export const queueWorkload = defineWorkload({
   name: 'queue',
   processes: THREE,
+  probe: ['depth', null],
   canJoin: true,
   canBeLocal: true,
   start: async (system, { node: _node, ...placement }) =>

@@ -2,6 +2,7 @@
 import * as raft from '@troupe/raft/service';
 import { changeMembers } from '../administration.ts';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
+import * as other from './other-machines.ts';
 import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
 
 /** Keeps so little of its log that a member that was down needs a snapshot, in several chunks. */
@@ -15,8 +16,11 @@ type RaftCaller = Caller<ReturnType<typeof open>>;
 export const raftWorkload = defineWorkload({
   name: 'raft',
   processes: THREE,
+  probe: ['put', ['probe', 0]],
   canJoin: true,
   start: async (system, placement) => open(await raft.start(system, { machine: RaftStore, ...placement })),
+  startOtherMachine: async (system, placement) =>
+    open(await raft.start(system, { machine: other.RaftStore, ...placement })),
   attach: async (ctx) => open(await raft.attach(ctx, { machine: RaftStore })),
   operations: {
     ...storeOperations,
