@@ -1,6 +1,6 @@
 /** The member actors of a handle: those that it started and will stop, and those that it found running. */
 import { memberName, type OwnedRef } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { GroupEvents, ProposerOptions } from '@troupe/replication';
 import { type Cancel, type ClientHost, type Lifetime, watchMembers } from '@troupe/service-kit';
 import { RecordKeeper } from '@troupe/service-kit/internal';
@@ -13,6 +13,8 @@ import { positionOf } from './store-age.ts';
 
 /** How long a member may take to load its store. @units milliseconds */
 export const LOAD_MILLISECONDS = 60_000;
+/** How long a change waits for a new member's load to fail. @units milliseconds */
+const FAILED_LOAD_MILLISECONDS = 1_000;
 const POSITION_MILLISECONDS = 2_000;
 
 /** Everything that a handle is created with. */
@@ -99,11 +101,17 @@ export class Roster {
     });
   }
 
-  /** Starts a member while the group runs. If it cannot load its store, the change that waits for it reports that. */
+  /** Starts a member while the group runs. A slow load continues in the background. @throws (rejects) TROUPE_STORAGE_FAILED */
   async startLater(id: NodeId, systemNode: string, joinedAfter?: LogPosition): Promise<void> {
     await this.start(id, systemNode, joinedAfter);
     void this.members.ask(id, { kind: 'status' }, LOAD_MILLISECONDS).then(async ({ kind }) => {
       if (kind === 'replied') await this.keepRecord(id);
+    });
+    await this.members.statusOf(id, FAILED_LOAD_MILLISECONDS).catch(async (error: unknown) => {
+      if (!isTroupeError(error, 'TROUPE_STORAGE_FAILED')) return;
+      // The member does not retry. It stops, so that a repeated change starts it again.
+      await this.stop(id);
+      throw error;
     });
   }
 
