@@ -36,7 +36,7 @@ function withMistake(service: string, kind: string): ServiceSimulation {
 const run = (simulation: ServiceSimulation) => runProcesses(simulation, new RandomChooser(1));
 
 const withoutIdentity = async (readFile: (...args: unknown[]) => unknown, path: string, range: unknown) =>
-  /(origin|group\.json)$/.test(path) ? undefined : readFile(path, range);
+  /(origin|group\.json)$/.test(path) ? Uint8Array.of(0) : readFile(path, range);
 
 it.each([
   ['paxos', 'an older copy', [...KNOWLEDGE, 'witnessesAgainst'], () => []],
@@ -49,7 +49,11 @@ it.each([
     reached: expect.arrayContaining([`${kind} is rejected`, SURVIVED]),
   });
   const bug = methodBug({ id: kind, what: 'the check finds nothing', service, method, replacement });
-  expect((await run(bug.inject(simulation))).violation?.property).toBe(REJECTED);
+  // An admitted member may violate another property first.
+  const always = Object.fromEntries(Object.entries(simulation.always ?? {}).filter(([name]) => name === REJECTED));
+  const { violation, exits } = await run(bug.inject({ ...simulation, always, livenessTicks: 30_000 }));
+  expect(exits.find(({ reason }) => reason === 'failed')?.error).toBeUndefined();
+  expect(violation?.property).toBe(REJECTED);
 });
 
 it('finds a health report that overlooks a missing member', async () => {

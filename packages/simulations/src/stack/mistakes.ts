@@ -13,7 +13,9 @@ const KINDS: readonly Mistake['kind'][] = ['an older copy', 'a wrong volume', 'a
 const REFILLED = 'a rejected member is refilled';
 export const MISTAKE_CONDITIONS: readonly string[] = [...KINDS.map((kind) => `${kind} is rejected`), REFILLED];
 
-const DELAY_MAX = 4_000;
+/** A mistake shortly before the end of the faults is still being repaired when the health report is read. */
+const LATEST = 6_000;
+const REACTION_MAX = 1_000;
 const POLL_TICKS = 300;
 /** The time without faults in which a mistake must be reported. */
 const REPORT_TICKS = 20_000;
@@ -60,7 +62,7 @@ export class MistakenOperator {
     const { kind, process } = this.#mistake;
     await Promise.all(workload.processes.map(world.whenUp));
     if (kind === 'an older copy') this.#wrongDisk = await olderCopy(world, workload.processes, process);
-    await world.sleep(world.choose('time of the mistake', DELAY_MAX));
+    await world.sleep(Math.max(POLL_TICKS, world.choose('time of the mistake', LATEST) - world.now));
     // Data that only this process has is served without a quorum, so it is protected only while a peer is reachable.
     if (workload.probe === undefined) await whenHealthy(world, workload.processes);
     world.kill(process);
@@ -81,7 +83,7 @@ export class MistakenOperator {
     const { kind, process } = this.#mistake;
     const advice = await this.#whenRejected();
     run.reached.add(`${kind} is rejected`);
-    await world.sleep(world.choose('reaction time', DELAY_MAX / 4));
+    await world.sleep(world.choose('reaction time', REACTION_MAX));
     // A repair would hide that the group did not survive.
     await run.memberLoss?.ended;
     world.kill(process);
