@@ -43,11 +43,13 @@ export async function main(process: SimulatedProcess<Run>): Promise<Application>
     return await startServices(process);
   } catch (error) {
     if (!isTroupeError(error)) throw error;
-    const { startErrors, rejections, mistake } = process.observed;
+    const { startErrors, rejections, mistake, foreignProcess } = process.observed;
     startErrors.add(error);
-    if (mistake?.process === process.name && REJECTIONS[mistake.kind].test(error.code)) {
+    // Two members cannot tell which of them has the wrong volume. The later start fails, and names the other process.
+    const namesForeign = error.message.includes(`separately from the stores of ${foreignProcess}, which`);
+    if (namesForeign || (mistake?.process === process.name && REJECTIONS[mistake.kind].test(error.code))) {
       rejections.add(error);
-      mistake.advice = error.message;
+      if (mistake !== undefined) mistake.advice = error.message;
     }
     throw error;
   }

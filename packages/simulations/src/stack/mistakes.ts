@@ -74,6 +74,7 @@ export class MistakenOperator {
       this.#ownDisk = undefined;
       run.replaced = process;
     }
+    if (kind === 'a wrong volume') run.foreignProcess = process;
     run.mistake = this.#mistake;
     void world.start(process);
   }

@@ -31,6 +31,8 @@ export class Run {
   readonly rejections = new WeakSet<object>();
   /** Set until the operator has corrected it. */
   mistake: Mistake | undefined = undefined;
+  /** The process that has or had a wrong volume. */
+  foreignProcess: string | undefined = undefined;
   /** The first mistake that was not rejected. */
   admitted: string | undefined = undefined;
   /** Set while a group that was reported as healthy must serve without one member. */
