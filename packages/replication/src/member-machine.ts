@@ -48,6 +48,8 @@ export interface MemberState<State, Result> {
   copies?: StateCopies;
   /** Called when the marker of a comparison is applied. */
   onMarker?: (id: string) => void;
+  /** Called before a snapshot or a backup begins to serialize the user's state. */
+  onSnapshot?: () => void;
 }
 
 type Marker = SessionCommand<never> & { readonly marker?: string };
@@ -84,7 +86,10 @@ export function memberMachine<State, Command, Query, Result, Answer>(
   const snapshots = pagesAround(
     inner,
     FORMAT,
-    ({ inner: state, index, time }: MemberState<State, Result>) => [[index, time], state] as const,
+    ({ inner: state, index, time, onSnapshot }: MemberState<State, Result>) => {
+      onSnapshot?.();
+      return [[index, time], state] as const;
+    },
     ([index, time], state) => ({ inner: state, index, time }),
   );
   return {

@@ -65,17 +65,32 @@ export function* restoreInTurns<State>(machine: Snapshots<State>, data: Uint8Arr
   return state;
 }
 
+/** The results of `snapshotsBy`, by their `snapshot` method. */
+const derived = new WeakMap<object, object>();
+
+/** Whether a machine still has these methods. */
+export const hasMethods = (machine: object, methods: object): boolean =>
+  Object.entries(methods).every(([name, method]) => Reflect.get(machine, name) === method);
+
+/** Whether `snapshotsBy` made all four methods, so that the incremental ones are known to agree with the others. */
+export function isDerived<State>(machine: Snapshots<State>): boolean {
+  const methods = derived.get(machine.snapshot);
+  return methods !== undefined && hasMethods(machine, methods);
+}
+
 /** Derives all four snapshot methods from the incremental ones. */
 export function snapshotsBy<State>(
   snapshot: (state: State) => Generator<void, readonly Uint8Array[], void>,
   restore: (data: Uint8Array) => Generator<void, State, void>,
 ): Required<Snapshots<State>> {
-  return {
+  const methods: Required<Snapshots<State>> = {
     snapshot: (state) => atOnce(join(atOnce(snapshot(state)))),
     restore: (data) => atOnce(restore(data)),
     snapshotInTurns: snapshot,
     restoreInTurns: restore,
   };
+  derived.set(methods.snapshot, { ...methods });
+  return methods;
 }
 
 /**

@@ -17,10 +17,12 @@ export {
   wholeBytes,
 } from './pages/paged-bytes.ts';
 export {
+  isPaged,
   ownSnapshots,
   pagedSnapshots,
   pagesAround,
   sharedForm,
   snapshotBytes,
   snapshotPages,
+  trustMethods,
 } from './pages/paged-snapshots.ts';

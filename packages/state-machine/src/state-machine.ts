@@ -55,7 +55,7 @@ export interface StateMachine<State, Command, Query, Result, Answer> {
    * commands are applied between steps.
    *
    * Keep the state in parts that are replaced rather than mutated. `snapshotsAround` provides the four snapshot methods
-   * for a machine that wraps another.
+   * for a machine that wraps another. PBFT calls your incremental methods only through such a wrapper.
    */
   snapshotInTurns?(state: State): Generator<void, readonly Uint8Array[], void>;
   /** Restores a large state incrementally. No other method is called until it ends. `data` may be a view of a larger buffer. */

@@ -4,6 +4,7 @@
  */
 import { type Cancel, type ClientHost, findMembers, type GroupName } from '@troupe/service-kit';
 import type { MachineCommand, MachineResult } from '@troupe/state-machine';
+import { isPaged } from '@troupe/state-machine/internal';
 import { isBlock } from '../block.ts';
 import type { MemberState } from '../member-machine.ts';
 import type { AnyMachine, CheckedMember, DigestReply, DigestRequest, Verdict } from './check-messages.ts';
@@ -22,6 +23,7 @@ const ABANDONED_AFTER = 30_000;
 /** Beginning a further digest drops the oldest. */
 const DIGESTS_MAX = 8;
 const LOST: DigestReply = { kind: 'digest-failed', reason: 'It has restarted or installed a snapshot.' };
+const BUSY: DigestReply = { kind: 'digest-failed', reason: 'It was taking another snapshot.' };
 
 interface Digest {
   reply: DigestReply;
@@ -48,6 +50,7 @@ export class MemberDigests {
   #cancelTimer: Cancel | undefined;
   #pausedUntil = 0;
   #snapshotBytes = 0;
+  #isTakingSnapshot = false;
 
   constructor(setup: DigestSetup) {
     this.#setup = setup;
@@ -60,9 +63,13 @@ export class MemberDigests {
     } else if (command.kind === 'restore') {
       this.stop();
       this.problem = undefined;
+      this.#isTakingSnapshot = false;
       this.#snapshotBytes = command.data.length;
       this.#schedule();
-    } else if (result.kind === 'snapshot' && result.data !== null) this.#snapshotBytes = result.data.length;
+    } else if (result.kind === 'snapshot') {
+      this.#isTakingSnapshot = result.data === null;
+      this.#snapshotBytes = result.data?.length ?? this.#snapshotBytes;
+    }
   }
 
   answer(request: DigestRequest): DigestReply {
@@ -94,12 +101,28 @@ export class MemberDigests {
   #begin(id: string): void {
     const digest = this.#digests.get(id);
     if (digest?.reply.kind !== 'digest-waiting') return;
-    const { index, inner: sessions } = this.#setup.state();
+    const { machine } = this.#setup;
+    const state = this.#setup.state();
+    const { index, inner: sessions } = state;
     this.#cancelTimer = void this.#cancelTimer?.();
+    // A user's `snapshotInTurns` may support only one call at a time. A second call could then corrupt a log snapshot.
+    if (machine.digestItems === undefined && machine.snapshotInTurns !== undefined && !isPaged(machine)) {
+      if (this.#isTakingSnapshot || state.copies?.isComplete === false) return this.#postpone(digest);
+      state.onSnapshot?.();
+      state.onSnapshot = () => {
+        for (const each of this.#digests.values()) if (each.reply.kind === 'digest-working') this.#postpone(each);
+      };
+    }
     digest.index = index;
     digest.reply = { kind: 'digest-working' };
-    digest.work = digestOf(this.#setup.machine, sessions.inner);
+    digest.work = digestOf(machine, sessions.inner);
     this.#advance(digest, 1);
+  }
+
+  #postpone(digest: Digest): void {
+    digest.reply = BUSY;
+    digest.work?.return(undefined as never);
+    if (this.#cancelTimer === undefined) this.#schedule();
   }
 
   #advance(digest: Digest, steps: number): void {

@@ -7,7 +7,7 @@
  * nothing.
  */
 import { assertOption, compareIds, type Ticks } from '@troupe/protocol';
-import { pagedSnapshots } from '../pages/paged-snapshots.ts';
+import { pagedSnapshots, trustMethods } from '../pages/paged-snapshots.ts';
 import { isSamePlain, plainSize } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
 import { fingerprintsAt, hasOtherHistory } from './fingerprints.ts';
@@ -55,12 +55,12 @@ export function keyValue(
     for (const lease of state.leases.endedBefore(at.time)) endLease(state, lease);
     return applyCommand(state, command, at, all);
   };
-  return {
+  return trustMethods({
     version: `key-value ${JSON.stringify({ keyLengthMax, valueBytesMax, storeBytesMax, leasesMax })}`,
     create: () => emptyStore(all, 0),
     apply,
     query: (state, query) => answerQuery(state, query, all),
-    ...pagedSnapshots(snapshotOf, (data) => restored(data, all), { apply }),
+    ...pagedSnapshots(snapshotOf, (data) => restored(data, all)),
     growsState,
     stateSize: ({ bytes }) => bytes,
     stateSizeMax: storeBytesMax,
@@ -70,7 +70,7 @@ export function keyValue(
       state.leases.granted = raise(state.leases.granted);
       state.changes.skipTo(state.revision);
     },
-  };
+  });
 }
 
 function applyCommand(

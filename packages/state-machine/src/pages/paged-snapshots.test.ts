@@ -1,10 +1,11 @@
 import { clonePlain, PLAIN_DEPTH_MAX } from '@troupe/protocol';
 import { expect, it } from 'vitest';
-import { atOnce } from '../incremental-snapshots.ts';
+import { atOnce, restoreInTurns, snapshotsAround } from '../incremental-snapshots.ts';
 import { keyValue } from '../key-value/key-value.ts';
+import { withSessions } from '../sessions/sessions.ts';
 import type { Applying } from '../state-machine.ts';
 import { bytesBetween, PAGED_BYTES_MIN, pagesIn, rangeOf, type SnapshotBytes, wholeBytes } from './paged-bytes.ts';
-import { ownSnapshots, sharedForm, snapshotBytes } from './paged-snapshots.ts';
+import { isPaged, ownSnapshots, sharedForm, snapshotBytes } from './paged-snapshots.ts';
 
 const AT = { index: 1, time: 0 } as Applying;
 const machine = keyValue();
@@ -73,4 +74,38 @@ it('shares nothing with a derived machine, which may mutate values or have its o
 it('copies all values on request', () => {
   const data = atOnce(snapshotBytes(machine, filled(), false));
   expect(heldBytes(data)).toBe(data.length);
+});
+
+it.each(['apply', 'query'])('shares nothing once %s is replaced, in a wrapper too', (name) => {
+  const wrapper = withSessions(machine);
+  expect([isPaged(machine), isPaged(wrapper)]).toEqual([true, true]);
+  expect([isPaged({ ...machine, [name]: String }), isPaged({ ...wrapper, [name]: String })]).toEqual([false, false]);
+});
+
+it('uses a user’s incremental methods in place of the others only inside an intact wrapper', () => {
+  const inner = {
+    snapshot: () => Uint8Array.of(7),
+    restore: (data: Uint8Array) => data,
+    *snapshotInTurns(state: Uint8Array) {
+      yield;
+      return [state];
+    },
+    *restoreInTurns(data: Uint8Array) {
+      yield;
+      return data;
+    },
+  };
+  const wrapper = snapshotsAround(
+    inner,
+    'wrapper 1',
+    (state: Uint8Array) => [[], state] as const,
+    (_, state) => state,
+  );
+  for (const each of [inner, { ...wrapper, snapshot: inner.snapshot }])
+    expect(atOnce(snapshotBytes(ownSnapshots<Uint8Array>(each), Uint8Array.of(1)))).toEqual(Uint8Array.of(7));
+  const own = ownSnapshots(wrapper);
+  expect(own.snapshotInTurns?.(Uint8Array.of(1)).next().done).toBe(false);
+  const bytes = own.snapshot(Uint8Array.of(1));
+  atOnce(restoreInTurns(own, bytes)).fill(2);
+  expect(bytes).toEqual(wrapper.snapshot(Uint8Array.of(1)));
 });

@@ -2,7 +2,16 @@
  * The snapshots of Troupe's own machines, which share values with their state. That is safe only for the code that was
  * written for it, so a machine that a user derives from one of them by replacing methods takes ordinary snapshots.
  */
-import { join, type Snapshots, snapshotInTurns, snapshotsAround, snapshotsBy } from '../incremental-snapshots.ts';
+import {
+  hasMethods,
+  isDerived,
+  join,
+  restoreInTurns,
+  type Snapshots,
+  snapshotInTurns,
+  snapshotsAround,
+  snapshotsBy,
+} from '../incremental-snapshots.ts';
 import { enclose } from '../plain/plain-parts.ts';
 import { PageWriter } from './page-writer.ts';
 import { PAGED_BYTES_MIN, type Page, pagedBytes, type SnapshotBytes } from './paged-bytes.ts';
@@ -12,7 +21,7 @@ type Pages = Generator<void, readonly Page[], void>;
 interface Paging {
   readonly pages: (state: never) => Pages;
   /** The methods that a machine must still have. */
-  readonly methods: Pick<Snapshots<unknown>, 'snapshot' | 'restore'>;
+  methods: object;
 }
 
 /** By `snapshotInTurns` method. */
@@ -22,12 +31,10 @@ const pagings = new WeakMap<object, Paging>();
  * Returns the four snapshot methods of a machine.
  *
  * @param write serializes the state as it is at the first step
- * @param trusted for a public machine, the methods that are known not to mutate shared values
  */
 export function pagedSnapshots<State>(
   write: (state: State, writer: PageWriter) => Generator<void, void, void>,
   restore: (data: Uint8Array) => Generator<void, State, void>,
-  trusted: object = {},
 ): Required<Snapshots<State>> {
   function* pages(state: State, mayShare = true): Pages {
     const writer = new PageWriter(mayShare);
@@ -35,7 +42,7 @@ export function pagedSnapshots<State>(
     return writer.end();
   }
   const methods = snapshotsBy((state) => pages(state, false) as Generator<void, Uint8Array[], void>, restore);
-  pagings.set(methods.snapshotInTurns, { pages, methods: { ...methods, ...trusted } });
+  pagings.set(methods.snapshotInTurns, { pages, methods });
   return methods;
 }
 
@@ -53,11 +60,29 @@ export const pagesAround: typeof snapshotsAround = (machine, format, split, unit
 /** Whether a machine's snapshots share values with its state. */
 export const isPaged = <State>(machine: Snapshots<State>): boolean => pagingOf(machine) !== undefined;
 
-/** Returns a machine without the incremental methods that it has inherited, if it has replaced their counterparts. */
+/** Makes a public machine share values only while it has these methods. A user's replacements may mutate them. */
+export function trustMethods<Machine extends { apply: unknown; query: unknown; snapshotInTurns?: object }>(
+  machine: Machine,
+): Machine {
+  const { apply, query } = machine;
+  const paging = pagings.get(machine.snapshotInTurns as object);
+  if (paging !== undefined) paging.methods = { ...paging.methods, apply, query };
+  return machine;
+}
+
+/**
+ * Returns methods that behave exactly like `snapshot` and `restore`, and are incremental where that is certain. Other
+ * incremental methods may be inherited from a machine with another format, and may never have been called.
+ */
 export function ownSnapshots<State>(machine: Snapshots<State>): Snapshots<State> {
-  const { snapshot, restore } = pagings.get(machine.snapshotInTurns as object)?.methods ?? machine;
-  if (snapshot === machine.snapshot && restore === machine.restore) return machine;
-  return { snapshot: (state) => machine.snapshot(state), restore: (data) => machine.restore(data) };
+  if (isPaged(machine)) return machine;
+  if (!isDerived(machine))
+    return { snapshot: (state) => machine.snapshot(state), restore: (data) => machine.restore(data) };
+  // A wrapped machine may keep and mutate the bytes that it restores.
+  return snapshotsBy(
+    (state) => snapshotInTurns(machine, state),
+    (data) => restoreInTurns(machine, new Uint8Array(data)),
+  );
 }
 
 /** Serializes the state of any machine as it is at the first step. @throws TROUPE_RAFT_MACHINE_INVALID */
@@ -89,8 +114,5 @@ export function* sharedForm<State>(
 
 function pagingOf<State>(machine: Snapshots<State>): Paging | undefined {
   const paging = pagings.get(machine.snapshotInTurns as object);
-  const isIntact = Object.entries(paging?.methods ?? {}).every(
-    ([name, method]) => Reflect.get(machine, name) === method,
-  );
-  return isIntact ? paging : undefined;
+  return paging !== undefined && hasMethods(machine, paging.methods) ? paging : undefined;
 }

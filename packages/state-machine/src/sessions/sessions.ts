@@ -9,7 +9,7 @@
  * @paper Ongaro's thesis §6.3
  */
 import { assertOption, type Ticks, ticks } from '@troupe/protocol';
-import { pagesAround } from '../pages/paged-snapshots.ts';
+import { pagesAround, trustMethods } from '../pages/paged-snapshots.ts';
 import { plainCopy } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
 import { Replies } from './replies.ts';
@@ -117,7 +117,7 @@ export function withSessions<State, Command, Query, Result, Answer>(
   for (const [name, bound] of Object.entries({ lifetimeTicks, sessionsMax, repliesMax }))
     assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} to be a positive integer`, bound);
 
-  return {
+  return trustMethods({
     create: () => ({ inner: machine.create(), sessions: new Map(), time: 0 as Ticks }),
     apply(state, command, at) {
       passTime(state, at.time);
@@ -155,7 +155,7 @@ export function withSessions<State, Command, Query, Result, Answer>(
       ({ inner, sessions }: Sessions<State, Result>) => [[rowsOf(sessions)], inner] as const,
       ([rows], inner) => ({ inner, sessions: sessionsOf(rows), time: 0 as Ticks }),
     ),
-  };
+  });
 
   function passTime(state: Sessions<State, Result>, time: Ticks): void {
     if (time <= state.time) return;

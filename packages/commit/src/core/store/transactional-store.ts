@@ -16,7 +16,7 @@ import {
   plainSize,
   type StateMachine,
 } from '@troupe/state-machine';
-import { pagesAround } from '@troupe/state-machine/internal';
+import { pagesAround, trustMethods } from '@troupe/state-machine/internal';
 import {
   dropFinished,
   FIRST_HORIZON,
@@ -74,7 +74,7 @@ export const transactionalStore: StateMachine<
   StoreQuery,
   ParticipantReply,
   StoreAnswer
-> = {
+> = trustMethods({
   version: `${FORMAT} ${JSON.stringify({ keyLengthMax, valueBytesMax, storeBytesMax })}`,
   create: () => stateOf([new Array<number>(DELETION_BUCKETS).fill(0), [], [], FIRST_HORIZON], inner.create()),
   apply,
@@ -99,7 +99,7 @@ export const transactionalStore: StateMachine<
       [[[...deletions], [...prepared], [...finished], horizon] as Own, store] as const,
     stateOf,
   ),
-};
+});
 
 type Own = readonly [number[], [TransactionId, StorePart][], [TransactionId, ParticipantReport][], Horizon];
 
