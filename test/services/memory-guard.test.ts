@@ -31,7 +31,12 @@ async function problems(world: World): Promise<string> {
 async function setLevel(world: World, names: readonly string[], level: string, allowance = 0): Promise<string> {
   for (const name of names)
     await world.call(name, ({ system }) => {
-      system.kernel.host.memory = () => ({ level, resource: 'container', used: 0, limit: 200 * allowance });
+      system.kernel.host.memory = () => ({
+        level,
+        resource: 'container',
+        used: 200 * allowance,
+        limit: 200 * allowance,
+      });
     });
   await world.sleep(500);
   const found = await problems(world);

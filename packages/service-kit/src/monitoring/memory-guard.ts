@@ -13,6 +13,9 @@ import { serviceError } from '../errors.ts';
 const ALLOWANCE = 0.005;
 /** If the use rises by this further share, deletes have released nothing yet. A store of this share then stops growing. */
 const OVERRUN = 0.08;
+/** A store below this share did not fill the memory, so it may grow until the use reaches `CRITICAL`. */
+const SMALL = 0.03;
+const CRITICAL = 0.95;
 const SAMPLE_MILLISECONDS = 10;
 
 /** Guards one store on the node of its owner. It sets no timer. */
@@ -53,6 +56,7 @@ export class MemoryGuard {
     if (size === undefined) return true;
     const { used, limit } = this.#reading;
     const ceiling = (this.#ceiling ??= { size: size + ALLOWANCE * limit, used });
+    if (size < SMALL * limit && used < CRITICAL * limit) return false;
     return size >= ceiling.size || Math.min(ceiling.size, used - ceiling.used) > OVERRUN * limit;
   }
 
