@@ -97,6 +97,36 @@ describe('the members of a DHT across processes', { timeout: 120_000 }, () => {
     }),
   );
 
+  it('takes no deleted keys from a copy that has no record and has missed a ring change', () =>
+    scripted({}, async (world) => {
+      const add = async (name: string) => {
+        await world.start(name);
+        await world.call('a', ({ store }) => store.addMember(name));
+      };
+      await add('d');
+      await world.stop('d');
+      // Release 0.2 writes neither file.
+      for (const file of ['group.json', 'origin']) await world.disk('d').remove(`data/members/d/${file}`);
+      const old = world.disk('d').copy();
+      await add('d');
+      await world.call('a', ({ store }) => Promise.all(['!key', ...KEYS].map((key) => store.delete(key))));
+      await world.sleep(20_000);
+      await add('e');
+      await world.stop('d');
+      world.disk('d').replace(old);
+      await world.start('d');
+      await world.sleep(10_000);
+      expect(await valuesAt(world, 'a')).toEqual([undefined]);
+      expect(await healthAt(world, 'd')).toMatchObject({
+        state: 'not-ready',
+        reason: expect.stringMatching(/older copy/),
+      });
+      await world.stop('d');
+      world.disk('d').wipe();
+      await add('d');
+      expect(await valuesAt(world, 'd')).toEqual([undefined]);
+    }));
+
   it('is degraded without a removed member, which returns with a warning and without its deleted keys', async () => {
     await scripted(
       {},

@@ -28,6 +28,8 @@ export function adoptRing(step: Step, ring: Ring): void {
   const before = state.view;
   // Generations restart with each epoch, so the others would accept an outdated member's keys again.
   if (ring.epoch <= before.ring.epoch || state.isOutdated) return;
+  state.isOutdated = state.boot.hasRecords && hasMissedTransition(before, ring);
+  if (state.isOutdated) return;
   abortJobs(step);
   state.view = viewOf(ring, state.self, state.incarnation);
   state.generation = 0;
@@ -41,6 +43,12 @@ export function adoptRing(step: Step, ring: Ring): void {
   }
   enterEpoch(step);
   restartBatches(step);
+}
+
+/** A transition ends only after every member has stored its ring. Records that lack one are an older copy. */
+function hasMissedTransition({ me, ring: stored }: View, ring: Ring): boolean {
+  if (me === null || findMember(activeMembers(ring), me.id)?.since !== me.since) return false;
+  return ring.transitions > stored.transitions + (stored.next === null ? 0 : 1);
 }
 
 /**
