@@ -76,3 +76,15 @@ it.each([
     expect(await startError(world, 'b')).toMatchObject({ code: 'TROUPE_PBFT_FOREIGN_STORE' });
   });
 });
+
+it('accepts a store that was bootstrapped and used during a rollback', () =>
+  simulate(processes, mainOf(subject, { processes }), async (world) => {
+    const receipt = await writeTwice(world, subject);
+    await allUp(world);
+    await world.stop('b');
+    // With release 0.2, a bootstrapped store gets neither file.
+    for (const file of ['group.json', 'origin']) await world.disk('b').remove(`${directory}/b/${file}`);
+    await world.start('b');
+    await world.restart('b');
+    expect(await holds(world, subject, receipt, 'b')).toBe(true);
+  }));

@@ -127,6 +127,34 @@ describe('an older copy of a store', () => {
     }),
   );
 
+  it.each(['abc', 'cab'])('is not confused with a store that was replaced during a rollback (order: %s)', (order) =>
+    inGroup(async (world) => {
+      const stopAll = () => Promise.all(processes.map((name) => world.stop(name)));
+      await world.sleep(6_000);
+      await stopAll();
+      const records = ['a', 'b'].map((name) => ({ disk: world.disk(name), path: `/data/${name}/group.json` }));
+      const contents = await Promise.all(records.map(({ disk, path }) => disk.readFile(path)));
+      world.disk('c').wipe();
+      await Promise.all(['a', 'b'].map(world.start));
+      await Promise.all([call(world, 'a', 'replaceMember', 'c'), world.sleep(2_000).then(() => world.start('c'))]);
+      await stopAll();
+      // Release 0.2 neither creates nor updates records.
+      await world.disk('c').remove('/data/c/group.json');
+      for (const [at, { disk, path }] of records.entries()) await disk.writeFile(path, contents[at] as Any);
+      const beforeUpgrade = world.disk('c').copy();
+
+      for (const name of order) await world.start(name);
+      expect(await startError(world, 'c')).toBeUndefined();
+      await write(world, 3);
+      await world.sleep(6_000);
+      expect(await health(world, 'c')).toMatch(/^ok.*3 of 3/);
+      await stopAll();
+      world.disk('c').replace(beforeUpgrade);
+      for (const name of ['a', 'c']) await world.start(name);
+      expect(await startError(world, 'c')).toMatchObject(OUTDATED);
+    }),
+  );
+
   it('is not suspected after a kill during a start or a stop, or with a damaged record', () =>
     inGroup(async (world) => {
       world.disk('c').slow(3);

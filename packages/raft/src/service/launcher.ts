@@ -85,6 +85,7 @@ export class Launcher {
       restore,
       record: {
         machine: { version: machine.version, isAccepted: plan.acceptMachine, code: 'TROUPE_RAFT_OTHER_MACHINE' },
+        joinedAfter: (location) => readJoinIndex(lifetime.host, location),
       },
       async createStores(locations, origin, { disk }) {
         const snapshot = await restoredPages(lifetime.host, machine.stateMachine, restore);
@@ -305,6 +306,14 @@ export async function interruptedReplacements(
 /** A join that was killed before it wrote its marker leaves an unused store that knows no founders. */
 function isBlank(volume: Volume): boolean {
   return isUnused(volume) && new RaftStore(memberStore(volume)).everMembers === undefined;
+}
+
+/** The member itself reports an unreadable store. */
+function readJoinIndex({ disk }: ClientHost, location: StoreLocation): Promise<number | undefined> {
+  return volumes
+    .on(disk)
+    .use(location, undefined, (volume) => new RaftStore(memberStore(volume)).joinedAfter?.index)
+    .catch(() => undefined);
 }
 
 function readEverMembers({ disk }: ClientHost, location: StoreLocation): Promise<readonly NodeId[] | undefined> {

@@ -28,7 +28,8 @@ export class BootstrappedStores {
   }
 
   /**
-   * Checks a store before its member starts. An unused one supersedes the member's earlier stores.
+   * Checks a store before its member starts. One without a record supersedes the member's earlier stores, even if it has
+   * run: it may have replaced them during a rollback to a release without records.
    *
    * @throws (rejects) the `foreign` and `missing` codes, TROUPE_STORAGE_…
    */
@@ -37,8 +38,11 @@ export class BootstrappedStores {
     const { volumes, placement, record: { faults = 0 } = {} } = this.#plan;
     const { origin, record, isComparable } = await RecordFile.open(disk, location);
     if (origin !== undefined) return;
-    if (!isComparable && (await volumes.on(disk).use(location, undefined, this.#isUnused)))
-      await this.#prepared.record.created(location.self);
+    if (!isComparable) {
+      const isUnused = await volumes.on(disk).use(location, undefined, this.#isUnused);
+      // A store with data must start on a full disk too, so that it can be backed up.
+      await this.#prepared.record.created(location.self).catch((error: unknown) => isUnused && Promise.reject(error));
+    }
     if (!placement.isClustered) return;
     const reports = await this.#reports();
     const strangers = reports.flatMap(({ self, running }) => {

@@ -7,6 +7,7 @@ import {
   type History,
   hasStamp,
   type Intent,
+  precedesJoin,
   type RecordReport,
   type Stamp,
 } from './group-record.ts';
@@ -70,7 +71,8 @@ export class GroupKnowledge {
   advance(member: NodeId, history: History): void {
     const known = this.#progress.get(member);
     const last = history.runs.at(-1);
-    if (last !== undefined && (known === undefined || (last.count > known.count && hasStamp(history, known))))
+    if (last === undefined) return;
+    if (known === undefined || precedesJoin(history, known) || (last.count > known.count && hasStamp(history, known)))
       remember(this.#progress, member, last);
   }
 

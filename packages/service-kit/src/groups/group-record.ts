@@ -33,6 +33,8 @@ export interface GroupRecord {
   readonly machine?: string | undefined;
   /** The stamps up to this count belong to a replaced store, or to runs that are no longer listed. */
   readonly base: number;
+  /** For a store that joined under a release without records: stamps before this position belong to a replaced store. */
+  readonly joinedAfter?: number | undefined;
   /** The last stamp of each recent run, oldest first. */
   readonly runs: readonly Stamp[];
   /** The last stamp seen of each member. */
@@ -42,7 +44,7 @@ export interface GroupRecord {
   readonly outdatedBy?: readonly NodeId[] | undefined;
 }
 
-export type History = Pick<GroupRecord, 'base' | 'runs'>;
+export type History = Pick<GroupRecord, 'base' | 'runs' | 'joinedAfter'>;
 
 /** What a process sends to the other processes of its group. */
 export interface RecordReport extends Pick<GroupRecord, 'machine' | 'progress' | 'intents'> {
@@ -58,8 +60,13 @@ const RUNS_MAX = 32;
 /** Exceeds the stamps of a former store that only an unreachable member has seen, even if the clock was set back. */
 const REPLACEMENT_MARGIN = 1_000_000;
 
-export function hasStamp({ base, runs }: History, { run, count }: Stamp): boolean {
-  return count <= base || runs.some((last) => last.run === run && last.count >= count);
+export function hasStamp(history: History, stamp: Stamp): boolean {
+  if (stamp.count <= history.base || precedesJoin(history, stamp)) return true;
+  return history.runs.some(({ run, count }) => run === stamp.run && count >= stamp.count);
+}
+
+export function precedesJoin({ joinedAfter }: History, { position }: Stamp): boolean {
+  return typeof joinedAfter === 'number' && position < joinedAfter;
 }
 
 /** Returns the history with one more stamp. */

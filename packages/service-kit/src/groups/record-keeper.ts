@@ -8,7 +8,15 @@ import type { Cancel, ClientHost } from '../client-host.ts';
 import type { GroupView } from '../monitoring/group-health.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import { GroupKnowledge } from './group-knowledge.ts';
-import { type GroupRecord, historyAfter, type Intent, NO_HISTORY, type RecordReport, stamped } from './group-record.ts';
+import {
+  type GroupRecord,
+  type History,
+  historyAfter,
+  type Intent,
+  NO_HISTORY,
+  type RecordReport,
+  stamped,
+} from './group-record.ts';
 import type { GroupName } from './member-actors.ts';
 import type { Placement } from './placement.ts';
 import { foreignStore, type MachineClaim, otherMachine, outdatedStore, type RecordErrors } from './record-errors.ts';
@@ -20,6 +28,8 @@ export interface RecordOptions {
   readonly machine?: MachineClaim | undefined;
   /** How many processes may lie. A rejection then needs the answers of one more listed process. @default 0 */
   readonly faults?: number | undefined;
+  /** Reads the position of the group when a stopped member's store joined it. Undefined for a founder's store. */
+  readonly joinedAfter?: ((location: StoreLocation) => Promise<number | undefined>) | undefined;
 }
 
 export interface RecordPlan extends GroupName, RecordOptions {
@@ -57,6 +67,8 @@ export class RecordKeeper {
   /** Only the records of these members are written, because their stores are locked. */
   readonly #running = new Map<NodeId, RunningMember & { readonly run: string }>();
   readonly #rejections = new Map<NodeId, TroupeError>();
+  /** The result of `joinedAfter` for the stores that had no history when they were checked. */
+  readonly #joins = new Map<NodeId, number | undefined>();
   readonly #subscriptions: Cancel[] = [];
   #cancelTimer: Cancel | undefined;
   /** Whether all processes have answered the last exchange. */
@@ -78,7 +90,10 @@ export class RecordKeeper {
    */
   async check(members: readonly NodeId[]): Promise<void> {
     if (members.length === 0) return;
-    await Promise.all(members.map((self) => this.#open(self)));
+    const locations = members.flatMap((self) => this.#plan.locate(self) ?? []);
+    const files = await Promise.all(locations.map((location) => RecordFile.open(this.#host.disk, location)));
+    await this.#readJoins(files);
+    for (const file of files) this.#add(file);
     await this.#refresh();
     for (const self of members) {
       // During an upgrade, a member may restart with the machine that it has already run in the group.
@@ -136,6 +151,7 @@ export class RecordKeeper {
     await this.stopped(self);
     this.#files.delete(self);
     this.#rejections.delete(self);
+    this.#joins.delete(self);
     const location = this.#plan.locate(self);
     if (location === null) return;
     const file = await RecordFile.open(this.#host.disk, location);
@@ -210,10 +226,10 @@ export class RecordKeeper {
   get report(): RecordReport {
     const self = this.#host.process as NodeId;
     const file = this.#files.get(self);
-    const { base, runs } = file?.record ?? NO_HISTORY;
+    const { base, runs, joinedAfter } = file?.record ?? NO_HISTORY;
     const run = this.#running.get(self)?.run;
     // A stamp that was only read may not be durable: its process may have been killed before the sync.
-    const history = runs.at(-1)?.run === run ? { base, runs } : NO_HISTORY;
+    const history = runs.at(-1)?.run === run ? { base, runs, joinedAfter } : NO_HISTORY;
     const running = run === undefined ? undefined : history;
     const { progress, intents } = this.#known.storedBy(self);
     const machine = this.#plan.machine?.version;
@@ -232,9 +248,25 @@ export class RecordKeeper {
     const location = this.#plan.locate(self);
     if (location === null) return undefined;
     const file = await RecordFile.open(this.#host.disk, location);
-    this.#files.set(self, file);
-    this.#known.load(file.record);
+    this.#add(file);
     return file;
+  }
+
+  #add(file: RecordFile): void {
+    this.#files.set(file.location.self, file);
+    this.#known.load(file.record);
+  }
+
+  /** A store without a history is either a copy from before an upgrade, or a replacement made during a rollback. */
+  async #readJoins(files: readonly RecordFile[]): Promise<void> {
+    const { placement, joinedAfter } = this.#plan;
+    if (!placement.isClustered && files.every(({ record }) => record.progress.length === 0)) return;
+    for (const { location, record } of files)
+      if (record.base === 0 && record.runs.length === 0) this.#joins.set(location.self, await joinedAfter?.(location));
+  }
+
+  #historyOf({ location, record: { base, runs, joinedAfter } }: RecordFile): History {
+    return { base, runs, joinedAfter: joinedAfter ?? this.#joins.get(location.self) };
   }
 
   async #refresh(): Promise<void> {
@@ -289,12 +321,13 @@ export class RecordKeeper {
     }
   }
 
-  #faultOf({ location, origin, record, isComparable }: RecordFile): TroupeError | undefined {
+  #faultOf(file: RecordFile): TroupeError | undefined {
+    const { location, origin, record, isComparable } = file;
     const { errors, placement } = this.#plan;
     if (!isComparable) return undefined;
     const foreign = this.#known.outnumbering(origin);
     if (foreign.length > this.#faults) return foreignStore(errors, location, foreign);
-    const outdatedBy = record.outdatedBy ?? this.#known.witnessesAgainst(location.self, origin, record);
+    const outdatedBy = record.outdatedBy ?? this.#known.witnessesAgainst(location.self, origin, this.#historyOf(file));
     if (outdatedBy.length <= this.#faults) return undefined;
     if (placement.isClustered)
       this.#stopping = Promise.all([this.#stopping, this.#update(location.self, () => ({ outdatedBy }))]);
@@ -323,6 +356,7 @@ export class RecordKeeper {
     const file = this.#files.get(self);
     if (run === undefined || file === undefined) return;
     await this.#update(self, (record) => ({
+      ...this.#historyOf(file),
       ...stamped(record, run, position),
       ...this.#known.storedBy(self),
       machine: this.#plan.machine?.version,

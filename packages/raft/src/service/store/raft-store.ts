@@ -118,6 +118,11 @@ export class RaftStore {
     return readValue<string>(this.store, 'machine');
   }
 
+  /** The position of the group's log when this member joined, or undefined for a founder. */
+  get joinedAfter(): LogPosition | undefined {
+    return readValue<Identity>(this.store, 'identity')?.joinedAfter;
+  }
+
   /** Everyone that has been a member, or undefined if this member joined later and so does not know the founders. */
   get everMembers(): readonly NodeId[] | undefined {
     const founders = readValue<Identity>(this.store, 'identity')?.bootstrap.voters ?? [];
