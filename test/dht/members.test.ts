@@ -97,6 +97,27 @@ describe('the members of a DHT across processes', { timeout: 120_000 }, () => {
     }),
   );
 
+  it('rejects a restore beside the old processes, and completes it once they have stopped', () =>
+    scripted({}, async (world) => {
+      await world.call('a', ({ store }) => store.backup('/backup'));
+      const backup = (await world.disk('a').readFile('/backup')) as Uint8Array;
+      const restoring = { storage: { directory: 'restored', restore: '/backup' } };
+      for (const name of ['b', 'c']) await world.disk(name).writeFile('/backup', backup);
+      await fill(world, 'second');
+      expect(await started(world, 'a', restoring)).toBe('TROUPE_RESTORE_MISMATCH');
+      await Promise.all(FOUNDERS.map((name) => world.stop(name)));
+      await Promise.all(FOUNDERS.map((name) => started(world, name, restoring)));
+      await untilReady(world, 'a');
+      expect(await valuesAt(world, 'a')).toEqual(['first']);
+
+      await fill(world, 'third');
+      await world.stop('c');
+      await world.disk('c').remove('restored');
+      expect(await started(world, 'c')).toBe('resolved');
+      await untilReady(world, 'c');
+      expect(await valuesAt(world, 'c')).toEqual(['third']);
+    }));
+
   it('takes no deleted keys from a copy that has no record and has missed a ring change', () =>
     scripted({}, async (world) => {
       const add = async (name: string) => {

@@ -27,6 +27,6 @@ export { isLostCall, isServiceOutage, isStepRejection } from './steps/step-error
 export { uniqueKeyOf } from './steps/unique-key.ts';
 export { markInUse } from './volumes/directories-in-use.ts';
 export type { TableSource } from './volumes/locked-table.ts';
-export { readOrigin } from './volumes/origin.ts';
+export { readOrigin, restoreOf } from './volumes/origin.ts';
 export { type SnapshotLayout, SnapshotLog } from './volumes/snapshot-log.ts';
 export { type StorageHost, stepByStep, storageHost } from './volumes/storage-host.ts';

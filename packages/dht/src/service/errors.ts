@@ -16,7 +16,11 @@ export const DHT_SERVICE_ERRORS = {
 
 /** Creates an error of the DHT service. */
 export const dhtError: ErrorFactory<
-  keyof typeof DHT_SERVICE_ERRORS | DhtErrorCode | 'TROUPE_GROUP_MISMATCH' | 'TROUPE_STORAGE_MISSING'
+  | keyof typeof DHT_SERVICE_ERRORS
+  | DhtErrorCode
+  | 'TROUPE_GROUP_MISMATCH'
+  | 'TROUPE_RESTORE_MISMATCH'
+  | 'TROUPE_STORAGE_MISSING'
 > = createError;
 
 export const REFILL_ADVICE =

@@ -6,9 +6,11 @@ import type { Cluster, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { start } from '@troupe/raft/service';
 import { type ClientHost, clientHost, findMembers, type RequestOptions } from '@troupe/service-kit';
+import { askPresences, restoreOf } from '@troupe/service-kit/internal';
 import { activeMembers, findMember, type Ring, type RingCommand } from '../index.ts';
 import { type ControlHandle, controlName, DhtControl } from './actors.ts';
 import { commit, explainRejectedLog, type Reconciled, ringOf, VOTERS_MAX } from './control-group.ts';
+import { dhtError } from './errors.ts';
 import type { ProcessSettings, StoreSettings } from './options.ts';
 import { ProcessVoters } from './process-voters.ts';
 import { Recovery } from './recovery.ts';
@@ -62,6 +64,7 @@ export class ProcessGroup {
       const isLost =
         isTroupeError(error, 'TROUPE_CORE_STORAGE_LOST') || isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING');
       if (!isLost) throw error;
+      await this.#mustShareRestore();
       // The founders may all have left.
       const running = await findMembers(this.#host, { protocol: 'raft', group: controlName(name) });
       const others = [...new Set([...voters, ...running.keys()])].filter((id) => id !== self);
@@ -121,6 +124,20 @@ export class ProcessGroup {
 
   async close(): Promise<void> {
     await this.#raft?.close();
+  }
+
+  /** A process that is restoring may be refilled only by a store that was restored from the same backup. */
+  async #mustShareRestore(): Promise<void> {
+    const { name } = this.#settings;
+    const id = this.#directory?.restoreId;
+    if (id === undefined) return;
+    const others = (await askPresences(this.#host)).filter(
+      ({ protocol, group, self }) =>
+        self !== this.#own.self && group === (protocol === 'dht' ? name : controlName(name)),
+    );
+    if (others.some(({ phase, origin }) => phase === 'running' && restoreOf(origin) === id)) return;
+    const message = `Cannot restore '${name}': it already runs in other processes, which have not restored this backup. Stop them and start again, or use an empty directory without storage.restore to join them.`;
+    throw dhtError('TROUPE_RESTORE_MISMATCH', message, { group: name });
   }
 
   #open(processes: readonly string[], create: boolean): Promise<ControlHandle> {

@@ -164,6 +164,11 @@ export class StoreDirectory {
     return this.#manifest.founders;
   }
 
+  /** Identifies the restore that is in progress. */
+  get restoreId(): string | undefined {
+    return this.#restore?.backup.id;
+  }
+
   /** Marks a new store as complete. */
   async created(): Promise<void> {
     await this.#finishCreation?.();
