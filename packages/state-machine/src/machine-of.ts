@@ -18,6 +18,8 @@ export interface RunningMachine {
   state?(): unknown;
   /** @internal Set it to keep further snapshots off the heap, instead of sharing values with the state. */
   copiesValues?: boolean;
+  /** @internal Called when a state has been decoded, in time to set `copiesValues`. */
+  onDecoded?: () => void;
 }
 
 /** The serialized form of a `RunningMachine`. */
@@ -62,6 +64,7 @@ export function runningMachine<State, Command, Query, Result, Answer>(
     // The core no longer wants the snapshot in progress.
     taking = undefined;
     state = yield* restoreInTurns(machine, yield* wholeBytes(data));
+    running.onDecoded?.();
     const shared = mayPage && !running.copiesValues ? yield* sharedForm(machine, state, data) : undefined;
     return shared === undefined ? { kind: 'restored' } : { kind: 'restored', data: asCoreData(shared) };
   }

@@ -15,6 +15,8 @@ import type { MemberMemory } from './member-memory.ts';
 const HEAP_SHARE_MAX = 0.5;
 /** The share of the limit below which a state is not worth moving. */
 const STATE_SHARE_MIN = 0.02;
+/** A larger state keeps its restored snapshot off the heap, because the log is replayed before another can be taken. */
+const RESTORED_SHARE_MAX = 0.15;
 /** The share of the container's limit that a snapshot must be expected to release. */
 const RELEASED_SHARE = { high: 0.08, full: 0.03 } as const;
 
@@ -32,6 +34,12 @@ export class EarlySnapshots {
     this.#memory = memory;
     this.#running = running;
     this.#request = request;
+    running.onDecoded = () => {
+      memory.refresh();
+      const { reading } = memory;
+      if (reading?.resource !== 'heap') return;
+      running.copiesValues ||= this.#isHeapShort(reading) || (memory.size() ?? 0) > RESTORED_SHARE_MAX * reading.limit;
+    };
   }
 
   onApplied(command: MachineCommand, result: MachineResult): void {

@@ -44,7 +44,12 @@ export function memoryChecks(
   return (ctx, start, running) => {
     const memory = memoryOf(ctx, start, protocol, machine, () => running.state);
     // A checkpoint cannot be taken early, so checkpoints move off the heap sooner than in `EarlySnapshots`.
-    running.isHeapShort = () => memory.reading?.resource === 'heap' && 4 * memory.reading.used > memory.reading.limit;
+    running.isHeapShort = () => {
+      // A replica that has just restored its state has no reading yet.
+      memory.refresh();
+      const { reading } = memory;
+      return reading?.resource === 'heap' && 4 * Math.max(reading.used, memory.size() ?? 0) > reading.limit;
+    };
     return companionOf(memory);
   };
 }

@@ -102,7 +102,9 @@ export function* restored(data: Uint8Array, limits: KeyValueLimits): Generator<v
     const [revision, key, ...values] = reader.read() as ChangeRow;
     if (values.length === 0) state.changes.add({ key, revision, bytes: sizeOf(key, 0) });
     else {
-      const [value] = values;
+      // A running store holds a current value once. A second copy could keep a full member from reopening.
+      const entry = state.entries.get(key);
+      const value = entry?.revision === revision ? entry.value : values[0];
       state.changes.add({ key, value, revision, lease: null, bytes: sizeOf(key, plainSize(value) ?? 0) });
     }
     if (reader.isPartOver()) yield;

@@ -2,6 +2,7 @@ import { clonePlain, PLAIN_DEPTH_MAX } from '@troupe/protocol';
 import { expect, it } from 'vitest';
 import { atOnce, restoreInTurns, snapshotsAround } from '../incremental-snapshots.ts';
 import { keyValue } from '../key-value/key-value.ts';
+import { changesAfter } from '../key-value/key-value-state.ts';
 import { withSessions } from '../sessions/sessions.ts';
 import type { Applying } from '../state-machine.ts';
 import { bytesBetween, PAGED_BYTES_MIN, pagesIn, rangeOf, type SnapshotBytes, wholeBytes } from './paged-bytes.ts';
@@ -108,4 +109,13 @@ it('uses a user’s incremental methods in place of the others only inside an in
   const bytes = own.snapshot(Uint8Array.of(1));
   atOnce(restoreInTurns(own, bytes)).fill(2);
   expect(bytes).toEqual(wrapper.snapshot(Uint8Array.of(1)));
+});
+
+it('restores one copy of a value that is both current and in the history', () => {
+  const state = machine.create();
+  for (const value of [[1], [2]]) machine.apply(state, { kind: 'put', key: 'a', value }, AT);
+  const copy = machine.restore(machine.snapshot(state));
+  const values = Array.from(changesAfter(copy, 0), (change) => change.kind === 'put' && change.value);
+  expect(values).toEqual([[1], [2]]);
+  expect(values[1]).toBe(copy.entries.get('a')?.value);
 });
