@@ -204,7 +204,9 @@ export class Dispatcher<Request, Reply, Answer> {
     for (const item of batch.items) if (reasonIn(item.last) !== 'disk-failed') item.last = cause;
     this.queue.putBack(batch.items);
     // Resend immediately to a different known leader. Otherwise give the election time.
-    const next = this.group.leader;
+    // A leader that cannot be reached does not count: the retry would go to the same replica, and block the thread.
+    const known = this.group.leader;
+    const next = known !== null && this.group.has(known) ? known : null;
     if (next !== null && !this.failed.has(next) && !this.unresponsive.has(next)) return this.schedule();
     if (next === null) this.group.findLeader();
     this.cancelRetry ??= this.scheduler.after(RETRY_MILLISECONDS, () => {

@@ -41,6 +41,26 @@ describe('a batched request', () => {
     reader.close(new Error('over'));
   });
 
+  it('pauses between attempts while the known leader is out of reach', async () => {
+    const members = newMembers();
+    let attempts = 0;
+    members.add(
+      a,
+      member(() => (++attempts < 100 ? Promise.reject(new TroupeError('TROUPE_DEAD_REF', 'stopped')) : hangs())),
+    );
+    members.reportLeader(b, 1 as Term);
+    const reader = members.reader('read-index');
+    const read = reader.read({ kind: 'ask', query: 'x' }, {});
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(attempts).toBeLessThan(10);
+    members.add(
+      b,
+      member(async () => answer({ kind: 'answer' })),
+    );
+    expect(await read).toEqual({ kind: 'answer' });
+    reader.close(new Error('over'));
+  });
+
   it('adds one listener to a signal that many calls share, until the last one settles', async () => {
     const members = newMembers();
     const replies = [answer({ kind: 'answer' }), answer({ kind: 'answer' })];
