@@ -1,6 +1,7 @@
 /** An operator's mistakes with the members of a Raft group. The shipped code runs in simulated processes. */
+import { RecordKeeper } from '@troupe/service-kit/internal';
 import { defineRaft, keyValue } from 'troupe/raft';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { sweep } from '../repetitions.ts';
 import { onNodes } from '../services/fixtures/scenarios.ts';
 import { holds, mainOf, simulate, startError, use, type World, writeTwice } from '../services/fixtures/simulated.ts';
@@ -90,6 +91,26 @@ describe('an older copy of a store', () => {
       refills ? mainOf(subject, { processes, storage: join }) : main,
     ),
   );
+
+  it('does not vote while the records that would expose it are delayed', () =>
+    inGroup(async (world) => {
+      const old = world.disk('c').copy();
+      await write(world, 3);
+      await world.sleep(6_000);
+      world.kill('b');
+      const receipt = await write(world, 4);
+      for (const name of ['a', 'c']) world.kill(name);
+      world.disk('c').replace(old);
+      {
+        using _delay = vi.spyOn(RecordKeeper.prototype, 'report', 'get').mockReturnValue({} as never);
+        for (const name of ['c', 'b']) await world.start(name);
+        await world.sleep(10_000);
+      }
+      await world.sleep(2_000);
+      await world.start('a');
+      expect(await holds(world, subject, receipt)).toBe(true);
+      expect(await health(world, 'c')).toMatch(/^not-ready.*older copy/);
+    }));
 
   it('is rejected or refilled on threads, and a copy of all stores is accepted', () =>
     simulate(['a'], mainOf(subject, onNodes(subject)), async (world) => {

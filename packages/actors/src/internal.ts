@@ -1,5 +1,6 @@
 /** Names for the other packages of Troupe. They may change in any release. */
 
+export type { HeldPeers } from './core/cluster-peers.ts';
 export type { Companion } from './core/companion.ts';
 export type { MemoryGauge, MemoryReading } from './host/memory.ts';
 export { clusterSupports, FEATURE_LEVEL } from './nodes/feature-level.ts';

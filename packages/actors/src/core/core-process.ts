@@ -109,7 +109,7 @@ export class CoreProcess<S extends CoreShape> {
       lookedFor: (member) => this.later({ what: 'release', member }),
       ended: settings.startsAlone ? (member) => this.ended(member) : undefined,
     };
-    this.links = new PeerLinks(ctx, start.group, this.self, events, record?.peers, start.peersKey);
+    this.links = new PeerLinks(ctx, start.group, this.self, events, record?.peers, start.peersKey, start.heldPeers);
     const atClose = (work: () => void): void => ctx.cell.kernel.dispatcher.close.add(ctx.cell, work);
     this.commit = new GroupCommit(
       atClose,

@@ -13,6 +13,7 @@ import { actorError } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
 import type { Ref, TiedKind } from '../send/ref.ts';
 import type { CoreSubscriber } from '../snapshot/core-record.ts';
+import type { HeldPeers } from './cluster-peers.ts';
 import type { Companion } from './companion.ts';
 import { CoreMembers } from './core-members.ts';
 import type { CoreStorage } from './core-storage.ts';
@@ -137,6 +138,8 @@ export interface CoreStart<S extends CoreShape> {
    * Members then find each other by this key instead of by name. Their definition must be in the allow-list.
    */
   readonly peersKey?: string;
+  /** @internal */
+  readonly heldPeers?: HeldPeers;
 }
 
 /** The reply to a group member's `status` message. */

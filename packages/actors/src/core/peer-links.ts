@@ -12,7 +12,7 @@ import type { NodeId } from '@troupe/protocol';
 import type { Context } from '../api/context.ts';
 import { FrameType } from '../nodes/wire.ts';
 import type { ActorRef, Ref } from '../send/ref.ts';
-import { ClusterPeers } from './cluster-peers.ts';
+import { ClusterPeers, type HeldPeers } from './cluster-peers.ts';
 import { type Peers, PeerTable } from './peer-table.ts';
 
 /** The most messages that a member may send to one node while the lane is full. */
@@ -59,13 +59,14 @@ export class PeerLinks {
     events: LinkEvents,
     known?: ReadonlyMap<NodeId, Ref<unknown>>,
     peersKey?: string,
+    heldPeers?: HeldPeers,
   ) {
     this.ctx = ctx;
     this.self = self;
     this.table =
       peersKey === undefined
         ? new PeerTable(ctx, group, self, events.ended, known)
-        : new ClusterPeers(ctx, group, self, peersKey, events.ended);
+        : new ClusterPeers(ctx, group, self, peersKey, events.ended, heldPeers);
     this.events = events;
   }
 

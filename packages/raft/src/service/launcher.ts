@@ -253,7 +253,12 @@ export class Launcher {
       machine: { version: machine.version, isAccepted: acceptMachine },
     };
     const where = { protocol: 'raft', node, isClustered: placement.isClustered };
-    const argument = { group: name, options, ...(subscriber && { subscriber }) };
+    const argument = {
+      group: name,
+      options,
+      ...(subscriber && { subscriber }),
+      ...(await this.record.holdPeers(self)),
+    };
     return (await spawnMember(host, machine.core, argument, where)) as never;
   }
 }

@@ -3,6 +3,8 @@
  * it compares their stores with each other. In a cluster it exchanges reports before a member starts, with each stamp,
  * and whenever a process appears. If an older copy has started first, the next process's report stops it.
  */
+
+import type { HeldPeers } from '@troupe/actors/internal';
 import type { NodeId, TroupeError } from '@troupe/protocol';
 import type { Cancel, ClientHost } from '../client-host.ts';
 import type { GroupView } from '../monitoring/group-health.ts';
@@ -18,6 +20,7 @@ import {
   stamped,
 } from './group-record.ts';
 import type { GroupName } from './member-actors.ts';
+import { PeerGate } from './peer-gate.ts';
 import type { Placement } from './placement.ts';
 import { foreignStore, type MachineClaim, otherMachine, outdatedStore, type RecordErrors } from './record-errors.ts';
 import { RecordFile } from './record-file.ts';
@@ -70,6 +73,10 @@ export class RecordKeeper {
   /** The result of `joinedAfter` for the stores that had no history when they were checked. */
   readonly #joins = new Map<NodeId, number | undefined>();
   readonly #subscriptions: Cancel[] = [];
+  readonly #gate = new PeerGate({
+    isRejected: () => this.#rejections.size > 0,
+    exchange: () => void this.#host.detached(() => this.#exchange(CHECK_TIMEOUT)),
+  });
   #cancelTimer: Cancel | undefined;
   /** Whether all processes have answered the last exchange. */
   #isShared = true;
@@ -100,6 +107,19 @@ export class RecordKeeper {
       if (this.#files.get(self)?.record.machine !== this.#plan.machine?.version)
         this.mustShareMachine(this.#known.machines);
     }
+  }
+
+  /** Returns the part of a checked member's argument that keeps it from sending to the peers that were unreachable. */
+  async holdPeers(self: NodeId): Promise<{ heldPeers?: HeldPeers }> {
+    const { isClustered, members } = this.#plan.placement;
+    const record = this.#files.get(self)?.record;
+    // A protocol that tolerates lying members also tolerates an outdated one.
+    if (!isClustered || this.#faults > 0 || record === undefined) return {};
+    const peers = [...members, ...record.progress.map(([id]) => id)];
+    return await this.#gate.hold(
+      this.#host,
+      peers.filter((id) => id !== self),
+    );
   }
 
   /** Returns why the store of a member cannot run in the group, or undefined if it can. */
@@ -300,6 +320,7 @@ export class RecordKeeper {
     // Another handle in this process reports its decisions too, but it is not another member.
     if (id === self && this.#running.has(self)) this.#known.reports.delete(id);
     this.#compare();
+    this.#gate.onReport(id, report);
     void this.#save();
   }
 
@@ -434,5 +455,6 @@ export class RecordKeeper {
     await this.#within(CLOSE_TIMEOUT, stampAll());
     this.#running.clear();
     for (const cancel of this.#subscriptions) cancel();
+    await this.#gate.close();
   }
 }

@@ -73,7 +73,7 @@ export async function startMembers<S extends GroupShape>(
     if (location !== null) await bootstrapped?.admit(location);
     const start = { group, options: plan.optionsOf(self, location), ...(subscriber && { subscriber }) };
     const where = { protocol, node, isClustered: placement.isClustered };
-    const ref = await spawnMember(host, definition, start, where);
+    const ref = await spawnMember(host, definition, { ...start, ...(await record.holdPeers(self)) }, where);
     spawned.set(self, ref);
     await host
       .detached(() => plan.whenLoaded(ref, LOAD))
