@@ -40,6 +40,27 @@ describe('a replica that is behind', () => {
     });
   });
 
+  it.each([
+    [true, [1, 2]],
+    [false, [1, 2]],
+    [false, [1]],
+  ])('helps to replace a failed primary (caught up: %s) after the restart of %j', (catchesUp, restarted) => {
+    const cluster = new Cluster();
+    const { write } = cluster.client();
+    cluster.node(3).isUp = false;
+    for (let count = 0; count < 5; count++) write(1);
+    cluster.node(0).isUp = catchesUp;
+    if (catchesUp) {
+      cluster.restart(3);
+      cluster.tick(20);
+    }
+    cluster.node(0).isUp = false;
+    for (const position of catchesUp ? restarted : [...restarted, 3]) cluster.restart(position);
+    const results = write(1);
+    cluster.tick(60);
+    expect(results).toEqual([6]);
+  });
+
   it('resumes from another source with the chunks that it has', () => {
     let silent: string | undefined;
     const { cluster, run, transfers } = lagging(({ from }) => nameOf(from) !== silent);

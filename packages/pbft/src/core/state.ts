@@ -59,7 +59,7 @@ export interface PbftState {
   readonly wantedViews: Map<NodeId, number>;
   /** Each replica's latest VIEW-CHANGE for a view in which this replica is the primary. */
   readonly viewChanges: Map<NodeId, ViewChange>;
-  /** The view-change timer: the request that it watches, and the retransmission periods that it has run. */
+  /** The view-change timer: the request or sequence number that it watches, and the periods that it has run. */
   watched: string | null;
   waited: number;
   /** The view changes since a request last executed. */

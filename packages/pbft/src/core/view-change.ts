@@ -18,7 +18,7 @@ import { primaryOf } from './options.ts';
 import { prePrepare } from './ordering.ts';
 import { sendingTicks } from './pacing.ts';
 import { broadcastFrame, isPrimary, persist, type Replica, sendFrame, sign } from './replica.ts';
-import { needsState } from './state.ts';
+import { isStalled, needsState, type PbftState } from './state.ts';
 import { askForView } from './status.ts';
 
 /**
@@ -30,12 +30,25 @@ export function runViewTimer(replica: Replica, overdue: string | null): void {
   const { state, settings, durable, rules } = replica;
   // A replica that is fetching state cannot tell whether the primary makes progress.
   if (durable.isActive && needsState(state)) return;
-  if (durable.isActive && (state.watched === null || !state.pending.has(state.watched))) {
-    state.watched = overdue;
+  const blocked = blockedSequence(state);
+  if (
+    durable.isActive &&
+    (state.watched === null || !(state.pending.has(state.watched) || state.watched === blocked))
+  ) {
+    state.watched = overdue ?? blocked;
     state.waited = 0;
   } else if (++state.waited * settings.retransmitTicks >= timeoutOf(replica) * rules.backoff(state.failedViews)) {
     askForView(replica, durable.view + 1);
   }
+}
+
+/**
+ * Names a prepared sequence number that holds up requests. A restarted replica has forgotten which batches committed.
+ * Until they commit again, the next requests of their sessions seem early, so none of those becomes overdue.
+ */
+function blockedSequence(state: PbftState): string | null {
+  const { pending, lastPrepared, lastExecuted } = state;
+  return pending.size > 0 && lastPrepared > lastExecuted && isStalled(state) ? `#${lastExecuted + 1}` : null;
 }
 
 /** The primary gets extra time to send the pending requests, up to the size of one batch. */

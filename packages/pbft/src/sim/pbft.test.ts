@@ -13,12 +13,12 @@ const NO_PROGRESS = 'every call completes, and the correct replicas converge';
 /** A seed that finds each bug, and the property that it violates. */
 const FOUND: readonly [bug: string, seed: number, property: string][] = [
   ['pbft-1', 57, DISAGREEMENT],
-  ['pbft-2', 44, DISAGREEMENT],
+  ['pbft-2', 51, DISAGREEMENT],
   ['pbft-3', 8, FALSE_ACCUSATION],
   ['pbft-4', 5, ENDLESS_VIEW_CHANGES],
   ['pbft-5', 0, 'the log stays between the watermarks'],
   ['pbft-6', 13, TWO_COMMITS],
-  ['pbft-7', 9, 'every operation executes at most once'],
+  ['pbft-7', 14, 'every operation executes at most once'],
   ['pbft-10', 8, ENDLESS_VIEW_CHANGES],
   ['pbft-11', 5, NO_PROGRESS],
   ['pbft-12', 0, NO_PROGRESS],
