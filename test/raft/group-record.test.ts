@@ -39,6 +39,28 @@ const inGroup = (run: (world: World) => Promise<void>, names = processes, start 
     await run(world);
   });
 
+it('keeps a member running that meets only a member with the store of another group', () =>
+  inGroup(async (world) => {
+    const foreign = world.disk('a').copy();
+    for (const name of processes) {
+      world.kill(name);
+      world.disk(name).wipe();
+    }
+    await Promise.all(processes.map(world.start));
+    const receipt = await writeTwice(world, subject);
+    for (const name of ['a', 'c']) await world.stop(name);
+    world.disk('a').replace(foreign);
+    world.pause('b', 15_000);
+    await world.start('a');
+    await world.sleep(20_000);
+    expect(await health(world, 'a')).toMatch(/created separately/);
+    await world.stop('a');
+    await world.start('c');
+    await world.sleep(2_000);
+    expect(await health(world, 'b')).toMatch(/2 of 3 members are available/);
+    expect(await holds(world, subject, receipt, 'b')).toBe(true);
+  }));
+
 describe('an older copy of a store', () => {
   it('is rejected by the leader if it is only moments old, and the current store still starts', () =>
     inGroup(async (world) => {

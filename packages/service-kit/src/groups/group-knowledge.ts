@@ -92,11 +92,15 @@ export class GroupKnowledge {
       .sort();
   }
 
-  /** Returns the running members with another origin, unless a member with this origin is in the majority. */
-  outnumbering(origin: string | undefined): NodeId[] {
+  /**
+   * Returns the running members with another origin, if they are the majority.
+   *
+   * @param countsItself whether the member with this origin counts too, and so survives a tie
+   */
+  outnumbering(origin: string | undefined, countsItself: boolean): NodeId[] {
     const running = [...this.reports.values()].filter((report) => report.running !== undefined);
     const foreign = running.filter((report) => isForeign(report, origin));
-    return 2 * foreign.length > running.length ? foreign.map(({ self }) => self).sort() : [];
+    return 2 * foreign.length > running.length + Number(countsItself) ? foreign.map(({ self }) => self).sort() : [];
   }
 
   /** Returns the highest count that is known of a member, apart from the claims of `faults` processes. */
@@ -111,7 +115,7 @@ export class GroupKnowledge {
   }
 }
 
-const isForeign = (report: RecordReport, origin: string | undefined): boolean =>
+export const isForeign = (report: RecordReport, origin: string | undefined): boolean =>
   origin !== undefined && (report.origin ?? origin) !== origin;
 
 function remember<T>(known: Map<NodeId, T>, member: NodeId, value: T): void {

@@ -6,6 +6,7 @@ import { defineActor } from '@troupe/actors';
 import type { HeldPeers } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
 import type { ClientHost } from '../client-host.ts';
+import { isForeign } from './group-knowledge.ts';
 import type { RecordReport } from './group-record.ts';
 
 /** A process whose member is listed may still send no report. The gate opens after this many attempts, about 30 seconds. */
@@ -29,7 +30,10 @@ interface GateOwner {
 }
 
 export class PeerGate {
+  /** Whether another process has reported the origin of this one's store. */
+  hasMetGroup = false;
   readonly #owner: GateOwner;
+  readonly #foreign = new Set<NodeId>();
   readonly #compared = new Set<NodeId>();
   #actor: (HeldPeers['gate'] & AsyncDisposable) | undefined;
 
@@ -38,7 +42,10 @@ export class PeerGate {
   }
 
   /** Counts a report, unless its process has not read its store yet. Earlier releases send none. */
-  onReport(id: NodeId, report: RecordReport | undefined): void {
+  onReport(id: NodeId, report: RecordReport | undefined, origin: string | undefined): void {
+    if (report !== undefined && isForeign(report, origin)) return void this.#foreign.add(id);
+    this.#foreign.delete(id);
+    this.hasMetGroup ||= origin !== undefined && report?.origin === origin;
     if (report === undefined || report.origin !== undefined || report.running !== undefined) this.#compared.add(id);
   }
 
@@ -53,7 +60,7 @@ export class PeerGate {
 
   isOpen(id: NodeId, attempts: number): boolean {
     if (this.#owner.isRejected()) return false;
-    if (this.#compared.has(id) || attempts >= ATTEMPTS_MAX) return true;
+    if (this.#compared.has(id) || (attempts >= ATTEMPTS_MAX && !this.#foreign.has(id))) return true;
     if (attempts % ATTEMPTS_PER_EXCHANGE === 0) this.#owner.exchange();
     return false;
   }

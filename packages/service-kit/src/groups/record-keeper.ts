@@ -320,7 +320,7 @@ export class RecordKeeper {
     // Another handle in this process reports its decisions too, but it is not another member.
     if (id === self && this.#running.has(self)) this.#known.reports.delete(id);
     this.#compare();
-    this.#gate.onReport(id, report);
+    if (id !== self) this.#gate.onReport(id, report, this.#files.get(self)?.origin);
     void this.#save();
   }
 
@@ -346,7 +346,7 @@ export class RecordKeeper {
     const { location, origin, record, isComparable } = file;
     const { errors, placement } = this.#plan;
     if (!isComparable) return undefined;
-    const foreign = this.#known.outnumbering(origin);
+    const foreign = this.#known.outnumbering(origin, this.#running.has(location.self) && this.#gate.hasMetGroup);
     if (foreign.length > this.#faults) return foreignStore(errors, location, foreign);
     const outdatedBy = record.outdatedBy ?? this.#known.witnessesAgainst(location.self, origin, this.#historyOf(file));
     if (outdatedBy.length <= this.#faults) return undefined;

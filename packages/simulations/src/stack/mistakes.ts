@@ -93,6 +93,10 @@ export class MistakenOperator {
     if (!isRefilled && this.#ownDisk !== undefined) world.disk(process).replace(this.#ownDisk);
     await world.start(process);
     if (isRefilled) run.reached.add(REFILLED);
+    // Two members that have each started alone cannot tell which has the wrong volume, so both can stop and report it.
+    for (const other of kind === 'a wrong volume' ? this.#workload.processes : [])
+      if ((await healthOf(world, other)).reasons.includes(`separately from the stores of ${process}, which`))
+        await world.restart(other);
   }
 
   /** Returns false if the advice needs the right disk. */
