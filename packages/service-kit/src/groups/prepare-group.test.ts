@@ -9,7 +9,7 @@ import { askPresences } from './presence.ts';
 it('gives up on a new group whose other processes never start, and names them', async () => {
   await using system = testSystem();
   // A system without a cluster behaves like a process that sees no other.
-  const host = Object.assign(clientHost(system), { process: 'a' });
+  const host = Object.assign(clientHost(system), { process: 'a', processOf: () => 'a' });
   const placement = placementOf(host, { processes: ['a', 'b', 'c'] });
   const plan = {
     protocol: 'raft',

@@ -104,7 +104,8 @@ export async function checkRestore(
   const file = join(path, RESTORED);
   const expected = restore && `${JSON.stringify({ version: MARKER_VERSION, restore: restore.id })}\n`;
   const found = await readText(disk, file);
-  if (found === expected) return;
+  // An earlier start may have failed before it synced the claim, which must be durable before any data is.
+  if (found === expected) return found === undefined || isComplete ? undefined : await disk.syncDirectory(path);
   if (restore === undefined || (found !== undefined && !isComplete)) throw unfinishedRestore(path);
   const names = (await disk.list(path)).filter((name) => !isStray(name) && name !== `${RESTORED}.part`);
   if (names.length > 0) throw holdsOtherData(restore, path);
