@@ -164,7 +164,12 @@ class Preparation implements PreparedGroup {
     if (own.phase === 'empty' && !(this.#mayCreate && own.members.includes(self))) return;
     if (own.phase === 'running') this.#mustBeRestored(own.origin);
     await this.#announce(() => own);
-    if (own.phase === 'running') await Promise.all([this.#mustShareOrigin(own), this.#checkRecord()]);
+    if (own.phase === 'running') {
+      const checks = [this.#mustShareOrigin(own), this.#checkRecord()];
+      // A check that has the store open must not outlive a rejected start.
+      await Promise.allSettled(checks);
+      await Promise.all(checks);
+    }
     const waitFor = this.#waiter();
     while (own.phase !== 'running') {
       const step = await this.#nextStep(own);
