@@ -127,6 +127,14 @@ export interface ActorSpec<A extends readonly unknown[], S, On> {
    * @default []
    */
   readonly rejects?: readonly (abstract new (...args: never[]) => unknown)[] | ((error: unknown) => boolean);
+  /**
+   * What happens to tells and asks from the async context of an incarnation that has ended. Choose `deliver` if actors
+   * share a limiter, a pool or a client, which runs one actor's callbacks in the context of another. The incarnation's own
+   * leftover work can then send too, so stop it with `ctx.signal`.
+   *
+   * @default 'drop'
+   */
+  readonly lateSends?: 'drop' | 'deliver';
   /** The mailbox capacity and overflow rules. `spawn` can override them. */
   readonly mailbox?: MailboxOptions<keyof NoInfer<On> & string>;
   /** How this actor supervises its children. */

@@ -22,6 +22,7 @@ export interface Spec {
   };
   resume?(state: unknown, interruption: unknown, ctx: Context): unknown;
   readonly rejects?: readonly (abstract new (...args: never[]) => unknown)[] | ((error: unknown) => boolean);
+  readonly lateSends?: 'drop' | 'deliver';
   readonly mailbox?: MailboxOptions;
   readonly supervision?: SupervisionOptions;
 }

@@ -37,6 +37,7 @@ const PARTS: readonly (keyof Spec)[] = [
   'supervision',
   'resume',
   'rejects',
+  'lateSends',
 ];
 const HANDLED_SIGNALS: readonly (keyof NonNullable<Spec['signals']>)[] = ['down', 'exit'];
 
@@ -225,6 +226,8 @@ function checkSpec(url: string, name: string, spec: Spec): void {
   if (spec.resume !== undefined && typeof spec.resume !== 'function')
     throw invalid(where, 'resume to be a function', described(spec.resume));
   checkRejects(where, spec.rejects);
+  if (![undefined, 'drop', 'deliver'].includes(spec.lateSends))
+    throw invalid(where, "lateSends to be 'drop' or 'deliver'", described(spec.lateSends));
   checkFunctions(where, 'hooks', spec.hooks, HOOKS);
   checkFunctions(where, 'signals', spec.signals, HANDLED_SIGNALS);
   if (spec.init instanceof asyncFunction)

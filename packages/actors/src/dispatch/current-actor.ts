@@ -42,9 +42,10 @@ export class CurrentActor {
     return run instanceof Run && run.of.cell.kernel === this.kernel ? run : undefined;
   }
 
-  /** The incarnation that the current async scope belongs to. */
+  /** The incarnation that the current async scope belongs to, unless it has ended and its late sends are delivered. */
   carried(): Context | undefined {
-    return this.run()?.of as Context | undefined;
+    const ctx = this.run()?.of as Context | undefined;
+    return ctx?.revoked && ctx.cell.type.spec.lateSends === 'deliver' ? undefined : ctx;
   }
 
   /** The incarnation whose code is running, including work that its handlers did not await. */
@@ -60,7 +61,8 @@ export class CurrentActor {
   acrossAwait(): Context | undefined {
     if (!this.kernel.hasCarried) return undefined;
     const run = this.run();
-    return run?.of.revoked || run?.isAwaited ? (run.of as Context) : undefined;
+    if (run?.of.revoked) return this.carried();
+    return run?.isAwaited ? (run.of as Context) : undefined;
   }
 
   /**
@@ -136,7 +138,7 @@ export class CurrentActor {
     if (by.hasSentLate) return;
     by.hasSentLate = true;
     const text =
-      'dropped a message sent by unawaited work of an ended incarnation; stop the work in hooks.stopped, and wrap listeners on clients that actors share in AsyncResource.bind';
+      "dropped a message sent by unawaited work of an ended incarnation; stop the work in hooks.stopped, or set lateSends: 'deliver' if actors share a limiter or a client";
     host.log.warn({ actor: by.cell.toString(), to: ref.toString() }, text);
   }
 
