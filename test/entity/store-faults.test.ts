@@ -95,6 +95,7 @@ it('accepts the messages of a new store whose numbers are lower, also after mark
     await Promise.all([entities.close(), system.advance(1_000)]);
   }
   expect(await queues.stats(Mail)).toMatchObject({ depth: 450 });
+  expect(system.logs.filter(({ text }) => text?.includes('without storeId'))).toHaveLength(1);
 });
 
 it('gives a stored ref its methods, although another definition has the same name', async () => {

@@ -2,6 +2,7 @@
 
 import { type Context, plainError } from '@troupe/actors';
 import type { BareKernel, DeferredReply, KernelListener } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
 import { assert } from '@troupe/protocol';
 import { Activation } from '../activation/activation.ts';
 import { ActivationTable } from '../activation/activation-table.ts';
@@ -54,6 +55,7 @@ export class ShardHost implements Surroundings, KernelListener {
   readonly kernel: BareKernel;
   kind: ServiceKind;
   private identity: StoreIdentity | undefined = undefined;
+  private hasWarnedOfIdentity = false;
   private readonly router: Router;
   readonly streams: EntityStreams;
   readonly invoker: Invoker;
@@ -155,7 +157,15 @@ export class ShardHost implements Surroundings, KernelListener {
 
   /** Returns the id of the store that numbers the messages of a type's entities. */
   storeIdOf(type: string): string {
-    return this.identity?.merged?.[namespaceOf(type)] ?? this.identity?.id ?? '';
+    const { identity, kernel, kind } = this;
+    if (identity !== undefined) return identity.merged?.[namespaceOf(type)] ?? identity.id;
+    if (!this.hasWarnedOfIdentity && kind !== 'durable' && clusterSupports(kernel, '0.3')) {
+      this.hasWarnedOfIdentity = true;
+      const text =
+        'a custom store without storeId sends to another store, which would drop the messages of its replacement as repeats; give every new store a storeId';
+      kernel.host.log.warn({ kind }, text);
+    }
+    return '';
   }
 
   private get routers(): Router[] {
