@@ -1,5 +1,6 @@
 /** Handlers share a limiter, which runs each task in the async context of the task before it. */
 
+import { EventEmitter } from 'node:events';
 import { type Context, defineActor } from 'troupe';
 import * as durable from 'troupe/durable';
 import { defineEntity, type EntityContext, type EntityRef } from 'troupe/entity';
@@ -54,6 +55,7 @@ const Buyer = defineEntity(import.meta, 'Buyer', {
       ctx.items.put('shop', state.shop);
     },
     run: (state, shop: ShopRef, ctx) => script(ctx, state, shop),
+    other: (state, shop: ShopRef, ctx) => script(ctx, state, shop),
   },
 });
 
@@ -154,6 +156,22 @@ describe('a tell', () => {
     expect(await shop.ask.list()).toEqual(['good']);
   });
 
+  it("of a listener stays with the listener's handler when the emitting handler throws", async () => {
+    const { system, shop, run } = await setUp();
+    const emitter = new EventEmitter();
+    script = async (ctx) => {
+      if (ctx.key === 'emits') throw new Error(`${emitter.emit('sold', 'a') && emitter.emit('sold', 'b')}`);
+      const ref = ctx.entity(Shop, 'shop');
+      emitter.on('sold', (name) => ref.tell.add(name));
+      await ctx.sleep(100);
+    };
+    run('listens');
+    await system.advance(10);
+    watch(system.entity(Buyer, 'emits').ask.other(shop));
+    await system.advance(900);
+    expect(await shop.ask.list()).toEqual(['a', 'b']);
+  });
+
   it('does not belong to the handler that sent the ref', async () => {
     const { system, shop, run } = await setUp();
     script = async (ctx, _state, payload) => {
@@ -202,11 +220,35 @@ describe('a cached ref', () => {
 
   it('of a failed handler serves the main program, and lets no overlapping handler commit without its tell', async () => {
     const { system, shop, run, after } = await setUp();
-    script = buy;
+    script = async (ctx, ...rest) => {
+      if (ctx.key === 'slow') return buy(ctx, ...rest);
+      cached = ctx.entity(Shop, 'shop');
+      await ctx.sleep(10);
+      throw new Error('no');
+    };
     run('throws');
     expect(await after(900, system.entity(Buyer, 'slow').ask.run(shop))).toMatchObject({ code: 'TROUPE_REVOKED' });
     cached?.tell.add('main');
     expect(await shop.ask.list()).toEqual(['main']);
+  });
+
+  describe.each(['for the first time', 'again'])('that is cached %s', (when) => {
+    it.each([
+      ['throws', 'good', 'good'],
+      ['good', 'throws', 'good'],
+      ['throws', 'slow', 'slow'],
+    ])('by the handler %s serves a different handler %s', async (first, second, kept) => {
+      const { system, shop, run } = await setUp();
+      const earlier = when === 'again' ? ['fills', 'reads'] : [];
+      script = buy;
+      for (const key of earlier) await Promise.all([run(key), system.advance(900)]);
+      cached = undefined;
+      run(first);
+      await system.advance(1);
+      watch(system.entity(Buyer, second).ask.other(shop));
+      await system.advance(2_000);
+      expect(await shop.ask.list()).toEqual([...earlier, kept]);
+    });
   });
 
   it('that two running handlers share causes a warning', async () => {
@@ -220,18 +262,22 @@ describe('a cached ref', () => {
     expect(system.logs.filter(({ text }) => text?.includes('share a ref'))).toHaveLength(1);
   });
 
-  it('that two running handlers share fails the second under troupe/durable, which would lose its tell', async () => {
-    await using system = testSystem();
-    await durable.start(system, { entities: [Shop, Buyer], storage: 'memory' });
-    const run = (key: string) => watch(system.entity(Buyer, key).ask.run(system.entity(Shop, 'shop')));
-    script = buy;
-    run('first');
-    await system.advance(900);
-    cached = undefined;
-    const calls = ['throws', 'good'].map(run);
-    await system.advance(900);
-    expect(calls[1]?.outcome).toMatchObject({ code: 'TROUPE_REVOKED' });
-  });
+  it.each(['run', 'other'] as const)(
+    'fails a second handler (%s) under troupe/durable, which would lose its tell',
+    async (kind) => {
+      await using system = testSystem();
+      await durable.start(system, { entities: [Shop, Buyer], storage: 'memory' });
+      const run = (key: string) => watch(system.entity(Buyer, key).ask.run(system.entity(Shop, 'shop')));
+      script = buy;
+      if (kind === 'run') run('first');
+      await system.advance(900);
+      cached = undefined;
+      run('throws');
+      const call = watch(system.entity(Buyer, 'good').ask[kind](system.entity(Shop, 'shop')));
+      await system.advance(900);
+      expect(call.outcome).toMatchObject({ code: 'TROUPE_REVOKED' });
+    },
+  );
 
   it('of an actor joins the transaction of a handler', async () => {
     const { system, shop, run } = await setUp();

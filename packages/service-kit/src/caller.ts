@@ -13,6 +13,8 @@ import type { BareKernel } from '@troupe/actors/host';
 
 const context = new AsyncLocalStorage<Caller>();
 const bySignal = new WeakMap<AbortSignal, Caller>();
+/** A run remembers its tells through this many refs, and ignores further ones. */
+const USED_REFS_MAX = 16;
 
 /** The callers of one node. */
 class NodeCallers {
@@ -21,6 +23,8 @@ class NodeCallers {
   time = 0;
   /** The handlers that have made a ref in some run. */
   readonly refMakers = new WeakSet<object>();
+  /** The handlers whose refs have been used after the run that made them. */
+  readonly refCachers = new WeakSet<object>();
 }
 
 /** One run of the application's code. */
@@ -38,6 +42,8 @@ export class Caller {
   private refCount = 0;
   /** Whether this is the first run of its handler to make a ref, and so the run that would fill a cache. */
   private isFirstRefMaker = false;
+  /** The refs of this run through which it has sent a tell in its own async context. */
+  private usedRefs: object[] | undefined = undefined;
   /** The number of calls of `run` on the stack. */
   private depth = 0;
   private controller: AbortController | undefined = undefined;
@@ -77,6 +83,22 @@ export class Caller {
     if (this.refCount++ > 0 || handler === undefined || node.refMakers.has(handler)) return;
     node.refMakers.add(handler);
     this.isFirstRefMaker = true;
+  }
+
+  /** Records a tell through a ref that this run has made. */
+  onTell(ref: object): void {
+    const sender = context.getStore();
+    if (sender === this) {
+      const used = (this.usedRefs ??= []);
+      if (used.length < USED_REFS_MAX && !used.includes(ref)) used.push(ref);
+    } else if (this.handler !== undefined && !this.hasFailed && !this.isAbandoned && sender?.startedAfter(this.endedAt))
+      this.node.refCachers.add(this.handler);
+  }
+
+  /** Whether there is evidence that `possibleBorrower` took the ref from a cache. Code that fills a cache also uses it. */
+  hasCached(ref: object, borrower: Caller): boolean {
+    if (this.handler !== undefined && this.node.refCachers.has(this.handler)) return true;
+    return (this.isFirstRefMaker || borrower.handler === this.handler) && this.usedRefs?.includes(ref) === true;
   }
 
   /** Whether the code made refs before it ended or was abandoned, and has shown no sign of continuing since. */

@@ -17,12 +17,11 @@ import { isCompensationKey } from '@troupe/service-kit/internal';
 import { encodeValue, tooLarge } from '../data/values.ts';
 import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from '../delivery/outgoing.ts';
 import { callerGate, type OutputGate, ownerGate, revoked } from '../delivery/output-gate.ts';
-import { checkSharedRef, isStrict, warnOfUnstored } from '../delivery/unsafe-tells.ts';
+import { gateOfTell, isStrict, warnOfUnstored } from '../delivery/unsafe-tells.ts';
 import { entityError, nameOf } from '../errors.ts';
 import type { DurableSend } from '../routing/protocol.ts';
 import { type Request, routerFor } from '../routing/router.ts';
 import { StreamReader } from '../routing/stream-reader.ts';
-import { RULES } from '../rules.ts';
 import { KEY_LENGTH_MAX } from '../store/entity-store.ts';
 import type { Handler } from './define-entity.ts';
 
@@ -207,10 +206,9 @@ function requestOf(
 
 function tell(target: EntityAddress, kind: string, payload: unknown): void {
   const { kernel, definition, key } = target;
-  const gate = callerGate(undefined, RULES.ownerOfTell(target.owner));
+  const gate = gateOfTell(target, kind);
   if (gate !== undefined && (gate.hasFailed || gate.isAbandoned) && gate === ownerGate(target.owner))
     return gate.dropTell();
-  if (gate?.isHolding) checkSharedRef(gate, `${definition.name}.${kind}`);
   const isStorable =
     gate?.isHolding && definition.isDurable && gate.activation.type.durable && gate.activation.kernel === kernel;
   const problem = isStorable ? post(gate, target, kind, payload, ATTACHED_MAX.payloadBytes) : undefined;

@@ -1,10 +1,11 @@
 /** Reports the tells that may not commit together with their handler's changes. */
 
 import { actorError } from '@troupe/actors';
-import type { BareKernel } from '@troupe/actors/host';
+import type { BareKernel, EntityAddress } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import { nameOf } from '../errors.ts';
-import type { OutputGate } from './output-gate.ts';
+import { RULES } from '../rules.ts';
+import { callerGate, OutputGate, ownerGate } from './output-gate.ts';
 
 /** The warnings that each node has logged. */
 const warned = new WeakMap<BareKernel, Set<string>>();
@@ -18,24 +19,30 @@ export function warnOfUnstored(gate: OutputGate, to: string, err: unknown): void
 }
 
 /**
- * Reports a tell that commits with the handler of `gate`, although another may have taken the ref from a cache. Different
- * handlers that share a limiter look the same and are correct, so they only cause a warning.
+ * Returns the gate of a tell. If there is evidence that a handler took another's ref from a cache, `entity.start` gives
+ * the tell to the borrower, as release 0.2 does. Without evidence, the handlers probably share a limiter or an emitter.
  *
- * @throws TROUPE_REVOKED
+ * @throws TROUPE_REVOKED under `troupe/durable`, if the ref is probably cached
  */
-export function checkSharedRef(gate: OutputGate, to: string): void {
-  const other = gate.possibleBorrower;
-  if (other === undefined) return;
-  const handler = nameOf(gate.activation.type.name, gate.activation.key);
-  if (other.handler === gate.handler && isStrict(gate)) {
-    const message = `Cannot tell ${to}: the ref belongs to a running handler of ${handler}, and another handler seems to share it. Call ctx.entity where the tell is sent.`;
+export function gateOfTell(ref: EntityAddress, kind: string): OutputGate | undefined {
+  const gate = callerGate(undefined, RULES.ownerOfTell(ref.owner));
+  ownerGate(ref.owner)?.onTell(ref);
+  const borrower = gate?.possibleBorrower;
+  if (gate === undefined || !(borrower instanceof OutputGate)) return gate;
+  const isCached = gate.hasCached(ref, borrower);
+  if (!isCached && !gate.isHolding) return gate;
+  const to = `${ref.definition.name}.${kind}`;
+  if (isStrict(gate) && (isCached || borrower.handler === gate.handler)) {
+    const handler = nameOf(gate.activation.type.name, gate.activation.key);
+    const message = `Cannot tell ${to}: the ref belongs to a handler of ${handler}, and another handler seems to share it. Call ctx.entity where the tell is sent.`;
     throw actorError('TROUPE_REVOKED', message, { handler });
   }
   warnOnce(
     gate,
     { to },
-    'handlers seem to share a ref, whose tells commit with the handler that made it; call ctx.entity where the tell is sent',
+    'handlers seem to share a ref, so a tell can commit with the wrong handler; call ctx.entity where the tell is sent',
   );
+  return isCached ? borrower : gate;
 }
 
 function warnOnce({ activation }: OutputGate, fields: { to: string; err?: unknown }, text: string): void {
