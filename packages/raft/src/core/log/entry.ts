@@ -76,9 +76,9 @@ export interface Configuration {
 
 /** A change of membership, for `changeMembership`. */
 export type MembershipChange =
-  /** Adds or removes at most one voter, in one step. @paper Ongaro's thesis §4.1 */
+  /** Adds or removes at most one voter, in one step (Ongaro's thesis §4.1). */
   | { readonly kind: 'simple'; readonly change: NodeChange }
-  /** Makes any number of changes through a joint configuration. @paper Raft §6, Ongaro's thesis §4.3 */
+  /** Makes any number of changes through a joint configuration (Raft §6, Ongaro's thesis §4.3). */
   | { readonly kind: 'joint'; readonly changes: readonly NodeChange[]; readonly autoLeave: boolean }
   /** Leaves a joint configuration that has no `autoLeave`. */
   | { readonly kind: 'leave-joint' };

@@ -22,7 +22,7 @@ export type RaftRequest =
    */
   | { readonly kind: 'change-membership'; readonly change: MembershipChange; readonly ifVoters?: readonly NodeId[] }
   /**
-   * Asks the leader to hand over to this voter, or with null to the most up-to-date one. @paper Ongaro's thesis §3.10
+   * Asks the leader to hand over to this voter, or with null to the most up-to-date one (Ongaro's thesis §3.10).
    */
   | { readonly kind: 'transfer-leadership'; readonly to: NodeId | null }
   /**
