@@ -56,3 +56,15 @@ it('names a backup only once it is complete, so that a killed process does not b
   await left[Symbol.asyncDispose]();
   expect(await promises.readdir(directory)).toEqual(['backup']);
 });
+
+it('leaves a temporary name alone after another backup has reused it', async () => {
+  const path = join(testDirectory(), 'backup');
+  const content = { cluster: 'c', index: 1, time: 0, data: new Uint8Array(3) };
+  const first = await BackupFile.create(BACKUP_FORMAT, path);
+  await first[Symbol.asyncDispose]();
+  await using second = await BackupFile.create(BACKUP_FORMAT, path);
+  await expect(first.write({ ...content, index: 2 })).rejects.toMatchObject({ code: BACKUP_FORMAT.failed });
+  await first[Symbol.asyncDispose]();
+  await second.write(content);
+  expect(await readBackup(path)).toMatchObject(content);
+});

@@ -1,5 +1,5 @@
 /** A backup file holds the whole state of a machine at one log index, preceded by a SHA-256 checksum. */
-import { createHash, randomUUID } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import type { Disk } from '@troupe/actors';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
@@ -43,7 +43,8 @@ export class BackupFile implements AsyncDisposable {
   private readonly file: string;
   private readonly disk: Disk;
   private currentPath: string;
-  private isDurable = false;
+  /** False once the file is durable or removed. Another backup may then have taken its temporary name. */
+  private isOpen = true;
 
   private constructor(format: BackupFormat, file: string, path: string, disk: Disk) {
     this.format = format;
@@ -61,10 +62,7 @@ export class BackupFile implements AsyncDisposable {
     try {
       const disk = currentDisk();
       await mustNotExist(disk, file);
-      // A random name is unique among concurrent backups, and is not too long even if `file` nearly is.
-      const path = join(dirname(file), `backup-${randomUUID()}.part`);
-      await disk.writeFile(path, '', { exclusive: true });
-      return new BackupFile(format, file, path, disk);
+      return new BackupFile(format, file, await createTemporary(disk, dirname(file)), disk);
     } catch (error) {
       throw writeFailed(format, file, error);
     }
@@ -78,20 +76,23 @@ export class BackupFile implements AsyncDisposable {
   async write(content: Omit<Backup, 'format'>): Promise<void> {
     const backup: Backup = { format: this.format.name, ...content };
     try {
+      if (!this.isOpen) throw new Error('it was already written or disposed of');
       const bytes = plainToBytes(backup);
       await this.disk.appendFile(this.currentPath, Buffer.concat([checksum(bytes), bytes]));
       await mustNotExist(this.disk, this.file);
       await this.disk.rename(this.currentPath, this.file);
       this.currentPath = this.file;
       await this.disk.syncDirectory(dirname(this.file));
-      this.isDurable = true;
+      this.isOpen = false;
     } catch (error) {
       throw writeFailed(this.format, this.file, error);
     }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    if (!this.isDurable) await this.disk.remove(this.currentPath);
+    if (!this.isOpen) return;
+    this.isOpen = false;
+    await this.disk.remove(this.currentPath);
   }
 }
 
@@ -128,6 +129,21 @@ export async function readBackupFile<Name extends string>(
   return backup;
 }
 
+/** Takes the first free name. Creation is exclusive, so concurrent backups get different files. */
+async function createTemporary(disk: Disk, directory: string): Promise<string> {
+  for (let number = 1; ; number++) {
+    const path = join(directory, `backup-${number}.part`);
+    try {
+      await disk.writeFile(path, '', { exclusive: true });
+      return path;
+    } catch (error) {
+      if ((causeOf(error) as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    }
+  }
+}
+
+const causeOf = (error: unknown): unknown => (error as Error).cause ?? error;
+
 /** `rename` would silently replace an existing file. */
 async function mustNotExist(disk: Disk, file: string): Promise<void> {
   if (await disk.exists(file)) throw Object.assign(new Error('the file already exists'), { code: 'EEXIST' });
@@ -138,7 +154,7 @@ function checksum(content: Uint8Array): Buffer {
 }
 
 function writeFailed(format: BackupFormat, file: string, error: unknown): Error {
-  const cause = (error as Error).cause ?? error;
+  const cause = causeOf(error);
   const { message, code } = cause as NodeJS.ErrnoException;
   return new TroupeError(format.failed, `Cannot write the backup ${file}: ${message}. No partial file was kept.`, {
     data: { file, reason: code },
