@@ -1,6 +1,6 @@
 /** What the memory guard and the comparison of replicas need to know about a key-value machine. */
 import { plainSize } from '../plain/plain-data.ts';
-import { type KeyValueState, type StoredEntry, sizeOf } from './key-value-state.ts';
+import { type KeyValueState, type StoredEntry, sizeOf, takeEntry } from './key-value-state.ts';
 import type { KeyValueCommand } from './key-value-types.ts';
 
 /** Leases are small, and their number has its own limit. */
@@ -11,17 +11,17 @@ export function growsState({ entries }: KeyValueState, command: KeyValueCommand)
 
 /** Leaves out the history of changes, whose limits may differ between members. */
 export function* digestItems(state: KeyValueState): Generator<unknown, void> {
-  const { revision, entries, copies, leases } = state;
+  const { revision, copies, leases } = state;
   const keys = state.keys.keep();
   const rows = leases.all().map(({ id, ticks, expiresAt }) => [id, ticks, expiresAt]);
-  const copy = { revision, gone: new Map<string, StoredEntry>() };
+  const copy = { revision, gone: new Map<string, StoredEntry>(), cursor: '' };
   copies.push(copy);
   try {
     yield [revision, leases.granted];
     yield* rows;
     for (const block of keys)
       for (const key of block) {
-        const entry = copy.gone.get(key) ?? (entries.get(key) as StoredEntry);
+        const entry = takeEntry(state, copy, key);
         yield [key, entry.value, entry.revision, entry.lease];
       }
   } finally {

@@ -1,6 +1,6 @@
 /**
  * Serializes and restores a key-value machine incrementally. Equal states give equal bytes. Commands may be applied
- * during serialization: key blocks are copied on write, and replaced entries are kept until the snapshot ends.
+ * during serialization: key blocks are copied on write, and replaced entries are kept until they are serialized.
  */
 import type { Ticks } from '@troupe/protocol';
 import type { PageWriter } from '../pages/page-writer.ts';
@@ -9,11 +9,13 @@ import { plainSize } from '../plain/plain-data.ts';
 import { PartsReader } from '../plain/plain-parts.ts';
 import {
   changesAfter,
+  type EntriesCopy,
   emptyStore,
   type KeyValueLimits,
   type KeyValueState,
   type StoredEntry,
   sizeOf,
+  takeEntry,
 } from './key-value-state.ts';
 import type { KeyValueChange } from './key-value-types.ts';
 
@@ -35,6 +37,11 @@ type ChangeRow = readonly [revision: number, key: string, ...values: unknown[]];
 const LENGTH: Snapshot['length'] = 5;
 const ENTRY_LENGTH: EntryRow['length'] = 4;
 
+/** The log and the replaced entries grow until a snapshot ends, so a step that follows many changes does more work. */
+const ENTRIES_PER_CHANGE = 16;
+/** Such a step ends with the page that reaches either limit. */
+const STEP_MAX = { entries: 2_048, bytes: 2 ** 22 } as const;
+
 export function* snapshotOf(state: KeyValueState, writer: PageWriter): Generator<void, void, void> {
   const { revision, entries, copies } = state;
   const count = entries.size;
@@ -45,24 +52,14 @@ export function* snapshotOf(state: KeyValueState, writer: PageWriter): Generator
   ];
   const { forgotten } = state.changes;
   const changes = Array.from(changesAfter(state, 0), rowOf);
-  const copy = { revision, gone: new Map<string, StoredEntry>() };
+  const copy = { revision, gone: new Map<string, StoredEntry>(), cursor: '' };
   copies.push(copy);
   try {
     writer.plain.beginArray(LENGTH);
     writer.write(FORMAT);
     writer.write(revision);
     writer.plain.beginArray(count);
-    for (const block of keys)
-      for (const key of block) {
-        const entry = copy.gone.get(key) ?? (entries.get(key) as StoredEntry);
-        // Write an `EntryRow` without allocating one.
-        writer.plain.beginArray(ENTRY_LENGTH);
-        writer.write(key);
-        writer.share(entry.value);
-        writer.write(entry.revision);
-        writer.write(entry.lease);
-        if (writer.isPageOver()) yield;
-      }
+    yield* writeEntries(state, keys, copy, writer);
     writer.write(leases);
     writer.plain.beginArray(2);
     writer.write(forgotten);
@@ -74,6 +71,32 @@ export function* snapshotOf(state: KeyValueState, writer: PageWriter): Generator
   } finally {
     copies.splice(copies.indexOf(copy), 1);
   }
+}
+
+function* writeEntries(
+  state: KeyValueState,
+  keys: readonly (readonly string[])[],
+  copy: EntriesCopy,
+  writer: PageWriter,
+): Generator<void, void, void> {
+  let [entriesLeft, bytesLeft] = [0, 0];
+  for (const block of keys)
+    for (const key of block) {
+      const entry = takeEntry(state, copy, key);
+      // Write an `EntryRow` without allocating one.
+      writer.plain.beginArray(ENTRY_LENGTH);
+      writer.write(key);
+      writer.share(entry.value);
+      writer.write(entry.revision);
+      writer.write(entry.lease);
+      entriesLeft -= 1;
+      bytesLeft -= entry.bytes;
+      if (!writer.isPageOver() || (entriesLeft > 0 && bytesLeft > 0)) continue;
+      const before = state.revision;
+      yield;
+      entriesLeft = Math.min(STEP_MAX.entries, ENTRIES_PER_CHANGE * (state.revision - before));
+      bytesLeft = STEP_MAX.bytes;
+    }
 }
 
 export function* restored(data: Uint8Array, limits: KeyValueLimits): Generator<void, KeyValueState, void> {

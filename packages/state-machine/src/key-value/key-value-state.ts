@@ -57,6 +57,8 @@ export interface KeyValueState {
 export interface EntriesCopy {
   readonly revision: number;
   readonly gone: Map<string, StoredEntry>;
+  /** The last key that was read. Entries before this key are no longer needed. */
+  cursor: string;
 }
 
 /** @internal A stored entry doubles as its history record, so a put allocates one object. */
@@ -131,9 +133,19 @@ export function remove(state: KeyValueState, key: string): number | null {
   return revision;
 }
 
-/** Saves an entry that is about to be replaced for the snapshots that began after it was written. */
+/** Saves an entry that is about to be replaced for the snapshots that still have to read it. */
 function keepForCopies({ copies }: KeyValueState, old: StoredEntry): void {
-  for (const { revision, gone } of copies) if (old.revision <= revision) gone.set(old.key, old);
+  for (const { revision, gone, cursor } of copies)
+    if (old.revision <= revision && old.key >= cursor) gone.set(old.key, old);
+}
+
+/** Returns an entry as it was when the copy began, and releases it. Keys must be read once, in ascending order. */
+export function takeEntry({ entries }: KeyValueState, copy: EntriesCopy, key: string): StoredEntry {
+  copy.cursor = key;
+  const old = copy.gone.get(key);
+  if (old === undefined) return entries.get(key) as StoredEntry;
+  copy.gone.delete(key);
+  return old;
 }
 
 export function endLease(state: KeyValueState, { id, keys }: Lease): void {

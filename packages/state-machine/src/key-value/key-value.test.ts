@@ -151,6 +151,27 @@ describe('the key-value machine', () => {
     );
   });
 
+  it('serializes faster than keys are overwritten, and keeps only the replaced entries that it has yet to read', () => {
+    const count = 4_000;
+    const put = (number: number, letter: string) =>
+      ({ kind: 'put', key: String(number % count).padStart(4, '0'), value: letter.repeat(2_000) }) as const;
+    const store = keyValue();
+    const state = store.create();
+    for (let number = 0; number < count; number++) store.apply(state, put(number, 'a'), at(number + 1));
+    const expected = store.snapshot(state);
+    const work = store.snapshotInTurns?.(state);
+    let [changes, keptMax] = [0, 0];
+    let step = work?.next();
+    for (; step?.done === false; step = work?.next()) {
+      for (let left = 20; left > 0; left--) store.apply(state, put(++changes * 1_237, 'b'), at(count + changes));
+      keptMax = Math.max(keptMax, state.copies[0]?.gone.size ?? 0);
+    }
+    expect(Buffer.concat(step?.value ?? []).equals(expected)).toBe(true);
+    expect(changes).toBeLessThan(count / 2);
+    expect(keptMax).toBeGreaterThan(0);
+    expect(keptMax).toBeLessThan(count / 40);
+  });
+
   it('takes a consistent snapshot incrementally while commands are applied, and restores it incrementally', () => {
     // A few of these values fill one snapshot part.
     const large = fc.nat({ max: 9 }).map((digit) => String(digit).repeat(20_000));
