@@ -70,8 +70,8 @@ export interface StateMachine<State, Command, Query, Result, Answer> {
    */
   raiseCounters?(state: State, margin: number, raise?: (counter: number) => number): void;
   /**
-   * Returns whether a command would add data. While a member is out of memory, such commands are rejected with
-   * TROUPE_SERVICE_MEMORY_FULL before they enter the log. Without this method, only health reports the shortage.
+   * Returns whether a command would add data. With `TROUPE_MEMORY_GUARD=strict`, a full member rejects it with
+   * TROUPE_SERVICE_MEMORY_FULL before it enters the log. Without this method, only health reports the shortage.
    */
   // biome-ignore lint/suspicious/noExplicitAny: a machine that spreads another may have other commands.
   growsState?(state: State, command: any): boolean;

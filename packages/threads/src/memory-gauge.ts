@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { BroadcastChannel, resourceLimits } from 'node:worker_threads';
 import type { MemoryGauge, MemoryReading } from '@troupe/actors/internal';
 import { loadCollect } from './buffer-collector.ts';
-import { MemoryMeter } from './memory-meter.ts';
+import { MemoryMeter, type MemoryProbe } from './memory-meter.ts';
 
 const MIB = 2 ** 20;
 /** By default, the young generation takes at most this much of V8's heap limit. Long-lived data cannot use it. */
@@ -12,6 +12,7 @@ const YOUNG = { share: 0.08, bytes: 192 * MIB } as const;
 const RELEASE_MILLISECONDS = 100;
 /** After a collection, a thread ignores the requests of others for this multiple of its duration. */
 const REQUEST_PAUSE = 10;
+const SEVERITY = { ok: 0, high: 1, full: 2 } as const;
 const UNLIMITED: MemoryReading = { level: 'ok', resource: 'heap', used: 0, limit: Number.POSITIVE_INFINITY };
 
 const now = (): number => performance.now();
@@ -32,20 +33,21 @@ export function memoryGauge(): MemoryGauge {
     requests.onmessage = () => now() >= ignoresRequestsUntil && collect();
     requests.unref();
   }
-  return (reserve) => (gauge ??= createGauge())(reserve);
+  return (reserve) => (gauge ??= createGauge(env['TROUPE_MEMORY_GUARD'] === 'strict'))(reserve);
 }
 
-function createGauge(): MemoryGauge {
+function createGauge(isStrict: boolean): MemoryGauge {
   const v8 = process.getBuiltinModule('node:v8');
-  const heap = new MemoryMeter({
+  const probe: MemoryProbe = {
     resource: 'heap',
     limit: oldGenerationLimit(v8.getHeapStatistics().heap_size_limit),
     releaseTime: 0,
     used: () => v8.getHeapStatistics().used_heap_size,
     collect,
     now,
-  });
-  const container = containerMeter();
+  };
+  const heap = new MemoryMeter(probe, isStrict);
+  const container = containerMeter(isStrict);
   // Only a full collection finalizes an object.
   collections = new FinalizationRegistry(() => {
     heap.onCollected();
@@ -55,11 +57,11 @@ function createGauge(): MemoryGauge {
   collections.register({}, undefined);
   return (reserve) => {
     const [own, shared] = [heap.read(0), container?.read(reserve)];
-    return shared === undefined || shared.level === 'ok' || own.level === 'full' ? own : shared;
+    return shared !== undefined && SEVERITY[shared.level] > SEVERITY[own.level] ? shared : own;
   };
 }
 
-function containerMeter(): MemoryMeter | undefined {
+function containerMeter(isStrict: boolean): MemoryMeter | undefined {
   const limit = containerLimit();
   if (limit === undefined) return undefined;
   const collectAll = (): boolean => {
@@ -67,7 +69,10 @@ function containerMeter(): MemoryMeter | undefined {
     return collect();
   };
   const releaseTime = RELEASE_MILLISECONDS;
-  return new MemoryMeter({ resource: 'container', limit, releaseTime, used: anonymousBytes, collect: collectAll, now });
+  return new MemoryMeter(
+    { resource: 'container', limit, releaseTime, used: anonymousBytes, collect: collectAll, now },
+    isStrict,
+  );
 }
 
 function collect(): boolean {

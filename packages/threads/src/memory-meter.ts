@@ -29,6 +29,7 @@ const BYTES_PER_MILLISECOND = 2 ** 20;
 
 export class MemoryMeter {
   readonly #probe: MemoryProbe;
+  readonly #isStrict: boolean;
   /** The lowest use since the last collection of any kind, and since the last forced one. */
   #estimate = 0;
   #confirmed = 0;
@@ -40,7 +41,12 @@ export class MemoryMeter {
   #released = Number.POSITIVE_INFINITY;
   #canCollect = true;
 
-  constructor(probe: MemoryProbe) {
+  /**
+   * @param isStrict whether to report `full`. No share suits every program: one thread dies with a twentieth of its heap
+   * free, and another keeps working with less.
+   */
+  constructor(probe: MemoryProbe, isStrict: boolean) {
+    this.#isStrict = isStrict;
     this.#probe = probe;
   }
 
@@ -84,7 +90,8 @@ export class MemoryMeter {
   #level(reserve: number): MemoryReading['level'] {
     const { resource, limit } = this.#probe;
     const { high, full } = SHARES[resource];
-    if ((this.#canCollect ? this.#confirmed : this.#estimate) + reserve >= full * limit) return 'full';
+    if (this.#isStrict && (this.#canCollect ? this.#confirmed : this.#estimate) + reserve >= full * limit)
+      return 'full';
     return this.#estimate + reserve >= high * limit ? 'high' : 'ok';
   }
 
@@ -94,7 +101,8 @@ export class MemoryMeter {
     const duration = this.#duration ?? raw / BYTES_PER_MILLISECOND;
     // V8 does not know the container's limit, so it collects no sooner because of it.
     const suspected = Math.max(this.#estimate, resource === 'heap' ? raw - URGENT_SHARE * limit : raw) + reserve;
-    if (level !== 'full' && suspected >= SHARES[resource].full * limit)
+    const canRise = level !== (this.#isStrict ? 'full' : 'high');
+    if (canRise && suspected >= SHARES[resource].full * limit)
       return now() >= this.#forcedAt + PAUSES.urgent * duration;
     // A store that has just been loaded may see no collection for a long time.
     if (level === 'ok') return this.#estimate === 0 && raw + reserve >= SHARES[resource].high * limit;

@@ -1,5 +1,6 @@
 /** @internal How close a node is to running out of memory. At `high`, health degrades. At `full`, stores stop growing. */
 export interface MemoryReading {
+  /** `full` needs `TROUPE_MEMORY_GUARD=strict`. */
   readonly level: 'ok' | 'high' | 'full';
   /** The scarcer of the thread's heap and the memory of the process's container. */
   readonly resource: 'heap' | 'container';

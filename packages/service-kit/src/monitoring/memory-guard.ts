@@ -17,6 +17,10 @@ const OVERRUN = 0.08;
 const SMALL = 0.03;
 const CRITICAL = 0.95;
 const SAMPLE_MILLISECONDS = 10;
+const WARNING_MILLISECONDS = 600_000;
+
+/** When each host last logged a warning. A node may have hundreds of stores. */
+const warnedAt = new WeakMap<object, number>();
 
 /** Guards one store on the node of its owner. It sets no timer. */
 export class MemoryGuard {
@@ -48,6 +52,7 @@ export class MemoryGuard {
       // A snapshot or a backup needs a serialized copy.
       this.#reading = this.#host.memory?.(size ?? 0);
       this.#readAt = now;
+      if (this.#reading?.level === 'high') this.#warn(this.#reading, now);
     }
     if (this.#reading?.level !== 'full') {
       this.#ceiling = undefined;
@@ -64,11 +69,25 @@ export class MemoryGuard {
   problem(): string | undefined {
     const isFull = this.isFull();
     if (this.#reading === undefined || this.#reading.level === 'ok') return undefined;
-    const { resource, used, limit } = this.#reading;
-    const share = `${Math.round(used / 2 ** 20)} of the ${Math.round(limit / 2 ** 20)} MiB`;
-    const owner = resource === 'heap' ? "its thread's heap" : 'its container';
-    return `is ${isFull ? 'out of' : 'low on'} memory: it needs ${share} of ${owner}`;
+    return `is ${isFull ? 'out of' : 'low on'} memory: ${describe(this.#reading)}`;
   }
+
+  #warn(reading: MemoryReading, now: number): void {
+    if (now < (warnedAt.get(this.#host) ?? Number.NEGATIVE_INFINITY) + WARNING_MILLISECONDS) return;
+    warnedAt.set(this.#host, now);
+    const advice =
+      'Delete data or raise the limit. With TROUPE_MEMORY_GUARD=strict, stores stop growing before it is reached.';
+    this.#host.log.warn(
+      { resource: reading.resource },
+      `A node with a store is low on memory: ${describe(reading)}. ${advice}`,
+    );
+  }
+}
+
+function describe({ resource, used, limit }: MemoryReading): string {
+  const share = `${Math.round(used / 2 ** 20)} of the ${Math.round(limit / 2 ** 20)} MiB`;
+  const owner = resource === 'heap' ? "its thread's heap" : 'its container';
+  return `it needs ${share} of ${owner}`;
 }
 
 /** Returns the error for a write that was rejected because these members of a service are out of memory. */
