@@ -16,7 +16,8 @@ import type { GroupName } from './member-actors.ts';
 import type { Placement, StorageOption } from './placement.ts';
 import { announce, askPresences, type Presence } from './presence.ts';
 import { foreignStore } from './record-errors.ts';
-import { RecordKeeper, type RecordOptions } from './record-keeper.ts';
+import { RecordKeeper } from './record-keeper.ts';
+import type { RecordOptions } from './record-plan.ts';
 
 /** The argument of `prepareGroup`. */
 export interface GroupPlan extends GroupName {

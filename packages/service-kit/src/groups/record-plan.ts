@@ -1,0 +1,33 @@
+/** What a service supplies so that the record of its group can be kept. */
+import type { NodeId, TroupeError } from '@troupe/protocol';
+import type { StoreLocation } from '../volumes/location.ts';
+import type { GroupName } from './member-actors.ts';
+import type { Placement } from './placement.ts';
+import type { MachineClaim, RecordErrors } from './record-errors.ts';
+
+/** @internal What a protocol adds to the record. */
+export interface RecordOptions {
+  readonly machine?: MachineClaim | undefined;
+  /** How many processes may lie. A rejection then needs the answers of one more listed process. @default 0 */
+  readonly faults?: number | undefined;
+  /** Reads the position of the group when a stopped member's store joined it. Undefined for a founder's store. */
+  readonly joinedAfter?: ((location: StoreLocation) => Promise<number | undefined>) | undefined;
+}
+
+export interface RecordPlan extends GroupName, RecordOptions {
+  readonly placement: Pick<Placement, 'members' | 'isClustered'>;
+  /** Returns null for a member that has no directory. */
+  readonly locate: (self: NodeId) => StoreLocation | null;
+  readonly errors: RecordErrors;
+}
+
+/** A member that has loaded its store. */
+export interface RunningMember {
+  /** Stops the member, because its store has turned out to be outdated or foreign. */
+  stop(reason: TroupeError): Promise<unknown>;
+  /** Returns a number that changes when the member stores something. */
+  readonly position?: (() => Promise<number>) | undefined;
+}
+
+/** How many reports may be lies. On threads the reports are read from the stores, so none is. */
+export const faultsOf = ({ placement, faults = 0 }: RecordPlan): number => (placement.isClustered ? faults : 0);

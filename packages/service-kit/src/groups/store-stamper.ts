@@ -1,0 +1,81 @@
+/** Stamps the stores of this process's running members, so that earlier copies of them can be recognized. */
+import type { NodeId } from '@troupe/protocol';
+import type { Cancel, ClientHost } from '../client-host.ts';
+import { type GroupRecord, historyAfter, stamped } from './group-record.ts';
+import type { LocalRecords } from './local-records.ts';
+import { faultsOf, type RecordPlan, type RunningMember } from './record-plan.ts';
+
+/** The interval between the stamps of a member whose position moves. @units milliseconds */
+const STAMP_INTERVAL = 5_000;
+
+interface StamperOwner {
+  isClosing(): boolean;
+  /** Whether all processes have received the last stamps. */
+  isShared(): boolean;
+  share(): Promise<void>;
+}
+
+export class StoreStamper {
+  readonly #host: ClientHost;
+  readonly #plan: RecordPlan;
+  readonly #faults: number;
+  readonly #local: LocalRecords;
+  readonly #owner: StamperOwner;
+  #cancelTimer: Cancel | undefined;
+
+  constructor(host: ClientHost, plan: RecordPlan, local: LocalRecords, owner: StamperOwner) {
+    this.#host = host;
+    this.#plan = plan;
+    this.#faults = faultsOf(plan);
+    this.#local = local;
+    this.#owner = owner;
+  }
+
+  /** Whether there is no other member that could remember a stamp. */
+  get isAlone(): boolean {
+    return !this.#plan.placement.isClustered && this.#local.running.size < 2;
+  }
+
+  newHistory(self: NodeId): Partial<GroupRecord> {
+    return historyAfter(this.#local.known.highestCountOf(self, this.#faults), this.#host.wall());
+  }
+
+  async stamp(self: NodeId, position: number | undefined): Promise<void> {
+    const run = this.#local.running.get(self)?.run;
+    const file = this.#local.files.get(self);
+    if (run === undefined || file === undefined) return;
+    await this.#local.update(self, (record) => ({
+      ...this.#local.historyOf(file),
+      ...stamped(record, run, position),
+      ...this.#local.known.storedBy(self),
+      machine: this.#plan.machine?.version,
+    }));
+    if (file.record.runs.at(-1)?.run === run) this.#local.known.advance(self, file.record);
+  }
+
+  schedule(): void {
+    if (this.#owner.isClosing()) return;
+    this.#cancelTimer = this.#host.after(STAMP_INTERVAL, () => void this.#stampMoved().then(() => this.schedule()));
+  }
+
+  cancel(): void {
+    this.#cancelTimer?.();
+  }
+
+  async #stampMoved(): Promise<void> {
+    const stampIfMoved = async ([self, member]: readonly [NodeId, RunningMember]): Promise<boolean> => {
+      const position = await member.position?.().catch(() => undefined);
+      if (
+        position === undefined ||
+        position === this.#local.positionOf(self) ||
+        this.#local.running.get(self) !== member
+      )
+        return false;
+      await this.stamp(self, position);
+      return true;
+    };
+    if (this.isAlone) return;
+    const moved = await Promise.all([...this.#local.running].map(stampIfMoved));
+    if (!this.#owner.isClosing() && (moved.includes(true) || !this.#owner.isShared())) await this.#owner.share();
+  }
+}
