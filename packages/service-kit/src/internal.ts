@@ -8,6 +8,7 @@ export { nextPause } from './calls/backoff.ts';
 export { CallRecord, hadNoEffect } from './calls/call-record.ts';
 export { isLoss, isLostTooOften } from './calls/losses.ts';
 export { limitStoreCall } from './calls/store-call.ts';
+export { currentHost } from './current-host.ts';
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
 export { askPresences } from './groups/presence.ts';
 export { warnIfPrivate } from './groups/private-service.ts';

@@ -12,7 +12,7 @@ import {
   restoreOptionsOf,
   type StorageOption,
 } from '@troupe/service-kit';
-import { RESTART } from '@troupe/service-kit/internal';
+import { currentHost, RESTART } from '@troupe/service-kit/internal';
 import { PageReader, PageWriter } from '@troupe/state-machine/internal';
 import type { LogIndex } from '../index.ts';
 import { type BootstrapOptions, bootstrapFrom } from './bootstrap.ts';
@@ -20,6 +20,8 @@ import { raftError } from './errors.ts';
 import { mustBeAnother } from './member-options.ts';
 
 const FORMAT = 'troupe raft backup 1';
+/** The versions of Troupe's own machines that issue revisions or fencing tokens. */
+const HAS_COUNTERS = /: (key-value \{|locks \d)/;
 const CHECKSUM_BYTES = 32;
 /** How much is hashed in one turn. */
 const CHUNK_BYTES = 2 ** 20;
@@ -74,6 +76,11 @@ export async function restore(file: string, options: BootstrapOptions): Promise<
   const backup = await readBackup(file);
   mustBeAnother('name', options?.name ?? options?.cluster, backup.cluster);
   await bootstrapFrom(backup, options);
+  if (HAS_COUNTERS.test(backup.machine ?? ''))
+    currentHost().log.warn(
+      { file },
+      'the restored group will repeat the revisions and fencing tokens issued after the backup; storage.restore avoids that',
+    );
 }
 
 /**

@@ -658,7 +658,9 @@ describe('a cluster on disk', () => {
     await expect(restore(file, { ...target, cluster: 'Store' })).rejects.toMatchObject({
       code: 'TROUPE_OPTION_INVALID',
     });
+    using warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     await restore(file, target);
+    expect(warn).toHaveBeenCalledWith(expect.stringContaining('repeat the revisions'), expect.anything());
     const other = { machine: Short, nodes: { x: 'main' }, storage: { directory: target.directory }, cluster: 'New' };
     await expect(start(system, other)).rejects.toMatchObject({ code: 'TROUPE_RAFT_OTHER_MACHINE' });
     await using restored = await onDisk(target.directory, 'New', { x: 'main', y: 'main', z: 'main' });

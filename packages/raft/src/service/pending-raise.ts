@@ -3,10 +3,8 @@
  * leaves a request in the store. Before its first start, the member replays the log, raises the counters, and
  * replaces the log with a log snapshot. Members that join later receive that snapshot.
  */
-import { currentProcess } from '@troupe/actors/host';
 import { type MemberCommand, memberMachine } from '@troupe/replication';
-import { currentDisk } from '@troupe/service-kit';
-import { RestoredCounters } from '@troupe/service-kit/internal';
+import { currentHost, RestoredCounters } from '@troupe/service-kit/internal';
 import type { LogStore } from '@troupe/storage';
 import {
   type Configuration,
@@ -33,8 +31,7 @@ export interface PendingRaise {
 export type RaiseCounters = (store: LogStore, durable: RaftDurable) => LogSnapshot | undefined;
 
 export async function pendingRaise(index: number, directory: string | undefined): Promise<PendingRaise> {
-  const wall = (): number => currentProcess()?.host.clock.wall() ?? Date.now();
-  const time = await new RestoredCounters({ directory }).chooseTime({ disk: currentDisk(), wall });
+  const time = await new RestoredCounters({ directory }).chooseTime(currentHost());
   return { version: 1, index, time };
 }
 

@@ -1,0 +1,24 @@
+import type { Disk } from '@troupe/actors';
+import { currentProcess } from '@troupe/actors/host';
+import { currentDisk } from './volumes/current-disk.ts';
+
+/** The environment of a function that runs without a system, such as `raft.recover`. */
+export interface OfflineHost {
+  readonly disk: Disk;
+  readonly log: { warn(fields: object, message: string): void };
+  wall(): number;
+}
+
+const REAL_MACHINE = {
+  clock: { wall: (): number => Date.now() },
+  log: {
+    warn: (fields: object, message: string): void =>
+      process.emitWarning(message, { type: 'TroupeWarning', detail: JSON.stringify(fields) }),
+  },
+};
+
+/** Returns the host of the simulated process, or the real machine. */
+export function currentHost(): OfflineHost {
+  const { clock, log } = currentProcess()?.host ?? REAL_MACHINE;
+  return { disk: currentDisk(), log, wall: () => clock.wall() };
+}
