@@ -13,7 +13,7 @@ const directory = '/data';
 const stamp = { run: 'forged', count: Number.MAX_SAFE_INTEGER, position: 0 };
 
 it.each([
-  ['an older copy', { progress: processes.map((id) => [id, stamp]) }, 'TROUPE_GROUP_STORE_OUTDATED'],
+  ['an older copy', { progress: processes.map((id) => [id, stamp]), isOlderCopy: true }, 'TROUPE_GROUP_STORE_OUTDATED'],
   ['a foreign store', { origin: 'forged' }, 'TROUPE_PBFT_FOREIGN_STORE'],
   ['another machine', { machine: 'forged' }, undefined],
 ])('a replica is not rejected because one process reports %s, under every name', async (_, lie, code) => {

@@ -20,6 +20,7 @@ import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
 const OUTDATED = 'TROUPE_GROUP_STORE_OUTDATED';
 const directory = '/data';
 
+const repairsOlderCopy = (subject: Subject): boolean => subject === SUBJECTS['pbft'];
 const write = (world: World, subject: Subject, number: number): Promise<number> =>
   use(world, 'a', (handle, system) => subject.write(handle, number, undefined, system));
 const stopAll = (world: World) => allUp(world).then(() => Promise.all(world.processes.map(world.stop)));
@@ -117,7 +118,7 @@ describe.each([
             expect(error.code).toContain(code);
             if (process === 'b') expect((await healthOf(world, 'a')).isHealthy).toBe(false);
             await follow(error.message, world, subject, placement, process);
-          } else if (subject.lostMember !== 'refilled') {
+          } else if (subject.lostMember !== 'refilled' && !repairsOlderCopy(subject)) {
             // A group on threads may run without the member.
             expect(process).toBe('a');
             await follow(await reasonsOf(world, 'a'), world, subject, placement, process);
@@ -135,7 +136,7 @@ describe.each([
 });
 
 describe('in a cluster', () => {
-  const protocols = ['raft', 'paxos', 'pbft', 'own protocol'].map((id) => SUBJECTS[id]);
+  const protocols = ['raft', 'paxos', 'own protocol'].map((id) => SUBJECTS[id]);
   const isProtocol = (subject: Subject): boolean => protocols.includes(subject);
 
   forEachService('stops an older copy that has started before the others', isProtocol, async (subject) => {
@@ -182,32 +183,28 @@ describe('in a cluster', () => {
     },
   );
 
-  forEachService(
-    'forms no quorum with an older copy when a paused member returns',
-    (subject) => isProtocol(subject) && subject.members === undefined,
-    async (subject) => {
-      const processes = membersOf(subject);
-      await simulate(processes, mainOf(subject, { processes }), async (world) => {
-        await write(world, subject, 1);
-        await untilHealthy(world);
-        const mountCopy = await copyOfB(world, 'b');
-        await world.restart('b');
-        // c knows that the copy is old, but lacks the write.
-        await world.stop('c');
-        const receipt = await write(world, subject, 2);
-        await Promise.all(['a', 'b'].map(world.stop));
-        await world.start('c');
-        world.pause('c', 4_000);
-        mountCopy();
-        await world.start('b');
-        const reads = ['b', 'c'].map((name) => holds(world, subject, receipt, name).catch(() => 'rejected'));
-        await world.sleep(6_000);
-        await world.start('a');
-        expect(await Promise.all(reads)).not.toContain(false);
-        expect(await holds(world, subject, receipt)).toBe(true);
-      });
-    },
-  );
+  forEachService('forms no quorum with an older copy when a paused member returns', isProtocol, async (subject) => {
+    const processes = membersOf(subject);
+    await simulate(processes, mainOf(subject, { processes }), async (world) => {
+      await write(world, subject, 1);
+      await untilHealthy(world);
+      const mountCopy = await copyOfB(world, 'b');
+      await world.restart('b');
+      // c knows that the copy is old, but lacks the write.
+      await world.stop('c');
+      const receipt = await write(world, subject, 2);
+      await Promise.all(['a', 'b'].map(world.stop));
+      await world.start('c');
+      world.pause('c', 4_000);
+      mountCopy();
+      await world.start('b');
+      const reads = ['b', 'c'].map((name) => holds(world, subject, receipt, name).catch(() => 'rejected'));
+      await world.sleep(6_000);
+      await world.start('a');
+      expect(await Promise.all(reads)).not.toContain(false);
+      expect(await holds(world, subject, receipt)).toBe(true);
+    });
+  });
 
   const MACHINES: Record<string, unknown> = { raft: next.RaftStore, paxos: next.PaxosStore, pbft: next.PbftStore };
 

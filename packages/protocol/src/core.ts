@@ -59,4 +59,12 @@ export interface Core<S extends CoreShape> {
    * copies, which the function may change.
    */
   rebuild?(options: S['Options'], others: readonly S['Durable'][]): S['Durable'] | undefined;
+
+  /**
+   * Whether a service rejects a member whose store is an older copy, such as a volume snapshot. Set it if a member must
+   * never forget a record. Otherwise the member runs, an error is logged, and health is degraded.
+   *
+   * @default true if the core has `rebuild`
+   */
+  readonly rejectsOlderCopy?: boolean;
 }

@@ -15,6 +15,11 @@ it('rebuilds each part from the same part of the others, and adds up the progres
   expect(core.progress?.(core.init({}, durable))).toBe(7);
 });
 
+it('rejects an older copy if any part does', () => {
+  const parts = [stored, highest, { ...stored, rejectsOlderCopy: true }, { ...highest, rejectsOlderCopy: false }];
+  expect(parts.map((part) => onBoth(part, stored).rejectsOlderCopy)).toEqual([false, true, true, false]);
+});
+
 it('cannot rebuild a member if one part with durable state cannot', () => {
   expect(onBoth(highest, stored).rebuild).toBeUndefined();
 });

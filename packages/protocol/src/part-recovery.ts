@@ -1,11 +1,13 @@
-/** Combines `progress` and `rebuild` for an operator that keeps the state of each part under a key. */
+/** Combines `progress`, `rebuild` and `rejectsOlderCopy` for an operator that keeps the state of each part under a key. */
 import type { Core } from './core.ts';
 import type { AnyShape } from './shape.ts';
 
 type AnyCore = Core<AnyShape>;
+type Recovery = Pick<AnyCore, 'progress' | 'rebuild' | 'rejectsOlderCopy'>;
 
 /**
  * The result has `progress` if any part has it, and `rebuild` if every part with durable state has it.
+ * It rejects an older copy if any part does.
  *
  * @param statesOf returns the states of the parts, by key
  * @param emptyDurable returns the operator's durable state before any record
@@ -14,9 +16,9 @@ export function recoveryOf(
   parts: readonly AnyCore[] | Readonly<Record<string, AnyCore>>,
   statesOf: (state: AnyShape['State']) => AnyShape['State'],
   emptyDurable: () => AnyShape['Durable'],
-): Pick<AnyCore, 'progress' | 'rebuild'> {
+): Recovery {
   const entries = Object.entries(parts);
-  const recovery: Pick<AnyCore, 'progress' | 'rebuild'> = {};
+  const recovery: Recovery = {};
   const counted = entries.filter(([, part]) => typeof part.progress === 'function');
   if (counted.length > 0)
     recovery.progress = (state) =>
@@ -31,5 +33,7 @@ export function recoveryOf(
       }
       return durable;
     };
-  return recovery;
+  if (stored.length === 0) return recovery;
+  const rejectsOlderCopy = entries.some(([, part]) => part.rejectsOlderCopy ?? part.rebuild !== undefined);
+  return { ...recovery, rejectsOlderCopy };
 }

@@ -120,6 +120,7 @@ export function singleDecreePaxos<V>(): Core<SingleDecreePaxos<V>> {
     },
     step,
     fold: (_durable, record) => ({ ...record }),
+    rejectsOlderCopy: true,
   };
 }
 

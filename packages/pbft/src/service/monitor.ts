@@ -15,6 +15,9 @@ import { type Progress, recordOf, trackProgress } from '@troupe/service-kit/inte
 import type { PbftStatus } from '../index.ts';
 import type { PbftHandle } from './handle.ts';
 
+/** How long one check waits for a replica on an older copy of its store. @units milliseconds */
+const CATCH_UP_TIMEOUT = 1_000;
+
 interface Group {
   readonly isClustered: boolean;
   readonly storage: StorageOption;
@@ -54,6 +57,13 @@ export function monitorGroup(
     );
     return { isClustered, members, quorum, leader: primary?.self ?? null };
   };
+  recordOf(lifetime).watchCatchUp(async () => {
+    const { members, leader } = await view(CATCH_UP_TIMEOUT);
+    if (leader === null) return [];
+    return members.flatMap(({ id, lag, isBehind, isCatchingUp }) =>
+      !isCatchingUp && (lag === 0 || isBehind === false) ? [id] : [],
+    );
+  });
   addCheck(lifetime, 'pbft', async ({ timeout }) =>
     groupFindings(lifetime, 'pbft', await recordOf(lifetime).complete(view(timeout), timeout)),
   );

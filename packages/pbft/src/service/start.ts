@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
-import { isTroupeError, type NodeId } from '@troupe/protocol';
+import type { NodeId } from '@troupe/protocol';
 import { GroupEvents } from '@troupe/replication';
 import {
   type ClientOwner,
@@ -45,7 +45,7 @@ export interface StartOptions<Command, Query, Result, Answer>
 
 /**
  * Starts a group of replicas and returns a handle to it. Closing the handle stops the group. Up to f replicas whose
- * stores are older copies are left out. After any other failure, no replica is left running.
+ * stores are older copies catch up with the others. After a failure, no replica is left running.
  *
  * With `processes`, every listed process makes the same call, and starts and stops only its own replica.
  *
@@ -114,14 +114,16 @@ export async function start<Command, Query, Result, Answer>(
       }),
       subscriber: events.listener,
       whenLoaded: (replica, load) => replica.ask.request({ kind: 'status' }, load),
-      record: { faults, machine: { version, isAccepted: acceptMachine, code: 'TROUPE_PBFT_OTHER_MACHINE' } },
+      record: {
+        faults,
+        olderCopies: { max: faults, catchesUp: true },
+        machine: { version, isAccepted: acceptMachine, code: 'TROUPE_PBFT_OTHER_MACHINE' },
+      },
       async positionOf(replica) {
         const reply = await replica.ask.request({ kind: 'status' });
         return (reply.kind === 'status' && reply.status.writes?.finished) || 0;
       },
       isUnused: machine.settings.openVolume === undefined ? isUnused : undefined,
-      canRunWith: (_running, errors) =>
-        errors.length <= faults && errors.every((error) => isTroupeError(error, 'TROUPE_GROUP_STORE_OUTDATED')),
     });
     const handle = new PbftHandle<Command, Query, Result, Answer>({
       lifetime,

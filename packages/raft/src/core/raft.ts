@@ -44,6 +44,7 @@ export function raftWith(rules: Rules): Core<Raft> {
     init: stateFrom,
     step: (state, event, out) => onEvent({ state, out, now: event.now, rules }, event),
     fold,
+    rejectsOlderCopy: true,
   };
 }
 

@@ -25,7 +25,7 @@ import {
 } from '../groups/placement.ts';
 import { startMembers } from '../groups/start-members.ts';
 import { watchStoreSize } from '../monitoring/service-monitor.ts';
-import { createdOnFirstUse, serviceName } from '../options.ts';
+import { createdOnFirstUse, mustBeBoolean, serviceName } from '../options.ts';
 import { attachService, mustRunDefinition, startService } from '../service-handle.ts';
 import { storageHost } from '../volumes/storage-host.ts';
 import { CoreHandle, type RepeatSettings } from './core-handle.ts';
@@ -127,6 +127,7 @@ export function defineService<S extends GroupShape, Details = undefined>(
   checkDefinition(core as Core<AnyShape>, settings as ServiceSettings<AnyShape, unknown>);
   const { version = '1', raiseCounters } = settings;
   const definition = defineMember(meta, name, core as Core<AnyShape>, { ...(settings as object), version });
+  const { rejectsOlderCopy = typeof core.rebuild === 'function' } = core;
   const handleSettings = { ...settings, service: name, version };
   return {
     name,
@@ -179,6 +180,7 @@ export function defineService<S extends GroupShape, Details = undefined>(
           // A core without durable state has nothing to forget.
           record: core.fold && {
             machine: { version: `${name} version ${version}`, code: 'TROUPE_GROUP_MISMATCH' },
+            olderCopies: rejectsOlderCopy || mayJoin ? undefined : { max: nodes.length, catchesUp: false },
           },
           positionOf: async (member) => (await member.ask.request({ kind: 'status' })).progress.writes?.finished ?? 0,
           refill: mayJoin ? refill : undefined,
@@ -208,6 +210,7 @@ function checkDefinition(core: Core<AnyShape>, settings: ServiceSettings<AnyShap
   if (typeof core?.init !== 'function' || typeof core.step !== 'function')
     throw optionInvalid('the core', 'an object with init and step', core);
   if (core.fold !== undefined) mustBeFunction('core.fold', core.fold);
+  if (core.rejectsOlderCopy !== undefined) mustBeBoolean('core.rejectsOlderCopy', core.rejectsOlderCopy);
   mustBeObject('the settings of defineService', settings);
   mustHaveOnly('defineService', settings, ['version', 'tickMilliseconds', 'machine', ...FUNCTIONS]);
   if (settings.version !== undefined) mustBeName('version', settings.version);

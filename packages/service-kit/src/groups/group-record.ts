@@ -52,6 +52,8 @@ export interface RecordReport extends Pick<GroupRecord, 'machine' | 'progress' |
   readonly origin?: string | undefined;
   /** The history of the process's member, once that has passed its checks and has loaded its store. */
   readonly running?: History | undefined;
+  /** Whether that member was admitted on an older copy of its store, and is not known to have caught up. */
+  readonly isOlderCopy?: boolean;
 }
 
 export const NO_HISTORY: History = { base: 0, runs: [] };

@@ -1,7 +1,7 @@
 /**
  * Decides when the stores of this process's members are checked and stamped, and collects the reports for that. On
  * threads they come from the other stores. In a cluster it exchanges reports before a member starts, with each stamp,
- * and whenever a process appears. If an older copy has started first, the next process's report stops it.
+ * and whenever a process appears. If an older copy has started first, the next process's report exposes it.
  */
 
 import type { HeldPeers } from '@troupe/actors/internal';
@@ -11,6 +11,7 @@ import type { GroupView } from '../monitoring/group-health.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import type { Intent, RecordReport } from './group-record.ts';
 import { LocalRecords } from './local-records.ts';
+import type { CatchUpCheck } from './older-copies.ts';
 import { PeerGate } from './peer-gate.ts';
 import { otherMachine } from './record-errors.ts';
 import { RecordFile } from './record-file.ts';
@@ -51,7 +52,11 @@ export class RecordKeeper {
     this.#peers = new RecordPeers(host, plan);
     this.#local = new LocalRecords(host, plan);
     const isClosing = (): boolean => this.#closing !== undefined;
-    this.#checker = new StoreChecker(host, plan, this.#local, { isClosing, hasMetGroup: () => this.#gate.hasMetGroup });
+    this.#checker = new StoreChecker(host, plan, this.#local, {
+      isClosing,
+      hasMetGroup: () => this.#gate.hasMetGroup,
+      onAdmitted: (self) => void host.detached(() => this.#stamper.supersede(self)),
+    });
     this.#stamper = new StoreStamper(host, plan, this.#local, {
       isClosing,
       isShared: () => this.#isShared,
@@ -104,6 +109,11 @@ export class RecordKeeper {
   /** Rejects a store that a protocol's own check has found to be an older copy. */
   markOutdated(location: StoreLocation, outdatedBy: readonly NodeId[]): Promise<void> {
     return this.#checker.markOutdated(location, outdatedBy);
+  }
+
+  /** Polls `check` while a member of this process catches up from an older copy of its store. */
+  watchCatchUp(check: CatchUpCheck): void {
+    this.#checker.olderCopies.watch(check);
   }
 
   /** Records why the group runs without a member, for the health report. */
@@ -193,12 +203,13 @@ export class RecordKeeper {
   /** Adds the intended members, the rejected stores and the machines that differ to a protocol's view of the group. */
   async complete(pending: GroupView | Promise<GroupView>, timeout: number): Promise<GroupView> {
     const [view] = await Promise.all([pending, this.#within(timeout, this.#exchange(timeout))]);
-    const members = view.members.map((member) => ({
+    const { olderCopies } = this.#checker;
+    const members = olderCopies.markCatchingUp(view.members).map((member) => ({
       ...member,
       problem: member.problem && (this.#checker.rejections.get(member.id as NodeId)?.message ?? member.problem),
     }));
     const intended = [...(view.intended ?? []), ...this.#local.known.expected];
-    return { ...view, members, intended, problem: this.#problemOf(view) ?? view.problem };
+    return { ...view, members, intended, problem: this.#problemOf(view) ?? view.problem ?? olderCopies.problem };
   }
 
   /** Stamps the stores a last time, so that every copy from this run is outdated. Call it before the members stop. */
@@ -208,7 +219,8 @@ export class RecordKeeper {
 
   /** What this process sends to the others. */
   get report(): RecordReport {
-    return this.#local.report;
+    const { report } = this.#local;
+    return this.#checker.olderCopies.isPending(report.self) ? { ...report, isOlderCopy: true } : report;
   }
 
   /** Takes the report of a process that asks. It resolves once a member that the report has exposed has stopped. */
@@ -299,6 +311,7 @@ export class RecordKeeper {
       await Promise.all(members.map((self) => this.stopped(self)));
     };
     this.#stamper.cancel();
+    this.#checker.olderCopies.close();
     await this.#within(CLOSE_TIMEOUT, stampAll());
     this.#local.running.clear();
     for (const cancel of this.#subscriptions) cancel();

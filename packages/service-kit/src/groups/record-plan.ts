@@ -10,6 +10,11 @@ export interface RecordOptions {
   readonly machine?: MachineClaim | undefined;
   /** How many processes may lie. A rejection then needs the answers of one more listed process. @default 0 */
   readonly faults?: number | undefined;
+  /**
+   * Lets up to `max` members run on an older copy of their store. By default each is rejected. `catchesUp` means that
+   * the protocol is known to repair them, and reports that through `RecordKeeper.watchCatchUp`.
+   */
+  readonly olderCopies?: { readonly max: number; readonly catchesUp: boolean } | undefined;
   /** Reads the position of the group when a stopped member's store joined it. Undefined for a founder's store. */
   readonly joinedAfter?: ((location: StoreLocation) => Promise<number | undefined>) | undefined;
 }

@@ -3,6 +3,7 @@ import type { NodeId, TroupeError } from '@troupe/protocol';
 import type { ClientHost } from '../client-host.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import type { LocalRecords } from './local-records.ts';
+import { OlderCopies } from './older-copies.ts';
 import { foreignStore, outdatedStore } from './record-errors.ts';
 import type { RecordFile } from './record-file.ts';
 import { faultsOf, type RecordPlan } from './record-plan.ts';
@@ -11,12 +12,15 @@ interface CheckerOwner {
   isClosing(): boolean;
   /** Whether another process has reported the origin of this one's store. */
   hasMetGroup(): boolean;
+  /** Called when a running member may continue although its store is an older copy. */
+  onAdmitted(self: NodeId): void;
 }
 
 export class StoreChecker {
   readonly rejections: Map<NodeId, TroupeError> = new Map();
   /** Resolves when the rejected members have stopped, and their rejections are stored. */
   stopping: Promise<unknown> = Promise.resolve();
+  readonly olderCopies: OlderCopies;
   readonly #host: ClientHost;
   readonly #plan: RecordPlan;
   readonly #faults: number;
@@ -29,6 +33,7 @@ export class StoreChecker {
     this.#faults = faultsOf(plan);
     this.#local = local;
     this.#owner = owner;
+    this.olderCopies = new OlderCopies(host, plan, local);
   }
 
   lacksStamp(self: NodeId): boolean {
@@ -64,7 +69,7 @@ export class StoreChecker {
   }
 
   #faultOf(file: RecordFile): TroupeError | undefined {
-    const { location, origin, record, isComparable } = file;
+    const { location, origin, isComparable } = file;
     const { errors, placement } = this.#plan;
     if (!isComparable) return undefined;
     const foreign = this.#local.known.outnumbering(
@@ -72,11 +77,30 @@ export class StoreChecker {
       this.#local.running.has(location.self) && this.#owner.hasMetGroup(),
     );
     if (foreign.length > this.#faults) return foreignStore(errors, location, foreign);
-    const outdatedBy =
-      record.outdatedBy ?? this.#local.known.witnessesAgainst(location.self, origin, this.#local.historyOf(file));
-    if (outdatedBy.length <= this.#faults) return undefined;
+    const outdatedBy = this.#witnessesAgainst(file);
+    if (outdatedBy.length <= this.#faults || this.#admitOlderCopy(location.self, outdatedBy)) return undefined;
     if (placement.isClustered)
       this.stopping = Promise.all([this.stopping, this.#local.update(location.self, () => ({ outdatedBy }))]);
     return outdatedStore(errors, location, outdatedBy);
+  }
+
+  #witnessesAgainst(file: RecordFile): readonly NodeId[] {
+    const { location, origin, record, isComparable } = file;
+    if (!isComparable) return [];
+    return record.outdatedBy ?? this.#local.known.witnessesAgainst(location.self, origin, this.#local.historyOf(file));
+  }
+
+  /** Admits all older copies of this process or none. Otherwise each failed start would admit some more. */
+  #admitOlderCopy(self: NodeId, witnesses: readonly NodeId[]): boolean {
+    if (this.olderCopies.isAdmitted(self)) return true;
+    const outdated = [...this.#local.files.values()].filter(
+      (file) => this.#witnessesAgainst(file).length > this.#faults,
+    );
+    if (!this.olderCopies.tolerates(outdated.length)) return false;
+    // Until the member runs, a slower report may still reveal another older copy.
+    if (!this.#local.running.has(self)) return true;
+    this.olderCopies.admit(self, witnesses);
+    this.#owner.onAdmitted(self);
+    return true;
   }
 }

@@ -1,7 +1,7 @@
 /** Stamps the stores of this process's running members, so that earlier copies of them can be recognized. */
 import type { NodeId } from '@troupe/protocol';
 import type { Cancel, ClientHost } from '../client-host.ts';
-import { type GroupRecord, historyAfter, stamped } from './group-record.ts';
+import { type History, historyAfter, stamped } from './group-record.ts';
 import type { LocalRecords } from './local-records.ts';
 import { faultsOf, type RecordPlan, type RunningMember } from './record-plan.ts';
 
@@ -21,6 +21,8 @@ export class StoreStamper {
   readonly #faults: number;
   readonly #local: LocalRecords;
   readonly #owner: StamperOwner;
+  /** The `base` of each admitted older copy. The next stamp replaces that history. */
+  readonly #superseded = new Map<NodeId, number | undefined>();
   #cancelTimer: Cancel | undefined;
 
   constructor(host: ClientHost, plan: RecordPlan, local: LocalRecords, owner: StamperOwner) {
@@ -36,20 +38,32 @@ export class StoreStamper {
     return !this.#plan.placement.isClustered && this.#local.running.size < 2;
   }
 
-  newHistory(self: NodeId): Partial<GroupRecord> {
+  newHistory(self: NodeId): History {
     return historyAfter(this.#local.known.highestCountOf(self, this.#faults), this.#host.wall());
+  }
+
+  /** Makes an older copy the current store of its member, so that the others accept its stamps again. */
+  async supersede(self: NodeId): Promise<void> {
+    this.#superseded.set(self, this.#local.files.get(self)?.record.base);
+    await this.stamp(self, undefined);
+    await this.#owner.share();
   }
 
   async stamp(self: NodeId, position: number | undefined): Promise<void> {
     const run = this.#local.running.get(self)?.run;
     const file = this.#local.files.get(self);
     if (run === undefined || file === undefined) return;
-    await this.#local.update(self, (record) => ({
-      ...this.#local.historyOf(file),
-      ...stamped(record, run, position),
-      ...this.#local.known.storedBy(self),
-      machine: this.#plan.machine?.version,
-    }));
+    await this.#local.update(self, (record) => {
+      // This is decided in the order of the writes, so that concurrent stamps begin only one history.
+      const history = this.#superseded.get(self) === record.base ? this.newHistory(self) : undefined;
+      return {
+        ...this.#local.historyOf(file),
+        ...stamped(history ?? record, run, position),
+        ...(history && { outdatedBy: undefined }),
+        ...this.#local.known.storedBy(self),
+        machine: this.#plan.machine?.version,
+      };
+    });
     if (file.record.runs.at(-1)?.run === run) this.#local.known.advance(self, file.record);
   }
 

@@ -56,6 +56,13 @@ it.each([
   expect(violation?.property).toBe(REJECTED);
 });
 
+it('pbft: repairs an older copy, and then survives the loss of another replica', async () => {
+  const { violation, reached, logs } = await run(withMistake('pbft', 'an older copy'));
+  expect(violation).toBeUndefined();
+  expect(reached).toContain(SURVIVED);
+  expect(JSON.stringify(logs)).toContain('catches up from an older copy');
+});
+
 it('finds a health report that overlooks a missing member', async () => {
   const bug = methodBug({
     id: 'health',

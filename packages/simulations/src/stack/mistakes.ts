@@ -1,6 +1,6 @@
 /**
  * An operator's mistakes: one process starts with an older copy of its disk, with the disk of another deployment, or
- * with another state machine. The service must reject it. The operator then follows the advice in the error.
+ * with another state machine. The service must repair or reject it. The operator follows the advice in the error.
  */
 import type { DiskCopy } from '@troupe/sim';
 import type { World } from './clients.ts';
@@ -75,11 +75,12 @@ export class MistakenOperator {
       run.replaced = process;
     }
     if (kind === 'a wrong volume') run.foreignProcess = process;
-    run.mistake = this.#mistake;
+    if (!this.#isRepaired) run.mistake = this.#mistake;
     void world.start(process);
   }
 
   async correctMistake(): Promise<void> {
+    if (this.#isRepaired) return;
     const [world, run] = [this.#world, this.#world.observed];
     const { kind, process } = this.#mistake;
     const advice = await this.#whenRejected();
@@ -97,6 +98,11 @@ export class MistakenOperator {
     for (const other of kind === 'a wrong volume' ? this.#workload.processes : [])
       if ((await healthOf(world, other)).reasons.includes(`separately from the stores of ${process}, which`))
         await world.restart(other);
+  }
+
+  /** Whether the service must become healthy, and keep its promises, without the operator. */
+  get #isRepaired(): boolean {
+    return this.#mistake.kind === 'an older copy' && this.#workload.repairsOlderCopy === true;
   }
 
   /** Returns false if the advice needs the right disk. */

@@ -11,6 +11,8 @@ export interface Workload<Handle = unknown, Operations = AnyOperations, History 
   readonly canJoin?: boolean;
   /** Whether a process with an empty disk gets its data back without an option. */
   readonly refills?: boolean;
+  /** Whether a process on an older copy of its disk catches up, instead of being rejected. */
+  readonly repairsOlderCopy?: boolean;
   /** A call that needs a quorum and is part of no history. Absent if the service needs all of its processes. */
   readonly probe?: readonly [operation: keyof Operations & string, argument: unknown];
   /** Whether the service can keep its data in one local store, without members. */

@@ -42,6 +42,7 @@ export function multiPaxosWith(rules: Rules): Core<MultiPaxos> {
       onEvent({ state, out, rules }, event);
     },
     fold,
+    rejectsOlderCopy: true,
   };
 }
 

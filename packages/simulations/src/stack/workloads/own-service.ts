@@ -22,6 +22,7 @@ type Shard = Shape<{
 
 const shard: Core<Shard> = {
   name: 'shard',
+  rejectsOlderCopy: true,
   init: (_options, values = new Map()) => ({ values, writes: [] }),
   fold: (values = new Map(), { key, value }) => values.set(key, value),
   step({ values, writes }, event, out) {

@@ -14,6 +14,7 @@ const open = (group: pbft.KeyValueHandle) => ({ group, store: new pbft.KeyValueS
 export const pbftWorkload = defineWorkload({
   name: 'pbft',
   processes: REPLICAS,
+  repairsOlderCopy: true,
   probe: ['put', ['probe', 0]],
   async start(system, placement, settings) {
     settings.keys ??= pbft.generateKeys({ nodes: REPLICAS });
