@@ -38,6 +38,8 @@ export class RefTable implements ReferenceHook {
   private readonly awaited = new Map<number, ActorRef>();
   /** Remote refs, by node and then by id. */
   private readonly remotes: Map<number, WeakRef<ActorRef>>[] = [];
+  /** A deterministic host keeps its remote refs. Otherwise a `WeakMap` keyed by a ref would reveal garbage collections. */
+  private readonly pinned: ActorRef[] = [];
   private readonly collected = new FinalizationRegistry<number>((key) => {
     const id = key % ID_RANGE;
     const ofNode = this.remotes[(key - id) / ID_RANGE];
@@ -139,7 +141,8 @@ export class RefTable implements ReferenceHook {
     }
     const ref = new ActorRef(this.kernel, of, undefined, node, id, name);
     (this.remotes[node] ??= new Map()).set(id, new WeakRef(ref));
-    this.collected.register(ref, node * ID_RANGE + id);
+    if (this.kernel.host.dropped === undefined) this.pinned.push(ref);
+    else this.collected.register(ref, node * ID_RANGE + id);
     return ref;
   }
 
