@@ -9,7 +9,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { existsSync, linkSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, linkSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers';
@@ -47,6 +47,11 @@ const TAKEN: ReadonlySet<unknown> = new Set([constants.errno.EAGAIN, constants.e
 
 /** Space for LMDB's mutexes and about 250 readers. */
 const LOCK_BYTES = 16 * 1024;
+/**
+ * The first size of the memory map, which takes only address space. When a map is outgrown, lmdb-js adds a larger one and
+ * keeps the old one, so the same pages count towards the resident size several times.
+ */
+const MAP_BYTES = 2 ** 32;
 
 let firstOpen: Promise<void> | undefined;
 
@@ -56,9 +61,9 @@ export class Environment {
   private readonly database: Database;
   private readonly guard: ThreadGuard;
   private readonly addon: Addon['nativeAddon'];
-  /** The commit in flight, if any. */
   /** Set from a failed commit until the next one succeeds. Only a lack of space is ever retried. */
   private full: FullDisk | undefined = undefined;
+  /** The commit in flight, if any. */
   private committing: PromiseWithResolvers<boolean> | undefined;
 
   static async open(path: string): Promise<Environment> {
@@ -82,6 +87,7 @@ export class Environment {
       eventTurnBatching: false,
       cache: false,
       maxDbs: 1,
+      ...(hasAmpleAddressSpace() && { mapSize: MAP_BYTES }),
     } as const;
     return new Environment(
       path,
@@ -264,6 +270,16 @@ function withoutStacks(run: () => unknown): unknown {
     return run();
   } finally {
     Reflect.set(console, 'error', error);
+  }
+}
+
+/** Other platforms may allocate the file at the size of its map, or give a process only 512 GiB of addresses. */
+function hasAmpleAddressSpace(): boolean {
+  if (process.platform !== 'linux' || process.arch !== 'x64') return false;
+  try {
+    return /^Max address space\s+unlimited/m.test(readFileSync('/proc/self/limits', 'latin1'));
+  } catch {
+    return false;
   }
 }
 
