@@ -4,7 +4,15 @@ import { SUITES } from '../workloads/suites.ts';
 import type { SuiteName } from '../workloads/workload.ts';
 import type { Prepare, Subject } from './subject.ts';
 
-const NO_COUNTERPART = ['counting-realistic-cold', 'node-start', 'node-start-one', 'first-reply', 'timer-under-flood'];
+const NO_COUNTERPART = [
+  'counting-realistic-cold',
+  'node-start',
+  'node-start-one',
+  'first-reply',
+  'stop-on-threads',
+  'timer-under-flood',
+  'ask-1-busy',
+];
 
 export const subjects: readonly Subject[] = [
   {
