@@ -42,6 +42,14 @@ test('shows Troupe, its peers and the limits side by side', () => {
   ]);
 });
 
+test('takes all cells of a row from the same runs', () => {
+  const runs = [
+    { machine: MACHINE, results: [result('counting', 'nact', 6e6), result('counting', 'troupe', 8e6)] },
+    { machine: MACHINE, results: [result('counting', 'troupe', 1e6)] },
+  ];
+  expect(figuresPage(runs, SUBJECTS)).toContain('| `counting`, messages/s | 8.00M | 6.00M |');
+});
+
 test('rejects a mix of quick and full runs, or of two machines', () => {
   const results = [result('counting', 'troupe', 8e6)];
   for (const other of [{ quick: false }, { cpu: 'Another' }]) {

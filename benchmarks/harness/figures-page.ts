@@ -25,17 +25,28 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
   const ordered = KINDS.flatMap((kind) => subjects.filter((subject) => subject.kind === kind));
   const suites = (Object.keys(SUITES) as SuiteName[]).filter((name) => results.some((it) => it.suite === name));
   const comparisons = compare(runs);
+  const comparable = comparableResults(runs);
   return `${[
     '# Figures',
     `${conditions(first.machine)} \`node benchmarks/figures.ts\` generates this page.`,
     `Each subject runs in its own process and is warmed up first. The subjects of a workload take turns. A figure is the median of ${samplesOf(results)} samples. ` +
-      'Where a workload was run several times, the page shows the median and the range of the runs, and otherwise the range of the samples. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
+      'A row comes from the runs that measured most of its subjects together. If there are several, it shows their median and range, and otherwise the range of the samples. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
       variationOf(results) +
       'Compare figures within a row only. Even a ratio can differ severalfold between machines. ' +
       'The [benchmarks README](../benchmarks/README.md) describes the method and the peers.',
     ...(comparisons.length === 0 ? [] : ['## Ratios', '`npm run bench -- --headline`', ratiosSection(comparisons, '')]),
-    ...suites.map((suite) => section(suite, results, ordered, first.machine)),
+    ...suites.map((suite) => section(suite, comparable, ordered, first.machine)),
   ].join('\n\n')}\n`;
+}
+
+/** A machine's speed changes between runs, so all cells of a row must come from the same runs. */
+function comparableResults(runs: readonly Document[]): readonly Result[] {
+  const rows = runs.flatMap(({ results }) => [
+    ...Map.groupBy(results, ({ suite, workload }) => `${suite} ${workload}`),
+  ]);
+  const subjectsOf = (cells: readonly Result[]): string => String(cells.map(({ subject }) => subject).sort());
+  const widest = new Map(rows.toSorted(([, a], [, b]) => a.length - b.length));
+  return rows.flatMap(([name, cells]) => (subjectsOf(cells) === subjectsOf(widest.get(name) ?? []) ? cells : []));
 }
 
 function samplesOf(results: readonly Result[]): string {
