@@ -50,6 +50,11 @@ test('takes all cells of a row from the same runs', () => {
   expect(figuresPage(runs, SUBJECTS)).toContain('| `counting`, messages/s | 8.00M | 6.00M |');
 });
 
+test('marks a ratio that is printed as 1', () => {
+  const results = [result('ping-pong', 'troupe', 102), result('ping-pong', 'erlang', 100)];
+  expect(figuresPage([{ machine: MACHINE, results }], SUBJECTS)).toContain('**≈1×**');
+});
+
 test('rejects a mix of quick and full runs, or of two machines', () => {
   const results = [result('counting', 'troupe', 8e6)];
   for (const other of [{ quick: false }, { cpu: 'Another' }]) {

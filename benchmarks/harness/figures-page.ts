@@ -30,7 +30,7 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
     '# Figures',
     `${conditions(first.machine)} \`node benchmarks/figures.ts\` generates this page.`,
     `Each subject runs in its own process and is warmed up first. The subjects of a workload take turns. A figure is the median of ${samplesOf(results)} samples. ` +
-      'A row comes from the runs that measured most of its subjects together. If there are several, it shows their median and range, and otherwise the range of the samples. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
+      'A row comes from the runs that measured all of its subjects together. If there are several, it shows their median and range, and otherwise the range of the samples. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
       variationOf(results) +
       'Compare figures within a row only. Even a ratio can differ severalfold between machines. ' +
       'The [benchmarks README](../benchmarks/README.md) describes the method and the peers.',

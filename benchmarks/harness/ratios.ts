@@ -63,14 +63,18 @@ function ratioOf(runs: readonly Document[], headline: Headline, measured: Case):
   return { value: median, min, max, label };
 }
 
-const includesOne = (ratio: Ratio | undefined): boolean => ratio !== undefined && ratio.min <= 1 && ratio.max >= 1;
+const rounded = (value: number): number => Number(value.toPrecision(2));
+
+/** Whether the range includes 1 as it is printed. */
+const includesOne = (ratio: Ratio | undefined): boolean =>
+  ratio !== undefined && rounded(ratio.min) <= 1 && rounded(ratio.max) >= 1;
 
 /** Formats a ratio, with a mark if its range includes 1. */
 export const marked = (ratio: Ratio): string => `${includesOne(ratio) ? '≈' : ''}${times(ratio.value)}`;
 
 /** Formats a ratio with two significant digits. */
 export function times(value: number): string {
-  return `${Number(value.toPrecision(2))}×`;
+  return `${rounded(value)}×`;
 }
 
 /** Returns the chart, the table and its notes as Markdown. `docs` is the path from the page to `docs/`. */
