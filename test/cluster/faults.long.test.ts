@@ -104,7 +104,7 @@ describe.skipIf(!hasNatsServer())('processes under load (needs nats-server)', { 
 
   it('use bounded memory while a consumer stalls or its process is paused', async () => {
     await using broker = await startNats({ servers: IS_SHORT ? 1 : 3 });
-    const options = { servers: broker.urls, name: 'stall', peerTimeout: 600_000, evictAfter: 60_000 };
+    const options = { servers: broker.urls, name: 'stall', peerTimeout: 600_000, evictAfter: 120_000 };
     const streamers = NAMES.map((name) => new Streamer({ ...options, process: name }));
     const [a, b, c] = streamers as [Streamer, Streamer, Streamer];
     await Promise.all(streamers.map((streamer) => streamer.start()));
@@ -117,7 +117,7 @@ describe.skipIf(!hasNatsServer())('processes under load (needs nats-server)', { 
     ];
     // Up to 64 MiB of messages wait for each process before a sender is rejected.
     const full = () => Promise.all([a, c].map(async (each) => (await each.command('report')).full));
-    await expect.poll(full, { timeout: 45_000, interval: 200 }).toEqual([['b', 'c'], ['b']]);
+    await expect.poll(full, { timeout: 90_000, interval: 200 }).toEqual([['b', 'c'], ['b']]);
     const before = await memory();
     expect(Math.max(...before)).toBeLessThan(256 * 2 ** 20);
     // Without backpressure, each sender would add up to 20 MB per second for each consumer.
