@@ -1,17 +1,13 @@
-export { type BatchOutcome, DhtClient, type DhtClientHost, type DhtClientOptions } from './core/client.ts';
+export { type BatchOutcome, DhtClient, type DhtClientHost, type DhtClientOptions } from './core/client/client.ts';
+export type { DirectHost, DirectOutcome } from './core/client/direct-path.ts';
 export {
   type ControlCommand,
   type ControlQuery,
   type ControlResult,
   type ControlState,
   controlMachine,
-} from './core/control-machine.ts';
-export { dht } from './core/dht.ts';
-export type { DirectHost, DirectOutcome } from './core/direct-path.ts';
-export type { DirectReply, DirectRequest } from './core/direct-requests.ts';
-export type { Column, Entry, Register } from './core/entry.ts';
-export { DHT_ERRORS, type DhtErrorCode, errorOf, type Failure } from './core/errors.ts';
-export type { DhtMessage } from './core/messages.ts';
+} from './core/control/control-machine.ts';
+export type { Column, Entry, Register } from './core/data/entry.ts';
 export {
   type Context,
   checkOperation,
@@ -24,7 +20,7 @@ export {
   type Result,
   VALUE_LENGTH_MAX,
   type Value,
-} from './core/operations.ts';
+} from './core/data/operations.ts';
 export {
   DHT_DEFAULTS,
   type DhtOptions,
@@ -32,9 +28,19 @@ export {
   PARTITION_STRATEGIES,
   type PartitionStrategy,
   settingsOf,
-} from './core/options.ts';
-export { partitionOf, placementOf, type Replicas } from './core/placement.ts';
-export { type DhtDurable, type DhtRecord, decodeRecord, encodeRecord, type Meta, recordsOf } from './core/records.ts';
+} from './core/data/options.ts';
+export {
+  type DhtDurable,
+  type DhtRecord,
+  decodeRecord,
+  encodeRecord,
+  type Meta,
+  recordsOf,
+} from './core/data/records.ts';
+export { DHT_ERRORS, type DhtErrorCode, errorOf, type Failure } from './core/errors.ts';
+export { dht } from './core/member/dht.ts';
+export type { DirectReply, DirectRequest } from './core/messages/direct-requests.ts';
+export type { DhtMessage } from './core/messages/messages.ts';
 export type {
   BatchReply,
   BatchRequest,
@@ -48,7 +54,8 @@ export type {
   ScanReply,
   SyncReport,
   TransferProgress,
-} from './core/requests.ts';
+} from './core/messages/requests.ts';
+export { partitionOf, placementOf, type Replicas } from './core/ring/placement.ts';
 export {
   activeMembers,
   createRing,
@@ -61,5 +68,5 @@ export {
   type Ring,
   type RingCommand,
   type RingMember,
-} from './core/ring.ts';
-export type { Dht, DhtState } from './core/state.ts';
+} from './core/ring/ring.ts';
+export type { Dht, DhtState } from './core/state/state.ts';

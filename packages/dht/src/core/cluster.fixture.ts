@@ -2,16 +2,21 @@
 import { assertDefined, type NodeId } from '@troupe/protocol';
 import { TestNetwork } from '@troupe/protocol/testing';
 import type { LogIndex } from '@troupe/state-machine';
-import { type ControlCommand, type ControlResult, type ControlState, controlMachine } from './control-machine.ts';
-import { dht } from './dht.ts';
-import { valuesOf } from './entry.ts';
-import { getEntry } from './merkle-store.ts';
-import type { Operation, Result, Value } from './operations.ts';
-import type { DhtSettings } from './options.ts';
-import { partitionOf, placementOf, type Replicas } from './placement.ts';
-import type { BatchReply, DhtReply, DhtRequest, DhtStatus } from './requests.ts';
-import { createRing, type Layout, type Ring } from './ring.ts';
-import type { Dht } from './state.ts';
+import {
+  type ControlCommand,
+  type ControlResult,
+  type ControlState,
+  controlMachine,
+} from './control/control-machine.ts';
+import { valuesOf } from './data/entry.ts';
+import { getEntry } from './data/merkle-store.ts';
+import type { Operation, Result, Value } from './data/operations.ts';
+import type { DhtSettings } from './data/options.ts';
+import { dht } from './member/dht.ts';
+import type { BatchReply, DhtReply, DhtRequest, DhtStatus } from './messages/requests.ts';
+import { partitionOf, placementOf, type Replicas } from './ring/placement.ts';
+import { createRing, type Layout, type Ring } from './ring/ring.ts';
+import type { Dht } from './state/state.ts';
 
 export interface ClusterOptions {
   /** The nodes beyond `members` start outside the ring. */

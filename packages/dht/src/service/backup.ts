@@ -18,8 +18,8 @@ import {
   placeRestored,
   type RestorePlan,
 } from '@troupe/service-kit';
-import { partitionOf, placementOf } from '../core/placement.ts';
-import { decodeRecord, encodeRecord } from '../core/records.ts';
+import { decodeRecord, encodeRecord } from '../core/data/records.ts';
+import { partitionOf, placementOf } from '../core/ring/placement.ts';
 import { controlMachine, type Layout, type Ring } from '../index.ts';
 import { controlName, DhtControl } from './actors.ts';
 import type { Connection } from './connection.ts';

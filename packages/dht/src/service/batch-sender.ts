@@ -2,7 +2,7 @@
 import type { AskOptions } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
-import { BATCH_LENGTH_MAX, bytesOf } from '../core/call.ts';
+import { BATCH_LENGTH_MAX, bytesOf } from '../core/messages/call.ts';
 import type { BatchOutcome, BatchRequest, DhtReply, DirectOutcome, DirectRequest } from '../index.ts';
 import { type MemberRefs, retryWhileFull } from './member-refs.ts';
 

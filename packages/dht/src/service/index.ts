@@ -1,7 +1,7 @@
 /** A replicated key-value store on a consistent-hash ring: `import * as dht from 'troupe/dht'`. */
 
-export type { DhtCounters, DhtStatus, TransferProgress } from '../core/requests.ts';
-export type { Layout, NewMember, RingMember } from '../core/ring.ts';
+export type { DhtCounters, DhtStatus, TransferProgress } from '../core/messages/requests.ts';
+export type { Layout, NewMember, RingMember } from '../core/ring/ring.ts';
 export {
   type Context,
   createRing,

@@ -1,6 +1,6 @@
 /** Compares the members in the options of `start` with those that a store on disk remembers. */
 import type { ClientHost } from '@troupe/service-kit';
-import { lostPartitionsOf } from '../core/placement.ts';
+import { lostPartitionsOf } from '../core/ring/placement.ts';
 import { activeMembers, findMember, placementOf, type Ring } from '../index.ts';
 import { dhtError } from './errors.ts';
 import type { StoreStatus } from './inspect.ts';

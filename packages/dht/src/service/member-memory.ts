@@ -2,9 +2,9 @@
 import type { Context } from '@troupe/actors';
 import type { Core } from '@troupe/protocol';
 import { MemoryGuard } from '@troupe/service-kit/internal';
-import { setOwnMemory } from '../core/memory.ts';
-import { RULES } from '../core/rules.ts';
-import type { Dht, DhtState } from '../core/state.ts';
+import { setOwnMemory } from '../core/state/memory.ts';
+import { RULES } from '../core/state/rules.ts';
+import type { Dht, DhtState } from '../core/state/state.ts';
 
 /** The growth after which the gauge is read again. Reading it for every request would slow small ones down. */
 const SAMPLE_BYTES = 2 ** 16;

@@ -3,7 +3,7 @@ import type { CoreStorage, Disk } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type VolumeErrors, Volumes, volumeStorage } from '@troupe/service-kit';
 import { localDisk } from '@troupe/storage';
-import { indexEntries, indexEntry, type Meta } from '../core/records.ts';
+import { indexEntries, indexEntry, type Meta } from '../core/data/records.ts';
 import type { Dht, Layout, Ring } from '../index.ts';
 import { RecordLog } from './record-log.ts';
 

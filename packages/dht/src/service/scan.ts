@@ -1,8 +1,8 @@
 /** Lists the keys of a store, page by page, by merging the versions that its members hold. */
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import type { Cursor } from '../core/messages.ts';
-import { type MergedPage, mergePages } from '../core/scan.ts';
+import { type MergedPage, mergePages } from '../core/member/scan.ts';
+import type { Cursor } from '../core/messages/messages.ts';
 import { activeMembers, type ListReply } from '../index.ts';
 import type { Connection } from './connection.ts';
 import { dhtError } from './errors.ts';

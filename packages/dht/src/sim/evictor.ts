@@ -1,6 +1,7 @@
 /** A client that scans the store and deletes the oldest keys beyond a limit, as a cache would. */
-import type { Cursor } from '../core/messages.ts';
-import { mergePages } from '../core/scan.ts';
+
+import { mergePages } from '../core/member/scan.ts';
+import type { Cursor } from '../core/messages/messages.ts';
 import { activeMembers, type Level, type ListReply, type Ring } from '../index.ts';
 import { EVICTOR, REGISTER } from './history.ts';
 import { Session, type Workload } from './session.ts';

@@ -1,4 +1,5 @@
 /** For simulations that inject bugs: the core with replaceable decisions. */
-export { dhtWith } from '../dht.ts';
-export { STAMPS_PER_TICK } from '../entry.ts';
-export { RULES, type Rules } from '../rules.ts';
+
+export { STAMPS_PER_TICK } from '../data/entry.ts';
+export { dhtWith } from '../member/dht.ts';
+export { RULES, type Rules } from '../state/rules.ts';

@@ -6,11 +6,11 @@
  */
 import { hashKey } from '@troupe/hash-ring';
 import type { Core, Event } from '@troupe/protocol';
-import { mayServe } from '../../core/admission.ts';
-import type { Register } from '../../core/entry.ts';
-import { isEmpty } from '../../core/journal.ts';
-import { getEntry } from '../../core/merkle-store.ts';
-import type { AccessedKeys, Dht, DhtState } from '../../core/state.ts';
+import type { Register } from '../../core/data/entry.ts';
+import { getEntry } from '../../core/data/merkle-store.ts';
+import { mayServe } from '../../core/state/admission.ts';
+import { isEmpty } from '../../core/state/journal.ts';
+import type { AccessedKeys, Dht, DhtState } from '../../core/state/state.ts';
 import { TableWriter } from './read-table.ts';
 
 /** Asks a member of a last-writer store for its table, which is created on first use. It never leaves the process. */

@@ -1,6 +1,6 @@
 import type { Effects, Event, NodeId } from '@troupe/protocol';
 import { expect, it } from 'vitest';
-import { MESSAGE_VERSION } from '../../core/messages.ts';
+import { MESSAGE_VERSION } from '../../core/messages/messages.ts';
 import {
   createRing,
   type Dht,

@@ -4,13 +4,13 @@
  */
 import { hashKey } from '@troupe/hash-ring';
 import type { NodeId } from '@troupe/protocol';
-import type { DhtClient } from '../../core/client.ts';
-import { checkOperation, isStrongKey, type Operation, type Result } from '../../core/operations.ts';
-import { placementOf, rangeOf } from '../../core/placement.ts';
-import { isQuorum, type QuorumContext, type QuorumSettings, quorumOf } from '../../core/quorum.ts';
-import { hasOptions } from '../../core/routes.ts';
-import { RULES } from '../../core/rules.ts';
-import type { Quorum } from '../../core/state.ts';
+import type { DhtClient } from '../../core/client/client.ts';
+import { hasOptions } from '../../core/client/routes.ts';
+import { checkOperation, isStrongKey, type Operation, type Result } from '../../core/data/operations.ts';
+import { placementOf, rangeOf } from '../../core/ring/placement.ts';
+import { isQuorum, type QuorumContext, type QuorumSettings, quorumOf } from '../../core/state/quorum.ts';
+import { RULES } from '../../core/state/rules.ts';
+import type { Quorum } from '../../core/state/state.ts';
 import type { ReadTable, TableRecord } from './read-table.ts';
 
 export interface MemberTable {

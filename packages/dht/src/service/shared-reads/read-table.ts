@@ -6,8 +6,8 @@
  * generation is odd meanwhile, and a reader discards its result if the generation has changed. Readers never wait.
  */
 import { Buffer } from 'node:buffer';
-import { expiryOf, type Register } from '../../core/entry.ts';
-import type { Value } from '../../core/operations.ts';
+import { expiryOf, type Register } from '../../core/data/entry.ts';
+import type { Value } from '../../core/data/operations.ts';
 
 /** A replica's version of a key. */
 export interface TableRecord {

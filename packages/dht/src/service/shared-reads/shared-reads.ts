@@ -2,7 +2,7 @@
 import { memberName, System } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { NodeId } from '@troupe/protocol';
-import type { Operation, Result } from '../../core/operations.ts';
+import type { Operation, Result } from '../../core/data/operations.ts';
 import type { Connection } from '../connection.ts';
 import { type MemberTable, QuorumReader } from './quorum-reader.ts';
 import { ReadBudget } from './read-budget.ts';
