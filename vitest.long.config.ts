@@ -30,9 +30,9 @@ const SEED_RUNS = [
 const STRESS = [
   'benchmarks/harness/bench.long.test.ts',
   'examples/*/main.long.test.ts',
-  'packages/codec/src/decoder.long.test.ts',
+  'packages/codec/src/decode/decoder.long.test.ts',
   'packages/sim/src/actors/guarantees/**',
-  'packages/threads/src/hostile-bounds.long.test.ts',
+  'packages/threads/src/transport/hostile-bounds.long.test.ts',
   'test/actors/simulated.long.test.ts',
   'test/actors/cores/{backpressure,snapshots}.long.test.ts',
   'test/raft/{groups,restored}.long.test.ts',

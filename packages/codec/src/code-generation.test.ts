@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { keepTextOutOfCode } from './code-generation.ts';
-import { Copier } from './copier.ts';
-import { Decoder } from './decoder.ts';
-import { Encoder } from './encoder.ts';
+import { Copier } from './copy/copier.ts';
+import { Decoder } from './decode/decoder.ts';
+import { Encoder } from './encode/encoder.ts';
+import { WALKS_BEFORE_CODE } from './encode/tree-code.ts';
 import { difference } from './testing/difference.fixture.ts';
 import { nodeInspector } from './testing/node-inspector.fixture.ts';
-import { WALKS_BEFORE_CODE } from './tree-code.ts';
 
 const sources: string[] = [];
 beforeAll(() => {

@@ -1,1 +1,1 @@
-export { endOfPlainValue } from './plain-message-pack.ts';
+export { endOfPlainValue } from './bytes/plain-message-pack.ts';

@@ -2,6 +2,6 @@
 
 import * as util from 'node:util';
 import { setFlagsFromString } from 'node:v8';
-import { type ValueInspector, valueInspector } from '../inspector.ts';
+import { type ValueInspector, valueInspector } from '../values/inspector.ts';
 
 export const nodeInspector: ValueInspector = valueInspector(util, setFlagsFromString);

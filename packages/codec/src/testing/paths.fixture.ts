@@ -1,6 +1,6 @@
-import { Copier } from '../copier.ts';
-import { Decoder } from '../decoder.ts';
-import { Encoder } from '../encoder.ts';
+import { Copier } from '../copy/copier.ts';
+import { Decoder } from '../decode/decoder.ts';
+import { Encoder } from '../encode/encoder.ts';
 import { nodeInspector as inspector } from './node-inspector.fixture.ts';
 
 type Send = <T>(value: T) => T;

@@ -3,7 +3,7 @@
  * fields are passed straight to the sink, and stored only if the frame is left or rejected. A normal in-ring frame
  * therefore allocates nothing but its payload.
  */
-import { countReceived } from '../buffer-collector.ts';
+import { countReceived } from '../runtime/buffer-collector.ts';
 import * as frames from './frame.ts';
 import type { FrameView } from './frame-view.ts';
 import { freeDecoded, movedBytes, type OutOfBandReceiver } from './out-of-band.ts';

@@ -3,7 +3,7 @@ import * as util from 'node:util';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { Decoder, Encoder, valueInspector } from '@troupe/codec';
 import { afterEach, expect, it } from 'vitest';
-import { keepGenericWrappers } from '../generic-wrappers.ts';
+import { keepGenericWrappers } from '../runtime/generic-wrappers.ts';
 import { createDoorbellMemory, Doorbell } from './doorbell.ts';
 import { FlushQueue } from './flush-queue.ts';
 import { type FrameSink, SENT, TAKEN } from './frame.ts';

@@ -3,7 +3,7 @@
 import { Decoder, Encoder } from '@troupe/codec';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { nodeInspector } from '../node-inspector.ts';
+import { nodeInspector } from '../runtime/node-inspector.ts';
 import { LEAVE, SENT, TAKEN } from './frame.ts';
 import { createRingMemory, TAIL } from './memory.ts';
 import { RingReader } from './reader.ts';

@@ -1,0 +1,212 @@
+/** Encodes everything other than plain objects and dense arrays, as MessagePack extensions. */
+
+import { Ext } from '../bytes/wire.ts';
+import { takeErrorApart } from '../values/error-parts.ts';
+import { takeInstanceApart } from '../values/instances.ts';
+import { isSharedMemory, Kind } from '../values/kinds.ts';
+import type { Moved, Shared } from '../values/marks.ts';
+import { checkSize, elementsOf, rejectLateMove } from '../values/rules.ts';
+import { ENCODED, EntryStep } from '../values/value-path.ts';
+import type { Encoder } from './encoder.ts';
+
+export function encodeRare(encoder: Encoder, kind: Kind, value: object, at: number): number {
+  if (kind === Kind.Reference) return encodeReference(encoder, value, at);
+  if (kind === Kind.Shared) return encoder.write((value as Shared<unknown>).value, at);
+  if (kind === Kind.Moved) return encodeMoved(encoder, value as Moved, at);
+  // A sparse array was already numbered before it was found to be sparse.
+  if (kind === Kind.Array) return encodeSparse(encoder, value as unknown[], at);
+  if (kind === Kind.Instance) encoder.rules.instances.check(value);
+  const pointed = encoder.meet(value, at);
+  if (pointed !== -1) return pointed;
+  switch (kind) {
+    case Kind.Instance:
+      return encodeInstance(encoder, value, at);
+    case Kind.NullPrototype:
+      return encodeNullPrototype(encoder, value, at);
+    case Kind.Map:
+      return encodeMap(encoder, value as Map<unknown, unknown>, at);
+    case Kind.Set:
+      return encodeSet(encoder, value as Set<unknown>, at);
+    case Kind.Date:
+      return encodeDate(encoder, value as Date, at);
+    case Kind.RegExp:
+      return encodeRegExp(encoder, value as RegExp, at);
+    case Kind.ArrayBuffer:
+      return encodeBuffer(encoder, value as ArrayBuffer, at);
+    case Kind.SharedMemory:
+      encoder.rules.arrayBuffer(value as SharedArrayBuffer);
+      return encoder.out.numberExt(Ext.Moved, encoder.transfer(value as SharedArrayBuffer), at);
+    case Kind.View:
+      return encodeView(encoder, value as ArrayBufferView, at);
+    case Kind.NodeBuffer:
+      return encodeNodeBuffer(encoder, value as Uint8Array, at);
+    default:
+      return encodeError(encoder, value as Error, at);
+  }
+}
+
+function encodeReference(encoder: Encoder, value: object, at: number): number {
+  const data = encoder.rules.references?.encode(value);
+  if (typeof data === 'number') return encoder.out.numberExt(Ext.Reference, data, at);
+  const start = encoder.out.openExt(Ext.Reference, at);
+  return encoder.out.closeExt(start, encoder.writeReferred(data, start));
+}
+
+/** The underlying ArrayBuffer gets the number, so that views of it in the same value still refer to it. */
+function encodeMoved(encoder: Encoder, { buffer }: Moved, at: number): number {
+  encoder.rules.movable(buffer);
+  const pointed = encoder.meet(buffer, at);
+  if (pointed !== -1) return encoder.transfers.includes(buffer) ? pointed : rejectLateMove();
+  encoder.memory.note(buffer, 0, buffer.byteLength);
+  const start = encoder.out.openExt(Ext.Moved, at);
+  return encoder.out.closeExt(start, encoder.out.number(encoder.transfer(buffer), start));
+}
+
+function encodeSparse(encoder: Encoder, value: readonly unknown[], at: number): number {
+  const { out, steps } = encoder;
+  const start = out.openExt(Ext.SparseArray, at);
+  const keys = elementsOf(value);
+  let end = out.number(value.length, start);
+  end = out.number(keys.length, end);
+  const level = encoder.enter();
+  for (const key of keys) {
+    const index = Number(key);
+    steps[level] = index;
+    end = encoder.write(value[index], out.number(index, end));
+  }
+  encoder.depth = level;
+  return out.closeExt(start, end);
+}
+
+function encodeInstance(encoder: Encoder, value: object, at: number): number {
+  const { out } = encoder;
+  const { name, data } = takeInstanceApart(value);
+  const start = out.openExt(Ext.Instance, at);
+  const level = encoder.enter();
+  encoder.steps[level] = ENCODED;
+  const end = encoder.rules.instances.within(value, () => encoder.write(data, out.string(name, start)));
+  encoder.depth = level;
+  return out.closeExt(start, end);
+}
+
+function encodeNullPrototype(encoder: Encoder, value: object, at: number): number {
+  const start = encoder.out.openExt(Ext.NullPrototype, at);
+  return encoder.out.closeExt(start, encoder.writePlain(value, start));
+}
+
+function encodeMap(encoder: Encoder, value: ReadonlyMap<unknown, unknown>, at: number): number {
+  const { out, steps } = encoder;
+  encoder.rules.bare(value, 'a Map');
+  const start = out.openExt(Ext.Map, at);
+  const level = encoder.enter();
+  const { size } = value;
+  let end = out.number(size, start);
+  const step = (steps[level] = new EntryStep());
+  for (const [key, member] of value) {
+    step.atKey(key);
+    end = encoder.write(key, end);
+    step.atValue();
+    end = encoder.write(member, end);
+    step.next();
+  }
+  encoder.depth = level;
+  checkSize(step.index, size);
+  return out.closeExt(start, end);
+}
+
+function encodeSet(encoder: Encoder, value: ReadonlySet<unknown>, at: number): number {
+  const { out, steps } = encoder;
+  encoder.rules.bare(value, 'a Set');
+  const start = out.openExt(Ext.Set, at);
+  const level = encoder.enter();
+  const { size } = value;
+  let end = out.number(size, start);
+  const step = (steps[level] = new EntryStep());
+  for (const member of value) {
+    end = encoder.write(member, end);
+    step.next();
+  }
+  encoder.depth = level;
+  checkSize(step.index, size);
+  return out.closeExt(start, end);
+}
+
+function encodeDate(encoder: Encoder, value: Date, at: number): number {
+  encoder.rules.bare(value, 'a Date');
+  const start = encoder.out.openExt(Ext.Date, at);
+  return encoder.out.closeExt(start, encoder.out.float(value.getTime(), start));
+}
+
+function encodeRegExp(encoder: Encoder, value: RegExp, at: number): number {
+  const { out } = encoder;
+  encoder.rules.bare(value, 'a RegExp', 1);
+  const start = out.openExt(Ext.RegExp, at);
+  let end = out.string(value.source, start);
+  end = out.string(value.flags, end);
+  const level = encoder.enter();
+  encoder.steps[level] = 'lastIndex';
+  end = encoder.write(value.lastIndex, end);
+  encoder.depth = level;
+  return out.closeExt(start, end);
+}
+
+function encodeBuffer(encoder: Encoder, value: ArrayBuffer, at: number): number {
+  encoder.rules.arrayBuffer(value);
+  encoder.memory.note(value, 0, value.byteLength);
+  const bytes = new Uint8Array(value);
+  const attached = encoder.attach(bytes);
+  return attached === -1 ? encoder.out.binary(bytes, at) : encoder.out.numberExt(Ext.Moved, attached, at);
+}
+
+function encodeView(encoder: Encoder, value: ArrayBufferView, at: number): number {
+  const { out, rules } = encoder;
+  const { number, length } = rules.viewParts(value);
+  const start = out.openExt(Ext.View, at);
+  let end = out.number(number, start);
+  end = out.number(value.byteOffset, end);
+  end = out.number(length, end);
+  const level = encoder.enter();
+  encoder.steps[level] = 'buffer';
+  end = encoder.write(value.buffer, end);
+  encoder.depth = level;
+  return out.closeExt(start, end);
+}
+
+function encodeNodeBuffer(encoder: Encoder, value: Uint8Array, at: number): number {
+  const { out, rules } = encoder;
+  rules.nodeBuffer(value);
+  const { buffer, byteOffset, length } = value;
+  if (isSharedMemory(buffer)) return encodeAttached(encoder, encoder.transfer(buffer), byteOffset, length, at);
+  encoder.memory.note(buffer, byteOffset, byteOffset + length);
+  const attached = encoder.attach(value);
+  if (attached !== -1) return encodeAttached(encoder, attached, 0, length, at);
+  const start = out.openExt(Ext.NodeBuffer, at);
+  return out.closeExt(start, out.binary(value, start));
+}
+
+function encodeAttached({ out }: Encoder, transfer: number, byteOffset: number, length: number, at: number): number {
+  const start = out.openExt(Ext.AttachedBuffer, at);
+  return out.closeExt(start, out.number(length, out.number(byteOffset, out.number(transfer, start))));
+}
+
+function encodeError(encoder: Encoder, value: Error, at: number): number {
+  const { out, steps } = encoder;
+  const parts = takeErrorApart(value, encoder.rules);
+  const { registered } = parts;
+  const start = out.openExt(registered === undefined ? Ext.Error : Ext.RegisteredError, at);
+  let end = registered === undefined ? start : encoder.write(registered.isExact, out.string(registered.name, start));
+  end = out.string(parts.className, end);
+  end = out.string(parts.base, end);
+  end = encoder.write(parts.name, end);
+  end = encoder.write(parts.message, end);
+  end = out.number(parts.properties.length, end);
+  const level = encoder.enter();
+  for (const { key, enumerable, value: member } of parts.properties) {
+    end = out.string(key, end);
+    end = encoder.write(enumerable, end);
+    steps[level] = key;
+    end = encoder.write(member, end);
+  }
+  encoder.depth = level;
+  return out.closeExt(start, end);
+}

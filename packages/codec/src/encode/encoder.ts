@@ -1,0 +1,609 @@
+/** Validation and encoding of messages that cross threads. */
+
+import { TroupeError } from '@troupe/protocol';
+import { ByteWriter, OVERFLOW } from '../bytes/byte-writer.ts';
+import { FrameBuffers } from '../bytes/frame-buffers.ts';
+import { hasBuffer } from '../bytes/host-bytes.ts';
+import { Ext, ONE_BYTE_SHAPES, SHAPE_KEYS_MAX, Token } from '../bytes/wire.ts';
+import type { ReferenceHook, ValueInspector } from '../values/inspector.ts';
+import { Kind } from '../values/kinds.ts';
+import { MemoryRanges } from '../values/memory-ranges.ts';
+import { brokenGetter, failedWalk, Refusal, validationError } from '../values/refusal.ts';
+import {
+  checkSize,
+  DEPTH_MAX,
+  REFERENCE_DEPTH_MAX,
+  rejectDepth,
+  rejectPrimitive,
+  ValueRules,
+} from '../values/rules.ts';
+import { SeenObjects } from '../values/seen-objects.ts';
+import { type Shape, ShapeSite } from '../values/shape-trie.ts';
+import { takeAll } from '../values/take-all.ts';
+import type { PathStep } from '../values/value-path.ts';
+import { Attachments } from './attachments.ts';
+import { type Parts, PartWriter } from './encode-in-parts.ts';
+import { encodeRare } from './encode-rare.ts';
+import { type AnnouncementLog, EncoderShapes } from './encoder-shapes.ts';
+import { generateWriter, type ShapeWriter, USES_BEFORE_CODE } from './shape-code.ts';
+import { encodeStrings, STRINGS_MIN } from './string-lists.ts';
+import { MISS, Trees } from './tree-code.ts';
+
+/** Options for `Encoder`. */
+export interface EncoderOptions {
+  /** The host's type checks. See `valueInspector`. */
+  readonly inspector: ValueInspector;
+  /** Identifies and encodes references, such as actor refs. */
+  readonly references?: ReferenceHook;
+  /**
+   * The maximum size in bytes of a frame from `encode`. A larger value is rejected.
+   *
+   * @default 256 MiB
+   */
+  readonly maxBytes?: number;
+  /**
+   * The name of the value in error paths.
+   *
+   * @default 'value'
+   */
+  readonly root?: string;
+}
+
+/** The default values of `EncoderOptions`. */
+export const ENCODER_DEFAULTS = { maxBytes: 256 * 1024 * 1024, root: 'value' } as const;
+
+const NUMBER_BYTES_MAX = 9;
+const NOTHING = new Uint8Array(0);
+
+/** Thrown at the first repeated object in a value. The encoder then restarts the frame with numbered containers. */
+const OCCURS_TWICE: unique symbol = Symbol('occurs twice');
+
+type Site = ShapeSite<ShapeWriter>;
+
+/**
+ * Validates and encodes values as MessagePack in a single traversal.
+ *
+ * An encoder and a `Decoder` form a stream. An object's shape (its ordered list of keys) is announced once and then
+ * referred to by id, so frames must be decoded in the order in which they were encoded. A value that is rejected or
+ * does not fit leaves the stream unchanged.
+ *
+ * @example
+ * import util from 'node:util';
+ *
+ * const encoder = new Encoder({ inspector: valueInspector(util) });
+ * const frame = encoder.encode({ type: 'add', amount: 2 });
+ * const value = new Decoder().decode(frame, 0, frame.length);
+ */
+export class Encoder {
+  declare readonly rules: ValueRules;
+  readonly out: ByteWriter = new ByteWriter();
+  /** The path to the current part of the value, for error messages. Only the first `depth` entries are valid. */
+  readonly steps: PathStep[] = [];
+  depth = 0;
+  private depthMax: number = DEPTH_MAX;
+  readonly memory: MemoryRanges = new MemoryRanges();
+  declare readonly maxBytes: number;
+  declare private readonly root: string;
+  private readonly shapes = new EncoderShapes();
+  private readonly seen = new SeenObjects();
+  private readonly site = new ShapeSite<ShapeWriter>();
+  declare private readonly trees: Trees;
+  /** Set when `encodeUsual` missed. The next call is probably for the same value, so it skips the fast path. */
+  private hasMissed = false;
+  private moved: ArrayBuffer[] = [];
+  declare private readonly buffers: FrameBuffers;
+  /** Set during `encodeToPost`. */
+  private attachments: Attachments | undefined = undefined;
+  private busy = false;
+  private graph = false;
+  private resetDue = false;
+
+  constructor(options: EncoderOptions) {
+    this.rules = new ValueRules(options.inspector, options.references);
+    this.trees = new Trees(this.rules);
+    this.maxBytes = options.maxBytes ?? ENCODER_DEFAULTS.maxBytes;
+    this.buffers = new FrameBuffers(this.maxBytes);
+    this.root = options.root ?? ENCODER_DEFAULTS.root;
+  }
+
+  /**
+   * The buffers that the last frame moves, in order. Transfer them to the receiving thread and pass them to `decode`
+   * with the frame. They are not detached until you transfer them.
+   */
+  get transfers(): readonly ArrayBuffer[] {
+    return this.moved;
+  }
+
+  /**
+   * Detaches the buffers in `transfers` now and returns their replacements. Use it if they cannot be sent yet.
+   *
+   * @throws TROUPE_VALUE_REFUSED if a buffer cannot be detached. In that case, none is detached.
+   */
+  takeTransfers(): readonly ArrayBuffer[] {
+    try {
+      return this.moved.length === 0 ? this.moved : takeAll(this.moved);
+    } catch (thrown) {
+      throw this.failure(thrown);
+    }
+  }
+
+  /** The number of shapes announced so far. Pass it to `rewind` to return to this point. */
+  get mark(): number {
+    return this.shapes.size;
+  }
+
+  /** Undoes the announcements made since `mark`. The frames encoded since then must not be sent. */
+  rewind(mark: number): void {
+    this.shapes.rollback(mark);
+  }
+
+  /**
+   * Announces all shapes again under new ids. Use it after the decoder has rejected frames while others are still in
+   * flight.
+   *
+   * Ids are not reused, so a frame whose announcement was missed is rejected rather than misread. When the ids run out,
+   * objects are written with their keys.
+   */
+  announceAnew(): void {
+    this.shapes.forget();
+  }
+
+  /**
+   * Records announcements in `log`. Call it before the first frame. Once the log is full, no more shapes are announced.
+   */
+  logTo(log: AnnouncementLog): void {
+    this.shapes.log = log;
+  }
+
+  /**
+   * @internal Declares that the frames are decoded in this process and never stored. Text then takes faster forms, and
+   * shared memory is accepted. It is listed in `transfers`: post it with the frame, but not in the transfer list.
+   */
+  stayInProcess(): void {
+    this.rules.sharesMemory = true;
+    this.out.writesRawText = hasBuffer;
+  }
+
+  /**
+   * Checks that no value is being encoded. Call it before writing anything else to this encoder's target buffer.
+   *
+   * @throws TROUPE_CODEC_REENTERED if called from a getter or a reference hook during encoding.
+   */
+  assertIdle(): void {
+    if (this.busy) throw reentered();
+  }
+
+  /** Restarts the stream after frames were lost. The next frame makes the decoder forget all announced shapes. */
+  reset(): void {
+    this.shapes.rollback(0);
+    this.resetDue = true;
+  }
+
+  /**
+   * Encodes `value` into `target`, starting at `position`. The bytes between the frame's end and `limit` may be
+   * overwritten.
+   *
+   * @returns The end offset, or -1 if the frame does not fit below `limit`. In that case, the stream is unchanged.
+   * @throws TROUPE_VALUE_REFUSED if part of the value cannot be sent.
+   */
+  encodeInto(value: unknown, target: Uint8Array, position: number, limit: number): number {
+    this.assertIdle();
+    if (this.moved.length !== 0) this.moved = [];
+    const end = this.hasMissed ? MISS : this.encodeUsual(value, target, position, limit);
+    if (end !== MISS) return end;
+    this.hasMissed = false;
+    this.out.bind(target, limit);
+    return this.encodeAny(value, position);
+  }
+
+  /**
+   * Tries only the fast path of `encodeInto`, which handles numbers and objects with the same structure as recent ones.
+   * It never throws, announces no shapes and does not update `transfers`.
+   *
+   * @returns The end offset, or -1 if the value needs the general path or does not fit.
+   */
+  encodeUsual(value: unknown, target: Uint8Array, position: number, limit: number): number {
+    if (this.busy || this.resetDue) return MISS;
+    const { out } = this;
+    out.bind(target, limit);
+    if (typeof value === 'number') return position + NUMBER_BYTES_MAX > out.limit ? MISS : out.number(value, position);
+    if (typeof value !== 'object' || value === null) return MISS;
+    let end = MISS;
+    this.busy = true;
+    try {
+      end = this.trees.write(out, value, position);
+    } catch {
+      // The general path will hit the same problem and report it properly.
+    }
+    this.busy = false;
+    if (end === MISS) this.hasMissed = true;
+    return end;
+  }
+
+  private encodeAny(value: unknown, position: number): number {
+    this.busy = true;
+    const announced = this.shapes.size;
+    this.graph = false;
+    this.seen.needsNumbers = false;
+    try {
+      const end = this.write(value, this.resetDue ? this.out.shortExt(Ext.Reset, 0, undefined, position) : position);
+      this.resetDue = false;
+      if (typeof value === 'object') this.trees.walked(this.site.last);
+      return end;
+    } catch (thrown) {
+      this.shapes.rollback(announced);
+      if (thrown === OVERFLOW) return -1;
+      if (thrown === OCCURS_TWICE) return this.encodeGraph(value, position, announced);
+      throw this.failure(thrown);
+    } finally {
+      this.endFrame();
+    }
+  }
+
+  /**
+   * Like `encodeInto`, but for a dense array of numbers that the caller built itself and that needs no validation.
+   *
+   * @returns The end offset, -1 if the array does not fit, or `undefined` if an element is not a number.
+   */
+  encodeNumbers(numbers: readonly unknown[], target: Uint8Array, position: number, limit: number): number | undefined {
+    const { out } = this;
+    out.bind(target, limit);
+    try {
+      let at = out.lengthHeader(0x90, Token.Array16, numbers.length, position);
+      for (let index = 0; index < numbers.length; index++) {
+        const number = numbers[index];
+        if (typeof number !== 'number') return undefined;
+        at = out.number(number, at);
+      }
+      return at;
+    } catch (thrown) {
+      if (thrown === OVERFLOW) return -1;
+      throw thrown;
+    }
+  }
+
+  private encodeGraph(value: unknown, position: number, announced: number): number {
+    this.seen.clear();
+    this.memory.clear();
+    this.moved = [];
+    this.attachments?.clear();
+    this.depth = 0;
+    this.graph = true;
+    this.seen.needsNumbers = true;
+    const { out } = this;
+    try {
+      let at = this.resetDue ? out.shortExt(Ext.Reset, 0, undefined, position) : position;
+      at = out.shortExt(Ext.Graph, 0, undefined, at);
+      const end = this.write(value, at);
+      this.resetDue = false;
+      return end;
+    } catch (thrown) {
+      this.shapes.rollback(announced);
+      if (thrown === OVERFLOW) return -1;
+      throw this.failure(thrown);
+    }
+  }
+
+  /**
+   * Encodes `value` as the next frame of the stream, and returns it in a new buffer.
+   *
+   * @throws TROUPE_VALUE_REFUSED if part of the value cannot be sent, or if the frame would exceed `maxBytes`.
+   */
+  encode(value: unknown): Uint8Array {
+    const { buffers, out, attachments } = this;
+    for (let buffer = buffers.first(); ; buffer = buffers.after(buffer, out.needed)) {
+      this.assertIdle();
+      attachments?.clear();
+      out.needed = 0;
+      try {
+        const end = this.encodeInto(value, buffer, 0, buffer.length);
+        if (end !== -1) return buffers.finish(buffer, end, attachments !== undefined);
+      } finally {
+        // Otherwise the writer would keep the buffer alive until the next frame.
+        if (!buffers.isReused(buffer)) out.bind(NOTHING, 0);
+      }
+      if (buffer.length >= this.maxBytes || out.needed > this.maxBytes) throw this.tooLarge();
+    }
+  }
+
+  /**
+   * @internal Like `encode`, for a frame that is posted once to another thread. Each large binary is copied into a buffer
+   * of its own and added to `transfers`, and the receiver uses that copy. The frame may be a view of a larger buffer.
+   */
+  encodeToPost(value: unknown): Uint8Array {
+    this.assertIdle();
+    const { mark, resetDue } = this;
+    const attachments = (this.attachments = new Attachments());
+    try {
+      const frame = this.encode(value);
+      if (frame.length + attachments.byteLength > this.maxBytes) throw this.tooLarge();
+      attachments.copyInto(this.moved);
+      return frame;
+    } catch (thrown) {
+      this.rewind(mark);
+      this.resetDue = resetDue;
+      throw this.failure(thrown);
+    } finally {
+      this.attachments = undefined;
+    }
+  }
+
+  /** @internal Returns the index in `transfers` of a copy of `bytes`, or -1 if they belong in the frame. */
+  attach(bytes: Uint8Array): number {
+    return this.attachments?.add(bytes, this.moved) ?? -1;
+  }
+
+  /**
+   * Encodes one frame incrementally, yielding about `partBytes` bytes at a time. Concatenate the parts to decode them.
+   * A part is larger if it holds a long string or ArrayBuffer.
+   *
+   * Until the generator finishes or its `return` is called, do not change the value or encode anything else with this
+   * encoder.
+   *
+   * @throws TROUPE_VALUE_REFUSED from the step that reaches a part that cannot be sent.
+   */
+  *encodeInParts(value: unknown, partBytes: number): Parts {
+    this.assertIdle();
+    const announced = this.shapes.size;
+    let isWhole = false;
+    this.busy = true;
+    this.graph = true;
+    this.seen.needsNumbers = true;
+    this.moved = [];
+    this.seen.mark();
+    try {
+      const start = (at: number): number =>
+        this.out.shortExt(Ext.Graph, 0, undefined, this.resetDue ? this.out.shortExt(Ext.Reset, 0, undefined, at) : at);
+      yield* new PartWriter(this, partBytes).frame(start, value);
+      isWhole = true;
+      this.resetDue = false;
+    } catch (thrown) {
+      throw this.failure(thrown);
+    } finally {
+      if (!isWhole) this.shapes.rollback(announced);
+      this.endFrame();
+    }
+  }
+
+  /** Like `write`, but returns -1 and undoes its bookkeeping if the value does not fit. Used by `encodeInParts`. */
+  writeWhole(value: unknown, at: number): number {
+    const { depth, shapes, seen, memory, moved } = this;
+    const announced = shapes.size;
+    const met = seen.mark();
+    const noted = memory.count;
+    const transfers = moved.length;
+    try {
+      return this.write(value, at);
+    } catch (thrown) {
+      if (thrown !== OVERFLOW) throw thrown;
+      this.depth = depth;
+      shapes.rollback(announced);
+      seen.forget(met);
+      memory.forget(noted);
+      moved.length = transfers;
+      return -1;
+    }
+  }
+
+  private endFrame(): void {
+    this.depth = 0;
+    this.seen.clear();
+    this.memory.clear();
+    this.busy = false;
+  }
+
+  tooLarge(): TroupeError {
+    this.out.bind(NOTHING, 0);
+    const got = `more than ${this.maxBytes} bytes`;
+    return validationError(new Refusal(got, 'Send it in parts.'), this.root, []);
+  }
+
+  private failure(thrown: unknown): TroupeError {
+    this.moved = [];
+    return failedWalk(thrown, this.root, this.steps.slice(0, this.depth));
+  }
+
+  /** Writes one value of any type. */
+  write(value: unknown, at: number, site: Site = this.site): number {
+    const { out } = this;
+    // A `switch` on `typeof` would make V8 compute the type's name as a string.
+    if (typeof value === 'object') return value === null ? out.byte(Token.Nil, at) : this.writeObject(value, at, site);
+    if (typeof value === 'number') return out.number(value, at);
+    if (typeof value === 'string') return out.string(value, at);
+    if (typeof value === 'boolean') return out.byte(value ? Token.True : Token.False, at);
+    if (value === undefined) return out.undefined(at);
+    return typeof value === 'bigint' ? out.bigint(value, at) : rejectPrimitive(value);
+  }
+
+  /** Has fast paths for arrays, and for objects with the same shape as the last one at this site. */
+  private writeObject(value: object, at: number, site: Site): number {
+    const { rules } = this;
+    if (rules.inspector.isProxy(value)) return this.writeByKind(value, at, site);
+    if (rules.isPlainArray(value)) {
+      const before = this.seen.meet(value);
+      return before === -1 ? this.writeArray(value, at, site) : this.pointer(before, at);
+    }
+    const { last } = site;
+    if (last?.code === undefined || last.id < 0 || !last.code.matches(value)) return this.writeByKind(value, at, site);
+    const before = this.seen.meetUnheld(value);
+    return before === -1 ? this.writeRecord(value, last, this.out.recordHeader(last.id, at)) : this.pointer(before, at);
+  }
+
+  private writeByKind(value: object, at: number, site: Site): number {
+    const kind = this.rules.kindOf(value);
+    if (kind !== Kind.Plain) return encodeRare(this, kind, value, at);
+    const before = this.seen.meet(value);
+    return before === -1 ? this.writePlain(value, at, site) : this.pointer(before, at);
+  }
+
+  /** Adds `buffer` to this frame's transfers and returns its index. */
+  transfer(buffer: ArrayBufferLike): number {
+    return this.moved.push(buffer as ArrayBuffer) - 1;
+  }
+
+  /** Registers the root object for cycle detection. Generated code calls it before descending into a nested object. */
+  hold(outermost: object): void {
+    this.seen.hold(outermost);
+  }
+
+  /**
+   * Numbers an object and returns -1 on its first occurrence. On a repeat, writes a pointer and returns the end offset.
+   */
+  meet(value: object, at: number): number {
+    const before = this.seen.meet(value);
+    return before === -1 ? -1 : this.pointer(before, at);
+  }
+
+  private pointer(index: number, at: number): number {
+    if (!this.graph) throw OCCURS_TWICE;
+    return this.out.pointer(index, at);
+  }
+
+  /** Enters a container. The caller must restore `depth` afterwards, unless it throws. */
+  enter(): number {
+    if (this.depth >= this.depthMax) rejectDepth();
+    return this.depth++;
+  }
+
+  /** Writes the data that identifies a reference. */
+  writeReferred(data: unknown, at: number): number {
+    this.depthMax = REFERENCE_DEPTH_MAX;
+    try {
+      return this.write(data, at);
+    } finally {
+      this.depthMax = DEPTH_MAX;
+    }
+  }
+
+  writePlain(value: object, at: number, site: Site = this.site): number {
+    const keys = this.rules.plainKeys(value);
+    if (keys.length > SHAPE_KEYS_MAX) return this.writeDictionary(value, keys, at);
+    const shape = this.shapes.find(site, keys);
+    if (shape.id >= 0) {
+      shape.code?.model.listed(value);
+      return this.writeRecord(value, shape, this.out.recordHeader(shape.id, at));
+    }
+    if (this.shapes.announce(shape)) {
+      const first = this.announcement(shape, at);
+      if (this.shapes.keep(this.out.bytes.subarray(at, first))) return this.writeFields(value, keys, false, first);
+    }
+    return this.writeFields(value, keys, true, this.out.lengthHeader(0x80, Token.Map16, keys.length, at));
+  }
+
+  private writeRecord(value: object, shape: Shape<ShapeWriter>, at: number): number {
+    const { code, keys } = shape;
+    if (code === undefined) {
+      if (shape.uses++ === USES_BEFORE_CODE) shape.code = generateWriter(keys, this.rules.inspector);
+      return this.writeFields(value, keys, false, at);
+    }
+    const level = this.enter();
+    try {
+      const end = code.write(this, this.out, value, at, level);
+      this.depth = level;
+      return end;
+    } catch (thrown) {
+      throw this.located(thrown, value, level);
+    }
+  }
+
+  /** Identifies the getter that threw while the fields of `value` were written. Returns any other error unchanged. */
+  private located(thrown: unknown, value: object, level: number): unknown {
+    const refusal = brokenGetter(thrown, value);
+    if (refusal !== undefined) this.depth = level;
+    return refusal ?? thrown;
+  }
+
+  private writeFields(value: object, keys: readonly string[], named: boolean, start: number): number {
+    const { out, steps } = this;
+    const { length } = keys;
+    const level = this.enter();
+    let at = start;
+    let index = 0;
+    // `for...in` lists own keys before inherited ones. It skips a key that a getter has deleted.
+    try {
+      for (const key in value) {
+        if (index === length || key !== keys[index]) break;
+        index++;
+        if (named) at = out.string(key, at);
+        const field = (value as Record<string, unknown>)[key];
+        if (typeof field === 'number') at = out.number(field, at);
+        else if (typeof field === 'string') at = out.string(field, at);
+        else {
+          steps[level] = key;
+          at = this.write(field, at);
+        }
+      }
+    } catch (thrown) {
+      throw this.located(thrown, value, level);
+    }
+    this.depth = level;
+    checkSize(index, length);
+    return at;
+  }
+
+  /** Avoids the `for...in` of `writeFields`, which would collect and sort the keys of a hash table again. */
+  private writeDictionary(value: object, keys: readonly string[], start: number): number {
+    const { out, steps } = this;
+    let at = out.lengthHeader(0x80, Token.Map16, keys.length, start);
+    const level = this.enter();
+    try {
+      for (const key of keys) {
+        steps[level] = key;
+        at = this.write((value as Record<string, unknown>)[key], out.string(key, at));
+      }
+    } catch (thrown) {
+      throw this.located(thrown, value, level);
+    }
+    this.depth = level;
+    return at;
+  }
+
+  private writeArray(value: readonly unknown[], at: number, site: Site): number {
+    if (!this.rules.isDense(value)) return encodeRare(this, Kind.Array, value, at);
+    const { out, steps } = this;
+    const { length } = value;
+    if (length >= STRINGS_MIN) {
+      // Each element takes at least a byte.
+      out.require(at + length);
+      const end = encodeStrings(this, value, at);
+      if (end !== -1) return end;
+    }
+    site.hasList = true;
+    let end = out.lengthHeader(0x90, Token.Array16, length, at);
+    const level = this.enter();
+    for (let index = 0; index < length; index++) {
+      const element = value[index];
+      if (typeof element === 'number') end = out.number(element, end);
+      else if (typeof element === 'string') end = out.string(element, end);
+      else {
+        steps[level] = index;
+        end = this.write(element, end, site);
+      }
+    }
+    this.depth = level;
+    checkSize(value.length, length);
+    return end;
+  }
+
+  /**
+   * Announces a shape in msgpackr's format: the record extension with the id, then the keys. The first object follows.
+   */
+  private announcement(shape: Shape<ShapeWriter>, start: number): number {
+    const { out } = this;
+    const rest = shape.id - ONE_BYTE_SHAPES;
+    let at =
+      rest < 0
+        ? out.shortExt(Ext.Record, 0x40 | shape.id, undefined, start)
+        : out.shortExt(Ext.Record, 0x60 | (rest & 31), rest >> 5, start);
+    at = out.lengthHeader(0x90, Token.Array16, shape.keys.length, at);
+    for (const key of shape.keys) at = out.string(key, at);
+    return at;
+  }
+}
+
+function reentered(): TroupeError {
+  return new TroupeError(
+    'TROUPE_CODEC_REENTERED',
+    'Cannot send a value while another value is being encoded, for example from a getter or a reference hook. Compute such properties before sending.',
+  );
+}

@@ -1,0 +1,81 @@
+/** A system with a single node, which runs on the calling thread. */
+
+import { availableParallelism } from 'node:os';
+import { performance } from 'node:perf_hooks';
+import { clearInterval, setInterval, setTimeout } from 'node:timers';
+import {
+  type CausalityOptions,
+  Kernel,
+  type KernelOptions,
+  killNone,
+  type Logger,
+  nowhere,
+  System,
+  SystemCausality,
+  type SystemHost,
+  type SystemNetwork,
+  type SystemOptions,
+} from '@troupe/actors';
+import { type ComputePoolOptions, PiscinaPool } from '../compute/compute-pool.ts';
+import { nodeHost } from '../host/node-host.ts';
+import { failWithSystem } from './process-exit.ts';
+
+/** Options for `inlineSystem`. */
+export interface InlineOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
+  /** Options for the compute pool. Tasks run on worker threads even in an inline system. */
+  readonly compute?: ComputePoolOptions;
+  /** Connects the system to other processes. */
+  readonly network?: SystemNetwork | undefined;
+}
+
+/**
+ * Creates an actor system that runs on the calling thread. Most programs call `createSystem` from `troupe` instead.
+ *
+ * @throws TROUPE_OPTION_INVALID if an option is invalid.
+ */
+export function inlineSystem(options: InlineOptions, log: Logger): System {
+  const compute = new PiscinaPool(availableParallelism(), options.compute, log);
+  const host = nodeHost(options.network?.over(nowhere) ?? nowhere, log, compute);
+  const causality = SystemCausality.of(options, ['main'])?.main;
+  const kernel = new Kernel(host, { index: 0, nodes: ['main'], options, causality });
+  options.network?.attach(kernel);
+  const systemHost: SystemHost = {
+    close: async () => {
+      await compute.close();
+      clearInterval(keepAlive);
+    },
+    setRef: (isRef) => {
+      if (isRef) keepAlive.ref();
+      else keepAlive.unref();
+      host.setRef(isRef);
+    },
+    counters: () => new Map(),
+    quiet: (timeout) => quiet(() => kernel.isQuiet, timeout),
+    kill: killNone,
+  };
+  const system = new System(kernel, options.network?.around(systemHost) ?? systemHost, options);
+  // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
+  const keepAlive = setInterval(() => {}, 2 ** 30);
+  failWithSystem(system);
+  return system;
+}
+
+/** The polling interval, in milliseconds. */
+const POLL_MILLISECONDS = 2;
+
+/**
+ * Polls until `isQuiet` is true `times` times in a row, or `timeout` expires. `isQuiet` receives the remaining time.
+ */
+export async function quiet(
+  isQuiet: (left: number) => boolean | Promise<boolean>,
+  timeout: number,
+  times = 2,
+): Promise<boolean> {
+  const until = performance.now() + timeout;
+  for (let held = 0; ; ) {
+    held = (await isQuiet(Math.max(0, until - performance.now()))) ? held + 1 : 0;
+    if (held === times) return true;
+    if (performance.now() >= until) return false;
+    await new Promise((resolve) => setTimeout(resolve, POLL_MILLISECONDS));
+  }
+}
