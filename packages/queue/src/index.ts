@@ -1,6 +1,12 @@
 export type { SqlTransaction } from '@troupe/entity/extension';
 export type { RetryOptions } from '@troupe/service-kit/internal';
-export type { ConsumeOptions, Consumer } from './consumer.ts';
+export type { ConsumeOptions, Consumer } from './client/consumer.ts';
+export type { DeliveredMessage, Message } from './client/delivery.ts';
+export type { Enqueued } from './client/producer.ts';
+export type { DeadLetter, StoredMessage } from './client/stored-message.ts';
+export type { MessageState } from './data/format.ts';
+export type { MessageOptions } from './data/new-message.ts';
+export type { StoredError } from './data/stored-error.ts';
 export {
   type AdmissionOptions,
   type DeliveryOptions,
@@ -12,10 +18,11 @@ export {
   type QueueDefinition,
   type QueueOptions,
   type Subscription,
-} from './definitions.ts';
-export type { DeliveredMessage, Message } from './delivery.ts';
+} from './definition/definitions.ts';
+export { enqueue, publish } from './definition/message.ts';
+export type { QueueStats } from './entity/queue-entity.ts';
+export type { Schedule, ScheduleInfo } from './entity/schedules.ts';
 export { MessageRejection, MessageRetry, type MessageRetryOptions, QUEUE_ERRORS } from './errors.ts';
-export type { MessageState } from './format.ts';
 export type {
   DeadLetterOptions,
   EnqueueOptions,
@@ -24,11 +31,5 @@ export type {
   PurgeOptions,
   Queues,
   TransactionalEnqueueOptions,
-} from './handle.ts';
-export { enqueue, type MessageOptions, publish } from './message.ts';
-export type { Enqueued } from './producer.ts';
-export type { QueueStats } from './queue-entity.ts';
-export type { Schedule, ScheduleInfo } from './schedules.ts';
-export { type AttachOptions, attach, type QueueDefinitions, type StartOptions, start } from './start.ts';
-export type { StoredError } from './stored-error.ts';
-export type { DeadLetter, StoredMessage } from './stored-message.ts';
+} from './service/handle.ts';
+export { type AttachOptions, attach, type QueueDefinitions, type StartOptions, start } from './service/start.ts';

@@ -1,1 +1,1 @@
-export { queuePart } from './start.ts';
+export { queuePart } from './service/start.ts';

@@ -4,20 +4,20 @@ import { type Handling, mustHaveOnly } from '@troupe/actors';
 import { type BareKernel, mustBeFunction } from '@troupe/actors/host';
 import { decodeOn, isStopping, kernelOf, Revocable } from '@troupe/entity/extension';
 import { type Cancel, type ClientHost, mustBeInteger } from '@troupe/service-kit';
-import type { Subscription } from './definitions.ts';
+import { type Entry, INLINE_BYTES_MAX } from '../data/format.ts';
+import type { Subscription } from '../definition/definitions.ts';
+import { beginHandling } from '../definition/tracing.ts';
+import { DURATION_MAX } from '../durations.ts';
+import { firstOf, type QueueRef } from '../entity/queue-entity.ts';
+import { queueError } from '../errors.ts';
+import { type Join, MOVES_MAX, type Outcome, type Reply } from '../lanes/dispatch.ts';
+import { isLastTrial } from '../lanes/lane.ts';
+import { RULES } from '../rules.ts';
 import { type DeliveredMessage, Delivery } from './delivery.ts';
-import { type Join, MOVES_MAX, type Outcome, type Reply } from './dispatch.ts';
-import { DURATION_MAX } from './durations.ts';
-import { queueError } from './errors.ts';
 import { describeFailure, failureOf } from './failure.ts';
-import { type Entry, INLINE_BYTES_MAX } from './format.ts';
-import { isLastTrial } from './lane.ts';
 import { LeaseWatchdog } from './lease-watchdog.ts';
 import { NodeConsumers, SETTLE_TIME } from './node-consumers.ts';
 import { WATCH_MAX } from './producer.ts';
-import { firstOf, type QueueRef } from './queue-entity.ts';
-import { RULES } from './rules.ts';
-import { beginHandling } from './tracing.ts';
 
 /** The options of `consume`. */
 export interface ConsumeOptions {

@@ -2,7 +2,6 @@
 
 import type { EntityContext } from '@troupe/entity';
 import { kernelOf } from '@troupe/entity/extension';
-import { idConflict } from './errors.ts';
 import {
   type Chain,
   depthOf,
@@ -14,11 +13,12 @@ import {
   type RememberedId,
   type Settings,
   type State,
-} from './format.ts';
-import { Lane } from './lane.ts';
-import type { NewMessage } from './message.ts';
-import { RULES } from './rules.ts';
-import { storeError } from './stored-error.ts';
+} from '../data/format.ts';
+import type { NewMessage } from '../data/new-message.ts';
+import { storeError } from '../data/stored-error.ts';
+import { idConflict } from '../errors.ts';
+import { Lane } from '../lanes/lane.ts';
+import { RULES } from '../rules.ts';
 
 /** The most messages in one call. */
 export const BATCH_MAX = 256;

@@ -2,10 +2,10 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { decodeOn } from '@troupe/entity/extension';
+import type { DeadEntry, Entry, MessageState } from '../data/format.ts';
+import { restoreError, type StoredError } from '../data/stored-error.ts';
+import type { Found } from '../lanes/lookup.ts';
 import { type Message, uniqueIdOf } from './delivery.ts';
-import type { DeadEntry, Entry, MessageState } from './format.ts';
-import type { Found } from './lookup.ts';
-import { restoreError, type StoredError } from './stored-error.ts';
 
 /** A message that is no longer delivered. Times are in milliseconds since the Unix epoch. */
 export interface DeadLetter<T> extends Omit<Message<T>, 'attempt' | 'signal'> {

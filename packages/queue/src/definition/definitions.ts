@@ -4,11 +4,11 @@ import { backoffPolicy, mustBeObject, mustHaveOnly, optionInvalid } from '@troup
 import type { EntityDefinition } from '@troupe/entity';
 import { mustBeInteger } from '@troupe/service-kit';
 import { type RetryOptions, retryPolicy } from '@troupe/service-kit/internal';
-import { DURATION_MAX } from './durations.ts';
-import { unknownQueue } from './errors.ts';
-import type { LaneSettings, Settings } from './format.ts';
-import { nameOfLane } from './lane.ts';
-import { defineQueueEntity, type QueueProtocol } from './queue-entity.ts';
+import type { LaneSettings, Settings } from '../data/format.ts';
+import { DURATION_MAX } from '../durations.ts';
+import { defineQueueEntity, type QueueProtocol } from '../entity/queue-entity.ts';
+import { unknownQueue } from '../errors.ts';
+import { nameOfLane } from '../lanes/lane.ts';
 
 /** How the messages of a queue or subscription are delivered. Times are in milliseconds. */
 export interface DeliveryOptions {

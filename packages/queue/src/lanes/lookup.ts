@@ -16,10 +16,10 @@ import {
   RANKED_POSITIONS,
   type RememberedId,
   type State,
-} from './format.ts';
+} from '../data/format.ts';
+import { withPayloads } from '../data/payloads.ts';
+import { RULES } from '../rules.ts';
 import type { Lane } from './lane.ts';
-import { withPayloads } from './payloads.ts';
-import { RULES } from './rules.ts';
 
 const PAGE_MAX = 1_000;
 /** The most priorities among which the oldest ready message is sought. Those that are delivered last come first. */

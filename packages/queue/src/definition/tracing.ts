@@ -3,8 +3,8 @@
 import type { Handling, MessageContext } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import { decodeOn, encodeValue } from '@troupe/entity/extension';
+import type { Entry } from '../data/format.ts';
 import type { Subscription } from './definitions.ts';
-import type { Entry } from './format.ts';
 
 /** How each queue or subscription appears to an interceptor, which expects an actor. The key is its settings. */
 const types = new WeakMap<object, object>();

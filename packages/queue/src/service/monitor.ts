@@ -3,10 +3,10 @@
 import type { MetricSample } from '@troupe/actors/host';
 import { kernelOf } from '@troupe/entity/extension';
 import { addCheck, type Lifetime, limitedCall } from '@troupe/service-kit';
-import type { Named } from './definitions.ts';
-import { MESSAGE_STATES } from './format.ts';
+import { MESSAGE_STATES } from '../data/format.ts';
+import type { Named } from '../definition/definitions.ts';
+import type { QueueStats } from '../entity/queue-entity.ts';
 import type { Queues } from './handle.ts';
-import type { QueueStats } from './queue-entity.ts';
 
 export function monitorQueues(lifetime: Lifetime, definitions: readonly Named<unknown>[], handle: Queues): void {
   const { host, name } = lifetime;

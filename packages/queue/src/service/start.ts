@@ -14,10 +14,10 @@ import {
   type ShutdownPhase,
   serviceName,
 } from '@troupe/service-kit';
-import type { DurableTopic, QueueDefinition } from './definitions.ts';
+import { NodeConsumers } from '../client/node-consumers.ts';
+import type { DurableTopic, QueueDefinition } from '../definition/definitions.ts';
 import { Queues } from './handle.ts';
 import { monitorQueues } from './monitor.ts';
-import { NodeConsumers } from './node-consumers.ts';
 
 /** Queues and topics with any payloads. */
 export type QueueDefinitions = readonly (QueueDefinition<unknown> | DurableTopic<unknown>)[];

@@ -17,18 +17,25 @@ import {
   TIMEOUT_DEFAULT,
   unsupported,
 } from '@troupe/service-kit';
-import type { PurgeProgress } from './cancellation.ts';
-import { type ConsumeOptions, type Consumer, RunningConsumer } from './consumer.ts';
-import { type DurableTopic, defineQueue, type Named, type QueueDefinition, type Subscription } from './definitions.ts';
-import type { DeliveredMessage } from './delivery.ts';
-import { closed, unknownQueue } from './errors.ts';
-import { MESSAGE_STATES, type MessageState } from './format.ts';
-import type { Cursor, Found } from './lookup.ts';
-import { MESSAGE_OPTIONS, type MessageOptions, mustBeKey, newMessage, storedId } from './message.ts';
-import { type Enqueued, Producer } from './producer.ts';
-import type { QueueRef, QueueStats } from './queue-entity.ts';
-import type { Schedule, ScheduleInfo } from './schedules.ts';
-import { type DeadLetter, deadLetterOf, type StoredMessage, storedMessageOf } from './stored-message.ts';
+import { type ConsumeOptions, type Consumer, RunningConsumer } from '../client/consumer.ts';
+import type { DeliveredMessage } from '../client/delivery.ts';
+import { type Enqueued, Producer } from '../client/producer.ts';
+import { type DeadLetter, deadLetterOf, type StoredMessage, storedMessageOf } from '../client/stored-message.ts';
+import { MESSAGE_STATES, type MessageState } from '../data/format.ts';
+import type { MessageOptions } from '../data/new-message.ts';
+import {
+  type DurableTopic,
+  defineQueue,
+  type Named,
+  type QueueDefinition,
+  type Subscription,
+} from '../definition/definitions.ts';
+import { MESSAGE_OPTIONS, mustBeKey, newMessage, storedId } from '../definition/message.ts';
+import type { QueueRef, QueueStats } from '../entity/queue-entity.ts';
+import type { Schedule, ScheduleInfo } from '../entity/schedules.ts';
+import { closed, unknownQueue } from '../errors.ts';
+import type { PurgeProgress } from '../lanes/cancellation.ts';
+import type { Cursor, Found } from '../lanes/lookup.ts';
 
 /** The options of `enqueue` and `publish`. The timeout includes the wait for a full queue. */
 export interface EnqueueOptions extends MessageOptions, RequestOptions {}

@@ -3,7 +3,6 @@
 import type { EntityContext } from '@troupe/entity';
 import { assert } from '@troupe/protocol';
 import { afterCrash, FIRST_PROGRESS, isSuspect, JITTER_STEPS, retryDelay } from '@troupe/protocol/internal';
-import { QUEUE_ERRORS } from './errors.ts';
 import {
   type Chain,
   type DeadEntry,
@@ -19,10 +18,11 @@ import {
   RANK_ZERO,
   RANKED_POSITIONS,
   type State,
-} from './format.ts';
-import { LaneItems } from './lane-items.ts';
-import { dropPayload } from './payloads.ts';
-import { RULES } from './rules.ts';
+} from '../data/format.ts';
+import { LaneItems } from '../data/lane-items.ts';
+import { dropPayload } from '../data/payloads.ts';
+import { QUEUE_ERRORS } from '../errors.ts';
+import { RULES } from '../rules.ts';
 
 /** A failed attempt, as its consumer reports it. */
 export interface Failure {

@@ -4,7 +4,7 @@
  */
 
 import type { EntityContext } from '@troupe/entity';
-import { type Entry, KEYS, type LaneState, RANK_END, RANK_ZERO, RANKED_POSITIONS } from './format.ts';
+import { type Entry, KEYS, type LaneState, RANK_END, RANK_ZERO, RANKED_POSITIONS } from '../data/format.ts';
 import type { Lane } from './lane.ts';
 
 type Side = keyof LaneState['ranked'];

@@ -4,7 +4,7 @@
  */
 
 import type { EntityContext } from '@troupe/entity';
-import { type MessageState, RANK_ZERO } from './format.ts';
+import { type MessageState, RANK_ZERO } from '../data/format.ts';
 import type { Lane } from './lane.ts';
 import { type Cursor, type Found, list } from './lookup.ts';
 

@@ -8,11 +8,11 @@
 import type { EntityContext } from '@troupe/entity';
 import { assert } from '@troupe/protocol';
 import { RECOVERY_TIMING } from '@troupe/protocol/internal';
-import { activeIn, type Entry, type LaneState, type Lease, type State } from './format.ts';
+import { activeIn, type Entry, type LaneState, type Lease, type State } from '../data/format.ts';
+import { withPayloads } from '../data/payloads.ts';
+import { RULES } from '../rules.ts';
 import { type Failure, isLastTrial, type Lane } from './lane.ts';
-import { withPayloads } from './payloads.ts';
 import { peekRanked, takeRanked } from './priorities.ts';
-import { RULES } from './rules.ts';
 
 /** The most messages of each kind that one exchange moves, which bounds its writes. */
 export const MOVES_MAX = 128;

@@ -1,10 +1,10 @@
 /** The cron schedules of a queue. Each is a reminder of its entity, and an item with the message that it enqueues. */
 
 import type { CronSchedule, EntityContext } from '@troupe/entity';
+import { KEYS, type Settings, type State } from '../data/format.ts';
+import type { MessageOptions, NewMessage } from '../data/new-message.ts';
+import { queueError } from '../errors.ts';
 import { admit } from './admission.ts';
-import { queueError } from './errors.ts';
-import { KEYS, type Settings, type State } from './format.ts';
-import type { MessageOptions, NewMessage } from './message.ts';
 
 /** A repeating message, as `queues.schedule` takes it. */
 export interface Schedule<T> extends CronSchedule, Pick<MessageOptions, 'priority'> {

@@ -9,50 +9,12 @@ import { encodeValue, kernelOf, tellReliably } from '@troupe/entity/extension';
 import { isTroupeError } from '@troupe/protocol';
 import { createError, mustBeInteger } from '@troupe/service-kit';
 import { isCompensationKey } from '@troupe/service-kit/internal';
+import { PRIORITY_MAX } from '../data/format.ts';
+import type { MessageOptions, NewMessage } from '../data/new-message.ts';
+import { checkedDelay, DURATION_MAX } from '../durations.ts';
+import { queueError } from '../errors.ts';
 import type { DurableTopic, QueueDefinition } from './definitions.ts';
-import { checkedDelay, DURATION_MAX } from './durations.ts';
-import { queueError } from './errors.ts';
-import { PRIORITY_MAX } from './format.ts';
 import { captureContext } from './tracing.ts';
-
-/** The options of a new message. */
-export interface MessageOptions {
-  /** How long the message waits before its first delivery, in milliseconds. A negative delay means now. @default 0 */
-  readonly delay?: number;
-  /** The earliest time of its first delivery, instead of `delay`. A time in the past means now. At most ten years ahead. */
-  readonly runAt?: Date | number;
-  /**
-   * Among the ready messages, those with lower numbers are delivered first. It is an integer from -2,097,152 to 2,097,152.
-   * A message never overtakes another with its ordering key.
-   *
-   * @default 0
-   */
-  readonly priority?: number;
-  /**
-   * Makes the call safe to repeat. Within the `deduplicationWindow`, a second message with this id is not stored, even
-   * if the first has been completed or cancelled. At most 4,096 characters. Another payload or ordering key is rejected with
-   * TROUPE_QUEUE_ID_CONFLICT. Payloads are compared by their encoding, so the order of an object's properties matters.
-   */
-  readonly deduplicationId?: string;
-  /** Messages with the same key are handled one at a time, in the order in which they were stored. At most 128 characters. */
-  readonly orderingKey?: string;
-}
-
-/** A message that is sent to the queue. */
-export interface NewMessage {
-  readonly payload: Uint8Array;
-  readonly delay: number;
-  /** Replaces `delay`, which does not count the time until the queue gets the message. */
-  readonly runAt?: number | undefined;
-  readonly priority?: number;
-  readonly context?: Uint8Array | undefined;
-  readonly key: string | undefined;
-  readonly deduplicationId: string | undefined;
-  /** Identifies the payload and the ordering key, if there is a deduplication id. */
-  readonly digest: string | undefined;
-  /** The subscriptions in the publisher's definition of a topic. They are the same for all messages of a batch. */
-  readonly lanes: readonly string[] | undefined;
-}
 
 export const MESSAGE_OPTIONS: readonly string[] = ['delay', 'runAt', 'priority', 'deduplicationId', 'orderingKey'];
 const PAYLOAD_BYTES_MAX = 2 ** 18;

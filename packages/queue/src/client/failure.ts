@@ -4,9 +4,9 @@ import type { BareKernel } from '@troupe/actors/host';
 import { isTroupeFailure } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { isServiceOutage } from '@troupe/service-kit/internal';
-import { MessageRejection, MessageRetry } from './errors.ts';
-import type { Failure } from './lane.ts';
-import { storeError } from './stored-error.ts';
+import { storeError } from '../data/stored-error.ts';
+import { MessageRejection, MessageRetry } from '../errors.ts';
+import type { Failure } from '../lanes/lane.ts';
 
 /** The entity that a job calls may end its thread every time, so only this many such failures use no attempt. */
 const LOST_CALLS_MAX = 4;

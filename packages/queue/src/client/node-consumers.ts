@@ -3,7 +3,7 @@
 import type { BareKernel, Channel, KernelListener } from '@troupe/actors/host';
 import { BLOCKING_ALLOWANCE, DurableWork } from '@troupe/actors/internal';
 import { type ClientHost, withinLimits } from '@troupe/service-kit';
-import type { Lease } from './format.ts';
+import type { Lease } from '../data/format.ts';
 
 interface Closable {
   readonly grace: number;

@@ -2,10 +2,6 @@
 
 import type { EntityContext, EntityDefinition, EntityRef } from '@troupe/entity';
 import { defineEntityIn } from '@troupe/entity/extension';
-import { type Admitted, admit, admitCommitted, findFullLane } from './admission.ts';
-import { cancel, type Purge, type PurgeProgress, purge, sweep } from './cancellation.ts';
-import { type Exchange, exchange, extendLeases, type Join, join, nextDue, type Reply } from './dispatch.ts';
-import { unknownQueue } from './errors.ts';
 import {
   activeIn,
   boundCounts,
@@ -19,8 +15,13 @@ import {
   newState,
   type Settings,
   type State,
-} from './format.ts';
-import { Lane, nameOfLane } from './lane.ts';
+} from '../data/format.ts';
+import type { NewMessage } from '../data/new-message.ts';
+import { withPayloads } from '../data/payloads.ts';
+import { unknownQueue } from '../errors.ts';
+import { cancel, type Purge, type PurgeProgress, purge, sweep } from '../lanes/cancellation.ts';
+import { type Exchange, exchange, extendLeases, type Join, join, nextDue, type Reply } from '../lanes/dispatch.ts';
+import { Lane, nameOfLane } from '../lanes/lane.ts';
 import {
   buildLocators,
   type Cursor,
@@ -30,9 +31,8 @@ import {
   listWithPayloads,
   oldestAge,
   stampLocators,
-} from './lookup.ts';
-import type { NewMessage } from './message.ts';
-import { withPayloads } from './payloads.ts';
+} from '../lanes/lookup.ts';
+import { type Admitted, admit, admitCommitted, findFullLane } from './admission.ts';
 import { type Declaration, fireSchedule, listSchedules, type ScheduleInfo, schedule, unschedule } from './schedules.ts';
 
 /** The counts of a queue or of a subscription. */

@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto';
 import type { EntitySource } from '@troupe/actors';
 import type { Revocable } from '@troupe/entity/extension';
-import type { Entry } from './format.ts';
+import type { Entry } from '../data/format.ts';
 
 /** The basic fields of a message. A handler gets a `DeliveredMessage`, which has all of them. */
 export interface Message<T> {

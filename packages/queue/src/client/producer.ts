@@ -9,11 +9,11 @@ import {
   TIMEOUT_DEFAULT,
 } from '@troupe/service-kit';
 import { CallRecord } from '@troupe/service-kit/internal';
-import { BATCH_BYTES, BATCH_MAX } from './admission.ts';
-import { closed, idConflict, queueError } from './errors.ts';
-import { nameOfLane } from './lane.ts';
-import type { NewMessage } from './message.ts';
-import { firstOf, type QueueRef } from './queue-entity.ts';
+import type { NewMessage } from '../data/new-message.ts';
+import { BATCH_BYTES, BATCH_MAX } from '../entity/admission.ts';
+import { firstOf, type QueueRef } from '../entity/queue-entity.ts';
+import { closed, idConflict, queueError } from '../errors.ts';
+import { nameOfLane } from '../lanes/lane.ts';
 
 /** The result of `enqueue` and `publish`. */
 export interface Enqueued {
