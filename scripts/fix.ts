@@ -1,7 +1,9 @@
 /** `npm run fix`: applies formatting and safe lint fixes, and regenerates the generated documents. */
+
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { currentErrorDocs } from './checks.ts';
+import { DEFAULTS_PAGE_PATH, renderDefaultsPage } from './defaults-page.ts';
 import { ERROR_DOCS_PATH } from './error-codes.ts';
 import { runTool } from './run-tool.ts';
 import { ROOT } from './workspace.ts';
@@ -9,4 +11,5 @@ import { ROOT } from './workspace.ts';
 const path = join(ROOT, ERROR_DOCS_PATH);
 mkdirSync(dirname(path), { recursive: true });
 writeFileSync(path, await currentErrorDocs());
+writeFileSync(join(ROOT, DEFAULTS_PAGE_PATH), renderDefaultsPage());
 if (!(await runTool(['biome', 'check', '--write', '.']))) process.exitCode = 1;

@@ -2,6 +2,8 @@
 
 export type { HeldPeers } from './core/cluster-peers.ts';
 export type { Companion } from './core/companion.ts';
+export type { BehaviourName, BehaviourValue } from './defaults/behaviours.ts';
+export { behaviourIn, checkDefaults, Defaults, warningOnce } from './defaults/defaults.ts';
 export type { MemoryGauge, MemoryReading } from './host/memory.ts';
 export { clusterSupports, FEATURE_LEVEL } from './nodes/feature-level.ts';
 export type { ClusterSnapshots, Enlistment } from './nodes/remote-nodes.ts';

@@ -9,6 +9,7 @@ export type {
   CoreStart,
   CoreStatus,
   CoreSubscriber,
+  DefaultsRelease,
   DrainResult,
   EntitySource,
   FailureDetector,

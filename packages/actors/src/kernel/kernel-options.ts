@@ -1,10 +1,18 @@
 /** Kernel options and their validation. */
 
+import type { DefaultsRelease } from '../defaults/behaviours.ts';
+import { checkDefaults } from '../defaults/defaults.ts';
 import { optionInvalid } from '../diagnostics/option.ts';
 import type { Milliseconds } from '../host/host.ts';
 
 /** Options that apply to every node of a system. */
 export interface KernelOptions {
+  /**
+   * The release whose default behaviour the program gets. Use `'0.4'` in a new program. Explicit options override it.
+   *
+   * @default '0.3', with one warning for each superseded behaviour that the program depends on
+   */
+  readonly defaults?: DefaultsRelease | undefined;
   /**
    * The default timeout of asks, in milliseconds.
    *
@@ -40,5 +48,7 @@ export function kernelOptions(given: Partial<KernelOptions> | undefined): Kernel
     if (typeof value !== 'number' || !(value >= 0)) throw optionInvalid(name, '0 ms or more, or Infinity', value);
     Object.assign(options, { [name]: value });
   }
-  return options;
+  const defaults = given?.defaults;
+  checkDefaults(defaults);
+  return defaults === undefined ? options : { ...options, defaults };
 }

@@ -17,6 +17,7 @@ import {
   type SystemSnapshot,
 } from '@troupe/actors';
 import { currentProcess, type Host, type SystemLauncher } from '@troupe/actors/host';
+import { checkDefaults, warningOnce } from '@troupe/actors/internal';
 import type { ComputePoolOptions } from '../compute/compute-pool.ts';
 import { jsonLogger, LOG_LEVELS } from '../host/log.ts';
 import { loadModule, mustNotBeNode } from '../host/node-thread.ts';
@@ -80,6 +81,7 @@ const OPTIONS: { readonly [K in keyof Required<CreateOptions>]: true } = {
   clock: true,
   cluster: true,
   compute: true,
+  defaults: true,
   definitions: true,
   drainTimeout: true,
   handleSigterm: true,
@@ -100,6 +102,7 @@ function checkOptions(options: CreateOptions): void {
   mustHaveOnly('createSystem', options, Object.keys(OPTIONS));
   for (const name of ['supervision', 'compute'] as const)
     if (options[name] !== undefined) mustBeObject(name, options[name]);
+  checkDefaults(options.defaults);
   ringBytesOption(options.ringBytes);
   const { handleSigterm, logger, logLevel } = options;
   if (logLevel !== undefined && !LOG_LEVELS.has(logLevel))
@@ -168,7 +171,7 @@ function realRuntime(options: CreateOptions): Runtime {
     startSystem: (network) =>
       nodes === 'inline'
         ? inlineSystem({ ...options, network }, log)
-        : threadedSystem({ ...options, network, nodes }, log),
+        : threadedSystem({ ...options, network, nodes }, warningOnce(log)),
     drainOnSigterm,
   };
 }

@@ -1,0 +1,53 @@
+/**
+ * The table of defaults: every behaviour that differs between releases. `docs/reference/defaults.md` is generated from it.
+ * The values of a published release never change.
+ */
+
+/** The values of the `defaults` option, oldest first. */
+export const DEFAULTS_RELEASES = ['0.2', '0.3', '0.4'] as const;
+
+/** A release whose default behaviour a program can choose with the `defaults` option. */
+export type DefaultsRelease = '0.2' | '0.3' | '0.4';
+
+/** One row of the table. Its texts are whole sentences. */
+export interface Behaviour {
+  readonly values: { readonly [R in DefaultsRelease]: string | boolean };
+  /** What happens under the latest defaults. */
+  readonly current: string;
+  /** What happens without the option, and what can go wrong. The warning has this text. */
+  readonly risk: string;
+  /** What happens under `'0.2'`, if that differs from `'0.3'`. */
+  readonly earlier?: string;
+}
+
+const FROM_0_4 = { '0.2': false, '0.3': false, '0.4': true } as const;
+
+export const BEHAVIOURS = {
+  // --- actors
+  lateSends: {
+    values: { '0.2': 'drop', '0.3': 'drop', '0.4': 'deliver' },
+    current: 'Messages sent from the async context of a stopped or restarted actor are delivered.',
+    risk: "Messages sent from the async context of a stopped or restarted actor are dropped. A shared limiter can run other actors' sends in that context.",
+  },
+
+  // --- entities
+
+  // --- queues and workflows
+
+  // --- replicated services
+  strictMemoryGuard: {
+    values: FROM_0_4,
+    current: 'A store that is close to its memory limit rejects writes that would make it grow.',
+    risk: 'A store that is close to its memory limit accepts writes until it crashes.',
+  },
+
+  // --- protocol cores
+
+  // --- simulations
+} as const satisfies Readonly<Record<string, Behaviour>>;
+
+/** The name of a row in the table of defaults. */
+export type BehaviourName = keyof typeof BEHAVIOURS;
+
+/** The values that a behaviour has in any release. */
+export type BehaviourValue<N extends BehaviourName> = (typeof BEHAVIOURS)[N]['values'][DefaultsRelease];
