@@ -49,7 +49,7 @@ async function checkpoint(system: System): Promise<number> {
 
 let bytes = 0;
 {
-  await using system = await createSystem({ nodes: 4 });
+  await using system = await createSystem({ defaults: '0.4', nodes: 4 });
   await open(system);
   for (let taken = 0; taken < CHECKPOINTS; taken++) {
     await wait(20);
@@ -62,7 +62,7 @@ const inFlight = saved.channels.reduce((sum, { messages }) => sum + messages.len
 console.log(`Took ${CHECKPOINTS} checkpoints. The last has ${saved.actors.length} accounts in ${bytes} bytes.`);
 console.log(`It holds ${TOTAL.money} coins and 1 baton, with ${inFlight} messages in flight between threads.`);
 
-await using system = await createSystem({ nodes: 4, restore: saved });
+await using system = await createSystem({ defaults: '0.4', nodes: 4, restore: saved });
 await wait(50);
 assert.deepEqual(count(await system.snapshot()), TOTAL);
 console.log('A new system restored from it has the same totals.');

@@ -10,6 +10,10 @@ const [servers, name, directory] = process.argv.slice(2) as [string, string, str
 // The server exits with the program that started it.
 process.on('disconnect', () => process.exit());
 
-const system = await createSystem({ cluster: nats({ servers, name: 'example', process: name }), logLevel: 'error' });
+const system = await createSystem({
+  defaults: '0.4',
+  cluster: nats({ servers, name: 'example', process: name }),
+  logLevel: 'error',
+});
 await start(system, { machine: Store, processes: ['a', 'b', 'c'], storage: { directory, create: true } });
 process.send?.('started');

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { Conversation } from './conversation.ts';
 
 async function open() {
-  const system = testSystem();
+  const system = testSystem({ defaults: '0.4' });
   await startEntities(system, { entities: [Conversation], storage: 'memory' });
   const conversation = system.entity(Conversation, 'test');
   const texts = async (range = {}) => (await conversation.ask.page({ limit: 9, ...range })).map(({ text }) => text);

@@ -17,7 +17,7 @@ interface Observed {
 type World = ProcessWorld<{ server: System }, Observed>;
 
 async function main(): Promise<System> {
-  const system = await createSystem({ nodes: 1, askTimeout: 1_000 });
+  const system = await createSystem({ defaults: '0.4', nodes: 1, askTimeout: 1_000 });
   await startEntities(system, { entities: [Conversation], storage: { directory: './data' } });
   return system;
 }

@@ -36,7 +36,12 @@ async function main(args: readonly string[]): Promise<number> {
     }
     const { signal } = interruption;
     // The timeline shows supervision events, so logging is off. Signals are handled above.
-    await using system = await createSystem({ nodes: options.nodes, logLevel: 'fatal', handleSigterm: false });
+    await using system = await createSystem({
+      defaults: '0.4',
+      nodes: options.nodes,
+      logLevel: 'fatal',
+      handleSigterm: false,
+    });
     if (options.isInspected) {
       const { inspect } = await import('troupe/inspector');
       process.stderr.write(`Inspector: ${await inspect(system)}\n`);

@@ -25,6 +25,7 @@ const { servers, cluster, name, directory, backups } = JSON.parse(process.argv[2
 process.on('disconnect', () => process.exit());
 
 const system = await createSystem({
+  defaults: '0.4',
   cluster: nats({ servers, name: cluster, process: name, peerTimeout: 3_000, evictAfter: 3_000 }),
   logLevel: 'fatal',
 });

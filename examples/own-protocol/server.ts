@@ -8,6 +8,10 @@ const [servers, name, directory] = process.argv.slice(2) as [string, string, str
 // A server that another program has forked exits with that program.
 process.on('disconnect', () => process.exit());
 
-const system = await createSystem({ cluster: nats({ servers, name: 'register', process: name }), logLevel: 'error' });
+const system = await createSystem({
+  defaults: '0.4',
+  cluster: nats({ servers, name: 'register', process: name }),
+  logLevel: 'error',
+});
 await Register.start(system, { processes: ['a', 'b', 'c'], storage: { directory } });
 process.send?.('started');

@@ -34,7 +34,7 @@ type World = ProcessWorld<{ shop: Shop }, Observed>;
 
 function mainWith(rules: typeof RULES) {
   return async (): Promise<Shop> =>
-    await openShop(await createSystem({ nodes: NODES }), {
+    await openShop(await createSystem({ defaults: '0.4', nodes: NODES }), {
       directory: './data',
       products: PRODUCTS,
       mailUrl: MAIL_URL,

@@ -9,6 +9,7 @@ import { Subscription, Verification } from './subscription.ts';
 export async function openStore(role: ClusterRole, logger: Logger) {
   const { DATA: directory = 'data', DATABASE_URL: connectionString } = process.env;
   const system = await createSystem({
+    defaults: '0.4',
     nodes: role === 'client' ? 'inline' : 2,
     logger,
     handleSigterm: false,
