@@ -1,6 +1,7 @@
 /** Finds the members of a cache through the receptionist, which spans a cluster. */
 import type { Ref, RefOf } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
+import { nextPause } from '@troupe/protocol/internal';
 import type { Cancel, ClientHost } from '@troupe/service-kit';
 import type { CacheMember } from './member/actor.ts';
 import type { CacheSettings } from './settings.ts';
@@ -50,7 +51,7 @@ function byId(
 /** Asks on behalf of no actor, and waits for up to `timeout` milliseconds while the member's mailbox or link is full. */
 export async function askWhenFree<T>(host: ClientHost, timeout: number, ask: () => Promise<T>): Promise<T> {
   const deadline = host.now() + timeout;
-  for (let delay = 1; ; delay = Math.min(2 * delay, 50)) {
+  for (let delay = 1; ; delay = nextPause({ min: 1, max: 50 }, delay)) {
     try {
       return await host.detached(ask);
     } catch (error) {

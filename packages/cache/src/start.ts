@@ -3,6 +3,7 @@
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { dhtError, storeSettings } from '@troupe/dht/connection';
 import type { StartOptions as StoreOptions } from '@troupe/dht/service';
+import { nextPause } from '@troupe/protocol/internal';
 import {
   attachService,
   type ClientHost,
@@ -246,7 +247,7 @@ async function mustMatchOthers(host: ClientHost, settings: CacheSettings, refs: 
 async function whenServing(host: ClientHost, settings: CacheSettings, member: MemberRef): Promise<void> {
   const deadline = host.now() + retryLimit(settings);
   const ask = () => member.ask.welcome(true, { timeout: settings.quorumTimeout });
-  for (let delay = 1; host.now() < deadline; delay = Math.min(2 * delay, 100)) {
+  for (let delay = 1; host.now() < deadline; delay = nextPause({ min: 1, max: 100 }, delay)) {
     const welcome = await askWhenFree(host, 0, ask).catch(() => undefined);
     if (welcome?.view !== undefined && isReplicated(welcome.view)) return;
     await host.sleep(delay);

@@ -2,14 +2,13 @@
 
 import { actorError, type System } from '@troupe/actors';
 import { start } from '@troupe/entity';
-import { type ErrorKind, isTroupeError } from '@troupe/protocol';
+import { isTransient, nextPause } from '@troupe/protocol/internal';
 import { clientHost } from '@troupe/service-kit';
 import { createSystem } from '@troupe/threads';
 import { Checkpoints } from './checkpoints.ts';
 
 /** The pauses between the attempts of a call, and the time after which none starts, in milliseconds. */
 const RETRY = { min: 20, max: 1_000, timeout: 30_000 } as const;
-const TRANSIENT: readonly ErrorKind[] = ['unavailable', 'outcome-unknown', 'timeout', 'overloaded'];
 
 export class Connection {
   private readonly source: System | string;
@@ -60,11 +59,11 @@ export class Connection {
 async function withRetries<T>(system: System, request: (system: System) => Promise<T>): Promise<T> {
   const host = clientHost(system);
   const deadline = host.now() + RETRY.timeout;
-  for (let pause: number = RETRY.min; ; pause = Math.min(2 * pause, RETRY.max)) {
+  for (let pause: number = RETRY.min; ; pause = nextPause(RETRY, pause)) {
     try {
       return await request(system);
     } catch (error) {
-      if (!isTroupeError(error) || !TRANSIENT.includes(error.kind) || host.now() >= deadline) throw error;
+      if (!isTransient(error) || host.now() >= deadline) throw error;
     }
     await host.sleep(pause);
   }

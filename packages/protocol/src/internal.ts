@@ -1,5 +1,6 @@
 /** Exports for other Troupe packages. They may change in any release. */
 
+export { isTransient, nextPause, type PauseRange, pauseAfter } from './backoff.ts';
 export { CRASH_STOPPED } from './crash-stop.ts';
 export { drawNonce, NONCE } from './nonce.ts';
 export { isBuiltIn, localPrototypeOf } from './realms.ts';

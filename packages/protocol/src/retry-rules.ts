@@ -2,6 +2,7 @@
  * The retry rules of durable work: backoff, timeouts that span restarts, and work that crashes its thread. Sagas,
  * queues and workflows share them. Times are in ticks.
  */
+import { pauseAfter } from './backoff.ts';
 
 /** The timeout and retries of an action or a compensation. Times are in ticks. */
 export interface RetryPolicy {
@@ -49,10 +50,7 @@ const PARKING_CRASHES = 4;
 
 /** Returns the delay after a number of failed attempts. `draw` is an integer below `JITTER_STEPS`. */
 export function retryDelay({ backoff }: RetryPolicy, failures: number, draw: number): number {
-  const { min, max, factor, jitter } = backoff;
-  // The power can overflow, and 0 * Infinity is NaN.
-  const delay = min === 0 ? 0 : Math.min(max, min * factor ** (failures - 1));
-  return Math.ceil(delay * (1 - (jitter * draw) / JITTER_STEPS));
+  return Math.ceil(pauseAfter(backoff, failures - 1) * (1 - (backoff.jitter * draw) / JITTER_STEPS));
 }
 
 /** Returns the rest of a stored delay. It never exceeds the policy's delay, even if the clock was set back. */

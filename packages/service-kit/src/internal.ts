@@ -4,7 +4,6 @@ export { RestoredCounters } from './backup/restored-counters.ts';
 export { fillTable } from './backup/table-backup.ts';
 export { bindHandle } from './bound-handles.ts';
 export { Caller } from './caller.ts';
-export { nextPause } from './calls/backoff.ts';
 export { CallRecord, hadNoEffect } from './calls/call-record.ts';
 export { isLoss, isLostTooOften } from './calls/losses.ts';
 export { limitStoreCall } from './calls/store-call.ts';

@@ -2,12 +2,12 @@
 
 import type { EntityRef } from '@troupe/entity';
 import { isTroupeError } from '@troupe/protocol';
+import { isTransient, nextPause } from '@troupe/protocol/internal';
 import { createError, type Lifetime, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import { hasOutcome, type RunProtocol, type RunState } from './run-state.ts';
 
 /** The bounds on the delay before the stream is opened again, in milliseconds. */
 const RECONNECT = { min: 20, max: 1_000 } as const;
-const TRANSIENT = ['unavailable', 'timeout', 'outcome-unknown'];
 
 interface Reading {
   readonly state: RunState;
@@ -30,7 +30,7 @@ export class RunReader {
   }
 
   async next(): Promise<Reading> {
-    for (let delay: number = RECONNECT.min; ; delay = Math.min(2 * delay, RECONNECT.max)) {
+    for (let delay: number = RECONNECT.min; ; delay = nextPause(RECONNECT, delay)) {
       this.mustBeOpen();
       try {
         this.stream ??= this.ref.stream[this.kind]()[Symbol.asyncIterator]();
@@ -39,7 +39,7 @@ export class RunReader {
       } catch (error) {
         if (isTroupeError(error, 'TROUPE_STOPPED') && this.kind === 'outcome')
           return await this.pollWhileStopping(error);
-        if (!isTroupeError(error) || !TRANSIENT.includes(error.kind)) throw error;
+        if (!isTransient(error)) throw error;
       }
       this.disconnect();
       this.mustBeOpen();

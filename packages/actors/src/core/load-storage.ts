@@ -5,15 +5,15 @@
  * holder is assumed to be alive. A full disk is retried indefinitely, so that freeing space is enough to recover.
  */
 import { type CoreShape, isTroupeError, TroupeError } from '@troupe/protocol';
+import { nextPause } from '@troupe/protocol/internal';
 import type { Context } from '../api/context.ts';
 import { Flag } from '../cell/cell.ts';
 import { Signal } from '../definition/actor-type.ts';
 import type { Timer } from '../kernel/timers.ts';
 import type { CoreStorage } from './core-storage.ts';
 
-/** The first delay between attempts. It doubles up to `PAUSE_MAX`. @units milliseconds */
-const PAUSE_MIN = 100;
-const PAUSE_MAX = 5_000;
+/** The delays between attempts. @units milliseconds */
+const PAUSE = { min: 100, max: 5_000 } as const;
 /** How long to retry a storage that is in use. @units milliseconds */
 const IN_USE_TIMEOUT = 60_000;
 
@@ -47,7 +47,7 @@ export async function loadStorage<S extends CoreShape>(
       if (ctx.now() - usedSince >= IN_USE_TIMEOUT) return () => listener.failed(stillInUse(error));
       return () => {
         if (timer === undefined) listener.onRetry(error);
-        timer = timers.after(pause, () => void attempt(Math.min(2 * pause, PAUSE_MAX)).then(later, failLater));
+        timer = timers.after(pause, () => void attempt(nextPause(PAUSE, pause)).then(later, failLater));
       };
     }
   };
@@ -62,7 +62,7 @@ export async function loadStorage<S extends CoreShape>(
     later(() => {
       throw error;
     });
-  (await attempt(PAUSE_MIN))();
+  (await attempt(PAUSE.min))();
 }
 
 function stillInUse(error: unknown): unknown {

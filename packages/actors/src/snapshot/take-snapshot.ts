@@ -1,6 +1,7 @@
 /** Implements `system.snapshot()` and `ctx.snapshot()`. An attempt that fails for a temporary reason is retried. */
 
 import { isTroupeError } from '@troupe/protocol';
+import { nextPause } from '@troupe/protocol/internal';
 import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
@@ -60,7 +61,7 @@ const TEMPORARY_AGAIN: ReadonlySet<unknown> = new Set<unknown>([
   'more snapshots at once than a node takes' satisfies AbortReason,
 ]);
 /** The delay between attempts in milliseconds. It doubles each time. */
-const TEMPORARY_WAIT = { first: 1, most: 50 } as const;
+const TEMPORARY_WAIT = { min: 1, max: 50 } as const;
 
 /**
  * @param usual the signal to use if the options have none
@@ -78,7 +79,7 @@ export async function takeSnapshot(
   const members = options.cluster ? await enlist(kernel, options.cluster, until, signal) : undefined;
   let atOnce = false;
   let temporary = TEMPORARY;
-  for (let wait: number = TEMPORARY_WAIT.first; ; wait = Math.min(2 * wait, TEMPORARY_WAIT.most)) {
+  for (let wait: number = TEMPORARY_WAIT.min; ; wait = nextPause(TEMPORARY_WAIT, wait)) {
     try {
       return await attempt(kernel, until, { onlyIdle: whenIdle, atOnce, bytesMax: maxBytes }, signal, members);
     } catch (error) {

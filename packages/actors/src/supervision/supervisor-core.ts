@@ -6,6 +6,7 @@
  * another end of that child.
  */
 
+import { pauseAfter } from '@troupe/protocol/internal';
 import type { Choose, Milliseconds } from '../host/host.ts';
 import { isAbnormal, type StopReason } from '../lifecycle/reason.ts';
 import type { Backoff, ChildPolicy, SupervisionPolicy } from './policy.ts';
@@ -114,9 +115,7 @@ const JITTER_STEPS = 1_000;
 
 /** Returns an exponential delay. Jitter only shortens it, so `max` is never exceeded. `attempt` starts at 1. */
 export function backoffDelay(backoff: Backoff, attempt: number, choose: Choose): Milliseconds {
-  // The power can reach Infinity, and 0 * Infinity is NaN.
-  if (backoff.min === 0) return 0;
-  const full = Math.min(backoff.max, backoff.min * backoff.factor ** (attempt - 1));
-  if (backoff.jitter === 0) return full;
+  const full = pauseAfter(backoff, attempt - 1);
+  if (full === 0 || backoff.jitter === 0) return full;
   return full * (1 - (backoff.jitter * choose('backoff', JITTER_STEPS)) / JITTER_STEPS);
 }

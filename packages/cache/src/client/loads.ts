@@ -3,11 +3,12 @@
  * others wait for the outcome, but only for `loadTimeout`. Then the next one leads.
  */
 import type { Value } from '@troupe/dht';
+import { nextPause } from '@troupe/protocol/internal';
 import { type Call, newCall } from './calls.ts';
 import type { CacheClient } from './client.ts';
 
 /** While another client loads a key, the pause between requests doubles up to this many milliseconds. */
-const POLL_DELAY_MAX = 50;
+const POLL = { min: 1, max: 50 };
 
 /** The outcome of a leader. Unless it is current, the waiting callers cannot use it. */
 interface Loaded {
@@ -83,7 +84,7 @@ export class Loads {
       }
     };
     let lease: string | undefined;
-    for (let delay = 1; lease === undefined; delay = Math.min(2 * delay, POLL_DELAY_MAX)) {
+    for (let delay = POLL.min; lease === undefined; delay = nextPause(POLL, delay)) {
       mustContinue();
       const answer = await client.send({ kind: 'lease', key, loader }, shared);
       if (answer.kind === 'found') return { value: answer.value, isCurrent: true };

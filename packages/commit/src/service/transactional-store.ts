@@ -1,5 +1,6 @@
 import { optionInvalid } from '@troupe/actors';
 import { type NodeId, ticks } from '@troupe/protocol';
+import { pauseAfter } from '@troupe/protocol/internal';
 import type { RaftStatus } from '@troupe/raft';
 import type { RaftHandle } from '@troupe/raft/service';
 import {
@@ -56,7 +57,7 @@ const VOTE_TICKS = ticks(2_000);
 const COMMIT_MILLISECONDS_MIN = 250;
 /** The function gets this much more than the timeout, so that a read which times out reports its own cause. */
 const WORK_GRACE_MILLISECONDS = 250;
-const BACKOFF_MILLISECONDS_MAX = 256;
+const BACKOFF_MILLISECONDS = { min: 1, max: 256 } as const;
 /** Well below the size limit of a Raft command, although a character may take three bytes. */
 const PART_BYTES_MAX = 1 << 21;
 const { keyLengthMax, valueBytesMax } = KEY_VALUE_DEFAULTS;
@@ -109,7 +110,7 @@ export class TransactionalStore extends CoordinatorClient<StoreStatus> {
         ? this.#validate(buffer, options)
         : this.#commit(buffer, options, deadline));
       if (verdict === 'done') return resultOf(outcome);
-      const pause = 1 + this.#host.choose('backoff', Math.min(2 ** attempts, BACKOFF_MILLISECONDS_MAX));
+      const pause = 1 + this.#host.choose('backoff', pauseAfter(BACKOFF_MILLISECONDS, attempts));
       if (this.#host.now() + pause > deadline) throw verdict === 'conflict' ? conflict(attempts) : verdict;
       await this.#host.sleep(pause);
     }

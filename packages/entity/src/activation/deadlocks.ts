@@ -8,6 +8,7 @@
 
 import { actorError } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
+import { nextPause } from '@troupe/protocol/internal';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import type { Work } from '../delivery/work.ts';
 import { Outcome } from '../routing/protocol.ts';
@@ -60,7 +61,7 @@ export class Deadlocks {
       }
       if (asks.size === 0 || activation.isClosed) return void this.blocked.delete(activation);
       if (writer !== undefined) this.forward(writer, []);
-      this.checkLater(activation, Math.min(2 * delay, DELAY.max));
+      this.checkLater(activation, nextPause(DELAY, delay));
     });
   }
 

@@ -8,6 +8,7 @@
 
 import { actorError } from '@troupe/actors';
 import { assert, assertDefined } from '@troupe/protocol';
+import { pauseAfter } from '@troupe/protocol/internal';
 import { memoryFull } from '@troupe/service-kit/internal';
 import { digestOfEncoded } from '../data/payload-digest.ts';
 import type { Extras, InboxRow } from '../data/record.ts';
@@ -189,7 +190,7 @@ export class Inbox {
         },
       });
     if (!this.suspects.has(message)) return run();
-    const delay = CRASH_DELAY * 2 ** Math.min(attempts, ATTEMPTS_MAX - 1);
+    const delay = pauseAfter({ min: CRASH_DELAY, max: 16 * CRASH_DELAY }, attempts);
     const retryAt = activation.now() + delay;
     messages[0] = [from, kind, attempts + 1, retryAt, payload, context];
     activation.saveAttempt(run, ({ inbox }, keepsDelay) => inbox?.refund(attempts + 1, retryAt, keepsDelay) ?? false);

@@ -10,6 +10,7 @@
 import { actorError } from '@troupe/actors';
 import { share } from '@troupe/codec';
 import { assert } from '@troupe/protocol';
+import { pauseAfter } from '@troupe/protocol/internal';
 import { compareSequences, type Extras, type OutboxRow } from '../data/record.ts';
 import { nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
@@ -239,7 +240,7 @@ export class Outbox {
 
   private retryLater({ to, kind }: Outgoing, err: unknown): void {
     const { activation } = this;
-    const delay = Math.min(RETRY.min * 2 ** this.failures++, RETRY.max);
+    const delay = pauseAfter(RETRY, this.failures++);
     if (delay >= RECOVERY_DELAY)
       activation.log.warn({ to, kind, err }, 'a message could not be delivered, and will be resent');
     this.isRetryPending = true;

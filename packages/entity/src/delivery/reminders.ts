@@ -1,6 +1,7 @@
 /** The schedule of reminders. */
 
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { pauseAfter } from '@troupe/protocol/internal';
 import { Cron } from 'croner';
 import type { Reminder } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
@@ -139,7 +140,7 @@ export function afterFailure(
 ): readonly Reminder[] {
   const [name, kind, dueAt, period, failures, payload, scheduledAt = dueAt, cron] = failed;
   const latest = (crashDelay === undefined ? nextOccurrence(failed, now) : undefined) ?? Infinity;
-  const retryAt = now + Math.max(crashDelay ?? RETRY.min, Math.min(RETRY.min * 2 ** failures, RETRY.max, latest - now));
+  const retryAt = now + Math.max(crashDelay ?? RETRY.min, Math.min(pauseAfter(RETRY, failures), latest - now));
   return [...without(reminders, name), [name, kind, retryAt, period, failures + 1, payload, scheduledAt, cron]];
 }
 

@@ -2,15 +2,14 @@
 
 import { mustBeSignal } from '@troupe/actors';
 import type { EntityAddress } from '@troupe/actors/host';
-import { type ErrorKind, isTroupeError } from '@troupe/protocol';
-import { nextPause } from '@troupe/service-kit/internal';
+import { isTroupeError } from '@troupe/protocol';
+import { isTransient, nextPause } from '@troupe/protocol/internal';
 import { stopped } from '../errors.ts';
 import { sleep } from '../waiting.ts';
 import { routerFor } from './router.ts';
 
 /** The delay before a stream is reopened, in milliseconds. It doubles with each failure. */
 const RETRY = { min: 10, max: 2_000 } as const;
-const TRANSIENT: readonly ErrorKind[] = ['unavailable', 'outcome-unknown', 'timeout', 'overloaded'];
 const DONE = { done: true, value: undefined } as const;
 
 /** A stream that can continue where an earlier one has failed. */
@@ -93,7 +92,7 @@ export class Follower<Message, T> implements AsyncIterableIterator<T>, AsyncDisp
         }
         return;
       } catch (err) {
-        if (!isTransient(err)) throw err;
+        if (!mayReopen(err)) throw err;
         // Opening a stream waits for the new owner, so a move needs no backoff.
         const next = nextPause(RETRY, isTroupeError(err, 'TROUPE_ENTITY_MOVED') ? 0 : delay);
         if (next === RETRY.max && delay < next)
@@ -105,5 +104,4 @@ export class Follower<Message, T> implements AsyncIterableIterator<T>, AsyncDisp
 }
 
 /** During a deployment, the entity can be on a process whose definition does not have the stream yet. */
-const isTransient = (error: unknown): boolean =>
-  isTroupeError(error) && (TRANSIENT.includes(error.kind) || error.code === 'TROUPE_UNKNOWN_HANDLER');
+const mayReopen = (error: unknown): boolean => isTransient(error) || isTroupeError(error, 'TROUPE_UNKNOWN_HANDLER');

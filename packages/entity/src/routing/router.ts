@@ -8,8 +8,9 @@
 import { actorError } from '@troupe/actors';
 import type { ActorRef, BareKernel, Channel, KernelListener } from '@troupe/actors/host';
 import { isTroupeError } from '@troupe/protocol';
+import { nextPause } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
-import { CallRecord, nextPause } from '@troupe/service-kit/internal';
+import { CallRecord } from '@troupe/service-kit/internal';
 import { entityError, nameOf, notStarted, stopped, uncertain } from '../errors.ts';
 import { channelOf, type Namespace, namespaceOf, partOf } from '../namespaces.ts';
 import { sleep, until } from '../waiting.ts';

@@ -8,6 +8,7 @@
 import { optionInvalid, plainError } from '@troupe/actors';
 import type { BareKernel, Timer } from '@troupe/actors/host';
 import { isPool } from '@troupe/postgres/internal';
+import { nextPause } from '@troupe/protocol/internal';
 import {
   addCheck,
   type ClientOwner,
@@ -163,7 +164,7 @@ class Poller {
   private async poll(): Promise<void> {
     const types = this.types();
     this.isPolling = true;
-    this.delay = types.length === 0 ? POLL.withoutRelay : Math.min(2 * this.delay, POLL.max);
+    this.delay = types.length === 0 ? POLL.withoutRelay : nextPause(POLL, this.delay);
     // The store's own health check reports a server that is down.
     const pending = await this.staging.pending(types).catch((): string[] => []);
     for (const type of this.failures.keys()) if (!pending.includes(type)) this.failures.delete(type);

@@ -4,6 +4,7 @@
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
+import { nextPause } from '@troupe/protocol/internal';
 import { routerFor } from '../routing/router.ts';
 import type { DueEntity, EntityStore } from '../store/entity-store.ts';
 
@@ -94,7 +95,7 @@ export class ReminderClock {
     this.slots.delete(id);
     if (hasFired) this.failed.delete(id);
     else {
-      const delay = Math.min(2 * (this.failed.get(id)?.delay ?? 0) || (hasFired === false ? 1 : RETRY), SLEEP_MAX);
+      const delay = nextPause({ min: hasFired === false ? 1 : RETRY, max: SLEEP_MAX }, this.failed.get(id)?.delay ?? 0);
       this.failed.set(id, { retryAt: this.now() + delay, delay });
     }
     this.expect(0);

@@ -1,14 +1,15 @@
 /** Repeats an idempotent request until the backend answers it. */
+
+import { pauseAfter } from '@troupe/protocol/internal';
 import type { Cancel, Done, Failed, LockScheduler } from './backend.ts';
 import { isPermanent } from './errors.ts';
 import { afterRunning } from './timeouts.ts';
 
-const BACKOFF_MIN = 10;
-const BACKOFF_MAX = 250;
+const BACKOFF = { min: 10, max: 250 } as const;
 
 /** Returns a random delay that grows with the number of earlier attempts. */
 export function backoff(scheduler: LockScheduler, attempts: number): number {
-  return 1 + scheduler.choose('backoff', Math.min(BACKOFF_MAX, BACKOFF_MIN * 2 ** attempts));
+  return 1 + scheduler.choose('backoff', pauseAfter(BACKOFF, attempts));
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { optionInvalid } from '@troupe/actors';
 import { byteaArray, Connections, mustBeTableName, sqlStateOf } from '@troupe/postgres/internal';
+import { nextPause } from '@troupe/protocol/internal';
 import {
   type Cancel,
   type Claim,
@@ -149,7 +150,7 @@ class PostgresServer implements LockServer {
     this.#pollDelay = this.#waiting.size === 0 ? POLL.max : delay;
     if (this.#waiting.size === 0) return;
     this.#cancelPoll = this.#settings.scheduler.after(delay, async () => {
-      this.#pollDelay = Math.min(2 * delay, POLL.max);
+      this.#pollDelay = nextPause(POLL, delay);
       const first = await this.#firstClaims(this.#waiting.values()).catch(() => undefined);
       for (const { id } of first?.values() ?? []) if (this.#waiting.has(id)) this.#wakers.get(id)?.();
       this.#pollAfter(this.#pollDelay);

@@ -3,6 +3,7 @@
 import { type Handling, mustHaveOnly } from '@troupe/actors';
 import { type BareKernel, mustBeFunction } from '@troupe/actors/host';
 import { decodeOn, isStopping, kernelOf, Revocable } from '@troupe/entity/extension';
+import { nextPause } from '@troupe/protocol/internal';
 import { type Cancel, type ClientHost, mustBeInteger } from '@troupe/service-kit';
 import { type Entry, INLINE_BYTES_MAX } from '../data/format.ts';
 import type { Subscription } from '../definition/definitions.ts';
@@ -165,7 +166,7 @@ export class RunningConsumer<T> implements Consumer {
         delay = 0;
       } catch (err) {
         if (host.isEnded || deadline.signal.aborted) return;
-        delay = Math.min(2 * delay || RETRY.min, RETRY.max);
+        delay = nextPause(RETRY, delay);
         if (delay === RETRY.logged) host.log.warn({ queue: source.name, err }, 'a consumer cannot reach its queue');
         this.isNotified = false;
         await this.pause(Math.min(delay, source.settings.lease / 3));

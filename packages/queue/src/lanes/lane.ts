@@ -2,7 +2,7 @@
 
 import type { EntityContext } from '@troupe/entity';
 import { assert } from '@troupe/protocol';
-import { afterCrash, FIRST_PROGRESS, isSuspect, JITTER_STEPS, retryDelay } from '@troupe/protocol/internal';
+import { afterCrash, FIRST_PROGRESS, isSuspect, JITTER_STEPS, pauseAfter, retryDelay } from '@troupe/protocol/internal';
 import {
   type Chain,
   type DeadEntry,
@@ -38,7 +38,7 @@ export interface Failure {
 const TOMBSTONES_MAX = 64;
 
 /** Troupe's own failures have their own backoff, because that of a definition can be 0 or hours. */
-const deferralDelay = (deferrals: number): number => Math.min(500 * 2 ** deferrals, 30_000);
+const deferralDelay = (deferrals: number): number => pauseAfter({ min: 500, max: 30_000 }, deferrals);
 
 const CRASHED: ErrorRecord = {
   name: 'TroupeError',

@@ -4,6 +4,7 @@
  */
 import type { Context } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
+import { nextPause } from '@troupe/protocol/internal';
 import { type ClientHost, clientHost, type ShutdownPhase } from '@troupe/service-kit';
 import { SAGA_ERRORS } from '../index.ts';
 import { delayOfActive } from './blocked-peers.ts';
@@ -163,7 +164,7 @@ export class Candidate {
         // A Raft group may have no leader until more processes have started, so only its contents can fail `start`.
         const isAboutContents = isTroupeError(error) && error.code in SAGA_ERRORS;
         onClaim(this.#log instanceof ReplicatedLog && !isAboutContents ? undefined : error);
-        delay = Math.min(2 * delay, RETRY_MILLISECONDS.max);
+        delay = nextPause(RETRY_MILLISECONDS, delay);
       }
       // If this fails, the lease expires instead.
       await this.#log.release().catch(() => {});

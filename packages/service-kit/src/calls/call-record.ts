@@ -6,9 +6,9 @@
  * milliseconds on any one clock.
  */
 import { type ErrorKind, isTroupeError } from '@troupe/protocol';
+import { nextPause, type PauseRange } from '@troupe/protocol/internal';
 import type { Cancel, Scheduler } from '../client-host.ts';
 import { onAbort } from './abort-listeners.ts';
-import { nextPause, type PauseRange } from './backoff.ts';
 import { isLoss, isLostTooOften, LOSSES_MAX } from './losses.ts';
 
 /** Why a caller stopped waiting. It is also the kind of the error, if the call had no effect. */

@@ -1,12 +1,13 @@
 /** Tracks the members that run on an older copy of their store, in a protocol that tolerates some. */
 import type { NodeId } from '@troupe/protocol';
+import { nextPause } from '@troupe/protocol/internal';
 import type { Cancel, ClientHost } from '../client-host.ts';
 import type { GroupView } from '../monitoring/group-health.ts';
 import type { LocalRecords } from './local-records.ts';
 import type { RecordPlan } from './record-plan.ts';
 
 /** The pauses between checks of whether a member has caught up. @units milliseconds */
-const PAUSE = { first: 100, max: 5_000 } as const;
+const PAUSE = { min: 100, max: 5_000 } as const;
 
 /** Returns the members that have caught up with the group. */
 export type CatchUpCheck = () => Promise<readonly string[]>;
@@ -48,13 +49,13 @@ export class OlderCopies {
     const fields = { group, member: self, path: locate(self)?.path, witnesses };
     if (olderCopies?.catchesUp) this.#host.log.warn(fields, 'a member catches up from an older copy of its store');
     else this.#host.log.error(fields, 'a member runs on an older copy of its store, and may have lost writes');
-    this.#poll(PAUSE.first);
+    this.#poll(PAUSE.min);
   }
 
   /** Sets the check that ends the report of a member. Without one, the report lasts until the member's next start. */
   watch(check: CatchUpCheck): void {
     this.#check = check;
-    this.#poll(PAUSE.first);
+    this.#poll(PAUSE.min);
   }
 
   /** Returns the reason for degraded health, if any member runs on an older copy. */
@@ -88,7 +89,7 @@ export class OlderCopies {
     this.#cancelTimer?.();
     this.#cancelTimer = this.#host.after(pause, async () => {
       for (const id of await this.#host.detached(check).catch(() => [])) this.#pending.delete(id as NodeId);
-      this.#poll(Math.min(2 * pause, PAUSE.max));
+      this.#poll(nextPause(PAUSE, pause));
     });
   }
 }

@@ -6,6 +6,7 @@
  */
 import type { GroupHealth, HealthState } from '@troupe/actors';
 import type { Findings } from '@troupe/actors/host';
+import { nextPause } from '@troupe/protocol/internal';
 import type { ClientHost } from '../client-host.ts';
 
 /** One member of a group, in terms that all protocols share. */
@@ -76,7 +77,7 @@ export async function membersBehind<Id extends string>(
   const deadline = host.now() + timeout;
   const behind = new Set(members);
   const poll = async (id: Id): Promise<void> => {
-    for (let pause = 5; host.now() < deadline; pause *= 2) {
+    for (let pause = 5; host.now() < deadline; pause = nextPause({ min: 5, max: timeout }, pause)) {
       if (await hasReachedGoal(id, Math.ceil(deadline - host.now()))) return void behind.delete(id);
       await host.sleep(Math.max(1, Math.min(pause, Math.ceil((deadline - host.now()) / 2))));
     }

@@ -3,6 +3,7 @@
 import { hash } from 'node:crypto';
 import { StandardRPCJsonSerializer } from '@orpc/client/standard';
 import { isTroupeError } from '@troupe/protocol';
+import { nextPause } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
 import { type Failure, type Item, SERIALIZERS, type StreamRequest } from '../contract.ts';
 import { invalid, notFound, stopping, unauthenticated, webError } from '../errors.ts';
@@ -122,7 +123,7 @@ export class Streams {
   async #run(stream: Stream, request: StreamRequest, start: () => Promise<[StreamRoute, Admitted]>): Promise<void> {
     const { feed, index, signal } = stream;
     let source: [StreamRoute, Admitted] | undefined;
-    for (let delay: number = REOPEN.min; !signal.aborted; delay = Math.min(2 * delay, REOPEN.max)) {
+    for (let delay: number = REOPEN.min; !signal.aborted; delay = nextPause(REOPEN, delay)) {
       try {
         const [route, admitted] = (source ??= await start());
         for await (const item of route.open(admitted, signal, stream.cursor)) {

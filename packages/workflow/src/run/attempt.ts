@@ -6,7 +6,7 @@ import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
 import { isTroupeFailure, throwIfAborted } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
-import { JITTER_STEPS, type RetryPolicy, retryDelay } from '@troupe/protocol/internal';
+import { JITTER_STEPS, pauseAfter, type RetryPolicy, retryDelay } from '@troupe/protocol/internal';
 import {
   containRejections,
   isLostCall,
@@ -159,7 +159,7 @@ export class Attempt {
       return this.reportOf({ error: storeError(error, name), isUncounted: true });
     const isOutage = isServiceOutage(error) && (starts - failures <= LOST_CALLS_MAX || !isLostCall(error));
     if (this.startedAt === undefined || isOutage || (!isStepRejection(error) && isTroupeFailure(error))) {
-      const delay = Math.min(OUTAGE_DELAY.min * 2 ** (starts - failures - 1), OUTAGE_DELAY.max);
+      const delay = pauseAfter(OUTAGE_DELAY, starts - failures - 1);
       return this.reportOf({
         error: storeError(error, name),
         retryIn: Math.ceil(delay * (1 - task.random() / 5)),

@@ -9,6 +9,7 @@ import {
   type Ticks,
   ticks,
 } from '@troupe/protocol';
+import { pauseAfter } from '@troupe/protocol/internal';
 import type { Decision } from '../messages.ts';
 import type { DecisionAnswer, DecisionCommand, DecisionResult, OpenTransaction } from './decision-log.ts';
 import { type TransactionId, versionOf } from './horizon.ts';
@@ -216,7 +217,7 @@ function enter(state: State, transaction: Running, phase: Running['phase'], out:
 function send(state: State, transaction: Running, out: Out): void {
   const { phase, protocol, participants, timeoutTicks, decision, caller } = transaction;
   const id = transaction.id as TransactionId;
-  transaction.resendAt = state.now + state.retryTicks * 2 ** Math.min(transaction.attempts++, 4);
+  transaction.resendAt = state.now + state.retryTicks * pauseAfter({ min: 1, max: 16 }, transaction.attempts++);
   if (phase === 'beginning')
     return out.send(state.log, { kind: 'begin', token: caller as RequestId, protocol, participants, timeoutTicks });
   if (phase === 'deciding') return out.send(state.log, { kind: 'decide', id, decision });

@@ -3,6 +3,7 @@
  * new phase of a transaction, and calls a hook or answers the coordinator only when that write is durable.
  */
 import { type Core, type Effects, type NodeId, type RequestId, type Shape, type Ticks, ticks } from '@troupe/protocol';
+import { pauseAfter } from '@troupe/protocol/internal';
 import type { Decision } from '../messages.ts';
 import {
   isTerminationMessage,
@@ -250,7 +251,8 @@ function write(transaction: Transaction, out: Out): void {
 }
 
 function retryLater({ retryTicks }: State, transaction: Transaction, out: Out): void {
-  out.setTimer(`retry ${transaction.entry.id}`, ticks(retryTicks * 2 ** Math.min(transaction.failures++, 6)));
+  const pause = pauseAfter({ min: retryTicks, max: 64 * retryTicks }, transaction.failures++);
+  out.setTimer(`retry ${transaction.entry.id}`, ticks(pause));
 }
 
 /** Does what the current phase requires next, unless a write or a hook is in flight. */
