@@ -1,4 +1,6 @@
-import { describe, expect, it } from 'vitest';
+import { setImmediate } from 'node:timers/promises';
+import type { Worker } from 'node:worker_threads';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { SANDBOX_DEFAULTS } from './sandbox-options.ts';
 import { replayInSandbox, type SimulateOptions, simulate } from './simulate.ts';
 
@@ -84,6 +86,17 @@ describe('seeds in worker threads', () => {
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_ENDED' });
     expect(found?.violation.message).toMatch(/n\d→n\d grant: exit code 3/);
     expect(shrunk).toBeUndefined();
+  });
+
+  it('leaves no worker behind if it is aborted while it diagnoses a failure', async () => {
+    const [stop, workers] = [new AbortController(), [] as Worker[]];
+    const onWorker = (worker: Worker): void =>
+      void (workers.push(worker) === 2 && worker.stdout.on('data', () => stop.abort()));
+    process.on('worker', onWorker);
+    onTestFinished(() => void process.off('worker', onWorker));
+    await simulate(options('exits, then hangs when diagnosed', { workers: 1, signal: stop.signal }));
+    await setImmediate();
+    expect(workers.map(({ threadId }) => threadId)).toEqual([-1, -1]);
   });
 
   it('reports an unhandled rejection, with the seed that caused it', async () => {

@@ -111,10 +111,11 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
         .call((worker) => worker.run(from, to))
         .catch(async (error: unknown) => {
           // The whole simulation was aborted, so there is nothing to diagnose.
-          if (signal?.aborted === true) throw error;
+          if (signal?.aborted === true || pool.disposed) throw error;
           await using careful = pool.use(new Sandbox(options, true));
           const diagnosed = await diagnose(error, from, to, options, careful);
-          sandboxes[index] = pool.use(new Sandbox(options));
+          // The search may have ended during the diagnosis. Nothing would then terminate a new worker.
+          if (!pool.disposed) sandboxes[index] = pool.use(new Sandbox(options));
           return diagnosed;
         });
       const ran = await Promise.race([running, cut]);

@@ -1,4 +1,5 @@
 /** Loads simulations by name for the sandbox tests, including ones that hang, exhaust memory or exit. */
+import { workerData } from 'node:worker_threads';
 import { coreRunnable, type Runnable } from '../run/runnable.ts';
 import type { Simulation } from '../simulation.ts';
 import { type Mutex, mutexSimulation } from './mutual-exclusion.fixture.ts';
@@ -49,6 +50,16 @@ export function load(argument: unknown): Promise<Runnable> {
     }
     case 'exits':
       return Promise.resolve(coreRunnable(onGrant(simulation, () => process.exit(3))));
+    case 'exits, then hangs when diagnosed':
+      if (!workerData.isCareful) return load('exits');
+      return Promise.resolve(
+        coreRunnable(
+          onGrant(simulation, () => {
+            process.stdout.write('\n');
+            for (;;);
+          }),
+        ),
+      );
     case 'rejects':
       return Promise.resolve(
         coreRunnable(onGrant(simulation, () => void Promise.reject(new RangeError('nobody cares')))),
