@@ -7,6 +7,7 @@ import { defaultChooser, runProcesses } from 'troupe/sim';
 import { afterEach, expect, it } from 'vitest';
 import { suiteDirectory, testDirectory } from '../../directories.ts';
 import { Prober } from '../../service-kit/fixtures/probe.ts';
+import { resultOf } from '../node/scenario.fixture.ts';
 
 const root = suiteDirectory();
 const [kept, other] = [join(root, 'kept'), join(root, 'other')];
@@ -60,6 +61,19 @@ it('allows synchronous reads and a database in memory', async () => {
     database.exec('CREATE TABLE t (a)');
   };
   expect(await violationOf(request)).toBeUndefined();
+});
+
+it('gives a database in memory the simulated clock and randomness', async () => {
+  const query = (): unknown => {
+    using database = new DatabaseSync(':memory:');
+    database.exec(`CREATE TABLE t (at DEFAULT CURRENT_TIMESTAMP, id DEFAULT (hex(randomblob(8)) || random()));
+      CREATE INDEX days ON t (date(at)); INSERT INTO t DEFAULT VALUES`);
+    return database.prepare("SELECT *, date('now', '+1 day') AS next, unixepoch() AS seconds FROM t").get();
+  };
+  const row = await resultOf(query);
+  expect(row).toMatchObject({ at: '2024-01-01 00:00:00', next: '2024-01-02', seconds: 1_704_067_200 });
+  expect(await resultOf(query)).toEqual(row);
+  expect(await resultOf(query, 2)).not.toEqual(row);
 });
 
 it('keeps backups and key files on the simulated disk', async () => {

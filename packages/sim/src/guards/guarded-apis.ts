@@ -1,8 +1,8 @@
 /** The APIs of Node.js whose results depend on real time, real randomness or the machine's load. */
 import crypto from 'node:crypto';
 import { constants } from 'node:fs';
-import type { DatabaseSync } from 'node:sqlite';
 import type { GuardCode } from './guards.ts';
+import { belongsToFile, namesFile, QUERIES, sqlite, usesFile } from './sqlite.ts';
 
 /** Returns whether a call with these arguments and this receiver is nondeterministic. */
 export type Condition = (args: readonly unknown[], self?: unknown) => boolean;
@@ -115,17 +115,7 @@ export const POOLED = {
 
 export const opensForWriting: Condition = ([, flags]) =>
   typeof flags === 'number' ? (flags & WRITE_FLAGS) !== 0 : typeof flags === 'string' && /[wa+]/.test(flags);
-const isDatabaseFile: Condition = (_args, database) => (database as DatabaseSync).location() !== null;
-
-/**
- * Returns the prototype of `DatabaseSync` if `node:sqlite` is loaded. Loading it prints a warning on some versions of
- * Node.js. The constructor cannot be guarded, because `syncBuiltinESMExports` skips this module.
- */
-function sqlitePrototype(): object | undefined {
-  const { moduleLoadList } = process as { moduleLoadList?: string[] };
-  if (moduleLoadList?.includes('NativeModule sqlite') !== true) return undefined;
-  return process.getBuiltinModule('node:sqlite').DatabaseSync.prototype;
-}
+const databasePrototype = (): object | undefined => sqlite()?.DatabaseSync.prototype;
 
 /**
  * Sockets, name lookups, the thread pool, child processes and files. They are guarded in simulations of processes, whose
@@ -170,7 +160,12 @@ export const GUARDED_IO: readonly GuardedFunctions[] = [
     [...FILE_CHANGES, ...FILE_CHANGES.map((name) => `${name}Sync`), ...FILE_READS, 'createWriteStream'],
   ],
   ['fs', builtin('node:fs'), ESCAPE, ['openSync'], opensForWriting],
-  ['DatabaseSync', sqlitePrototype, ESCAPE, ['applyChangeset', 'createTagStore', 'exec', 'prepare'], isDatabaseFile],
+  // `syncBuiltinESMExports` skips this module, so these two guards reach only later imports, as in a simulation worker.
+  ['sqlite', sqlite, ESCAPE, ['DatabaseSync'], namesFile],
+  ['sqlite', sqlite, ESCAPE, ['backup']],
+  ['DatabaseSync', databasePrototype, ESCAPE, ['applyChangeset', 'createTagStore', 'exec', 'prepare'], usesFile],
+  ['DatabaseSync', databasePrototype, ESCAPE, ['open'], belongsToFile],
+  ['StatementSync', () => sqlite()?.StatementSync.prototype, ESCAPE, QUERIES, belongsToFile],
 ];
 
 /** Properties that expose the real clock. */

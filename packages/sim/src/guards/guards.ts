@@ -7,6 +7,7 @@ import module from 'node:module';
 import { simError } from '../errors.ts';
 import { mustRunOnNode } from '../runtime.ts';
 import { type Condition, GUARDED_FUNCTIONS, GUARDED_GETTERS, GUARDED_IO, hasNoDate, TIME } from './guarded-apis.ts';
+import { belongsToFile, QUERIES, rememberingFiles, sqlite } from './sqlite.ts';
 
 export type GuardCode =
   | 'TROUPE_SIM_TIME'
@@ -111,11 +112,13 @@ function replaceAll(): () => void {
     Object.defineProperty(holder, name, { ...own, get: make(own.get) });
     undo.push(() => Object.defineProperty(holder, name, own));
   };
-  const io = GUARDED_IO.map(([where, holder, code, names, condition]) => {
-    const isGuarded: Condition = (args, self) =>
-      guarding?.guarded.guardsIo === true && (condition?.(args, self) ?? true);
-    return [where, holder, code, names, isGuarded] as const;
-  });
+  replace(sqlite() ?? {}, 'DatabaseSync', rememberingFiles);
+  for (const name of ['createTagStore', 'exec', 'prepare'])
+    replace(sqlite()?.DatabaseSync.prototype ?? {}, name, rememberingFiles);
+  replace(sqlite()?.DatabaseSync.prototype ?? {}, 'createTagStore', guardingTagStores);
+  const io = GUARDED_IO.map(
+    ([where, holder, code, names, condition]) => [where, holder, code, names, forIo(condition)] as const,
+  );
   for (const [where, holder, code, names, condition] of [...GUARDED_FUNCTIONS, ...io]) {
     const at = holder() ?? {};
     for (const name of names) {
@@ -159,6 +162,23 @@ function replaceAll(): () => void {
   return () => {
     for (const restore of undo.reverse()) restore();
     module.syncBuiltinESMExports();
+  };
+}
+
+/** Limits a condition to the runs that guard I/O. */
+function forIo(condition: Condition | undefined): Condition {
+  return (args, self) => guarding?.guarded.guardsIo === true && (condition?.(args, self) ?? true);
+}
+
+/** Each of SQLite's tag stores has a prototype of its own. */
+function guardingTagStores(create: AnyFunction): AnyFunction {
+  return function (this: unknown, ...args) {
+    const store = create.apply(this, args) as object;
+    for (const name of QUERIES) {
+      const rule: Rule = { name: `SQLTagStore.${name}`, code: 'TROUPE_SIM_ESCAPE', condition: forIo(belongsToFile) };
+      replaceProperty(store, name, guardFunction(Reflect.get(store, name), rule));
+    }
+    return store;
   };
 }
 

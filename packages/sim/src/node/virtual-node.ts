@@ -23,6 +23,7 @@ import { RANDOMNESS } from './randomness.ts';
 import { SERVERS } from './servers.ts';
 import { SimThread } from './sim-thread.ts';
 import { SOCKETS } from './sockets.ts';
+import { sqlitePatches } from './sqlite.ts';
 import type { Patch, StandIn, StandIns } from './stand-in.ts';
 import { THREAD_POOL } from './thread-pool.ts';
 import { TIMER_FUNCTIONS, timerPatches } from './timers.ts';
@@ -89,6 +90,7 @@ export class VirtualNode {
       ...httpPatches(),
       ...hostNamePatches(),
       ...filePatches(),
+      ...sqlitePatches(),
     ])
       this.afterRun.add(applyPatch(patch));
     const env = separateEnv(process.env, separation, () => installed?.running?.process);
