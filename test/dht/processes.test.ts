@@ -4,7 +4,7 @@ import { type DhtStore, start } from 'troupe/dht';
 import { nats } from 'troupe/nats';
 import type { ProcessWorld } from 'troupe/sim';
 import { expect, it } from 'vitest';
-import { simulateProcesses } from '../simulate.ts';
+import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 
 type Stores = Record<'a' | 'b' | 'c', DhtStore>;
 type World = ProcessWorld<Stores>;
@@ -84,3 +84,21 @@ it('starts alone after a full stop, and rejects a renamed process', () =>
     await world.sleep(2_000);
     expect(await world.call('a', (store) => Promise.all([store.get('key', ALL), store.get('!key')]))).toEqual([1, 2]);
   }));
+
+it('founds a store with more members than voters, and refills one of them only after it has lost its disk', () => {
+  const names = [...'abcdefgh'];
+  const all = replicas(names, ({ name }: { name: string }) => open(name, names));
+  return simulateProcesses({ processes: all, seed: 1 }, async (world) => {
+    const settled = async () => {
+      await world.sleep(2_000);
+      const { ring, lostPartitions } = await world.call('a', (store) => store.rebalanced().then(() => store.status()));
+      return { refilled: ring.members.flatMap(({ id, since }) => (since > 1 ? [id] : [])), lostPartitions };
+    };
+    await allUp(world);
+    expect(await settled()).toEqual({ refilled: [], lostPartitions: [] });
+    await world.stop('h');
+    world.disk('h').wipe();
+    await world.start('h');
+    expect(await settled()).toEqual({ refilled: ['h'], lostPartitions: [] });
+  });
+}, 120_000);

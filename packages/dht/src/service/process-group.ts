@@ -55,7 +55,7 @@ export class ProcessGroup {
     const directory = this.#directory;
     const voters: string[] = firstRing.members.map(({ id }) => id).slice(0, VOTERS_MAX);
     const hasMember = directory?.isNew === false && (await directory.hasMember(self));
-    this.hasRun = directory?.isNew === false || !voters.includes(self);
+    this.hasRun = directory?.isNew === false;
     this.#wasMember = directory?.isNew === false || findMember(firstRing.members, self) !== undefined;
     if (directory !== undefined) await new Recovery(this.#host, name, directory).inCluster(this.#own, firstRing);
     try {
@@ -77,9 +77,12 @@ export class ProcessGroup {
     this.voters = new ProcessVoters(this.#host, this.#settings, directory, this.#raft);
     this.#raft.watch(({ indication }) => indication.kind === 'configuration-changed' && onVotersChanged());
     if (hasMember) return undefined;
-    const ring = ringOf(
-      await this.#raft.propose({ kind: 'create', ring: firstRing }, STARTING).catch(explainNoMajority),
-    );
+    const id = directory?.id ?? `${this.#host.wall()} ${this.#host.randomId()}`;
+    const create = { kind: 'create', ring: firstRing, start: { member: self, id } } as const;
+    const result = await this.#raft.propose(create, STARTING).catch(explainNoMajority);
+    const ring = ringOf(result);
+    // A voter's own log shows whether it has run. The group remembers that for the other founders.
+    this.hasRun ||= !voters.includes(self) && !('isFirstStart' in result);
     this.hasRun &&= findMember(activeMembers(ring), self) !== undefined;
     return ring;
   }

@@ -134,7 +134,9 @@ export class StoreDirectory {
     // An attempt that created no volume does not bind this one to its options.
     if ((await ownersIn(disk, path)).length === 0) {
       const founders = members.map(({ id }) => id);
-      const manifest: Manifest = { format: FORMAT, version: VERSION, id: host.randomId(), layout, founders };
+      // The Raft group may already know the interrupted start by its id.
+      const id = parsed<Manifest>(await readText(disk, pending))?.id ?? host.randomId();
+      const manifest: Manifest = { format: FORMAT, version: VERSION, id, layout, founders };
       await writeDurably(disk, pending, `${JSON.stringify(manifest, null, 2)}\n`);
     }
     const manifest = checked(path, await readText(disk, pending), layout);

@@ -71,3 +71,18 @@ it.each([0, 15, 16, 5_000, 2 ** 16])('writes a snapshot of %i keys in pages, as 
   expect(Buffer.compare(machine.snapshot(machine.restore(whole)), whole)).toBe(0);
   expect([...(machine.snapshotInTurns?.(state) ?? [])].length > 0).toBe(count > 16);
 });
+
+it('recognizes the first start of a founder, also when it is repeated or follows a snapshot', () => {
+  const control = controlMachine();
+  const ring = createRing({ store: 's' }, ['a', 'b', 'c']);
+  let state = control.create();
+  const isFirst = (member?: string, id = 'disk'): boolean => {
+    state = control.restore(control.snapshot(state));
+    const command = { kind: 'create', ring, ...(member && { start: { member, id } }) } as const;
+    return 'isFirstStart' in control.apply(state, command, undefined as never);
+  };
+  expect([isFirst('a'), isFirst('b'), isFirst('b')]).toEqual([true, true, true]);
+  expect([isFirst('b', 'new disk'), isFirst('d')]).toEqual([false, false]);
+  // A process of an earlier release may have been c.
+  expect([isFirst(), isFirst('c')]).toEqual([false, false]);
+});

@@ -33,6 +33,11 @@ export interface ControlState {
   revision: number;
   /** An estimate of the memory that `keys` takes. */
   bytes?: number;
+  /**
+   * The id of the first start of each founder, or null before it. A replica that has run an earlier release may lack the
+   * list. That is safe, because an unlisted founder is refilled.
+   */
+  firstStarts?: Map<string, string | null> | undefined;
   readonly keys: Map<string, readonly [value: Value, version: number]>;
 }
 
@@ -41,14 +46,19 @@ export interface ControlState {
  * `recover` continues after a lost majority, from the given ring if that is the newer one.
  */
 export type ControlCommand =
-  | { readonly kind: 'create'; readonly ring: Ring }
+  | {
+      readonly kind: 'create';
+      readonly ring: Ring;
+      /** The member that starts without data. `id` changes whenever its data may have been lost. */
+      readonly start?: { readonly member: string; readonly id: string };
+    }
   | { readonly kind: 'recover'; readonly ring: Ring }
   | RingCommand
   | Operation;
 /** A request for the ring, or a `get` of a strong key. Only a linearizable read keeps the `strong` promise. */
 export type ControlQuery = { readonly kind: 'ring' } | Extract<Operation, { kind: 'get' }>;
 /** The ring after a ring command or query, or the result of an operation. */
-export type ControlResult = { readonly kind: 'ring'; readonly ring: Ring } | Result;
+export type ControlResult = { readonly kind: 'ring'; readonly ring: Ring; readonly isFirstStart?: true } | Result;
 
 /** A recovery skips the epochs and versions that the lost majority may have issued. */
 const SKIPPED = { epochs: 1_000, revisions: 1e12 } as const;
@@ -92,11 +102,7 @@ export function controlMachine(
 
 function apply(state: ControlState, command: ControlCommand): ControlResult {
   if (!isFields(command)) return invalid('a command', command);
-  if (command.kind === 'create') {
-    if (!isRing(command.ring)) return invalid('a ring from createRing', command.ring);
-    state.ring ??= command.ring;
-    return checkSameLayout(state.ring.layout, command.ring.layout) ?? { kind: 'ring', ring: state.ring };
-  }
+  if (command.kind === 'create') return create(state, command);
   if (command.kind === 'recover') return recover(state, command.ring);
   const current = state.ring;
   if (current === null) return notCreated();
@@ -120,11 +126,26 @@ function apply(state: ControlState, command: ControlCommand): ControlResult {
   }
 }
 
+function create(state: ControlState, { ring, start }: Extract<ControlCommand, { kind: 'create' }>): ControlResult {
+  if (!isRing(ring)) return invalid('a ring from createRing', ring);
+  // An earlier release does not name its member, so any founder may have started.
+  if (!isString(start?.id)) delete state.firstStarts;
+  else if (state.ring === null) state.firstStarts = new Map(ring.members.map(({ id }) => [id, null]));
+  state.ring ??= ring;
+  const problem = checkSameLayout(state.ring.layout, ring.layout);
+  if (problem !== undefined) return problem;
+  const { firstStarts } = state;
+  if (start === undefined || firstStarts === undefined) return { kind: 'ring', ring: state.ring };
+  if (firstStarts.get(start.member) === null) firstStarts.set(start.member, start.id);
+  return { kind: 'ring', ring: state.ring, ...(firstStarts.get(start.member) === start.id && { isFirstStart: true }) };
+}
+
 function recover(state: ControlState, known: Ring): ControlResult {
   if (!isRing(known)) return invalid('a ring', known);
   const ring = state.ring !== null && state.ring.epoch >= known.epoch ? state.ring : known;
   state.ring = { ...ring, epoch: ring.epoch + SKIPPED.epochs, next: ring.next ?? ring.members };
   state.ready = [];
+  delete state.firstStarts;
   state.revision += SKIPPED.revisions;
   return { kind: 'ring', ring: state.ring };
 }

@@ -1,4 +1,4 @@
-/** The snapshot of the control machine: `[version, ring, ready, revision, rows]`, written and read a page of rows at a time. */
+/** The snapshot of the control machine: `[version, ring, ready, revision, rows, firstStarts?]`. Rows are handled in pages. */
 
 import { isValue, type Value } from '../data/operations.ts';
 import { isArrayOf, isInteger, isString } from '../guards.ts';
@@ -17,9 +17,15 @@ export const rowBytes = (key: string, value: Value | null): number =>
   value === null ? 0 : ROW_OVERHEAD_BYTES + key.length + value.length;
 
 /** Serializes the state as it is at the first step. */
-export function* writeSnapshot({ ring, ready, revision, keys }: ControlState): Generator<void, Uint8Array[], void> {
+export function* writeSnapshot(state: ControlState): Generator<void, Uint8Array[], void> {
+  const { ring, ready, revision, keys, firstStarts } = state;
+  const optional = firstStarts === undefined ? [] : [packElements([[...firstStarts]])];
   const [names, stored] = [[...keys.keys()], [...keys.values()]];
-  const parts = [arrayHeader(FIELDS), packElements([FORMAT_VERSION, ring, ready, revision]), arrayHeader(names.length)];
+  const parts = [
+    arrayHeader(FIELDS + optional.length),
+    packElements([FORMAT_VERSION, ring, ready, revision]),
+    arrayHeader(names.length),
+  ];
   let rows: Row[] = [];
   let bytes = 0;
   for (const [at, [value, version]] of stored.entries()) {
@@ -31,7 +37,7 @@ export function* writeSnapshot({ ring, ready, revision, keys }: ControlState): G
     [rows, bytes] = [[], 0];
     yield;
   }
-  return [...parts, packElements(rows)];
+  return [...parts, packElements(rows), ...optional];
 }
 
 /** @throws TROUPE_DHT_RECORD_MALFORMED */
@@ -54,7 +60,14 @@ export function* readSnapshot(data: Uint8Array): Generator<void, ControlState, v
     pageEnd = bytes + PAGE_BYTES;
     yield;
   }
-  return { ring, ready, revision, bytes, keys };
+  if (fields === FIELDS) return { ring, ready, revision, bytes, keys };
+  const starts = reader.next();
+  if (!isArrayOf(starts, isStart)) throw malformed('the snapshot has an invalid list of founders');
+  return { ring, ready, revision, bytes, keys, firstStarts: new Map(starts) };
+}
+
+function isStart(start: unknown): start is [string, string | null] {
+  return Array.isArray(start) && isString(start[0]) && (start[1] === null || isString(start[1]));
 }
 
 function isRow(row: unknown): row is Row {
