@@ -33,7 +33,7 @@ export const Account: EntityDefinition<{
   on: {
     transfer(state, to: string, ctx) {
       state.paid++;
-      ctx.entity(Account, to).tell.credit(1);
+      ctx.tell(Account, to).credit(1);
     },
     debit: (state, _to: string) => void state.paid++,
     credit: (state, amount: number) => void (state.received += amount),

@@ -15,8 +15,8 @@ export interface Rules {
   confirmsEpoch(isExclusive: boolean): boolean;
   /** Whether each save makes the store compare the record that it replaces. */
   checksRevision(isExclusive: boolean): boolean;
-  /** The owner that decides which handler a tell belongs to. Without one, the async context decides. */
-  ownerOfTell(ownerOfRef: object | undefined): object | undefined;
+  /** The handler that a tell commits with, given the one that it names and the one in its async context. */
+  ownerOfTell<Handler>(named: Handler, ambient: Handler | undefined): Handler;
   /** Whether a node gives up a shard after a save has failed. The save may or may not commit. */
   losesShardAfterFailedSave(): boolean;
   /** The wall-clock time by which the reminders of a shard must be read from the store, after a claim. */
@@ -34,7 +34,7 @@ export const RULES: Rules = {
   holdsOutput: (isUnsaved) => isUnsaved,
   confirmsEpoch: (isExclusive) => !isExclusive,
   checksRevision: (isExclusive) => !isExclusive,
-  ownerOfTell: (ownerOfRef) => ownerOfRef,
+  ownerOfTell: (named) => named,
   losesShardAfterFailedSave: () => true,
   scanAfterClaim: () => 0,
   isDuplicate: (sequence, last) => sequence <= last,

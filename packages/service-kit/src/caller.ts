@@ -1,134 +1,120 @@
 /**
- * Decides which handler, step or job a call belongs to.
+ * Identifies the handler, step or job that makes a call, so that abandoned code can be stopped.
  *
  * Limiters, pools and event emitters run one handler's callback in the async context of another. The async context is
- * therefore the last resort, after the `ctx` that the ref or handle came from, and after the call's signal.
- *
- * A program may also cache a ref for other handlers. In both cases, one handler's ref is used in another's async context.
- * The ref's owner wins unless there is evidence of a cache.
+ * therefore the last resort, after the `ctx` that the ref or handle came from, and after the call's signal. It can make a
+ * call fail, but it never adds a message to a handler's transaction.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { actorError } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
+import { addCallerCheck } from './caller-checks.ts';
+import { type CallerHistory, NodeHistory } from './legacy/caller-history.ts';
 
 const context = new AsyncLocalStorage<Caller>();
 const bySignal = new WeakMap<AbortSignal, Caller>();
-/** A run remembers its tells through this many refs, and ignores further ones. */
-const USED_REFS_MAX = 16;
 
-/** The callers of one node. */
-class NodeCallers {
-  running = 0;
-  /** A logical clock that orders their starts and ends. */
-  time = 0;
-  /** The handlers that have made a ref in some run. */
-  readonly refMakers = new WeakSet<object>();
-  /** The handlers whose refs have been used after the run that made them. */
-  readonly refCachers = new WeakSet<object>();
-}
+/** Takes over a tell to an actor. With `isRevoked`, asks are rejected. */
+type SendGate = ReturnType<NonNullable<BareKernel['outputGate']>>;
 
 /** One run of the application's code. */
-export class Caller {
+export abstract class Caller {
   /** Whether the code threw, or its changes could not be committed. */
   hasFailed = false;
+  /** Whether the code was given up, although it may still be executing. */
+  isAbandoned = false;
   /** The definition of the code, if it is a handler of an entity. */
   handler: object | undefined = undefined;
-  private readonly node: NodeCallers;
-  private readonly startedAt: number;
-  /** 0 until the event has happened. */
-  private abandonedAt = 0;
-  private endedAt = 0;
-  private lastRefAt = 0;
-  private refCount = 0;
-  /** Whether this is the first run of its handler to make a ref, and so the run that would fill a cache. */
-  private isFirstRefMaker = false;
-  /** The refs of this run through which it has sent a tell in its own async context. */
-  private usedRefs: object[] | undefined = undefined;
   /** The number of calls of `run` on the stack. */
-  private depth = 0;
+  depth = 0;
+  /** Exists only under the earlier defaults, which infer the owner of a tell. */
+  readonly legacy: CallerHistory<Caller> | undefined;
+  private hasEnded = false;
   private controller: AbortController | undefined = undefined;
   private aborted: { readonly reason: unknown } | undefined = undefined;
   private listeners: Set<() => void> | undefined = undefined;
 
   constructor(kernel: Pick<BareKernel, 'use'>) {
-    this.node = kernel.use(NodeCallers);
-    this.node.running++;
-    this.startedAt = this.node.time;
+    this.legacy = kernel.use(NodeHistory).begin<Caller>(this);
+  }
+
+  /** Makes a node check the caller of each message to an actor, and of each request to a service. */
+  static guard(kernel: BareKernel): void {
+    kernel.outputGate = sendGate;
+    addCallerCheck(mustNotBeRevoked);
+  }
+
+  /** The caller that the async context names. The running code may belong to another. */
+  static get ambient(): Caller | undefined {
+    return context.getStore();
+  }
+
+  /** Calls `code` on behalf of no caller, and keeps the rest of the async context. */
+  static outside(code: () => void): void {
+    context.exit(code);
   }
 
   /**
-   * Returns the caller of a call, if it has one.
+   * Returns the caller of a request, if it has one.
    *
-   * @param owner The caller whose `ctx` made the ref. After it has succeeded, the ref is like any other.
+   * @param owner The caller whose `ctx` made the ref. After it has finished, the ref is like any other.
    */
   static of(signal?: AbortSignal, owner?: Caller): Caller | undefined {
-    const named = signal === undefined ? undefined : bySignal.get(signal);
+    const signalled = signal === undefined ? undefined : bySignal.get(signal);
+    const named = signalled?.isRunning ? signalled : undefined;
     const ambient = context.getStore();
-    const guess = named?.isRunning ? named : ambient?.isInherited ? undefined : ambient;
-    if (owner === undefined) return guess;
-    if (owner.isRunning) return guess !== undefined && owner.lendsRefTo(guess) ? guess : owner;
-    if (!(owner.isAbandoned || owner.hasFailed)) return guess;
-    if (guess === undefined)
-      return ambient === undefined && owner.endedAt !== 0 && owner.mayHaveCachedRef ? undefined : owner;
-    // Code that started after the owner had ended has found the ref in a cache. An abandoned owner may never end.
-    if (guess.startedAfter(owner.endedAt)) return guess;
-    const isCached = guess.lacksRefsOf(owner) || (guess.depth > 0 && owner.mayHaveCachedRef);
-    return isCached && guess.startedAfter(owner.abandonedAt) ? guess : owner;
+    const legacy = (owner ?? named ?? ambient)?.legacy;
+    if (legacy !== undefined) return legacy.node.callerOf(owner, named, ambient);
+    return named ?? (owner?.isRunning || owner?.isAbandoned ? owner : ambient);
   }
 
-  /** Records that the code has got a ref from its `ctx`. */
-  onRefMade(): void {
-    const { handler, node } = this;
-    this.lastRefAt = ++node.time;
-    if (this.refCount++ > 0 || handler === undefined || node.refMakers.has(handler)) return;
-    node.refMakers.add(handler);
-    this.isFirstRefMaker = true;
-  }
+  /** Names the code in errors. */
+  abstract get label(): string;
 
-  /** Records a tell through a ref that this run has made. */
-  onTell(ref: object): void {
-    const sender = context.getStore();
-    if (sender === this) {
-      const used = (this.usedRefs ??= []);
-      if (used.length < USED_REFS_MAX && !used.includes(ref)) used.push(ref);
-    } else if (this.handler !== undefined && !this.hasFailed && !this.isAbandoned && sender?.startedAfter(this.endedAt))
-      this.node.refCachers.add(this.handler);
-  }
-
-  /** Whether there is evidence that `possibleBorrower` took the ref from a cache. Code that fills a cache also uses it. */
-  hasCached(ref: object, borrower: Caller): boolean {
-    if (this.handler !== undefined && this.node.refCachers.has(this.handler)) return true;
-    return (this.isFirstRefMaker || borrower.handler === this.handler) && this.usedRefs?.includes(ref) === true;
-  }
-
-  /** Whether the code made refs before it ended or was abandoned, and has shown no sign of continuing since. */
-  get mayHaveCachedRef(): boolean {
-    return this.refCount > 0 && this.lastRefAt < (this.abandonedAt || this.endedAt);
-  }
-
-  /** The running handler that may have found this one's ref in a cache, if a call through it is in that one's context. */
-  get possibleBorrower(): Caller | undefined {
-    const other = context.getStore();
-    return other !== this && other?.handler !== undefined && other.isRunning && other.lacksRefsOf(this)
-      ? other
-      : undefined;
-  }
+  /** Logs that a message of this code was dropped. */
+  abstract onDropped(): void;
 
   /** The caller of a request through a handle that this one has attached. Later handlers often keep using a handle. */
   get handleUser(): Caller | undefined {
-    if (this.isRunning) return this;
-    const guess = Caller.of();
-    if (context.getStore() === undefined) return undefined;
-    return this.isAbandoned && !guess?.startedAfter(this.abandonedAt) ? this : guess;
+    return this.legacy === undefined ? Caller.of(undefined, this) : this.legacy.handleUser(context.getStore());
   }
 
   get isRunning(): boolean {
-    return this.endedAt === 0 && this.abandonedAt === 0;
+    return !this.hasEnded && !this.isAbandoned;
   }
 
-  /** Whether the code was given up, although it may still be executing. */
-  get isAbandoned(): boolean {
-    return this.abandonedAt !== 0;
+  /** Whether the code's calls are rejected. */
+  isRevoked(): boolean {
+    return this.isAbandoned;
+  }
+
+  /** @throws TROUPE_REVOKED */
+  mustNotBeRevoked(): void {
+    if (!this.isRevoked()) return;
+    const message = `This code of ${this.label} was abandoned after a timeout, a move or a stop, so it can no longer send or call a service. Check ctx.signal. If another handler made this call, it must use a ref from its own ctx, or pass its signal.`;
+    throw actorError('TROUPE_REVOKED', message, { handler: this.label });
+  }
+
+  /**
+   * Checks a `ref.tell` that may come from this code.
+   *
+   * @returns false if the tell must be dropped
+   * @throws TROUPE_REVOKED
+   */
+  admitsTell(): boolean {
+    if (!this.isRevoked()) return true;
+    // Only in a listener of the signal is the sender certain. An error there would end the thread.
+    if (this.depth === 0) this.mustNotBeRevoked();
+    this.onDropped();
+    return false;
+  }
+
+  /** Returns undefined if the code's messages to actors can pass. */
+  sendGate(): SendGate {
+    const isRevoked = this.isRevoked();
+    if (!isRevoked && this.handler === undefined) return undefined;
+    return Object.assign(() => void this.admitsTell(), { isRevoked });
   }
 
   /** Whether `signal` has aborted. Unlike that getter, it creates no signal, which is slow. */
@@ -155,8 +141,8 @@ export class Caller {
 
   /** Records that the code has returned, or that its promise has settled. */
   end(): void {
-    if (this.isRunning) this.node.running--;
-    this.endedAt ||= ++this.node.time;
+    this.legacy?.onEnded();
+    this.hasEnded = true;
   }
 
   abort(reason: unknown): void {
@@ -173,8 +159,8 @@ export class Caller {
 
   /** Like `abandon`, but the code's own I/O may finish. */
   revoke(): void {
-    if (this.isRunning) this.node.running--;
-    this.abandonedAt ||= ++this.node.time;
+    this.legacy?.onAbandoned();
+    this.isAbandoned = true;
     for (const listener of this.listeners ?? []) listener();
     this.listeners = undefined;
   }
@@ -184,27 +170,7 @@ export class Caller {
     (this.listeners ??= new Set()).add(listener);
     return () => void this.listeners?.delete(listener);
   }
-
-  /**
-   * Whether code in this async context probably belongs to another caller. A busy limiter passes a context from task to
-   * task without end, so an abandoned handler would otherwise block all later ones.
-   */
-  private get isInherited(): boolean {
-    return this.isAbandoned && this.endedAt !== 0 && this.depth === 0 && this.node.running > 0;
-  }
-
-  /** Whether a later run of the same handler uses this run's ref instead of making its own. */
-  private lendsRefTo(other: Caller): boolean {
-    if (this.handler === undefined || other.handler !== this.handler || !other.isRunning) return false;
-    return (this.isFirstRefMaker || other.depth > 0) && other.lacksRefsOf(this);
-  }
-
-  /** Whether the owner's refs existed before this code started, and this code has made none. */
-  private lacksRefsOf(owner: Caller): boolean {
-    return this.startedAfter(owner.lastRefAt) && this.refCount === 0;
-  }
-
-  private startedAfter(time: number): boolean {
-    return time !== 0 && this.startedAt >= time;
-  }
 }
+
+const sendGate = (signal?: AbortSignal): SendGate => Caller.of(signal)?.sendGate();
+const mustNotBeRevoked = (signal?: AbortSignal): void => Caller.of(signal)?.mustNotBeRevoked();

@@ -31,6 +31,18 @@ export const BEHAVIOURS = {
   },
 
   // --- entities
+  tellOwner: {
+    values: { '0.2': 'async context', '0.3': 'inferred', '0.4': 'named' },
+    current: "An entity's handler sends with `ctx.tell`. `ref.tell` throws in a handler, and in abandoned code.",
+    risk: 'Troupe infers which handler a `ref.tell` belongs to. With a cached ref or a shared limiter, it can commit with the wrong handler. A tell that does not fit the store is sent unsaved.',
+    earlier:
+      'A call belongs to the handler that its async context names, which suits cached refs but not shared limiters.',
+  },
+  revokesSagaSteps: {
+    values: FROM_0_4,
+    current: "A saga's action cannot send or call a service after its signal has aborted.",
+    risk: "A saga's action that has timed out can still send, even after its compensation.",
+  },
 
   // --- queues and workflows
 

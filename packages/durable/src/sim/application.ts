@@ -61,7 +61,7 @@ export const Till = entity.defineEntity(import.meta, 'Till', {
       if (state.orders.includes(order)) return;
       state.orders.push(order);
       ctx.items.put(String(order), order);
-      ctx.entity(Book, '').tell.note(['tell', order]);
+      ctx.tell(Book, '').note(['tell', order]);
       queue.enqueue(ctx, Jobs, order, { delay: 200 * (order % 3) });
       workflow.beginWorkflow(ctx, Order, order, { id: String(order) });
     },

@@ -9,6 +9,7 @@ import {
   type Topic,
 } from '@troupe/actors';
 import { type ActorLogger, mustBeFunction, Topics } from '@troupe/actors/host';
+import { Caller } from '@troupe/service-kit/internal';
 import { formatCursor } from '../data/cursor.ts';
 import { PendingEvents } from '../data/event-log.ts';
 import { ItemsView, LARGE_WRITE_BYTES_MAX } from '../data/items.ts';
@@ -16,6 +17,7 @@ import type { Reminder } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import type { EntityContext } from '../definition/context.ts';
 import type { Feeds } from '../definition/feeds.ts';
+import { namedTell } from '../delivery/named-tell.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import type { CronSchedule, ReminderInfo, ReminderOptions } from '../delivery/reminders.ts';
 import { describeReminder, without, withReminder } from '../delivery/reminders.ts';
@@ -169,8 +171,12 @@ export class CallContext implements EntityContext {
   }
 
   entity<R>(definition: EntitySource<R>, key: string): R {
-    this.#gate.onRefMade();
+    this.#gate.legacy?.onRefMade();
     return definition.refOn(this.#activation.kernel as never, key, this.#gate);
+  }
+
+  tell(receiver: unknown, key?: string): never {
+    return namedTell(this.#gate, receiver, key) as never;
   }
 
   resource<R>(resource: Resource<R>, key = ''): R {
@@ -181,7 +187,9 @@ export class CallContext implements EntityContext {
   publish<T>(topic: Topic<T>, payload: T): void {
     const { kernel } = this.#activation;
     const copy = kernel.copy(payload, 'payload');
-    this.#gate.send(() => kernel.use(Topics).publish(topic, copy));
+    const publish = (): void => kernel.use(Topics).publish(topic, copy);
+    if (this.#gate.hasFailed && this.#gate.legacy === undefined) this.#gate.onDropped();
+    else this.#gate.send(() => Caller.outside(publish));
   }
 
   emit(event: unknown): void {

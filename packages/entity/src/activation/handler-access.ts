@@ -2,9 +2,9 @@
 
 import type { EntityAddress } from '@troupe/actors/host';
 import type { BackgroundContext, EntityContext } from '../definition/context.ts';
-import { post } from '../definition/ref.ts';
 import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
+import { post } from '../delivery/tells.ts';
 import { entityError } from '../errors.ts';
 import { nameIn, namespaceOf } from '../namespaces.ts';
 import type { CallContext } from './call-context.ts';

@@ -1,7 +1,7 @@
 import type { EntitySource } from '@troupe/actors';
 import { actorLogger, type BareKernel } from '@troupe/actors/host';
-import { addCallerCheck } from '@troupe/service-kit';
-import { currentGate, mustNotBeAbandoned, OutputGate } from '../delivery/output-gate.ts';
+import { Caller } from '@troupe/service-kit/internal';
+import { OutputGate } from '../delivery/output-gate.ts';
 import type { Sender } from '../delivery/parties.ts';
 
 /** Runs the application's code outside an entity, and can abandon it as a handler is abandoned at its timeout. */
@@ -12,8 +12,7 @@ export class Revocable {
   constructor(kernel: BareKernel, name: string, key: string) {
     // A gate that holds nothing back uses its activation only for these texts.
     this.gate = new OutputGate(new Owner(kernel, name, key) as unknown as Sender, false);
-    kernel.outputGate = currentGate;
-    addCallerCheck(mustNotBeAbandoned);
+    Caller.guard(kernel);
   }
 
   /** Aborts when the code is abandoned. */
@@ -38,7 +37,7 @@ export class Revocable {
     return definition.refOn(this.gate.activation.kernel as never, key, this.gate);
   }
 
-  /** Drops the code's later tells, and rejects its later asks and requests to services with TROUPE_REVOKED. */
+  /** Rejects the code's later tells, asks and requests to services with TROUPE_REVOKED. */
   revoke(reason: unknown): void {
     this.gate.abandon(reason);
   }

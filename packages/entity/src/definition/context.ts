@@ -27,8 +27,22 @@ export interface BackgroundContext extends EntityOwner {
   random(): number;
   /** Resolves after `delay` milliseconds. In background work, it rejects when `signal` aborts. */
   sleep(delay: number): Promise<void>;
-  /** Returns the ref of an entity. Its calls belong to this handler, even in a callback that a shared limiter runs. */
+  /** Returns the ref of an entity. Its asks belong to this handler, even in a callback that a shared limiter runs. */
   entity<R>(definition: EntitySource<R>, key: string): R;
+  /**
+   * Sends one message to an entity without waiting. Between durable entities, a handler's tell is saved with its changes,
+   * and applied exactly once and in order. A tell from a stream or from background work is sent immediately, and is not saved.
+   *
+   * @throws TROUPE_VALUE_REFUSED, or TROUPE_ENTITY_TOO_LARGE beyond 4 MiB, or a million tells or 256 MiB from one handler
+   * @throws TROUPE_ENTITY_TELL_INVALID if the handler has returned, or the result of this call is kept for other messages
+   * @example
+   * ```ts
+   * ctx.tell(Account, 'bob').deposit(5);
+   * ```
+   */
+  tell<T>(definition: EntitySource<{ readonly tell: T }>, key: string): T;
+  /** Sends one message through the ref of an entity or an actor. An actor gets it after the save, at most once. */
+  tell<T>(ref: { readonly tell: T }): T;
   /**
    * Returns a resource, and opens it on first use. With the scope `actor`, each entity has its own instance, which is
    * closed after its `passivated` hook. See `defineResource`.

@@ -11,14 +11,13 @@ import {
   type Tell,
 } from '@troupe/actors';
 import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
-import { isTroupeError } from '@troupe/protocol';
-import { isCompensationKey } from '@troupe/service-kit/internal';
-import { encodeValue, tooLarge } from '../data/values.ts';
-import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from '../delivery/outgoing.ts';
-import { callerGate, type OutputGate, ownerGate, revoked } from '../delivery/output-gate.ts';
-import { gateOfTell, isStrict, warnOfUnstored } from '../delivery/unsafe-tells.ts';
-import { entityError, nameOf } from '../errors.ts';
+import { Caller, isCompensationKey } from '@troupe/service-kit/internal';
+import { encodeValue } from '../data/values.ts';
+import { guessedTell } from '../delivery/legacy/guessed-tells.ts';
+import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
+import { callerGate, callerOf, ownerGate } from '../delivery/output-gate.ts';
+import { requestOf, tellUnsaved } from '../delivery/tells.ts';
+import { nameOf } from '../errors.ts';
 import type { DurableSend } from '../routing/protocol.ts';
 import { type Request, routerFor } from '../routing/router.ts';
 import { StreamReader } from '../routing/stream-reader.ts';
@@ -72,11 +71,11 @@ export interface EntityRef<P, E = unknown, V = unknown> {
   /** The entity's key. */
   readonly key: string;
   /**
-   * Sends a message without waiting. From an entity's handler, it is saved with the handler's changes, and applied exactly
-   * once and in order. From elsewhere it is not saved, and a warning is logged if it fails.
+   * Sends a message without waiting. It is not saved, and a warning is logged if it fails. An entity's handler uses
+   * `ctx.tell` instead.
    *
    * @throws TROUPE_VALUE_REFUSED, or TROUPE_MAILBOX_FULL if 65,536 calls from this thread are pending.
-   * @throws TROUPE_ENTITY_TOO_LARGE under `troupe/durable`, beyond 4 MiB, or a million tells or 256 MiB from one handler.
+   * @throws TROUPE_ENTITY_TELL_INVALID in an entity's handler, or TROUPE_REVOKED in abandoned code.
    */
   readonly tell: Tell<P>;
   /**
@@ -191,83 +190,19 @@ function prototypesOf(definition: EntityInterface): Readonly<Record<Verb, object
   return made;
 }
 
-function requestOf(
-  { kernel, definition, key }: EntityAddress,
-  kind: string,
-  payload: unknown,
-  timeout: number,
-  requestId?: string,
-  chain?: readonly string[],
-): Request {
-  const context = kernel.current.interceptor?.capture();
-  const origin = context === undefined && chain === undefined ? undefined : { chain, context };
-  return { type: definition.name, key, kind, payload: kernel.copy(payload, 'payload'), requestId, timeout, origin };
-}
-
+/** A tell that names no handler is never saved or held back. */
 function tell(target: EntityAddress, kind: string, payload: unknown): void {
-  const { kernel, definition, key } = target;
-  const gate = gateOfTell(target, kind);
-  if (gate !== undefined && (gate.hasFailed || gate.isAbandoned) && gate === ownerGate(target.owner))
-    return gate.dropTell();
-  const isStorable =
-    gate?.isHolding && definition.isDurable && gate.activation.type.durable && gate.activation.kernel === kernel;
-  const problem = isStorable ? post(gate, target, kind, payload, ATTACHED_MAX.payloadBytes) : undefined;
-  if (isStorable && problem === undefined) return;
-  if (isTroupeError(problem, 'TROUPE_ENTITY_TOO_LARGE') && isStrict(gate as OutputGate)) throw problem;
-  // A tell has no deadline, because its entity may be making progress with earlier ones.
-  const request = requestOf(target, kind, payload, Number.POSITIVE_INFINITY);
-  if (problem !== undefined) warnOfUnstored(gate as OutputGate, `${definition.name}.${kind}`, problem);
-  const router = routerFor(kernel, request.type);
-  const deliver = (): void =>
-    void router
-      .call(request)
-      .catch((err: unknown) =>
-        kernel.host.log.warn({ entity: definition.name, key, kind, err }, 'a tell to an entity failed'),
-      );
-  if (gate?.isHolding || gate?.isAbandoned) return gate.send(deliver);
-  router.mustHaveRoom(request);
-  deliver();
-}
-
-/** Adds a tell to those that are saved with a handler's changes. Returns the reason if it cannot be stored. */
-export function post(
-  gate: OutputGate,
-  { kernel, definition, key }: EntityAddress,
-  kind: string,
-  value: unknown,
-  bytesMax: number,
-): unknown {
-  let payload: Uint8Array;
-  try {
-    payload = encodeValue('payload', value, bytesMax);
-  } catch (error) {
-    return error;
-  }
-  const message = new Outgoing(`${definition.name}/${key}`, kind, payload, kernel.current.interceptor?.capture());
-  const bytes = gate.messageBytes + message.size;
-  const index = gate.messages?.length ?? 0;
-  if (bytes > HANDLER_MESSAGE_BYTES_MAX || payload.length > MESSAGE_BYTES_MAX) {
-    if (!clusterSupports(kernel, '0.3')) return tooLarge('the tells of one handler', HANDLER_MESSAGE_BYTES_MAX);
-    if (bytes > ATTACHED_MAX.bytes || index >= ATTACHED_MAX.messages) return tooManyTells(gate);
-    gate.needsAttachment = true;
-  }
-  gate.messageBytes = bytes;
-  (gate.messages ??= []).push(message);
-  // Writing an attachment reorders the tells to different receivers.
-  gate.sends.push(() => gate.activation.contents.outbox?.send(gate.messages?.[index] as Outgoing));
-  return undefined;
-}
-
-function tooManyTells({ activation: { type, key } }: OutputGate): Error {
-  const { messages, bytes } = ATTACHED_MAX;
-  const text = `A handler of ${nameOf(type.name, key)} cannot save more than ${messages} tells, or ${bytes} bytes of them. Tell the entity to send the rest in a later handler.`;
-  return entityError('TROUPE_ENTITY_TOO_LARGE', text, { bytesMax: bytes });
+  const owner = ownerGate(target.owner);
+  const { ambient } = Caller;
+  if ((owner ?? ambient)?.legacy !== undefined) return guessedTell(target, kind, payload);
+  // A running job or step keeps its own refs when a limiter passes on the context of an abandoned one.
+  const suspect = owner?.isRunning && ambient?.handler === undefined ? undefined : ambient;
+  if (owner?.admitsTell() !== false && suspect?.admitsTell() !== false) tellUnsaved(undefined, target, kind, payload);
 }
 
 /** Validates the options of a call, and returns its timeout. @throws TROUPE_OPTION_INVALID, TROUPE_REVOKED */
 export function timeoutOf(kernel: BareKernel, options: EntityAskOptions | undefined, owner?: object): number {
-  const gate = callerGate(options?.signal, owner);
-  if (gate?.isAbandoned) throw revoked(gate);
+  callerOf(options?.signal, owner)?.mustNotBeRevoked();
   if (options === undefined) return kernel.options.askTimeout;
   mustBeObject('the options of an ask', options);
   mustHaveOnly('an ask to an entity', options, ['timeout', 'signal', 'requestId']);

@@ -1,10 +1,9 @@
 /** Holds back the sends of an entity's handler until its changes are saved, and blocks them once it has been abandoned. */
 
-import { actorError, type Context } from '@troupe/actors';
-import { clientHost } from '@troupe/service-kit';
 import { Caller } from '@troupe/service-kit/internal';
-import { nameOf } from '../errors.ts';
+import { entityError, nameOf } from '../errors.ts';
 import type { EntityId } from '../store/entity-store.ts';
+import { ambientGate, isWorkingActor } from './legacy/actor-calls.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
 
@@ -53,7 +52,7 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
 
   /** Sends now, after the save, or never. */
   send(send: () => void): void {
-    if (this.isAbandoned) this.warnOfLateSend();
+    if (this.isAbandoned) this.onDropped();
     else if (this.isHolding) this.sends.push(send);
     else send();
   }
@@ -64,19 +63,22 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
     super.abandon(reason);
   }
 
-  /**
-   * Drops a tell through a ref of this handler, which has failed or was abandoned.
-   *
-   * @throws TROUPE_REVOKED if the tell may come from a running handler, which must not commit without it
-   */
-  dropTell(): void {
-    if (!this.mayHaveCachedRef || !Caller.of()?.isRunning) return this.warnOfLateSend();
-    const handler = nameOf(this.activation.type.name, this.activation.key);
-    const message = `Cannot tell through this ref: it belongs to a handler of ${handler} that has failed or was abandoned. Call ctx.entity in each handler, instead of sharing a ref.`;
-    throw actorError('TROUPE_REVOKED', message, { handler });
+  get label(): string {
+    return nameOf(this.activation.type.name, this.activation.key);
   }
 
-  private warnOfLateSend(): void {
+  /** @throws TROUPE_ENTITY_TELL_INVALID if this is a handler, even a finished one, whose context a limiter may pass on */
+  override admitsTell(): boolean {
+    if (this.handler === undefined || (this.isAbandoned && this.depth > 0)) return super.admitsTell();
+    const message = `Cannot use ref.tell in a handler of ${this.label}. Write ctx.tell(ref).kind(payload) or ctx.tell(Definition, key).kind(payload), which commits with the handler. If other code sent this tell from a shared limiter or emitter, wrap its callback in AsyncResource.bind.`;
+    throw entityError('TROUPE_ENTITY_TELL_INVALID', message, { handler: this.label });
+  }
+
+  override sendGate(): ReturnType<Caller['sendGate']> {
+    return this.legacy === undefined ? super.sendGate() : ambientGate(this);
+  }
+
+  onDropped(): void {
     const text = this.isAbandoned
       ? 'dropped a message from an abandoned handler; check ctx.signal'
       : 'dropped a message from a handler that had already failed; await all work that a handler starts';
@@ -89,35 +91,14 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
 export const ownerGate = (owner: object | undefined): OutputGate | undefined =>
   owner instanceof OutputGate ? owner : owner instanceof StateOwner ? owner.gate : undefined;
 
-/** Returns the gate of a call that has this signal, through a ref that has this owner. */
-export function callerGate(signal?: AbortSignal, owner?: object): OutputGate | undefined {
+/** Returns the caller of a request that has this signal, through a ref that has this owner. */
+export function callerOf(signal?: AbortSignal, owner?: object): Caller | undefined {
   const gate = ownerGate(owner);
-  const isActor = owner !== undefined && gate === undefined && !(owner instanceof StateOwner);
   const caller = Caller.of(signal, gate);
-  return caller instanceof OutputGate && !(isActor && isAtWork(owner as Context)) ? caller : undefined;
+  const isActor = owner !== undefined && gate === undefined && !(owner instanceof StateOwner);
+  return isActor && caller instanceof OutputGate && isWorkingActor(caller, owner) ? undefined : caller;
 }
 
-/** Whether an actor, or a saga's step, may be waiting for a limiter. The ref of an idle actor was found in a cache. */
-const isAtWork = (ctx: Context): boolean => ctx.suspended !== undefined || clientHost(ctx).sharesHandles;
-
-/** Returns the error for a call of abandoned code. */
-export function revoked({ activation: { type, key } }: OutputGate): Error {
-  const handler = nameOf(type.name, key);
-  const message = `This code of ${handler} was abandoned after a timeout, a move or a stop, so it can no longer send or call a service. Check ctx.signal. If another handler made this call, it must use a ref from its own ctx, or pass its signal.`;
-  return actorError('TROUPE_REVOKED', message, { handler });
-}
-
-/** @throws TROUPE_REVOKED if the calling code has been abandoned */
-export function mustNotBeAbandoned(signal?: AbortSignal): void {
-  const gate = callerGate(signal);
-  if (gate?.isAbandoned) throw revoked(gate);
-}
-
-/** Returns a function that takes over a send, if the calling code belongs to a handler that is running or abandoned. */
-export function currentGate(
-  signal?: AbortSignal,
-): (((send: () => void) => void) & { readonly isRevoked?: boolean }) | undefined {
-  const gate = callerGate(signal);
-  if (gate === undefined || !(gate.isHolding || gate.isAbandoned)) return undefined;
-  return Object.assign(gate.send.bind(gate), { isRevoked: gate.isAbandoned });
-}
+/** Like `callerOf`, but ignores the step of a saga. */
+export const callerGate = (signal?: AbortSignal, owner?: object): OutputGate | undefined =>
+  ownerGate(callerOf(signal, owner));

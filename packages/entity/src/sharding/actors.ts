@@ -2,10 +2,9 @@
 
 import { actorError, type Context, type Definition, defineActor, type Ref } from '@troupe/actors';
 import { type BareKernel, type DeferredReply, deferReply } from '@troupe/actors/host';
-import { addCallerCheck, clientHost } from '@troupe/service-kit';
+import { clientHost } from '@troupe/service-kit';
 import { watchMemoryAlarms } from '@troupe/service-kit/internal';
 import { type EntityType, findEntityType } from '../definition/define-entity.ts';
-import { mustNotBeAbandoned } from '../delivery/output-gate.ts';
 import { type Namespace, partOf } from '../namespaces.ts';
 import type { Member } from '../routing/placement.ts';
 import type { Answer, Call, HostSettings, HostShards, Lease } from '../routing/protocol.ts';
@@ -69,7 +68,6 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
             host.fullMembers = [...members.keys()];
           });
         clientHost(ctx).sharesHandles = true;
-        addCallerCheck(mustNotBeAbandoned);
         return replyLater(ctx, async () => {
           const types = await Promise.all(settings.definitions.map(({ url, name }) => loadType(kernel, url, name)));
           host.configure(settings.staging === undefined ? types : withRelays(types), settings);

@@ -4,6 +4,7 @@ import { type Context, plainError } from '@troupe/actors';
 import type { BareKernel, DeferredReply, KernelListener } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import { assert } from '@troupe/protocol';
+import { Caller } from '@troupe/service-kit/internal';
 import { Activation } from '../activation/activation.ts';
 import { ActivationTable } from '../activation/activation-table.ts';
 import { Deadlocks } from '../activation/deadlocks.ts';
@@ -15,7 +16,6 @@ import type { StoredItems } from '../data/collection.ts';
 import type { RefResolver } from '../data/values.ts';
 import { type EntityType, type PassivationReason, unlistedType } from '../definition/define-entity.ts';
 import { enableEntityRefs, refByName } from '../definition/ref.ts';
-import { currentGate } from '../delivery/output-gate.ts';
 import type { Refund } from '../delivery/parties.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, nameOf, uncertain } from '../errors.ts';
@@ -101,7 +101,7 @@ export class ShardHost implements Surroundings, KernelListener {
       onSweep: (now) => this.streams.sweep(now),
     });
     this.monitor = new NodeMonitor(kernel, namespace, this.table.active, this.invoker);
-    kernel.outputGate = currentGate;
+    Caller.guard(kernel);
     enableEntityRefs();
     this.router = partOf(kernel, Router, namespace);
     const list = Array.isArray;

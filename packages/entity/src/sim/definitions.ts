@@ -40,7 +40,7 @@ export const Journal: EntityDefinition<{
       const count = appended.push(id);
       ctx.items.put(itemKey(count), id);
       if (count > IDS_KEPT) ctx.items.delete(itemKey(count - IDS_KEPT));
-      witness.tell.report(id);
+      ctx.tell(witness).report(id);
       if (remind > 0) ctx.remind('ring', remind, { name: id, payload: id });
       if (sleep > 0) await ctx.sleep(sleep);
       if (fails) throw new Error(HANDLER_FAILED);
@@ -106,13 +106,13 @@ function limited(ctx: Pick<EntityContext, 'resource'>, task: () => Promise<void>
   });
 }
 
-function pay(state: AccountState, { to, credits, fails, isLarge }: Transfer, ctx: Pick<EntityContext, 'entity'>): void {
+function pay(state: AccountState, { to, credits, fails, isLarge }: Transfer, ctx: Pick<EntityContext, 'tell'>): void {
   for (const [index, credit] of credits.entries()) {
     state.balance -= credit.amount;
     state.paid.push(credit.amount);
     ctx
-      .entity(Account, to)
-      .tell.credit(isLarge && index === 0 ? { ...credit, padding: new Uint8Array(MESSAGE_BYTES_MAX) } : credit);
+      .tell(Account, to)
+      .credit(isLarge && index === 0 ? { ...credit, padding: new Uint8Array(MESSAGE_BYTES_MAX) } : credit);
   }
   if (fails) throw new Error(HANDLER_FAILED);
 }
@@ -139,7 +139,7 @@ export const Account: EntityDefinition<{
       return waits;
     },
     close(state, to: string, ctx) {
-      ctx.entity(Account, to).tell.settle(state.balance);
+      ctx.tell(Account, to).settle(state.balance);
       ctx.erase();
     },
     settle: (state, amount: number) => void (state.balance += amount),

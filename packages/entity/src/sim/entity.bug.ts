@@ -24,7 +24,9 @@ export const bugs: readonly Bug[] = [
   bug('entity-2', 'a message that is sent again is applied again', { isDuplicate: () => false }),
   bug('entity-3', 'a system reads from memory after another has taken the store', { confirmsEpoch: () => false }),
   bug('entity-4', 'an erase leaves the collection behind', { clearsItems: () => false }),
-  bug('entity-5', 'a tell belongs to the handler that the async context names', { ownerOfTell: () => undefined }),
+  bug('entity-5', 'a tell belongs to the handler that the async context names', {
+    ownerOfTell: (named, ambient) => ambient ?? named,
+  }),
   bug('entity-6', 'a save does not check the record that it replaces', { checksRevision: () => false }),
 ];
 

@@ -3,7 +3,7 @@
 import type { Context } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import {
-  Caller,
+  type Caller,
   containRejections,
   isLostCall,
   isServiceOutage,
@@ -12,6 +12,7 @@ import {
   uniqueKeyOf,
 } from '@troupe/service-kit/internal';
 import type { AttemptOutcome, Invocation, StepError } from '../index.ts';
+import { StepCaller } from './step-caller.ts';
 import type { CompensationContext, DefinedStep, StepAttempt } from './steps.ts';
 import { decodeValue, encodeValue } from './values.ts';
 import { resultsOf } from './view.ts';
@@ -37,7 +38,7 @@ export class Attempt {
   readonly outcome: Promise<AttemptOutcome>;
 
   constructor(step: DefinedStep, invocation: Invocation, surroundings: Surroundings) {
-    const caller = (this.#caller = new Caller(surroundings.ctx.cell.kernel));
+    const caller = (this.#caller = new StepCaller(surroundings.ctx, invocation.key));
     const onUnhandled = (err: unknown): void =>
       surroundings.ctx.log.error(
         { err, saga: invocation.saga.id, step: step.name },
@@ -48,7 +49,7 @@ export class Attempt {
     );
   }
 
-  /** Aborts the attempt's signal, and ends the renewal of its locks. */
+  /** Aborts the attempt's signal, blocks its later sends, and ends the renewal of its locks. */
   abort(reason: Error): void {
     this.#caller.abandon(reason);
   }

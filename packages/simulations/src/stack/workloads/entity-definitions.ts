@@ -57,7 +57,7 @@ export const Sender = entity.defineEntity(import.meta, 'Sender', {
   on: {
     pay(state, { key, id }: { key: string; id: number }, ctx) {
       state.paid.push(id);
-      ctx.entity(Journal, key).tell.credit(id);
+      ctx.tell(Journal, key).credit(id);
     },
     paid: (state) => state.paid,
   },
@@ -86,7 +86,7 @@ export const Ticker = entity.defineEntity(import.meta, 'Ticker', {
   on: {
     tick(state, _none: undefined, ctx) {
       state.sent++;
-      for (const key of TICKED) ctx.entity(Register, key).tell.advance(state.sent);
+      for (const key of TICKED) ctx.tell(Register, key).advance(state.sent);
       return state.sent;
     },
   },

@@ -1,0 +1,78 @@
+/** The two paths of a tell to an entity: through its sender's outbox, or directly. */
+
+import type { EntityAddress } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
+import { encodeValue, tooLarge } from '../data/values.ts';
+import { entityError, nameOf } from '../errors.ts';
+import { type Request, routerFor } from '../routing/router.ts';
+import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from './outgoing.ts';
+import type { OutputGate } from './output-gate.ts';
+
+/** Whether a tell goes from a running handler of a durable entity to a durable entity of the same system. */
+export const usesOutbox = ({ isHolding, activation }: OutputGate, { kernel, definition }: EntityAddress): boolean =>
+  isHolding && definition.isDurable && activation.type.durable && activation.kernel === kernel;
+
+/** Adds a tell to those that are saved with a handler's changes. Returns the reason if it cannot be stored. */
+export function post(
+  gate: OutputGate,
+  { kernel, definition, key }: EntityAddress,
+  kind: string,
+  value: unknown,
+  bytesMax: number,
+): unknown {
+  let payload: Uint8Array;
+  try {
+    payload = encodeValue('payload', value, bytesMax);
+  } catch (error) {
+    return error;
+  }
+  const message = new Outgoing(`${definition.name}/${key}`, kind, payload, kernel.current.interceptor?.capture());
+  const bytes = gate.messageBytes + message.size;
+  const index = gate.messages?.length ?? 0;
+  if (bytes > HANDLER_MESSAGE_BYTES_MAX || payload.length > MESSAGE_BYTES_MAX) {
+    if (!clusterSupports(kernel, '0.3')) return tooLarge('the tells of one handler', HANDLER_MESSAGE_BYTES_MAX);
+    if (bytes > ATTACHED_MAX.bytes || index >= ATTACHED_MAX.messages) return tooManyTells(gate);
+    gate.needsAttachment = true;
+  }
+  gate.messageBytes = bytes;
+  (gate.messages ??= []).push(message);
+  // Writing an attachment reorders the tells to different receivers.
+  gate.sends.push(() => gate.activation.contents.outbox?.send(gate.messages?.[index] as Outgoing));
+  return undefined;
+}
+
+function tooManyTells({ activation: { type, key } }: OutputGate): Error {
+  const { messages, bytes } = ATTACHED_MAX;
+  const text = `A handler of ${nameOf(type.name, key)} cannot save more than ${messages} tells, or ${bytes} bytes of them. Tell the entity to send the rest in a later handler.`;
+  return entityError('TROUPE_ENTITY_TOO_LARGE', text, { bytesMax: bytes });
+}
+
+/** Sends a tell at most once. @throws TROUPE_VALUE_REFUSED, TROUPE_MAILBOX_FULL */
+export function tellUnsaved(gate: OutputGate | undefined, target: EntityAddress, kind: string, payload: unknown): void {
+  const { kernel, definition, key } = target;
+  // A tell has no deadline, because its entity may be making progress with earlier ones.
+  const request = requestOf(target, kind, payload, Number.POSITIVE_INFINITY);
+  const router = routerFor(kernel, request.type);
+  const deliver = (): void =>
+    void router
+      .call(request)
+      .catch((err: unknown) =>
+        kernel.host.log.warn({ entity: definition.name, key, kind, err }, 'a tell to an entity failed'),
+      );
+  if (gate?.isHolding || gate?.isAbandoned) return gate.send(deliver);
+  router.mustHaveRoom(request);
+  deliver();
+}
+
+export function requestOf(
+  { kernel, definition, key }: EntityAddress,
+  kind: string,
+  payload: unknown,
+  timeout: number,
+  requestId?: string,
+  chain?: readonly string[],
+): Request {
+  const context = kernel.current.interceptor?.capture();
+  const origin = context === undefined && chain === undefined ? undefined : { chain, context };
+  return { type: definition.name, key, kind, payload: kernel.copy(payload, 'payload'), requestId, timeout, origin };
+}

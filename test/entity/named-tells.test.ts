@@ -1,0 +1,161 @@
+/** `ctx.tell`, and the other ways to tell that the latest defaults reject. */
+
+import { type DefaultsRelease, defineActor } from 'troupe';
+import { defineEntity, type EntityContext, type EntityRef } from 'troupe/entity';
+import * as saga from 'troupe/saga';
+import { describe, expect, it } from 'vitest';
+import { start, watch } from './fixtures/kit.ts';
+
+const INVALID = { code: 'TROUPE_ENTITY_TELL_INVALID' };
+const REVOKED = { code: 'TROUPE_REVOKED' };
+const scripts = new Map<string, (ctx: EntityContext) => unknown>();
+let action: () => Promise<void>;
+
+const list = {
+  init: (): unknown[] => [],
+  on: { add: (state: unknown[], value: unknown): void => void state.push(value), list: (state: unknown[]) => state },
+};
+const Shop = defineEntity(import.meta, 'Shop', list);
+const Clerk = defineActor(import.meta, 'Clerk', list);
+const Buyer = defineEntity(import.meta, 'Buyer', {
+  init: () => ({}),
+  timeout: 1_000,
+  on: { run: (_state, _none: undefined, ctx) => scripts.get(ctx.key)?.(ctx) },
+});
+const Slow = saga.defineSaga(
+  import.meta,
+  'Slow',
+  saga.steps().step('slow', { timeout: 100, retry: { attempts: 1 }, action: () => action() }),
+);
+
+async function setUp(defaults: DefaultsRelease | undefined) {
+  const kit = await start([Shop, Buyer], defaults && { defaults });
+  const [shop, clerk] = [kit.system.entity(Shop, 'shop'), await kit.system.spawn(Clerk)];
+  return {
+    ...kit,
+    shop,
+    clerk,
+    run(key: string, script: (ctx: EntityContext) => unknown): Promise<unknown> {
+      scripts.set(key, script);
+      return kit.after(10, kit.system.entity(Buyer, key).ask.run());
+    },
+    received: () => kit.system.advance(5_000).then(() => Promise.all([shop.ask.list(), clerk.ask.list()])),
+    superseded: () => kit.system.logs.filter(({ fields }) => fields['supersededDefault'] !== undefined),
+  };
+}
+
+describe.each(['0.2', undefined, '0.4'] as const)('ctx.tell under the defaults %s', (defaults) => {
+  it('reaches entities and actors only if its handler commits', async () => {
+    const { run, shop, clerk, received, superseded } = await setUp(defaults);
+    for (const key of ['throws', 'late', 'good'])
+      await run(key, async (ctx) => {
+        ctx.tell(Shop, 'shop').add(key);
+        await ctx.sleep(key === 'late' ? 2_000 : 1);
+        ctx.tell(shop).add(await Promise.resolve(`${key} again`));
+        ctx.tell(clerk).add(key);
+        if (key === 'throws') throw new Error('no');
+      });
+    expect(await received()).toEqual([['good', 'good again'], ['good']]);
+    expect(superseded()).toEqual([]);
+  });
+
+  it('throws if the message cannot be stored', async () => {
+    const { run, shop, clerk, received } = await setUp(defaults);
+    expect(await run('a', (ctx) => ctx.tell(shop).add(clerk))).toMatchObject({ code: 'TROUPE_VALUE_REFUSED' });
+    const large = new Uint8Array(5 * 2 ** 20);
+    expect(await run('a', (ctx) => ctx.tell(shop).add(large))).toMatchObject({ code: 'TROUPE_ENTITY_TOO_LARGE' });
+    const returned = Promise.withResolvers<EntityContext>();
+    await run('a', returned.resolve);
+    await expect(returned.promise.then((ctx) => ctx.tell(shop).add(1))).rejects.toMatchObject(INVALID);
+    expect(await received()).toEqual([[], []]);
+  });
+});
+
+describe("under the defaults '0.4'", () => {
+  it('ctx.tell validates its receiver', async () => {
+    const { run, shop } = await setUp('0.4');
+    for (const args of [[], [Shop], [Clerk, 'a'], [shop, 'add']])
+      expect(await run('a', (ctx) => Reflect.apply(ctx.tell, ctx, args))).toMatchObject({
+        code: 'TROUPE_OPTION_INVALID',
+      });
+  });
+
+  it('ref.tell throws in a handler, and names the fix', async () => {
+    const { run, shop, clerk, received } = await setUp('0.4');
+    const error = { ...INVALID, message: expect.stringContaining('ctx.tell(') };
+    for (const ref of [shop, clerk, undefined])
+      expect(await run('a', (ctx) => (ref ?? ctx.entity(Shop, 'shop')).tell.add(1))).toMatchObject(error);
+    expect(await received()).toEqual([[], []]);
+  });
+
+  it('background work can use both forms', async () => {
+    const { run, shop, clerk, received } = await setUp('0.4');
+    await run('a', (ctx) =>
+      ctx.background('work', (task) => {
+        for (const ref of [shop, clerk]) {
+          task.tell(ref).add(1);
+          ref.tell.add(2);
+        }
+      }),
+    );
+    expect(await received()).toEqual(Array(2).fill([1, 2]));
+  });
+
+  it('work that an abandoned handler left running cannot send while another handler runs', async () => {
+    const { system, run, shop, clerk, received } = await setUp('0.4');
+    let calls: unknown;
+    await run('late', (ctx) => {
+      calls = [shop, clerk].map((ref) => watch(ctx.sleep(1_500).then(() => ref.ask.add(1))));
+      return ctx.sleep(1_100);
+    });
+    await system.advance(1_200);
+    await run('other', (ctx) => ctx.sleep(900));
+    expect(await received()).toEqual([[], []]);
+    expect(calls).toMatchObject(Array(2).fill({ outcome: REVOKED }));
+  });
+});
+
+it.each([
+  ['0.4', [], REVOKED, 0],
+  [undefined, [1, 1], undefined, 1],
+] as const)(
+  "under the defaults %s, a saga's action sends %j after its timeout",
+  async (defaults, sent, outcome, warnings) => {
+    const { system, after, shop, clerk, received, superseded } = await setUp(defaults);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    let calls: unknown;
+    action = () => {
+      calls = [shop.tell, shop.ask, clerk.tell, clerk.ask].map((verb) => watch(promise.then(() => verb.add(1))));
+      return promise;
+    };
+    await after(1_000, (await saga.start(system, { saga: Slow, storage: 'memory' })).run());
+    resolve();
+    expect(await received()).toEqual([sent, sent]);
+    expect(calls).toMatchObject(Array(4).fill({ outcome }));
+    expect(superseded()).toHaveLength(warnings);
+  },
+);
+
+it.each([
+  ['0.2', ['borrower'], []],
+  [undefined, [], [{ text: expect.stringContaining("defaults: '0.2'") }]],
+] as const)(
+  'under the defaults %s, the cached ref of a handler that fails delivers %j',
+  async (defaults, sent, warnings) => {
+    const { run, received, superseded } = await setUp(defaults);
+    let cached: EntityRef<{ add(value: unknown): void }>;
+    await run('creator', async (ctx) => {
+      cached = ctx.entity(Shop, 'shop');
+      await ctx.sleep(100);
+      throw new Error('no');
+    });
+    await run('borrower', (ctx) =>
+      ctx
+        .entity(Shop, 'other')
+        .ask.list()
+        .then(() => cached.tell.add(ctx.key)),
+    );
+    expect(await received()).toEqual([sent, []]);
+    expect(superseded()).toMatchObject(warnings);
+  },
+);
