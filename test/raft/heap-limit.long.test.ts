@@ -1,16 +1,14 @@
 import { createSystem } from 'troupe';
 import { KeyValueStore, start } from 'troupe/raft';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { Store } from '../services/fixtures/checked.ts';
 
-it('with a strict guard, a member at its heap limit rejects new keys, and survives overwrites and a refill', {
+it('a member at its heap limit rejects new keys, and survives overwrites and a refill', {
   tags: 'full',
   timeout: 230_000,
 }, async () => {
-  vi.stubEnv('TROUPE_MEMORY_GUARD', 'strict');
-  onTestFinished(() => void vi.unstubAllEnvs());
   const nodes = [{ name: 'a', resourceLimits: { maxOldGenerationSizeMb: 128 } }];
-  await using system = await createSystem({ nodes, logLevel: 'error' });
+  await using system = await createSystem({ defaults: '0.4', nodes, logLevel: 'error' });
   await using handle = await start(system, { machine: Store, nodes: ['a'], storage: 'memory' });
   const store = new KeyValueStore(handle);
   const value = 'x'.repeat(2_000);

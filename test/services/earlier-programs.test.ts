@@ -29,8 +29,8 @@ const main = ({ name }: { readonly name: string }): Promise<System> =>
 const onDisk = { storage: { directory: '/data' } };
 
 it.each([
-  { options: {}, warnings: 4 },
-  { options: { nodes: ['main'] }, warnings: 4 },
+  { options: {}, warnings: 2 },
+  { options: { nodes: ['main'] }, warnings: 2 },
   { options: { local: true }, warnings: 0 },
 ])('a lock and a saga with $options are private to each process of a cluster', async ({ options, warnings }) => {
   const { logs } = await simulateProcesses({ processes: replicas(['a', 'b'], main) }, async (world) => {
@@ -46,6 +46,20 @@ it.each([
     }
   });
   expect(JSON.stringify(logs).split('private to its process').length - 1).toBe(warnings);
+});
+
+it("a lock and a saga in a cluster need 'processes' or 'local' under the defaults of 0.4", async () => {
+  const strict = () => createSystem({ defaults: '0.4', cluster: nats({ servers: '127.0.0.1:4222', name: 'new' }) });
+  await simulateProcesses({ processes: replicas(['a'], strict) }, async (world) => {
+    await allUp(world);
+    const outcomes = (options: object) =>
+      world.call('a', (system) => {
+        const starts = [lock.start(system, options), saga.start(system, { saga: Export, ...onDisk, ...options })];
+        return Promise.all(starts.map((start) => start.then(() => 'started', String)));
+      });
+    expect(await outcomes({})).toEqual(Array(2).fill(expect.stringMatching(/processes.*local: true/)));
+    expect(await outcomes({ local: true })).toEqual(['started', 'started']);
+  });
 });
 
 it('a dht reopens with its stored members, and logs how to apply another list', async () => {

@@ -22,6 +22,7 @@ const OUTDATED = { code: 'TROUPE_GROUP_STORE_OUTDATED' };
 const processes = ['a', 'b', 'c', 'd'];
 const pbft = SUBJECTS['pbft'] as Subject;
 const Strict = defineService(import.meta, 'Strict', { ...probe, rejectsOlderCopy: true });
+const Lenient = defineService(import.meta, 'Lenient', { ...probe, rejectsOlderCopy: false });
 
 const startAll = (world: World) => Promise.all(world.processes.map(world.start));
 const reasonsOf = async (world: World, name: string) => JSON.stringify(problemsOf(await healthOf(world, name)));
@@ -92,8 +93,11 @@ describe.each([
   const put = (world: World) =>
     use(world, 'b', (handle) => handle.request({ kind: 'put', key: 'k', value: 1 }, { member: 'b' }));
 
-  it('runs the member, and names it in health until its next start', () =>
-    simulate(names, mainOf(Prober as Any, placement), async (world) => {
+  it.each([
+    ['0.3', Prober],
+    ['0.4', Lenient],
+  ])('can run the member under %s, and names it in health until its next start', (defaults, service) =>
+    simulate(names, mainOf(service as Any, { ...placement, defaults }), async (world) => {
       // The second round shows that the admitted store is tracked again.
       for (const _round of [1, 2]) {
         await setBack(world, ['b'], () => put(world));
@@ -104,12 +108,17 @@ describe.each([
         await world.restart('b');
         for (const name of names) await until(world, name, 'isHealthy');
       }
-    }));
+    }),
+  );
 
-  it('rejects the member if the core has rejectsOlderCopy', () =>
-    simulate(names, mainOf(Strict as Any, placement), async (world) => {
+  it.each([
+    ['0.3', Strict],
+    ['0.4', Prober],
+  ])('can reject the member under %s', (defaults, service) =>
+    simulate(names, mainOf(service as Any, { ...placement, defaults }), async (world) => {
       await setBack(world, ['b'], () => put(world));
       for (const name of names.toReversed()) await world.start(name);
       expect(await startError(world, 'b')).toMatchObject(OUTDATED);
-    }));
+    }),
+  );
 });

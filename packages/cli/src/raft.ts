@@ -1,5 +1,6 @@
 /** `troupe raft`: offline operations on the stores of a Raft cluster. */
 
+import type { DefaultsRelease } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import type { StoreSummary } from '@troupe/raft/service';
 import { type Command, oneOf, parseArguments, UsageError } from './command.ts';
@@ -15,8 +16,9 @@ Operates on the stores of a Raft cluster in DIRECTORY. The cluster must be stopp
   show DIRECTORY --cluster NAME --node a [--group KEY]
       Prints a member's term, last log entry and snapshot index. If the store holds several groups, prints all of
       them, or only the one named by --group.
-  restore DIRECTORY --cluster NAME --nodes a,b,c --backup FILE
+  restore DIRECTORY --cluster NAME --nodes a,b,c --backup FILE [--defaults 0.4]
       Creates the stores of a new cluster from a backup written by handle.backup(). Use a new cluster name.
+      With --defaults 0.4, revisions and fencing tokens continue above those issued after the backup.
   recover DIRECTORY --cluster NAME --node a --new-cluster NAME --new-directory DIRECTORY --accept-loss
       Creates a new one-member cluster from a surviving member's store. Use it only if a majority of the disks are
       PERMANENTLY lost: acknowledged writes may be lost. Choose the survivor with the highest last term, then the
@@ -30,7 +32,7 @@ Operates on the stores of a Raft cluster in DIRECTORY. The cluster must be stopp
 const OPTIONS = {
   bootstrap: ['cluster', 'nodes'],
   show: ['cluster', 'node', 'group'],
-  restore: ['cluster', 'nodes', 'backup'],
+  restore: ['cluster', 'nodes', 'backup', 'defaults'],
   recover: ['cluster', 'node', 'group', 'new-cluster', 'new-directory', 'accept-loss'],
 } as const;
 type Action = keyof typeof OPTIONS;
@@ -40,9 +42,10 @@ export const raft: Command = {
   summary: 'Bootstraps, shows, restores and recovers the stores of a Raft cluster.',
   help: HELP,
   async run(args) {
-    const { action, directory, text, group, isLossAccepted, isJson } = readArguments(args);
+    const request = readArguments(args);
+    const { isJson } = request;
     try {
-      const result = await act(action, directory, text, group, isLossAccepted);
+      const result = await act(request);
       process.stdout.write(isJson ? `${JSON.stringify({ ok: true, ...result })}\n` : asText(result));
       return 0;
     } catch (error) {
@@ -53,13 +56,8 @@ export const raft: Command = {
   },
 };
 
-async function act(
-  action: Action,
-  directory: string,
-  text: (name: string) => string,
-  group: string | undefined,
-  isLossAccepted: boolean,
-): Promise<Readonly<Record<string, unknown>>> {
+async function act(request: ReturnType<typeof readArguments>): Promise<Readonly<Record<string, unknown>>> {
+  const { action, directory, text, group, defaults, isLossAccepted } = request;
   // Imported here because it loads LMDB, which other commands do not need.
   const { bootstrap, inspectGroups, inspectStore, recover, restore } = await import('@troupe/raft/service');
   const cluster = text('cluster');
@@ -72,7 +70,7 @@ async function act(
       await bootstrap({ cluster, nodes: nodes(), directory });
       return { did: `bootstrapped ${cluster}`, nodes: nodes(), directory };
     case 'restore':
-      await restore(text('backup'), { cluster, nodes: nodes(), directory });
+      await restore(text('backup'), { cluster, nodes: nodes(), directory, defaults });
       return { did: `restored ${cluster} from ${text('backup')}`, nodes: nodes(), directory };
     case 'show': {
       const self = text('node');
@@ -131,6 +129,7 @@ function readArguments(args: readonly string[]) {
       group: string,
       nodes: string,
       backup: string,
+      defaults: string,
       'new-cluster': string,
       'new-directory': string,
       'accept-loss': { type: 'boolean' },
@@ -153,6 +152,7 @@ function readArguments(args: readonly string[]) {
     action: named,
     directory,
     group: values.group,
+    defaults: values.defaults as DefaultsRelease | undefined,
     isLossAccepted: values['accept-loss'] === true,
     isJson: values.json === true,
     text(name: string): string {

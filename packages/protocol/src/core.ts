@@ -61,10 +61,10 @@ export interface Core<S extends CoreShape> {
   rebuild?(options: S['Options'], others: readonly S['Durable'][]): S['Durable'] | undefined;
 
   /**
-   * Whether a service rejects a member whose store is an older copy, such as a volume snapshot. Set it if a member must
-   * never forget a record. Otherwise the member runs, an error is logged, and health is degraded.
+   * Whether a service rejects a member whose store is an older copy, such as a volume snapshot. Set it to false if the
+   * core repairs itself, as a CRDT does. The member then runs, an error is logged, and health is degraded.
    *
-   * @default true if the core has `rebuild`
+   * @default true with `defaults: '0.4'`, or if the core has `rebuild`
    */
   readonly rejectsOlderCopy?: boolean;
 }

@@ -17,7 +17,9 @@ it('rebuilds each part from the same part of the others, and adds up the progres
 
 it('rejects an older copy if any part does', () => {
   const parts = [stored, highest, { ...stored, rejectsOlderCopy: true }, { ...highest, rejectsOlderCopy: false }];
-  expect(parts.map((part) => onBoth(part, stored).rejectsOlderCopy)).toEqual([false, true, true, false]);
+  expect(parts.map((part) => onBoth(part, stored).rejectsOlderCopy)).toEqual([undefined, true, true, undefined]);
+  const lenient = { ...stored, rejectsOlderCopy: false };
+  expect(parts.map((part) => onBoth(part, lenient).rejectsOlderCopy)).toEqual([undefined, true, true, false]);
 });
 
 it('cannot rebuild a member if one part with durable state cannot', () => {

@@ -7,7 +7,7 @@ type Recovery = Pick<AnyCore, 'progress' | 'rebuild' | 'rejectsOlderCopy'>;
 
 /**
  * The result has `progress` if any part has it, and `rebuild` if every part with durable state has it.
- * It rejects an older copy if any part does.
+ * It rejects an older copy if any part does, and admits one if every part with durable state does.
  *
  * @param statesOf returns the states of the parts, by key
  * @param emptyDurable returns the operator's durable state before any record
@@ -35,5 +35,6 @@ export function recoveryOf(
     };
   if (stored.length === 0) return recovery;
   const rejectsOlderCopy = entries.some(([, part]) => part.rejectsOlderCopy ?? part.rebuild !== undefined);
-  return { ...recovery, rejectsOlderCopy };
+  const isDecided = rejectsOlderCopy || stored.every(([, part]) => part.rejectsOlderCopy === false);
+  return isDecided ? { ...recovery, rejectsOlderCopy } : recovery;
 }

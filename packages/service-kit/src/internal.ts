@@ -10,7 +10,7 @@ export { limitStoreCall } from './calls/store-call.ts';
 export { currentHost } from './current-host.ts';
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
 export { askPresences } from './groups/presence.ts';
-export { warnIfPrivate } from './groups/private-service.ts';
+export { checkExclusion } from './groups/private-service.ts';
 export { RecordKeeper } from './groups/record-keeper.ts';
 export type { RecordOptions } from './groups/record-plan.ts';
 export { recordOf } from './groups/start-members.ts';

@@ -52,6 +52,23 @@ export const BEHAVIOURS = {
     current: 'A store that is close to its memory limit rejects writes that would make it grow.',
     risk: 'A store that is close to its memory limit accepts writes until it crashes.',
   },
+  rejectsOlderCopy: {
+    values: FROM_0_4,
+    current:
+      'A member of a `defineService` service is rejected if its store is an older copy, unless its core has `rejectsOlderCopy: false`.',
+    risk: 'A member whose core has no `rebuild` runs on an older copy of its store, and forgets what it has acknowledged since.',
+  },
+  rejectsPrivateExclusion: {
+    values: FROM_0_4,
+    current: 'In a cluster, locks and sagas need `processes` or `local: true`.',
+    risk: 'In a cluster, a lock or saga service without `processes` is private to its process. Two processes can hold the same lock, or run the same saga.',
+  },
+  restoreRaisesCounters: {
+    values: FROM_0_4,
+    current:
+      '`raft.restore` raises revisions and fencing tokens. It runs without a system, so it takes `defaults` itself.',
+    risk: 'After `raft.restore`, a group repeats the revisions and fencing tokens that it issued after the backup.',
+  },
 
   // --- protocol cores
 

@@ -21,7 +21,7 @@ import {
   serviceName,
   startService,
 } from '@troupe/service-kit';
-import { warnIfPrivate } from '@troupe/service-kit/internal';
+import { checkExclusion } from '@troupe/service-kit/internal';
 import { serverBackend, TokenFloor } from '../index.ts';
 import { lockMetrics } from './lock-metrics.ts';
 import { type Connection, Locks } from './locks.ts';
@@ -71,7 +71,7 @@ const handleCounts = new WeakMap<ClientHost, number>();
 export async function start(system: System, options: StartOptions = {}): Promise<Locks<RaftStatus>> {
   const host = clientHost(system);
   const { name, settings } = planOf(host, 'lock.start', options, [...PLACEMENT_OPTIONS, 'storage', 'local']);
-  warnIfPrivate(host, name, options, 'two processes can hold the same lock');
+  checkExclusion(host, name, options, 'two processes can hold the same lock');
   const storage = createdOnFirstUse(options.storage === undefined ? 'memory' : options.storage, true);
   const isPlaced = options.nodes !== undefined || options.processes !== undefined;
   const placement = { ...(!isPlaced && { nodes: defaultNodes(host.placeableNodes) }), ...pickPlacement(options) };

@@ -1,5 +1,8 @@
 /** Raft's own backup file: a SHA-256 checksum, followed by the whole state of the machine at one log index. */
 import { createHash } from 'node:crypto';
+import { dirname } from 'node:path';
+import type { DefaultsRelease } from '@troupe/actors';
+import { behaviourIn, checkDefaults } from '@troupe/actors/internal';
 import { type CopySource, StateCopy } from '@troupe/replication';
 import { streamCopies } from '@troupe/replication/internal';
 import {
@@ -67,19 +70,26 @@ export function raftBackup(machine: string, source: CopySource): BackupSource<Lo
 
 /**
  * Bootstraps a new cluster from a backup, without running the machine. The new cluster must have a different name. Start
- * it with the same machine, or with `acceptMachine`. Prefer the option `storage.restore` of `start`, which also raises the
- * machine's counters and can be repeated after a kill.
+ * it with the same machine, or with `acceptMachine`. Prefer the option `storage.restore` of `start`, which can be
+ * repeated after a kill.
  *
+ * @param options With `defaults: '0.4'`, the first start raises the machine's counters, such as fencing tokens. The
+ * defaults of a system do not decide this, because all members must start from the same state.
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_BACKUP_MISSING, TROUPE_RAFT_BACKUP_MALFORMED, TROUPE_RAFT_STORE_EXISTS
  */
-export async function restore(file: string, options: BootstrapOptions): Promise<void> {
+export async function restore(
+  file: string,
+  options: BootstrapOptions & { readonly defaults?: DefaultsRelease | undefined },
+): Promise<void> {
+  checkDefaults(options?.defaults);
   const backup = await readBackup(file);
   mustBeAnother('name', options?.name ?? options?.cluster, backup.cluster);
-  await bootstrapFrom(backup, options);
-  if (HAS_COUNTERS.test(backup.machine ?? ''))
+  const counters = { directory: dirname(file), createdAt: backup.createdAt };
+  await bootstrapFrom(backup, options, behaviourIn(options?.defaults, 'restoreRaisesCounters') ? counters : undefined);
+  if (options.defaults === undefined && HAS_COUNTERS.test(backup.machine ?? ''))
     currentHost().log.warn(
-      { file },
-      'the restored group will repeat the revisions and fencing tokens issued after the backup; storage.restore avoids that',
+      { file, supersededDefault: 'restoreRaisesCounters' },
+      "The restored group will repeat the revisions and fencing tokens issued after the backup. To raise them, pass defaults: '0.4' to raft.restore, or --defaults 0.4 to the command, or use storage.restore.",
     );
 }
 

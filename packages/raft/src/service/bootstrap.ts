@@ -29,7 +29,7 @@ import {
 } from '../index.ts';
 import type { Backup } from './backup.ts';
 import { raftError } from './errors.ts';
-import { type PendingRaise, writePendingRaise } from './pending-raise.ts';
+import { type CounterSource, type PendingRaise, pendingRaise, writePendingRaise } from './pending-raise.ts';
 import { volumes } from './store/locations.ts';
 import { isUnused, RaftStore, STORE_NAME } from './store/raft-store.ts';
 
@@ -68,11 +68,26 @@ export async function bootstrap(options: MemberBootstrapOptions): Promise<void> 
   await (openVolume === undefined ? repeatableBootstrap(volumes, places, isUnused, create) : create());
 }
 
-/** Creates the stores of a new cluster from a backup. */
-export async function bootstrapFrom(backup: Backup, options: BootstrapOptions): Promise<void> {
-  const { voters, places } = checked('restore', options);
-  const records = firstRecords({ ...backup, time: backup.time as Ticks }, voters);
-  await makeStores(places, voters, options.openVolume, records, backup.machine);
+/**
+ * Creates the stores of a new cluster from a backup.
+ *
+ * @param counters if given, every member raises the machine's counters to the same values before its first start
+ */
+export async function bootstrapFrom(
+  backup: Backup,
+  options: BootstrapOptions,
+  counters?: CounterSource,
+): Promise<void> {
+  const { voters, places } = checked('restore', options, ['defaults']);
+  const time = backup.time as Ticks;
+  const records = firstRecords({ ...backup, time }, voters);
+  const index = (Math.max(backup.index, 1) + 1) as LogIndex;
+  const raise = counters && (await pendingRaise(index, counters));
+  if (raise !== undefined) {
+    const entry = { kind: 'configuration', term: FIRST_TERM, time, bytes: 0, data: configurationOf(voters) } as const;
+    records.push({ kind: 'append', index, previousTerm: FIRST_TERM, entries: [entry] });
+  }
+  await makeStores(places, voters, options.openVolume, records, backup.machine, raise);
 }
 
 /** Returns the records with which a store begins at a snapshot from a backup. */

@@ -1,6 +1,6 @@
 /**
- * Raises the machine's counters in a store that `recover` has created. That function has no machine, so it
- * leaves a request in the store. Before its first start, the member replays the log, raises the counters, and
+ * Raises the machine's counters in a store that `recover` or `restore` has created. They have no machine, so they
+ * leave a request in the store. Before its first start, the member replays the log, raises the counters, and
  * replaces the log with a log snapshot. Members that join later receive that snapshot.
  */
 import { type MemberCommand, memberMachine } from '@troupe/replication';
@@ -20,6 +20,8 @@ import { raftError } from './errors.ts';
 
 const VALUE_NAME = 'raise-counters';
 
+export type CounterSource = RestoredCounters['source'];
+
 export interface PendingRaise {
   readonly version: 1;
   /** The index of the store's last entry, which is a configuration. */
@@ -30,8 +32,8 @@ export interface PendingRaise {
 /** Returns the log snapshot that fulfils a store's request, if one is pending. @throws TROUPE_RAFT_APPLY_FAILED */
 export type RaiseCounters = (store: LogStore, durable: RaftDurable) => LogSnapshot | undefined;
 
-export async function pendingRaise(index: number, directory: string | undefined): Promise<PendingRaise> {
-  const time = await new RestoredCounters({ directory }).chooseTime(currentHost());
+export async function pendingRaise(index: number, source: CounterSource): Promise<PendingRaise> {
+  const time = await new RestoredCounters(source).chooseTime(currentHost());
   return { version: 1, index, time };
 }
 
@@ -68,7 +70,7 @@ export function counterRaiser<State, Command>(
         data: member.snapshot(state),
       };
     } catch (cause) {
-      const message = `Cannot raise the counters of a recovered store: ${String(cause)}. Nothing was changed. Fix the machine, and start again.`;
+      const message = `Cannot raise the counters of a restored or recovered store: ${String(cause)}. Nothing was changed. Fix the machine, and start again.`;
       throw raftError('TROUPE_RAFT_APPLY_FAILED', message, {}, cause);
     }
   };

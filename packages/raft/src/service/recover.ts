@@ -127,7 +127,7 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
     { kind: 'append', index, previousTerm, entries: [...durable.entries, alone] },
   ];
   if (group === undefined) {
-    const raise = await pendingRaise(found.lastIndex + 1, openVolume === undefined ? directory : undefined);
+    const raise = await pendingRaise(found.lastIndex + 1, openVolume === undefined ? { directory } : {});
     await makeStores([place], [self], openVolume, records, machine, raise);
   } else await addGroup(place, group, openVolume, records, floor);
   return found;

@@ -22,7 +22,7 @@ import {
   spawnReachable,
   startService,
 } from '@troupe/service-kit';
-import { RESTART_BACKOFF, warnIfPrivate } from '@troupe/service-kit/internal';
+import { checkExclusion, RESTART_BACKOFF } from '@troupe/service-kit/internal';
 import type { CandidateSetup } from './candidate.ts';
 import { Connection, type OrchestratorRef, orchestratorsKey } from './connection.ts';
 import type { SagaDefinition } from './define-saga.ts';
@@ -110,7 +110,7 @@ export async function start<Data, Env, Results>(
   const { saga, env, unfinishedMax = 10_000, finishedMax = 10_000, lease = 5_000 } = options;
   for (const [option, value] of Object.entries({ unfinishedMax, finishedMax, lease })) mustBeInteger(option, value, 1);
   const storage = createdOnFirstUse(options.storage, true);
-  warnIfPrivate(host, name, options, 'two processes can run a saga with the same id');
+  checkExclusion(host, name, options, 'two processes can run a saga with the same id');
 
   return await startService(system, { protocol: 'saga', group: name }, async (lifetime) => {
     const { members, local, group, onJoin, hasQuorum } = await prepareLog(system, lifetime, options, storage, lease);

@@ -16,6 +16,7 @@ import { openBackup } from '../backup/restore.ts';
 import { type ClientOwner, clientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import { findMembers } from '../groups/member-actors.ts';
+import { toleratedCopies } from '../groups/older-copies.ts';
 import {
   mustBeName,
   PLACEMENT_OPTIONS,
@@ -127,7 +128,6 @@ export function defineService<S extends GroupShape, Details = undefined>(
   checkDefinition(core as Core<AnyShape>, settings as ServiceSettings<AnyShape, unknown>);
   const { version = '1', raiseCounters } = settings;
   const definition = defineMember(meta, name, core as Core<AnyShape>, { ...(settings as object), version });
-  const { rejectsOlderCopy = typeof core.rebuild === 'function' } = core;
   const handleSettings = { ...settings, service: name, version };
   return {
     name,
@@ -180,7 +180,7 @@ export function defineService<S extends GroupShape, Details = undefined>(
           // A core without durable state has nothing to forget.
           record: core.fold && {
             machine: { version: `${name} version ${version}`, code: 'TROUPE_GROUP_MISMATCH' },
-            olderCopies: rejectsOlderCopy || mayJoin ? undefined : { max: nodes.length, catchesUp: false },
+            olderCopies: mayJoin ? undefined : toleratedCopies(lifetime.host, core, nodes.length),
           },
           positionOf: async (member) => (await member.ask.request({ kind: 'status' })).progress.writes?.finished ?? 0,
           refill: mayJoin ? refill : undefined,

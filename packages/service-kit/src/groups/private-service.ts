@@ -1,24 +1,23 @@
-/** Reports a service that promises exclusion, and may be private to one process of a cluster by accident. */
-import { optionInvalid } from '@troupe/actors';
+/** Detects a service that promises exclusion, and may be private to one process of a cluster by accident. */
 import type { ClientHost } from '../client-host.ts';
-import { type LocalOptions, mustBeBoolean } from '../options.ts';
+import { type LocalOptions, mustSpanCluster } from '../options.ts';
 import type { PlacementOptions } from './placement.ts';
 
 /**
- * Validates `local`, and logs a warning if a service in a cluster has neither `processes` nor `local`.
+ * Validates `local`. A service in a cluster needs `processes` or `local`, or gets a warning under earlier defaults.
  *
  * @param consequence what can go wrong, such as 'two processes can hold the same lock'
  * @throws TROUPE_OPTION_INVALID
  */
-export function warnIfPrivate(
-  host: Pick<ClientHost, 'process' | 'log'>,
+export function checkExclusion(
+  host: Pick<ClientHost, 'process' | 'defaults'>,
   name: string,
-  { processes, local = false }: PlacementOptions & LocalOptions,
+  options: PlacementOptions & LocalOptions,
   consequence: string,
 ): void {
-  mustBeBoolean('local', local);
-  if (local && processes !== undefined) throw optionInvalid('local', "false when 'processes' is given", local);
-  if (host.process === undefined || local || processes !== undefined) return;
-  const advice = "pass 'processes' to share it, or local: true if that is intended";
-  host.log.warn({ name }, `this service is private to its process, so ${consequence}: ${advice}`);
+  const { processes, local = false } = options;
+  const isPrivate = host.process !== undefined && processes === undefined && local === false;
+  if (isPrivate && !host.defaults.get('rejectsPrivateExclusion'))
+    host.defaults.warn('rejectsPrivateExclusion', { name });
+  else mustSpanCluster(host, options, consequence);
 }

@@ -14,7 +14,9 @@ export interface RecordOptions {
    * Lets up to `max` members run on an older copy of their store. By default each is rejected. `catchesUp` means that
    * the protocol is known to repair them, and reports that through `RecordKeeper.watchCatchUp`.
    */
-  readonly olderCopies?: { readonly max: number; readonly catchesUp: boolean } | undefined;
+  readonly olderCopies?:
+    | { readonly max: number; readonly catchesUp: boolean; readonly isDefault?: boolean }
+    | undefined;
   /** Reads the position of the group when a stopped member's store joined it. Undefined for a founder's store. */
   readonly joinedAfter?: ((location: StoreLocation) => Promise<number | undefined>) | undefined;
 }

@@ -1,11 +1,32 @@
+import { Defaults } from '@troupe/actors/internal';
 import { expect, it } from 'vitest';
 import { MemoryGuard } from './memory-guard.ts';
+
+function ownerOn(host: object, options: object = {}): never {
+  const defaults = new Defaults({ host, options } as never);
+  return { cell: { kernel: { host, use: () => defaults } } } as never;
+}
+
+it.each([
+  [undefined, false, ['strictMemoryGuard']],
+  ['0.3', false, []],
+  ['0.4', true, []],
+])('with the defaults %s, a store without memory is full: %s', (defaults, isFull, expected) => {
+  const warnings: { supersededDefault?: string }[] = [];
+  const host = {
+    clock: { now: () => 0 },
+    memory: (_reserve: number, isStrict: boolean) => ({ level: isStrict ? 'full' : 'high', isStrict }),
+    log: { warn: (fields: object) => warnings.push(fields) },
+  };
+  expect(new MemoryGuard(ownerOn(host, { defaults }), () => undefined).isFull()).toBe(isFull);
+  expect(warnings.flatMap((fields) => fields.supersededDefault ?? [])).toEqual(expected);
+});
 
 it('lets a small store grow beside a large application, until memory is critical', () => {
   const now = { time: 0, size: 0, used: 0 };
   const memory = () => ({ level: 'full', resource: 'heap', used: now.used, limit: 1_000 });
   const host = { clock: { now: () => (now.time += 100) }, memory };
-  const guard = new MemoryGuard({ cell: { kernel: { host } } } as never, () => now.size);
+  const guard = new MemoryGuard(ownerOn(host), () => now.size);
   const isFull = (size: number, used: number): boolean => {
     Object.assign(now, { size, used });
     return guard.isFull();
@@ -22,7 +43,7 @@ it('logs one warning for all stores of a node that is low on memory, and repeats
     memory: () => ({ level: 'high', resource: 'heap', used: 63 * 2 ** 20, limit: 64 * 2 ** 20 }),
     log: { warn: (_fields: object, message: string) => warnings.push(message) },
   };
-  const guards = [1, 2].map(() => new MemoryGuard({ cell: { kernel: { host } } } as never, () => time));
+  const guards = [1, 2].map(() => new MemoryGuard(ownerOn(host), () => time));
   expect([...guards, ...guards].some((guard) => guard.isFull())).toBe(false);
   expect(warnings).toEqual([expect.stringContaining('63 of the 64 MiB')]);
   time += 3_600_000;

@@ -5,7 +5,7 @@
  * store may still grow by a small allowance. Deleting data makes room immediately, even before the memory is released.
  */
 import { type Context, System } from '@troupe/actors';
-import type { MemoryReading } from '@troupe/actors/internal';
+import { Defaults, type MemoryReading } from '@troupe/actors/internal';
 import type { TroupeError } from '@troupe/protocol';
 import { serviceError } from '../errors.ts';
 
@@ -25,6 +25,7 @@ const warnedAt = new WeakMap<object, number>();
 /** Guards one store on the node of its owner. It sets no timer. */
 export class MemoryGuard {
   readonly #host: System['kernel']['host'];
+  readonly #defaults: Defaults;
   readonly #size: () => number | undefined;
   #reading: MemoryReading | undefined;
   #readAt = Number.NEGATIVE_INFINITY;
@@ -33,7 +34,9 @@ export class MemoryGuard {
 
   /** @param size returns the approximate bytes in the store. A store of unknown size gets no allowance. */
   constructor(owner: System | Context, size: () => number | undefined) {
-    this.#host = (owner instanceof System ? owner : owner.cell).kernel.host;
+    const { kernel } = owner instanceof System ? owner : owner.cell;
+    this.#host = kernel.host;
+    this.#defaults = kernel.use(Defaults);
     this.#size = size;
   }
 
@@ -50,7 +53,7 @@ export class MemoryGuard {
     const size = this.#size();
     if (isDue) {
       // A snapshot or a backup needs a serialized copy.
-      this.#reading = this.#host.memory?.(size ?? 0);
+      this.#reading = this.#host.memory?.(size ?? 0, this.#defaults.get('strictMemoryGuard'));
       this.#readAt = now;
       if (this.#reading?.level === 'high') this.#warn(this.#reading, now);
     }
@@ -75,12 +78,11 @@ export class MemoryGuard {
   #warn(reading: MemoryReading, now: number): void {
     if (now < (warnedAt.get(this.#host) ?? Number.NEGATIVE_INFINITY) + WARNING_MILLISECONDS) return;
     warnedAt.set(this.#host, now);
-    const advice =
-      'Delete data or raise the limit. With TROUPE_MEMORY_GUARD=strict, stores stop growing before it is reached.';
     this.#host.log.warn(
       { resource: reading.resource },
-      `A node with a store is low on memory: ${describe(reading)}. ${advice}`,
+      `A node with a store is low on memory: ${describe(reading)}. Delete data or raise the limit.`,
     );
+    if (reading.isStrict === false) this.#defaults.warn('strictMemoryGuard');
   }
 }
 

@@ -16,9 +16,11 @@ const SEVERITY = { ok: 0, high: 1, full: 2 } as const;
 const UNLIMITED: MemoryReading = { level: 'ok', resource: 'heap', used: 0, limit: Number.POSITIVE_INFINITY };
 
 const now = (): number => performance.now();
-let gauge: MemoryGauge | undefined;
+/** By strictness, because systems with different defaults can share a thread. */
+const gauges = new Map<boolean, (reserve: number) => MemoryReading>();
 let collector: ReturnType<typeof loadCollect>;
-let collections: FinalizationRegistry<undefined> | undefined;
+/** An unreachable registry would stop reporting. */
+const registries: FinalizationRegistry<undefined>[] = [];
 /** Asks the other threads to collect, because their garbage counts towards the container's limit too. */
 let requests: BroadcastChannel | undefined;
 let ignoresRequestsUntil = 0;
@@ -33,10 +35,15 @@ export function memoryGauge(): MemoryGauge {
     requests.onmessage = () => now() >= ignoresRequestsUntil && collect();
     requests.unref();
   }
-  return (reserve) => (gauge ??= createGauge(env['TROUPE_MEMORY_GUARD'] === 'strict'))(reserve);
+  return (reserve, isStrictByDefault) => {
+    const isStrict = isStrictByDefault || env['TROUPE_MEMORY_GUARD'] === 'strict';
+    const gauge = gauges.get(isStrict) ?? createGauge(isStrict);
+    gauges.set(isStrict, gauge);
+    return { ...gauge(reserve), isStrict };
+  };
 }
 
-function createGauge(isStrict: boolean): MemoryGauge {
+function createGauge(isStrict: boolean): (reserve: number) => MemoryReading {
   const v8 = process.getBuiltinModule('node:v8');
   const probe: MemoryProbe = {
     resource: 'heap',
@@ -49,12 +56,13 @@ function createGauge(isStrict: boolean): MemoryGauge {
   const heap = new MemoryMeter(probe, isStrict);
   const container = containerMeter(isStrict);
   // Only a full collection finalizes an object.
-  collections = new FinalizationRegistry(() => {
+  const collections = new FinalizationRegistry<undefined>(() => {
     heap.onCollected();
     container?.onCollected();
-    collections?.register({}, undefined);
+    collections.register({}, undefined);
   });
   collections.register({}, undefined);
+  registries.push(collections);
   return (reserve) => {
     const [own, shared] = [heap.read(0), container?.read(reserve)];
     return shared !== undefined && SEVERITY[shared.level] > SEVERITY[own.level] ? shared : own;
