@@ -39,6 +39,15 @@ onEveryHost('routers', {}, (stage) => {
       await stage.system.stop(busy);
     });
 
+    it('with smallest-mailbox prefers an idle actor to one that is handling its only message', async () => {
+      const all = await members(stage, 2);
+      const router = stage.system.router(all, 'smallest-mailbox');
+      const long = router.ask.slowly(60_000).catch(() => {});
+      for (let n = 0; n < 6; n++) expect(await router.ask.id()).toBe('m1');
+      for (const member of all) await stage.system.stop(member);
+      await long;
+    });
+
     it('with consistent-hash sends equal keys to the same actor from any node', async () => {
       const all = await members(stage, 4, { offer: `hashed-${stage.here}` });
       const routing = { by: 'consistent-hash', key: (item: string) => item } as const;

@@ -8,7 +8,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import type { Timer } from '../kernel/timers.ts';
 import type { ActorRef } from '../send/ref.ts';
 
-interface WaitDescription {
+export interface WaitDescription {
   readonly text: string;
   readonly data: Readonly<Record<string, unknown>>;
 }

@@ -8,8 +8,10 @@
  *
  * The clock is read once per batch. Batches grow while messages are fast and shrink to one message when they are slow,
  * so the slow-message log is precise when it matters and cheap otherwise. A batch can span async handlers that
- * settle immediately: see `streak.ts`. Each of them advances the node's heartbeat, so that the watchdog does not take
- * a batch whose messages have become slow for a hang.
+ * settle immediately: see `streak.ts`. If a batch's messages become slow, the watchdog's next ping ends it.
+ *
+ * Protocol cores have timeouts to keep. On their nodes the clock is read after every message of another actor, and
+ * they run first after a slow handler.
  */
 
 import type { AskRequest } from '../ask/ask-request.ts';
@@ -19,7 +21,7 @@ import { Queue } from '../collections/queue.ts';
 import type { HandlerFunction } from '../definition/actor-type.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
-import { Stat } from '../kernel/stats.ts';
+import { CHECKS_CLOCK, Stat } from '../kernel/stats.ts';
 import type { Held } from '../mailbox/held.ts';
 import { Taken } from '../mailbox/message-queue.ts';
 import { afterHandler, kindName, onThrown, reply } from './handler-outcome.ts';
@@ -27,15 +29,17 @@ import { intercept } from './interceptor.ts';
 import { type Handle, observed } from './observed.ts';
 import { Streak } from './streak.ts';
 import { type Suspension, SuspensionPool } from './suspension.ts';
+import { SLICE_MS } from './time-slice.ts';
 import { TurnClose } from './turn-close.ts';
 
 /** The most messages that an actor handles in a row, and between two clock reads. */
 const BATCH_MAX = 64;
 /** A batch ends early once it has queued this many local messages, so that their receivers can run. */
 const SENT_MAX = 512;
-/** The number of messages, and the milliseconds, after which the dispatcher yields to the event loop. */
+/** The number of messages after which the dispatcher yields to the event loop. */
 const SLICE_MESSAGES = 8_192;
-const SLICE_MS = 1.5;
+/** A slice that took this many milliseconds has delayed the rest of the node. */
+const OVERRUN_MS = 4 * SLICE_MS;
 /** The batch size doubles while a batch takes less than this many milliseconds. */
 const QUICK_MS = 0.1;
 
@@ -43,6 +47,8 @@ export class Dispatcher {
   declare private readonly kernel: Kernel;
   /** The run queue: actors that have messages or signals. */
   private readonly queue = new Queue<Cell>();
+  /** The actors that run protocol cores. */
+  private readonly protocols = new Set<Cell>();
   declare readonly close: TurnClose;
   /** `call`, wrapped by the host's witness and the trace recorder if they exist. */
   declare private readonly handle: Handle;
@@ -75,6 +81,7 @@ export class Dispatcher {
   /** Set while yielding to the event loop. The callbacks run after the next slice. */
   private yielding: (() => void)[] | undefined = undefined;
   private readonly nextSlice = () => {
+    if (this.hasOverrun && this.protocols.size > 0) this.kernel.host.scope.outside(this.serveProtocols);
     const { yielding } = this;
     this.yielding = undefined;
     this.sliceMessages = 0;
@@ -131,6 +138,44 @@ export class Dispatcher {
   get isYielding(): boolean {
     return this.yielding !== undefined;
   }
+
+  /** Whether a slow handler has made the slice much too long. */
+  get hasOverrun(): boolean {
+    return this.sliceSpent >= OVERRUN_MS;
+  }
+
+  /** Gives an actor precedence over slow handlers, until the returned function is called. */
+  addProtocol(cell: Cell): () => void {
+    // In virtual time no handler is slow.
+    if (this.kernel.host.turns.whenDrained !== undefined) {
+      this.protocols.add(cell);
+      this.kernel.stats[CHECKS_CLOCK] = 1;
+    }
+    return () => void this.protocols.delete(cell);
+  }
+
+  /** Runs the protocol cores ahead of their positions in the run queue, for at most one slice each. */
+  private readonly serveProtocols = (): void => {
+    const { stats, host } = this.kernel;
+    this.endBatch();
+    stats[Stat.Serving] = 1;
+    for (const cell of [...this.protocols]) {
+      this.sliceSpent = this.sliceMessages = 0;
+      this.lastClockRead = host.clock.now();
+      while (cell.depth > 0 && !this.isSliceOver) {
+        cell.record();
+        if (!cell.isRunnable) break;
+        const done = this.runBatch(cell);
+        this.onBatch?.(cell, done);
+        this.sinceClockRead = done;
+        this.readClock(cell);
+        if (cell.depth === 0) this.closes();
+      }
+    }
+    this.closes();
+    stats[Stat.Serving] = 0;
+    host.transport.flush();
+  };
 
   /** Adds an actor to the run queue. The caller sets its `Scheduled` flag. */
   schedule(cell: Cell): void {
@@ -192,7 +237,6 @@ export class Dispatcher {
     } else {
       this.openBatch = undefined;
       isOver = this.isSliceOver;
-      (stats[Stat.Heartbeat] as number)++;
     }
     this.stamp = 0;
     stats[Stat.Serving] = 1;
@@ -237,6 +281,7 @@ export class Dispatcher {
         done++;
         this.kind = taken.kind;
         this.handle(cell, taken.kind, taken.payload, taken.origin);
+        if (stats[CHECKS_CLOCK] !== 0 && done < this.batch) this.checkClock(cell);
         if ((cell.flags & ~UNEVENTFUL) !== 0) break;
         if ((stats[Stat.Enqueued] as number) > enough) {
           this.sinceClockRead = this.batch;
@@ -252,6 +297,13 @@ export class Dispatcher {
     if (cell.more !== undefined) kernel.admission.release(cell);
     return done;
   };
+
+  /** Ends the batch if its messages have become slow. */
+  private checkClock(cell: Cell): void {
+    const { stats, host } = this.kernel;
+    if (this.protocols.size === 0) stats[CHECKS_CLOCK] = 0;
+    if (cell.type.core === undefined && host.clock.now() - this.lastClockRead >= SLICE_MS) this.takesLong();
+  }
 
   private setRunning(cell: Cell | undefined): void {
     this.kernel.running = cell;
@@ -446,7 +498,6 @@ export class Dispatcher {
     this.isScheduled = true;
     this.openBatch = cell;
     (stats[Stat.Turns] as number)++;
-    (stats[Stat.Heartbeat] as number)++;
     stats[Stat.Serving] = 1;
     this.setRunning(cell);
     try {
@@ -461,6 +512,7 @@ export class Dispatcher {
     cell.flags &= ~Flag.Scheduled;
     if (this.onBatch !== undefined) this.onBatch(cell, 1);
     this.sliceMessages++;
+    if (stats[CHECKS_CLOCK] !== 0) this.checkClock(cell);
     const hasReadClock = ++this.sinceClockRead >= this.batch || (stats[Stat.Enqueued] as number) > enough;
     if (hasReadClock) this.readClock(cell);
     if (hasReadClock || cell.isRunnable || this.queue.size > 0 || !this.close.isEmpty || !this.hasMailBehindHandler) {
@@ -489,6 +541,8 @@ export class Dispatcher {
     const took = suspension.since < 0 ? 0 : now - suspension.since;
     if (isInStreak && took < QUICK_MS) this.streak.extend();
     else if (cell.depth > 0 || !this.isScheduled) this.streak.end();
+    // The handler may have computed after an `await`. If it only waited, the extra yield costs little.
+    if (took >= QUICK_MS && cell.depth > 0 && kernel.host.turns.whenDrained !== undefined) this.sliceSpent += took;
     if (took > kernel.options.slowHandler) kernel.observers.slow(cell, took, 1, 'elapsed', kindName(cell, kind));
     cell.flags &= ~Flag.Suspended;
     kernel.suspended.remove(suspension);

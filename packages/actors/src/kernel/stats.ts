@@ -41,7 +41,7 @@ export const Stat = {
   Streams: 16,
   /** Deadlocks detected between asks. */
   Deadlocks: 17,
-  /** Advanced by the pings of the watchdog and by batched async handlers, to show that the node does not hang. */
+  /** Advanced by the pings of the watchdog and by calls outside actors that end, to show that the node does not hang. */
   Heartbeat: 18,
   /** The highest actor id exported to other nodes. */
   Ids: 19,
@@ -75,6 +75,10 @@ export type Stat = (typeof Stat)[keyof typeof Stat];
 
 /** The length of a `StatsBlock`. */
 export const STAT_COUNT = 40;
+/** The index of the longest timeout that a running call has declared, in milliseconds. See `TimeSlice.beginCall`. */
+export const CALL_ALLOWANCE: number = STAT_COUNT - 2;
+/** The index of a flag that makes the dispatcher read the clock within a batch. The watchdog's thread may set it. */
+export const CHECKS_CLOCK: number = STAT_COUNT - 3;
 const NAMES = Object.keys(Stat) as (keyof typeof Stat)[];
 
 /** A node's raw counters, indexed by `Stat`. */

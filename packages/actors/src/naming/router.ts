@@ -2,6 +2,7 @@
 
 import { preview } from '@troupe/protocol';
 import { checkAskOptions } from '../ask/options.ts';
+import type { WaitDescription } from '../ask/wait-description.ts';
 import { Flag } from '../cell/cell.ts';
 import type { AnyDefinition } from '../definition/definition-type.ts';
 import { mustBeSignal, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
@@ -45,8 +46,8 @@ export interface ConsistentHashing {
  *
  * - `round-robin`: each actor in turn.
  * - `random`: a random actor.
- * - `smallest-mailbox`: the actor with the fewest queued messages. For an actor on another node, this is estimated from
- * its last report plus the messages sent since.
+ * - `smallest-mailbox`: the actor with the fewest queued and running messages. For an actor on another node, this is
+ * estimated from its last report, the tells sent since and the unanswered asks.
  * - `broadcast`: all actors. An ask resolves with the first reply and cancels the others. If all fail, it rejects with
  * the last error.
  * - `{ by: 'consistent-hash', key }`: the same actor for equal keys.
@@ -94,9 +95,10 @@ const SAMPLE_AGE: Milliseconds = 20;
 class Routee implements Candidate {
   readonly ref: ActorRef;
   readonly identity: string;
-  /** For a remote actor: the depth that its node last reported, and the messages sent since. */
+  /** For a remote actor: its last reported load apart from this router's asks, and the tells sent since. */
   private reported = 0;
   private sent = 0;
+  private asks = 0;
   private askedAt: Milliseconds = Number.NEGATIVE_INFINITY;
   private isAsking = false;
 
@@ -121,13 +123,21 @@ class Routee implements Candidate {
   }
 
   readonly depth = (): number => {
-    if (this.ref.cell !== undefined) return this.ref.cell.depth;
+    const { cell } = this.ref;
+    if (cell !== undefined) return cell.depth + (cell.isBusy ? 1 : 0);
     this.sample();
-    return this.reported + this.sent;
+    return this.reported + this.sent + this.asks;
   };
 
   onSend(): void {
     this.sent++;
+  }
+
+  /** Counts an ask until it settles. */
+  track(answer: Promise<unknown>): Promise<unknown> {
+    if (this.ref.cell !== undefined) return answer;
+    this.asks++;
+    return answer.finally(() => this.asks--);
   }
 
   private sample(): void {
@@ -137,13 +147,14 @@ class Routee implements Candidate {
     if (this.isAsking || now - this.askedAt < SAMPLE_AGE) return;
     this.askedAt = now;
     this.isAsking = true;
-    const before = this.sent;
+    const { sent, asks } = this;
     kernel.control
       .call(nodeIndex, { op: 'describe-wait', id })
       .then(
         (wait) => {
-          this.reported = Number((wait as { data?: { depth?: unknown } } | undefined)?.data?.depth ?? 0);
-          this.sent -= before;
+          const { depth = 0, isRunning } = (wait as Partial<WaitDescription> | undefined)?.data ?? {};
+          this.reported = Math.max(0, Number(depth) + (isRunning === true ? 1 : 0) - asks);
+          this.sent -= sent;
         },
         () => {},
       )
@@ -268,8 +279,7 @@ class RouterTable {
         return this.askAll(kind, payload, options).catch((error) => current.rejected(error, by));
       const routee = this.pick(kind, payload);
       const answer = routee.ref.kernel.asks.ask(routee.ref, kindIndex(routee.ref, 'ask', kind), payload, options);
-      routee.onSend();
-      return answer;
+      return this.routing === 'smallest-mailbox' ? routee.track(answer) : answer;
     } catch (error) {
       return current.rejected(error, by);
     }

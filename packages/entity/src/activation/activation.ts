@@ -64,6 +64,7 @@ export class Activation implements Sender, Receiver<CallContext> {
   private queue: Fifo<Work> | undefined = undefined;
   /** The number of calls in `arrived` that are known to wait for the `activated` hook. */
   private blockedByHook = 0;
+  private awaitsSlice = false;
   private wakeUps: WakeUps | undefined = undefined;
   /** Set while a counted attempt is being saved or is running. `waiting` is the work that waits for the save. */
   private attempt: { readonly refund: Refund; waiting: Work | undefined } | undefined = undefined;
@@ -211,12 +212,16 @@ export class Activation implements Sender, Receiver<CallContext> {
   /** Starts the calls that can run now. */
   run(): void {
     if (this.phase === 'activating') return this.watchHook();
-    if (this.phase !== 'active') return;
+    if (this.phase !== 'active' || this.awaitsSlice) return;
     this.drain();
     const { arrived } = this;
     this.arrived = [];
-    for (const work of arrived) {
-      this.accept(work);
+    for (let index = 0; index < arrived.length; index++) {
+      if (this.yieldsThread()) {
+        this.arrived = arrived.slice(index).concat(this.arrived);
+        return;
+      }
+      this.accept(arrived[index] as Work);
       this.drain();
     }
   }
@@ -227,11 +232,24 @@ export class Activation implements Sender, Receiver<CallContext> {
 
   /** Runs the queued work until a handler awaits. */
   drain(): void {
-    while (this.queue !== undefined && this.canWrite) {
+    while (this.queue !== undefined && this.canWrite && !this.yieldsThread()) {
       const work = this.queue.shift();
       if (work === undefined) this.queue = undefined;
       else this.execute(work);
     }
+  }
+
+  /** Returns whether the node's time slice is used up. If so, `run` is called in a later one. */
+  private yieldsThread(): boolean {
+    const { slice } = this.surroundings.invoker;
+    if (this.isClosed) return false;
+    if (this.awaitsSlice || !slice.isUsedUp()) return this.awaitsSlice;
+    this.awaitsSlice = true;
+    void slice.next(this.type).then(() => {
+      this.awaitsSlice = false;
+      this.kernel.current.as(undefined, () => this.run());
+    });
+    return true;
   }
 
   /** Continues with the queued work, which may have been waiting for a save or for the outbox. */

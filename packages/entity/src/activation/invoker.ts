@@ -2,6 +2,7 @@
 
 import type { InterceptedMessage } from '@troupe/actors';
 import type { BareKernel, Timer } from '@troupe/actors/host';
+import { TimeSlice } from '@troupe/actors/internal';
 import type { EntityType } from '../definition/define-entity.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import type { Work } from '../delivery/work.ts';
@@ -31,6 +32,7 @@ export interface Running extends Invocation {
 }
 
 export class Invoker {
+  readonly slice: TimeSlice;
   private readonly kernel: BareKernel;
   /** Oldest first. */
   private readonly running = new Set<Running>();
@@ -41,6 +43,7 @@ export class Invoker {
 
   constructor(kernel: BareKernel) {
     this.kernel = kernel;
+    this.slice = kernel.use(TimeSlice);
   }
 
   /** Whether a reliable message is being handled. No pending call shows that. */
@@ -54,6 +57,7 @@ export class Invoker {
     gate.handler = gate.activation.type.handlers.get(kind);
     const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
     let result: unknown;
+    this.slice.beginCall(gate.activation.type.timeout);
     try {
       result = gate.run(handling === undefined ? run : () => handling.run(run));
     } catch (error) {
@@ -69,6 +73,7 @@ export class Invoker {
     return [...activation.awaiting].map((running) => {
       const reason = moved(activation);
       this.forget(running);
+      this.slice.endCall(activation.type.timeout);
       running.gate.abandon(reason);
       running.end?.(true, reason);
       return running.work;
@@ -154,6 +159,7 @@ export class Invoker {
     end: Running['end'],
   ): void {
     gate.isHolding = false;
+    this.slice.endCall(gate.activation.type.timeout);
     let answer: Answer;
     try {
       answer = hasFailed ? [Outcome.Error, value] : [Outcome.Value, commit(value)];

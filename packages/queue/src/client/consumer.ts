@@ -2,6 +2,7 @@
 
 import { type Handling, mustHaveOnly } from '@troupe/actors';
 import { type BareKernel, mustBeFunction } from '@troupe/actors/host';
+import { TimeSlice } from '@troupe/actors/internal';
 import { decodeOn, isStopping, kernelOf, Revocable } from '@troupe/entity/extension';
 import { nextPause } from '@troupe/protocol/internal';
 import { type Cancel, type ClientHost, mustBeInteger } from '@troupe/service-kit';
@@ -210,11 +211,18 @@ export class RunningConsumer<T> implements Consumer {
       }
     }
     if (this.suspect !== undefined && !kept.includes(this.suspect.position)) this.suspect = undefined;
-    this.onReply(reply, sentAt);
+    this.onReply(reply);
+    const slice = this.kernel.use(TimeSlice);
+    for (const [index, entry] of reply.entries.entries()) {
+      if (slice.isUsedUp()) await slice.next(this);
+      // After a pause, or handlers that block, the lease may be over. The next exchange returns the remaining messages.
+      if (this.isClosing || this.host.now() - sentAt > this.watchdog.limit) break;
+      void this.attempt(reply.positions[index] as number, entry);
+    }
     return reply;
   }
 
-  private onReply({ held, lost, cancelled = [], positions, entries, hasSuspects }: Reply, sentAt: number): void {
+  private onReply({ held, lost, cancelled = [], positions, entries, hasSuspects }: Reply): void {
     const [first = 0] = positions;
     this.watchdog.stop();
     this.mayHold = held > 0;
@@ -223,11 +231,6 @@ export class RunningConsumer<T> implements Consumer {
     this.hasSuspect = this.suspect !== undefined;
     for (const position of lost) this.abandon(position, 'lost its lease');
     for (const position of cancelled) this.cancel(position);
-    for (const [index, entry] of entries.entries()) {
-      // After a pause, or handlers that block, the lease may be over. The next exchange returns the remaining messages.
-      if (this.isClosing || this.host.now() - sentAt > this.watchdog.limit) return;
-      void this.attempt(positions[index] as number, entry);
-    }
   }
 
   /** Waits until there is a reason for another exchange. */
@@ -314,6 +317,7 @@ export class RunningConsumer<T> implements Consumer {
     // A store that has lost recent changes issues a position again.
     if (attempt?.code !== code) return false;
     attempt.cancelTimer();
+    this.kernel.use(TimeSlice).endCall();
     attempt.handling?.end(failure !== undefined, failure?.error);
     this.running.delete(position);
     if (this.running.size === 0) this.node.updateAllowance();

@@ -71,7 +71,7 @@ export function mustNotBeNode(): void {
 const NO_MODULES: ReadonlySet<string> = new Set(['data:', 'node:', 'javascript:']);
 
 /** The timeout for importing a module and its dependencies, in milliseconds. */
-const LOAD_TIMEOUT = 30_000;
+export const LOAD_TIMEOUT = 30_000;
 
 /**
  * Imports a user module, whose URL may come from another node.

@@ -2,11 +2,12 @@
 
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { Causality, Kernel, loggerOf, type NetworkModule, Stat } from '@troupe/actors';
+import { TimeSlice } from '@troupe/actors/internal';
 import * as Comlink from 'comlink/dist/esm/comlink.mjs';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { jsonFields } from '../host/log.ts';
 import { nodeHost } from '../host/node-host.ts';
-import { becomeNodeThread } from '../host/node-thread.ts';
+import { becomeNodeThread, LOAD_TIMEOUT, loadModule } from '../host/node-thread.ts';
 import { flushCompileCache, flushCompileCacheSoon } from '../runtime/compile-cache.ts';
 import { importModule } from '../runtime/import-module.ts';
 import { ThreadGate } from '../runtime/thread-gate.ts';
@@ -41,7 +42,8 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
   });
   const causality = setup.causality === undefined ? undefined : new Causality(setup.causality);
   const local = causality?.over(transport) ?? transport;
-  const kernel = new Kernel(nodeHost(network?.over(local) ?? local, log), {
+  const host = { ...nodeHost(network?.over(local) ?? local, log), load };
+  const kernel = new Kernel(host, {
     ...setup,
     causality,
     recoverFrom: setup.firstId > 1 ? setup.ports.map(({ node }) => node) : [],
@@ -65,6 +67,13 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
     transport.recheck();
   });
   setup.reports.unref();
+
+  /** Compiling modules can block a slow machine for seconds, which is not a hang. */
+  function load(url: string): Promise<unknown> {
+    const slice = kernel.use(TimeSlice);
+    slice.beginCall(LOAD_TIMEOUT);
+    return loadModule(url).finally(() => slice.endCall(LOAD_TIMEOUT));
+  }
 
   function connect(node: number, port: MessagePort, life: number): void {
     transport.connect(node, port, life);

@@ -1,5 +1,6 @@
 import type { Worker } from 'node:worker_threads';
 import { loggerOf, STAT_COUNT, Stat, statsBlock } from '@troupe/actors';
+import { CALL_ALLOWANCE } from '@troupe/actors/internal';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Watchdog } from './watchdog.ts';
 
@@ -29,6 +30,30 @@ it('pings only nodes that are busy or have frames, and only once until they answ
   await vi.waitUntil(() => busy.ping.mock.calls.length >= 3, 20_000);
   expect(idle.ping).not.toHaveBeenCalled();
   expect(withFrames.ping).toHaveBeenCalledOnce();
+});
+
+it('spares nodes whose handlers end, and those within the timeout of a call', async () => {
+  const worker = {
+    performance: { eventLoopUtilization: () => ({ idle: 0, active: 1, utilization: 1 }) },
+  } as unknown as Worker;
+  const nodes = {
+    working: threadOf(worker),
+    inStep: threadOf(worker),
+    inActor: threadOf(worker),
+    hung: threadOf(worker),
+  };
+  nodes.working.ping.mockImplementation(() => (statsBlock(nodes.working.stats)[Stat.Ended] as number)++);
+  for (const { stats } of [nodes.inStep, nodes.inActor]) statsBlock(stats)[CALL_ALLOWANCE] = 600_000;
+  statsBlock(nodes.inActor.stats)[Stat.Serving] = 1;
+  const terminated: string[] = [];
+  const watchdog = new Watchdog(
+    loggerOf(() => () => {}),
+    async (node) => void terminated.push(node),
+  );
+  onTestFinished(() => watchdog.stop());
+  for (const [name, thread] of Object.entries(nodes)) watchdog.watch(name, thread, TIMEOUT);
+  await vi.waitUntil(() => terminated.includes('hung'), 20_000);
+  expect(terminated).toEqual(['inActor', 'hung']);
 });
 
 it('recognizes a loop even if the thread gets little CPU time', async () => {

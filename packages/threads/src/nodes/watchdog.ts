@@ -2,7 +2,7 @@
  * Terminates nodes that hang, which is the only way to stop a handler in an infinite loop.
  *
  * The watchdog pings a node whose event loop is busy, and the node answers by incrementing a heartbeat counter in shared
- * memory. A heavily loaded node still answers. An idle node is not woken, because its event loop can be measured from
+ * memory. Any call that ends is an answer too. An idle node is not woken, because its event loop can be measured from
  * outside. That also reveals a hang in a timer or an I/O callback, which no message announces.
  *
  * After `hangTimeout`, the watchdog samples the thread's CPU time, which V8 reports even during a loop. A thread that
@@ -17,7 +17,7 @@ import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from 'node:timers';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, Stat, type StatsBlock, statsBlock } from '@troupe/actors';
-import { BLOCKING_ALLOWANCE } from '@troupe/actors/internal';
+import { BLOCKING_ALLOWANCE, CALL_ALLOWANCE, CHECKS_CLOCK } from '@troupe/actors/internal';
 
 /** The interval between checks while a node has work, in milliseconds. */
 const POLL_MILLISECONDS = 100;
@@ -113,7 +113,7 @@ export class Watchdog {
     const isOff = now - this.dueAt > STALL || process.getBuiltinModule('node:inspector').url() !== undefined;
     let delay = IDLE_POLL_MAX;
     this.watched.forEach((watched, node) => {
-      if (watched.beat !== watched.stats[Stat.Heartbeat]) this.pingIfWorking(watched, now);
+      if (watched.beat !== beatOf(watched)) this.pingIfWorking(watched, now);
       else if (isOff) this.begin(watched, now);
       else if (now - watched.since >= limitOf(watched)) void this.checkUnresponsive(node, watched, now);
       delay = Math.min(delay, watched.beat === undefined ? watched.timeout * IDLE_POLL_SHARE : 0);
@@ -126,8 +126,10 @@ export class Watchdog {
     this.begin(watched, now);
     const idle = watched.utilization.idle - utilization.idle;
     const isWorking = idle <= (1 - WORKING) * (now - since) || thread.hasFrames();
-    watched.beat = isWorking ? watched.stats[Stat.Heartbeat] : undefined;
-    if (isWorking) thread.ping();
+    watched.beat = isWorking ? beatOf(watched) : undefined;
+    if (!isWorking) return;
+    watched.stats[CHECKS_CLOCK] = 1;
+    thread.ping();
   }
 
   /** Restarts the timeout for a node. */
@@ -148,7 +150,7 @@ export class Watchdog {
     watched.isSampling = false;
     // Stop if the node has exited, its heartbeat resumed, or this thread stalled during the measurement.
     if (this.watched.get(node) !== watched || watched.since !== since || watched.periods !== periods) return;
-    if ((watched.stats[Stat.Heartbeat] ?? 0) !== beat) return;
+    if (beatOf(watched) !== beat) return;
     if ((cpu === undefined || cpu < RUNS) && ++watched.periods < PERIODS_MAX) return;
     this.watched.delete(node);
     const elapsed = Math.round(performance.now() - watched.since);
@@ -157,9 +159,14 @@ export class Watchdog {
   }
 }
 
-/** A node that runs the job of a queue may block for the job's lease. */
-const limitOf = ({ timeout, periods, stats }: Watched): number =>
-  Math.max(timeout * (periods + 1), stats[BLOCKING_ALLOWANCE] || 0);
+/** Changes when the node answers a ping or finishes a call. */
+const beatOf = ({ stats }: Watched): number => (stats[Stat.Heartbeat] || 0) + (stats[Stat.Ended] || 0);
+
+/** A job may block for its lease, and another call for its timeout. That timeout does not cover an actor's handler. */
+function limitOf({ timeout, periods, stats }: Watched): number {
+  const declared = stats[Stat.Serving] === 1 ? 0 : stats[CALL_ALLOWANCE] || 0;
+  return Math.max(timeout * (periods + 1), stats[BLOCKING_ALLOWANCE] || 0, declared);
+}
 
 /** Bun cannot measure a worker's event loop, so there every node counts as busy. */
 function utilizationOf(worker: Worker, since?: Watched['utilization']): Watched['utilization'] {

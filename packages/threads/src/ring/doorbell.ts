@@ -54,6 +54,11 @@ export class Doorbell {
     return Atomics.load(this.#words, this.#word) as NodeActivity;
   }
 
+  /** A plain read, which may be out of date. */
+  get seemsAsleep(): boolean {
+    return this.#words[this.#word] === ASLEEP;
+  }
+
   /** Replaces the wake function, because a restarted node has a new port. */
   set wake(wake: () => void) {
     this.#wake = wake;

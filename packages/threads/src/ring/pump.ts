@@ -35,6 +35,8 @@ export interface PumpScheduler {
   flush?(): void;
   /** Returns whether delivered work is waiting for the event loop, which polling in microtasks would delay. */
   isYielding?(): boolean;
+  /** Returns whether slow handlers make turns rare. Each turn must then read enough to reach the urgent frames. */
+  hasOverrun?(): boolean;
 }
 
 export interface PumpOptions extends PollingOptions {
@@ -252,6 +254,7 @@ export class Pump {
   }
 
   private startSlice(): void {
+    if (this.scheduler.hasOverrun?.() === true) this.framesPerRing = this.framesPerRingMax;
     this.sliceFrames = 0;
     this.interleavesUntil = 0;
     this.sliceStart = this.scheduler.now();

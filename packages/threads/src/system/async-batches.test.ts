@@ -1,7 +1,9 @@
 /** Async handlers that settle immediately run in batches on a real host. The clock only moves when a test moves it. */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate, setTimeout } from 'node:timers/promises';
-import { defineActor, type Ref, Stat, type SystemEvent } from '@troupe/actors';
+import { defineActor, type Ref, type SystemEvent } from '@troupe/actors';
+import { CHECKS_CLOCK } from '@troupe/actors/internal';
 import { expect, test, vi } from 'vitest';
 import { jsonLogger } from '../host/log.ts';
 import { inlineSystem } from './inline-system.ts';
@@ -139,17 +141,17 @@ test('runs an actor that a batch sends to before the batch continues', async () 
   expect(seen).toEqual([...range(0, 501), -1, ...range(501, 1_000)]);
 });
 
-test('advances the heartbeat between the messages of a batch that has become slow', async () => {
+test('ends a batch that has become slow when the watchdog asks', async () => {
   await using stage = await setUp();
-  const beats = new Set<unknown>();
   act = (n) => {
     if (n < 500 || n >= 510) return;
     stage.time.now += 1_000;
-    beats.add(stage.system.kernel.stats[Stat.Heartbeat]);
+    if (n === 502) stage.system.kernel.stats[CHECKS_CLOCK] = 1;
   };
   await stage.flood();
-  expect(stage.slow).toMatchObject([{ milliseconds: expect.closeTo(10_000) }]);
-  expect(beats.size).toBe(10);
+  expect(stage.slow).toMatchObject(
+    [3, 1, 1, 1, 1, 1, 1, 1].map((count) => ({ milliseconds: expect.closeTo(count * 1_000) })),
+  );
 });
 
 test('reports every message of a batch to the inspector', async () => {

@@ -26,6 +26,7 @@ import {
   type Redelivery,
   type Transport,
 } from '@troupe/actors';
+import { NEWS } from '@troupe/actors/internal';
 import { Decoder, share } from '@troupe/codec';
 import { Doorbell, FlushQueue, PortReceiver, Pump, RedeliveringReader, type RingMemory, TAKEN } from '../ring/index.ts';
 import { soon } from '../runtime/soon.ts';
@@ -66,8 +67,8 @@ interface RingTransportOptions {
 /** The batch size for reading a dead node's frames. */
 const DEAD_LANE_FRAMES = 4_096;
 const NO_LANE = -1;
-/** The program's asks are published one by one, up to this many in each period. Further asks are batched. */
-const UNBATCHED_ASKS = 1_024;
+/** Messages are published one by one, up to this many in each period. Further messages are batched. */
+const UNBATCHED_MESSAGES = 1_024;
 const UNBATCHED_PERIOD: Milliseconds = 250;
 
 export class RingTransport implements Transport {
@@ -86,8 +87,9 @@ export class RingTransport implements Transport {
    * flush.
    */
   private readonly flushes = new FlushQueue((flush) => {
-    if (this.kernel.dispatcher.isServing) return;
-    if (!this.hasReceived) this.renewUnbatched();
+    const { dispatcher, host } = this.kernel;
+    if (dispatcher.isServing) return this.renewUnbatched(dispatcher.batchTime);
+    if (!this.hasReceived) this.renewUnbatched(host.clock.now());
     if (!this.pump.flushesSoon) soon(flush);
   });
   private kernel!: Kernel;
@@ -116,6 +118,7 @@ export class RingTransport implements Transport {
         arrived: () => this.kernel.dispatcher.runNow(),
         flush: () => this.flushes.flush(),
         isYielding: () => this.kernel.dispatcher.isYielding,
+        hasOverrun: () => this.kernel.dispatcher.hasOverrun,
       },
       { cores: options.cores },
     );
@@ -156,8 +159,12 @@ export class RingTransport implements Transport {
       return true;
     }
     const hasRoom = lane.send(type, kind, target, sender, correlation, deadline, payload, extra);
+    if (type <= FrameType.Ask || (type === FrameType.Control && kind === NEWS)) {
+      if (this.unbatchedLeft > 0 || (this.doorbells[node] as Doorbell).seemsAsleep) this.flushEarly();
+    }
     if (type === FrameType.Ask) {
-      if (sender === 0) this.flushEarly();
+      // Even in a flood, the other thread can work on the program's first ask after replies.
+      if (sender === 0 && this.hasReceived) this.flushes.flush();
       this.pump.expectAnswer();
     }
     this.hasReceived = false;
@@ -165,23 +172,20 @@ export class RingTransport implements Transport {
   }
 
   /**
-   * Flushes an ask of the program, so that the other thread works while the program computes or makes more asks. Under
-   * heavy traffic, only the first ask after replies is flushed. An actor's frames are not flushed early, because a
-   * caller could then get the reply before the handler is counted as finished.
+   * Publishes a message, so that the other thread works while the sender computes. Replies wait for the end of the
+   * turn, because a caller could otherwise get one before its handler is counted as finished.
    */
   private flushEarly(): void {
-    if (!this.hasReceived) {
-      if (this.unbatchedLeft === 0) return;
-      this.unbatchedLeft--;
-    }
+    if (this.unbatchedLeft === 0) this.renewUnbatched(this.kernel.host.clock.now());
+    if (this.unbatchedLeft === 0) return;
+    this.unbatchedLeft--;
     this.flushes.flush();
   }
 
-  private renewUnbatched(): void {
-    const now = this.kernel.host.clock.now();
+  private renewUnbatched(now: Milliseconds): void {
     if (now < this.unbatchedUntil) return;
     this.unbatchedUntil = now + UNBATCHED_PERIOD;
-    this.unbatchedLeft = UNBATCHED_ASKS;
+    this.unbatchedLeft = UNBATCHED_MESSAGES;
   }
 
   hasRoom(node: number, target?: number): boolean {

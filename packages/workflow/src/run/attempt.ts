@@ -1,7 +1,7 @@
 /** One attempt of a step or a compensation. It runs as background work of its run, and reports its end with an ask. */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
+import { clusterSupports, TimeSlice } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
 import { isTroupeFailure, throwIfAborted } from '@troupe/entity/internal';
@@ -56,6 +56,8 @@ export class Attempt {
   private readonly plan: AttemptPlan;
   private readonly pending: Readonly<Pending>;
   private startedAt: number | undefined = undefined;
+  /** How long the user's function may block the thread, while the watchdog allows for that. */
+  private allowance: number | undefined = undefined;
   /** The value of `elapsed` at the last heartbeat. */
   private heartbeatAt = 0;
   /** The checkpoint that no save has taken yet, and the promise of the last save. */
@@ -85,6 +87,7 @@ export class Attempt {
   }
 
   timeoutError(): Error {
+    this.endAllowance();
     const { policy, heartbeatTimeout } = this.plan;
     const problem =
       this.elapsed < policy.timeout
@@ -134,15 +137,21 @@ export class Attempt {
     const { index, name, kind, hasCheckpoint } = this.pending;
     const onUnhandled = (err: unknown): void =>
       task.log.error({ step: name, err }, 'a step left a rejection unhandled');
+    const slice = this.kernel.use(TimeSlice);
     let result: unknown;
     try {
       const saved = hasCheckpoint && (await task.items.get<Uint8Array>(checkpointKey(this.run.generation, index)));
+      if (slice.isUsedUp()) await slice.next(this.run.workflow);
       this.startedAt = this.kernel.timers.now();
       throwIfAborted(task);
       const context = this.contextOf(task, saved && decodeOn(this.kernel, 'workflow', saved));
+      this.allowance = Math.min(this.plan.policy.timeout, this.plan.heartbeatTimeout ?? Infinity);
+      slice.beginCall(this.allowance);
       result = await containRejections({ onUnhandled }, () => this.plan.call(context));
     } catch (error) {
       return this.onThrown(error, task);
+    } finally {
+      this.endAllowance();
     }
     try {
       const limit = clusterSupports(this.kernel, '0.3') ? BYTES_MAX.result : BYTES_MAX.input;
@@ -151,6 +160,11 @@ export class Attempt {
       // The step has taken effect, so it is not repeated.
       return this.reportOf({ error: storeError(error, name), isUnstorable: true });
     }
+  }
+
+  private endAllowance(): void {
+    this.kernel.use(TimeSlice).endCall(this.allowance);
+    this.allowance = undefined;
   }
 
   private onThrown(error: unknown, task: BackgroundContext): AttemptReport {
@@ -192,6 +206,7 @@ export class Attempt {
 
   /** One save is in flight at a time, and the next one takes the latest checkpoint. */
   private heartbeat(task: BackgroundContext, checkpoint: unknown): Promise<void> {
+    if (this.timeLeft > 0) this.kernel.use(TimeSlice).endCall();
     this.heartbeatAt = this.elapsed;
     // A timer that calls it after the abort must not throw.
     if (task.signal.aborted) return handled(Promise.reject(task.signal.reason));

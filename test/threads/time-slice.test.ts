@@ -1,0 +1,71 @@
+/** User code that computes shares its thread. Here a call computes by moving the node's clock. */
+
+import { createSystem } from 'troupe';
+import { start } from 'troupe/durable';
+import { start as startRaft } from 'troupe/raft';
+import { expect, it, onTestFinished } from 'vitest';
+import { until } from '../until.ts';
+import { Customer, Progress, Render, Reporter, Reports, raise, Splitter, Store, work } from './fixtures/computing.ts';
+
+const CALLS = Array.from({ length: 20 }, (_, index) => index + 1);
+
+async function setUp() {
+  const system = await createSystem({ defaults: '0.4', logLevel: 'fatal', askTimeout: 60_000 });
+  onTestFinished(() => system[Symbol.asyncDispose]());
+  const app = await start(system, { entities: [Customer], queues: [Reports], workflows: [Render], storage: 'memory' });
+  const { clock } = system.kernel.host;
+  const { now } = clock;
+  const seen = { calls: 0, mostInOneTurn: 0 };
+  let inTurn = 0;
+  clock.now = () => now() + 10 * seen.calls;
+  work.run = () => {
+    seen.calls++;
+    seen.mostInOneTurn = Math.max(seen.mostInOneTurn, ++inTurn);
+    setImmediate(() => inTurn--);
+  };
+  return { system, app, seen };
+}
+
+const bursts: Record<string, (stage: Awaited<ReturnType<typeof setUp>>) => Promise<unknown>> = {
+  'handlers that compute after an await': async ({ system }) => {
+    const reporter = await system.spawn(Reporter);
+    for (const _ of CALLS) reporter.tell.reportLater();
+  },
+  'calls to many entities': ({ system }) =>
+    Promise.all(CALLS.map((n) => system.entity(Customer, `${n}`).ask.invoice())),
+  'calls to one entity, which keep their order': async ({ system }) =>
+    expect(await Promise.all(CALLS.map(() => system.entity(Customer, 'ann').ask.invoice()))).toEqual(CALLS),
+  jobs: async ({ app: { queues } }) => {
+    await Promise.all(CALLS.map((n) => queues.enqueue(Reports, n)));
+    queues.consume(Reports, work.run, { concurrency: CALLS.length });
+  },
+  steps: ({ app }) => app.workflows.run(Render, CALLS.length),
+};
+
+it.each(Object.entries(bursts))('the event loop runs between slow %s', async (_name, burst) => {
+  const stage = await setUp();
+  await burst(stage);
+  await until(() => stage.seen.calls === CALLS.length);
+  // The next slice may begin just before the immediate that counts the previous call as over.
+  expect(stage.seen.mostInOneTurn).toBeLessThanOrEqual(2);
+});
+
+it.each([1, CALLS.length])('a protocol runs ahead of the slow messages of %i actors', async (count) => {
+  const { system, seen } = await setUp();
+  await using raft = await startRaft(system, { machine: Store, nodes: ['main'], storage: 'memory' });
+  const reporters = await Promise.all(CALLS.slice(0, count).map(() => system.spawn(Reporter)));
+  await raft.status();
+  // Quick messages make the batches large.
+  await Promise.all(Array.from({ length: 1_000 }, () => reporters[0]?.ask.quick()));
+  for (const n of CALLS) reporters[n % count]?.tell.report();
+  await raft.status();
+  expect(seen.calls).toBeLessThan(CALLS.length / 2);
+});
+
+it('a tell, an ask and a published message reach another thread while their sender is still running', async () => {
+  await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal', askTimeout: 20_000 });
+  const other = await system.spawn(Splitter, undefined, { node: 'main' });
+  const splitter = await system.spawn(Splitter);
+  system.subscribe(Progress, raise);
+  for (const by of ['tell', 'ask', 'topic'] as const) expect(await splitter.ask.split({ by, other }), by).toBe(true);
+});
