@@ -5,7 +5,7 @@ import * as raft from 'troupe/raft';
 import { allowAdmin } from 'troupe/service';
 import { describe, expect, it } from 'vitest';
 import { type Protocol, protocols } from '../replication/protocols.fixture.ts';
-import { outside, PaxosTable, RaftTable } from './fixtures/checked.ts';
+import { Opaque, outside, PaxosTable, RaftTable } from './fixtures/checked.ts';
 import { mainOf, simulate, use, type World, writeTwice } from './fixtures/simulated.ts';
 import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
 
@@ -109,4 +109,22 @@ it.each(['raft', 'paxos', 'lock', 'saga', 'transactions', 'queue'])(
       for (const result of results) expect(result).toMatchObject(EQUAL);
     });
   },
+);
+
+it('raft: unequal snapshots of an unknown format are inconclusive', LONG, () =>
+  run(
+    (system, options) => raft.start(system, { ...options, machine: Opaque }),
+    async (world) => {
+      await propose(world, 'key');
+      expect(await compare(world)).toMatchObject(EQUAL);
+      outside.draws = [1];
+      const { matching, differing, skipped } = await compare(world);
+      expect([matching.length, differing, Object.values(skipped)]).toEqual([
+        2,
+        [],
+        [expect.stringMatching(/digestItems/)],
+      ]);
+      expect(await unhealthy(world)).toEqual([]);
+    },
+  ),
 );

@@ -27,6 +27,7 @@ const ANSWER_TIMEOUT = 3_000;
 const POLL_MILLISECONDS = 50;
 const MARKER_BYTES = 256;
 const NO_ANSWER = 'It did not answer.';
+const INCONCLUSIVE = 'Its snapshot has other bytes, but its state may be equal. Add digestItems to the machine.';
 const counts = new WeakMap<ClientHost, number>();
 
 export class Comparison {
@@ -122,12 +123,12 @@ export class Comparison {
     const othersOf = (own: Digest): string[] => digests.flatMap(([id, each]) => (each[hash] === own[hash] ? [] : [id]));
     const isInMajority = (own: Digest): boolean => 2 * othersOf(own).length < digests.length;
     const hasMajority = digests.some(([, each]) => isInMajority(each));
-    for (const [member, own] of digests)
-      this.#verdicts.set(member, {
-        index: own.index,
-        hasMajority,
-        differsFrom: isInMajority(own) ? [] : othersOf(own),
-      });
+    const isConclusive = hash === 'values' || digests.some(([, each]) => each.isCanonical);
+    for (const [member, own] of digests) {
+      const differsFrom = isInMajority(own) ? [] : othersOf(own);
+      if (differsFrom.length > 0 && !isConclusive) this.#skipped.set(member, INCONCLUSIVE);
+      else this.#verdicts.set(member, { index: own.index, hasMajority, differsFrom });
+    }
   }
 
   #result(all: readonly string[]): ReplicaComparison {

@@ -6,7 +6,8 @@
 import { deserialize } from 'node:v8';
 import { crc32 } from 'node:zlib';
 import { instanceParts, isInstance } from '@troupe/protocol';
-import { plainFromBytes, snapshotInTurns } from '@troupe/state-machine';
+import { plainFromBytes, plainToBytes, snapshotInTurns } from '@troupe/state-machine';
+import { isPaged } from '@troupe/state-machine/internal';
 import type { AnyMachine } from './check-messages.ts';
 
 export interface StateDigest {
@@ -16,6 +17,8 @@ export interface StateDigest {
   readonly values: number | undefined;
   /** The hash of how often each byte occurs in the snapshot, which no reordering changes. */
   readonly bytes: number | undefined;
+  /** Whether Troupe has encoded the snapshot. In another format, such as SQLite's, equal states can differ in `bytes`. */
+  readonly isCanonical?: boolean;
 }
 
 /** A larger snapshot takes too long to write or decode in one step. */
@@ -36,7 +39,13 @@ export function* digestOf(machine: AnyMachine, state: unknown): Generator<void, 
     // A new snapshot format needs no new version, so the code that writes it is part of the scheme.
     const code = hashOf(`${machine.snapshot}${machine.snapshotInTurns}`);
     yield;
-    return { scheme: `${scheme} ${code}`, bytes: yield* hashOfCounts(parts), values: hashOfDecoded(parts) };
+    const isCanonical = isPaged(machine) || machine.snapshot === plainToBytes;
+    return {
+      scheme: `${scheme} ${code}`,
+      isCanonical,
+      bytes: yield* hashOfCounts(parts),
+      values: hashOfDecoded(parts),
+    };
   }
   let [values, count] = [0, 0];
   for (const item of machine.digestItems(state)) {
