@@ -11,7 +11,7 @@ import { type Piece, RecordWriter } from './record-writer.ts';
 import { RecordedAddresses } from './recorded-refs.ts';
 import { isAsRecorded, originOf, type RecordedNode, type RecordedSnapshot, snapshotOf } from './recorded-snapshot.ts';
 import { channelOf } from './snapshot-control.ts';
-import type { SystemSnapshot } from './system-snapshot.ts';
+import type { MessageInFlight, SystemSnapshot } from './system-snapshot.ts';
 
 /**
  * Returns the encoded form of a snapshot. It reuses the recorded bytes unless the contents have been accessed and so
@@ -75,5 +75,34 @@ export function relocated(
     const definitions = node.definitions.map((definition) => ({ ...definition, key: keyNow(definition.key) }));
     return { ...node, definitions };
   });
-  return snapshotOf({ ...recorded, nodes });
+  const keys = new Map(recorded.nodes.flatMap(({ definitions }) => definitions.map(({ key }) => [key, keyNow(key)])));
+  // A watched definition may have no actor, and so be missing from the snapshot's list.
+  const offerNow = (key: string): string => keys.get(key) ?? (/^file:.+#/.test(key) ? keyNow(key) : key);
+  const withOffers = withMovedOffers(snapshotOf({ ...recorded, nodes }), offerNow);
+  return snapshotOf(withOffers ? recordValue(withOffers, recorded.names, inspector) : { ...recorded, nodes });
+}
+
+/** Maps the receptionist's keys, which can be those of definitions. Returns undefined if none changes. */
+function withMovedOffers(snapshot: SystemSnapshot, offerNow: (key: string) => string): SystemSnapshot | undefined {
+  let hasChanged = false;
+  const move = (key: string): string => {
+    const now = offerNow(key);
+    hasChanged ||= now !== key;
+    return now;
+  };
+  const moveInFlight = (each: MessageInFlight): MessageInFlight => {
+    if (each.type !== 'control' || !['offer', 'withdraw', 'spawn'].includes(each.op)) return each;
+    const message = { ...(each.message as { key: string; offer?: string; url?: string }) };
+    message.key = move(message.key);
+    if (message.offer !== undefined) message.offer = move(message.offer);
+    if (message.url !== undefined) message.url = message.key.slice(0, message.key.lastIndexOf('#'));
+    return { ...each, message };
+  };
+  const actors = snapshot.actors.map((actor) => ({
+    ...actor,
+    offers: actor.offers.map(move),
+    watches: actor.watches.map((watch) => ({ ...watch, key: move(watch.key) })),
+  }));
+  const channels = snapshot.channels.map((channel) => ({ ...channel, messages: channel.messages.map(moveInFlight) }));
+  return hasChanged ? { ...snapshot, actors, channels } : undefined;
 }
