@@ -1,4 +1,5 @@
 /** Every service beside `system.snapshot`, and in a system that is restored from one. */
+import { inspect } from 'node:util';
 import { createSystem, type SystemSnapshot } from 'troupe';
 import { nats } from 'troupe/nats';
 import { expect } from 'vitest';
@@ -34,9 +35,12 @@ async function restoring(
     const receipt = await writeTwice(world, subject);
     if (options.processes) {
       const { actors } = await use<SystemSnapshot>(world, 'a', (_, system) => system.snapshot({ cluster: true }));
+      expect(inspect(actors, { depth: null })).not.toContain('privateKeys');
       expect(new Set(actors.map(({ node }) => node)).size).toBe(options.processes.length);
     }
     restore = await use<SystemSnapshot>(world, 'a', (_, system) => system.snapshot({ whenIdle: true }));
+    for (const { suspended, state } of restore.actors)
+      if (suspended === 'it has a storage of its own') expect((state as Any).core).toBeUndefined();
     world.kill('a');
     await world.start('a');
     await check?.(world, receipt);

@@ -140,6 +140,10 @@ export interface CoreStart<S extends CoreShape> {
   readonly peersKey?: string;
   /** @internal */
   readonly heldPeers?: HeldPeers;
+  /** @internal Leaves the core's state out of snapshots if the member has a storage, from which a restore loads it. */
+  readonly omitsStoredState?: true;
+  /** @internal Keeps the options and the state out of `status` and of cluster snapshots, which other processes read. */
+  readonly holdsPrivateKeys?: true;
 }
 
 /** The reply to a group member's `status` message. */
@@ -285,7 +289,9 @@ export function defineCore<S extends GroupShape>(
         members.of(state)?.unsubscribe(subscriber);
       },
       status(state, _none: undefined, ctx) {
-        replyOrFail(deferReply(ctx as unknown as Context), members.of(state)?.process?.status ?? NO_STATUS);
+        const status = members.of(state)?.process?.status ?? NO_STATUS;
+        const shown = state.start.holdsPrivateKeys ? { ...status, state: undefined } : status;
+        replyOrFail(deferReply(ctx as unknown as Context), shown);
       },
     },
     hooks: {

@@ -20,7 +20,7 @@ import { Opening } from '../stream/opening.ts';
 import { Streams } from '../stream/streams.ts';
 import { CHILD_DEFAULTS, type ChildPolicy } from '../supervision/policy.ts';
 import type { AskNumbers } from './ask-numbers.ts';
-import { runnerOf } from './core-record.ts';
+import { runnerOf, stateBesideStorage } from './core-record.ts';
 import type {
   ActorSnapshot,
   AskSnapshot,
@@ -99,6 +99,7 @@ export function recordOf(cell: Cell, definition: number, waiting: number, number
   const core = runnerOf(type);
   const stuck = core?.whyStuck(cell);
   if (core !== undefined && stuck !== 'its machine has no snapshot') record.core = core.record(cell);
+  if (stuck === 'it has a storage of its own') record.state = stateBesideStorage(cell);
   const suspended = whySuspended(cell) ?? stuck;
   if (suspended !== undefined) {
     const { ctx } = cell;

@@ -58,6 +58,20 @@ export interface ProcessRecord<S extends CoreShape> {
 /** Returns the runner of a definition that was made by `defineCore`. */
 export const runnerOf = (type: ActorType | undefined): CoreRunner | undefined => type?.core as CoreRunner | undefined;
 
+/** The fields of a member's spawn argument that limit what a snapshot records. */
+type Limits = { readonly omitsStoredState?: true; readonly holdsPrivateKeys?: true } | null | undefined;
+
+/** Returns the state to record for a member that has a storage of its own. */
+export function stateBesideStorage({ argument, state }: Cell): unknown {
+  return (argument as Limits)?.omitsStoredState ? { start: argument, core: undefined } : state;
+}
+
+/** Returns an actor's record or a control message in the form that other processes may read. */
+export function withoutPrivateKeys<T extends { readonly argument?: unknown }>(record: T): T {
+  if ((record.argument as Limits)?.holdsPrivateKeys !== true) return record;
+  return { ...record, argument: undefined, state: undefined };
+}
+
 /** Runs, records and restores the actors of one core definition. */
 export interface CoreRunner {
   /** Validates options by calling the core's pure `init` and discarding the result. @throws TROUPE_CORE_OPTIONS */

@@ -22,6 +22,7 @@ import type { ActorRef } from '../send/ref.ts';
 import { type FlightRecord, messageInFlight, recordOf, whySuspended } from './actor-record.ts';
 import { actorsOf } from './actors-of.ts';
 import { AskNumbers } from './ask-numbers.ts';
+import { withoutPrivateKeys } from './core-record.ts';
 import { NodeNumbers } from './node-numbers.ts';
 import { RecordWriter, type Steps, sentPiece } from './record-writer.ts';
 import { RecordedRefs } from './recorded-refs.ts';
@@ -188,7 +189,7 @@ export class Recording {
     if (this.resumptions?.running === cell && this.snapshots.inTime !== cell) return this.early(cell);
     try {
       const definition = tools.refs.numberOf(cell.type.interface);
-      const record = recordOf(cell, definition, this.snapshots.waitingFor(cell, bit), tools.asks);
+      const record = this.shown(recordOf(cell, definition, this.snapshots.waitingFor(cell, bit), tools.asks));
       const steps = tools.out.writeInSteps(record, kernel.host.buggify?.('an actor copied step by step'));
       // The write may have flushed a piece that exceeded the size limit and aborted the snapshot. Nothing would finish
       // the copy.
@@ -204,6 +205,10 @@ export class Recording {
       return this.refused(cell.toString(), error);
     }
     this.mustFit();
+  }
+
+  private shown<T extends object>(record: T): T {
+    return this.marker.isCluster ? withoutPrivateKeys(record) : record;
   }
 
   isCopying(cell: Cell): boolean {
@@ -278,7 +283,8 @@ export class Recording {
       };
       if (op === 'ask-cancel' && isCount(cancelled))
         message = { channel, type: 'cancellation', ask: asks.between(from, cancelled) };
-      else if (typeof op === 'string' && KEPT.has(op)) message = { channel, type: 'control', op, message: payload };
+      else if (typeof op === 'string' && KEPT.has(op))
+        message = { channel, type: 'control', op, message: this.shown(payload as object) };
       else return;
     }
     try {

@@ -113,6 +113,7 @@ export async function start<Command, Query, Result, Answer>(
         store: location === null ? undefined : { location, keys: keysHash, machine: machine.version, acceptMachine },
       }),
       subscriber: events.listener,
+      holdsPrivateKeys: true,
       whenLoaded: (replica, load) => replica.ask.request({ kind: 'status' }, load),
       record: {
         faults,

@@ -37,9 +37,10 @@ export const clusterKey = ({ protocol, group }: GroupName): string => `troupe/cl
 export async function spawnMember<S extends GroupShape>(
   host: ClientHost,
   definition: CoreDefinition<S>,
-  start: CoreStart<S>,
+  given: CoreStart<S>,
   { protocol, node, isClustered }: { readonly protocol: string; readonly node: string; readonly isClustered: boolean },
 ): Promise<OwnedRef<CoreProtocol<S>>> {
+  const start: CoreStart<S> = { ...given, omitsStoredState: true };
   const { group, options } = start;
   const spawn = { node, name: memberName(group, options.self), backoff: RESTART_BACKOFF };
   if (!isClustered) return await host.spawn(definition, start, { ...spawn, offer: localKey({ protocol, group }) });

@@ -18,6 +18,8 @@ export interface MembersPlan<S extends GroupShape> extends GroupPlan {
   /** Returns the options of a member's core. `location` is null for a member in memory. */
   readonly optionsOf: (self: NodeId, location: StoreLocation | null) => CoreStart<S>['options'];
   readonly subscriber?: CoreStart<S>['subscriber'];
+  /** @internal Whether the members' options must not reach the other processes of a cluster. */
+  readonly holdsPrivateKeys?: boolean;
   /**
    * Whether a group on threads may start with only these members, because the stores of the others are missing,
    * damaged or outdated. By default every member must start.
@@ -67,11 +69,12 @@ export async function startMembers<S extends GroupShape>(
   records.set(lifetime, record);
   lifetime.defer(() => record.close());
   const bootstrapped = isUnused && new BootstrappedStores(host, plan, prepared, isUnused);
+  const secrecy = plan.holdsPrivateKeys && host.process !== undefined ? { holdsPrivateKeys: true as const } : {};
   const startMember = async (self: NodeId) => {
     record.mustMatch(self);
     const [location, node] = [prepared.locate(self), placement.local.get(self) as string];
     if (location !== null) await bootstrapped?.admit(location);
-    const start = { group, options: plan.optionsOf(self, location), ...(subscriber && { subscriber }) };
+    const start = { group, options: plan.optionsOf(self, location), ...(subscriber && { subscriber }), ...secrecy };
     const where = { protocol, node, isClustered: placement.isClustered };
     const ref = await spawnMember(host, definition, { ...start, ...(await record.holdPeers(self)) }, where);
     spawned.set(self, ref);
