@@ -1,4 +1,4 @@
-export { RESTART } from './backup/backup-format.ts';
+export { RESTART, verifyBackup } from './backup/backup-format.ts';
 export { combinedPlan, openBackups } from './backup/backup-set.ts';
 export { RestoredCounters } from './backup/restored-counters.ts';
 export { fillTable } from './backup/table-backup.ts';
@@ -8,10 +8,12 @@ export { CallRecord, hadNoEffect } from './calls/call-record.ts';
 export { isLoss, isLostTooOften } from './calls/losses.ts';
 export { limitStoreCall } from './calls/store-call.ts';
 export { currentHost } from './current-host.ts';
+export { isReport, type RecordReport } from './groups/group-record.ts';
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
 export { askPresences } from './groups/presence.ts';
 export { checkExclusion } from './groups/private-service.ts';
 export { RecordKeeper } from './groups/record-keeper.ts';
+export type { ReportChannel } from './groups/record-peers.ts';
 export type { RecordOptions } from './groups/record-plan.ts';
 export { recordOf } from './groups/start-members.ts';
 export { warnOfUnusedStores } from './groups/unused-stores.ts';

@@ -73,7 +73,7 @@ export class GroupKnowledge {
     const last = history.runs.at(-1);
     if (last === undefined) return;
     if (known === undefined || precedesJoin(history, known) || (last.count > known.count && hasStamp(history, known)))
-      remember(this.#progress, member, last);
+      remember(this.#progress, member, { run: last.run, count: last.count, position: last.position });
   }
 
   /** Forgets a member whose release keeps no record, because that release may give it a new store. */

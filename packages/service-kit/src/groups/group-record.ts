@@ -59,6 +59,8 @@ export interface RecordReport extends Pick<GroupRecord, 'machine' | 'progress' |
 export const NO_HISTORY: History = { base: 0, runs: [] };
 /** Beyond this number, the earliest runs are forgotten. */
 const RUNS_MAX = 32;
+/** Members store and repeat each other's stamps, so a faulty member must not be able to make them large. */
+const RUN_LENGTH_MAX = 64;
 /** Exceeds the stamps of a former store that only an unreachable member has seen, even if the clock was set back. */
 const REPLACEMENT_MARGIN = 1_000_000;
 
@@ -100,7 +102,10 @@ export function isReport(value: unknown): value is RecordReport {
 const isOptionalText = (value: unknown): boolean => value === undefined || typeof value === 'string';
 
 const isStamp = (stamp: Stamp): boolean =>
-  typeof stamp?.run === 'string' && Number.isSafeInteger(stamp.count) && typeof stamp.position === 'number';
+  typeof stamp?.run === 'string' &&
+  stamp.run.length <= RUN_LENGTH_MAX &&
+  Number.isSafeInteger(stamp.count) &&
+  Number.isFinite(stamp.position);
 
 const isHistory = ({ base, runs }: History): boolean =>
   Number.isSafeInteger(base) && Array.isArray(runs) && runs.every(isStamp);

@@ -21,8 +21,13 @@ export class LocalRecords {
     this.#plan = plan;
   }
 
+  /** The name of this process's member, in a group across processes. */
+  get self(): NodeId {
+    return this.#plan.direct?.self ?? (this.#host.process as NodeId);
+  }
+
   get report(): RecordReport {
-    const self = this.#host.process as NodeId;
+    const { self } = this;
     const file = this.files.get(self);
     const { base, runs, joinedAfter } = file?.record ?? NO_HISTORY;
     const run = this.running.get(self)?.run;

@@ -15,7 +15,7 @@ import type { CatchUpCheck } from './older-copies.ts';
 import { PeerGate } from './peer-gate.ts';
 import { otherMachine } from './record-errors.ts';
 import { RecordFile } from './record-file.ts';
-import { RecordPeers } from './record-peers.ts';
+import { RecordPeers, type ReportChannel } from './record-peers.ts';
 import { faultsOf, type RecordPlan, type RunningMember } from './record-plan.ts';
 import { StoreChecker } from './store-checker.ts';
 import { StoreStamper } from './store-stamper.ts';
@@ -32,7 +32,7 @@ export class RecordKeeper {
   readonly #host: ClientHost;
   readonly #plan: RecordPlan;
   readonly #faults: number;
-  readonly #peers: RecordPeers;
+  readonly #peers: ReportChannel;
   readonly #local: LocalRecords;
   readonly #checker: StoreChecker;
   readonly #stamper: StoreStamper;
@@ -49,7 +49,7 @@ export class RecordKeeper {
     this.#host = host;
     this.#plan = plan;
     this.#faults = faultsOf(plan);
-    this.#peers = new RecordPeers(host, plan);
+    this.#peers = plan.direct?.channel ?? new RecordPeers(host, plan);
     this.#local = new LocalRecords(host, plan);
     const isClosing = (): boolean => this.#closing !== undefined;
     this.#checker = new StoreChecker(host, plan, this.#local, {
@@ -202,7 +202,8 @@ export class RecordKeeper {
 
   /** Adds the intended members, the rejected stores and the machines that differ to a protocol's view of the group. */
   async complete(pending: GroupView | Promise<GroupView>, timeout: number): Promise<GroupView> {
-    const [view] = await Promise.all([pending, this.#within(timeout, this.#exchange(timeout))]);
+    // Where processes may lie, each report that is sent causes a request in return.
+    const [view] = await Promise.all([pending, this.#within(timeout, this.#exchange(timeout, this.#faults === 0))]);
     const { olderCopies } = this.#checker;
     const members = olderCopies.markCatchingUp(view.members).map((member) => ({
       ...member,
@@ -225,8 +226,9 @@ export class RecordKeeper {
 
   /** Takes the report of a process that asks. It resolves once a member that the report has exposed has stopped. */
   async receive(report: RecordReport): Promise<void> {
-    // The sender of a request is not known. If processes may lie, only their answers count.
-    if (this.#faults > 0) return void this.#exchange(CHECK_TIMEOUT, false);
+    // A cluster does not identify the sender of a request. If processes may lie, only their answers count.
+    if (this.#faults > 0 && this.#plan.direct === undefined)
+      return void this.#peers.exchange(undefined, CHECK_TIMEOUT, (id, theirs) => this.#take(id, theirs), report.self);
     this.#take(report.self, report);
     await this.#checker.stopping;
   }
@@ -250,13 +252,14 @@ export class RecordKeeper {
     if (this.#local.running.size === 0) this.#peers.forgetProcesses();
     const before = new Map(this.#local.known.reports);
     const report = sendsReport ? this.report : undefined;
-    this.#isShared = await this.#peers.exchange(report, timeout, (id, theirs) => this.#take(id, theirs));
+    const haveAnswered = await this.#peers.exchange(report, timeout, (id, theirs) => this.#take(id, theirs));
+    if (sendsReport) this.#isShared = haveAnswered;
     for (const [id, old] of before) if (this.#local.known.reports.get(id) === old) this.#local.known.reports.delete(id);
   }
 
   #take(id: NodeId, report: RecordReport | undefined): void {
     if (this.#faults > 0 && !this.#plan.placement.members.includes(id)) return;
-    const self = this.#host.process as NodeId;
+    const { self } = this.#local;
     if (report === undefined) this.#local.known.forget(id);
     else this.#local.known.take(this.#faults > 0 ? { ...report, intents: [] } : report, this.#local.files.get(self));
     // Another handle in this process reports its decisions too, but it is not another member.
@@ -269,7 +272,7 @@ export class RecordKeeper {
   #problemOf({ members }: GroupView): string | undefined {
     const { machine, placement } = this.#plan;
     const isMember = (member: NodeId): boolean => members.some(({ id }) => id === member);
-    const self = this.#host.process as NodeId;
+    const { self } = this.#local;
     if (placement.isClustered && this.#local.running.has(self) && !isMember(self))
       return `This process runs ${self}, which has been removed or not added yet. Stop the process, or call addMember.`;
     const machines = new Map([...this.#local.known.machines].filter(([id]) => isMember(id)));

@@ -8,6 +8,9 @@ import { askPresence, findPresences, type PresenceRef, watchPresences } from './
 /** Receives the report of a process, or undefined if its release keeps no record. */
 export type ReportListener = (process: NodeId, report: RecordReport | undefined) => void;
 
+/** How a process exchanges reports with the other processes of its group. */
+export type ReportChannel = Pick<RecordPeers, 'forgetProcesses' | 'watch' | 'exchange'>;
+
 export class RecordPeers {
   readonly #host: ClientHost;
   readonly #name: GroupName;
@@ -34,8 +37,17 @@ export class RecordPeers {
     });
   }
 
-  /** Sends a report to the group's processes and collects theirs. Returns whether all have answered. Never rejects. */
-  async exchange(record: RecordReport | undefined, timeout: number, listener: ReportListener): Promise<boolean> {
+  /**
+   * Sends a report to the group's processes and collects theirs. Returns whether all have answered. Never rejects.
+   *
+   * @param only the one process to ask
+   */
+  async exchange(
+    record: RecordReport | undefined,
+    timeout: number,
+    listener: ReportListener,
+    only?: NodeId,
+  ): Promise<boolean> {
     const { protocol, group } = this.#name;
     const ask = async (ref: PresenceRef): Promise<boolean> => {
       const answer = await askPresence(this.#host, ref, record && { protocol, group, record }, timeout);
@@ -48,6 +60,8 @@ export class RecordPeers {
     };
     const refs = this.#refs ?? (await findPresences(this.#host).catch(() => []));
     this.#refs ??= refs;
-    return (await Promise.all(refs.filter((ref) => this.#isPeer.get(ref) !== false).map(ask))).every(Boolean);
+    const isAsked = (ref: PresenceRef): boolean =>
+      this.#isPeer.get(ref) !== false && (only === undefined || this.#host.processOf(ref) === only);
+    return (await Promise.all(refs.filter(isAsked).map(ask))).every(Boolean);
   }
 }

@@ -1,9 +1,11 @@
 /** What a service supplies so that the record of its group can be kept. */
+
 import type { NodeId, TroupeError } from '@troupe/protocol';
 import type { StoreLocation } from '../volumes/location.ts';
 import type { GroupName } from './member-actors.ts';
 import type { Placement } from './placement.ts';
 import type { MachineClaim, RecordErrors } from './record-errors.ts';
+import type { ReportChannel } from './record-peers.ts';
 
 /** @internal What a protocol adds to the record. */
 export interface RecordOptions {
@@ -17,6 +19,10 @@ export interface RecordOptions {
   readonly olderCopies?:
     | { readonly max: number; readonly catchesUp: boolean; readonly isDefault?: boolean }
     | undefined;
+  /** For a group outside a cluster: this process's member, and links that authenticate the sender of each report. */
+  readonly direct?: { readonly self: NodeId; readonly channel: ReportChannel };
+  /** The members whose records are compared, if they differ from the members that the service places. */
+  readonly placement?: Pick<Placement, 'members' | 'isClustered'>;
   /** Reads the position of the group when a stopped member's store joined it. Undefined for a founder's store. */
   readonly joinedAfter?: ((location: StoreLocation) => Promise<number | undefined>) | undefined;
 }
