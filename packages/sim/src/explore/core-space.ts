@@ -20,6 +20,7 @@ import { Observations } from './observations.ts';
 import { stepAgain } from './recheck.ts';
 import { Reduction } from './reduction.ts';
 import type { ExploreOptions } from './report.ts';
+import { requestIdOf } from './request-ids.ts';
 import { RowSet } from './row-set.ts';
 import { SpentMessages } from './spent-messages.ts';
 import { StateRows } from './state-rows.ts';
@@ -429,8 +430,8 @@ function numberRequests<S extends CoreShape>(
   assertOption(given.length <= REQUESTS_MAX, `at most ${REQUESTS_MAX} requests`, given.length);
   return given.map(({ node, request }, index) => {
     assertOption(nodes.includes(node), 'each request to name an existing node', node);
-    const generation = given.slice(0, index).filter((earlier) => earlier.node === node).length;
-    const id: RequestId = { key: node, generation, name: 'request' };
+    const position = given.slice(0, index).filter((earlier) => earlier.node === node).length;
+    const id: RequestId = requestIdOf(nodes.indexOf(node), position);
     return { node: nodes.indexOf(node), id, request };
   });
 }

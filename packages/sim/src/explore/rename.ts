@@ -2,6 +2,7 @@
 import { type CoreShape, fingerprint, labelOf, type Name } from '@troupe/protocol';
 import { simError } from '../errors.ts';
 import type { Situation } from './local-state.ts';
+import { renameRequestId } from './request-ids.ts';
 
 export type Names = ReadonlyMap<string, string>;
 
@@ -13,6 +14,7 @@ export type FixedLists = ReadonlyMap<string, string>;
 /** Replaces ids that appear as whole strings, object or map keys, or set members. Substrings are not replaced. */
 export function rename(value: unknown, names: Names, fixed?: FixedLists, path = ''): unknown {
   if (typeof value === 'string') return names.get(value) ?? value;
+  if (typeof value === 'number') return renameRequestId(value, names);
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
   if (value instanceof ArrayBuffer) return value;
   const inside = (part: unknown, at: string | number): unknown =>

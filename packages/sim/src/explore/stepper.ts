@@ -39,7 +39,7 @@ export interface StepRules<S extends CoreShape = CoreShape> {
 
 export interface NodeRequest<S extends CoreShape> {
   readonly node: number;
-  /** Contains the node id, so that renaming nodes renames the request too. */
+  /** Identifies the node, so that renaming nodes renames the request too. */
   readonly id: RequestId;
   readonly request: S['Request'];
 }

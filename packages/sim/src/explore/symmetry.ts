@@ -10,6 +10,7 @@
  */
 import { assertOption, type NodeId } from '@troupe/protocol';
 import type { Names } from './rename.ts';
+import { renamedRequestIds } from './request-ids.ts';
 
 /** Six nodes already have 720 permutations. */
 const SYMMETRIC_NODES_MAX = 6;
@@ -35,7 +36,8 @@ export class Renaming {
 
   constructor(nodes: readonly NodeId[], places: readonly number[]) {
     this.places = places;
-    this.names = new Map(nodes.map((id, index) => [id, nodes[places[index] as number] as NodeId]));
+    const ids = nodes.map((id, index) => [id, nodes[places[index] as number] as NodeId] as const);
+    this.names = new Map([...ids, ...renamedRequestIds(places)]);
     this.locals = nodes.map(() => []);
   }
 }
