@@ -2,7 +2,8 @@
  * Complete protocol stacks for lossless links, such as those between threads. On a lossy network, add a perfect link:
  * `linked(causal<M>(), perfectLink({ crashStop: true }))`. Each stack is crash-stop, so a restarted node takes no part.
  */
-import { beside, crashStop, keyed, stack, unkeyed } from '@troupe/protocol';
+import { beside, crashStop, keyed, stack as stackCopying, unkeyed } from '@troupe/protocol';
+import { needsNoCopies } from '@troupe/protocol/internal';
 import { bestEffortBroadcast } from './best-effort-broadcast.ts';
 import { type CausalEnvelope, causalBroadcast } from './causal-broadcast.ts';
 import { eagerReliableBroadcast } from './eager-reliable-broadcast.ts';
@@ -16,6 +17,7 @@ import { leaderDrivenConsensus } from './leader-driven-consensus.ts';
 import { type Batch, totalOrderBroadcast } from './total-order-broadcast.ts';
 import { uniformReliableBroadcast } from './uniform-reliable-broadcast.ts';
 
+const stack: typeof stackCopying = (upper, lower) => stackCopying(needsNoCopies(upper), needsNoCopies(lower));
 const reliableLayers = <M>() => stack(eagerReliableBroadcast<M>(), bestEffortBroadcast<Envelope<M>>());
 const leaderLayers = stack(eventualLeaderDetector, eventuallyPerfectFailureDetector);
 const consensusLayers = <V>() =>

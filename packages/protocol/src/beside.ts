@@ -6,6 +6,7 @@ import type { Core } from './core.ts';
 import { DirectPort } from './direct-port.ts';
 import type { Effects } from './effects.ts';
 import type { Event } from './event.ts';
+import { needsCopies, needsNoCopies } from './hand-over.ts';
 import type { Name, ScopedName } from './name.ts';
 import { asRecord } from './part-port.ts';
 import { recoveryOf } from './part-recovery.ts';
@@ -85,6 +86,7 @@ class BesideCore implements AnyCore {
     this.#right = right;
     this.#leftPort = new SidePort(left, 'left');
     this.#rightPort = new SidePort(right, 'right');
+    if (!needsCopies(left) && !needsCopies(right)) needsNoCopies(this);
     const empty = (): BesideDurable => ({ left: undefined, right: undefined });
     Object.assign(
       this,

@@ -3,6 +3,7 @@ import { assertSynchronous } from './assert.ts';
 import type { Core } from './core.ts';
 import type { Effects } from './effects.ts';
 import type { Event } from './event.ts';
+import { needsCopies, needsNoCopies } from './hand-over.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
 /** The reason with which a restarted node ignores its events. A host can watch for it, and report the node. */
@@ -39,6 +40,7 @@ class CrashStopCore implements Core<AnyShape> {
   constructor(core: Core<AnyShape>) {
     this.name = core.name;
     this.#core = core;
+    if (!needsCopies(core)) needsNoCopies(this);
     if (core.fold !== undefined) this.fold = (durable, record) => core.fold?.(durable, record);
   }
 

@@ -14,6 +14,7 @@ import type { Effect } from './effects.ts';
 import { TroupeError } from './error.ts';
 import type { Event, RequestId } from './event.ts';
 import { labelOf } from './name.ts';
+import { problemIn } from './problem.ts';
 import { type Choose, EffectRecorder } from './recorder.ts';
 import type { CoreShape } from './shape.ts';
 
@@ -26,6 +27,8 @@ export interface DriverHost<S extends CoreShape> {
   readonly choose: Choose;
   /** Supplies the results of `out.buggify`. Only a simulator implements it. */
   buggify?(label: string): boolean;
+  /** @internal Receives the arguments of `reportProblem`. */
+  problem?(topic: string, detail: string): void;
   /** Sends a message to the core on node `to`. */
   send(to: NodeId, message: S['Message']): void;
   /** Starts a timer. The host calls `driver.timeout(now, ticket)` once, at least `delay` ticks from now. */
@@ -341,6 +344,8 @@ export class CoreDriver<S extends CoreShape> {
   }
 
   #count(reason: string): void {
+    const problem = problemIn(reason);
+    if (problem !== undefined) return this.#host.problem?.(...problem);
     const known = this.#ignored.has(reason) || this.#ignored.size < IGNORE_REASONS_MAX;
     const key = known ? reason : 'other';
     this.#ignored.set(key, (this.#ignored.get(key) ?? 0) + 1);

@@ -2,7 +2,9 @@
 
 export { isTransient, nextPause, type PauseRange, pauseAfter } from './backoff.ts';
 export { CRASH_STOPPED } from './crash-stop.ts';
+export { ForwardingPort, needsCopies, needsNoCopies, RecordCopyingPort } from './hand-over.ts';
 export { drawNonce, NONCE } from './nonce.ts';
+export { problemIn, reportProblem } from './problem.ts';
 export { isBuiltIn, localPrototypeOf } from './realms.ts';
 export {
   type AttemptProgress,
@@ -20,3 +22,4 @@ export {
   timeoutLeft,
 } from './retry-rules.ts';
 export { type RegistryScope, scopeRegistries, ThreadRegistry } from './thread-registry.ts';
+export { copyValue, isRecord } from './value-copy.ts';

@@ -4,6 +4,7 @@ import type { Core } from './core.ts';
 import type { Effects } from './effects.ts';
 import type { Event, RequestId } from './event.ts';
 import { ExchangeQueue } from './exchange-queue.ts';
+import { CopyingPort, needsCopies, needsNoCopies } from './hand-over.ts';
 import type { Name, ScopedName } from './name.ts';
 import { asRecord, PartPort } from './part-port.ts';
 import { recoveryOf } from './part-recovery.ts';
@@ -65,7 +66,7 @@ export type Fits<U extends CoreShape, L extends CoreShape> = [U['LowerRequest']]
 
 /**
  * Layers `upper` on top of `lower`. Requests from `upper` go to `lower`, and replies and indications from `lower` go to
- * `upper`, all within the same step.
+ * `upper`, all within the same step. A value is copied when a layer passes it to `out`.
  *
  * Nested stacks are flattened into one list of layers, with layer 0 at the top. `stack` is therefore associative, and a
  * message carries one small tag regardless of the number of layers.
@@ -86,13 +87,17 @@ class StackedCore implements AnyCore {
   readonly name: string;
   readonly layers: readonly AnyCore[];
   readonly fold?: (durable: unknown[] | undefined, entry: { layer: number; record: unknown }) => unknown[];
-  readonly #ports: readonly LayerPort[];
+  readonly #ports: readonly PartPort[];
   readonly #queue = new ExchangeQueue();
 
   constructor(layers: readonly AnyCore[]) {
     this.layers = layers;
     this.name = layers.map((layer) => layer.name).join('/');
-    this.#ports = layers.map((layer, index) => new LayerPort(layer, index, layers.length - 1, this.#queue));
+    this.#ports = layers.map((layer, index) => {
+      const port = new LayerPort(layer, index, layers.length - 1, this.#queue);
+      return needsCopies(layer) ? new CopyingPort().onto(port) : port;
+    });
+    needsNoCopies(this);
     const empty = (): unknown[] => layers.map(() => undefined);
     Object.assign(
       this,
@@ -162,7 +167,7 @@ class StackedCore implements AnyCore {
 
   #stepLayer(state: StackState, index: number, event: AnyEvent): void {
     const layer = this.#layer(index);
-    assertSynchronous(layer.step(state.layers[index], event, this.#ports[index] as LayerPort), layer.name);
+    assertSynchronous(layer.step(state.layers[index], event, this.#ports[index] as PartPort), layer.name);
   }
 
   #layer(index: number): AnyCore {

@@ -23,6 +23,7 @@ import type { ActorRef, Ref } from '../send/ref.ts';
 import type { Committed, CoreSubscriber, ProcessRecord } from '../snapshot/core-record.ts';
 import type { Companion } from './companion.ts';
 import type { Surviving } from './core-member.ts';
+import { CoreProblems } from './core-problems.ts';
 import type { CoreStep, IncarnationStep } from './core-step.ts';
 import type { CoreStorage } from './core-storage.ts';
 import { type DeferredReply, deferReply, replyOrFail } from './deferred-reply.ts';
@@ -74,6 +75,7 @@ export class CoreProcess<S extends CoreShape> {
   private received = 0;
   private sweptAt = Number.NEGATIVE_INFINITY;
   private isOver = false;
+  private problems: CoreProblems | undefined = undefined;
   failedWrite: FailedWrite | undefined = undefined;
 
   constructor(
@@ -297,6 +299,7 @@ export class CoreProcess<S extends CoreShape> {
     this.isOver = true;
     this.settings.onStop?.(this.driver.state);
     this.companion?.stop();
+    this.problems?.clear();
     this.commit.close();
     this.links.close();
     for (const timer of this.timers.values()) this.ctx.cell.kernel.timers.cancel(timer);
@@ -319,6 +322,7 @@ export class CoreProcess<S extends CoreShape> {
     return {
       choose: (label, n) => ctx.choose(label, n),
       buggify: (label) => ctx.buggify(label),
+      problem: (topic, detail) => (this.problems ??= new CoreProblems(ctx)).report(topic, detail),
       send: (to, message) => this.links.send(to, message),
       setTimer: (ticket, delay) => this.setTimer(ticket, delay),
       cancelTimer: (ticket) => this.cancelTimer(ticket),

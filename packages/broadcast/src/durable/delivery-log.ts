@@ -12,6 +12,7 @@ import {
   type Shape,
   type Ticks,
 } from '@troupe/protocol';
+import { reportProblem } from '@troupe/protocol/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { isSequence } from '../group.ts';
 import type {
@@ -24,14 +25,18 @@ import type {
 
 const DEFAULTS = { logEntriesMax: 65_536, logBytesMax: 64 << 20, retransmitTicks: 50 } as const;
 const MESSAGE_BYTES_MAX = 4 << 20;
-/** A checkpoint is due after this many deliveries, or after a quarter of either limit of the log. */
+/** The size that an entry counts for besides its message, when deliveries are weighed against a checkpoint. */
+const ENTRY_BYTES = 64;
+/** The `buggify` label that makes short simulations take and restore checkpoints. */
+export const EARLY_CHECKPOINT = 'broadcast: an early checkpoint';
+/** The fewest deliveries between checkpoints, unless the log is small. */
 const CHECKPOINT_ENTRIES = 1_024;
 /** A page of messages ends when it has reached either limit. */
 const PAGE = { entries: 1_024, bytes: 256 << 10 } as const;
 
 type Upward = Pick<
   Effects<Shape<{ Reply: DurableBroadcastReply; Indication: DurableBroadcastIndication<unknown> }>>,
-  'reply' | 'indicate'
+  'reply' | 'indicate' | 'ignore' | 'buggify'
 >;
 
 /** @internal */
@@ -55,6 +60,9 @@ export interface Size {
 /** @internal */
 export interface DeliveryLog<E extends LogEntry = LogEntry> {
   readonly limits: Readonly<Size>;
+  /** Set for a limit that has its default, and so grows with the checkpoint. */
+  readonly grows?: Readonly<Record<keyof Size, boolean>>;
+  hasFailedCheckpoint?: boolean;
   readonly retransmitTicks: Ticks;
   /** The index before that of the first entry. */
   base: number;
@@ -76,6 +84,7 @@ export function createLog<E extends LogEntry>(options: DurableBroadcastOptions):
   };
   return {
     limits: { entries: positive('logEntriesMax'), bytes: positive('logBytesMax') },
+    grows: { entries: options.logEntriesMax === undefined, bytes: options.logBytesMax === undefined },
     retransmitTicks: positive('retransmitTicks') as Ticks,
     base: 0,
     entries: [],
@@ -100,18 +109,41 @@ export function compact(log: DeliveryLog, index: number): void {
   log.base = index;
 }
 
-/** Delivers the entries up to `index`, beginning with the checkpoint if the layer above has not reached it. */
-export function deliverUpTo(log: DeliveryLog, index: number, out: Upward): void {
-  const { checkpoint, limits } = log;
+/** A fixed limit would force checkpoints at fixed intervals, whose total cost is quadratic for a growing state. */
+function limitOf({ limits, grows, checkpoint }: DeliveryLog, unit: keyof Size): number {
+  if (checkpoint === null || !grows?.[unit]) return limits[unit];
+  return Math.max(limits[unit], (4 * checkpoint.data.length) / (unit === 'bytes' ? 1 : ENTRY_BYTES));
+}
+
+/** A checkpoint is due when the deliveries outweigh the last one, or fill a quarter of the log. */
+function needsCheckpoint(log: DeliveryLog): boolean {
+  const { entries, bytes } = log.recent;
+  if (4 * entries >= limitOf(log, 'entries') || 4 * bytes >= limitOf(log, 'bytes')) return true;
+  return entries >= CHECKPOINT_ENTRIES && bytes + entries * ENTRY_BYTES >= (log.checkpoint?.data.length ?? 0);
+}
+
+/**
+ * Delivers the entries up to `index`, beginning with the checkpoint if the layer above has not reached it.
+ *
+ * @param onDelivered replies to the entry's request, so that the layer above sees the state right after that entry
+ */
+export function deliverUpTo<E extends LogEntry>(
+  log: DeliveryLog<E>,
+  index: number,
+  out: Upward,
+  onDelivered?: (entry: E) => void,
+): void {
+  const { checkpoint } = log;
   if (checkpoint !== null && checkpoint.index > log.delivered) {
     log.delivered = checkpoint.index;
     out.indicate({ kind: 'restore', index: checkpoint.index, state: plainFromBytes(checkpoint.data) });
   }
   while (log.delivered < index) {
-    const { origin, data } = log.entries[log.delivered++ - log.base] as LogEntry;
+    const entry = log.entries[log.delivered++ - log.base] as E;
+    const { origin, data } = entry;
     log.recent.bytes += data.length;
-    const isCheckpointDue =
-      ++log.recent.entries >= Math.min(CHECKPOINT_ENTRIES, limits.entries / 4) || log.recent.bytes >= limits.bytes / 4;
+    log.recent.entries++;
+    const isCheckpointDue = needsCheckpoint(log) || out.buggify(EARLY_CHECKPOINT);
     if (isCheckpointDue) log.recent = { entries: 0, bytes: 0 };
     out.indicate({
       kind: 'deliver',
@@ -120,6 +152,7 @@ export function deliverUpTo(log: DeliveryLog, index: number, out: Upward): void 
       index: log.delivered,
       isCheckpointDue,
     });
+    onDelivered?.(entry);
   }
 }
 
@@ -134,24 +167,33 @@ export function admit(
   out: Upward,
   queued: Size = { entries: 0, bytes: 0 },
 ): Uint8Array | undefined {
+  const invalid = (detail: string): undefined => {
+    if (request?.kind === 'checkpoint') {
+      log.hasFailedCheckpoint = true;
+      reportProblem(out, 'checkpoint', `A checkpoint failed, so the log of the broadcast will fill up. ${detail}`);
+    }
+    return reject(out, id, 'invalid', detail);
+  };
   const isCheckpoint = request?.kind === 'checkpoint' && isSequence(request.index) && request.index <= log.delivered;
   if (!isCheckpoint && request?.kind !== 'broadcast')
-    return reject(out, id, 'invalid', `Expected a broadcast, or a checkpoint with an index up to ${log.delivered}.`);
+    return invalid(`Expected a broadcast, or a checkpoint with an index up to ${log.delivered}.`);
   let data: Uint8Array;
   try {
     data = plainToBytes(request.kind === 'checkpoint' ? request.state : request.message);
   } catch (error) {
     if (!isTroupeError(error)) throw error;
-    return reject(out, id, 'invalid', error.message);
+    return invalid(error.message);
   }
   if (request.kind === 'checkpoint') {
     if (request.index > (log.checkpoint?.index ?? 0)) log.checkpoint = { index: request.index, data };
+    if (log.hasFailedCheckpoint) reportProblem(out, 'checkpoint');
+    log.hasFailedCheckpoint = false;
     return void out.reply(id, { kind: 'accepted' });
   }
   if (data.length > MESSAGE_BYTES_MAX)
-    return reject(out, id, 'invalid', `The message has ${data.length} bytes, and the limit is ${MESSAGE_BYTES_MAX}.`);
+    return invalid(`The message has ${data.length} bytes, and the limit is ${MESSAGE_BYTES_MAX}.`);
   const [entries, bytes] = [log.entries.length + queued.entries, log.bytes + queued.bytes];
-  if (entries < log.limits.entries && bytes < log.limits.bytes) return data;
+  if (entries < limitOf(log, 'entries') && bytes < limitOf(log, 'bytes')) return data;
   const detail = `The log is full, with ${entries} messages of ${bytes} bytes in total. Check that the members are up, and request a checkpoint when one is due.`;
   return reject(out, id, 'log-full', detail);
 }

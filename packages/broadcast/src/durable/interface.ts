@@ -4,9 +4,9 @@ import type { BroadcastIndication, BroadcastRequest, GroupOptions } from '../gro
 
 /** The options of a crash-recovery broadcast. */
 export interface DurableBroadcastOptions extends GroupOptions {
-  /** A member rejects broadcasts while its log has this many messages. @default 65536 */
+  /** A member rejects broadcasts while its log has this many messages. @default 65536, or more for a large checkpoint */
   readonly logEntriesMax?: number;
-  /** A member rejects broadcasts while the messages in its log have this many bytes. @default 67108864 (64 MiB) */
+  /** A member rejects broadcasts while the messages in its log have this many bytes. @default 64 MiB, or more for a large checkpoint */
   readonly logBytesMax?: number;
   /** How long a member waits before it checks for lost messages, or retries a failed write. @default 50 */
   readonly retransmitTicks?: Ticks;

@@ -20,7 +20,7 @@ import {
   type Shape,
   TroupeError,
 } from '@troupe/protocol';
-import { drawNonce } from '@troupe/protocol/internal';
+import { drawNonce, needsNoCopies } from '@troupe/protocol/internal';
 import { isSequence, sortedGroup } from '../group.ts';
 import {
   admit,
@@ -161,7 +161,7 @@ type Out = Effects<LoggedBroadcast<unknown>>;
  * @typeParam State The state in the checkpoints of the layer above.
  */
 export function durableFifo<M, State = unknown>(): Core<LoggedBroadcast<M, State>> {
-  return loggedBroadcast('durable-fifo', false) as Core<LoggedBroadcast<M, State>>;
+  return needsNoCopies(loggedBroadcast('durable-fifo', false)) as Core<LoggedBroadcast<M, State>>;
 }
 
 /** Creates a reliable broadcast that survives restarts. It is `durableFifo`, because a log keeps that order anyway. */
@@ -169,7 +169,7 @@ export const durableReliable: typeof durableFifo = durableFifo;
 
 /** Like `durableFifo`, but also delivers each message after all those that its sender had delivered. */
 export function durableCausal<M, State = unknown>(): Core<LoggedBroadcast<M, State>> {
-  return loggedBroadcast('durable-causal', true) as Core<LoggedBroadcast<M, State>>;
+  return needsNoCopies(loggedBroadcast('durable-causal', true)) as Core<LoggedBroadcast<M, State>>;
 }
 
 function loggedBroadcast(name: string, isCausal: boolean): Core<LoggedBroadcast<unknown>> {
@@ -395,11 +395,11 @@ function onPersisted(state: LoggedState, out: Out): void {
     const stable = stableCounts(state);
     for (const to of state.peers.keys()) out.send(to, { kind: 'entries', entries, stable });
   }
-  deliverUpTo(log, written.index, out);
-  for (const { sequence } of own) {
+  deliverUpTo(log, written.index, out, ({ origin, sequence }) => {
+    if (origin !== state.self) return;
     out.reply(requests.get(sequence) ?? null, { kind: 'accepted' });
     requests.delete(sequence);
-  }
+  });
 }
 
 function dropStable(state: LoggedState): void {

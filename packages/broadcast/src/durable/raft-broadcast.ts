@@ -16,7 +16,7 @@ import {
   type Shape,
   type Ticks,
 } from '@troupe/protocol';
-import { drawNonce } from '@troupe/protocol/internal';
+import { drawNonce, needsNoCopies } from '@troupe/protocol/internal';
 import { type Raft, type RaftCommand, type RaftIndication, type RaftResult, raft } from '@troupe/raft';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { isSequence, sortedGroup } from '../group.ts';
@@ -27,6 +27,7 @@ import {
   createLog,
   type DeliveryLog,
   deliverUpTo,
+  EARLY_CHECKPOINT,
   isMessageData,
   lastIndex,
   pagesOf,
@@ -116,7 +117,7 @@ type Ordered = DurableTotalOrder<unknown>;
  * @typeParam State The state in the checkpoints of the layer above.
  */
 export function durableTotalOrder<M, State = unknown>(): Core<DurableTotalOrder<M, State>> {
-  return core as Core<DurableTotalOrder<M, State>>;
+  return needsNoCopies(core) as Core<DurableTotalOrder<M, State>>;
 }
 
 const core: Core<Ordered> = {
@@ -209,7 +210,7 @@ class Step extends PartPort {
     }
     if (event.kind === 'request') {
       const data = admit(log, event, this.#out, { entries: outbox.length, bytes: state.outboxBytes });
-      if (data === undefined) return compact(log, log.checkpoint?.index ?? 0);
+      if (data === undefined) return this.#compact();
       outbox.push({ id: event.id, data });
       state.outboxBytes += data.length;
     } else if (event.kind === 'message' && event.message?.kind === 'submit') {
@@ -223,6 +224,14 @@ class Step extends PartPort {
       state.isIncarnationDurable = event.kind === 'persisted';
       if (!state.isIncarnationDurable) this.#out.setTimer('resubmit', log.retransmitTicks);
     } else this.#events.push(event as Event<Raft>);
+  }
+
+  #compact(): void {
+    const { log } = this.#state;
+    compact(log, log.checkpoint?.index ?? 0);
+    // A checkpoint is restored only from a log snapshot.
+    if (this.buggify(EARLY_CHECKPOINT))
+      this.#events.push({ kind: 'request', now: this.#now, id: null, request: { kind: 'take-snapshot' } });
   }
 
   #writeIncarnation(): void {
@@ -275,11 +284,9 @@ class Step extends PartPort {
   }
 
   override apply(command: RaftCommand, token?: Raft['Token']): void {
-    const { log } = this.#state;
     const result = execute(this.#state, command);
     if (token !== undefined) this.#events.push({ kind: 'applied', now: this.#now, token, result });
-    deliverUpTo(log, lastIndex(log), this.#out);
-    this.#acknowledge();
+    this.#deliver();
     if (command.kind !== 'apply' || this.#state.raft.leadership === null) return;
     // Followers would learn of the commit only with the next heartbeat. A read makes the leader send one now.
     const request = { kind: 'read', queries: [], consistency: 'read-index' } as const;
@@ -289,18 +296,34 @@ class Step extends PartPort {
   /** Raft's replies are for this core, which learns every outcome from the log. */
   override reply(): void {}
 
-  #acknowledge(): void {
+  /** The requests that have just been committed belong to this member's last entries, or lie within a checkpoint. */
+  #deliver(): void {
+    const { log, self } = this.#state;
+    const ids = this.#takeCommitted().reverse();
+    deliverUpTo(log, log.delivered, this.#out);
+    let ownLeft = log.entries.slice(log.delivered - log.base).filter(({ origin }) => origin === self).length;
+    const acknowledge = (): void => {
+      while (ids.length > ownLeft) this.#out.reply(ids.pop() ?? null, { kind: 'accepted' });
+    };
+    acknowledge();
+    deliverUpTo(log, lastIndex(log), this.#out, ({ origin }) => {
+      if (origin === self) ownLeft--;
+      acknowledge();
+    });
+  }
+
+  #takeCommitted(): (RequestId | null)[] {
     const state = this.#state;
     const own = state.sessions.get(state.self);
-    if (own?.incarnation !== state.incarnation || own.nonce !== state.nonce || own.sequence === state.committed) return;
-    for (const { id, data } of state.outbox.splice(0, own.sequence - state.committed)) {
-      state.outboxBytes -= data.length;
-      this.#out.reply(id, { kind: 'accepted' });
-    }
+    if (own?.incarnation !== state.incarnation || own.nonce !== state.nonce || own.sequence === state.committed)
+      return [];
+    const committed = state.outbox.splice(0, own.sequence - state.committed);
+    for (const { data } of committed) state.outboxBytes -= data.length;
     state.committed = own.sequence;
     state.isSubmitted = false;
     state.backoff = 1;
     this.#out.cancelTimer('resubmit');
+    return committed.map(({ id }) => id);
   }
 
   protected override get out(): PartPort {

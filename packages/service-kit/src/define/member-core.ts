@@ -1,6 +1,7 @@
 /** Wraps a user's core as a member of a service. The wrapper answers status and backup requests, which the core never sees. */
 import type { CoreProtocol, GroupShape, Ref } from '@troupe/actors';
 import type { AnyShape, Core, Event, NodeId, Shape, Ticks } from '@troupe/protocol';
+import { needsCopies, RecordCopyingPort } from '@troupe/protocol/internal';
 import type { Progress } from '../monitoring/member-progress.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import { CrashStopWatch } from './crash-stop-watch.ts';
@@ -66,6 +67,7 @@ export function memberCore(
     };
     return { kind: STATUS, members, status: statusOf?.(inner as never), progress, ...(hasLeft && { hasLeft }) };
   };
+  const copying = needsCopies(core) ? new RecordCopyingPort() : undefined;
   return {
     name: core.name,
     init: (options, durable) => ({
@@ -73,7 +75,8 @@ export function memberCore(
       location: options.storeLocation,
       core: core.init(options, durable === NO_RECORDS ? undefined : durable),
     }),
-    step(state, event, out) {
+    step(state, event, direct) {
+      const out = copying?.onto(direct as never) ?? direct;
       const { location = null } = state;
       if (event.kind === 'timeout' && event.timer === COPY) return void (location && copiers.get(location)?.expire());
       if (event.kind === 'start' && event.restarted) {

@@ -5,13 +5,12 @@
 import {
   fingerprint,
   type InstanceParts,
-  inheritsNothing,
   instanceFrom,
   instanceParts,
   isInstance,
   PLAIN_DEPTH_MAX,
 } from '@troupe/protocol';
-import { isBuiltIn, localPrototypeOf } from '@troupe/protocol/internal';
+import { isBuiltIn, isRecord, localPrototypeOf } from '@troupe/protocol/internal';
 import { decimalLength } from './decimal-length.ts';
 
 type ViewConstructor = new (buffer: ArrayBuffer) => ArrayBufferView;
@@ -186,10 +185,7 @@ function copyOfView(value: ArrayBufferView): ArrayBufferView {
   return new View(value as unknown as ArrayBuffer);
 }
 
-export function isRecord(value: object): value is Record<string, unknown> {
-  const prototype = localPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null || inheritsNothing(prototype);
-}
+export { isRecord };
 
 export function viewIndex(value: ArrayBufferView): number {
   return VIEWS.findIndex((view) => isBuiltIn(value, view));
