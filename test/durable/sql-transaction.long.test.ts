@@ -45,6 +45,46 @@ describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres
     return seen.slice(0, -1);
   }
 
+  it("rejects a client outside a transaction under the defaults '0.4', and stores nothing", async () => {
+    await using system = await createSystem({ ...quiet, defaults: '0.4' });
+    await using app = await start(system, { ...SHOP, storage: storageOf('outside') });
+    const error = { code: 'TROUPE_OPTION_INVALID', message: expect.stringContaining('BEGIN') };
+    const transaction = await pool.connect();
+    const enqueue = (id: string) => app.queues.enqueue(Emails, id, { transaction });
+    await expect(enqueue('before')).rejects.toMatchObject(error);
+    await transaction.query('BEGIN');
+    await Promise.all([enqueue('a'), enqueue('b')]);
+    await transaction.query('COMMIT');
+    await expect(app.workflows.begin(Order, 1, { id: 'after', transaction })).rejects.toMatchObject(error);
+    await transaction.query('BEGIN');
+    await Promise.all([expect(enqueue('unawaited')).rejects.toMatchObject(error), transaction.query('ROLLBACK')]);
+    transaction.release();
+    expect(await received(app.queues)).toEqual(['a', 'b']);
+  });
+
+  it("stays with the running system under the defaults '0.4', because a second one cannot start", async () => {
+    await using first = await createSystem({ ...quiet, defaults: '0.4' });
+    await using second = await createSystem({ ...quiet, defaults: '0.4' });
+    const options = { ...SHOP, storage: storageOf('shared') };
+    const app = await start(first, options);
+    const epochs = async () => (await pool.query('SELECT sum(epoch) FROM shared_shards')).rows;
+    const before = await epochs();
+    await expect(start(second, options)).rejects.toMatchObject({ code: 'TROUPE_ENTITY_STORE_IN_USE' });
+    expect(await epochs()).toEqual(before);
+    await app.queues.enqueue(Emails, 'kept');
+    await app[Symbol.asyncDispose]();
+    // Behind a pooler, the session of a crashed system stays open.
+    const { transaction, end } = await begin();
+    const [{ pid }] = (await transaction.query('SELECT pg_backend_pid() AS pid')).rows;
+    await pool.query(
+      "INSERT INTO shared_systems VALUES (gen_random_uuid(), NULL, $1, now(), now() - interval '13 s')",
+      [pid],
+    );
+    await using next = await start(second, options);
+    await end('ROLLBACK');
+    expect(await received(next.queues)).toEqual(['kept']);
+  });
+
   it('takes effect when it commits, in any order of commits, and not after a rollback', async () => {
     await using system = await createSystem(quiet);
     await using app = await start(system, { ...SHOP, storage: storageOf('commits') });

@@ -51,7 +51,7 @@ async function setUp(options?: Parameters<typeof start>[1]) {
 
 /** Starts a system that loses the store permanently after some saves, as a crash does. */
 async function crashingAfter(saves: number) {
-  const disk = await newDisk(false);
+  const disk = Object.assign(await newDisk(false), { acceptsAnyType: true });
   const hasCrashed = () => disk.saves.length >= saves;
   const save: Disk['save'] = (changes) => (hasCrashed() ? new Promise(() => {}) : disk.save(changes));
   return { ...(await setUp({ disk: { ...disk, save } })), disk, hasCrashed };

@@ -117,7 +117,11 @@ const Child = defineEntity(import.meta, 'Child', {
 
 async function setUp() {
   const kit = await start([Agent, Counter, Peer, Hooked, Child]);
-  return { ...kit, agent: kit.system.entity(Agent, 'a'), logged: () => kit.system.logs.map(({ text }) => text) };
+  return {
+    ...kit,
+    agent: kit.system.entity(Agent, 'a'),
+    logged: () => kit.system.logs.flatMap(({ text, fields }) => (fields['supersededDefault'] ? [] : [text])),
+  };
 }
 
 describe('a handler', () => {

@@ -31,6 +31,10 @@ export const ENTITY_ERRORS = {
     'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity, or a handler put an item or appended an event after `ctx.erase()`. Make the change in an ordinary handler, before it returns, and not in one that erases.',
   TROUPE_ENTITY_TELL_INVALID:
     "A tell could not be tied to a running handler, and was not sent. In an entity's handler, write `ctx.tell(Definition, key).kind(payload)` or `ctx.tell(ref).kind(payload)` for each message, before the handler returns.",
+  TROUPE_ENTITY_REQUEST_ID_CONFLICT:
+    'The entity has already applied a call with this `requestId` and another payload. This call changed nothing. Give each call its own id, and repeat a call only with the same payload.',
+  TROUPE_ENTITY_HAS_SET_ASIDE:
+    '`ctx.erase()` would delete set-aside messages. Retry or discard them first, or pass `discardSetAside: true`.',
   TROUPE_ENTITY_MOVED:
     'A stream, a handler or background work was aborted because its entity moved to another node, or its node stopped. Open the stream again, or repeat the call.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;

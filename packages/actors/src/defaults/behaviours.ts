@@ -38,6 +38,42 @@ export const BEHAVIOURS = {
     earlier:
       'A call belongs to the handler that its async context names, which suits cached refs but not shared limiters.',
   },
+  isolatesEntityState: {
+    values: FROM_0_4,
+    current:
+      'Each handler of an entity gets its own copy of the state. A read-only handler or a stream that changes its copy fails.',
+    risk: "Work that outlives an entity's handler can change the state that a later handler saves. A read-only handler or a stream that changes the state only causes a warning.",
+  },
+  rejectsReusedRequestId: {
+    values: FROM_0_4,
+    current: 'A call that repeats a `requestId` with another payload is rejected.',
+    risk: "A call that repeats a `requestId` with another payload is not applied, but gets the earlier call's reply.",
+  },
+  protectsSetAside: {
+    values: FROM_0_4,
+    current: '`ctx.erase()` throws if the entity has set-aside messages, unless `discardSetAside` is true.',
+    risk: "`ctx.erase()` deletes the entity's set-aside messages.",
+  },
+  rejectsSharedTables: {
+    values: FROM_0_4,
+    current: 'A system without the `cluster` option cannot start on PostgreSQL tables that another system is using.',
+    risk: "Systems that share PostgreSQL tables without the `cluster` option take each other's shards, so running jobs and steps can repeat.",
+  },
+  requiresOpenTransaction: {
+    values: FROM_0_4,
+    current: 'The `transaction` option rejects a client that is not in a transaction.',
+    risk: 'If the client in the `transaction` option is not in a transaction, the job or run commits by itself.',
+  },
+  requiresStoreId: {
+    values: FROM_0_4,
+    current: 'An entity in a custom store without `storeId` cannot send to a queue or workflow in another store.',
+    risk: 'If a custom store without `storeId` is replaced, other stores drop its messages as repeats.',
+  },
+  declaresRecordTypes: {
+    values: FROM_0_4,
+    current: "A custom store gets Troupe's own record types only if it has `acceptsAnyType: true`.",
+    risk: "A custom store also gets Troupe's own record types if it has a `storeId` or serves `troupe/durable`, unless it has `acceptsAnyType: false`.",
+  },
   revokesSagaSteps: {
     values: FROM_0_4,
     current: "A saga's action cannot send or call a service after its signal has aborted.",

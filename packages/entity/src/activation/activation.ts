@@ -5,7 +5,7 @@
 
 import { actorError } from '@troupe/actors';
 import { type ActorLogger, actorLogger, type BareKernel, EntityAddress } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
+import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import { assert } from '@troupe/protocol';
 import { Collection } from '../data/collection.ts';
 import { digestOf } from '../data/payload-digest.ts';
@@ -20,6 +20,7 @@ import { Fifo, job, type Output, type Step, type Work } from '../delivery/work.t
 import { entityError, moved, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { type Answer, type Command, Outcome } from '../routing/protocol.ts';
+import { isEnforced } from '../safeguards.ts';
 import { CallContext } from './call-context.ts';
 import { Contents } from './contents.ts';
 import { mustNotGrow } from './growth.ts';
@@ -60,6 +61,8 @@ export class Activation implements Sender, Receiver<CallContext> {
   private currentPhase: Phase = 'loading';
   private state: unknown = undefined;
   private stateOwner = new StateOwner();
+  /** Whether the next handler needs a new working state, because work that the last one left running could change it. */
+  private isStateExposed = false;
   /** The work that waits for the running handler. */
   private queue: Fifo<Work> | undefined = undefined;
   /** The number of calls in `arrived` that are known to wait for the `activated` hook. */
@@ -330,6 +333,13 @@ export class Activation implements Sender, Receiver<CallContext> {
     return true;
   }
 
+  /** Returns the error for a read-only handler or a stream that has changed its copy of the state, if that is one. */
+  changeError(kind: string): Error | undefined {
+    if (!isEnforced(this.kernel, 'isolatesEntityState')) return undefined;
+    const message = `The handler '${kind}' of ${nameOf(this.type.name, this.key)} changed the state, but a read-only handler or a stream cannot save it. Use an ordinary handler, or change a copy, such as the result of toSorted().`;
+    return entityError('TROUPE_ENTITY_READ_ONLY', message);
+  }
+
   /** Returns the encoding of the working state, or no bytes if it has none. */
   encodeState(): Uint8Array {
     try {
@@ -342,7 +352,8 @@ export class Activation implements Sender, Receiver<CallContext> {
   /** Reports a change that was made to the working state after its handler had finished. */
   checkState(): void {
     this.checksState = false;
-    if (this.writer === undefined) this.reportChange(this.state, this.contents.state, 'unawaited work');
+    if (this.writer === undefined && this.reportChange(this.state, this.contents.state, 'unawaited work'))
+      this.kernel.use(Defaults).warn('isolatesEntityState');
   }
 
   /** Runs code that cannot change the entity, without waiting for the running handler. */
@@ -371,6 +382,8 @@ export class Activation implements Sender, Receiver<CallContext> {
     assert(this.writer === undefined, 'one handler at a time to change an entity');
     assert(this.phase === 'active' || this.phase === 'activating', 'a handler to start on a loaded, open entity');
     if (this.checksState) this.checkState();
+    if (this.isStateExposed) this.resetState();
+    this.isStateExposed = this.surroundings.isolatesState && namespaceOf(this.id) === 'entity';
     const { contents, state } = this;
     const { kind, isMessage = false } = step;
     const gate = (this.writer = this.stateOwner.gate = new OutputGate(this, true, work.origin?.chain));
@@ -418,6 +431,7 @@ export class Activation implements Sender, Receiver<CallContext> {
 
   /** Replaces the working state with a copy of the committed one. The refs in the old one keep their last handler. */
   private resetState(): void {
+    this.isStateExposed = false;
     this.stateOwner = new StateOwner();
     this.state = this.decode(this.contents.state, this.stateOwner);
   }
@@ -482,6 +496,7 @@ export class Activation implements Sender, Receiver<CallContext> {
         digest,
         run: (state, ctx) => this.handlerOf(kind)(state, ctx.own(payload), ctx),
       });
+    if (reply instanceof Error) return this.output(work, [Outcome.Error, reply]);
     if (reply.length > 0) return this.output(work, [Outcome.Value, this.decode(reply)]);
     const { type, key } = this;
     const message = `${nameOf(type.name, key)} has already applied the request ${JSON.stringify(requestId)}, but its reply was too large to keep. Read the state instead.`;
@@ -509,7 +524,10 @@ export class Activation implements Sender, Receiver<CallContext> {
       const copy = this.decode(bytes, (ctx as CallContext).caller);
       (ctx as CallContext).makeReadOnly();
       const result = run(copy, payload, ctx);
-      const check = (): unknown => this.reportChange(copy, bytes, 'a read-only handler', kind);
+      const check = (): void => {
+        const error = this.reportChange(copy, bytes, 'a read-only handler', kind) && this.changeError(kind);
+        if (error) throw error;
+      };
       if (result instanceof Promise) return result.finally(check);
       check();
       return result;

@@ -4,6 +4,7 @@ import {
   type Context,
   type EntitySource,
   type MessageContext,
+  mustHaveOnly,
   optionInvalid,
   type Resource,
   type Topic,
@@ -23,6 +24,7 @@ import type { CronSchedule, ReminderInfo, ReminderOptions } from '../delivery/re
 import { describeReminder, without, withReminder } from '../delivery/reminders.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
+import { isEnforced } from '../safeguards.ts';
 import type { Activation } from './activation.ts';
 
 const RANDOM_STEPS = 2 ** 30;
@@ -251,8 +253,10 @@ export class CallContext implements EntityContext {
     return this.#activation.live?.tasks.has(name) ?? false;
   }
 
-  erase(): void {
+  erase(options?: { readonly discardSetAside?: boolean }): void {
     this.#mustBeWritable('erase the state');
+    if (options !== undefined) mustHaveOnly('ctx.erase', options, ['discardSetAside']);
+    if (options?.discardSetAside !== true) this.#mustHaveNoSetAside(options?.discardSetAside === false);
     this.isErased = true;
     this.#erasedState = this.#activation.encodeState();
     for (const name of [...(this.#activation.live?.tasks.keys() ?? []), ...(this.#tasks?.keys() ?? [])])
@@ -279,6 +283,14 @@ export class CallContext implements EntityContext {
   /** Returns 50 bits. The time keeps tags apart on a host whose random numbers repeat, such as the test kit. */
   #newTag(): number {
     return this.random() * 2 ** 50 + (this.now() & (2 ** 20 - 1));
+  }
+
+  #mustHaveNoSetAside(isExplicit: boolean): void {
+    const { kernel, contents, id, type, key } = this.#activation;
+    const count = namespaceOf(id) === 'entity' ? (contents.inbox?.setAsideCount ?? 0) : 0;
+    if (count === 0 || !(isExplicit || isEnforced(kernel, 'protectsSetAside'))) return;
+    const message = `Cannot erase ${nameOf(type.name, key)}: it has set-aside messages (${count}). Retry or discard them first, or call ctx.erase({ discardSetAside: true }).`;
+    throw entityError('TROUPE_ENTITY_HAS_SET_ASIDE', message, { type: type.name, key, count });
   }
 
   #mustNotBeErased(verb: string, object: string): void {

@@ -16,6 +16,7 @@ import { Requests } from '../delivery/requests.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { RULES } from '../rules.ts';
+import { isEnforced } from '../safeguards.ts';
 import type { EntityChange } from '../store/entity-store.ts';
 import type { Activation } from './activation.ts';
 
@@ -68,6 +69,11 @@ export class Contents {
       requests?.isCongested === true ||
       outbox?.isCongested === true
     );
+  }
+
+  /** A store that already holds an attachment of this entity takes further ones. */
+  get canAttach(): boolean {
+    return this.activation.surroundings.acceptsAnyType || this.attached !== undefined;
   }
 
   get attachments(): Attachments {
@@ -186,12 +192,13 @@ export class Contents {
     this.onActivity();
   }
 
-  /** Returns the earlier reply if a call is a retry. It is empty if it has been discarded. */
-  replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | undefined {
+  /** Returns the earlier reply if a call is a retry, or an error if it reuses an id. A discarded reply is empty. */
+  replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | Error | undefined {
     const request = this.requests?.find(kind, requestId);
     if (request === undefined) return undefined;
     const [, reply, , , earlier, erased] = request;
-    if (erased === undefined && earlier !== undefined && earlier !== digest) this.warnOfReuse(kind, requestId);
+    if (erased === undefined && earlier !== undefined && earlier !== digest)
+      return this.onReuse(kind, requestId) ?? reply;
     // While there is nothing new to erase, the erasing call is a retry even with another timestamp in its payload.
     if (erased === undefined || earlier === digest || (erased === 'by-this-call' && this.isBlank)) return reply;
     this.activation.log.warn(
@@ -308,10 +315,16 @@ export class Contents {
     return this.attached?.isChanging ? now + RECOVERY_DELAY : (archive?.expiresAt ?? Number.POSITIVE_INFINITY);
   }
 
-  private warnOfReuse(kind: string, requestId: string): void {
+  private onReuse(kind: string, requestId: string): Error | undefined {
+    const { kernel, type, key } = this.activation;
+    if (isEnforced(kernel, 'rejectsReusedRequestId')) {
+      const message = `${nameOf(type.name, key)} has already applied the request ${JSON.stringify(requestId)} with another payload, so this call changed nothing. Give each call its own requestId.`;
+      return entityError('TROUPE_ENTITY_REQUEST_ID_CONFLICT', message, { type: type.name, key, requestId });
+    }
     const text = 'a requestId was reused with another payload, so the call was not applied; give each call its own id';
     if (!this.hasWarnedOfReuse) this.activation.log.warn({ kind, requestId }, text);
     this.hasWarnedOfReuse = true;
+    return undefined;
   }
 
   private async loadParts({ attachments, outbox, archive }: Extras, hasLog: boolean): Promise<void> {

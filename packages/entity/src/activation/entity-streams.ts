@@ -22,8 +22,8 @@ interface Stream extends StreamListener {
   /** Created by the first read, when the state that the opening call saw has been saved. */
   generator: AsyncGenerator<unknown> | undefined;
   readonly next: () => Promise<IteratorResult<unknown>>;
-  /** Reports a change to the stream's copy of the state, once. */
-  check: (() => void) | undefined;
+  /** Reports a change to the stream's copy of the state, once. Returns the error that ends the stream. */
+  check: (() => Error | undefined) | undefined;
   steps: number;
   /** Resolved by the next save or event, or when the stream is closed. */
   changed: PromiseWithResolvers<void> | undefined;
@@ -57,7 +57,9 @@ export class EntityStreams {
       const bytes = activation.contents.savedState;
       const state = activation.decode(bytes, gate);
       stream.check = () => {
-        if (activation.reportChange(state, bytes, 'a stream', kind)) stream.check = undefined;
+        if (!activation.reportChange(state, bytes, 'a stream', kind)) return undefined;
+        stream.check = undefined;
+        return activation.changeError(kind);
       };
       return handler.run(state, ctx.own(payload), ctx) as AsyncGenerator<unknown>;
     };
@@ -92,14 +94,17 @@ export class EntityStreams {
     if (stream === undefined) return this.answer(reply, [Outcome.Moved]);
     stream.reads.add(reply);
     let answer: Answer;
+    let isDone = false;
     try {
       const { done, value } = await stream.next();
+      isDone = done === true;
       answer = [Outcome.Value, { done, value: done ? undefined : value }];
     } catch (error) {
       answer = [Outcome.Error, error];
     }
-    // A check encodes the whole state, so it runs after 1, 2, 4, ... steps, and when the stream is closed.
-    if ((stream.steps & ++stream.steps) === 0) stream.check?.();
+    // A check encodes the whole state, so it runs after 1, 2, 4, ... steps, and when the stream ends.
+    const error = isDone || (stream.steps & ++stream.steps) === 0 ? stream.check?.() : undefined;
+    if (error !== undefined) answer = [Outcome.Error, error];
     stream.readAt = this.kernel.timers.now();
     if (stream.reads.delete(reply)) this.answer(reply, answer);
   }

@@ -19,6 +19,12 @@ export interface Surroundings {
   readonly kernel: BareKernel;
   /** Whether no other system can reach the store. */
   readonly isExclusive: boolean;
+  /** Whether the store takes attachments and index rows. */
+  readonly acceptsAnyType: boolean;
+  /** Whether receivers in other stores could mistake the messages of a replacement store for repeats. */
+  readonly lacksStoreId: boolean;
+  /** Whether each of the application's handlers gets its own copy of the state. */
+  readonly isolatesState: boolean;
   /** The members of the Raft store that are out of memory. */
   readonly fullMembers: readonly string[];
   readonly context: Context | undefined;

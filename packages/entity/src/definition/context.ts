@@ -94,13 +94,14 @@ export interface EntityContext<S = unknown, E = unknown> extends BackgroundConte
   /** Returns whether background work with this name has been started, and has neither finished nor been cancelled. */
   hasBackground(name: string): boolean;
   /**
-   * Deletes the entity's state, items, events, reminders and set-aside messages when the handler returns, and cancels its background
+   * Deletes the entity's state, items, events and reminders when the handler returns, and cancels its background
    * work. Its next message starts from `init`. Its tells are still delivered, and repeated calls are still recognized.
    * The rest of the handler cannot store anything: `items.put` and `append` throw, and other changes are discarded with a warning.
    *
    * @throws TROUPE_ENTITY_READ_ONLY
+   * @throws TROUPE_ENTITY_HAS_SET_ASIDE if the entity has set-aside messages, unless `discardSetAside` deletes them too
    */
-  erase(): void;
+  erase(options?: { readonly discardSetAside?: boolean }): void;
   /**
    * In a streaming handler: yields a copy of the saved state, now and after each change, until the reader leaves. A slow
    * reader skips to the latest state.

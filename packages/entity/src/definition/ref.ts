@@ -33,6 +33,7 @@ export interface EntityAskOptions {
   /**
    * Makes the call safe to repeat. An entity saves the id and the reply, and answers a repeated call to the same handler
    * without running it. It keeps each id for ten minutes, and its last 64 ids without a time limit.
+   * With another payload, the call rejects with TROUPE_ENTITY_REQUEST_ID_CONFLICT.
    * Beyond 256 KiB of replies, repeating an older call rejects with TROUPE_ENTITY_REPLY_DISCARDED.
    */
   readonly requestId?: string;

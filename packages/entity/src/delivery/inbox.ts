@@ -47,6 +47,7 @@ export class Inbox {
   /** The number of messages that wait in that queue because the inbox was full. */
   private held = 0;
   private recoverAt = 0;
+  private isRetrying = false;
 
   constructor(activation: Receiver, extras: Extras = {}) {
     this.activation = activation;
@@ -60,6 +61,11 @@ export class Inbox {
   /** Whether the inbox has no message, not even one that was set aside. */
   get isEmpty(): boolean {
     return this.messages.length === 0 && !this.setAside?.count;
+  }
+
+  /** The number of set-aside messages, except for the one whose handler is running again. */
+  get setAsideCount(): number {
+    return (this.setAside?.count ?? 0) - (this.isRetrying ? 1 : 0);
   }
 
   /** The number of saved attempts of the first message. Attempts are saved only after an interruption. */
@@ -125,6 +131,8 @@ export class Inbox {
     const digest = work.requestId === undefined ? undefined : digestOfEncoded(payload, activation.surroundings.refs);
     const requestKind = contents.requestKind(kind, work, digest);
     const answer = (receipt: Receipt): void => activation.output(work, [Outcome.Value, receipt]);
+    const earlier = work.requestId === undefined ? undefined : contents.replyTo(requestKind, work.requestId, digest);
+    if (earlier instanceof Error) return activation.output(work, [Outcome.Error, earlier]);
     if (message.op === 'deliver') {
       const marks = (this.marks ??= new Marks({}));
       if (marks.shouldPrune) void marks.prune((senders) => activation.surroundings.findDone(senders, activation.id));
@@ -132,8 +140,7 @@ export class Inbox {
       const receipt = marks.check(sender, message) ?? (this.isFull || this.lacksMemory ? 'retry' : undefined);
       if (receipt !== undefined) return answer(receipt);
       marks.set(sender, message.sequence);
-    } else if (work.requestId !== undefined && contents.replyTo(requestKind, work.requestId, digest))
-      return answer('accepted');
+    } else if (earlier !== undefined) return answer('accepted');
     else if (this.lacksMemory)
       return work.answer([
         Outcome.Error,
@@ -240,6 +247,7 @@ export class Inbox {
     const { activation } = this;
     if (work.isCancelled()) return;
     let isFound = false;
+    this.isRetrying = true;
     activation.write(work, {
       kind: op,
       run: async (state, ctx) => {
@@ -248,6 +256,7 @@ export class Inbox {
         if (message && op === 'retry') await activation.handle(message.kind, state, message.payload, ctx);
       },
       finish: (answer) => {
+        this.isRetrying = false;
         if (answer[0] !== Outcome.Value) return answer;
         if (isFound) {
           this.setAside?.remove(id);

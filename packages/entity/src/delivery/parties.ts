@@ -31,8 +31,17 @@ interface Party {
 
 /** The owner of an outbox and of output gates. */
 export interface Sender extends Party {
-  readonly surroundings: { readonly kind: string; nextSerial(): number; storeIdOf(type: string): string };
-  readonly contents: { readonly outbox: Outbox | undefined; readonly attachments: Attachments };
+  readonly surroundings: {
+    readonly kind: string;
+    readonly lacksStoreId: boolean;
+    nextSerial(): number;
+    storeIdOf(type: string): string;
+  };
+  readonly contents: {
+    readonly outbox: Outbox | undefined;
+    readonly attachments: Attachments;
+    readonly canAttach: boolean;
+  };
   saveLater(): void;
   resume(): void;
 }
@@ -49,7 +58,7 @@ export interface Receiver<Context = unknown> extends Party {
   readonly contents: {
     readonly isBlank: boolean;
     requestKind(kind: string, work: Work, digest: number | undefined): string;
-    replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | undefined;
+    replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | Error | undefined;
     remember(kind: string, requestId: string, digest: number | undefined, reply: Uint8Array): void;
     onActivity(): void;
   };

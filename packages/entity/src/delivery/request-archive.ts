@@ -23,7 +23,7 @@ interface Page {
 }
 
 export class RequestArchive {
-  /** Undefined if the entity is not durable. */
+  /** Undefined if the pages are kept only in memory. */
   private readonly attachments: Attachments | undefined;
   /** Newest first. */
   private readonly pages: Page[] = [];
@@ -82,7 +82,7 @@ export class RequestArchive {
 
   writeTo(extras: Extras): void {
     const durable = this.pages.filter(({ attachment }) => attachment !== undefined);
-    if (durable.length > 0)
+    if (durable.length > 0 && this.attachments !== undefined)
       extras.archive = durable.map(({ attachment, expiresAt, isErased }) => [
         attachment as string,
         expiresAt,

@@ -18,6 +18,8 @@ import { RETENTION, RequestArchive } from './request-archive.ts';
  * record. Others move at least a `page` at a time. Handlers wait while the record has `max`.
  */
 const KEPT = { always: 64, inRecord: 1_024, page: 512, max: 16_384 } as const;
+/** The record keeps this many ids if the store cannot hold the archive. */
+const WITHOUT_ATTACHMENTS = 8_192;
 const REPLY_BYTES_MAX = 2 ** 18;
 const DISCARDED = new Uint8Array(0);
 
@@ -102,7 +104,8 @@ export class Requests {
   /** Starts to move ids to the archive, if the record has too many. */
   archiveOldest(): void {
     const { recent, activation } = this;
-    const count = recent.size - Math.max(KEPT.inRecord, this.unsaved);
+    const inRecord = activation.type.durable && !activation.contents.canAttach ? WITHOUT_ATTACHMENTS : KEPT.inRecord;
+    const count = recent.size - Math.max(inRecord, this.unsaved);
     if (this.isArchiving || count < KEPT.page || activation.isClosed) return;
     const oldest = new Map(recent.entries().take(count));
     const onDurable = (): void => {
@@ -120,8 +123,14 @@ export class Requests {
   }
 
   private openArchive(): RequestArchive {
-    const { type, contents } = this.activation;
-    return (this.archive ??= new RequestArchive(type.durable ? contents.attachments : undefined));
+    if (this.archive !== undefined) return this.archive;
+    const { type, contents, log } = this.activation;
+    if (type.durable && !contents.canAttach)
+      log.warn(
+        {},
+        'an entity keeps its older request ids only in memory; set acceptsAnyType on the custom store to save them',
+      );
+    return (this.archive = new RequestArchive(type.durable && contents.canAttach ? contents.attachments : undefined));
   }
 }
 

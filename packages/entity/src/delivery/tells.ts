@@ -1,10 +1,13 @@
 /** The two paths of a tell to an entity: through its sender's outbox, or directly. */
 
+import { optionInvalid } from '@troupe/actors';
 import type { EntityAddress } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import { encodeValue, tooLarge } from '../data/values.ts';
 import { entityError, nameOf } from '../errors.ts';
+import { namespaceOf } from '../namespaces.ts';
 import { type Request, routerFor } from '../routing/router.ts';
+import { isEnforced } from '../safeguards.ts';
 import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from './outgoing.ts';
 import type { OutputGate } from './output-gate.ts';
 
@@ -20,6 +23,17 @@ export function post(
   value: unknown,
   bytesMax: number,
 ): unknown {
+  const { surroundings, contents, id } = gate.activation;
+  if (
+    surroundings.lacksStoreId &&
+    namespaceOf(definition.name) !== namespaceOf(id) &&
+    isEnforced(kernel, 'requiresStoreId')
+  )
+    return optionInvalid(
+      'the storeId of a custom store that sends to another store',
+      'a string that is new for each empty store',
+      undefined,
+    );
   let payload: Uint8Array;
   try {
     payload = encodeValue('payload', value, bytesMax);
@@ -31,6 +45,7 @@ export function post(
   const index = gate.messages?.length ?? 0;
   if (bytes > HANDLER_MESSAGE_BYTES_MAX || payload.length > MESSAGE_BYTES_MAX) {
     if (!clusterSupports(kernel, '0.3')) return tooLarge('the tells of one handler', HANDLER_MESSAGE_BYTES_MAX);
+    if (!contents.canAttach) return needsAnyType(gate);
     if (bytes > ATTACHED_MAX.bytes || index >= ATTACHED_MAX.messages) return tooManyTells(gate);
     gate.needsAttachment = true;
   }
@@ -39,6 +54,11 @@ export function post(
   // Writing an attachment reorders the tells to different receivers.
   gate.sends.push(() => gate.activation.contents.outbox?.send(gate.messages?.[index] as Outgoing));
   return undefined;
+}
+
+function needsAnyType({ label }: OutputGate): Error {
+  const text = `A handler of ${label} cannot save a tell of more than ${MESSAGE_BYTES_MAX} bytes, or ${HANDLER_MESSAGE_BYTES_MAX} bytes of tells. Set acceptsAnyType on the custom store if it takes records of any type.`;
+  return entityError('TROUPE_ENTITY_TOO_LARGE', text, { bytesMax: HANDLER_MESSAGE_BYTES_MAX });
 }
 
 function tooManyTells({ activation: { type, key } }: OutputGate): Error {

@@ -207,6 +207,8 @@ export interface Description {
   readonly partOf?: string;
   /** @internal Set if the store takes messages from the application's SQL transactions. */
   readonly staging?: StagingTarget | undefined;
+  /** @internal False if the store takes only the types of definitions. */
+  readonly acceptsAnyType?: boolean | undefined;
   /** The module and the stored name of each definition. */
   readonly definitions: readonly { readonly url: string; readonly name: string }[];
 }

@@ -20,6 +20,7 @@ import { monitorShards, monitorStore } from '../sharding/monitor.ts';
 import { Peers, peerKey } from '../sharding/peers.ts';
 import type { EntityStore } from '../store/entity-store.ts';
 import { identifyBeforeClaim } from '../store/identity.ts';
+import { impliesAnyType } from '../store/legacy/implied-types.ts';
 import { memoryStore } from '../store/memory-store.ts';
 import { type EntityStoreOption, openStore } from '../store/open-store.ts';
 import type { PostgresStoreOptions } from '../store/postgres-store.ts';
@@ -96,6 +97,7 @@ export async function startRuntime<H extends EntityServiceHandle>(
       activeMax,
       handoffTimeout,
       isExclusive: store.isExclusive && cluster === undefined,
+      acceptsAnyType: store.acceptsAnyType ?? impliesAnyType(kernel, option, kind),
       hasCollections: store.listItems !== undefined,
       ...(store.group && { group: store.group.name }),
       ...(store.staging && { staging: store.staging.target }),

@@ -7,6 +7,7 @@
 
 import { optionInvalid, plainError } from '@troupe/actors';
 import type { BareKernel, Timer } from '@troupe/actors/host';
+import { Defaults } from '@troupe/actors/internal';
 import { isPool } from '@troupe/postgres/internal';
 import { nextPause } from '@troupe/protocol/internal';
 import {
@@ -37,8 +38,8 @@ const CALL_TIMEOUT = 30_000;
 const BACKLOG_POLL = 100;
 
 /**
- * Sends a reliable tell to an entity of a queue or workflow if, and only if, the client's transaction commits. The
- * statement is issued synchronously, so it cannot run after a ROLLBACK that follows this call.
+ * Sends a reliable tell to an entity of a queue or workflow if, and only if, the client's transaction commits. It
+ * stores nothing after a ROLLBACK that follows this call, even if the call is not awaited.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_ENTITY_TOO_LARGE, TROUPE_VALUE_REFUSED, and the errors of `pg`
  */
@@ -65,7 +66,15 @@ export async function tellInTransaction(
   const context = kernel.current.interceptor?.capture();
   const message = encodeValue('payload', [STAGED_FORMAT, key, kind, payload, context] satisfies StagedMessage);
   if (message.length > MESSAGE_BYTES_MAX) throw tooLarge('a message', MESSAGE_BYTES_MAX);
-  await stage(client, link.target, [type, clientHost(owner).randomId(), message]);
+  const defaults = kernel.use(Defaults);
+  await stage(
+    client,
+    link.target,
+    [type, clientHost(owner).randomId(), message],
+    defaults.get('requiresOpenTransaction'),
+  );
+  if ((client as { getTransactionStatus?(): unknown }).getTransactionStatus?.() === 'I')
+    defaults.warn('requiresOpenTransaction');
   link.onStaged?.();
 }
 

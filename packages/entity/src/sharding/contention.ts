@@ -1,15 +1,19 @@
 /**
  * Detects systems that use this store without being in this process's cluster. They cannot call each other, so they take
- * each other's shards. A cluster, or else the oldest system, keeps claiming all shards. The others claim only those that
- * their own calls need.
+ * each other's shards. A cluster, or else the oldest system, keeps claiming all shards. The others fail to start. If
+ * they are already running, or have earlier defaults, they claim only the shards that their own calls need.
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
+import { isEnforced } from '../safeguards.ts';
 import type { OtherSystems, Presence } from '../store/entity-store.ts';
+import { storeError } from '../store/errors.ts';
+import { sleep } from '../waiting.ts';
 
 /** The time between two announcements, and the time for which one counts, in milliseconds. */
 const PERIOD = 3_000;
 const EXPIRY = 5 * PERIOD;
+const POLL = PERIOD / 10;
 /** How long the loss of a shard stays in the health report, in milliseconds. */
 const REPORT_DURATION = 60_000;
 const REMEDY =
@@ -47,6 +51,26 @@ export class Contention {
   /** Announces this system now and periodically. Returns undefined for a store that cannot list its systems. */
   start(): Promise<void> | undefined {
     return (this.announcing = this.presence && this.announce(this.presence));
+  }
+
+  /**
+   * The row of a crashed system can outlive it, so this waits until the other system renews its row or the row expires.
+   *
+   * @throws (rejects) TROUPE_ENTITY_STORE_IN_USE
+   */
+  async mustBeAlone(): Promise<void> {
+    const { kernel, presence } = this;
+    if (presence === undefined || !isEnforced(kernel, 'rejectsSharedTables')) return;
+    const since = kernel.timers.now();
+    while (this.claimsOnDemand) {
+      await sleep(kernel, POLL);
+      if ((await presence.announce(undefined, Math.floor(kernel.timers.now() - since))).havePriority)
+        throw storeError(
+          'TROUPE_ENTITY_STORE_IN_USE',
+          `Cannot start, because another system is using this store. ${REMEDY}`,
+        );
+      this.others = await presence.announce(undefined, EXPIRY);
+    }
   }
 
   async stop(): Promise<void> {

@@ -122,6 +122,7 @@ export class Coordinator implements Coordinating, KernelListener {
       if (this.isClient && this.phase === 'running') void this.changed();
     });
     if (!this.isClient) await this.contention.start();
+    if (this.contention.claimsOnDemand) await this.contention.mustBeAlone();
     // The first claim checks that this is the right store.
     if (!needsQuorum && (this.isClient || this.contention.claimsOnDemand)) await this.store.claim([]);
     this.phase = 'running';
@@ -150,8 +151,9 @@ export class Coordinator implements Coordinating, KernelListener {
 
   describe(namespace: Namespace): Description | undefined {
     if (this.closingStore !== undefined) return undefined;
-    const { kind, name, definitions } = this.settings;
+    const { kind, name, definitions, acceptsAnyType } = this.settings;
     return {
+      acceptsAnyType,
       ...(kind === namespace ? { name } : { name: DEFAULT_NAMES[namespace], partOf: name }),
       definitions: definitions.filter((each) => namespaceOf(each.name) === namespace),
     };

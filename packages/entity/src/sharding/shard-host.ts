@@ -2,7 +2,7 @@
 
 import { type Context, plainError } from '@troupe/actors';
 import type { BareKernel, DeferredReply, KernelListener } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
+import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import { assert } from '@troupe/protocol';
 import { Caller } from '@troupe/service-kit/internal';
 import { Activation } from '../activation/activation.ts';
@@ -72,6 +72,8 @@ export class ShardHost implements Surroundings, KernelListener {
   types: ReadonlyMap<string, EntityType> = new Map();
   /** The types that have been due although they are not listed. */
   private readonly orphans = new Set<string>();
+  acceptsAnyType = true;
+  isolatesState = false;
   private hasCollections = false;
   private readonly shards = new Map<number, Shard>();
   private readonly assignedAt = new Map<number, number>();
@@ -137,7 +139,7 @@ export class ShardHost implements Surroundings, KernelListener {
 
   configure(
     types: readonly EntityType[],
-    { kind, name, activeMax, handoffTimeout, isExclusive, hasCollections }: HostSettings,
+    { kind, name, activeMax, handoffTimeout, isExclusive, hasCollections, acceptsAnyType }: HostSettings,
   ): void {
     this.kind = kind;
     this.name = name;
@@ -149,17 +151,23 @@ export class ShardHost implements Surroundings, KernelListener {
     this.monitor.configure(kind, name, [...this.types.keys()]);
     this.saver.isExclusive = isExclusive;
     this.hasCollections = hasCollections;
+    this.acceptsAnyType = acceptsAnyType !== false;
+    this.isolatesState = this.kernel.use(Defaults).get('isolatesEntityState');
     for (const router of this.routers) {
       router.readers ??= new Set();
       router.isStopping = false;
     }
   }
 
+  get lacksStoreId(): boolean {
+    return this.identity === undefined && this.kind !== 'durable' && clusterSupports(this.kernel, '0.3');
+  }
+
   /** Returns the id of the store that numbers the messages of a type's entities. */
   storeIdOf(type: string): string {
     const { identity, kernel, kind } = this;
     if (identity !== undefined) return identity.merged?.[namespaceOf(type)] ?? identity.id;
-    if (!this.hasWarnedOfIdentity && kind !== 'durable' && clusterSupports(kernel, '0.3')) {
+    if (!this.hasWarnedOfIdentity && this.lacksStoreId) {
       this.hasWarnedOfIdentity = true;
       const text =
         'a custom store without storeId sends to another store, which would drop the messages of its replacement as repeats; give every new store a storeId';

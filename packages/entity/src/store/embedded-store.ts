@@ -86,6 +86,7 @@ export async function embeddedStore(
 }
 
 class EmbeddedStore implements OpenEntityStore {
+  readonly acceptsAnyType = true;
   readonly isExclusive = true;
   private readonly reopen: () => Promise<Table>;
   private readonly unlock: () => void;

@@ -23,7 +23,7 @@ export const itemSize = (key: string, value: Uint8Array | undefined): number =>
 
 /** Identifies an entity. Both parts may be any string within the length limits. */
 export interface EntityId {
-  /** The stable name of the definition. */
+  /** The stable name of the definition, or a type of Troupe's own if the store has `acceptsAnyType`. */
   readonly type: string;
   /** The entity's key. */
   readonly key: string;
@@ -89,9 +89,17 @@ export interface DueEntity extends EntityId {
 export interface EntityStore {
   /**
    * A string that is new for each empty store and then never changes, such as a UUID that is saved with its tables.
-   * Without it, queues and workflows in another store can mistake a replacement store's messages for repeats.
+   * Entities need it to send to queues and workflows in another store, which use it to recognize repeats.
    */
   readonly storeId?: string;
+  /**
+   * Declares that the store takes records of any `type`, such as `#attachment`, and not only the names of definitions.
+   * Without it, a handler's tells are limited to 512 KiB each and 1.5 MiB in total, only the last 8,192 request ids of an
+   * entity are sure to be saved, and workflow runs have no index by status.
+   *
+   * @default false
+   */
+  readonly acceptsAnyType?: boolean;
   /**
    * Takes over shards, and resolves with a new, higher epoch for each, in the same order. From then on, no save with an
    * earlier epoch commits, and `load` sees all that did.

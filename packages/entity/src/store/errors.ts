@@ -6,6 +6,8 @@ export const ENTITY_STORE_ERRORS = {
   TROUPE_ENTITY_STORE_UNAVAILABLE:
     'The entity store could not be reached, or it failed. `cause` has the reason. A change that was being saved may or may not be stored. Try again when the store is back.',
   TROUPE_ENTITY_STORE_CLIENT_MISSING: 'The PostgreSQL store needs the `pg` package. Run `npm install pg`.',
+  TROUPE_ENTITY_STORE_IN_USE:
+    'Another system is running on these PostgreSQL tables, and this one is not in a cluster. Give every process, including scripts, the same `cluster` option.',
   TROUPE_ENTITY_STORE_VERSION:
     'The entity store has a format that this version cannot read. Use the version that wrote it.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;

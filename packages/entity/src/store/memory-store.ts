@@ -12,6 +12,7 @@ export function memoryStore(epoch = 0): OpenEntityStore {
   const tables = new EntityTables();
   tables.data.epochs.fill(epoch);
   return {
+    acceptsAnyType: true,
     isExclusive: true,
     identity: { id: `memory-${epoch.toString(36)}`, kind: '', name: '' },
     claim: async (shards) => tables.claim(shards),

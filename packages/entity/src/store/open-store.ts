@@ -62,6 +62,9 @@ export async function openStore(
  * never exclusive, because the application may pass the same object to another system.
  */
 function customStore(store: EntityStore): OpenEntityStore {
+  const { acceptsAnyType } = store;
+  if (acceptsAnyType !== undefined && typeof acceptsAnyType !== 'boolean')
+    throw optionInvalid('acceptsAnyType of the entity store', 'true or false', acceptsAnyType);
   const hasItems = store.loadItems !== undefined || store.listItems !== undefined;
   const methods = [...METHODS, ...(hasItems ? ITEM_METHODS : [])].map((name) => {
     if (typeof store[name] !== 'function')
@@ -79,6 +82,7 @@ function customStore(store: EntityStore): OpenEntityStore {
     ...wrapped,
     save: (changes) => wrapped.save(changes.map(owned)),
     isExclusive: false,
+    ...(acceptsAnyType !== undefined && { acceptsAnyType }),
     ...(id && { identify: async (proposed) => ({ ...proposed, id }) }),
   };
 }

@@ -10,6 +10,10 @@ import { textBytes } from './text-bytes.ts';
 const READ_MAX = { messages: 256, bytes: 2 ** 18 } as const;
 const UNDEFINED_TABLE = '42P01';
 const NOT_NULL_VIOLATION = '23502';
+const DIVISION_BY_ZERO = '22012';
+/** A setting that ends with its transaction, so the next statement sees it only inside a transaction block. */
+const MARKER = 'troupe.in_transaction';
+const IF_OPEN = ` AND 1 / (current_setting('${MARKER}', true) IS NOT DISTINCT FROM 'on')::integer = 1`;
 
 /** An open PostgreSQL transaction: a `pg` client that has run `BEGIN`, or an adapter for an ORM's transaction. */
 export interface SqlTransaction {
@@ -125,13 +129,21 @@ export async function stage(
   client: SqlTransaction,
   { table, token }: StagingTarget,
   row: readonly [type: string, random: string, message: Uint8Array],
+  mustBeOpen: boolean,
 ): Promise<void> {
   // ORMs report row counts in different ways, so the statement itself must fail in another store's database.
   const text = `INSERT INTO ${table} (type, random, message)
-    VALUES ($1, (SELECT $2::text FROM ${table}_format WHERE token = $4), $3)`;
+    VALUES ($1, (SELECT $2::text FROM ${table}_format WHERE token = $4${mustBeOpen ? IF_OPEN : ''}), $3)`;
   try {
+    if (mustBeOpen) await client.query(`SELECT set_config('${MARKER}', 'on', true)`, []);
     await client.query(text, [...row, token]);
   } catch (error) {
+    if (sqlStateOf(error) === DIVISION_BY_ZERO)
+      throw optionInvalid(
+        'transaction',
+        'a client that has run BEGIN, and awaits this call before COMMIT',
+        'a client outside a transaction',
+      );
     if (![UNDEFINED_TABLE, NOT_NULL_VIOLATION].includes(sqlStateOf(error) ?? '')) throw error;
     throw optionInvalid('transaction', `a client of the database that has the service's ${table}`, 'another database');
   }

@@ -141,6 +141,7 @@ function recordStore(db: Database): OpenEntityStore {
     return shards.map((shard) => byShard.get(shard) as number);
   };
   return {
+    acceptsAnyType: true,
     isExclusive: false,
     onRestart: (listener) => void (server.onChange = listener),
     async identify(proposed) {

@@ -126,6 +126,7 @@ export async function raftStore(
     return values;
   }
   return {
+    acceptsAnyType: true,
     isExclusive: system.cluster === undefined,
     backup: machineBackup(subject, group.copySource),
     group: group.memberGroup,

@@ -32,6 +32,7 @@ const BY_CODE: Readonly<Record<string, Description>> = {
   TROUPE_ENTITY_CURSOR_INVALID: [400, 'The cursor is malformed. Pass the cursor of an event.'],
   TROUPE_ENTITY_CURSOR_EXPIRED: [410, 'The events after this cursor are gone. Start again without a cursor.'],
   TROUPE_ENTITY_REPLY_DISCARDED: [409, 'The call has been applied, but its reply is gone. Do not repeat it.'],
+  TROUPE_ENTITY_REQUEST_ID_CONFLICT: [409, 'This request id was used for another input. Use a new id.'],
   TROUPE_QUEUE_ID_CONFLICT: [409, 'This key was used for another message. Use a new key.'],
   TROUPE_WORKFLOW_ID_CONFLICT: [409, 'A run with this key has another input. Use a new key.'],
   TROUPE_WORKFLOW_FINISHED: [409, 'The run has already ended.'],

@@ -1,0 +1,12 @@
+import type { BareKernel } from '@troupe/actors/host';
+import type { ServiceKind } from '../../namespaces.ts';
+import { isEnforced } from '../../safeguards.ts';
+import type { EntityStore } from '../entity-store.ts';
+import type { EntityStoreOption } from '../open-store.ts';
+
+/** Release 0.3 added `storeId` and `troupe/durable`, and required custom stores to accept any type without declaring it. */
+export function impliesAnyType(kernel: BareKernel, store: EntityStoreOption, kind: ServiceKind): boolean {
+  return (
+    (kind === 'durable' || (store as EntityStore).storeId !== undefined) && !isEnforced(kernel, 'declaresRecordTypes')
+  );
+}
