@@ -105,7 +105,7 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
   const running = await Promise.all([describeNamespace(owner, 'queue'), describeNamespace(owner, 'workflow')]);
   if (running[0]?.partOf !== name) {
     const message = `No durable service named '${name}' has been started in this process. Call durable.start first.`;
-    throw createError('TROUPE_SERVICE_NOT_RUNNING', message, { name });
+    throw createError('TROUPE_SERVICE_NOT_RUNNING', message, { name, runtime: 'entity' });
   }
   const open = async (lifetime: Lifetime): Promise<DurableApp> =>
     new DurableApp(lifetime, {

@@ -22,11 +22,18 @@ export { type Progress, trackProgress } from './monitoring/member-progress.ts';
 export { setMemoryAlarm, watchMemoryAlarms } from './monitoring/memory-alarm.ts';
 export { MemoryGuard, memoryFull } from './monitoring/memory-guard.ts';
 export { monitorRestored } from './monitoring/service-monitor.ts';
-export { type RetryOptions, retryPolicy, StepRejection } from './retry-options.ts';
+export {
+  type RetryOptions,
+  retryPolicy,
+  StepRejection,
+  stepPolicy,
+  type WorkPolicy,
+  workPolicy,
+} from './retry-options.ts';
 export { isCompensationKey, runCompensation } from './steps/compensations.ts';
 export { containRejections, type RejectionOwner, rejectionOwner } from './steps/rejections.ts';
 export { isSameInput } from './steps/same-input.ts';
-export { isLostCall, isServiceOutage, isStepRejection } from './steps/step-errors.ts';
+export { countsOutage, isLostCall, isServiceOutage, isStepRejection } from './steps/step-errors.ts';
 export { uniqueKeyOf } from './steps/unique-key.ts';
 export { markInUse } from './volumes/directories-in-use.ts';
 export type { TableSource } from './volumes/locked-table.ts';

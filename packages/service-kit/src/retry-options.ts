@@ -3,27 +3,60 @@
 import { type BackoffOptions, backoffPolicy, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { TroupeError } from '@troupe/protocol';
 import type { RetryPolicy } from '@troupe/protocol/internal';
+import { SHORT_RETRIES } from './legacy/short-retries.ts';
 
 /** How often and how soon a failed attempt is repeated. */
 export interface RetryOptions {
   /**
-   * The total number of attempts. It may be `Infinity`.
+   * The total number of attempts. It may be `Infinity`. An outage of entities, queues or workflows uses none. An outage of
+   * another service of Troupe uses one only if this option is set.
    *
-   * @default 3 for an action, 10 for a compensation
+   * @default 10, or 3 for a step without `defaults: '0.4'`
    */
   readonly attempts?: number;
   /**
    * The delay between attempts, in milliseconds.
    *
-   * @default { min: 100, max: 30_000, factor: 2, jitter: 0.2 }
+   * @default { min: 1_000, max: 300_000, factor: 2, jitter: 0.2 }, or from 100 to 30,000 for a step without `defaults: '0.4'`
    */
   readonly backoff?: BackoffOptions;
 }
 
-const BACKOFF_DEFAULT = { min: 100, max: 30_000, factor: 2, jitter: 0.2 };
+export interface WorkPolicy extends RetryPolicy {
+  /** Whether the program has set `attempts`. */
+  readonly hasOwnAttempts: boolean;
+}
+
+type RetryDefaults = Pick<RetryPolicy, 'attempts' | 'backoff'>;
+
+/** The attempts span about eight minutes. */
+const LONG_RETRIES: RetryDefaults = { attempts: 10, backoff: { min: 1_000, max: 300_000, factor: 2, jitter: 0.2 } };
 
 /**
  * Validates the option named `what`, and fills in its defaults.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function workPolicy(what: string, options: RetryOptions, timeout: number): WorkPolicy {
+  const { attempts, backoff } = LONG_RETRIES;
+  const max = options?.backoff?.max;
+  const min = typeof max === 'number' ? Math.min(backoff.min, max) : backoff.min;
+  return withDefaults(what, options, timeout, { attempts, backoff: { ...backoff, min } });
+}
+
+/** Like `workPolicy`, for a step. `isLong` is the value of the behaviour `longStepRetries`. */
+export function stepPolicy(
+  what: string,
+  options: RetryOptions,
+  timeout: number,
+  phase: keyof typeof SHORT_RETRIES,
+  isLong: boolean,
+): WorkPolicy {
+  return isLong ? workPolicy(what, options, timeout) : withDefaults(what, options, timeout, SHORT_RETRIES[phase]);
+}
+
+/**
+ * Validates the option named `what`, and fills in a backoff from 100 ms to 30 s.
  *
  * @throws TROUPE_OPTION_INVALID
  */
@@ -33,13 +66,19 @@ export function retryPolicy(
   timeout: number,
   attemptsDefault: number,
 ): RetryPolicy {
+  const defaults = { ...SHORT_RETRIES.action, attempts: attemptsDefault };
+  const { hasOwnAttempts: _own, ...policy } = withDefaults(what, options, timeout, defaults);
+  return policy;
+}
+
+function withDefaults(what: string, options: RetryOptions, timeout: number, defaults: RetryDefaults): WorkPolicy {
   mustHaveOnly(what, options, ['attempts', 'backoff']);
-  const { attempts = attemptsDefault } = options;
+  const { attempts = defaults.attempts } = options;
   if (attempts !== Infinity && !(Number.isSafeInteger(attempts) && attempts >= 1))
     throw optionInvalid(`${what}.attempts`, 'a positive integer or Infinity', attempts);
-  const backoff = backoffPolicy(options.backoff, BACKOFF_DEFAULT, `${what}.backoff`);
+  const backoff = backoffPolicy(options.backoff, defaults.backoff, `${what}.backoff`);
   if (backoff.max === Infinity) throw optionInvalid(`${what}.backoff.max`, 'finite', backoff.max);
-  return { timeout: Math.ceil(timeout), attempts, backoff };
+  return { timeout: Math.ceil(timeout), attempts, backoff, hasOwnAttempts: options.attempts !== undefined };
 }
 
 /**

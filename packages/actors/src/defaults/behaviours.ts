@@ -81,6 +81,39 @@ export const BEHAVIOURS = {
   },
 
   // --- queues and workflows
+  workflowEvents: {
+    values: { '0.2': 'kept', '0.3': 'lent', '0.4': 'ordered' },
+    current:
+      'Each event of a run goes to the oldest pending wait with its name, in the order in which events were saved.',
+    risk: 'The next wait gets the event of a wait that lost a `Promise.race`, even if a callback has seen it. Early events with different names can overtake each other.',
+    earlier: 'A wait that lost a `Promise.race` keeps the event that it receives.',
+  },
+  unreadEventStartsRun: {
+    values: FROM_0_4,
+    current:
+      'If a run completes or fails without reading an event that was sent with `begin`, the event starts the next run.',
+    risk: 'An event that a run has not read when it ends is only logged, even if it was sent with `begin`.',
+  },
+  longStepRetries: {
+    values: FROM_0_4,
+    current: 'A step of a workflow or saga gets ten attempts over about eight minutes.',
+    risk: 'A step of a workflow or saga gets three attempts within a third of a second, so a short outage undoes the earlier steps.',
+  },
+  parkOnError: {
+    values: FROM_0_4,
+    current: 'An unexpected error parks a run until it is retried or cancelled.',
+    risk: 'An unexpected error, such as a `TypeError`, fails a run and undoes its steps.',
+  },
+  uniqueChildIds: {
+    values: FROM_0_4,
+    current: "The default id of a child workflow is unique to its parent's run.",
+    risk: "The default id of a child workflow is its parent's id and its name, so two parents with the same id conflict.",
+  },
+  retentionOfEndedRuns: {
+    values: FROM_0_4,
+    current: "Lowering a workflow's `retention` also applies to the runs that have ended.",
+    risk: 'A run that has ended keeps the `retention` that its workflow had at that time.',
+  },
 
   // --- replicated services
   strictMemoryGuard: {

@@ -32,5 +32,5 @@ export function mustNotGrow(
   // A handler may report a deletion in an event.
   const addsEvents = ctx.hasEvents && ctx.itemBalance === 0 && state.length >= contents.state.length;
   if (isLarger || addsEvents || ctx.itemBalance > 0 || ctx.pendingReminders.length > contents.reminders.length)
-    throw memoryFull(surroundings.name, surroundings.fullMembers);
+    throw memoryFull(surroundings.name, surroundings.fullMembers, 'entity');
 }

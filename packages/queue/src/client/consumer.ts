@@ -47,6 +47,8 @@ interface Attempt {
   readonly handling: Handling | undefined;
 }
 
+/** The wait of a consumer whose stream sees every change. Frequent polls would slow down tests in virtual time. */
+const IDLE_MAX = 24 * 3_600_000;
 const EXCHANGE_TIMEOUT = 10_000;
 /** The most bytes of the errors' fields in one exchange, which bounds its writes. */
 const ERROR_BYTES_MAX = 2 ** 17;
@@ -240,7 +242,8 @@ export class RunningConsumer<T> implements Consumer {
     if (held !== this.running.size || this.isNotified || (this.isClosing && held === 0)) return;
     const wantsMore = held < this.capacity;
     if (wantsMore && !isThrottled && delay > 0) this.watchQueue(consumer, dueAt);
-    const renewal = held > 0 ? this.source.settings.lease / 3 : WATCH_MAX;
+    const idle = this.node.isStoreInMemory && dueAt === Infinity ? IDLE_MAX : WATCH_MAX;
+    const renewal = held > 0 ? this.source.settings.lease / 3 : idle;
     await this.pause(Math.min(renewal, wantsMore ? delay : Infinity));
     await this.host.nextTurn();
   }
@@ -283,7 +286,7 @@ export class RunningConsumer<T> implements Consumer {
     const handling = beginHandling(kernel, source, entry);
     const fail = (err: unknown): void => {
       if (!this.end(position, code, { error: err })) return;
-      const failure = failureOf(kernel, err, entry.deferrals);
+      const failure = failureOf(kernel, source.settings.retry, err, entry.deferrals);
       // The failure may be a consequence of the stop, unless the handler has chosen it.
       const isChosen = failure.isFinal || failure.delay !== undefined;
       if (!isChosen && (this.isClosing || isStopping(host.owner, 'queue'))) return;

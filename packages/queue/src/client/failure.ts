@@ -2,8 +2,7 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { isTroupeFailure } from '@troupe/entity/internal';
-import { isTroupeError } from '@troupe/protocol';
-import { isServiceOutage } from '@troupe/service-kit/internal';
+import { countsOutage, isLostCall, isServiceOutage, type WorkPolicy } from '@troupe/service-kit/internal';
 import { storeError } from '../data/stored-error.ts';
 import { MessageRejection, MessageRetry } from '../errors.ts';
 import type { Failure } from '../lanes/lane.ts';
@@ -11,17 +10,13 @@ import type { Failure } from '../lanes/lane.ts';
 /** The entity that a job calls may end its thread every time, so only this many such failures use no attempt. */
 const LOST_CALLS_MAX = 4;
 
-const isLostCall = (error: unknown, causes = 4): boolean =>
-  isTroupeError(error, 'TROUPE_NODE_DOWN') ||
-  (causes > 0 && error instanceof Error && isLostCall(error.cause, causes - 1));
-
 /** @param deferrals The message's earlier failures that used no attempt. */
-export function failureOf(kernel: BareKernel, thrown: unknown, deferrals = 0): Failure {
+export function failureOf(kernel: BareKernel, policy: WorkPolicy, thrown: unknown, deferrals = 0): Failure {
   const error = storeError(kernel, thrown);
   if (thrown instanceof MessageRejection) return { error, isFinal: true };
   if (thrown instanceof MessageRetry)
     return { error, isFinal: false, delay: thrown.delay, isDeferral: !thrown.usesAttempt };
-  const isOutage = isTroupeFailure(thrown) || isServiceOutage(thrown);
+  const isOutage = (isTroupeFailure(thrown) || isServiceOutage(thrown)) && !countsOutage(policy, thrown);
   return { error, isFinal: false, isDeferral: isOutage && (deferrals < LOST_CALLS_MAX || !isLostCall(thrown)) };
 }
 

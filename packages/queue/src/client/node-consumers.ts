@@ -26,6 +26,8 @@ const REPLY_TIME = 250;
 export class NodeConsumers implements KernelListener {
   /** On the main node: whether a second system can open the store while this one runs. */
   isStoreShared = false;
+  /** Set on the main node if no other system can reach the store. */
+  isStoreInMemory = false;
   /** Differs after each restart of the thread. */
   private readonly incarnation: string;
   private readonly kernel: BareKernel;

@@ -4,7 +4,7 @@
  * plain queue has one lane with an empty name.
  */
 
-import type { RetryPolicy } from '@troupe/protocol/internal';
+import type { WorkPolicy } from '@troupe/service-kit/internal';
 
 /** The version of the state and the items. */
 export const FORMAT_VERSION = 1;
@@ -39,7 +39,7 @@ export interface Settings {
 }
 
 export interface LaneSettings {
-  readonly retry: RetryPolicy;
+  readonly retry: WorkPolicy;
   readonly lease: number;
   readonly rateLimit: { readonly max: number; readonly per: number } | undefined;
 }

@@ -1,9 +1,9 @@
 /** The definitions of queues and topics. */
 
-import { backoffPolicy, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { EntityDefinition } from '@troupe/entity';
 import { mustBeInteger } from '@troupe/service-kit';
-import { type RetryOptions, retryPolicy } from '@troupe/service-kit/internal';
+import { type RetryOptions, workPolicy } from '@troupe/service-kit/internal';
 import type { LaneSettings, Settings } from '../data/format.ts';
 import { DURATION_MAX } from '../durations.ts';
 import { defineQueueEntity, type QueueProtocol } from '../entity/queue-entity.ts';
@@ -84,7 +84,6 @@ export interface DurableTopic<T> extends Named<T> {
 const ADMISSION = ['maxDepth', 'deduplicationWindow'];
 const DELIVERY = ['retry', 'timeout', 'lease', 'rateLimit'];
 const SUBSCRIPTIONS_MAX = 32;
-const BACKOFF = { min: 1_000, max: 300_000, factor: 2, jitter: 0.2 };
 
 /**
  * Defines a durable queue. Call it at the top level of a module, and pass the result to `start`.
@@ -159,10 +158,7 @@ function laneSettings({ retry = {}, timeout = 300_000, lease = 30_000, rateLimit
     mustBeInteger('rateLimit.per', rateLimit.per, 1, DURATION_MAX);
   }
   mustBeObject('retry', retry);
-  const max = retry.backoff?.max;
-  const min = typeof max === 'number' ? Math.min(BACKOFF.min, max) : BACKOFF.min;
-  const backoff = backoffPolicy(retry.backoff, { ...BACKOFF, min }, 'retry.backoff');
-  const policy = retryPolicy('retry', { ...retry, backoff }, timeout, 10);
+  const policy = workPolicy('retry', retry, timeout);
   if (policy.backoff.max > DURATION_MAX)
     throw optionInvalid('retry.backoff.max', 'at most ten years', policy.backoff.max);
   return { retry: policy, lease, rateLimit: rateLimit && { ...rateLimit } };

@@ -69,6 +69,7 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
   const open = (lifetime: Lifetime): Queues => {
     const { host } = lifetime;
     consumers.isStoreShared = has('postgres') || has('claim');
+    consumers.isStoreInMemory = storage === 'memory';
     const handle = new Queues(lifetime, entities);
     const beforeShutdown = async (phase: ShutdownPhase): Promise<void> => {
       const closing = consumers.closeAll(host);
@@ -95,7 +96,7 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
   const running = await describeNamespace(owner, 'queue');
   if (running?.name !== name) {
     const message = `Queues named '${name}' have not been started in this process. Call queue.start first.`;
-    throw createError('TROUPE_SERVICE_NOT_RUNNING', message, { name });
+    throw createError('TROUPE_SERVICE_NOT_RUNNING', message, { name, runtime: 'entity' });
   }
   const { definitions } = running;
   for (const { url, name: type } of expected)

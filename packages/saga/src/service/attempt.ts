@@ -1,10 +1,12 @@
 /** Runs one attempt of an action or a compensation. */
 
 import type { Context } from '@troupe/actors';
+import { Defaults } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import {
   type Caller,
   containRejections,
+  countsOutage,
   isLostCall,
   isServiceOutage,
   isStepRejection,
@@ -56,7 +58,7 @@ export class Attempt {
 }
 
 async function run(
-  { name, stage, functions }: DefinedStep,
+  { name, stage, functions, ...policies }: DefinedStep,
   { saga, step, phase, key, attempt }: Invocation,
   { epoch, env, ctx }: Surroundings,
   caller: Caller,
@@ -89,7 +91,11 @@ async function run(
   } catch (thrown) {
     const error = describe(thrown);
     if (error.code === 'TROUPE_SAGA_STEP_REJECTED' || isStepRejection(thrown)) return { kind: 'rejected', error };
-    return { kind: 'failed', error, isOutage: isServiceOutage(thrown) && !isLostCall(thrown) };
+    const policy = policies[phase] ?? policies.action;
+    const isOutage = isServiceOutage(thrown) && !isLostCall(thrown) && !countsOutage(policy, thrown);
+    if (!isOutage && !policy.hasOwnAttempts && attempt >= policy.attempts)
+      ctx.cell.kernel.use(Defaults).warn('longStepRetries');
+    return { kind: 'failed', error, isOutage };
   } finally {
     caller.end();
   }

@@ -2,6 +2,7 @@
  * The main loop of an orchestrator actor: it claims the log, serves until a write fails or another orchestrator takes over,
  * and then claims the log again. While another orchestrator holds the log, it is a standby.
  */
+
 import type { Context } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
@@ -14,6 +15,7 @@ import { NO_LOG, type SagaLog } from './log.ts';
 import { ReplicatedLog, type ReplicatedLogOptions } from './replicated-log.ts';
 import { type Call, type Respond, Server } from './server.ts';
 import type { Version } from './session.ts';
+import { withRetries } from './steps.ts';
 import { UnwrittenOutcomes } from './unwritten.ts';
 
 /** Open calls are answered with `pending` this often, which shows callers that the orchestrator is alive. */
@@ -87,7 +89,8 @@ export class Candidate {
     this.#host = clientHost(ctx);
     this.#host.sharesHandles = true;
     this.#setup = setup;
-    this.#versions = versions;
+    const isLong = this.#host.defaults.get('longStepRetries');
+    this.#versions = versions.map((each) => ({ ...each, steps: each.steps.map((step) => withRetries(step, isLong)) }));
     this.#keyPrefix = keyPrefixOf(definition, name);
     const timeouts = versions.flatMap(({ steps }) => steps.map(({ action }) => action.timeout));
     this.#blockMax = Math.min(BLOCK_MILLISECONDS_MAX, Math.max(...timeouts));

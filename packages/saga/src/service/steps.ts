@@ -1,7 +1,7 @@
 /** The typed builder of a saga's steps. */
 import { type Context, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { type RetryOptions, stepPolicy, type WorkPolicy } from '@troupe/service-kit/internal';
 import type { StepPlan } from '../index.ts';
-import { type RetryOptions, retryPolicy } from './retry.ts';
 
 /** The argument of an action. `data` and `results` are copies, so changing them affects no other attempt. */
 export interface StepContext<Data, Env, Results> {
@@ -63,6 +63,8 @@ export interface Step<Data, Env, Results, Result> {
 
 /** A validated step with its functions. */
 export interface DefinedStep extends StepPlan {
+  readonly action: WorkPolicy;
+  readonly compensation: WorkPolicy | null;
   readonly functions: Step<unknown, unknown, unknown, unknown>;
 }
 
@@ -119,16 +121,29 @@ export class Steps<Data, Env, Results, Earlier> {
       throw optionInvalid('the number of steps', `at most ${STEPS_MAX}`, STEPS_MAX + 1);
     mustHaveOnly(`the step '${name}'`, step, ['action', 'compensate', 'timeout', 'retry', 'compensationRetry']);
     const functions = step as DefinedStep['functions'];
-    const { action, compensate, timeout = TIMEOUT_DEFAULT, retry = {}, compensationRetry = {} } = functions;
+    const { action, compensate, timeout = TIMEOUT_DEFAULT } = functions;
     if (typeof action !== 'function') throw optionInvalid(`${name}.action`, 'a function', action);
     if (compensate !== undefined && typeof compensate !== 'function')
       throw optionInvalid(`${name}.compensate`, 'a function', compensate);
     if (typeof timeout !== 'number' || !(timeout > 0))
       throw optionInvalid(`${name}.timeout`, 'a positive number of milliseconds', timeout);
-    const compensation = retryPolicy(`${name}.compensationRetry`, compensationRetry, timeout, 10);
-    const policies = { action: retryPolicy(`${name}.retry`, retry, timeout, 3), compensation };
-    return [...this.list, { name, stage, functions, ...policies, ...(compensate ? {} : { compensation: null }) }];
+    return [...this.list, { name, stage, functions, ...policiesOf(name, functions, false) }];
   }
+}
+
+/** @internal Returns a step with the default retries of a system. `isLong` is its value of `longStepRetries`. */
+export const withRetries = (step: DefinedStep, isLong: boolean): DefinedStep =>
+  isLong ? { ...step, ...policiesOf(step.name, step.functions, true) } : step;
+
+function policiesOf(
+  name: string,
+  functions: DefinedStep['functions'],
+  isLong: boolean,
+): Pick<DefinedStep, 'action' | 'compensation'> {
+  const { compensate, timeout = TIMEOUT_DEFAULT, retry = {}, compensationRetry = {} } = functions;
+  const compensation = stepPolicy(`${name}.compensationRetry`, compensationRetry, timeout, 'compensation', isLong);
+  const action = stepPolicy(`${name}.retry`, retry, timeout, 'action', isLong);
+  return { action, compensation: compensate ? compensation : null };
 }
 
 /**

@@ -93,7 +93,7 @@ function describe({ resource, used, limit }: MemoryReading): string {
 }
 
 /** Returns the error for a write that was rejected because these members of a service are out of memory. */
-export function memoryFull(name: string, members: readonly string[]): TroupeError {
+export function memoryFull(name: string, members: readonly string[], runtime?: 'entity'): TroupeError {
   const message = `Cannot add data to '${name}': memory is nearly exhausted on ${members.join(', ')}. The write had no effect. Delete data, or raise the memory limit that system.health() names.`;
-  return serviceError('TROUPE_SERVICE_MEMORY_FULL', message, { name, members });
+  return serviceError('TROUPE_SERVICE_MEMORY_FULL', message, { name, members, ...(runtime && { runtime }) });
 }

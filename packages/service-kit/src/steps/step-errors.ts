@@ -1,11 +1,13 @@
 /** Decides whether the error of a step is the step's own fault. */
 
-import { isTroupeError } from '@troupe/protocol';
-import { StepRejection } from '../retry-options.ts';
+import { isTroupeError, type TroupeError } from '@troupe/protocol';
+import { StepRejection, type WorkPolicy } from '../retry-options.ts';
 
 const CAUSES_MAX = 4;
 const OUTAGE =
   /_(NOT_STARTED|NOT_RUNNING|UNAVAILABLE|NO_LEADER|DISK_FAILED|MEMORY_FULL|ENTITY_MOVED|ENTITY_OUTCOME_UNKNOWN)$/;
+/** With a code that all services share, entities, queues and workflows set `data.runtime` instead. */
+const ENTITY_RUNTIME = /^TROUPE_(ENTITY|QUEUE|WORKFLOW)_/;
 
 /** Whether an error is a `StepRejection`, a subclass with its own code, or a copy from another thread. */
 export function isStepRejection(error: unknown): boolean {
@@ -17,15 +19,26 @@ export function isStepRejection(error: unknown): boolean {
   }
 }
 
-/** Whether an error or its cause says that one of Troupe's services has not started or is down. That uses no attempt. */
-export function isServiceOutage(error: unknown, causes: number = CAUSES_MAX): boolean {
+/** Whether an error or its cause says that one of Troupe's services has not started or is down. */
+export const isServiceOutage = (error: unknown): boolean => outageIn(error) !== undefined;
+
+/**
+ * Whether an outage uses an attempt. An explicit `attempts` counts those of services other than entities, queues and
+ * workflows, so that work can give up on an optional service.
+ */
+export function countsOutage({ hasOwnAttempts }: WorkPolicy, error: unknown): boolean {
+  const outage = hasOwnAttempts ? outageIn(error) : undefined;
+  return outage !== undefined && !ENTITY_RUNTIME.test(outage.code) && outage.data['runtime'] !== 'entity';
+}
+
+function outageIn(error: unknown, causes: number = CAUSES_MAX): TroupeError | undefined {
   try {
-    if (isStepRejection(error)) return false;
+    if (isStepRejection(error)) return undefined;
     // The cause of another error of Troupe may be long past, such as the reason why a run has failed.
-    if (isTroupeError(error)) return OUTAGE.test(error.code);
-    return causes > 0 && error instanceof Error && isServiceOutage(error.cause, causes - 1);
+    if (isTroupeError(error)) return OUTAGE.test(error.code) ? error : undefined;
+    return causes > 0 && error instanceof Error ? outageIn(error.cause, causes - 1) : undefined;
   } catch {
-    return false;
+    return undefined;
   }
 }
 
