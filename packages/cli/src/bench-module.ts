@@ -17,6 +17,7 @@ import {
 } from '@troupe/bench/internal';
 import { createLogUpdate } from 'log-update';
 import { integerOption, oneOf, UsageError } from './command.ts';
+import { decodeText } from './decode-text.ts';
 import { endedBy, endingSignal, exitCodeOf } from './ending-signal.ts';
 import { assertWritable } from './output-file.ts';
 
@@ -120,7 +121,7 @@ function settingsOf({ workload, flags }: ModuleOptions): Pick<Sweep, keyof typeo
 function readBaselines(file: string): Baseline[] {
   let why = 'it has no results';
   try {
-    const baselines = baselinesIn(JSON.parse(readFileSync(file, 'utf8')));
+    const baselines = baselinesIn(JSON.parse(decodeText(readFileSync(file))));
     if (baselines.length > 0) return baselines;
   } catch (error) {
     why = (error as Error).message;

@@ -1,3 +1,6 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { testDirectory } from '@troupe/test/directories';
 import { expect, test } from 'vitest';
 import { bench } from './bench.ts';
 import { troupe } from './troupe.fixture.ts';
@@ -25,4 +28,10 @@ test.each([
   [['--concurrency', '2'], '--concurrency applies only to'],
 ])('rejects %j', async (args, text) => {
   await expect(bench.run(args)).rejects.toMatchObject({ name: 'UsageError', message: expect.stringContaining(text) });
+});
+
+test.each(['utf8', 'utf16le'] as const)('parses a baseline in %s with a byte order mark', async (encoding) => {
+  const file = join(testDirectory(), 'before.json');
+  writeFileSync(file, '\ufeff{ "results": [] }\r\n', encoding);
+  await expect(bench.run(['raft', '--compare', file])).rejects.toThrow('it has no results');
 });

@@ -20,6 +20,7 @@ import {
 import { isTroupeError } from '@troupe/protocol';
 import { createLogUpdate } from 'log-update';
 import { type Command, oneOf, parseArguments, UsageError } from './command.ts';
+import { decodeText } from './decode-text.ts';
 import { assertWritable } from './output-file.ts';
 
 const NAME = 'check';
@@ -173,11 +174,7 @@ async function findChecker(name: string): Promise<Checker> {
 async function readText(file: string): Promise<string> {
   try {
     // Read standard input as a stream. A synchronous read of a non-blocking pipe fails with EAGAIN if the writer is slow.
-    const bytes = await (file === '-' ? buffer(process.stdin) : readFile(file));
-    // PowerShell redirects output as UTF-16 with a byte order mark.
-    const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8';
-    // Reject invalid bytes. Replacing them with U+FFFD could make distinct keys or values compare equal.
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    return decodeText(await (file === '-' ? buffer(process.stdin) : readFile(file)));
   } catch (error) {
     throw new UsageError(NAME, `Cannot read ${file}: ${(error as Error).message}.`);
   }
