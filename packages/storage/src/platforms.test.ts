@@ -5,11 +5,18 @@ import { mkdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { testDirectory } from '@troupe/test/directories';
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { compactVolume } from './lmdb/compact.ts';
+import { isFull } from './lmdb/disk-errors.ts';
 import type { LmdbVolume } from './lmdb/lmdb-volume.ts';
 import { openVolume } from './lmdb/open-volume.ts';
 import { localDisk } from './local-disk.ts';
 
-const disk = vi.hoisted(() => ({ flushed: [] as string[], failure: null as Error | null, busyRenames: 0 }));
+const disk = vi.hoisted(() => ({
+  flushed: [] as string[],
+  failure: null as Error | null,
+  busyRenames: 0,
+  whileBusy: async () => {},
+}));
 
 vi.mock('node:fs', async (original) => {
   const fs = await original<typeof import('node:fs')>();
@@ -35,7 +42,10 @@ vi.mock('node:fs/promises', async (original) => {
     return handle;
   };
   const rename = async (from: string, to: string): Promise<void> => {
-    if (disk.busyRenames-- > 0) throw Object.assign(new Error('rename'), { code: 'EPERM' });
+    if (disk.busyRenames-- > 0) {
+      await disk.whileBusy();
+      throw Object.assign(new Error('rename'), { code: 'EPERM' });
+    }
     await fs.rename(from, to);
   };
   return { ...fs, open, rename };
@@ -51,6 +61,7 @@ async function openOn(platform: string) {
   onTestFinished(() => {
     Object.defineProperty(process, 'platform', { value: real });
     disk.failure = null;
+    disk.whileBusy = async () => {};
   });
   const path = join(folder, 'n1');
   mkdirSync(path);
@@ -91,6 +102,36 @@ it.each([
   await localDisk.rename(path, `${path}-moved`).catch(() => {});
   disk.busyRenames = 0;
   expect(await localDisk.exists(`${path}-moved`)).toBe(isMoved);
+});
+
+it.each([
+  ['a virus scanner', undefined, 1],
+  ['a process that writes', 'TROUPE_STORAGE_LOCKED', 2],
+])('on Windows, a compaction loses nothing while %s has the file open', async (_user, code, lastIndex) => {
+  const { path, volume, append } = await openOn('win32');
+  await append();
+  await volume.close();
+  const program = `import { openVolume } from '${new URL('./index.ts', import.meta.url)}';
+    const volume = await openVolume(${JSON.stringify({ path, owner: 'n1' })});
+    const store = volume.open('log');
+    store.write({ append: { from: 2, entries: [Buffer.from('late')] } });
+    await store.sync();
+    await volume.close();`;
+  disk.busyRenames = 1;
+  if (code) disk.whileBusy = async () => void spawnSync(process.execPath, ['--input-type=module', '--eval', program]);
+  expect((await compactVolume(path).catch((error) => error)).code).toBe(code);
+  const reopened = await openVolume({ path, owner: 'n1' });
+  expect(reopened.open('log').lastIndex).toBe(lastIndex);
+  await reopened.close();
+});
+
+it.each([
+  ['linux', [28, 122]],
+  ['darwin', [28, 69]],
+  ['win32', [112]],
+])('on %s, the error numbers %j mean a full disk', async (platform, full) => {
+  await (await openOn(platform)).volume.close();
+  expect([5, 28, 69, 112, 122].filter((code) => isFull({ code }))).toEqual(full);
 });
 
 it.each(['commit', 'append'])('does not acknowledge a write if the flush after the %s fails', async (kind) => {

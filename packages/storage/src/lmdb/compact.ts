@@ -6,10 +6,11 @@
  */
 
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
-import { chmod, chown, mkdir, rename, rm } from 'node:fs/promises';
+import { chmod, chown, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { storageError } from '../errors.ts';
 import { lockPath } from '../path-lock.ts';
+import { renameWithRetry } from '../rename.ts';
 import { isStray } from '../stray-files.ts';
 import { syncDirectory, syncFile } from '../sync-path.ts';
 import { diskError } from './disk-errors.ts';
@@ -61,12 +62,15 @@ export async function compactVolume(path: string): Promise<Compacted> {
     await validate(path, await exclusively(path, async () => headerOf(path)));
     await exclusively(path, async (environment) => {
       await copy(path, staging);
+      const copied = newestTransaction(path);
       // Windows cannot replace an open file, so the rename itself fails if another process has opened it since.
       if (process.platform === 'win32') await environment.close();
-      await rename(dataFile(staging), dataFile(path));
+      await renameWithRetry(dataFile(staging), dataFile(path), () => {
+        if (newestTransaction(path) !== copied) throw usedMeanwhile(path);
+      });
       await syncDirectory(path);
       // The old lock file names a transaction of the old data file. A process that has opened it sees the replacement.
-      await rename(lockFile(staging), lockFile(path));
+      await renameWithRetry(lockFile(staging), lockFile(path));
     });
     return { before, after: bytesIn(path) };
   } catch (error) {
@@ -79,12 +83,7 @@ export async function compactVolume(path: string): Promise<Compacted> {
 
 async function copy(path: string, staging: string): Promise<void> {
   const header = headerOf(path);
-  if (header.journal)
-    throw storageError(
-      'TROUPE_STORAGE_LOCKED',
-      `Another process has used ${path} during its compaction. Stop it, and try again.`,
-      { path },
-    );
+  if (header.journal) throw usedMeanwhile(path);
   for (const name of readdirSync(path))
     if (isPartOf(dataFile(path), name)) await rm(join(path, name), { recursive: true });
   await mkdir(staging, { mode: 0o700 });
@@ -96,6 +95,14 @@ async function copy(path: string, staging: string): Promise<void> {
     await chmod(file, mode);
     await syncFile(file);
   }
+}
+
+function usedMeanwhile(path: string): Error {
+  return storageError(
+    'TROUPE_STORAGE_LOCKED',
+    `Another process has used ${path} during its compaction. Stop it, and try again.`,
+    { path },
+  );
 }
 
 /** LMDB's own compacting copy leaves one meta page empty, which validation cannot tell from damage. */

@@ -8,8 +8,10 @@ import { join } from 'node:path';
 import { diskFailed, diskFull } from '../volume-errors.ts';
 import { dataFile } from './read-volume.ts';
 
-/** ENOSPC, EFBIG and EDQUOT as Node.js and LMDB report them, and LMDB's MDB_MAP_FULL. */
-const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EFBIG', 'EDQUOT', 28, 27, 122, -28, -27, -122, -30792]);
+/** The codes of Node.js, and LMDB's MDB_MAP_FULL. */
+const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EFBIG', 'EDQUOT', -30792]);
+/** LMDB reports the operating system's numbers for a full disk, a file that is too large and an exceeded quota. */
+const FULL_NUMBERS = { linux: [28, 27, 122], windows: [39, 112, 223, 1295], bsd: [28, 27, 69] };
 /** When a backup runs out of space, lmdb-js reports only this message and no code. */
 const NO_ROOM = 'No space left on device';
 const EIO = 5;
@@ -21,7 +23,13 @@ const PIECE_BYTES = 1024 * 1024;
 export function isFull(error: unknown): boolean {
   const { code, errno, message } = error as { code?: unknown; errno?: unknown; message?: unknown };
   // Node.js has no code for EDQUOT, so check the number too.
-  return FULL.has(code) || FULL.has(errno) || (code === undefined && message === NO_ROOM);
+  return FULL.has(code) || isFullNumber(code) || isFullNumber(errno) || (code === undefined && message === NO_ROOM);
+}
+
+function isFullNumber(value: unknown): boolean {
+  if (typeof value !== 'number') return false;
+  if (process.platform === 'win32') return FULL_NUMBERS.windows.includes(value);
+  return FULL_NUMBERS[/darwin|bsd/.test(process.platform) ? 'bsd' : 'linux'].includes(Math.abs(value));
 }
 
 /**
