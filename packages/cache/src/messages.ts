@@ -1,5 +1,6 @@
 /** The messages between clients and members, and between members. */
 import type { Failure, Value } from '@troupe/dht';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { Pattern } from './pattern.ts';
 import type { CacheSettings } from './settings.ts';
 import type { View } from './view.ts';
@@ -7,7 +8,7 @@ import type { View } from './view.ts';
 /** The version of these messages. A member ignores members that use another. */
 export const PROTOCOL_VERSION = 1;
 /** A message is closed once it has this many bytes of keys and values. */
-export const MESSAGE_BYTES = 2 ** 20;
+export const MESSAGE_BYTES: Threshold = threshold('cache.messages.messageBytes', 2 ** 20, [64, 1_024]);
 
 /** A command that a member may execute again when its batch is repeated. */
 export type Query =

@@ -22,4 +22,5 @@ export {
   timeoutLeft,
 } from './retry-rules.ts';
 export { type RegistryScope, scopeRegistries, ThreadRegistry } from './thread-registry.ts';
+export { pickThresholds, type Threshold, threshold } from './threshold.ts';
 export { copyValue, isRecord } from './value-copy.ts';

@@ -4,6 +4,7 @@
  */
 import { move } from '@troupe/codec';
 import type { Ticks } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import {
   type LogIndex,
   plainSize,
@@ -131,7 +132,7 @@ export function memberMachine<State, Command, Query, Result, Answer>(
   };
 }
 
-const ANSWERS_BYTES_MAX = 1 << 20;
+const ANSWERS_BYTES_MAX = threshold('replication.member-machine.answersBytesMax', 1 << 20, [1, 64, 1_024]);
 
 /**
  * Answers queries until their answers total 1 MiB, then defers those with `mayWait`. Otherwise hundreds of large reads would block
@@ -140,7 +141,7 @@ const ANSWERS_BYTES_MAX = 1 << 20;
 export function answerWithinLimit(queries: readonly unknown[], answerOne: (query: unknown) => unknown): unknown[] {
   let bytes = 0;
   return queries.map((query) => {
-    if (bytes >= ANSWERS_BYTES_MAX && (query as { mayWait?: unknown } | null)?.mayWait === true)
+    if (bytes >= ANSWERS_BYTES_MAX.value && (query as { mayWait?: unknown } | null)?.mayWait === true)
       return { kind: 'put-off' };
     const answer = answerOne(query);
     bytes += sizeOf(answer);
@@ -150,7 +151,7 @@ export function answerWithinLimit(queries: readonly unknown[], answerOne: (query
 
 function sizeOf(answer: unknown): number {
   try {
-    return plainSize(answer, ANSWERS_BYTES_MAX) ?? 0;
+    return plainSize(answer, ANSWERS_BYTES_MAX.value) ?? 0;
   } catch {
     // A getter threw. Sending the answer reports that.
     return 0;

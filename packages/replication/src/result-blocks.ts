@@ -1,4 +1,6 @@
 /** Encodes the results of a block of commands compactly for the reply, and decodes them at the client. */
+
+import { threshold } from '@troupe/protocol/internal';
 import type { SessionResult } from '@troupe/state-machine';
 import { type Block, BlockReader, BlockWriter, isBlock, type TakeValue } from './block.ts';
 import type { MemberResult } from './member-machine.ts';
@@ -9,14 +11,14 @@ export type SentResult = Block | Float64Array | MemberResult<unknown>;
 const DONE = 1;
 const OTHER = 0;
 /** Fewer results are sent unencoded, because allocating a buffer on each side costs more. */
-const BLOCK_RESULTS_MIN = 4;
+const BLOCK_RESULTS_MIN = threshold('replication.result-blocks.blockResultsMin', 4, [1, 2]);
 const RESULTS_BYTES_MAX = 1 << 26;
 
 /** Returns a function that encodes a block's results as one value, so that the transport need not walk them. */
 export function resultSender(): (result: unknown) => SentResult {
   const blocks = new BlockWriter('result', RESULTS_BYTES_MAX);
   return (result) => {
-    if (!Array.isArray(result) || result.length < BLOCK_RESULTS_MIN) return result as SentResult;
+    if (!Array.isArray(result) || result.length < BLOCK_RESULTS_MIN.value) return result as SentResult;
     const numbers = numbersOf(result);
     if (numbers !== undefined) return numbers;
     blocks.begin(0, 0);

@@ -30,6 +30,7 @@ const SIMULATION: Readonly<Record<keyof Simulation<CoreShape>, true>> = {
   eventually: true,
   safetyTicks: true,
   livenessTicks: true,
+  variesThresholds: true,
   exploration: true,
 };
 const ACTOR_SIMULATION: Readonly<Record<keyof ActorSimulation, true>> = {

@@ -72,6 +72,8 @@ export interface Simulation<S extends CoreShape, O = undefined> {
    * @default 1_000
    */
   readonly livenessTicks?: number;
+  /** Whether seeds draw tiny values for the internal thresholds of Troupe's services. @internal */
+  readonly variesThresholds?: boolean;
   /** A small configuration for exhaustive exploration. Required by `explore` and `troupe explore`. */
   readonly exploration?: Exploration<S, O>;
 }

@@ -3,12 +3,13 @@
  * machine without the incremental methods is called in one step.
  */
 import { TroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { malformed } from './plain/plain-bytes.ts';
 import { disclose, enclose } from './plain/plain-parts.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** How much is copied between two yields. Touching fresh memory costs more than the copy itself. */
-const PIECE_BYTES = 1 << 19;
+const PIECE_BYTES = threshold('state-machine.incremental-snapshots.pieceBytes', 1 << 19, [1_024]);
 
 /** @internal The snapshot methods of a machine. */
 export type Snapshots<State> = Pick<
@@ -130,7 +131,7 @@ export function* join(parts: readonly Uint8Array[]): Generator<void, Uint8Array,
   for (const part of parts) {
     whole.set(part, at);
     at += part.length;
-    if (at - pausedAt < PIECE_BYTES) continue;
+    if (at - pausedAt < PIECE_BYTES.value) continue;
     pausedAt = at;
     yield;
   }

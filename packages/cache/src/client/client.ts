@@ -1,6 +1,7 @@
 /** The client that all of one owner's handles to a cache share. */
 import { dhtError } from '@troupe/dht/connection';
 import { isTroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { type Cancel, type ClientHost, cachedClient, Lifetime } from '@troupe/service-kit';
 import { askWhenFree, findMembers, type MemberRef, memberName } from '../directory.ts';
 import type { Command, Found, Results, Welcome } from '../messages.ts';
@@ -16,7 +17,7 @@ import { Router } from './router.ts';
 const CONNECT_TIMEOUT = 15_000;
 /** Near hits are reported after this many milliseconds, or earlier if there are many or the client writes. */
 const REPORT_DELAY = 50;
-const REPORT_LENGTH_MAX = 1_024;
+const REPORT_LENGTH_MAX = threshold('cache.client.reportLengthMax', 1_024, [1, 2, 5]);
 
 export function notRunning(name: string): Error {
   const message = `The cache '${name}' is not running. Start it first, or check the name.`;
@@ -108,7 +109,7 @@ export class CacheClient {
     const now = this.host.now();
     const copy = near.get(key, now);
     if (copy === undefined) return near.fill(key, now, this.send({ kind: 'get', key }, call));
-    if (this.#nearHits.push(key) >= REPORT_LENGTH_MAX) this.reportNearHits();
+    if (this.#nearHits.push(key) >= REPORT_LENGTH_MAX.value) this.reportNearHits();
     else this.#cancelReport ??= this.host.after(REPORT_DELAY, () => this.reportNearHits());
     return copy;
   }

@@ -4,6 +4,7 @@
  */
 import { errorOf } from '@troupe/dht';
 import { dhtError } from '@troupe/dht/connection';
+import { threshold } from '@troupe/protocol/internal';
 import { type ClientHost, isUndelivered } from '@troupe/service-kit';
 import { CallRecord } from '@troupe/service-kit/internal';
 import { askWhenFree, Directory, type MemberRef } from '../directory.ts';
@@ -20,7 +21,7 @@ import { type CacheSettings, retryLimit } from '../settings.ts';
 import { PARTITIONS, type View } from '../view.ts';
 import type { Call } from './calls.ts';
 
-const REQUEST_LENGTH_MAX = 1_024;
+const REQUEST_LENGTH_MAX = threshold('cache.router.requestLengthMax', 1_024, [1, 2, 5]);
 /** The pause after a failed request. */
 const PAUSE = { min: 1, max: 200 } as const;
 
@@ -137,7 +138,7 @@ export class Router {
     const host = this.#host;
     const { view } = this;
     const startedAt = host.now();
-    const budget = { length: REQUEST_LENGTH_MAX, bytes: MESSAGE_BYTES };
+    const budget = { length: REQUEST_LENGTH_MAX.value, bytes: MESSAGE_BYTES.value };
     const pipelines = waiting.filter(
       (pipeline) => budget.length > 0 && budget.bytes > 0 && this.#fill(pipeline, budget),
     );

@@ -4,6 +4,7 @@
  * therefore answer nothing, whatever its clock says. A round that fails ends the primary, and a new view must follow.
  */
 import { assert, assertDefined, isTroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { askWhenFree } from '../directory.ts';
 import { type Change, MESSAGE_BYTES, type Reply, type Request } from '../messages.ts';
 import { ARBITER, votesNeeded } from '../quorum.ts';
@@ -13,7 +14,7 @@ import { isEntryName, keyOf, type Partition } from './partition.ts';
 import { Round, type Share } from './round.ts';
 
 /** The bytes that one round copies to learners. */
-const COPY_BYTES = 2 ** 18;
+const COPY_BYTES = threshold('cache.primary.copyBytes', 2 ** 18, [64, 1_024]);
 
 interface Pending {
   readonly request: Request;
@@ -146,7 +147,7 @@ export class Primary {
       // A record that is added later reaches the learners as a change.
       copy.names ??= [...records.keys()];
       while (copy.names.length > 0) {
-        if (bytes >= COPY_BYTES) return completed;
+        if (bytes >= COPY_BYTES.value) return completed;
         bytes += this.#addChange(updates, learners, index, copy.names.pop() as string);
       }
       for (const id of learners) updateOf(updates, id).filled.push(index);
@@ -183,7 +184,7 @@ export class Primary {
     let page: Change[] = [];
     let bytes = 0;
     for (const change of changes) {
-      if (bytes >= MESSAGE_BYTES) {
+      if (bytes >= MESSAGE_BYTES.value) {
         await this.#sendPage(id, round, page, []);
         page = [];
         bytes = 0;

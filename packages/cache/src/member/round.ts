@@ -77,7 +77,7 @@ export class Round {
 
   /** Whether the round should take no further request. */
   get isFull(): boolean {
-    return Math.max(this.#writtenBytes, this.#removedBytes, this.#readBytes) >= MESSAGE_BYTES;
+    return Math.max(this.#writtenBytes, this.#removedBytes, this.#readBytes) >= MESSAGE_BYTES.value;
   }
 
   /** Executes a batch. If it is repeated, its writes get their earlier answers from the client's session. */
@@ -102,7 +102,7 @@ export class Round {
   /** Evicts the least recently used entries beyond the member's share. Returns false if the next round must continue. */
   evict(): boolean {
     while (this.#freeEntries < 0 || this.#freeBytes < 0) {
-      if (this.#removedBytes >= MESSAGE_BYTES) return false;
+      if (this.#removedBytes >= MESSAGE_BYTES.value) return false;
       let victim: Partition | undefined;
       for (const partition of this.#share.partitions.values())
         if ((partition.oldest?.usedAt ?? Infinity) < (victim?.oldest?.usedAt ?? Infinity)) victim = partition;
@@ -117,7 +117,7 @@ export class Round {
   expire(partition: Partition): boolean {
     partition.leases.sweep(this.#now);
     for (const name of partition.expired(this.#now)) {
-      if (this.#removedBytes >= MESSAGE_BYTES) return false;
+      if (this.#removedBytes >= MESSAGE_BYTES.value) return false;
       if (isEntryName(name)) this.#share.counts.expirations++;
       this.#put(partition, name, null, 0);
     }
@@ -129,7 +129,7 @@ export class Round {
     const entry = this.#entry(partition, query.key);
     if (query.kind === 'has') return entry !== undefined;
     if (entry !== undefined) {
-      if (this.#readBytes >= MESSAGE_BYTES) return { kind: 'postponed' };
+      if (this.#readBytes >= MESSAGE_BYTES.value) return { kind: 'postponed' };
       this.#readBytes += entry.value.length;
       partition.markUsed(entry);
       if (query.kind === 'get') counts.hits++;
@@ -206,7 +206,7 @@ export class Round {
     partition.leases.revokeAll(matches);
     let count = 0;
     for (const name of partition.records.keys()) {
-      if (this.#removedBytes >= MESSAGE_BYTES) return { kind: 'removed', count, isComplete: false };
+      if (this.#removedBytes >= MESSAGE_BYTES.value) return { kind: 'removed', count, isComplete: false };
       if (!isEntryName(name) || !matches(keyOf(name)) || this.#entry(partition, keyOf(name)) === undefined) continue;
       this.#put(partition, name, null, 0);
       count++;

@@ -2,7 +2,7 @@
 import type { AskOptions } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
-import { BATCH_LENGTH_MAX, bytesOf } from '../core/messages/call.ts';
+import { bytesOf } from '../core/messages/call.ts';
 import type { BatchOutcome, BatchRequest, DhtReply, DirectOutcome, DirectRequest } from '../index.ts';
 import { type MemberRefs, retryWhileFull } from './member-refs.ts';
 
@@ -24,7 +24,7 @@ interface Channel {
 }
 
 /** Further requests wait in the client, where no timeout runs. A burst of any size therefore succeeds. */
-const COST_MAX = 2 * BATCH_LENGTH_MAX;
+const COST_MAX = 512;
 /** The cost of a direct request. The client itself limits their size. */
 const DIRECT_COST = COST_MAX / 16;
 const BATCH_COST_MIN = COST_MAX / 8;

@@ -4,12 +4,13 @@
  * write with an unknown outcome can each take that change away, and the key then gets a new id.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { threshold } from '@troupe/protocol/internal';
 import type { Value } from '../index.ts';
 import type { Merge } from './options.ts';
 import { decodeValue } from './values.ts';
 
 /** Beyond this size, the session forgets the keys that it updated longest ago. They get new ids. */
-const REMEMBERED_BYTES_MAX = 2 ** 25;
+const REMEMBERED_BYTES_MAX = threshold('dht.crdt-writers.rememberedBytesMax', 2 ** 25, [256, 1_024]);
 const ENTRY_OVERHEAD_BYTES = 128;
 
 /** The writer ids of one session. Updates of one key must not overlap. */
@@ -41,10 +42,10 @@ export class CrdtWriters {
     if (value === null || (merge !== undefined && !includes([value], read, merge))) return;
     this.#last.set(key, { writer, value });
     this.#bytes += bytesOf(key, value);
-    if (this.#bytes <= REMEMBERED_BYTES_MAX) return;
+    if (this.#bytes <= REMEMBERED_BYTES_MAX.value) return;
     for (const oldest of this.#last.keys()) {
       this.#forget(oldest);
-      if (this.#bytes <= 0.9 * REMEMBERED_BYTES_MAX) return;
+      if (this.#bytes <= 0.9 * REMEMBERED_BYTES_MAX.value) return;
     }
   }
 

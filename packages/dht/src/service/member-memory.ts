@@ -1,13 +1,14 @@
 /** Connects a member to the memory gauge of its thread. */
 import type { Context } from '@troupe/actors';
 import type { Core } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { MemoryGuard } from '@troupe/service-kit/internal';
 import { setOwnMemory } from '../core/state/memory.ts';
 import { RULES } from '../core/state/rules.ts';
 import type { Dht, DhtState } from '../core/state/state.ts';
 
 /** The growth after which the gauge is read again. Reading it for every request would slow small ones down. */
-const SAMPLE_BYTES = 2 ** 16;
+const SAMPLE_BYTES = threshold('dht.member-memory.sampleBytes', 2 ** 16, [1, 64, 1_024]);
 
 /** Guards are not plain data, so they stay out of the state and its snapshots. */
 const guards = new WeakMap<DhtState, MemoryGuard>();
@@ -32,7 +33,7 @@ export function withMemoryGuard(core: Core<Dht>): Core<Dht> {
       const isFull = guard?.isFull() === true;
       if (isFull !== state.full.includes(state.self))
         setOwnMemory({ state, out, now: event.now, rules: RULES }, isFull);
-      state.sampleAtBytes = state.store.bytes + SAMPLE_BYTES;
+      state.sampleAtBytes = state.store.bytes + SAMPLE_BYTES.value;
       if (isStatus) state.memoryProblem = guard?.problem();
       core.step(state, event, out);
     },

@@ -4,6 +4,7 @@
  * those records. The work is proportional to the append, and the log stays within about twice the live data.
  */
 
+import { threshold } from '@troupe/protocol/internal';
 import type { LogStore } from '@troupe/storage';
 import { type DhtRecord, decodeRecord, encodeRecord } from '../index.ts';
 
@@ -14,10 +15,10 @@ interface Slot {
 }
 
 /** Obsolete records may take this much space before cleaning starts. */
-const SLACK_BYTES = 2 ** 22;
+const SLACK_BYTES = threshold('dht.record-log.slackBytes', 2 ** 22, [1, 64, 1_024]);
 /** Old bytes cleaned for each byte appended. Cleaning must outpace appending. */
 const CLEANING_FACTOR = 4;
-const READ_BYTES = 2 ** 19;
+const READ_BYTES = threshold('dht.record-log.readBytes', 2 ** 19, [1, 64, 1_024]);
 
 export class RecordLog {
   readonly #store: LogStore;
@@ -27,7 +28,7 @@ export class RecordLog {
   #liveBytes = 0;
   #totalBytes = 0;
 
-  constructor(store: LogStore, slackBytes: number = SLACK_BYTES) {
+  constructor(store: LogStore, slackBytes: number = SLACK_BYTES.value) {
     this.#store = store;
     this.#slackBytes = slackBytes;
   }
@@ -42,7 +43,7 @@ export class RecordLog {
   async load(pause: () => Promise<unknown>, onRecord?: (record: DhtRecord) => void): Promise<void> {
     const store = this.#store;
     for (let index = store.firstIndex; index <= store.lastIndex; await pause()) {
-      for (const bytes of store.entries(index, store.lastIndex + 1, READ_BYTES)) {
+      for (const bytes of store.entries(index, store.lastIndex + 1, READ_BYTES.value)) {
         const record = decodeRecord(bytes);
         this.#note(record, index++, bytes.length);
         onRecord?.(record);

@@ -1,6 +1,7 @@
 /** Lists the keys of a store, page by page, by merging the versions that its members hold. */
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { type MergedPage, mergePages } from '../core/member/scan.ts';
 import type { Cursor } from '../core/messages/messages.ts';
 import { activeMembers, type ListReply } from '../index.ts';
@@ -17,7 +18,7 @@ export interface KeyPage {
 }
 
 const START: Cursor = [0, null];
-const PAGE_KEYS = 2_000;
+const PAGE_KEYS = threshold('dht.scan.pageKeys', 2_000, [1, 2, 5]);
 /** A page is requested again if the ring changed or a purge ran while the members answered. */
 const PAGE_ATTEMPTS = 10;
 
@@ -26,7 +27,7 @@ export async function listKeys(connection: Connection, prefix: string, isAbandon
   const pages: string[][] = [];
   const failed = new Set<NodeId>();
   for (let cursor: Cursor | null = START; cursor !== null; ) {
-    const page: MergedPage = await readPage(connection, { prefix, cursor, limit: PAGE_KEYS }, Infinity, failed);
+    const page: MergedPage = await readPage(connection, { prefix, cursor, limit: PAGE_KEYS.value }, Infinity, failed);
     pages.push(page.keys);
     cursor = page.cursor;
     if (cursor !== null && isAbandoned?.()) throw unavailable('the call was abandoned');
@@ -38,7 +39,7 @@ export async function listKeys(connection: Connection, prefix: string, isAbandon
 export async function* entryPages(connection: Connection): AsyncGenerator<MergedPage, void> {
   const failed = new Set<NodeId>();
   for (let cursor: Cursor | null = START; cursor !== null; ) {
-    const range = { prefix: '', cursor, limit: PAGE_KEYS, withValues: true };
+    const range = { prefix: '', cursor, limit: PAGE_KEYS.value, withValues: true };
     const page: MergedPage = await readPage(connection, range, Infinity, failed);
     yield page;
     cursor = page.cursor;

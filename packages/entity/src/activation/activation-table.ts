@@ -1,6 +1,7 @@
 /** The entities in one node's memory. It passivates those that are idle, and the least recently used beyond a limit. */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
+import { threshold } from '@troupe/protocol/internal';
 import type { PassivationReason } from '../definition/define-entity.ts';
 import { within } from '../waiting.ts';
 import type { Activation } from './activation.ts';
@@ -9,7 +10,7 @@ import type { Activation } from './activation.ts';
 const SWEEP = { min: 10, max: 10_000 } as const;
 
 /** After this many sweeps without a call, only busy entities remain, and `backsOff` selects the longest interval. */
-const QUIET_SWEEPS = 64;
+const QUIET_SWEEPS = threshold('entity.activation-table.quietSweeps', 64, [8]);
 
 export interface TableLimits {
   readonly activeMax: number;
@@ -67,7 +68,7 @@ export class ActivationTable {
   /** Called after entities have been used. */
   tidy(): void {
     this.trim();
-    if (this.quietSweeps >= QUIET_SWEEPS) this.sweeper = void this.kernel.timers.cancel(this.sweeper);
+    if (this.quietSweeps >= QUIET_SWEEPS.value) this.sweeper = void this.kernel.timers.cancel(this.sweeper);
     this.quietSweeps = 0;
     if (this.sweeper === undefined) this.sweepLater();
   }
@@ -88,7 +89,8 @@ export class ActivationTable {
     const { timers } = this.kernel;
     const { idle, activeMax, backsOff } = this.limits;
     if (backsOff) this.quietSweeps++;
-    const delay = this.quietSweeps >= QUIET_SWEEPS ? SWEEP.max : Math.min(Math.max(idle / 4, SWEEP.min), SWEEP.max);
+    const delay =
+      this.quietSweeps >= QUIET_SWEEPS.value ? SWEEP.max : Math.min(Math.max(idle / 4, SWEEP.min), SWEEP.max);
     this.sweeper = timers.after(delay, () => {
       const now = timers.now();
       this.owner.onSweep(now);

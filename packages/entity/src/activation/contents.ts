@@ -2,6 +2,7 @@
 
 import { optionInvalid } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { Attachments } from '../data/attachments.ts';
 import type { Collection, StoredItems } from '../data/collection.ts';
 import { EventLog, type PendingEvents } from '../data/event-log.ts';
@@ -25,7 +26,7 @@ const EMPTY = new Uint8Array(0);
 /** How long an entity without a state keeps its request ids and marks, in milliseconds. */
 const RETENTION = 24 * 3_600_000;
 /** Handlers wait for the next save while it already has this many bytes of items. */
-const UNSAVED_BYTES_MAX = 2 ** 20;
+const UNSAVED_BYTES_MAX = threshold('entity.contents.unsavedBytesMax', 2 ** 20, [1, 64, 1_024]);
 
 export class Contents {
   /** The encoded state. It is empty until `load` has been called. */
@@ -65,7 +66,7 @@ export class Contents {
   get isCongested(): boolean {
     const { collection, requests, outbox } = this;
     return (
-      (collection !== undefined && collection.unsavedBytes >= UNSAVED_BYTES_MAX) ||
+      (collection !== undefined && collection.unsavedBytes >= UNSAVED_BYTES_MAX.value) ||
       requests?.isCongested === true ||
       outbox?.isCongested === true
     );

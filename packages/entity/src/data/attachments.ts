@@ -6,10 +6,11 @@
  * crash at any point, the next activation can therefore delete the attachments that nothing uses.
  */
 
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { Extras } from './record.ts';
 
 /** The size at which a part ends. */
-export const PART_BYTES = 2 ** 20;
+export const PART_BYTES: Threshold = threshold('entity.attachments.partBytes', 2 ** 20, [256, 4_096]);
 
 /** The parts of one entity's attachments in the store. If a write or a deletion rejects, the entity has lost its shard. */
 export interface StoredParts {

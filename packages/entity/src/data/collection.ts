@@ -7,12 +7,13 @@
  */
 
 import { assert } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { type Item, type ItemChange, type ItemRange, itemSize, pageOf } from '../store/entity-store.ts';
 
 /** A range ends after about this many bytes. */
 export const RANGE_BYTES = 2 ** 22;
 /** The most items in one request to the store. */
-const FETCH_MAX = 4_096;
+const FETCH_MAX = threshold('entity.collection.fetchMax', 4_096, [1, 2, 5]);
 
 export type Bounds = Pick<ItemRange, 'start' | 'end' | 'reverse' | 'limit'>;
 export type ItemChanges = Map<string, Uint8Array | undefined>;
@@ -94,7 +95,7 @@ export class Collection {
     for (;;) {
       if (rest !== undefined) {
         const unsaved = [...chainFrom(first), ...last].reduce((sum, { changes }) => sum + changes.size, 0);
-        const wanted = Math.min(limit + unsaved, FETCH_MAX);
+        const wanted = Math.min(limit + unsaved, FETCH_MAX.value);
         const page = await this.stored.list({ ...rest, limit: wanted, bytes: RANGE_BYTES });
         stored.push(...page);
         const key = isFull(page, wanted) ? page.at(-1)?.[0] : undefined;

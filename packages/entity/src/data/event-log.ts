@@ -5,6 +5,7 @@
  * would drop it. Each event names the tag of its predecessor, so a read proves that it continues the reader's cursor.
  */
 
+import { threshold } from '@troupe/protocol/internal';
 import { type Item, itemSize } from '../store/entity-store.ts';
 import type { Collection, StoredItems } from './collection.ts';
 import { type Cursor, START } from './cursor.ts';
@@ -16,9 +17,9 @@ import { tooLarge } from './values.ts';
 export const EVENT_KEYS = { start: `${RESERVED}~e`, end: `${RESERVED}~f` } as const;
 const FORMAT = 1;
 /** The size of a read, and of the latest events that stay in memory while the entity has readers. */
-const PAGE = { limit: 256, bytes: 2 ** 18 } as const;
+const PAGE = { limit: threshold('entity.event-log.pageLimit', 256, [1, 2, 5]), bytes: 2 ** 18 } as const;
 /** After `keep` was lowered, a handler deletes at most this many events more than it appends. */
-const TRIM_MAX = 1_024;
+const TRIM_MAX = threshold('entity.event-log.trimMax', 1_024, [1, 2, 5]);
 /** The bytes that an event adds to a save besides its value: its key and row, and the deletion of an older event. */
 const EVENT_OVERHEAD = 2 * itemSize(keyOf(0), undefined) + 48;
 
@@ -103,7 +104,7 @@ export class EventLog {
     const { collection, committed } = this;
     const { position, tag } = entries.at(-1) as LogEntry;
     const excess = Math.max(0, position - committed.first + 1 - this.keep);
-    const first = committed.first + Math.min(excess, entries.length + TRIM_MAX);
+    const first = committed.first + Math.min(excess, entries.length + TRIM_MAX.value);
     for (const entry of entries) collection.write(keyOf(entry.position), encodeEntry(entry, first));
     for (let old = committed.first; old < first; old++) collection.write(keyOf(old), undefined);
     this.committed = { position, tag, first, erasures: committed.erasures };
@@ -136,7 +137,8 @@ export class EventLog {
     const cachedFrom = this.recent[0]?.position ?? Number.POSITIVE_INFINITY;
     if (from >= cachedFrom && this.committed.erasures === head.erasures)
       return this.recent.slice(from - cachedFrom, head.position + 1 - cachedFrom);
-    const items = await this.stored.list({ start: keyOf(from), end: keyOf(head.position + 1), ...PAGE });
+    const bounds = { start: keyOf(from), end: keyOf(head.position + 1) };
+    const items = await this.stored.list({ ...bounds, ...PAGE, limit: PAGE.limit.value });
     return this.saving.erasures === head.erasures ? items.map(decodeEntry) : undefined;
   }
 
@@ -145,7 +147,7 @@ export class EventLog {
     for (const entry of entries) {
       recent.push(entry);
       this.recentBytes += entry.value.length;
-      while (recent.length > PAGE.limit || this.recentBytes > PAGE.bytes)
+      while (recent.length > PAGE.limit.value || this.recentBytes > PAGE.bytes)
         this.recentBytes -= (recent.shift() as LogEntry).value.length;
     }
   }

@@ -28,7 +28,7 @@ export class AttachedTells {
     const byReceiver = [...Map.groupBy(tells, ({ to }) => to).values()].flat();
     const messages = [...Map.groupBy(byReceiver, ({ to }) => shardOfId(to)).values()].flat();
     let bytes = 0;
-    const parts = [...Map.groupBy(messages, ({ size }) => Math.floor((bytes += size) / PART_BYTES)).values()];
+    const parts = [...Map.groupBy(messages, ({ size }) => Math.floor((bytes += size) / PART_BYTES.value)).values()];
     const rowOf = ({ to, kind, payload, context }: Outgoing): Row => [escapeId(to), kind, payload, context];
     const id = await this.attachments.write(parts.length, (index) => pack(parts[index]?.map(rowOf)));
     for (const [index, message] of messages.entries()) message.position = [id, index];

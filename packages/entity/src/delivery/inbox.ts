@@ -8,7 +8,7 @@
 
 import { actorError } from '@troupe/actors';
 import { assert, assertDefined } from '@troupe/protocol';
-import { pauseAfter } from '@troupe/protocol/internal';
+import { pauseAfter, threshold } from '@troupe/protocol/internal';
 import { memoryFull } from '@troupe/service-kit/internal';
 import { digestOfEncoded } from '../data/payload-digest.ts';
 import type { Extras, InboxRow } from '../data/record.ts';
@@ -23,7 +23,7 @@ import { encodeReply } from './requests.ts';
 import { SetAside } from './set-aside.ts';
 import { job, type Work } from './work.ts';
 
-const CAPACITY = { messages: 1_000, bytes: 2 ** 20 } as const;
+const CAPACITY = { messages: threshold('entity.inbox.capacityMessages', 1_000, [2, 5]), bytes: 2 ** 20 } as const;
 /** The delay after an interrupted attempt, in milliseconds. It doubles, and stays below a node's limit on restarts. */
 export const CRASH_DELAY = 5_000;
 const ATTEMPTS_MAX = 5;
@@ -121,7 +121,7 @@ export class Inbox {
   }
 
   private get isFull(): boolean {
-    return this.messages.length >= CAPACITY.messages || this.bytes >= CAPACITY.bytes;
+    return this.messages.length >= CAPACITY.messages.value || this.bytes >= CAPACITY.bytes;
   }
 
   private admit(work: Work, message: Delivery | DurableSend): void {

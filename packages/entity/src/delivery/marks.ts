@@ -10,6 +10,7 @@
  */
 
 import { hashKey } from '@troupe/hash-ring';
+import { threshold } from '@troupe/protocol/internal';
 import { compareSequences as compare, type Extras, escapeId, type Sequence } from '../data/record.ts';
 import { NAMESPACES, namespaceOf } from '../namespaces.ts';
 import { shardOfId } from '../routing/placement.ts';
@@ -18,7 +19,10 @@ import { RULES } from '../rules.ts';
 import { SHARDS } from '../store/entity-store.ts';
 
 /** Marks are dropped when there are `step` more than after the last attempt. The `kept` newest ones stay. */
-const PRUNING = { step: 96, kept: 32 } as const;
+const PRUNING = {
+  step: threshold('entity.marks.pruningStep', 96, [1, 2]),
+  kept: threshold('entity.marks.pruningKept', 32, [0, 0, 1]),
+} as const;
 /** Beyond this size, new senders have to retry. */
 const BYTES_MAX = 2 ** 20;
 
@@ -60,7 +64,7 @@ export class Marks {
   private uses = 0;
   private readonly floors = new Map<number, Sequence>();
   private bytes = 0;
-  private pruneAt = PRUNING.kept + PRUNING.step;
+  private pruneAt = PRUNING.kept.value + PRUNING.step.value;
   private isPruning = false;
 
   constructor({ marks = [], floors = [] }: Extras) {
@@ -105,7 +109,7 @@ export class Marks {
   /** @param findDone Resolves with those of the senders whose stored outbox has no message for this entity. */
   async prune(
     findDone: (senders: readonly string[]) => Promise<readonly string[]>,
-    kept: number = PRUNING.kept,
+    kept: number = PRUNING.kept.value,
   ): Promise<void> {
     const oldest = [...this.marks].sort((a, b) => a[1].use - b[1].use).slice(0, Math.max(0, this.marks.size - kept));
     const candidates = new Map(oldest.map(([from, { sequence }]) => [from, sequence]));
@@ -119,7 +123,7 @@ export class Marks {
       this.packed = this.floorRows = undefined;
     }
     this.isPruning = false;
-    this.pruneAt = this.marks.size + PRUNING.step;
+    this.pruneAt = this.marks.size + PRUNING.step.value;
   }
 
   /** Returns the stored form of the marks, a MessagePack array. The next `set` may change the bytes. */

@@ -10,7 +10,7 @@
 import { actorError } from '@troupe/actors';
 import { share } from '@troupe/codec';
 import { assert } from '@troupe/protocol';
-import { pauseAfter } from '@troupe/protocol/internal';
+import { pauseAfter, threshold } from '@troupe/protocol/internal';
 import { compareSequences, type Extras, type OutboxRow } from '../data/record.ts';
 import { nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
@@ -25,9 +25,9 @@ import { Fifo } from './work.ts';
 /** The most bytes of messages in the record, and in attachments. */
 const OUTBOX_BYTES_MAX = { record: 2 ** 21, attached: 2 * ATTACHED_MAX.bytes } as const;
 /** Beyond this many unanswered deliveries, further ones wait, so that other callers can still use the router. */
-const IN_FLIGHT_MAX = { messages: 32_768, bytes: 2 ** 24 } as const;
+const IN_FLIGHT_MAX = { messages: threshold('entity.outbox.inFlight', 32_768, [2, 5]), bytes: 2 ** 24 } as const;
 /** From this size, handlers wait for the outbox to shrink, as long as a message was accepted in the last `stall` ms. */
-const BACKPRESSURE = { bytes: 2 ** 19, stall: 1_000 } as const;
+const BACKPRESSURE = { bytes: threshold('entity.outbox.backpressureBytes', 2 ** 19, [256]), stall: 1_000 } as const;
 /** The delay before messages are resent, in milliseconds. It doubles with each failure. */
 const RETRY = { min: 50, max: 30_000 } as const;
 /** How long after a save pending messages are resumed, if the entity is lost in the meantime. */
@@ -75,7 +75,8 @@ export class Outbox {
   /** Whether handlers should wait, so that a fast sender does not fill the outbox. */
   get isCongested(): boolean {
     return (
-      this.bytes >= BACKPRESSURE.bytes && this.activation.kernel.timers.now() - this.progressAt < BACKPRESSURE.stall
+      this.bytes >= BACKPRESSURE.bytes.value &&
+      this.activation.kernel.timers.now() - this.progressAt < BACKPRESSURE.stall
     );
   }
 
@@ -137,7 +138,7 @@ export class Outbox {
   }
 
   private get canTransmit(): boolean {
-    return this.inFlight.messages < IN_FLIGHT_MAX.messages && this.inFlight.bytes < IN_FLIGHT_MAX.bytes;
+    return this.inFlight.messages < IN_FLIGHT_MAX.messages.value && this.inFlight.bytes < IN_FLIGHT_MAX.bytes;
   }
 
   private transmit(message: Outgoing): void {

@@ -8,6 +8,7 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { Extras, Request } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import type { Sender } from './parties.ts';
@@ -17,7 +18,12 @@ import { RETENTION, RequestArchive } from './request-archive.ts';
  * The last `always` ids never expire. The last `inRecord` are never archived, because release 0.2 looks for them in the
  * record. Others move at least a `page` at a time. Handlers wait while the record has `max`.
  */
-const KEPT = { always: 64, inRecord: 1_024, page: 512, max: 16_384 } as const;
+const KEPT = {
+  always: 64,
+  inRecord: threshold('entity.requests.keptInRecord', 1_024, [1, 2]),
+  page: threshold('entity.requests.keptPage', 512, [1, 2]),
+  max: threshold('entity.requests.keptMax', 16_384, [8]),
+} as const;
 /** The record keeps this many ids if the store cannot hold the archive. */
 const WITHOUT_ATTACHMENTS = 8_192;
 const REPLY_BYTES_MAX = 2 ** 18;
@@ -42,7 +48,7 @@ export class Requests {
 
   /** Whether handlers should wait for the next save, or for the archive. */
   get isCongested(): boolean {
-    return this.unsaved >= KEPT.max / 2 || (this.isArchiving && this.recent.size >= KEPT.max);
+    return this.unsaved >= KEPT.max.value / 2 || (this.isArchiving && this.recent.size >= KEPT.max.value);
   }
 
   loadArchive(pages: NonNullable<Extras['archive']>): Promise<void> {
@@ -104,9 +110,10 @@ export class Requests {
   /** Starts to move ids to the archive, if the record has too many. */
   archiveOldest(): void {
     const { recent, activation } = this;
-    const inRecord = activation.type.durable && !activation.contents.canAttach ? WITHOUT_ATTACHMENTS : KEPT.inRecord;
+    const inRecord =
+      activation.type.durable && !activation.contents.canAttach ? WITHOUT_ATTACHMENTS : KEPT.inRecord.value;
     const count = recent.size - Math.max(inRecord, this.unsaved);
-    if (this.isArchiving || count < KEPT.page || activation.isClosed) return;
+    if (this.isArchiving || count < KEPT.page.value || activation.isClosed) return;
     const oldest = new Map(recent.entries().take(count));
     const onDurable = (): void => {
       // An id with another digest has been used again after an erase.

@@ -4,6 +4,7 @@
  */
 
 import { plainError } from '@troupe/actors';
+import { threshold } from '@troupe/protocol/internal';
 import type { Collection } from '../data/collection.ts';
 import { EVENT_KEYS } from '../data/event-log.ts';
 import { RESERVED } from '../data/items.ts';
@@ -41,8 +42,11 @@ type Row = readonly [
 ];
 
 /** The most bytes that are kept in the record, with and without a collection for the rest. */
-const RECORD_BYTES = { withCollection: 2 ** 15, alone: 2 ** 20 } as const;
-const PAGE = { limit: 256, bytes: 2 ** 21 } as const;
+const RECORD_BYTES = {
+  withCollection: threshold('entity.set-aside.recordWithCollection', 2 ** 15, [1, 512]),
+  alone: 2 ** 20,
+} as const;
+const PAGE = { limit: threshold('entity.set-aside.pageLimit', 256, [1, 2]), bytes: 2 ** 21 } as const;
 const TEXT_MAX = 1_024;
 
 export class SetAside {
@@ -73,7 +77,7 @@ export class SetAside {
     const id = sequence.map((part) => part.toString(36).padStart(8, '0')).join('-');
     const used = this.inRecord.values().reduce((sum, { length }) => sum + id.length + length, bytes.length);
     const { collection } = this;
-    if (used <= (collection ? RECORD_BYTES.withCollection : RECORD_BYTES.alone)) this.inRecord.set(id, bytes);
+    if (used <= (collection ? RECORD_BYTES.withCollection.value : RECORD_BYTES.alone)) this.inRecord.set(id, bytes);
     else if (collection === undefined) return undefined;
     else collection.write(RESERVED + id, bytes);
     this.count++;
@@ -95,11 +99,11 @@ export class SetAside {
 
   /** Resolves with a page of the messages, oldest first. */
   async list(key: string, after: string, refs: RefResolver): Promise<SetAsideMessage[]> {
-    const bounds = { start: `${RESERVED}${after}\0`, end: EVENT_KEYS.start, limit: PAGE.limit };
+    const bounds = { start: `${RESERVED}${after}\0`, end: EVENT_KEYS.start, limit: PAGE.limit.value };
     const overflow = this.count > this.inRecord.size ? await this.collection?.range(bounds, false) : undefined;
     const items = [...this.inRecord, ...(overflow ?? []).map(([item, bytes]): Item => [item.slice(1), bytes])];
     const later = items.filter(([id]) => id > after).sort(([a], [b]) => (a < b ? -1 : 1));
-    return pageOf(later, PAGE).map(([id, bytes]) => {
+    return pageOf(later, { ...PAGE, limit: bounds.limit }).map(([id, bytes]) => {
       const [sender, kind, payload, at, name, message, code] = unpack(bytes) as Row;
       const from = sender === '' ? undefined : splitId(unescapeId(sender));
       return { key, id, kind, payload: decodeValue(payload, refs), from, at, error: { name, message, code } };

@@ -2,6 +2,7 @@
 
 import type { Context } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
+import { threshold } from '@troupe/protocol/internal';
 import { pack, peekRecord } from '../data/record.ts';
 import { notStarted } from '../errors.ts';
 import { type Namespace, register } from '../namespaces.ts';
@@ -20,9 +21,9 @@ import type { EntityChange, EntityId, OpenEntityStore } from '../store/entity-st
 import type { PeerProtocol } from './actors.ts';
 
 /** The reply to a load ends after about this many bytes, so that it fits in a message. */
-const LOAD_BYTES = 2 ** 22;
+const LOAD_BYTES = threshold('entity.coordinator-link.loadBytes', 2 ** 22, [1, 64, 1_024]);
 /** The most records that one page of keys examines. */
-const KEYS_PAGE = 128;
+const KEYS_PAGE = threshold('entity.coordinator-link.keysPage', 128, [1, 2, 5]);
 /** A record's state begins within this many bytes. It is empty if the entity has been erased. */
 const HEADER_BYTES = 160;
 const EMPTY_STATE = pack(new Uint8Array(0));
@@ -89,7 +90,7 @@ export class CoordinatorLink {
   /** An erased entity can still have a record, so a record must be read unless its start shows a state. */
   private async keys({ type, after, having }: KeysQuery): Promise<KeysPage> {
     const { store } = this.started;
-    const all = await store.keys(type, after, KEYS_PAGE);
+    const all = await store.keys(type, after, KEYS_PAGE.value);
     let ids = all.map((key) => ({ type, key }));
     if (having === 'state' && store.loadStarts !== undefined && ids.length > 0) {
       const starts = await store.loadStarts(ids, HEADER_BYTES);
@@ -107,7 +108,7 @@ export class CoordinatorLink {
   }
 
   private async states({ type, after }: Omit<KeysQuery, 'having'>): Promise<KeysPage> {
-    const all = await this.started.store.keys(type, after, KEYS_PAGE);
+    const all = await this.started.store.keys(type, after, KEYS_PAGE.value);
     const records = all.length === 0 ? [] : await this.load(all.map((key) => ({ type, key })));
     const found = records.flatMap((bytes, index) => {
       const record = bytes && peekRecord(type, bytes);
@@ -120,7 +121,8 @@ export class CoordinatorLink {
     const { store } = this.started;
     const records = await (store.loadFirst?.(ids) ?? store.load(ids));
     let count = 0;
-    for (let bytes = 0; count < records.length && bytes < LOAD_BYTES; count++) bytes += records[count]?.length ?? 0;
+    for (let bytes = 0; count < records.length && bytes < LOAD_BYTES.value; count++)
+      bytes += records[count]?.length ?? 0;
     return records.slice(0, count);
   }
 }

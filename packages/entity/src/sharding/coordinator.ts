@@ -7,6 +7,7 @@
 
 import { type Context, isRef } from '@troupe/actors';
 import type { BareKernel, KernelListener, Timer } from '@troupe/actors/host';
+import { threshold } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
 import { stopped } from '../errors.ts';
 import { DEFAULT_NAMES, type Namespace, namespaceOf } from '../namespaces.ts';
@@ -32,7 +33,7 @@ import type { Peers } from './peers.ts';
 import { ReminderClock } from './reminder-clock.ts';
 
 /** The most shards that move concurrently to balance the load. */
-const MOVES_MAX = 8;
+const MOVES_MAX = threshold('entity.coordinator.movesMax', 8, [2, 4]);
 /** The delay after a failed round, and between rounds in a cluster, in milliseconds. */
 const RETRY = 200;
 const ROUND_PERIOD = 1_000;
@@ -301,7 +302,7 @@ export class Coordinator implements Coordinating, KernelListener {
       const wanted = await this.wanted();
       await this.take(wanted.filter(({ owner }) => owner === undefined).map(({ shard }) => shard));
       this.failure = undefined;
-      let moved = await this.local.releaseSome(this.local.misplaced().slice(0, MOVES_MAX));
+      let moved = await this.local.releaseSome(this.local.misplaced().slice(0, MOVES_MAX.value));
       if (moved.length === 0) moved = await this.requestFromPeer(wanted);
       await this.take(moved);
       if (moved.length > 0) this.queueRound();
@@ -366,7 +367,7 @@ export class Coordinator implements Coordinating, KernelListener {
     for (const { ref, status } of this.peers?.all ?? []) {
       const shards = wanted
         .flatMap(({ shard, owner }) => (owner === status.process ? [shard] : []))
-        .slice(0, MOVES_MAX);
+        .slice(0, MOVES_MAX.value);
       if (shards.length === 0) continue;
       const answer = ref.ask.release({ to: this.member.process, shards }, { timeout });
       const released = (await this.peers?.unlessGone(ref, answer).catch(() => undefined)) ?? [];

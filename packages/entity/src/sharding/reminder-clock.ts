@@ -4,12 +4,12 @@
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
-import { nextPause } from '@troupe/protocol/internal';
+import { nextPause, threshold } from '@troupe/protocol/internal';
 import { routerFor } from '../routing/router.ts';
 import type { DueEntity, EntityStore } from '../store/entity-store.ts';
 
 /** The most entities that are woken concurrently, so that reminders do not flood the system after downtime. */
-const WAKES_MAX = 64;
+const WAKES_MAX = threshold('entity.reminder-clock.wakesMax', 64, [1, 2, 5]);
 /** How long an entity whose node does not answer counts towards `WAKES_MAX`, in milliseconds. */
 const SLOT_TIMEOUT = 1_000;
 /** The delay after a failure, and the longest sleep, which bounds the effect of a change of the wall clock. */
@@ -61,7 +61,7 @@ export class ReminderClock {
     this.dueAt = Number.POSITIVE_INFINITY;
     try {
       for (const [id, until] of this.slots) if (until <= this.kernel.timers.now()) this.slots.delete(id);
-      const limit = WAKES_MAX + this.waking.size + this.failed.size + 1;
+      const limit = WAKES_MAX.value + this.waking.size + this.failed.size + 1;
       const entities = await this.store.due(this.shards(), Number.MAX_SAFE_INTEGER, limit);
       const ids = new Set(entities.map(idOf));
       for (const id of this.failed.keys()) if (!ids.has(id)) this.failed.delete(id);
@@ -69,7 +69,7 @@ export class ReminderClock {
         const id = idOf(entity);
         const dueAt = Math.max(entity.dueAt, this.failed.get(id)?.retryAt ?? 0);
         if (dueAt > this.now()) this.expect(dueAt);
-        else if (this.slots.size >= WAKES_MAX) this.expect(this.now() + SLOT_TIMEOUT);
+        else if (this.slots.size >= WAKES_MAX.value) this.expect(this.now() + SLOT_TIMEOUT);
         else if (!this.waking.has(id) && !this.isStopped) void this.wake(entity, id);
       }
     } catch (err) {

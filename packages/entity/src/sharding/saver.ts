@@ -9,6 +9,7 @@
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
 import { assert } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { Activation } from '../activation/activation.ts';
 import { RECOVERY_DELAY } from '../delivery/outbox.ts';
 import type { Output } from '../delivery/work.ts';
@@ -18,8 +19,8 @@ import { routerFor } from '../routing/router.ts';
 import { RULES } from '../rules.ts';
 import { type EntityChange, itemSize } from '../store/entity-store.ts';
 
-const BATCH_BYTES = 2 ** 22;
-const BATCH_ENTITIES = 1_024;
+const BATCH_BYTES = threshold('entity.saver.batchBytes', 2 ** 22, [1, 64, 1_024]);
+const BATCH_ENTITIES = threshold('entity.saver.batchEntities', 1_024, [1, 2, 5]);
 /**
  * How long a change that nothing waits for may wait for another one, in milliseconds. An outbox that has been
  * delivered is thus saved before it is due to be resent, and a busy sender rarely needs a save for that alone.
@@ -146,7 +147,7 @@ export class Saver {
     const entries: Entry[] = [];
     let bytes = 0;
     for (const activation of waiting) {
-      if (bytes >= BATCH_BYTES || entries.length >= BATCH_ENTITIES) break;
+      if (bytes >= BATCH_BYTES.value || entries.length >= BATCH_ENTITIES.value) break;
       assert(!activation.isSaving, 'an entity to be in one batch at a time');
       const { contents } = activation;
       const change = contents.isDirty ? contents.takeChange() : undefined;

@@ -322,7 +322,7 @@ export class ShardHost implements Surroundings, KernelListener {
       if (retiring === undefined) ready.push(activation);
       else void retiring.then(() => this.load([activation]));
     }
-    for (let at = 0; at < ready.length; at += LOAD_MAX) void this.load(ready.slice(at, at + LOAD_MAX));
+    for (let at = 0; at < ready.length; at += LOAD_MAX.value) void this.load(ready.slice(at, at + LOAD_MAX.value));
     for (const activation of runnable) activation.run();
     this.table.tidy();
   };

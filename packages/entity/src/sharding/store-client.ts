@@ -2,6 +2,7 @@
 
 import { hash } from 'node:crypto';
 import type { BareKernel } from '@troupe/actors/host';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { Activation } from '../activation/activation.ts';
 import type { StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
@@ -16,7 +17,7 @@ import { routerFor } from '../routing/router.ts';
 import type { EntityId } from '../store/entity-store.ts';
 
 /** The most records in one load. */
-export const LOAD_MAX = 64;
+export const LOAD_MAX: Threshold = threshold('entity.store-client.loadMax', 64, [1, 2, 5]);
 /** The bounds on the delay before an entity that cannot be activated is woken again, in milliseconds. */
 const POSTPONE = { min: 5_000, max: 600_000 } as const;
 
@@ -29,7 +30,7 @@ export class StoreClient {
 
   /** Resolves with the records of the first ids, at least one. All ids have the same namespace. */
   load(ids: readonly EntityId[]): Promise<readonly (Uint8Array | undefined)[]> {
-    return this.call((ids[0] as EntityId).type, { op: 'entity-load', ids: ids.slice(0, LOAD_MAX) });
+    return this.call((ids[0] as EntityId).type, { op: 'entity-load', ids: ids.slice(0, LOAD_MAX.value) });
   }
 
   itemsOf(activation: Activation): StoredItems {
@@ -83,7 +84,7 @@ export class StoreClient {
   private async findDoneIn(senders: readonly string[], receiver: string): Promise<readonly string[]> {
     const done: string[] = [];
     for (let at = 0; at < senders.length; ) {
-      const records = await this.load(senders.slice(at, at + LOAD_MAX).map(splitId)).catch(() => undefined);
+      const records = await this.load(senders.slice(at, at + LOAD_MAX.value).map(splitId)).catch(() => undefined);
       if (records === undefined) break;
       for (const bytes of records) {
         const sender = senders[at++] as string;

@@ -3,6 +3,7 @@
  * Clearing a collection therefore only drops its number, and later commits delete its items a few at a time.
  */
 
+import { threshold } from '@troupe/protocol/internal';
 import type { DiskTable, Table, TableChange } from '@troupe/storage';
 import { RULES } from '../rules.ts';
 import { afterNumber, entityKey, itemKey, nextKey, numbered, numberOf, Tag } from './embedded-rows.ts';
@@ -13,8 +14,8 @@ import { textOf } from './text-bytes.ts';
 const FORMAT = 1;
 const HEADER = Buffer.from([Tag.Collections]);
 /** The most rows that one commit deletes for dropped collections, and the most keys that a range reads in one step. */
-const SWEEP_ROWS = 1_024;
-const SCAN_ROWS = 256;
+const SWEEP_ROWS = threshold('entity.embedded-collections.sweepRows', 1_024, [2, 4]);
+const SCAN_ROWS = threshold('entity.embedded-collections.scanRows', 256, [1, 2, 5]);
 
 /** @throws TROUPE_ENTITY_STORE_VERSION */
 export function checkCollections(table: DiskTable, directory: string): void {
@@ -36,7 +37,7 @@ export function listItems(table: Table, range: ItemRange): Item[] {
 
 /** Reads each value only when it is needed, because a page may end after a few large ones. */
 function* itemsOf(table: Table, number: number, { start = '', end, reverse, limit }: ItemRange): Generator<Item, void> {
-  const step = Math.min(limit, SCAN_ROWS);
+  const step = Math.min(limit, SCAN_ROWS.value);
   let low = itemKey(number, start);
   let high = end === undefined ? numbered(Tag.Item, number + 1) : itemKey(number, end);
   for (;;) {
@@ -84,8 +85,8 @@ export class CollectionWriter {
 
   /** Deletes some items of dropped collections. @returns whether there was anything to delete */
   sweep(): boolean {
-    const marks = dropped(this.table, SWEEP_ROWS / 2);
-    let left = SWEEP_ROWS;
+    const marks = dropped(this.table, SWEEP_ROWS.value / 2);
+    let left = SWEEP_ROWS.value;
     for (const mark of marks) {
       const number = numberOf(mark);
       const keys = this.table.keys(numbered(Tag.Item, number), numbered(Tag.Item, number + 1), left);

@@ -4,6 +4,7 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { BackupSubject } from '@troupe/service-kit';
 import {
   type BackupSource,
@@ -36,9 +37,9 @@ import { textOf } from './text-bytes.ts';
 
 /** Sorts after every key that starts with the same bytes, because it is longer than any of them. */
 const LAST = Buffer.alloc(1_026, 0xff);
-const SCAN_ROWS = 256;
+const SCAN_ROWS = threshold('entity.embedded-store.scanRows', 256, [1, 2, 5]);
 /** The entities whose index rows are remembered between commits, so that saving them again reads nothing. */
-const RECENT_MAX = 4_096;
+const RECENT_MAX = threshold('entity.embedded-store.recentMax', 4_096, [1, 2, 5]);
 
 /** A write that waits for the next commit. It adds its rows, and returns its result. */
 interface Queued {
@@ -166,9 +167,9 @@ class EmbeddedStore implements OpenEntityStore {
       const end = dueKey(Math.min(Math.floor(until), DUE_MAX) + 1, Buffer.alloc(1));
       const due: DueEntity[] = [];
       for (let start: Buffer = Buffer.from([Tag.Due]); due.length < limit; ) {
-        const rows = table.range(start, end, SCAN_ROWS);
+        const rows = table.range(start, end, SCAN_ROWS.value);
         for (const [key, [shard = 0]] of rows) if (wanted.has(shard)) due.push(dueOf(key));
-        if (rows.length < SCAN_ROWS) break;
+        if (rows.length < SCAN_ROWS.value) break;
         start = nextKey((rows.at(-1) as (typeof rows)[number])[0]);
       }
       return due.slice(0, limit);
@@ -253,7 +254,7 @@ class EmbeddedStore implements OpenEntityStore {
   private async commit(table: Table, queued: readonly Queued[]): Promise<void> {
     this.committed ??= epochsIn(table);
     const rows: TableChange[] = [];
-    if (this.recent.written.size > RECENT_MAX) this.recent = noneRecent();
+    if (this.recent.written.size > RECENT_MAX.value) this.recent = noneRecent();
     const { written, numbers } = this.recent;
     const collections = new CollectionWriter(table, rows, numbers);
     const batch: Batch = { table, rows, collections, epochs: [...this.committed], written };

@@ -3,9 +3,10 @@
  * because sorting all of its keys would block the thread.
  */
 
+import { threshold } from '@troupe/protocol/internal';
 import { OrderedKeys } from '@troupe/state-machine';
 
-const UNINDEXED_MAX = 1_024;
+const UNINDEXED_MAX = threshold('entity.ordered-map.unindexedMax', 1_024, [1, 2, 5]);
 
 const indexes = new WeakMap<ReadonlyMap<string, unknown>, OrderedKeys>();
 
@@ -14,18 +15,18 @@ export function setOrdered<Value>(map: Map<string, Value>, key: string, value: V
   const { size } = map;
   if (value === undefined) map.delete(key);
   else map.set(key, value);
-  if (map.size > size) (map.size > UNINDEXED_MAX ? indexOf(map) : indexes.get(map))?.add(key);
+  if (map.size > size) (map.size > UNINDEXED_MAX.value ? indexOf(map) : indexes.get(map))?.add(key);
   else if (map.size < size) indexes.get(map)?.delete(key);
 }
 
 /** Indexes a map that was not built by `setOrdered`, in steps. The map must not change meanwhile. */
 export function* buildIndex(map: ReadonlyMap<string, unknown>): Generator<void, void, void> {
-  if (map.size <= UNINDEXED_MAX) return;
+  if (map.size <= UNINDEXED_MAX.value) return;
   const index = new OrderedKeys();
   let count = 0;
   for (const key of map.keys()) {
     index.add(key);
-    if (++count % UNINDEXED_MAX === 0) yield;
+    if (++count % UNINDEXED_MAX.value === 0) yield;
   }
   indexes.set(map, index);
 }

@@ -2,12 +2,16 @@
 
 import { optionInvalid } from '@troupe/actors';
 import { sqlStateOf } from '@troupe/postgres/internal';
+import { threshold } from '@troupe/protocol/internal';
 import { SERVER, type ServerWatch } from './postgres-server.ts';
 import { prepareTables, type Query } from './postgres-tables.ts';
 import { textBytes } from './text-bytes.ts';
 
 /** The bounds on the messages that one read returns. A larger message is returned alone. */
-const READ_MAX = { messages: 256, bytes: 2 ** 18 } as const;
+const READ_MAX = {
+  messages: threshold('entity.postgres-staging.readMessages', 256, [1, 2, 5]),
+  bytes: 2 ** 18,
+} as const;
 const UNDEFINED_TABLE = '42P01';
 const NOT_NULL_VIOLATION = '23502';
 const DIVISION_BY_ZERO = '22012';
@@ -102,7 +106,7 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
             AND (position || ' ' || random) = ANY($3)),
         oldest AS (
           SELECT * FROM ${table} WHERE EXISTS (TABLE lease) AND type = $1 AND (position || ' ' || random) <> ALL($3)
-          ORDER BY position LIMIT ${READ_MAX.messages})
+          ORDER BY position LIMIT ${READ_MAX.messages.value})
         SELECT position, random, message FROM (
           SELECT *, row_number() OVER so_far AS count, sum(octet_length(message)) OVER so_far AS bytes
           FROM oldest WINDOW so_far AS (ORDER BY position)) AS summed

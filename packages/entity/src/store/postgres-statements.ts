@@ -10,11 +10,12 @@
  */
 
 import { DURABLY } from '@troupe/postgres/internal';
+import { threshold } from '@troupe/protocol/internal';
 import { SERVER } from './postgres-server.ts';
 
-const SWEEP_ROWS = 2_000;
+const SWEEP_ROWS = threshold('entity.postgres-statements.sweepRows', 2_000, [1, 2, 5]);
 /** The reply to a batch of reads ends after about this many bytes. */
-const REPLY_BYTES = 2 ** 22;
+const REPLY_BYTES = threshold('entity.postgres-statements.replyBytes', 2 ** 22, [1, 64, 1_024]);
 /**
  * The server's time in milliseconds. A counter alone could repeat a number: a failover can lose the last claim of a
  * shard, and a copy of the tables, such as a logical replica, starts with a new sequence.
@@ -82,7 +83,7 @@ export function statements(table: string): Statements {
   // `octet_length` does not read a large value, so only the values of the reply are fetched.
   const firstValues = (found: string): string => `SELECT value FROM (
         SELECT position, value, sum(octet_length(value)) OVER (ORDER BY position) AS total FROM (${found} OFFSET 0) AS found
-      ) AS summed WHERE coalesce(total, 0) - coalesce(octet_length(value), 0) < ${REPLY_BYTES} ORDER BY position`;
+      ) AS summed WHERE coalesce(total, 0) - coalesce(octet_length(value), 0) < ${REPLY_BYTES.value} ORDER BY position`;
   // Unlike a join, a subquery uses the index even while the table's statistics are out of date.
   const records = (value: string): string => `SELECT position,
         (SELECT ${value} FROM "${table}" WHERE type = id.type AND key = id.key) AS value
@@ -101,7 +102,7 @@ export function statements(table: string): Statements {
             SELECT key, value FROM ${items} WHERE collection = ${collectionOfId} AND key >= low AND key < high
             ORDER BY key ${order} LIMIT $7) AS candidate
           ORDER BY key ${order} LIMIT count) AS page ON bytes_before < bytes) AS pages
-      WHERE coalesce(total, 0) < ${REPLY_BYTES} ORDER BY position, key ${order}`;
+      WHERE coalesce(total, 0) < ${REPLY_BYTES.value} ORDER BY position, key ${order}`;
   return {
     claim: `UPDATE ${shards} SET epoch = greatest(epoch + 1, ${NOW})
       WHERE shard IN (SELECT shard FROM ${shards} WHERE shard = ANY($1) ORDER BY shard FOR UPDATE)
@@ -144,8 +145,8 @@ export function statements(table: string): Statements {
       deleted AS (
         DELETE FROM ${items} WHERE ctid = ANY(ARRAY(
           SELECT found.ctid FROM next, LATERAL (
-            SELECT ctid FROM ${items} WHERE collection = next.collection ORDER BY key LIMIT ${SWEEP_ROWS}) AS found
-          LIMIT ${SWEEP_ROWS}))),
+            SELECT ctid FROM ${items} WHERE collection = next.collection ORDER BY key LIMIT ${SWEEP_ROWS.value}) AS found
+          LIMIT ${SWEEP_ROWS.value}))),
       done AS (
         DELETE FROM ${dropped} AS old USING next WHERE old.collection = next.collection
         AND (SELECT key FROM ${items} WHERE collection = next.collection ORDER BY key LIMIT 1) IS NULL)

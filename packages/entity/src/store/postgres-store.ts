@@ -4,6 +4,7 @@ import { type Logger, optionInvalid } from '@troupe/actors';
 import { STORE_NOTICES } from '@troupe/actors/internal';
 import type { PostgresConnectionOptions } from '@troupe/postgres';
 import { byteaArray, Connections, mustBeTableName, sqlStateOf } from '@troupe/postgres/internal';
+import { threshold } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
 import { RULES } from '../rules.ts';
 import {
@@ -44,9 +45,13 @@ interface Database {
 }
 
 /** The most reads of each kind in one statement. */
-const BATCH_MAX = { records: 256, items: 1_024, ranges: 32 } as const;
+const BATCH_MAX = {
+  records: threshold('entity.postgres-store.batchRecords', 256, [1, 2, 5]),
+  items: threshold('entity.postgres-store.batchItems', 1_024, [1, 2, 5]),
+  ranges: threshold('entity.postgres-store.batchRanges', 32, [1, 2, 5]),
+} as const;
 /** The most changes in a save with a cached plan, whose joins may take quadratic time. */
-const PREPARED_CHANGES_MAX = 16;
+const PREPARED_CHANGES_MAX = threshold('entity.postgres-store.preparedChangesMax', 16, [1]);
 /** The role lacks a privilege, or the server is read-only. */
 const DENIALS = ['42501', '25006'];
 /** Sorts after every item key. */
@@ -132,7 +137,7 @@ async function openRecords(query: Query, table: string, create: boolean, log: Lo
 function recordStore(db: Database): OpenEntityStore {
   const { sql, reads, server } = db;
   const read: Query = (text, ...values) => reads.single(() => db.query(text, ...values));
-  const load = reads.batched(BATCH_MAX.records, (ids: readonly EntityId[]) => valuesOf(db.query, sql.load, ids));
+  const load = reads.batched(BATCH_MAX.records.value, (ids: readonly EntityId[]) => valuesOf(db.query, sql.load, ids));
   const epochs = async (text: string, shards: readonly number[]): Promise<number[]> => {
     const rows = await db.query<{ shard: number; epoch: string; server: string }>(text, shards);
     server.observe(rows[0]?.server);
@@ -168,11 +173,11 @@ function recordStore(db: Database): OpenEntityStore {
 }
 
 function itemReads({ sql, query, reads }: Database): Required<Pick<EntityStore, 'loadItems' | 'listItems'>> {
-  const load = reads.batched(BATCH_MAX.items, (ids: readonly ItemId[]) =>
+  const load = reads.batched(BATCH_MAX.items.value, (ids: readonly ItemId[]) =>
     valuesOf(query, sql.loadItems, ids, textColumn(ids.map(({ item }) => item))),
   );
   const lister = (text: string): ((range: ItemRange) => Promise<Item[]>) =>
-    reads.batched(BATCH_MAX.ranges, (ranges: readonly ItemRange[]) => pagesOf(query, text, ranges));
+    reads.batched(BATCH_MAX.ranges.value, (ranges: readonly ItemRange[]) => pagesOf(query, text, ranges));
   const [list, listReverse] = [lister(sql.listItems), lister(sql.listItemsReverse)];
   return {
     loadItems: (ids) => Promise.all(ids.map(load)),
@@ -262,7 +267,7 @@ async function save(
 ): Promise<number[]> {
   const { server } = db;
   server.mustBeUnchanged(changes);
-  const [query, text] = changes.length <= PREPARED_CHANGES_MAX ? [db.prepared, few] : [db.query, many];
+  const [query, text] = changes.length <= PREPARED_CHANGES_MAX.value ? [db.prepared, few] : [db.query, many];
   const fenced = await query<{ position: string; server: string }>(
     text,
     ...idColumns(changes),

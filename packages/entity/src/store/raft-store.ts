@@ -2,6 +2,7 @@
 
 import type { System } from '@troupe/actors';
 import { clusterSupports } from '@troupe/actors/internal';
+import { threshold } from '@troupe/protocol/internal';
 import { defineRaft, type RaftDefinition, start } from '@troupe/raft/service';
 import { machineBackup } from '@troupe/replication';
 import {
@@ -56,7 +57,7 @@ type Values = readonly (Uint8Array | undefined)[];
 type Answer = readonly Item[] | Values | readonly DueEntity[] | readonly string[] | readonly number[];
 
 /** A save is split into commands of about this many bytes, and an answer ends after as many. */
-const PART_BYTES = 2 ** 21;
+const PART_BYTES = threshold('entity.raft-store.partBytes', 2 ** 21, [1, 64, 1_024]);
 const COMMAND_BYTES_MAX = 15 * 2 ** 20;
 /** An upper estimate of a change's size without its record. */
 const CHANGE_BYTES = 1_500;
@@ -169,9 +170,9 @@ function sizeOfChange({ record, items = [] }: EntityChange): number {
 
 function inParts<T>(items: readonly T[], sizeOf: (item: T) => number): T[][] {
   const parts: T[][] = [];
-  let bytes = PART_BYTES;
+  let bytes = PART_BYTES.value;
   for (const item of items) {
-    if (bytes >= PART_BYTES) {
+    if (bytes >= PART_BYTES.value) {
       parts.push([]);
       bytes = 0;
     }

@@ -2,7 +2,7 @@
 
 import { optionInvalid } from '@troupe/actors';
 import { byteaArray, Connections, mustBeTableName, sqlStateOf } from '@troupe/postgres/internal';
-import { nextPause } from '@troupe/protocol/internal';
+import { nextPause, threshold } from '@troupe/protocol/internal';
 import {
   type Cancel,
   type Claim,
@@ -25,7 +25,7 @@ import {
 } from './external.ts';
 import { FORMAT, type Statements, statements } from './postgres-statements.ts';
 
-const BATCH_MAX = 256;
+const BATCH_MAX = threshold('lock.postgres.batchMax', 256, [1, 2, 5]);
 /** The delay between a handle's checks for all of its waiting claims, in milliseconds. It doubles while none is granted. */
 const POLL = { min: 4, max: 250 } as const;
 /** SQLSTATE codes: a failed login or a missing privilege. */
@@ -120,7 +120,7 @@ class PostgresServer implements LockServer {
 
   async #writeAll(): Promise<void> {
     while (this.#queue.length > 0) {
-      const batch = this.#queue.splice(0, BATCH_MAX);
+      const batch = this.#queue.splice(0, BATCH_MAX.value);
       await this.#query<Outcome>(this.#sql.apply, ...columnsOf(batch.map(({ command }) => command))).then(
         (rows) => {
           for (const [index, { command, done }] of batch.entries())

@@ -5,6 +5,7 @@
  * @paper Castro's thesis §5.2
  */
 import type { NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { startRetransmission, takeRetransmission } from '@troupe/state-machine';
 import { parseBatch } from './batch.ts';
 import { type MessageOf, NULL_DIGEST } from './messages.ts';
@@ -13,7 +14,7 @@ import { isStalled, type PbftState, type Slot, slotAt } from './state.ts';
 import { statusMessage } from './status.ts';
 
 /** The number of sequence numbers whose batches are fetched concurrently. */
-const FETCHED_SLOTS_MAX = 32;
+const FETCHED_SLOTS_MAX = threshold('pbft.catch-up.fetchedSlotsMax', 32, [2, 5]);
 
 /** Returns the digest that this replica knows to be committed at a sequence number, also below its stable checkpoint. */
 export function committedAt({ slots, retention }: PbftState, sequence: number): string | null {
@@ -77,7 +78,7 @@ export function lacksBatch({ committed, batches }: Slot): boolean {
 export function missingBatches({ slots, lastExecuted, durable }: PbftState): [number, Slot][] {
   const first = Math.max(lastExecuted, durable.stable.sequence) + 1;
   const missing: [number, Slot][] = [];
-  for (let sequence = first; sequence < first + FETCHED_SLOTS_MAX; sequence++) {
+  for (let sequence = first; sequence < first + FETCHED_SLOTS_MAX.value; sequence++) {
     const slot = slots.get(sequence);
     if (slot !== undefined && lacksBatch(slot)) missing.push([sequence, slot]);
   }

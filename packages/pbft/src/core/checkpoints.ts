@@ -7,6 +7,7 @@
  * @paper Castro & Liskov §4.3
  */
 import { assert, type NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { atOnce, chunkAt, manifestOf } from '@troupe/state-machine';
 import { asCoreData, bytesBetween, type PagedBytes, pagedBytes, pagesIn } from '@troupe/state-machine/internal';
 import type { Verifier } from './cryptography.ts';
@@ -21,7 +22,7 @@ import type { PbftResult } from './shape.ts';
 
 const SNAPSHOT_VERSION = 2;
 /** How much of a large checkpoint is hashed in one step. */
-const HASHED_BYTES = 1 << 19;
+const HASHED_BYTES = threshold('pbft.checkpoints.hashedBytes', 1 << 19, [1_024]);
 
 type Contents = [version: number, index: number, time: number, rows: SessionRows, machine: Uint8Array];
 
@@ -74,7 +75,7 @@ function extendManifest(
   manifest: string[],
 ): boolean {
   const from = manifest.length * chunkBytes;
-  const to = hasPages(data) ? from + Math.ceil(HASHED_BYTES / chunkBytes) * chunkBytes : data.length;
+  const to = hasPages(data) ? from + Math.ceil(HASHED_BYTES.value / chunkBytes) * chunkBytes : data.length;
   for (const digest of manifestOf(bytesBetween(data, from, to), chunkBytes, (chunk) => cryptography.digest(chunk)))
     manifest.push(digest);
   return to >= data.length;

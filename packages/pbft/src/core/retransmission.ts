@@ -4,6 +4,7 @@
  * @paper Castro's thesis §5.2
  */
 import type { NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { startRetransmission, takeRetransmission } from '@troupe/state-machine';
 import { committedAt, reportExecuted } from './catch-up.ts';
 import { decode, encodeFrame } from './frames.ts';
@@ -20,7 +21,7 @@ import { announceViewChange, onWantedView } from './view-change.ts';
 /** An idle replica sends its status once in this many periods. */
 const IDLE_STATUS_PERIODS = 8;
 /** The number of sequence numbers whose messages are resent in response to one status. */
-const RESENT_SLOTS_MAX = 32;
+const RESENT_SLOTS_MAX = threshold('pbft.retransmission.resentSlotsMax', 32, [2, 5]);
 
 /** Starts a retransmission period. */
 export function startPeriod(replica: Replica): void {
@@ -69,7 +70,7 @@ export function onStatus(replica: Replica, peer: NodeId, status: MessageOf<'stat
   reportExecuted(replica, peer, position);
   if (!durable.isActive || !status.isActive || status.view !== durable.view) return;
   const first = Math.max(position, durable.stable.sequence) + 1;
-  for (let sequence = first; sequence < first + RESENT_SLOTS_MAX; sequence++) {
+  for (let sequence = first; sequence < first + RESENT_SLOTS_MAX.value; sequence++) {
     const slot = state.slots.get(sequence);
     if (slot !== undefined) resendVotes(replica, peer, sequence, slot);
   }

@@ -1,5 +1,6 @@
 /** Packs the commands, or the queries, of one turn into operations, and settles each call with its result or its timeout. */
 
+import { threshold } from '@troupe/protocol/internal';
 import { BlockWriter, PendingCall, refusedPart } from '@troupe/replication';
 import type { Admission } from '@troupe/replication/internal';
 import { checkCaller, type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
@@ -10,7 +11,7 @@ import { CLIENT_ERRORS, serviceError } from './errors.ts';
 import { CALLS_PER_OPERATION_MAX, decodeResults, encodeOperation, Failure } from './operations.ts';
 
 /** Further calls wait in the queue, where they form larger operations. */
-const OPERATIONS_IN_FLIGHT_MAX = 4;
+const OPERATIONS_IN_FLIGHT_MAX = threshold('pbft.batcher.operationsInFlightMax', 4, [1, 2]);
 /** The bounds of the queue. Further calls are rejected. */
 const QUEUED_CALLS_MAX = 65_536;
 const QUEUED_BYTES_MAX = 256 << 20;
@@ -138,7 +139,7 @@ export class Batcher {
     this.alarm.ringBy(earliest);
     const end = this.options.admission?.admitted(queue, () => this.schedule()) ?? queue.length;
     let taken = 0;
-    while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX) taken = this.sendFrom(taken, end);
+    while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX.value) taken = this.sendFrom(taken, end);
     if (taken > 0) this.queue = queue.slice(taken);
   }
 

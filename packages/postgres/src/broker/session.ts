@@ -5,6 +5,7 @@
 
 import { clearInterval, setInterval } from 'node:timers';
 import { type ConnectionTiming, plainError } from '@troupe/actors';
+import { threshold } from '@troupe/protocol/internal';
 import type { Client, Notification } from 'pg';
 import { queryOn } from '../values.ts';
 import { addressOf, disconnect, type Handshake, readState } from './handshake.ts';
@@ -25,7 +26,7 @@ interface Batch {
 }
 
 /** A statement takes no further message beyond this size. */
-const BATCH_BYTES = 256 * 1024;
+const BATCH_BYTES = threshold('postgres.session.batchBytes', 256 * 1024, [1_024]);
 /** Messages are dropped while this many bytes wait for the server. */
 const UNSENT_BYTES_MAX = 64 * 1024 * 1024;
 /** A busy database answers late, and a reconnect adds to its load. It is checked less often than NATS is pinged. */
@@ -93,7 +94,7 @@ export class Session {
 
   publish(subject: string, data: Uint8Array): void {
     if (this.unsentBytes > UNSENT_BYTES_MAX) return;
-    if (this.batch === undefined || this.batch.bytes >= BATCH_BYTES) this.batch = this.queueBatch();
+    if (this.batch === undefined || this.batch.bytes >= BATCH_BYTES.value) this.batch = this.queueBatch();
     const channel = this.sealer.channelOf(subject);
     for (const payload of this.sealer.seal(channel, data)) {
       this.batch.channels.push(channel);

@@ -1,5 +1,6 @@
 /** Turns a member's snapshot from a backup into the first snapshot of a new group. */
 import { type Ticks, TroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost, RestorePlan } from '@troupe/service-kit';
 import { type Applying, plainFromBytes, restoreInTurns, type StateMachine } from '@troupe/state-machine';
 import { asCoreData, snapshotBytes, wholeBytes } from '@troupe/state-machine/internal';
@@ -17,14 +18,14 @@ export type Replay = (tail: Uint8Array) => void;
 
 type Host = Pick<ClientHost, 'nextTurn'>;
 
-const STEPS_PER_TURN = 8;
+const STEPS_PER_TURN = threshold('replication.restored-state.stepsPerTurn', 8, [1]);
 
 /** Runs a generator to its end, and lets the thread do other work in between. */
 export async function incrementally<T>(host: Host, work: Generator<void, T, void>): Promise<T> {
   for (let count = 1; ; count++) {
     const step = work.next();
     if (step.done === true) return step.value;
-    if (count % STEPS_PER_TURN === 0) await host.nextTurn();
+    if (count % STEPS_PER_TURN.value === 0) await host.nextTurn();
   }
 }
 

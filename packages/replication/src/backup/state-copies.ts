@@ -3,6 +3,7 @@
  * and is then read in pages. Commands are applied in between, and the member's thread is never blocked for long.
  */
 import type { Ticks } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { PAGE_BYTES } from '@troupe/service-kit';
 import { type Applying, chunkAt, plainToBytes } from '@troupe/state-machine';
 import { asCoreData, type Page, pagedBytes, type SnapshotBytes } from '@troupe/state-machine/internal';
@@ -49,7 +50,7 @@ interface Copy {
 const COPIES_MAX = 4;
 /** A copy whose backup was killed is dropped after this much log time. */
 const IDLE_TICKS_MAX = 120_000;
-const STEPS_PER_QUERY = 8;
+const STEPS_PER_QUERY = threshold('replication.state-copies.stepsPerQuery', 8, [1]);
 const KINDS: readonly unknown[] = ['copy-begin', 'copy-seal', 'copy-page', 'copy-end'];
 const LOST: CopyAnswer = { kind: 'copy-lost' };
 
@@ -121,7 +122,7 @@ export class StateCopies {
       return position;
     }
     if (query.part === 'tail') return pageOf(copy.tail, query);
-    for (let count = 0; count < STEPS_PER_QUERY; count++) copy.state ??= advance(copy.serializer);
+    for (let count = 0; count < STEPS_PER_QUERY.value; count++) copy.state ??= advance(copy.serializer);
     return copy.state ? pageOf(copy.state, query) : { kind: 'copy-page', data: new Uint8Array(), isLast: false };
   }
 

@@ -1,12 +1,14 @@
 /** The calls that a dispatcher has yet to send, and how they are divided into batches. */
+
+import { threshold } from '@troupe/protocol/internal';
 import { type PendingCall, unsettled } from './pending-call.ts';
 import type { UnknownOutcomes } from './unknown-outcomes.ts';
 
 /** Calls that may wait to be sent. One more is rejected. */
 export const WAITING_MAX = 65_536;
 /** Waking a thread costs about as much as 100 commands. Above this size, splitting lets replicas work while the rest is sent. */
-const BATCH_MAX = 256;
-const BATCH_BYTES_MAX = 1 << 20;
+const BATCH_MAX = threshold('replication.call-queue.batchMax', 256, [1, 2, 5]);
+const BATCH_BYTES_MAX = threshold('replication.call-queue.batchBytesMax', 1 << 20, [1, 64, 1_024]);
 
 export class CallQueue {
   private waiting: PendingCall[] = [];
@@ -52,7 +54,7 @@ export class CallQueue {
         break;
       }
       bytes += item.bytes;
-      if (count > 0 && (count === BATCH_MAX || bytes > BATCH_BYTES_MAX || isAlone || item.isAlone)) break;
+      if (count > 0 && (count === BATCH_MAX.value || bytes > BATCH_BYTES_MAX.value || isAlone || item.isAlone)) break;
       ({ isAlone } = item);
       count++;
     }

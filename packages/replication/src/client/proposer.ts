@@ -1,5 +1,6 @@
 /** Proposes commands within a client session, so that each is applied once however often it is resent. */
 
+import { threshold } from '@troupe/protocol/internal';
 import type { Cancel } from '@troupe/service-kit';
 import { checkCaller, checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
 import { plainCopy, plainSize, type SessionCommand, type SessionResult } from '@troupe/state-machine';
@@ -15,7 +16,7 @@ import type { Acknowledge } from './unknown-outcomes.ts';
 /** The overhead of a command beyond its data. */
 const ENVELOPE_BYTES = 64;
 /** A block of this size takes no more commands, because other clients wait while a large entry is replicated. */
-const SHARED_BYTES = 1 << 20;
+const SHARED_BYTES = threshold('replication.proposer.sharedBytes', 1 << 20, [1, 64, 1_024]);
 const CLOSE_MILLISECONDS = 500;
 
 /** One log entry to append: a block of commands, or a command that opens, keeps or closes the session. */
@@ -221,7 +222,7 @@ export class Proposer<Request, Reply> {
   /** Returns false if the command needs a new block. Fails a command that fits in no block. */
   private addToBlock(item: PendingCall, number: number): boolean {
     const { blocks } = this;
-    if (blocks.size >= SHARED_BYTES) return false;
+    if (blocks.size >= SHARED_BYTES.value) return false;
     try {
       if (blocks.add(number, item.data)) return true;
     } catch (error) {

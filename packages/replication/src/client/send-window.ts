@@ -1,14 +1,15 @@
 /** The batches that a dispatcher has in flight, and the limits on them. */
 import type { NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { PendingCall } from './pending-call.ts';
 
 /** Calls in flight. This is below the number of replies that a session keeps. */
-const OUTSTANDING_MAX = 8_192;
+const OUTSTANDING_MAX = threshold('replication.send-window.outstandingMax', 8_192, [2, 5]);
 /**
  * Bytes in flight. Without this limit, a burst of large commands is rejected and resent again and again, and the replicas spend
  * all their time receiving it.
  */
-const OUTSTANDING_BYTES_MAX = 1 << 24;
+const OUTSTANDING_BYTES_MAX = threshold('replication.send-window.outstandingBytesMax', 1 << 24, [1_024]);
 
 export interface Batch {
   readonly to: NodeId;
@@ -28,7 +29,7 @@ export class SendWindow {
   private bytes = 0;
 
   get hasCapacity(): boolean {
-    return this.calls < OUTSTANDING_MAX && this.bytes < OUTSTANDING_BYTES_MAX;
+    return this.calls < OUTSTANDING_MAX.value && this.bytes < OUTSTANDING_BYTES_MAX.value;
   }
 
   /** Begins an attempt of each call. */

@@ -7,6 +7,7 @@
  */
 import { join } from 'node:path';
 import { assertDefined } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { type ClientHost, type OpenBackup, placeRestored } from '@troupe/service-kit';
 import type { LogStore, Volume } from '@troupe/storage';
 import { decodeWrite, encodeWrite, type SagaRecord } from '../index.ts';
@@ -17,9 +18,9 @@ export const VOLUME_NAME = 'saga-log';
 const STORE_NAME = 'sagas';
 const EPOCH_NAME = 'epoch';
 /** The log may have this many entries per saga, plus `SLACK_ENTRIES`, before live entries are copied. */
-const ENTRIES_PER_SAGA = 8;
-const SLACK_ENTRIES = 1_000;
-const READ_BYTES = 2 ** 20;
+const ENTRIES_PER_SAGA = threshold('saga.disk-log.entriesPerSaga', 8, [2]);
+const SLACK_ENTRIES = threshold('saga.disk-log.slackEntries', 1_000, [1, 2, 5]);
+const READ_BYTES = threshold('saga.disk-log.readBytes', 2 ** 20, [1, 64, 1_024]);
 
 export class DiskLog implements SagaLog {
   readonly #host: ClientHost;
@@ -52,7 +53,7 @@ export class DiskLog implements SagaLog {
         for await (const saga of backup.pages(SAGAS)) {
           store.write({ append: { from: store.lastIndex + 1, entries: [saga] } });
           unsynced += saga.length;
-          if (unsynced < READ_BYTES) continue;
+          if (unsynced < READ_BYTES.value) continue;
           await volume.sync();
           unsynced = 0;
         }
@@ -73,7 +74,7 @@ export class DiskLog implements SagaLog {
     const sagas = new Map<string, SagaRecord>();
     this.#live.clear();
     for (let index = store.firstIndex; index <= store.lastIndex; await this.#host.nextTurn()) {
-      for (const bytes of store.entries(index, store.lastIndex + 1, READ_BYTES)) {
+      for (const bytes of store.entries(index, store.lastIndex + 1, READ_BYTES.value)) {
         const { id, saga } = decodeWrite(bytes);
         this.#note(id, saga === null ? undefined : index);
         if (saga === null) sagas.delete(id);
@@ -96,11 +97,11 @@ export class DiskLog implements SagaLog {
       entries.push(saga ?? encodeWrite({ id, saga: null }));
     };
     for (const [id, saga] of writes) add(id, saga);
-    const lagMax = ENTRIES_PER_SAGA * this.#live.size + SLACK_ENTRIES;
+    const lagMax = ENTRIES_PER_SAGA.value * this.#live.size + SLACK_ENTRIES.value;
     let compact = from;
     let copiedBytes = 0;
     for (const [id, index] of this.#live) {
-      if (from - index <= lagMax || copiedBytes >= READ_BYTES) {
+      if (from - index <= lagMax || copiedBytes >= READ_BYTES.value) {
         compact = Math.min(from, index);
         break;
       }

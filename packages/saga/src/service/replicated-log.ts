@@ -1,5 +1,6 @@
 /** A saga log in a Raft group. A lease lets a standby take over, and an epoch fences the former orchestrator. */
 import type { Context } from '@troupe/actors';
+import { threshold } from '@troupe/protocol/internal';
 import type { RaftHandle } from '@troupe/raft/service';
 import { attach, defineRaft, type RaftDefinition } from '@troupe/raft/service';
 import { clientHost } from '@troupe/service-kit';
@@ -13,7 +14,7 @@ type Command = SharedLogCommand<Uint8Array>;
 /** A query is the number of sagas to skip. Its answer is the next page, which is empty at the end. */
 export type Group = RaftHandle<Command, number, number | null, Uint8Array[]>;
 
-const PAGE_BYTES = 2 ** 20;
+const PAGE_BYTES = threshold('saga.replicated-log.pageBytes', 2 ** 20, [1, 64, 1_024]);
 /** Enough for a batch that ends with a saga of the maximum size. */
 const COMMAND_BYTES_MAX = 15 * 2 ** 20;
 /** How long a stopping orchestrator tries to give up its lease. @units milliseconds */
@@ -50,7 +51,7 @@ const machine: StateMachine<SharedLog<Uint8Array>, Command, number, number | nul
     for (const saga of sagas.values().drop(skip)) {
       page.push(saga);
       bytes += saga.length;
-      if (bytes >= PAGE_BYTES) break;
+      if (bytes >= PAGE_BYTES.value) break;
     }
     return page;
   },

@@ -1,5 +1,6 @@
 /** Answers the handles' calls during one epoch. Callers only ever see durable state. */
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import {
   encodeWrite,
   isFinished,
@@ -53,8 +54,8 @@ export type Respond = (answer: Answer) => void;
 type ServerSetup = Omit<SessionSetup, 'onEvent' | 'onForgotten' | 'onInterrupted'>;
 
 /** A page of a list ends after about this size, or this many sagas. */
-const PAGE_BYTES = 2 ** 20;
-const PAGE_SAGAS = 1_000;
+const PAGE_BYTES = threshold('saga.server.pageBytes', 2 ** 20, [1, 64, 1_024]);
+const PAGE_SAGAS = threshold('saga.server.pageSagas', 1_000, [1, 2, 5]);
 
 export class Server {
   readonly session: Session;
@@ -196,8 +197,8 @@ export class Server {
   #list(index: StatusIndex, { status, after, limit }: Extract<Call, { kind: 'list' }>): Uint8Array[] {
     const page: Uint8Array[] = [];
     let bytes = 0;
-    for (const id of index.page(status, after, Math.min(limit, PAGE_SAGAS))) {
-      if (bytes >= PAGE_BYTES) break;
+    for (const id of index.page(status, after, Math.min(limit, PAGE_SAGAS.value))) {
+      if (bytes >= PAGE_BYTES.value) break;
       const encoded = encode(this.#stored(id) as SagaRecord);
       page.push(encoded);
       bytes += encoded.length;
@@ -212,7 +213,7 @@ export class Server {
       this.#copy = { id, sagas: [...state.runs.values()].flatMap(({ stored }) => stored ?? []) };
     if (this.#copy?.id !== id) return null;
     const sagas: Uint8Array[] = [];
-    for (let bytes = 0; bytes < PAGE_BYTES && from + sagas.length < this.#copy.sagas.length; ) {
+    for (let bytes = 0; bytes < PAGE_BYTES.value && from + sagas.length < this.#copy.sagas.length; ) {
       const encoded = encode(this.#copy.sagas[from + sagas.length] as SagaRecord);
       sagas.push(encoded);
       bytes += encoded.length;

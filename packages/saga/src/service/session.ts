@@ -1,5 +1,6 @@
 /** Hosts the orchestrator core for one epoch: runs its timers and attempts, and writes its records in batches. */
 import { CoreDriver, type RequestId, type Ticks } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { Cancel, ClientHost, ShutdownPhase } from '@troupe/service-kit';
 import {
   type Abort,
@@ -20,7 +21,7 @@ import type { DefinedStep } from './steps.ts';
 import type { UnwrittenOutcomes } from './unwritten.ts';
 
 /** A batch is split into writes of about this size. */
-const WRITE_BYTES = 2 ** 20;
+const WRITE_BYTES = threshold('saga.session.writeBytes', 2 ** 20, [1, 64, 1_024]);
 /** A timer that is this late was held up by a blocked thread. @units milliseconds */
 const LATE_MILLISECONDS = 500;
 /** How long such a timer then waits, so that the answers that have arrived meanwhile come first. @units milliseconds */
@@ -197,7 +198,7 @@ export class Session {
     let writes: EncodedWrite[] = [];
     let bytes = 0;
     for (const write of batch.values()) {
-      if (bytes >= WRITE_BYTES) {
+      if (bytes >= WRITE_BYTES.value) {
         if (!(await log.write(writes, leaseMin))) return false;
         [writes, bytes] = [[], 0];
       }

@@ -1,8 +1,10 @@
 /** The ids of the stored sagas by status, in order. With it, neither a page of a list nor a count reads every saga. */
+
+import { threshold } from '@troupe/protocol/internal';
 import { OrderedKeys } from '@troupe/state-machine';
 import { type OrchestratorState, SAGA_STATUSES, type SagaStatus } from '../index.ts';
 
-const SAGAS_PER_TURN = 1_024;
+const SAGAS_PER_TURN = threshold('saga.status-index.sagasPerTurn', 1_024, [1, 2, 5]);
 
 const byStatus = <T>(create: () => T): Record<SagaStatus, T> =>
   Object.fromEntries(SAGA_STATUSES.map((status) => [status, create()])) as Record<SagaStatus, T>;
@@ -27,7 +29,7 @@ export class StatusIndex {
     let count = 0;
     for (const id of this.#runs.keys().take(this.#runs.size)) {
       this.update(id);
-      if (++count % SAGAS_PER_TURN === 0) await nextTurn();
+      if (++count % SAGAS_PER_TURN.value === 0) await nextTurn();
     }
     this.#isBuilt = true;
   }

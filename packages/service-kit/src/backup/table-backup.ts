@@ -1,5 +1,6 @@
 /** Copies a table as it was at one moment, while commits continue, and creates a table from such a copy. */
 import { currentProcess, type Table, type TableChange } from '@troupe/actors/host';
+import { threshold } from '@troupe/protocol/internal';
 import { pack, unpack } from 'msgpackr';
 import type { BackupPage } from './backup-format.ts';
 import { type BackupRun, PAGE_BYTES } from './backup-run.ts';
@@ -9,7 +10,7 @@ const PART = 'rows';
 const FIRST = Uint8Array.of(0);
 /** Tables that are backed up have no key that starts with this byte. */
 const END = Uint8Array.of(0xff);
-const KEYS_PER_READ = 256;
+const KEYS_PER_READ = threshold('service-kit.table-backup.keysPerRead', 256, [1, 2, 5]);
 const PAGE_GROWTH = 1.1;
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
@@ -81,7 +82,7 @@ export class CopyableTable implements Table {
   }
 
   *#rows(copy: Copy): Generator<Row, void> {
-    for (let keys: Uint8Array[]; (keys = this.keys(copy.next, END, KEYS_PER_READ)).length > 0; )
+    for (let keys: Uint8Array[]; (keys = this.keys(copy.next, END, KEYS_PER_READ.value)).length > 0; )
       for (const key of keys) {
         const value = copy.former.has(nameOf(key)) ? undefined : this.get(key);
         copy.next = Buffer.concat([key, FIRST]);

@@ -2,12 +2,13 @@
 import { hash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost } from '../client-host.ts';
 import { mustBeName } from '../groups/placement.ts';
 import { RESTART } from './backup-format.ts';
 
 /** Chunks are gathered up to this size, because each write is synced. */
-const WRITE_BYTES = 2 ** 22;
+const WRITE_BYTES = threshold('service-kit.write-backup.writeBytes', 2 ** 22, [4_096, 32_768]);
 
 /**
  * Writes the chunks to a new file, makes it durable, and returns the generator's result. After a failure, no file is left.
@@ -47,7 +48,7 @@ export async function writeBackup<Result>(
       }
       gathered.push(step.value);
       bytes += step.value.length;
-      if (bytes < WRITE_BYTES) continue;
+      if (bytes < WRITE_BYTES.value) continue;
       await disk.appendFile(path, Buffer.concat(gathered)).catch(fail);
       [gathered, bytes] = [[], 0];
     }

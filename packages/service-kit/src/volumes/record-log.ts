@@ -6,14 +6,15 @@
  * two bytes: the format version, and 1 if another entry continues it.
  */
 import { type Core, type CoreShape, type ErrorCode, TroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { LogStore } from '@troupe/storage';
 import { Packr } from 'msgpackr';
 
 const VERSION = 1;
 /** The version of an entry that refers to blobs. Only a `SnapshotLog` reads and writes it. */
 export const BLOB_VERSION = 2;
-const ENTRY_BYTES_MAX = 4 << 20;
-const SLACK_BYTES = 4 << 20;
+const ENTRY_BYTES_MAX = threshold('service-kit.record-log.entryBytesMax', 4 << 20, [1_024, 16_384]);
+const SLACK_BYTES = threshold('service-kit.record-log.slackBytes', 4 << 20, [1, 64, 1_024]);
 
 type Item<S extends CoreShape> = { readonly base: S['Durable'] } | { readonly records: readonly S['Record'][] };
 
@@ -43,7 +44,7 @@ export class RecordLog<S extends CoreShape> {
   /** A private copy of the durable state in a user's log. Undefined if it must be read again. */
   private folded: { readonly durable: S['Durable'] | undefined } | undefined = undefined;
 
-  constructor(core: Core<S>, store: LogStore, { foreign, slackBytes = SLACK_BYTES, values }: RecordLogOptions) {
+  constructor(core: Core<S>, store: LogStore, { foreign, slackBytes = SLACK_BYTES.value, values }: RecordLogOptions) {
     this.values = values;
     this.foreign = foreign;
     this.core = core;
@@ -67,7 +68,7 @@ export class RecordLog<S extends CoreShape> {
     this.groupBytes = 0;
     for (let index = store.firstIndex; index <= store.lastIndex; ) {
       if (index > store.firstIndex) yield;
-      for (const entry of store.entries(index, store.lastIndex + 1, ENTRY_BYTES_MAX)) {
+      for (const entry of store.entries(index, store.lastIndex + 1, ENTRY_BYTES_MAX.value)) {
         index++;
         if (entry[0] !== VERSION && entry[0] !== newest) throw unknownVersion(this.foreign, entry[0], newest);
         parts.push(entry.subarray(2));
@@ -141,8 +142,8 @@ export class RecordLog<S extends CoreShape> {
 
 function entriesOf(bytes: Uint8Array, version: number): Uint8Array[] {
   const entries: Uint8Array[] = [];
-  for (let at = 0; at < bytes.length; at += ENTRY_BYTES_MAX) {
-    const end = at + ENTRY_BYTES_MAX;
+  for (let at = 0; at < bytes.length; at += ENTRY_BYTES_MAX.value) {
+    const end = at + ENTRY_BYTES_MAX.value;
     entries.push(Buffer.concat([Uint8Array.of(version, end < bytes.length ? 1 : 0), bytes.subarray(at, end)]));
   }
   return entries;

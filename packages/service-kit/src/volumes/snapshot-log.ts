@@ -3,6 +3,7 @@
  * at a time, and its record holds only a reference. No turn then encodes a whole state, and compaction never copies one.
  */
 import { type Core, type CoreShape, type ErrorCode, isTroupeError, TroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { type LogStore, VOLUME_BOUNDS } from '@troupe/storage';
 import { BLOB_VERSION, RecordLog } from './record-log.ts';
 import { type StorageHost, stepByStep } from './storage-host.ts';
@@ -35,7 +36,7 @@ export interface SnapshotLayout<S extends CoreShape> {
 /** A snapshot of up to one chunk stays in its record. */
 const CHUNK_BYTES = VOLUME_BOUNDS.chunkBytesMax;
 /** Between truncations, a new base would only repeat the log in one turn. This bounds a log that is never truncated. */
-const EXCESS_BYTES_MAX = 2 ** 27;
+const EXCESS_BYTES_MAX = threshold('service-kit.snapshot-log.excessBytesMax', 2 ** 27, [1_024, 16_384]);
 
 /** The records of one member. Calls must not overlap. */
 export class SnapshotLog<S extends CoreShape> {
@@ -77,7 +78,7 @@ export class SnapshotLog<S extends CoreShape> {
     const { excessBytes } = this.#log;
     const compacts = records.some(layout.truncates)
       ? hasBlobs || excessBytes > 0
-      : excessBytes > this.#blobBytes + EXCESS_BYTES_MAX;
+      : excessBytes > this.#blobBytes + EXCESS_BYTES_MAX.value;
     if (large.length > 0 || compacts) return this.#appendIncrementally(records, large, compacts);
     this.#log.appendGroup(records);
     return undefined;

@@ -21,6 +21,7 @@ const KEYS: Readonly<Record<keyof ProcessSimulation, true>> = {
   eventually: true,
   safetyTicks: true,
   livenessTicks: true,
+  variesThresholds: true,
   shownActors: true,
   nodeApis: true,
 };

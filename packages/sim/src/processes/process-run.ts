@@ -23,6 +23,7 @@ import { drawFaults } from '../swarm.ts';
 import type { Tracer } from '../trace.ts';
 import { Buggify } from '../world/buggify.ts';
 import { checkChoiceCount } from '../world/choice-count.ts';
+import { drawThresholds, restoreThresholds } from '../world/thresholds.ts';
 import { World } from '../world/world.ts';
 import { isApplicationActor, shownActorFilter } from './application-actors.ts';
 import { checkProcessDefinition } from './check-definition.ts';
@@ -141,6 +142,7 @@ class ProcessRun {
     });
     loop.hasEscaped = () => running() !== undefined;
     try {
+      if (this.simulation.variesThresholds === true) drawThresholds(world);
       if (this.simulation.nodeApis !== 'reject') this.node.install();
       await loop.run({
         step: () => this.step(),
@@ -162,6 +164,7 @@ class ProcessRun {
       hostProcesses(undefined);
       scopeRegistries(undefined);
       restoreProcessObject();
+      restoreThresholds();
     }
     const faults = { ...this.faults.counts };
     for (const { counts } of [environment.broker, this.node.network, ...this.processes.map(({ disk }) => disk)])

@@ -45,6 +45,8 @@ export interface ProcessSimulation<P = Record<string, unknown>, O = undefined> {
    * @default 60_000
    */
   readonly livenessTicks?: number;
+  /** Whether seeds draw tiny values for the internal thresholds of Troupe's services. @internal */
+  readonly variesThresholds?: boolean;
   /**
    * The actors whose messages and states appear in the report of a failure. By default, all of the application's. Use
    * it to leave out actors that poll or send heartbeats.

@@ -23,6 +23,7 @@ import { FaultInjector } from './fault-injector.ts';
 import { Links } from './links.ts';
 import { fieldsOf, textOf, wholeTextOf } from './message-text.ts';
 import { NodeClock, outwards } from './node-clock.ts';
+import { drawThresholds, restoreThresholds } from './thresholds.ts';
 import { World } from './world.ts';
 
 /** The default length of each phase, in ticks. */
@@ -82,11 +83,14 @@ export class CoreRun<S extends CoreShape, O> {
   run(): RunOutcome {
     let violation: Violation | undefined;
     try {
+      if (this.#simulation.variesThresholds === true) drawThresholds(this.#world);
       this.#start();
       this.#play();
       this.#checker.close();
     } catch (error) {
       violation = this.#violation(error);
+    } finally {
+      restoreThresholds();
     }
     return {
       violation,

@@ -40,7 +40,7 @@ describe('ordered keys', () => {
   });
 
   it('split and shrink blocks for any order of insertions and deletions', () => {
-    const count = 8 * BLOCK_MAX;
+    const count = 8 * BLOCK_MAX.value;
     const all = Array.from({ length: count }, (_, at) => String((at * 7_919) % count).padStart(5, '0'));
     const keys = new OrderedKeys();
     for (const each of all) keys.add(each);

@@ -3,9 +3,10 @@
  * block, and a lookup takes two binary searches. Blocks shared with a snapshot are copied on write.
  */
 import { compareIds } from '@troupe/protocol';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 
 /** A block with more keys is split in two. */
-export const BLOCK_MAX = 512;
+export const BLOCK_MAX: Threshold = threshold('state-machine.ordered-keys.blockMax', 512, [4, 8]);
 
 /** @internal A sorted set of strings. */
 export class OrderedKeys {
@@ -23,7 +24,7 @@ export class OrderedKeys {
   /** Adds a key that is greater than all others. */
   append(key: string): void {
     const last = this.blocks.length - 1;
-    if (last < 0 || (this.blocks[last] as string[]).length >= BLOCK_MAX / 2) this.blocks.push([key]);
+    if (last < 0 || (this.blocks[last] as string[]).length >= BLOCK_MAX.value / 2) this.blocks.push([key]);
     else this.owned(last).push(key);
   }
 
@@ -39,7 +40,7 @@ export class OrderedKeys {
     if (block[place] === key) return;
     const own = this.owned(at);
     own.splice(place, 0, key);
-    if (own.length > BLOCK_MAX) this.blocks.splice(at + 1, 0, own.splice(BLOCK_MAX / 2));
+    if (own.length > BLOCK_MAX.value) this.blocks.splice(at + 1, 0, own.splice(BLOCK_MAX.value / 2));
   }
 
   /** Removes a key, if it is in the set. */

@@ -8,6 +8,7 @@
  * a delayed first attempt could then overwrite a later write or undo a delete.
  */
 import type { NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { checkOperation, isStrongKey, type Operation, type Result } from '../data/operations.ts';
 import type { PartitionStrategy } from '../data/options.ts';
 import { errorOf, type Failure, failure, invalid } from '../errors.ts';
@@ -51,7 +52,7 @@ export interface DhtClientOptions {
 }
 
 /** A batch of reads fails if its reply is too large for one message. This many values of the largest size fit. */
-const RETRY_BATCH_LENGTH_MAX = 16;
+const RETRY_BATCH_LENGTH_MAX = threshold('dht.client.retryBatchLengthMax', 16, [1, 2]);
 /** The number of members that a call tries in one round. */
 const ATTEMPTS_MAX = 5;
 const MEMORY_FULL = 'TROUPE_SERVICE_MEMORY_FULL';
@@ -206,8 +207,8 @@ export class DhtClient {
       if (batch === undefined) batches.set(member, (batch = { calls: [], bytes: 0 }));
       batch.calls.push(call);
       batch.bytes += bytesOf(call);
-      const lengthMax = call.tried.length === 0 ? BATCH_LENGTH_MAX : RETRY_BATCH_LENGTH_MAX;
-      if (batch.calls.length < lengthMax && batch.bytes < BATCH_BYTES_MAX) continue;
+      const lengthMax = call.tried.length === 0 ? BATCH_LENGTH_MAX.value : RETRY_BATCH_LENGTH_MAX.value;
+      if (batch.calls.length < lengthMax && batch.bytes < BATCH_BYTES_MAX.value) continue;
       batches.delete(member);
       this.#send(member, batch.calls);
     }

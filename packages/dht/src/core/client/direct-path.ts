@@ -6,6 +6,7 @@
  * has had no effect is passed to a coordinator, which repairs, resends and stores hints.
  */
 import type { NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { BATCH_BYTES_MAX, BATCH_LENGTH_MAX, bytesOf, type Call, transitTicks } from '../messages/call.ts';
 import { type DirectReply, type DirectRequest, LARGE_REPLY_BYTES } from '../messages/direct-requests.ts';
 import type { Ring } from '../ring/ring.ts';
@@ -75,8 +76,8 @@ interface Pipeline {
 }
 
 /** The limits of one pipeline. Further calls wait in the client, where no timeout runs. */
-const ROUNDS_MAX = 4;
-const PIPELINE_BYTES_MAX = 2 * BATCH_BYTES_MAX;
+const ROUNDS_MAX = threshold('dht.direct-path.roundsMax', 4, [1, 2]);
+const PIPELINE_BYTES_MAX = threshold('dht.direct-path.pipelineBytesMax', 2 ** 19, [64, 1_024]);
 
 export class DirectPath {
   readonly #host: DirectHost;
@@ -126,10 +127,10 @@ export class DirectPath {
 
   #advance(): void {
     for (const pipeline of [this.#reads, this.#largeReads, this.#writes]) {
-      while (pipeline.running < ROUNDS_MAX && pipeline.bytes < PIPELINE_BYTES_MAX) {
+      while (pipeline.running < ROUNDS_MAX.value && pipeline.bytes < PIPELINE_BYTES_MAX.value) {
         const batch = pipeline.waiting.shift();
         if (batch === undefined) break;
-        this.#run(pipeline, batch.calls, pipeline === this.#largeReads ? LARGE_REPLY_BYTES : batch.bytes);
+        this.#run(pipeline, batch.calls, pipeline === this.#largeReads ? LARGE_REPLY_BYTES.value : batch.bytes);
       }
     }
   }
@@ -181,7 +182,7 @@ export class DirectPath {
 
 function enqueue({ waiting }: Pipeline, call: Call): void {
   let batch = waiting.at(-1);
-  if (batch === undefined || batch.calls.length >= BATCH_LENGTH_MAX || batch.bytes >= BATCH_BYTES_MAX) {
+  if (batch === undefined || batch.calls.length >= BATCH_LENGTH_MAX.value || batch.bytes >= BATCH_BYTES_MAX.value) {
     waiting.push((batch = { calls: [], bytes: 0 }));
   }
   batch.calls.push(call);
@@ -191,8 +192,8 @@ function enqueue({ waiting }: Pipeline, call: Call): void {
 function fitInOneBatch({ waiting }: Pipeline, calls: readonly Call[]): boolean {
   if (calls.length <= 1) return true;
   const batch = waiting.at(-1);
-  if ((batch?.calls.length ?? 0) + calls.length > BATCH_LENGTH_MAX) return false;
-  return calls.reduce((bytes, call) => bytes + bytesOf(call), batch?.bytes ?? 0) < BATCH_BYTES_MAX;
+  if ((batch?.calls.length ?? 0) + calls.length > BATCH_LENGTH_MAX.value) return false;
+  return calls.reduce((bytes, call) => bytes + bytesOf(call), batch?.bytes ?? 0) < BATCH_BYTES_MAX.value;
 }
 
 function repeatedKeys(calls: readonly Call[]): Set<string> {

@@ -1,5 +1,6 @@
 /** The snapshot of the control machine: `[version, ring, ready, revision, rows, firstStarts?]`. Rows are handled in pages. */
 
+import { threshold } from '@troupe/protocol/internal';
 import { isValue, type Value } from '../data/operations.ts';
 import { isArrayOf, isInteger, isString } from '../guards.ts';
 import { arrayHeader, FORMAT_VERSION, malformed, packElements, Unpacker } from '../packing.ts';
@@ -9,7 +10,7 @@ import type { ControlState } from './control-machine.ts';
 type Row = readonly [key: string, value: Value, version: number];
 
 const FIELDS = 5;
-const PAGE_BYTES = 2 ** 18;
+const PAGE_BYTES = threshold('dht.control-snapshot.pageBytes', 2 ** 18, [1, 64, 1_024]);
 const ROW_OVERHEAD_BYTES = 128;
 
 /** Estimates the memory that a strong key takes. */
@@ -32,7 +33,7 @@ export function* writeSnapshot(state: ControlState): Generator<void, Uint8Array[
     const key = names[at] as string;
     rows.push([key, value, version]);
     bytes += rowBytes(key, value);
-    if (bytes < PAGE_BYTES) continue;
+    if (bytes < PAGE_BYTES.value) continue;
     parts.push(packElements(rows));
     [rows, bytes] = [[], 0];
     yield;
@@ -51,13 +52,13 @@ export function* readSnapshot(data: Uint8Array): Generator<void, ControlState, v
     throw malformed('the snapshot has unexpected fields');
   const keys: ControlState['keys'] = new Map();
   let bytes = 0;
-  for (let left = reader.beginArray(), pageEnd = PAGE_BYTES; left > 0; left--) {
+  for (let left = reader.beginArray(), pageEnd = PAGE_BYTES.value; left > 0; left--) {
     const row = reader.next();
     if (!isRow(row)) throw malformed('the snapshot has an invalid key');
     keys.set(row[0], [row[1], row[2]]);
     bytes += rowBytes(row[0], row[1]);
     if (bytes < pageEnd) continue;
-    pageEnd = bytes + PAGE_BYTES;
+    pageEnd = bytes + PAGE_BYTES.value;
     yield;
   }
   if (fields === FIELDS) return { ring, ready, revision, bytes, keys };

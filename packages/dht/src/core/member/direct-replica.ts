@@ -5,6 +5,7 @@
  * therefore accepted only under a reservation. That is an open batch, for which a purge waits, and it times out.
  */
 import type { RequestId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import {
   contextOfEntry,
   type Entry,
@@ -34,7 +35,7 @@ import type { Step } from '../state/state.ts';
 import { openBatch, runBatch } from './coordinator.ts';
 
 /** A member with this many open batches declines reservations. */
-const BATCHES_MAX = 16_384;
+const BATCHES_MAX = threshold('dht.direct-replica.batchesMax', 16_384, [1, 2, 5]);
 
 export function onFetch(step: Step, id: RequestId | null, request: FetchRequest): void {
   const { state, out } = step;
@@ -44,10 +45,10 @@ export function onFetch(step: Step, id: RequestId | null, request: FetchRequest)
   const versions: number[] = [];
   const hashes = prefetch(state.store, request.keys);
   const comparedHashes = prefetch(state.store, request.compared);
-  for (let i = 0, bytes = 0; i < request.keys.length && bytes < LARGE_REPLY_BYTES; i++) {
+  for (let i = 0, bytes = 0; i < request.keys.length && bytes < LARGE_REPLY_BYTES.value; i++) {
     const entry = currentEntry(step, request.keys[i] as string, hashes[i]);
     bytes += entryBytes('', entry);
-    if (bytes > REPLY_BYTES_MAX && !request.large) break;
+    if (bytes > REPLY_BYTES_MAX.value && !request.large) break;
     if (hasSiblings) values.push({ kind: 'read', values: valuesOf(entry), context: contextOfEntry(entry) });
     else values.push(entry === null ? null : (entry as Register)[2]);
     versions.push(versionOf(entry));
@@ -63,7 +64,7 @@ export function onFetch(step: Step, id: RequestId | null, request: FetchRequest)
 export function onReserve(step: Step, id: RequestId | null, { epoch, token }: ReserveRequest): void {
   const { state, out, now, rules } = step;
   const canStore =
-    state.journal.failure === null && state.batches.size < BATCHES_MAX && !state.full.includes(state.self);
+    state.journal.failure === null && state.batches.size < BATCHES_MAX.value && !state.full.includes(state.self);
   if (!canStore || !serves(step, epoch, false)) return decline(step, id, epoch);
   const reservation = openBatch(step, token, epoch).id;
   out.reply(id, { kind: 'reserved', reservation, stamp: rules.stamp(state.clock, now), now });

@@ -1,6 +1,7 @@
 /** Lists the keys of a member in pages of bounded size, and merges the pages of several members. */
 import { hashKey } from '@troupe/hash-ring';
 import { compareIds, type NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { type Entry, entryBytes, isTombstone, mergeEntries, valuesOf, withoutValues } from '../data/entry.ts';
 import type { Cursor } from '../messages/messages.ts';
 import type { ListReply, ListRequest, ScanReply } from '../messages/requests.ts';
@@ -10,8 +11,8 @@ import { currentEntry } from '../state/expiry.ts';
 import type { Step } from '../state/state.ts';
 
 /** Bounds the work of a page whose prefix matches few keys. */
-const SCANNED_KEYS_MAX = 16_384;
-const PAGE_BYTES_MAX = 2 ** 18;
+const SCANNED_KEYS_MAX = threshold('dht.scan.scannedKeysMax', 16_384, [1, 2, 5]);
+const PAGE_BYTES_MAX = threshold('dht.scan.pageBytesMax', 2 ** 18, [1, 64, 1_024]);
 
 /** Lists live keys with their values. The cursor is a leaf index, so a key that stays stored is listed exactly once. */
 export function scan(step: Step, cursor: number, limit: number, prefix: string): ScanReply {
@@ -20,7 +21,7 @@ export function scan(step: Step, cursor: number, limit: number, prefix: string):
   let [index, scanned, bytes] = [cursor, 0, 0];
   for (
     ;
-    index < leaves.length && items.length < limit && scanned < SCANNED_KEYS_MAX && bytes < PAGE_BYTES_MAX;
+    index < leaves.length && items.length < limit && scanned < SCANNED_KEYS_MAX.value && bytes < PAGE_BYTES_MAX.value;
     index++
   ) {
     for (const key of leaves[index]?.entries.keys() ?? []) {
@@ -52,7 +53,7 @@ export function list(step: Step, { cursor: [first, after], limit, prefix, epoch,
         page.entries.push(versions);
         bytes += entryBytes(key, versions);
       }
-      const isFull = ++scanned >= SCANNED_KEYS_MAX || page.keys.length >= limit || bytes >= PAGE_BYTES_MAX;
+      const isFull = ++scanned >= SCANNED_KEYS_MAX.value || page.keys.length >= limit || bytes >= PAGE_BYTES_MAX.value;
       if (isFull) return { ...page, cursor: [index, key] };
     }
   }

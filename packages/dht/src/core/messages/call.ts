@@ -1,5 +1,6 @@
 /** An operation that a client has accepted, and the limits on the operations that travel together. */
 import type { NodeId } from '@troupe/protocol';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { Operation, Result } from '../data/operations.ts';
 import type { Failure } from '../errors.ts';
 
@@ -18,8 +19,8 @@ export interface Call {
   rejection: Failure | undefined;
 }
 
-export const BATCH_LENGTH_MAX = 256;
-export const BATCH_BYTES_MAX: number = 2 ** 18;
+export const BATCH_LENGTH_MAX: Threshold = threshold('dht.call.batchLengthMax', 256, [2, 5]);
+export const BATCH_BYTES_MAX: Threshold = threshold('dht.call.batchBytesMax', 2 ** 18, [64, 1_024]);
 /** The longest time that is allowed for data in transit, as a multiple of `retryTicks`. */
 const TRANSIT_PERIODS_MAX = 10;
 

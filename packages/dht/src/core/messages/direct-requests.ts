@@ -1,5 +1,6 @@
 /** The requests that a client sends straight to replicas, and their validation. Arrays in one request are parallel. */
 
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import {
   checkOperation,
   isStrongKey,
@@ -32,9 +33,9 @@ export interface FetchRequest {
 }
 
 /** The size limit of an ordinary reply to a {@link FetchRequest}. */
-export const REPLY_BYTES_MAX: number = 2 ** 17;
+export const REPLY_BYTES_MAX: Threshold = threshold('dht.direct-requests.replyBytesMax', 2 ** 17, [64, 1_024]);
 /** A large reply ends with the value that reaches this size. */
-export const LARGE_REPLY_BYTES: number = 2 ** 20;
+export const LARGE_REPLY_BYTES: Threshold = threshold('dht.direct-requests.largeReplyBytes', 2 ** 20, [64, 1_024]);
 
 /** Asks for a replica's clock, and for permission to send it one `store` request. */
 export interface ReserveRequest {

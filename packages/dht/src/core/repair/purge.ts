@@ -11,6 +11,7 @@
  * 4. `remove`: members remove the tombstones, and drop messages from before `clean`.
  */
 import type { NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { covers, type Entry, entryBytes, isTombstone, mergeEntries } from '../data/entry.ts';
 import { getEntry } from '../data/merkle-store.ts';
 import { type BodyOf, PURGE_PHASES } from '../messages/messages.ts';
@@ -21,7 +22,7 @@ import type { DhtState, Purge, Step } from '../state/state.ts';
 import { takeChunk } from './handoff.ts';
 
 /** The leader stops collecting tombstones when it has this many chunks. */
-const CHUNKS_MAX = 4;
+const CHUNKS_MAX = threshold('dht.purge.chunksMax', 4, [1]);
 
 /** Starts a cycle if one is due, or resends the current phase. */
 export function leadPurge(step: Step): void {
@@ -58,7 +59,7 @@ export function onPurged(step: Step, from: NodeId, { id, keys, entries }: BodyOf
   const { state, rules } = step;
   const { purge, settings } = state;
   if (purge?.id !== id || !purge.waiting.includes(from)) return;
-  if (purge.phase === 'collect' && purge.bytes < CHUNKS_MAX * settings.chunkBytes) {
+  if (purge.phase === 'collect' && purge.bytes < CHUNKS_MAX.value * settings.chunkBytes) {
     for (const [i, key] of keys.entries()) {
       purge.tombstones.set(key, mergeEntries(purge.tombstones.get(key) ?? null, entries[i] as Entry));
       purge.bytes += entryBytes(key, entries[i] as Entry);

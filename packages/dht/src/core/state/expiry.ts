@@ -3,13 +3,14 @@
  * and is purged like any other. Neither an older value nor a replica with a slow clock can then bring the key back.
  */
 import { hashKey } from '@troupe/hash-ring';
+import { threshold } from '@troupe/protocol/internal';
 import { type Entry, expiryOf, type Register } from '../data/entry.ts';
 import { getEntry } from '../data/merkle-store.ts';
 import { mergeKey, removeKey } from './journal.ts';
 import type { Step } from './state.ts';
 
 /** One sweep ends with the leaf in which it has examined this many keys. */
-const SWEPT_KEYS_MAX = 16_384;
+const SWEPT_KEYS_MAX = threshold('dht.expiry.sweptKeysMax', 16_384, [1, 2, 5]);
 
 /** Returns the stored entry of a key, after expiring it if its time has come. */
 export function currentEntry(step: Step, key: string, keyHash: number = hashKey(key)): Entry | null {
@@ -41,7 +42,7 @@ export function sweepExpired(step: Step): boolean {
     }
     expiries.delete(index);
     if (first !== Infinity) expiries.set(index, first);
-    if (swept >= SWEPT_KEYS_MAX) return false;
+    if (swept >= SWEPT_KEYS_MAX.value) return false;
   }
   return true;
 }

@@ -6,6 +6,7 @@
  */
 import { hashKey } from '@troupe/hash-ring';
 import type { Core, Event } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { Register } from '../../core/data/entry.ts';
 import { getEntry } from '../../core/data/merkle-store.ts';
 import { mayServe } from '../../core/state/admission.ts';
@@ -30,7 +31,7 @@ export interface ShareReply {
 const TABLE_BYTES = 2 ** 23;
 const SMALL_TABLE_BYTES = 2 ** 11;
 /** Limits the time that it takes to create a table. Other keys are added when they are read or written. */
-const FIRST_KEYS_MAX = 16_384;
+const FIRST_KEYS_MAX = threshold('dht.publisher.firstKeysMax', 16_384, [1, 2, 5]);
 /** The epoch of a table whose member declines reads. */
 const NOT_SERVING = -1;
 
@@ -80,7 +81,7 @@ function openTable(state: DhtState, { isSmall }: ShareRequest): TableWriter {
   tables.set(state, table);
   table.clear(servedEpoch(state));
   const keys = state.store.leaves.values().flatMap((leaf) => leaf?.entries.keys() ?? []);
-  for (const key of keys.take(FIRST_KEYS_MAX)) {
+  for (const key of keys.take(FIRST_KEYS_MAX.value)) {
     if (table.isFull || table.epoch === NOT_SERVING) break;
     publish(table, state, key, hashKey(key));
   }

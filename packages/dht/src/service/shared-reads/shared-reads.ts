@@ -2,6 +2,7 @@
 import { memberName, System } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { Operation, Result } from '../../core/data/operations.ts';
 import type { Connection } from '../connection.ts';
 import { type MemberTable, QuorumReader } from './quorum-reader.ts';
@@ -9,7 +10,7 @@ import { ReadBudget } from './read-budget.ts';
 import { OPEN_TIMEOUT, TableRegistry } from './table-registry.ts';
 
 /** Getting the tables costs about as much as this many reads, so a client that reads less does without them. */
-const READS_BEFORE_SHARING = 4;
+const READS_BEFORE_SHARING = threshold('dht.shared-reads.readsBeforeSharing', 4, [1]);
 
 export class SharedReads {
   readonly #connection: Connection;
@@ -34,7 +35,7 @@ export class SharedReads {
   /** Calls `done` with the result of a `get`, or returns false if the operation must be sent to the members. */
   serve(operation: Operation, done: (result: Result) => void): boolean {
     if (operation.kind !== 'get' || this.#reader === undefined) return false;
-    if (++this.#reads <= READS_BEFORE_SHARING || !this.#budget.admits()) return false;
+    if (++this.#reads <= READS_BEFORE_SHARING.value || !this.#budget.admits()) return false;
     const now = this.#connection.host.now();
     const result = this.#reader.read(operation, now);
     if (result !== undefined) this.#budget.complete(done, result, now);

@@ -9,6 +9,7 @@
  * @paper Raft §7
  */
 import { assert, assertDefined, type RequestId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { compactionPoint } from '@troupe/state-machine';
 import { configurationAt } from '../membership/configurations.ts';
 import { configurationOf, isBlind } from '../membership/member-roles.ts';
@@ -23,7 +24,7 @@ import type { LogIndex, LogSnapshot } from './entry.ts';
 import { compactTo, retainedAfter, termAt, timeAt } from './log.ts';
 
 /** A part written to disk is this many network chunks. Each part waits for a sync, so parts are larger than chunks. */
-const CHUNKS_PER_PART = 16;
+const CHUNKS_PER_PART = threshold('raft.compaction.chunksPerPart', 16, [1, 2]);
 /** How many requests may wait for one log snapshot. Further ones are rejected. */
 export const WAITING_SNAPSHOT_REQUESTS_MAX = 64;
 
@@ -183,7 +184,7 @@ function write(step: Step, taking: TakingSnapshot, data: Uint8Array): void {
 /** Writes the next part once the previous one is durable. The last part goes with the record of the whole snapshot. */
 function writeOn(step: Step, taking: TakingSnapshot, data: Uint8Array): void {
   const { lastIncludedIndex, lastIncludedTerm, time, phase, configuration, written } = taking;
-  const end = written + CHUNKS_PER_PART * step.state.settings.snapshotChunkBytes;
+  const end = written + CHUNKS_PER_PART.value * step.state.settings.snapshotChunkBytes;
   if (end >= data.length)
     return writeSnapshot(step, { lastIncludedIndex, lastIncludedTerm, time, phase, configuration, data });
   taking.written = end;

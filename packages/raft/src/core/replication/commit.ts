@@ -1,5 +1,6 @@
 /** Passes committed entries to the machine, and the machine's results to the proposers. @paper Raft §5.3, §5.4.2 */
 import { assert, type RequestId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { jointCommittedIndex } from '@troupe/quorum';
 import { progressBy } from '../log/compaction.ts';
 import { type Entry, type LogIndex, weightOf } from '../log/entry.ts';
@@ -30,7 +31,7 @@ export function committableIndex(step: Step, leadership: Leadership): LogIndex |
 }
 
 /** The most entries in one batch for the machine. Each entry may be a block of hundreds of commands. */
-const APPLY_BATCH_MAX = 4;
+const APPLY_BATCH_MAX = threshold('raft.commit.applyBatchMax', 4, [1, 2]);
 
 /**
  * Commits everything up to `index`. The machine gets the commands in small batches so that it does not block its
@@ -55,7 +56,7 @@ export function commitTo(step: Step, index: LogIndex): readonly LogIndex[] {
     if (leadership !== null) leadership.uncommittedBytes -= weight;
     if (entry.kind === 'command') {
       assert(!hasMachine || !isBlank(entry), 'a member with a machine to have all commands', { index: at });
-      const isFull = commands.length === APPLY_BATCH_MAX || bytes + weight > settings.appendBytesMax;
+      const isFull = commands.length === APPLY_BATCH_MAX.value || bytes + weight > settings.appendBytesMax;
       if (isFull && commands.length > 0) {
         apply(step, commands);
         commands = [];

@@ -4,6 +4,7 @@
  * replay them.
  */
 import { isTroupeError, type NodeId, type Ticks, TroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { atOnce } from '@troupe/state-machine';
 import { bytesBetween } from '@troupe/state-machine/internal';
 import { type BlobChunk, type LogStore, VOLUME_BOUNDS, type Volume } from '@troupe/storage';
@@ -36,7 +37,7 @@ const REMEMBERED_MAX = 256;
 /** An upper bound of an entry's overhead in a store. @units bytes */
 const ENTRY_HEAD_BYTES = 1_024;
 /** How much of the log is read in one turn. */
-const READ_BYTES = 1 << 20;
+const READ_BYTES = threshold('raft.raft-store.readBytes', 1 << 20, [1, 64, 1_024]);
 /** The largest command that a volume accepts. @units bytes */
 export const COMMAND_BYTES_MAX: number = VOLUME_BOUNDS.entryBytesMax - ENTRY_HEAD_BYTES;
 
@@ -277,7 +278,7 @@ export class RaftStore {
     const entries: Entry[] = [];
     for (let index = store.firstIndex; index <= store.lastIndex; index = store.firstIndex + entries.length) {
       if (entries.length > 0) yield;
-      for (const row of store.entries(index, store.lastIndex + 1, READ_BYTES)) entries.push(entryFromBytes(row));
+      for (const row of store.entries(index, store.lastIndex + 1, READ_BYTES.value)) entries.push(entryFromBytes(row));
     }
     return entries;
   }
@@ -288,7 +289,7 @@ export class RaftStore {
     const { blob, bytes, ...snapshot } = head;
     const data = new Uint8Array(bytes);
     for (let at = 0, chunk = 0; at < bytes; chunk++) {
-      if (at >= READ_BYTES) yield;
+      if (at >= READ_BYTES.value) yield;
       const part = this.store.chunk(blob, chunk);
       if (part === undefined) throw damaged(`${bytes} bytes of a log snapshot`, at);
       data.set(part, at);
