@@ -22,6 +22,7 @@ const KEYS: Readonly<Record<keyof ProcessSimulation, true>> = {
   safetyTicks: true,
   livenessTicks: true,
   variesThresholds: true,
+  shape: true,
   shownActors: true,
   nodeApis: true,
 };

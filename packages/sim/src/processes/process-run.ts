@@ -118,9 +118,10 @@ class ProcessRun {
       isHealed: false,
     };
     this.environment = environment;
-    this.processes = Object.entries(simulation.processes).map(
-      ([name, main]) => new SimProcess(environment, name, main, new SimDisk(world, name, limits.disk)),
-    );
+    const shape = simulation.shape?.(environment.observed);
+    this.processes = Object.entries(simulation.processes)
+      .filter(([name]) => shape?.includes(name) ?? true)
+      .map(([name, main]) => new SimProcess(environment, name, main, new SimDisk(world, name, limits.disk)));
     this.clients = newThreads(environment, { names: [CLIENTS] }).newHost(0, 1);
     this.clients.cluster.onThrown = (_host, error) => this.loop.fail(threw('the scenario', error));
     const network = new Network(environment, Object.keys(simulation.processes), limits.connections);

@@ -47,6 +47,8 @@ export interface ProcessSimulation<P = Record<string, unknown>, O = undefined> {
   readonly livenessTicks?: number;
   /** Whether seeds draw tiny values for the internal thresholds of Troupe's services. @internal */
   readonly variesThresholds?: boolean;
+  /** Returns the processes that exist in a run. By default, all do. @internal */
+  readonly shape?: (observed: NoInfer<O>) => readonly string[];
   /**
    * The actors whose messages and states appear in the report of a failure. By default, all of the application's. Use
    * it to leave out actors that poll or send heartbeats.

@@ -84,6 +84,8 @@ export class SimHost implements Host {
   disk!: DiskView;
   /** Set by the process, in a simulation of several processes. */
   declare broker: Broker;
+  /** The virtual time at which the thread's latest computation ends. See `useCpu`. */
+  computesUntil = 0;
   /** `false` once the node has crashed. */
   isAlive = true;
   /**
@@ -126,7 +128,7 @@ export class SimHost implements Host {
     this.label = process === undefined ? this.name : `${process.name}/${this.name}`;
     this.life = life;
     this.nodeClock = clock;
-    const now = (): number => EPOCH_MONOTONIC + clock.read(this.world.now);
+    const now = (): number => EPOCH_MONOTONIC + clock.read(this.localTime);
     this.clock = { now, wall: () => now() - EPOCH_MONOTONIC + EPOCH_WALL + (process?.wallShift ?? 0) };
     this.log = loggerOf(
       (level) => (fields, text) => cluster.logged({ at: cluster.world.now, node: this.label, level, fields, text }),
@@ -152,6 +154,11 @@ export class SimHost implements Host {
       },
       backlogOf: (node) => this.dataLane(node)?.backlog,
     };
+  }
+
+  /** The virtual time on this thread, which is ahead of the world's after a computation in the current event. */
+  get localTime(): number {
+    return Math.max(this.world.now, this.computesUntil);
   }
 
   get kernel(): Kernel {
@@ -198,7 +205,7 @@ export class SimHost implements Host {
   whenShows(at: number): number {
     const left = at - this.clock.now();
     const late = this.cluster.options.defect?.lateTimers ?? 0;
-    return this.world.now + late + (left <= 0 ? 0 : Math.ceil(this.nodeClock.duration(left)));
+    return this.localTime + late + (left <= 0 ? 0 : Math.ceil(this.nodeClock.duration(left)));
   }
 
   witness = (actor: Cell, kind: number): void => this.cluster.handles(actor, kind);

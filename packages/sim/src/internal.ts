@@ -1,0 +1,5 @@
+/** Exports for the simulations of Troupe's services. They may change in any release. */
+
+export { useCpu } from './services/cpu-time.ts';
+export { callAndCrash } from './services/crash-on-reply.ts';
+export { DEFAULTS_CHANGE, DefaultsPlan } from './services/defaults-plan.ts';
