@@ -190,7 +190,7 @@ export class RunningConsumer<T> implements Consumer {
     const completed = [...this.completed];
     let bytes = 0;
     const outcomes = this.outcomes
-      .slice(0, MOVES_MAX)
+      .slice(0, MOVES_MAX.value)
       .filter(({ error }) => (bytes += error?.fields?.length ?? 0) <= ERROR_BYTES_MAX);
     const kept = [...this.running.keys(), ...this.outcomes.slice(outcomes.length).map(({ position }) => position)];
     const wanted = Math.max(0, this.capacity - kept.length);
@@ -310,7 +310,7 @@ export class RunningConsumer<T> implements Consumer {
       return fail(error);
     }
     if (!this.end(position, code)) return;
-    if (key === undefined && entry.size <= INLINE_BYTES_MAX) this.completed.push(position);
+    if (key === undefined && entry.size <= INLINE_BYTES_MAX.value) this.completed.push(position);
     else this.outcomes.push({ position, error: undefined });
   }
 

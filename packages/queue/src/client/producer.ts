@@ -79,7 +79,7 @@ export class Producer {
       for (const each of this.pending) {
         each.call.beginAttempt();
         bytes += each.message.payload.length + (each.message.context?.length ?? 0);
-        if (batch.push(each) === BATCH_MAX || bytes >= BATCH_BYTES) break;
+        if (batch.push(each) === BATCH_MAX.value || bytes >= BATCH_BYTES.value) break;
       }
       const fullLane = await this.sendBatch(batch);
       // The messages that are still pending were not stored.

@@ -4,12 +4,13 @@
  * plain queue has one lane with an empty name.
  */
 
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { WorkPolicy } from '@troupe/service-kit/internal';
 
 /** The version of the state and the items. */
 export const FORMAT_VERSION = 1;
 /** A larger payload is an item of its own, so that moving its message writes little. */
-export const INLINE_BYTES_MAX = 512;
+export const INLINE_BYTES_MAX: Threshold = threshold('queue.format.inlineBytesMax', 512, [1, 16]);
 export const PRIORITY_MAX: number = 2 ** 21;
 /** The rank of a message is its priority plus `RANK_ZERO`. Queue time starts at `RANK_END`. */
 export const RANK_ZERO: number = 2 * PRIORITY_MAX;

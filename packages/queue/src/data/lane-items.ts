@@ -7,10 +7,11 @@
  */
 
 import type { EntityContext } from '@troupe/entity';
+import { threshold } from '@troupe/protocol/internal';
 import type { LaneState } from './format.ts';
 
 /** Further items are only in the store. The active messages are cached in addition. */
-const ITEMS_MAX = 8_192;
+const ITEMS_MAX = threshold('queue.lane-items.itemsMax', 8_192, [1, 2, 5]);
 
 interface Cache {
   readonly items: Map<string, unknown>;
@@ -47,7 +48,7 @@ export class LaneItems {
   put(key: string, value: unknown): void {
     const { items } = this.cache;
     this.ctx.items.put(key, value);
-    if (items.size < ITEMS_MAX || items.has(key)) items.set(key, value);
+    if (items.size < ITEMS_MAX.value || items.has(key)) items.set(key, value);
     else this.cache.isComplete = false;
   }
 

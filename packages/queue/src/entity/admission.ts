@@ -2,6 +2,7 @@
 
 import type { EntityContext } from '@troupe/entity';
 import { kernelOf } from '@troupe/entity/extension';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import {
   type Chain,
   depthOf,
@@ -21,9 +22,9 @@ import { Lane } from '../lanes/lane.ts';
 import { RULES } from '../rules.ts';
 
 /** The most messages in one call. */
-export const BATCH_MAX = 256;
+export const BATCH_MAX: Threshold = threshold('queue.admission.batchMax', 256, [1, 2, 5]);
 /** One call stores about this many bytes, which is within the limit on the writes of an entity's handler. */
-export const BATCH_BYTES = 2 ** 19;
+export const BATCH_BYTES: Threshold = threshold('queue.admission.batchBytes', 2 ** 19, [1, 64, 1_024]);
 /** An upper bound on what a message takes in one lane without its payload, besides the text of its keys. */
 const OVERHEAD_BYTES = 512;
 const READ_RETRY = 1_000;
@@ -61,7 +62,7 @@ export async function admit(
   for (const message of messages) {
     const earlier = admission.findEarlier(message);
     const fullLane = earlier === undefined ? findFullLane(settings, state) : undefined;
-    if (fullLane !== undefined || admission.bytes >= BATCH_BYTES) return { ids, fullLane };
+    if (fullLane !== undefined || admission.bytes >= BATCH_BYTES.value) return { ids, fullLane };
     ids.push(earlier ?? admission.store(message));
   }
   return { ids, fullLane: undefined };
@@ -106,7 +107,7 @@ async function read(
   const now = queueTime(state, ctx.now());
   if (state.purgeAt > now) return { lanes, items, expired: [], purgeAt: state.purgeAt };
   const prefix = '#e/';
-  const expired = await ctx.items.range<string>({ prefix, before: KEYS.expiry(now + 1), limit: 2 * BATCH_MAX });
+  const expired = await ctx.items.range<string>({ prefix, before: KEYS.expiry(now + 1), limit: 2 * BATCH_MAX.value });
   const [next] = await ctx.items.range({ prefix, after: expired.at(-1)?.[0], limit: 1 });
   return { lanes, items, expired, purgeAt: next === undefined ? Infinity : Number(next[0].split('/')[1]) };
 }
@@ -166,7 +167,7 @@ class Admission {
     const { state, lanes, now, nonce, ctx } = this;
     const id = ++state.lastId;
     const size = payload.length + (context?.length ?? 0);
-    const isInline = size <= INLINE_BYTES_MAX;
+    const isInline = size <= INLINE_BYTES_MAX.value;
     state.time = now;
     this.bytes += lanes.length * (OVERHEAD_BYTES + 9 * (key?.length ?? 0)) + (isInline ? lanes.length * size : size);
     if (!isInline) {

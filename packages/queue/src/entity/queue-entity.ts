@@ -2,6 +2,7 @@
 
 import type { EntityContext, EntityDefinition, EntityRef } from '@troupe/entity';
 import { defineEntityIn } from '@troupe/entity/extension';
+import { threshold } from '@troupe/protocol/internal';
 import {
   activeIn,
   boundCounts,
@@ -70,7 +71,7 @@ type Lookup = { readonly lane: string; readonly target: number | string; readonl
 type Pause = { readonly lane: string; readonly isPaused: boolean };
 type Change<P, R> = (state: State, payload: P, ctx: EntityContext) => Promise<R>;
 
-const LIST_PAGE = 128;
+const LIST_PAGE = threshold('queue.queue-entity.listPage', 128, [1, 2, 5]);
 
 export interface QueueProtocol {
   add(messages: readonly NewMessage[]): Promise<Admitted>;
@@ -136,7 +137,7 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         laneOf(state, lane, ctx).resolve(id, isRequeued),
       ),
       messages: (state, { lane, states, cursor }: Listing, ctx) =>
-        listWithPayloads(laneOf(state, lane, ctx), states, cursor, LIST_PAGE, ctx),
+        listWithPayloads(laneOf(state, lane, ctx), states, cursor, LIST_PAGE.value, ctx),
       lookUp: moving((state, lookup: Lookup, ctx) => lookUp(laneOf(state, lookup.lane, ctx), lookup, ctx)),
       purge: moving((state, request: Purge, ctx) =>
         purge(laneOf(state, request.lane, ctx), state.lastId, request, ctx),

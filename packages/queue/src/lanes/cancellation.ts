@@ -4,13 +4,14 @@
  */
 
 import type { EntityContext } from '@troupe/entity';
+import { threshold } from '@troupe/protocol/internal';
 import { type MessageState, RANK_ZERO } from '../data/format.ts';
 import type { Lane } from './lane.ts';
 import { type Cursor, type Found, list } from './lookup.ts';
 
-const PURGE_PAGE = 128;
+const PURGE_PAGE = threshold('queue.cancellation.purgePage', 128, [1, 2, 5]);
 /** Each round of a sweep deletes the tombstones at the front, and can bring those that they blocked there. */
-const SWEEP_ROUNDS = 16;
+const SWEEP_ROUNDS = threshold('queue.cancellation.sweepRounds', 16, [1, 2, 5]);
 
 export interface Purge {
   readonly lane: string;
@@ -46,7 +47,7 @@ export async function cancel(lane: Lane, { key, state, entry }: Found, ctx: Enti
 
 /** Deletes tombstones from the front, so that their space is freed without a consumer. Returns whether none is left there. */
 export async function sweep(lane: Lane): Promise<boolean> {
-  for (let round = 0, left = PURGE_PAGE; round < SWEEP_ROUNDS && left > 0; round++) {
+  for (let round = 0, left = PURGE_PAGE.value; round < SWEEP_ROUNDS.value && left > 0; round++) {
     const front = lane.state.tombstones.ready > 0 ? await lane.peek(1) : [];
     const tombstones = front.filter(({ isCancelled }) => isCancelled);
     if (tombstones.length === 0) return true;
@@ -59,7 +60,7 @@ export async function sweep(lane: Lane): Promise<boolean> {
 /** Purges one page. */
 export async function purge(lane: Lane, newestId: number, request: Purge, ctx: EntityContext): Promise<PurgeProgress> {
   const { lastId = newestId, count = 0, cursor } = request.progress ?? {};
-  const page = await list(lane, request.states, cursor, PURGE_PAGE, ctx);
+  const page = await list(lane, request.states, cursor, PURGE_PAGE.value, ctx);
   const doomed = page.found.filter(({ entry }) => entry.id <= lastId);
   await Promise.all(doomed.map((found) => cancel(lane, found, ctx)));
   const isSwept = await sweep(lane);

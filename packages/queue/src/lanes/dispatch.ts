@@ -7,7 +7,7 @@
 
 import type { EntityContext } from '@troupe/entity';
 import { assert } from '@troupe/protocol';
-import { RECOVERY_TIMING } from '@troupe/protocol/internal';
+import { RECOVERY_TIMING, type Threshold, threshold } from '@troupe/protocol/internal';
 import { activeIn, type Entry, type LaneState, type Lease, type State } from '../data/format.ts';
 import { withPayloads } from '../data/payloads.ts';
 import { RULES } from '../rules.ts';
@@ -15,8 +15,8 @@ import { type Failure, isLastTrial, type Lane } from './lane.ts';
 import { peekRanked, takeRanked } from './priorities.ts';
 
 /** The most messages of each kind that one exchange moves, which bounds its writes. */
-export const MOVES_MAX = 128;
-const DELIVERIES_MAX = 256;
+export const MOVES_MAX: Threshold = threshold('queue.dispatch.movesMax', 128, [1, 2, 5]);
+const DELIVERIES_MAX = threshold('queue.dispatch.deliveriesMax', 256, [1, 2, 5]);
 /** The most messages of a lane that consumers can have, which bounds the size of the state. */
 const ACTIVE_MAX = 4_096;
 /** The delay before a consumer asks again if the lane has reached `ACTIVE_MAX`, or a suspect waits for its thread. */
@@ -101,7 +101,7 @@ export async function exchange(state: State, lane: Lane, request: Exchange, ctx:
   if (held.size > 0) state.time = lane.now;
   leases.delete(consumer);
   await Promise.all([...settle(lane, request, held), ...recoverExpired(lane)]);
-  await lane.promote(DELIVERIES_MAX);
+  await lane.promote(DELIVERIES_MAX.value);
 
   const vacant = ACTIVE_MAX - activeIn(lane.state) - held.size;
   const allowed = Math.min(vacant, allowance(lane));
@@ -109,7 +109,7 @@ export async function exchange(state: State, lane: Lane, request: Exchange, ctx:
   const isOpen = RULES.delivers(lane.state.isPaused);
   const { positions, entries } = await take(
     lane,
-    isOpen ? Math.min(wanted, allowed, DELIVERIES_MAX) : 0,
+    isOpen ? Math.min(wanted, allowed, DELIVERIES_MAX.value) : 0,
     canTakeSuspect,
     ctx,
   );
@@ -153,7 +153,7 @@ function settle(lane: Lane, { completed, outcomes, kept }: Exchange, held: Set<n
   const moves = outcomes
     .filter(({ position }) => held.delete(position))
     .map((outcome) => (outcome.error ? lane.fail(outcome.position, outcome) : lane.complete(outcome.position)));
-  for (const position of held.difference(new Set(kept)).values().take(MOVES_MAX)) {
+  for (const position of held.difference(new Set(kept)).values().take(MOVES_MAX.value)) {
     held.delete(position);
     moves.push(lane.release(position));
   }
@@ -164,7 +164,7 @@ function recoverExpired(lane: Lane): Promise<void>[] {
   const { leases } = lane.state;
   const expired: number[] = [];
   for (const [consumer, { expiresAt, positions }] of leases) {
-    if (expiresAt <= lane.now) expired.push(...positions.splice(0, MOVES_MAX - expired.length));
+    if (expiresAt <= lane.now) expired.push(...positions.splice(0, MOVES_MAX.value - expired.length));
     if (positions.length === 0) leases.delete(consumer);
   }
   return expired.map((position) => lane.recover(position));

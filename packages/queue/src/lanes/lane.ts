@@ -2,7 +2,15 @@
 
 import type { EntityContext } from '@troupe/entity';
 import { assert } from '@troupe/protocol';
-import { afterCrash, FIRST_PROGRESS, isSuspect, JITTER_STEPS, pauseAfter, retryDelay } from '@troupe/protocol/internal';
+import {
+  afterCrash,
+  FIRST_PROGRESS,
+  isSuspect,
+  JITTER_STEPS,
+  pauseAfter,
+  retryDelay,
+  threshold,
+} from '@troupe/protocol/internal';
 import {
   type Chain,
   type DeadEntry,
@@ -35,7 +43,7 @@ export interface Failure {
 }
 
 /** The most entries that one read of the ready log returns while it has tombstones, which bounds the writes. */
-const TOMBSTONES_MAX = 64;
+const TOMBSTONES_MAX = threshold('queue.lane.tombstonesMax', 64, [1, 2, 5]);
 
 /** Troupe's own failures have their own backoff, because that of a definition can be 0 or hours. */
 const deferralDelay = (deferrals: number): number => pauseAfter({ min: 500, max: 30_000 }, deferrals);
@@ -178,7 +186,7 @@ export class Lane {
   async peek(count: number): Promise<Entry[]> {
     if (count <= 0) return [];
     const { ready } = this.state.tombstones;
-    const entries = await this.readLog(ready > 0 ? Math.min(count + ready, TOMBSTONES_MAX) : count);
+    const entries = await this.readLog(ready > 0 ? Math.min(count + ready, TOMBSTONES_MAX.value) : count);
     let live = 0;
     return entries.filter(({ isCancelled }) => (isCancelled ? live : live++) < count);
   }

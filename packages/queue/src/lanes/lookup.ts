@@ -6,6 +6,7 @@
  */
 
 import type { EntityContext } from '@troupe/entity';
+import { threshold } from '@troupe/protocol/internal';
 import {
   type Entry,
   KEYS,
@@ -21,7 +22,7 @@ import { withPayloads } from '../data/payloads.ts';
 import { RULES } from '../rules.ts';
 import type { Lane } from './lane.ts';
 
-const PAGE_MAX = 1_000;
+const PAGE_MAX = threshold('queue.lookup.pageMax', 1_000, [1, 2, 5]);
 /** The most priorities among which the oldest ready message is sought. Those that are delivered last come first. */
 const RANKS_MAX = 8;
 
@@ -113,13 +114,13 @@ export async function buildLocators(lane: Lane, ctx: EntityContext): Promise<boo
   const { name, state } = lane;
   const locators = (state.locators ??= { builtTo: `${name}/`, stamp: '' });
   if (locators.builtTo === undefined) return true;
-  const page = await ctx.items.range<Entry>({ after: locators.builtTo, before: `${name}/x/`, limit: PAGE_MAX });
+  const page = await ctx.items.range<Entry>({ after: locators.builtTo, before: `${name}/x/`, limit: PAGE_MAX.value });
   const ranges = rangesOf(lane);
   // Outdated locators sort before all messages.
   for (const [key, entry] of page)
     if (key.startsWith(`${name}/a/`)) ctx.items.delete(key);
     else if (isWaiting(stateAt(ranges, key)) && !entry.isCancelled) ctx.items.put(KEYS.locator(name, entry.id), key);
-  locators.builtTo = page.length < PAGE_MAX ? undefined : page.at(-1)?.[0];
+  locators.builtTo = page.length < PAGE_MAX.value ? undefined : page.at(-1)?.[0];
   return locators.builtTo === undefined;
 }
 

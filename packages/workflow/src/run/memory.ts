@@ -3,16 +3,17 @@
 import type { EntityContext } from '@troupe/entity';
 import { activationOf, serviceOf } from '@troupe/entity/extension';
 import { epochOf } from '@troupe/entity/internal';
+import { threshold } from '@troupe/protocol/internal';
 import type { Execution } from '../execution/execution.ts';
 import type { Entry, Turn } from '../history.ts';
 import type { RunState } from '../run-state.ts';
 import { Attempts } from './attempt.ts';
 
 /** The estimated bytes of one node's cache. The least recently used runs are dropped first. */
-const CACHE_BYTES_MAX = 2 ** 27;
+const CACHE_BYTES_MAX = threshold('workflow.memory.cacheBytesMax', 2 ** 27, [1, 16_384]);
 const TURN_BYTES = 2_048;
 /** A shorter history is not cached, because it replays quickly. */
-const CACHED_TURNS_MIN = 16;
+const CACHED_TURNS_MIN = threshold('workflow.memory.cachedTurnsMin', 16, [1, 2, 5]);
 
 export interface Memory {
   /** It is valid only for this revision, and only while no other node can have changed the run. */
@@ -51,7 +52,7 @@ export function recall(workflow: string, state: RunState, ctx: EntityContext): A
 }
 
 export function remember(workflow: string, state: RunState, ctx: EntityContext, memory: Memory): void {
-  if (state.turns < CACHED_TURNS_MIN && state.generation === undefined) return;
+  if (state.turns < CACHED_TURNS_MIN.value && state.generation === undefined) return;
   const { types } = serviceOf(ctx);
   const cache: Cache = caches.get(types) ?? { bytes: 0, runs: new Map() };
   caches.set(types, cache);
@@ -60,11 +61,11 @@ export function remember(workflow: string, state: RunState, ctx: EntityContext, 
     cache.runs.delete(key);
   };
   // A value is held both encoded and decoded.
-  const bytes = 2 * state.bytes + TURN_BYTES * Math.max(state.turns, state.entries, CACHED_TURNS_MIN);
+  const bytes = 2 * state.bytes + TURN_BYTES * Math.max(state.turns, state.entries, CACHED_TURNS_MIN.value);
   const key = `${workflow}/${ctx.key}`;
   drop(key);
-  if (memory.execution === undefined || bytes > CACHE_BYTES_MAX) return;
+  if (memory.execution === undefined || bytes > CACHE_BYTES_MAX.value) return;
   cache.runs.set(key, { memory, bytes });
   cache.bytes += bytes;
-  while (cache.bytes > CACHE_BYTES_MAX) drop(cache.runs.keys().next().value as string);
+  while (cache.bytes > CACHE_BYTES_MAX.value) drop(cache.runs.keys().next().value as string);
 }
