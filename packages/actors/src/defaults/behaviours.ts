@@ -29,6 +29,11 @@ export const BEHAVIOURS = {
     current: 'Messages sent from the async context of a stopped or restarted actor are delivered.',
     risk: "Messages sent from the async context of a stopped or restarted actor are dropped. A shared limiter can run other actors' sends in that context.",
   },
+  taskQueueByBytes: {
+    values: FROM_0_4,
+    current: 'More than 4,096 compute tasks may wait for a thread, up to 256 MiB in total.',
+    risk: 'A compute task is rejected while 4,096 others wait for a thread, however small they are.',
+  },
 
   // --- entities
   tellOwner: {
