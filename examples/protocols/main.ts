@@ -1,0 +1,45 @@
+/**
+ * Runs five protocols on three threads. Each has a simulation with a planted mistake:
+ *
+ *     npx troupe sim ./examples/protocols/abd.sim.ts --seeds 1000
+ *     npx troupe sim ./examples/protocols/abd.sim.ts --seeds 1000 --bug no-write-back
+ */
+import assert from 'node:assert/strict';
+import { setTimeout } from 'node:timers/promises';
+import { createSystem } from 'troupe';
+import { Abd } from './abd.ts';
+import { Chain } from './chain.ts';
+import { Gossip } from './gossip.ts';
+import { RaftLog } from './log.ts';
+import { Paxos } from './paxos.ts';
+
+const nodes = ['n1', 'n2', 'n3'];
+const options = { nodes, storage: 'memory' } as const;
+await using system = await createSystem({ nodes: 3 });
+
+await using register = await Abd.start(system, options);
+await register.ask.write('blue', { member: 'n1' });
+assert.equal(await register.ask.read(undefined, { member: 'n3' }), 'blue');
+console.log('ABD: n3 reads what n1 wrote');
+
+await using store = await Chain.start(system, options);
+await store.ask.put({ key: 'colour', value: 'green' });
+assert.equal(await store.ask.get('colour'), 'green');
+console.log('Chain replication: the update has reached the tail');
+
+await using counter = await Gossip.start(system, options);
+await Promise.all(nodes.map((member) => counter.ask.add(2, { member })));
+for (let polls = 0; polls < 1_000 && (await counter.ask.read()) < 6; polls++) await setTimeout(10);
+assert.equal(await counter.ask.read(), 6);
+console.log('Gossip: the counter has converged to 6');
+
+await using log = await RaftLog.start(system, options);
+for (const value of ['placed', 'paid', 'shipped']) await log.ask.append({ key: 'orders', value });
+await log.ask.commit({ key: 'orders', offset: 2 });
+assert.deepEqual(await log.ask.poll({ key: 'orders', offset: await log.ask.committed('orders') }), ['shipped']);
+console.log('Log: the consumer resumes at its committed offset');
+
+await using paxos = await Paxos.start(system, options);
+const chosen = new Set(await Promise.all(nodes.map((member) => paxos.ask.propose(member, { member }))));
+assert.equal(chosen.size, 1);
+console.log('Paxos: three proposers agree on', ...chosen);

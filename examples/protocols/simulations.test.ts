@@ -1,0 +1,27 @@
+import { coreRunnable, RandomChooser } from 'troupe/sim';
+import { describe, expect, it } from 'vitest';
+
+async function firstViolated(simulation: never, seeds: number): Promise<string | undefined> {
+  const { run } = coreRunnable(simulation);
+  let violated: string | undefined;
+  for (let seed = 0; seed < seeds; seed++) violated ??= (await run(new RandomChooser(seed))).violation?.property;
+  return violated;
+}
+
+describe.each([
+  ['abd', 'the register is linearizable'],
+  ['chain', 'the store is linearizable'],
+  ['gossip', 'the counter converges to the sum'],
+  ['log', 'the logs are linearizable'],
+  ['paxos', 'one proposed value is chosen'],
+])('%s', async (name, property) => {
+  const { default: simulation, bugs } = await import(`./${name}.sim.ts`);
+
+  it('passes its workload', async () => {
+    expect(await firstViolated(simulation as never, 30)).toBeUndefined();
+  });
+
+  it('fails it with the planted mistake', async () => {
+    expect(await firstViolated(bugs[0].inject() as never, 1_000)).toBe(property);
+  });
+});

@@ -1,0 +1,120 @@
+/**
+ * The side of a member that answers calls. The log holds the calls of `writes`, and `fold` runs them again. No answer
+ * leaves before every write that it may reflect is durable.
+ */
+import { assertDefined, type NodeId } from '@troupe/protocol';
+import { drawNonce } from '@troupe/protocol/internal';
+import type { Group } from './definition.ts';
+import { type AnyTable, FORMAT, guarded, has, mustHaveFormat, run, runWrite } from './handlers.ts';
+import { copy } from './outcome.ts';
+import type { Answer, Call, Calls, LogRecord, Session, Step, Stored } from './state.ts';
+import { reportUnawaited } from './unawaited.ts';
+
+/** While this many messages wait for the disk, further calls are dropped. Their callers retransmit them. */
+const HELD_MAX = 16_384;
+/** The answers to one member share a message until it has this many. */
+const MERGED_MAX = 64;
+/** Incarnation numbers rise by a random step, so that they differ from those that followed a restored backup. */
+const INCARNATION_STEP_MAX = 2 ** 20;
+/** A rebuilt member skips the numbers of at least 65,536 incarnations that wrote to no other member. */
+const REBUILD_MARGIN = 2 ** 36;
+
+export function initialStore(group: Group, data: unknown): Stored {
+  return { format: FORMAT, ...group, ...guarded(data), sessions: new Map(), incarnation: 0, records: 0 };
+}
+
+export function beginIncarnation(step: Step): void {
+  const { state, out } = step;
+  const { self, nodes, data } = state;
+  state.incarnation += 1 + (drawNonce(out) % INCARNATION_STEP_MAX);
+  write(step, state.records === 0 ? initialStore({ self, nodes }, data) : null);
+}
+
+export function onCalls(step: Step, from: NodeId, { incarnation, oldest, calls }: Calls): void {
+  const { state, program, out } = step;
+  const { open, writing, self, nodes } = state;
+  if (Math.max(open.writes.length, open.held.length, writing?.held.length ?? 0) >= HELD_MAX)
+    return out.ignore('a call while the disk is behind');
+  const session = sessionOf(state, from, incarnation);
+  if (session.incarnation > incarnation) return out.ignore('a call of an earlier incarnation');
+  const context = { self, nodes: [...nodes], from };
+  const written: Call[] = [];
+  const answers: Answer[] = [];
+  for (const call of calls) {
+    const { sequence, handler } = call;
+    if (sequence < session.oldest) continue;
+    let reply = has(program.writes, handler)
+      ? session.replies.get(sequence)
+      : run(program.handlers, state, call, context);
+    if (reply === undefined) {
+      reply = runWrite(program.writes, state, call, context);
+      session.replies.set(sequence, reply);
+      written.push(call);
+    }
+    if (call.isOneWay) reportUnawaited(step, `handler ${has(program.handlers, handler) ? handler : 'unknown'}`, reply);
+    else answers.push({ sequence, reply });
+  }
+  if (written.length > 0) {
+    keepSession(state, from, session, oldest);
+    open.writes.push({ from, incarnation, oldest, calls: written });
+  }
+  const queue = open.writes.length > 0 ? open.held : (writing?.held ?? step.answers);
+  if (answers.length === 0) return;
+  const last = queue.findLast(({ to }) => to === from)?.message;
+  if (last?.incarnation === incarnation && last.answers.length < MERGED_MAX)
+    for (const answer of answers) last.answers.push(answer);
+  else queue.push({ to: from, message: { kind: 'answers', incarnation, answers } });
+}
+
+function sessionOf({ sessions }: Stored, from: NodeId, incarnation: number): Session {
+  const session = sessions.get(from);
+  return session !== undefined && session.incarnation >= incarnation
+    ? session
+    : { incarnation, oldest: 0, replies: new Map() };
+}
+
+function keepSession({ sessions }: Stored, from: NodeId, session: Session, oldest: number): void {
+  sessions.set(from, session);
+  if (oldest <= session.oldest) return;
+  const { replies } = session;
+  if (oldest - session.oldest < replies.size)
+    for (let sequence = session.oldest; sequence < oldest; sequence++) replies.delete(sequence);
+  else for (const sequence of replies.keys()) if (sequence < oldest) replies.delete(sequence);
+  session.oldest = oldest;
+}
+
+/** Starts to store the open writes. */
+export function write({ state, out }: Step, base: Stored | null = null): void {
+  const { open, incarnation } = state;
+  const record = { format: FORMAT, index: state.records++, incarnation, base, writes: open.writes };
+  state.writing = { record, held: open.held };
+  state.open = { writes: [], held: [] };
+  out.persist('log', record);
+}
+
+export function fold(writes: AnyTable, durable: Stored | undefined, record: LogRecord): Stored {
+  mustHaveFormat(record);
+  const stored = durable ?? copy(assertDefined(record.base ?? undefined, 'the first record to have the initial state'));
+  // A write that failed may have survived, so its retry is a duplicate.
+  if (record.index < stored.records) return stored;
+  stored.records++;
+  stored.incarnation = record.incarnation;
+  for (const { from, incarnation, oldest, calls } of record.writes) {
+    const session = sessionOf(stored, from, incarnation);
+    const context = { self: stored.self, nodes: [...stored.nodes], from };
+    for (const call of calls) session.replies.set(call.sequence, runWrite(writes, stored, call, context));
+    keepSession(stored, from, session, oldest);
+  }
+  return stored;
+}
+
+/** `data` may reflect any write that another member has run, so the new member must not run those again. */
+export function rebuiltStore(group: Group, data: unknown, others: readonly Stored[]): Stored {
+  const stored = initialStore(group, data);
+  for (const [from, { incarnation, oldest, replies }] of others.flatMap(({ sessions }) => [...sessions])) {
+    const session = sessionOf(stored, from, incarnation);
+    const end = replies.keys().reduce((most, sequence) => Math.max(most, sequence + 1), oldest);
+    if (session.incarnation === incarnation) keepSession(stored, from, session, end);
+  }
+  return { ...stored, records: 1, incarnation: (stored.sessions.get(group.self)?.incarnation ?? 0) + REBUILD_MARGIN };
+}

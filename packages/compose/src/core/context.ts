@@ -1,0 +1,149 @@
+/** The first argument of a generator. Its members are getters, so that it can be destructured and costs little. */
+import { assertOption, type NodeId } from '@troupe/protocol';
+import type { MemberCallOptions, ProtocolContext, Waiting } from './definition.ts';
+import { type AnyTable, isObject } from './handlers.ts';
+import { enqueue } from './messages.ts';
+import { copy, errorOf, type HandlerReply } from './outcome.ts';
+import type { Step, Task, Wait } from './state.ts';
+
+/** The execution that a context belongs to. */
+export interface Runner {
+  readonly step: Step;
+  readonly task: Task;
+  /** Announces the wait that the generator must yield next. */
+  create(wait: Wait): void;
+  /** Runs an effect that needs no waiting. A replay returns the recorded result instead. */
+  perform<T>(input: readonly unknown[], effect: () => T): T;
+}
+
+type Api = ProtocolContext<AnyTable>;
+
+export class Context implements Api {
+  readonly #runner: Runner;
+
+  constructor(runner: Runner) {
+    this.#runner = runner;
+  }
+
+  get self(): NodeId {
+    return this.#runner.step.state.self;
+  }
+
+  get nodes(): NodeId[] {
+    return [...this.#runner.step.state.nodes];
+  }
+
+  get others(): NodeId[] {
+    return this.nodes.filter((node) => node !== this.self);
+  }
+
+  get id(): string {
+    const { step, task } = this.#runner;
+    return `${this.self}/${step.state.incarnation}/${task.number}`;
+  }
+
+  get local(): Api['local'] {
+    return this.#calls([this.self], 1, true);
+  }
+
+  get majority(): Api['majority'] {
+    const { nodes } = this;
+    return this.#calls(nodes, (nodes.length >> 1) + 1, false);
+  }
+
+  get all(): Api['all'] {
+    const { nodes } = this;
+    return this.#calls(nodes, nodes.length, false);
+  }
+
+  get at(): Api['at'] {
+    return (member) => {
+      const found = Number.isInteger(member) ? this.nodes.at(member as number) : undefined;
+      return this.#calls(this.#members([found ?? member]), 1, true);
+    };
+  }
+
+  get quorum(): Api['quorum'] {
+    return (size, given = this.nodes) => {
+      const members = this.#members(given);
+      assertOption(isCount(size) && size <= members.length, `a quorum size from 0 to ${members.length}`, size);
+      return this.#calls(members, size, false);
+    };
+  }
+
+  get tell(): Api['tell'] {
+    return (given) => {
+      const members = this.#members(typeof given === 'string' ? [given] : given);
+      return this.#methods((handler, original) => {
+        const { step } = this.#runner;
+        const payload = copy(original);
+        this.#runner.perform(['tell', members, handler, payload], () =>
+          enqueue(step, members, { sequence: step.state.nextSequence++, handler, payload, isOneWay: true }),
+        );
+      });
+    };
+  }
+
+  get sleep(): Api['sleep'] {
+    return (ticks) => {
+      assertOption(isCount(ticks), 'the ticks of sleep to be a non-negative integer', ticks);
+      return this.#wait(
+        { handler: 'sleep', payload: ticks, members: [], size: 1, timeout: ticks },
+        true,
+      ) as Waiting<void>;
+    };
+  }
+
+  get random(): Api['random'] {
+    return (n) => {
+      assertOption(isCount(n) && n > 0, 'the argument of random to be a positive integer', n);
+      return this.#runner.perform(['random', n], () => this.#runner.step.out.choose('random', n));
+    };
+  }
+
+  get now(): Api['now'] {
+    return () => this.#runner.perform(['now'], () => this.#runner.step.now);
+  }
+
+  #members(given: readonly unknown[]): NodeId[] {
+    const { nodes } = this;
+    const members = nodes.filter((node) => Array.isArray(given) && given.includes(node));
+    if (members.length !== given?.length) assertOption(false, `different members among ${nodes.join(', ')}`, given);
+    return members;
+  }
+
+  #calls<Calls>(members: readonly NodeId[], size: number, isSingle: boolean): Calls {
+    return this.#methods((handler, payload, options) =>
+      this.#wait({ handler, payload: copy(payload), members, size, timeout: timeoutOf(options) }, isSingle),
+    );
+  }
+
+  #methods<Calls>(call: (handler: string, payload: unknown, options?: MemberCallOptions) => unknown): Calls {
+    const methods: Record<string, unknown> = {};
+    for (const handler in this.#runner.step.program.handlers)
+      methods[handler] = (payload: unknown, options?: MemberCallOptions) => call(handler, payload, options);
+    return methods as Calls;
+  }
+
+  #wait(wait: Wait, isSingle: boolean): Waiting<unknown> {
+    this.#runner.create(wait);
+    return waitFor(wait, isSingle);
+  }
+}
+
+const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0;
+
+function timeoutOf(options: MemberCallOptions | undefined): number {
+  if (options === undefined) return Infinity;
+  const isValid = isObject(options) && Object.keys(options).every((key) => key === 'timeout');
+  assertOption(isValid, 'a call to have one payload, and then at most { timeout }', options);
+  const { timeout = Infinity } = options as MemberCallOptions;
+  assertOption(timeout === Infinity || isCount(timeout), 'timeout to be a non-negative integer', timeout);
+  return timeout;
+}
+
+function* waitFor(wait: Wait, isSingle: boolean): Waiting<unknown> {
+  const reply = (yield wait) as HandlerReply<unknown[]>;
+  if ('error' in reply) throw errorOf(reply.error);
+  return copy(isSingle ? reply.value[0] : reply.value);
+}

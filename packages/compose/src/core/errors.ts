@@ -1,0 +1,11 @@
+import type { ErrorCode } from '@troupe/protocol';
+
+/** The error codes of `troupe/compose`, each with its meaning and remedy. */
+export const COMPOSE_ERRORS = {
+  TROUPE_PROTOCOL_HANDLER_FAILED:
+    'A handler of a protocol threw. Its earlier changes and calls stay in effect. Fix the handler, or throw a `Refusal` before any change to reject a call.',
+  TROUPE_PROTOCOL_TIMEOUT:
+    'Too few members answered a call or a request in time. It may have taken effect. Check that the members are up, or raise `timeout`.',
+  TROUPE_PROTOCOL_NONDETERMINISTIC:
+    'A generator of a protocol acted differently when it was replayed with the same answers. Use only its arguments, and take time and randomness from its context.',
+} as const satisfies Readonly<Record<ErrorCode, string>>;

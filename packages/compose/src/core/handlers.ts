@@ -1,0 +1,144 @@
+/** Tables of handlers: their types, their validation, and running one on a state. */
+import { type Answered, preview, TroupeError } from '@troupe/protocol';
+import { copy, failed, type HandlerReply } from './outcome.ts';
+
+/** Synchronous handlers by name. Each receives the state and the payload of a call. */
+export type HandlerTable<State, More extends unknown[] = []> = Record<
+  string,
+  // biome-ignore lint/suspicious/noExplicitAny: each handler declares its own payload.
+  (state: State, payload: any, ...more: More) => unknown
+>;
+
+/** A request to a core from `protocol` or `replicated`. */
+export interface HandlerRequest<Name = string, Payload = unknown> {
+  /** The name of the handler. */
+  readonly handler: Name;
+  /** Plain data for the handler. */
+  readonly payload: Payload;
+  /** After this many ticks, a core from `protocol` abandons the request. @default 10000 */
+  readonly timeout?: number;
+}
+
+/** @internal */
+export type PayloadOf<F> = F extends (first: never, ...rest: infer P) => unknown
+  ? P extends []
+    ? undefined
+    : P[0]
+  : never;
+/** @internal */
+export type ResultOf<F> = F extends (...all: never) => infer R
+  ? R extends Generator<unknown, infer V, never>
+    ? V
+    : R
+  : never;
+/** @internal */
+export type ArgumentsOf<Payload, Options> = undefined extends Payload
+  ? [payload?: Payload, options?: Options]
+  : [payload: Payload, options?: Options];
+/** @internal */
+export type RequestsOf<Table> = {
+  [K in keyof Table]: Answered<HandlerRequest<K, PayloadOf<Table[K]>>, HandlerReply<ResultOf<Table[K]>>>;
+}[keyof Table];
+
+/** @internal A table without handlers. */
+export type None = Record<never, never>;
+/** @internal A definition with the exact types of its tables. */
+export type Defined<Definition, Tables> = { readonly definition: Omit<Definition, keyof Tables> & Readonly<Tables> };
+
+/** @internal The user's state, and how often each handler has changed it. */
+export interface Guarded<State = unknown> {
+  readonly data: State;
+  readonly runs: Map<string, number>;
+}
+
+/** The version of the records, commands and checkpoints of this package. */
+export const FORMAT = 1;
+
+export function mustHaveFormat({ format }: { readonly format: number }): void {
+  if (format === FORMAT) return;
+  const message = `The stored state has format ${format}, and this release reads format ${FORMAT}. Start it with the release and the protocol that wrote it.`;
+  throw new TroupeError('TROUPE_CORE_OPTIONS', message, { data: { format } });
+}
+
+export function mustBe(isValid: boolean, expected: string, got: unknown): asserts isValid {
+  if (!isValid) throw new TroupeError('TROUPE_DEFINITION_INVALID', `Expected ${expected}, got ${preview(got)}.`);
+}
+
+export const isObject = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null;
+
+/** @param types the `typeof` of each field. Only `init` and `on` are required. */
+export function checkFields(caller: string, definition: unknown, types: Readonly<Record<string, string>>): void {
+  mustBe(isObject(definition), `the argument of ${caller} to be an object`, definition);
+  for (const key of Object.keys(definition))
+    mustBe(Object.hasOwn(types, key), `the fields of ${caller} to be among ${Object.keys(types).join(', ')}`, key);
+  for (const [key, type] of Object.entries(types)) {
+    const value = definition[key];
+    if (value === undefined && key !== 'init' && key !== 'on') continue;
+    mustBe(typeof value === type && value !== null, `'${key}' of ${caller} to have the type ${type}`, value);
+  }
+}
+
+/** JavaScript calls these methods implicitly, so they must not send a request. */
+export const RESERVED: readonly string[] = ['then', 'toJSON', 'toString', 'valueOf', 'constructor', '__proto__'];
+
+/** Validates tables that share one namespace. */
+export function checkHandlers(tables: readonly object[], mayYield: boolean): void {
+  const names = new Set(RESERVED);
+  for (const [name, handler] of tables.flatMap(Object.entries)) {
+    mustBe(!names.has(name), `each handler to have its own name, other than ${RESERVED.join(', ')}`, name);
+    names.add(name);
+    const tag: unknown = handler?.[Symbol.toStringTag];
+    const isValid = typeof handler === 'function' && (tag === undefined || (mayYield && tag === 'GeneratorFunction'));
+    mustBe(isValid, `'${name}' to be a synchronous ${mayYield ? 'generator' : 'function'}`, tag ?? handler);
+  }
+}
+
+export const has = (table: object, name: unknown): boolean => typeof name === 'string' && Object.hasOwn(table, name);
+
+export function unknownHandler(name: unknown, table: object): TroupeError {
+  const message = `The protocol has no handler ${preview(name)}. Its handlers are: ${Object.keys(table).join(', ')}.`;
+  return new TroupeError('TROUPE_UNKNOWN_HANDLER', message);
+}
+
+export function guarded(data: unknown): Guarded {
+  mustBe(isObject(data), 'the state to be an object, which handlers can change', data);
+  return { data: copy(data), runs: new Map() };
+}
+
+/** A table whose types have been checked where it was defined. */
+export type AnyTable = Readonly<Record<string, (state: unknown, payload: unknown, context?: unknown) => unknown>>;
+
+/** Runs a handler on a copy of its payload, and returns a copy of its result. */
+export function run(table: AnyTable, { data }: Guarded, call: HandlerRequest, context?: unknown): HandlerReply {
+  const { handler, payload } = call;
+  try {
+    if (!has(table, handler)) throw unknownHandler(handler, table);
+    return { value: copy(table[handler]?.(data, copy(payload), context)) };
+  } catch (error) {
+    return failed(error, handler);
+  }
+}
+
+/**
+ * Runs a handler that changes the state. The state is validated after its runs number 1, 2, 4 and so on, which finds a
+ * value that cannot be stored long before the first checkpoint does.
+ *
+ * @throws TROUPE_UNKNOWN_HANDLER, because a member that skipped a stored call would diverge
+ */
+export function runWrite(table: AnyTable, state: Guarded, call: HandlerRequest, context?: unknown): HandlerReply {
+  const { handler } = call;
+  if (!has(table, handler)) throw unknownHandler(handler, table);
+  const reply = run(table, state, call, context);
+  const runs = (state.runs.get(handler) ?? 0) + 1;
+  try {
+    if ((runs & (runs - 1)) === 0) copy(state.data);
+  } catch (thrown) {
+    const { error } = failed(thrown, handler);
+    return {
+      error: { ...error, kind: 'failed', message: `The state cannot be stored after '${handler}'. ${error.message}` },
+    };
+  }
+  state.runs.set(handler, runs);
+  return reply;
+}

@@ -1,0 +1,52 @@
+/** The result of a handler as plain data, which can be sent, stored and compared between replicas. */
+import { clonePlain, type ErrorCode, type ErrorKind, isTroupeError, preview, TroupeError } from '@troupe/protocol';
+import { plainCopy } from '@troupe/state-machine';
+
+/** The fields of the `TroupeError` that a failed handler gives its caller. */
+export interface HandlerFailure {
+  /** The code of the error. */
+  readonly code: ErrorCode;
+  /** How the caller can react. */
+  readonly kind: ErrorKind;
+  /** An explanation for people. */
+  readonly message: string;
+  /** The error's data, if it is plain data. */
+  readonly data: Readonly<Record<string, unknown>>;
+}
+
+/** The reply of a core from `protocol` or `replicated`. */
+export type HandlerReply<Result = unknown> = { readonly value: Result } | { readonly error: HandlerFailure };
+
+/** Returns a deep copy of plain data. @throws TROUPE_NOT_PLAIN_DATA */
+export function copy<T>(value: T): T {
+  const copied = plainCopy(value);
+  if (copied !== null) return copied.copy as T;
+  // The slower function names the path.
+  clonePlain(value);
+  throw new TroupeError('TROUPE_NOT_PLAIN_DATA', `Only plain data is allowed, got ${preview(value)}.`);
+}
+
+export function failed(thrown: unknown, handler: string): { readonly error: HandlerFailure } {
+  if (isTroupeError(thrown)) {
+    const { code, kind, message, data } = thrown;
+    return { error: { code, kind, message, data: (plainCopy(data)?.copy ?? {}) as HandlerFailure['data'] } };
+  }
+  const message = `The handler '${handler}' threw ${thrown instanceof Error ? thrown : preview(thrown)}`;
+  return { error: { code: 'TROUPE_PROTOCOL_HANDLER_FAILED', kind: 'failed', message, data: { handler } } };
+}
+
+export function timedOut(handler: string, timeout: number, missing: Iterable<string>): HandlerReply {
+  const members = [...missing].sort();
+  const cause = members.length === 0 ? '' : ` These members have not answered: ${members.join(', ')}.`;
+  const message = `'${handler}' timed out after ${timeout} ticks, and may have taken effect.${cause}`;
+  return { error: { code: 'TROUPE_PROTOCOL_TIMEOUT', kind: 'outcome-unknown', message, data: { handler, members } } };
+}
+
+export const errorOf = ({ code, kind, message, data }: HandlerFailure): TroupeError =>
+  new TroupeError(code, message, { kind, data: copy(data) });
+
+const EXPECTED: readonly string[] = ['TROUPE_REFUSED', 'TROUPE_PROTOCOL_TIMEOUT', 'TROUPE_SERVICE_OVERLOADED'];
+
+/** Returns the message of a failure that a correct protocol never has. */
+export const defectIn = (reply: HandlerReply): string | undefined =>
+  'error' in reply && !EXPECTED.includes(reply.error.code) ? reply.error.message : undefined;

@@ -1,0 +1,176 @@
+/** Builds a core from handlers that members call on each other, and from generators that make those calls. */
+import { assertOption, type Core, type Event, type NodeId, sortedIds, type Ticks } from '@troupe/protocol';
+import { copyValue, needsNoCopies } from '@troupe/protocol/internal';
+import { beginIncarnation, fold, initialStore, onCalls, rebuiltStore, write } from './callee.ts';
+import { advance, oldestCallTo, onAnswers, onPeriod, onRequest, onRoundTimeout, startTask } from './caller.ts';
+import type { Group, ProtocolDefinition, ProtocolOptions } from './definition.ts';
+import { checkFields, checkHandlers, type Defined, mustBe, mustHaveFormat, type None } from './handlers.ts';
+import { isMessage, pagesOf } from './messages.ts';
+import type { Call, Calls, Member, MemberState, Program, Protocol, Step, Stored } from './state.ts';
+
+const FIELDS = {
+  name: 'string',
+  init: 'function',
+  reads: 'object',
+  writes: 'object',
+  on: 'object',
+  timers: 'object',
+  rebuild: 'function',
+};
+
+/**
+ * Defines a protocol whose members each keep a durable state and call each other. It returns a core (a sans-I/O protocol
+ * state machine), which stores the writes, retransmits the calls and drops duplicates. `defineProtocol` runs it.
+ *
+ * @returns the core, with its `definition`. Spread that to define a variant.
+ * @throws TROUPE_DEFINITION_INVALID
+ * @example
+ * ```ts
+ * import { protocol } from 'troupe/compose';
+ *
+ * const highest = protocol({
+ *   init: () => ({ bid: 0 }),
+ *   writes: { raise: (state, bid: number) => (state.bid = Math.max(state.bid, bid)) },
+ *   on: {
+ *     *bid({ majority }, bid: number) {
+ *       return Math.max(...(yield* majority.raise(bid)));
+ *     },
+ *   },
+ * });
+ * ```
+ */
+export function protocol<State extends object, On, Reads = None, Writes = None>(
+  definition: ProtocolDefinition<State, Reads, Writes, On>,
+): Core<Protocol<State, On>> &
+  Defined<ProtocolDefinition<State, Reads, Writes, On>, { reads: Reads; writes: Writes; on: On }> {
+  checkFields('protocol', definition, FIELDS);
+  const { name = 'protocol', init, reads = {}, writes = {}, on, timers = {}, rebuild } = definition;
+  checkHandlers([reads, writes], false);
+  checkHandlers([on], true);
+  for (const [key, timer] of Object.entries(timers)) {
+    mustBe(
+      Number.isSafeInteger(timer?.every) && timer.every > 0,
+      `timers.${key}.every to be a positive integer`,
+      timer?.every,
+    );
+    checkHandlers([{ [`timers.${key}.run`]: timer.run }], true);
+  }
+  const program = { writes, handlers: { ...reads, ...writes }, on, timers } as unknown as Program;
+  const core: Core<Member> = {
+    name,
+    rejectsOlderCopy: true,
+    init: (options, durable) =>
+      memberState(
+        options,
+        (copyValue(durable) as Stored | undefined) ?? initialStore(groupOf(options), init(groupOf(options))),
+      ),
+    fold: (durable, record) => fold(program.writes, durable, record),
+    step(state, event, out) {
+      const step: Step = { program, state, now: event.now, out, outbox: new Map(), answers: [] };
+      dispatch(step, event);
+      flush(step);
+    },
+  };
+  if (rebuild !== undefined)
+    core.rebuild = (options, others) => {
+      for (const other of others) mustHaveFormat(other);
+      const states = others.map(({ data }) => data as State);
+      return rebuiltStore(groupOf(options), rebuild(states, groupOf(options)), others);
+    };
+  return needsNoCopies({ ...core, definition: { ...definition, reads, writes } }) as never;
+}
+
+function groupOf({ self, nodes }: Group): Group {
+  assertOption(Array.isArray(nodes) && nodes.includes(self), 'options.nodes to include options.self', nodes);
+  return { self, nodes: sortedIds(nodes) };
+}
+
+function memberState({ retransmitTicks = 50 }: ProtocolOptions, stored: Stored): MemberState {
+  mustHaveFormat(stored);
+  assertOption(
+    Number.isSafeInteger(retransmitTicks) && retransmitTicks > 0,
+    'options.retransmitTicks to be a positive integer',
+    retransmitTicks,
+  );
+  return {
+    ...stored,
+    period: Math.ceil(retransmitTicks / 2) as Ticks,
+    isReady: false,
+    isTicking: false,
+    nextTask: 0,
+    nextSequence: 0,
+    tasks: new Map(),
+    rounds: new Map(),
+    oldest: new Map(),
+    open: { writes: [], held: [] },
+    writing: null,
+    failing: new Set(),
+  };
+}
+
+function dispatch(step: Step, event: Event<Member>): void {
+  const { state, out } = step;
+  switch (event.kind) {
+    case 'start':
+      for (const [name, { every }] of Object.entries(step.program.timers)) out.setTimer(`every ${name}`, every);
+      return beginIncarnation(step);
+    case 'request':
+      return onRequest(step, event);
+    case 'message': {
+      const { from, message } = event;
+      if (!state.nodes.includes(from) || !isMessage(message))
+        return out.ignore('a malformed message, or one from outside the group');
+      return message.kind === 'calls' ? onCalls(step, from, message) : onAnswers(step, from, message);
+    }
+    case 'timeout':
+      return onTimeout(step, event.timer);
+    case 'persist-failed':
+      return out.setTimer('rewrite', state.period);
+    case 'persisted':
+      for (const held of state.writing?.held ?? []) step.answers.push(held);
+      state.writing = null;
+      if (state.isReady) return;
+      state.isReady = true;
+      for (const task of state.tasks.values()) advance(step, task);
+  }
+}
+
+function onTimeout(step: Step, timer: Member['Timer']): void {
+  const { state, out } = step;
+  if (typeof timer === 'number') onRoundTimeout(step, timer);
+  else if (timer === 'retransmit') {
+    state.isTicking = false;
+    onPeriod(step);
+  } else if (timer !== 'rewrite')
+    startTask(step, { handler: timer.slice('every '.length), payload: undefined, timeout: Infinity }, null, true);
+  else if (state.writing !== null) out.persist('log', state.writing.record);
+}
+
+/** Handles the member's calls to itself, which can cause further calls, and then sends and stores the rest. */
+function flush(step: Step): void {
+  const { state, out, outbox, answers } = step;
+  const { self } = state;
+  while (outbox.has(self) || answers.length > 0) {
+    const own = outbox.get(self);
+    outbox.delete(self);
+    if (own !== undefined) onCalls(step, self, callsTo(state, self, own, true));
+    for (const { to, message } of answers.splice(0)) {
+      if (to === self) onAnswers(step, self, message);
+      else
+        for (const page of pagesOf(message.answers, ({ reply }) => reply)) out.send(to, { ...message, answers: page });
+    }
+  }
+  for (const [to, calls] of outbox) {
+    const pages = pagesOf(calls, ({ payload }) => payload);
+    for (const page of pages) out.send(to, callsTo(state, to, page, page === pages.at(-1)));
+  }
+  if (state.writing === null && state.open.writes.length > 0) write(step);
+  if (state.isTicking || state.tasks.size === 0) return;
+  state.isTicking = true;
+  out.setTimer('retransmit', state.period);
+}
+
+/** Only the last page has `oldest`, which would make the member drop the one-way calls of later pages. */
+function callsTo(state: MemberState, to: NodeId, calls: readonly Call[], isLast: boolean): Calls {
+  return { kind: 'calls', incarnation: state.incarnation, oldest: isLast ? oldestCallTo(state, to) : 0, calls };
+}

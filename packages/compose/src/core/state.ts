@@ -1,0 +1,162 @@
+/** The state, messages and records of a core from `protocol`. */
+import type { Effects, NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
+import type { Group, ProtocolOptions } from './definition.ts';
+import type { AnyTable, Guarded, HandlerRequest, RequestsOf } from './handlers.ts';
+import type { HandlerReply } from './outcome.ts';
+
+/** @internal */
+export interface Call extends HandlerRequest {
+  /** Counts the calls of the caller's incarnation. */
+  readonly sequence: number;
+  readonly isOneWay: boolean;
+}
+
+/** @internal */
+export interface Answer {
+  readonly sequence: number;
+  readonly reply: HandlerReply;
+}
+
+/** @internal `incarnation` is the caller's. It will not send a call below `oldest` to this member again. */
+export interface Calls {
+  readonly kind: 'calls';
+  readonly incarnation: number;
+  readonly oldest: number;
+  readonly calls: readonly Call[];
+}
+
+/** @internal */
+export interface Answers {
+  readonly kind: 'answers';
+  readonly incarnation: number;
+  readonly answers: Answer[];
+}
+
+/** @internal The replies to one caller's recent writes, by which duplicates are recognized. */
+export interface Session {
+  readonly incarnation: number;
+  oldest: number;
+  readonly replies: Map<number, HandlerReply>;
+}
+
+/** @internal */
+export interface Stored<State = unknown> extends Guarded<State>, Group {
+  readonly format: number;
+  readonly sessions: Map<NodeId, Session>;
+  incarnation: number;
+  /** The number of records that have been folded. */
+  records: number;
+}
+
+/** @internal */
+export interface Writes extends Omit<Calls, 'kind'> {
+  readonly from: NodeId;
+}
+
+/** @internal */
+export interface LogRecord {
+  readonly format: number;
+  readonly index: number;
+  readonly incarnation: number;
+  /** The initial state, in the first record. */
+  readonly base: Stored | null;
+  readonly writes: readonly Writes[];
+}
+
+/** @internal A call or a sleep. A sleep has no members. */
+export interface Wait {
+  readonly handler: string;
+  readonly payload: unknown;
+  readonly members: readonly NodeId[];
+  readonly size: number;
+  readonly timeout: number;
+}
+
+/** @internal One thing that a generator did, and its result. */
+export interface Action {
+  readonly input: Wait | readonly unknown[];
+  reply: HandlerReply | null;
+}
+
+/** @internal A run of a generator, for a request or a timer. */
+export interface Task extends HandlerRequest {
+  readonly number: number;
+  readonly isTimer: boolean;
+  readonly id: RequestId | null;
+  readonly startedAt: number;
+  readonly timeout: number;
+  readonly history: Action[];
+  /** The sequence number of the round that it waits for. */
+  round: number | null;
+}
+
+/** @internal A call in flight. */
+export interface Round {
+  readonly task: number;
+  readonly wait: Wait;
+  readonly replies: Map<NodeId, HandlerReply>;
+  failures: number;
+  /** The number of retransmission periods that have ended. */
+  age: number;
+}
+
+/** @internal */
+export type Held = { readonly to: NodeId; readonly message: Answers }[];
+
+/** @internal */
+export interface MemberState<State = unknown> extends Stored<State> {
+  readonly period: Ticks;
+  /** Whether the incarnation number is durable. Tasks wait for that. */
+  isReady: boolean;
+  isTicking: boolean;
+  nextTask: number;
+  nextSequence: number;
+  readonly tasks: Map<number, Task>;
+  readonly rounds: Map<number, Round>;
+  /** By member: a lower bound of the calls that it has yet to answer. */
+  readonly oldest: Map<NodeId, number>;
+  /** The next record, and the answers that wait for it. */
+  open: { readonly writes: Writes[]; readonly held: Held };
+  /** One record is in flight at a time, so a failure leaves no gap. */
+  writing: { readonly record: LogRecord; readonly held: Held } | null;
+  /** The timers and one-way handlers whose last run failed. */
+  readonly failing: Set<string>;
+}
+
+/** @internal */
+export type Member<State = unknown, Request = HandlerRequest> = Shape<{
+  Options: ProtocolOptions;
+  State: MemberState<State>;
+  Durable: Stored<State>;
+  Record: LogRecord;
+  Message: Calls | Answers;
+  /** A number is the timeout of that round. */
+  Timer: 'retransmit' | 'rewrite' | `every ${string}` | number;
+  Token: 'log';
+  Request: Request;
+  Reply: HandlerReply;
+}>;
+
+/** The shape of the core that `protocol` returns. A member's state is `state.data`. */
+export type Protocol<State, On> = Member<State, RequestsOf<On>>;
+
+/** A validated definition. */
+export interface Program {
+  readonly writes: AnyTable;
+  /** The reads and the writes. */
+  readonly handlers: AnyTable;
+  readonly on: AnyTable;
+  readonly timers: Readonly<Record<string, { readonly every: Ticks; readonly run: AnyTable[string] }>>;
+}
+
+/** The context of one step. */
+export interface Step {
+  readonly program: Program;
+  readonly state: MemberState;
+  readonly now: Ticks;
+  readonly out: Effects<Member>;
+  /** The calls to send when the step ends. */
+  readonly outbox: Map<NodeId, Call[]>;
+  /** The answers to send when the step ends. */
+  readonly answers: Held;
+}

@@ -1,0 +1,10 @@
+import { reportProblem } from '@troupe/protocol/internal';
+import { defectIn, type HandlerReply } from './outcome.ts';
+import type { Step } from './state.ts';
+
+/** Shows the failure of work that has no caller in the log and in health, until the same work succeeds. */
+export function reportUnawaited({ state: { failing }, out }: Step, topic: string, reply: HandlerReply): void {
+  const defect = defectIn(reply);
+  if (defect !== undefined) failing.add(topic);
+  if (defect !== undefined || failing.delete(topic)) reportProblem(out, topic, defect);
+}

@@ -1,0 +1,19 @@
+export type {
+  CallContext,
+  Group,
+  MemberCallOptions,
+  MemberCalls,
+  OneWayCalls,
+  ProtocolContext,
+  ProtocolDefinition,
+  ProtocolOptions,
+  ProtocolTimer,
+  QuorumCalls,
+  Waiting,
+} from './core/definition.ts';
+export { COMPOSE_ERRORS } from './core/errors.ts';
+export type { HandlerRequest, HandlerTable } from './core/handlers.ts';
+export type { HandlerFailure, HandlerReply } from './core/outcome.ts';
+export { protocol } from './core/protocol.ts';
+export { type Replicated, type ReplicatedDefinition, replicated } from './core/replicated.ts';
+export type { Protocol } from './core/state.ts';

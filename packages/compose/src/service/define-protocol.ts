@@ -1,0 +1,53 @@
+import { type GroupShape, mustBeObject } from '@troupe/actors';
+import type { AnyShape, Core } from '@troupe/protocol';
+import {
+  type CoreHandle,
+  type CoreRequestOptions,
+  defineService,
+  type ServiceAttachOptions,
+  type ServiceSettings,
+  type ServiceStartOptions,
+  TIMEOUT_DEFAULT,
+} from '@troupe/service-kit';
+import { type HandlerRequest, has } from '../core/handlers.ts';
+import type { HandlerReply } from '../core/outcome.ts';
+import { findTable } from '../core/replicated.ts';
+import { type Asking, type ProtocolService, type Send, withAsk } from './ask.ts';
+
+/** @internal */
+export type HandlerShape = GroupShape & { Request: HandlerRequest; Reply: HandlerReply };
+
+/**
+ * Defines a service that runs a core from `protocol`, on threads or across processes, in memory or on disk. It is
+ * `defineService` with `handle.ask`. Call it at the top level of a module and export the result.
+ *
+ * @param meta The module's `import.meta`.
+ * @param name Identifies the definition in its stores and across processes.
+ * @throws TROUPE_OPTION_INVALID, TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE
+ */
+export function defineProtocol<S extends HandlerShape, Details = undefined>(
+  meta: Pick<ImportMeta, 'url'>,
+  name: string,
+  core: Core<S>,
+  settings: ServiceSettings<S, Details> = {},
+): ProtocolService<
+  CoreHandle<S, Details> & Asking<S['Request'], CoreRequestOptions>,
+  ServiceStartOptions<S>,
+  ServiceAttachOptions
+> {
+  mustBeObject('the settings of defineProtocol', settings);
+  const reads = findTable(core)?.reads ?? {};
+  const isReadOnly = (request: HandlerRequest): boolean => has(reads, request?.handler);
+  const service = defineService<S, Details>(meta, name, core as never, { isReadOnly, ...settings });
+  const { tickMilliseconds = 1 } = settings;
+  const send: Send<CoreHandle<AnyShape, Details>> = (handle, { handler, payload }, options?: CoreRequestOptions) => {
+    // The member stops working on a request when its caller has stopped waiting.
+    const timeout = Math.ceil((options?.timeout ?? TIMEOUT_DEFAULT) / tickMilliseconds);
+    return handle.request({ handler, payload, timeout }, options) as Promise<HandlerReply>;
+  };
+  return {
+    name,
+    start: async (owner, options) => withAsk((await service.start(owner, options)) as never, send),
+    attach: async (owner, options) => withAsk((await service.attach(owner, options)) as never, send),
+  };
+}

@@ -1,0 +1,175 @@
+/** Builds a simulation from a core and a workload. */
+import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { historyOf } from '@troupe/check';
+import type { AnyShape, Core, NodeId, RequestId } from '@troupe/protocol';
+import { ForwardingPort, problemIn } from '@troupe/protocol/internal';
+import { type ClientWorld, DURABILITY_FAULTS, type Observer, type Simulation, type SomeFaults } from '@troupe/sim';
+import { type CallsOf, type ClientHistory, newHistory, noteCall } from '@troupe/sim/history';
+import { type HandlerRequest, mustBe } from '../core/handlers.ts';
+import { defectIn, type HandlerReply } from '../core/outcome.ts';
+import type { HandlerShape } from '../service/define-protocol.ts';
+import { handlersOf, type Workload } from './workload.ts';
+
+/** The options of `simulation`. */
+export interface WorkloadOptions {
+  /** The number of members, or a range from which each seed picks it. @default [3, 5] */
+  readonly nodes?: number | readonly [least: number, most: number];
+  /** Whether the protocol makes progress only while all members are up. @default false, so a minority may stay down */
+  readonly needsAll?: boolean;
+  /** Overrides single limits of `DURABILITY_FAULTS`. */
+  readonly faults?: SomeFaults;
+  /** The time without faults before the final calls, and the time that those get. @default 2000 */
+  readonly settleTicks?: number;
+}
+
+/** What the observer of `simulation` records. */
+export interface WorkloadHistory extends ClientHistory {
+  /** The calls that end the run, with their replies once they have arrived. */
+  readonly finals: Map<RequestId, HandlerReply | null>;
+  /** The message of the first failure other than a timeout or a `Refusal`. */
+  defect: string | null;
+}
+
+const SAFETY_TICKS = 1_000;
+const CLIENTS = 3;
+const CALLS_PER_CLIENT = 16;
+/** A client makes its next call if it has no reply after this many ticks. */
+const CLIENT_TIMEOUT = 300;
+const KEYS = ['a', 'b'] as const;
+
+/**
+ * Creates a simulation of a core from `protocol` or `replicated`. Clients call random members under crashes, power losses,
+ * disk faults and partitions. The results must pass the workload's check, and every member must answer in the end.
+ *
+ * Make it a module's default export, for `troupe sim` and `troupe explore`. Spread it to replace any field.
+ *
+ * @throws TROUPE_DEFINITION_INVALID, TROUPE_OPTION_INVALID
+ */
+export function simulation<S extends HandlerShape>(
+  core: Core<S>,
+  workload: Workload,
+  options: WorkloadOptions = {},
+): Simulation<S, WorkloadHistory> {
+  mustBe(typeof core?.step === 'function', 'a core, such as the result of protocol or replicated', core);
+  const handlers = handlersOf(workload);
+  mustBeObject('the options of simulation', options);
+  mustHaveOnly('simulation', options, ['nodes', 'needsAll', 'faults', 'settleTicks']);
+  const { nodes = [3, 5], needsAll = workload.isEventual === true, faults, settleTicks = 2_000 } = options;
+  if (typeof needsAll !== 'boolean') throw optionInvalid('needsAll', 'true or false', needsAll);
+  if (!Number.isSafeInteger(settleTicks) || settleTicks < 1)
+    throw optionInvalid('settleTicks', 'a positive integer', settleTicks);
+  const finalAt = SAFETY_TICKS + settleTicks;
+  const requestOf: RequestOf = (index, n, key) => {
+    const handler = handlers.at(index) as string;
+    return { handler, payload: workload.calls[handler]?.(n, key) };
+  };
+  const built: Simulation<AnyShape, WorkloadHistory> = {
+    name: core.name.split('/')[0] as string,
+    core: failingOnProblems(core as never),
+    nodes,
+    // A small log makes a member that lags receive another member's checkpoint.
+    options: (self, members, draw) => ({
+      self,
+      nodes: members,
+      ...(draw('small log', 2) === 1 && { logEntriesMax: 15 }),
+    }),
+    faults: {
+      ...faults,
+      processes: { ...DURABILITY_FAULTS.processes, ...(needsAll && { staysDown: () => 0 }), ...faults?.processes },
+      disks: { ...DURABILITY_FAULTS.disks, ...faults?.disks },
+    },
+    safetyTicks: SAFETY_TICKS,
+    livenessTicks: 2 * settleTicks,
+    clients: (world) => startClients(world, requestOf, handlers.length, finalAt),
+    observer: observerOf(finalAt),
+    always: { 'no handler fails': ({ observed }) => observed.defect ?? true },
+    finally: {
+      [workload.property]: ({ observed: { events, finals } }) =>
+        workload.check(
+          historyOf(events),
+          [...finals.values()].flatMap((reply) => (reply !== null && 'value' in reply ? [reply.value] : [])),
+        ),
+      'every running member answers in the end': ({ observed }) =>
+        observed.finals
+          .values()
+          .every((reply) => reply !== null && ('value' in reply || reply.error.code === 'TROUPE_REFUSED')) ||
+        'A call got no result after the faults had ended. If the protocol needs all members, pass needsAll: true.',
+    },
+    sometimes: { 'a call succeeds': ({ observed }) => observed.events.some(({ type }) => type === 'ok') },
+    exploration: {
+      nodes: 2,
+      timeouts: 0,
+      requests: (members) =>
+        members.map((node, index) => ({ node, request: requestOf(index % handlers.length, index + 1, KEYS[0]) })),
+    },
+  };
+  return built as never;
+}
+
+type RequestOf = (handler: number, n: number, key: string) => HandlerRequest;
+
+function startClients(world: ClientWorld<AnyShape>, requestOf: RequestOf, handlers: number, finalAt: number): void {
+  let n = 0;
+  const call = (left: number): void => {
+    if (left === 0 || world.now >= SAFETY_TICKS) return;
+    let hasContinued = false;
+    const next = (): void => {
+      if (!hasContinued)
+        world.after(world.choose('pause', 2) * world.choose('pause length', 100), () => call(left - 1));
+      hasContinued = true;
+    };
+    const node = world.nodes[world.choose('member', world.nodes.length)] as NodeId;
+    const request = requestOf(world.choose('handler', handlers), ++n, KEYS[world.choose('key', KEYS.length)] as string);
+    const id = world.request(node, request, (reply: HandlerReply) => {
+      if ('value' in reply) world.completed();
+      next();
+    });
+    world.after(id === undefined ? 1 : CLIENT_TIMEOUT, next);
+  };
+  const begin = world.choose('begin', 200);
+  for (let client = 0; client < CLIENTS; client++)
+    world.after(begin + world.choose('first call', 20), () => call(CALLS_PER_CLIENT));
+  for (const [index, node] of world.nodes.entries())
+    world.after(finalAt, () => world.request(node, requestOf(-1, ++n, KEYS[index % KEYS.length] as string)));
+}
+
+const CALLS: CallsOf<HandlerShape> = {
+  call: ({ handler, payload }) => ({ f: handler, ...(payload !== undefined && { value: payload }) }),
+  // A handler may have had an effect before it failed.
+  answer: (reply) =>
+    'value' in reply
+      ? { type: 'ok', output: reply.value ?? null }
+      : { type: reply.error.kind === 'overloaded' ? 'fail' : 'info' },
+};
+
+function observerOf(finalAt: number): Observer<AnyShape, WorkloadHistory> {
+  return {
+    init: () => ({ ...newHistory(), finals: new Map(), defect: null }),
+    on(history, occurrence, now) {
+      noteCall<HandlerShape>(history, occurrence, CALLS);
+      if (occurrence.kind === 'request' && now >= finalAt) history.finals.set(occurrence.id, null);
+      if (occurrence.kind !== 'reply') return;
+      if (history.finals.has(occurrence.id)) history.finals.set(occurrence.id, occurrence.reply);
+      history.defect ??= defectIn(occurrence.reply) ?? null;
+    },
+  };
+}
+
+class ProblemPort extends ForwardingPort {
+  override ignore(reason: string): void {
+    const [topic, detail] = problemIn(reason) ?? [];
+    if (detail) throw new Error(`${topic}: ${detail}`);
+    super.ignore(reason);
+  }
+}
+
+/** Turns the failures that a service would only log into violations. */
+function failingOnProblems(core: Core<AnyShape>): Core<AnyShape> {
+  const port = new ProblemPort();
+  return {
+    name: core.name,
+    init: (options, durable) => core.init(options, durable),
+    step: (state, event, out) => core.step(state, event, port.onto(out)),
+    ...(core.fold && { fold: core.fold.bind(core) }),
+  };
+}

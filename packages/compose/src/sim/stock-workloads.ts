@@ -1,0 +1,175 @@
+/** Workloads for common kinds of protocol. */
+import { type Call, type History, ILLEGAL, keyValue, type Model, type Operation, register } from '@troupe/check';
+import { type Core, type CoreShape, fingerprint, preview } from '@troupe/protocol';
+import { explained } from '@troupe/sim/history';
+import { guarded, has, run, unknownHandler } from '../core/handlers.ts';
+import { tableOf } from '../core/replicated.ts';
+import type { Workload } from './workload.ts';
+
+/**
+ * Creates a workload that requires a protocol to be linearizable, with a table as its sequential specification.
+ *
+ * @param specification the result of `replicated`
+ * @param calls by handler: returns a payload, from a unique positive integer and a key
+ * @throws TROUPE_DEFINITION_INVALID, TROUPE_UNKNOWN_HANDLER
+ */
+export function behavesLike<S extends CoreShape>(specification: Core<S>, calls: Workload['calls']): Workload {
+  const { on, reads } = tableOf(specification);
+  const handlers = { ...on, ...reads };
+  for (const name of Object.keys(calls ?? {})) if (!has(handlers, name)) throw unknownHandler(name, handlers);
+  return {
+    property: 'the history is linearizable',
+    calls,
+    check: (history) => explained(history, modelOf(specification)),
+  };
+}
+
+function modelOf(specification: { readonly name: string }): Model<unknown, Call, unknown> {
+  const { init, on, reads } = tableOf(specification);
+  const handlers = { ...on, ...reads };
+  return {
+    name: specification.name.split('/')[0] as string,
+    init,
+    isReadOnly: ({ f }) => has(reads, f),
+    step(state, { f, value }, output) {
+      const next = guarded(state);
+      const reply = run(handlers, next, { handler: f, payload: value });
+      return output === undefined || ('value' in reply && isSame(reply.value ?? null, output)) ? next.data : ILLEGAL;
+    },
+  };
+}
+
+const isSame = (a: unknown, b: unknown): boolean => fingerprint(a) === fingerprint(b);
+const none = (): undefined => undefined;
+const all = async (checks: Promise<boolean>[]): Promise<boolean> => (await Promise.all(checks)).every(Boolean);
+const succeeded = ({ operations }: History<Call>, f: string): Operation<Call>[] =>
+  operations.filter(({ input, outcome }) => input.f === f && outcome === 'ok');
+const payloadsOf = (operations: readonly Operation<Call>[]): number[] =>
+  operations.map(({ input }) => input.value as number);
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, each) => total + each, 0);
+
+/** Returns the payloads of the calls of `f` that began before `operation` ended. */
+const offeredBefore = ({ operations }: History<Call>, f: string, { completed = Infinity }: Operation): number[] =>
+  payloadsOf(operations.filter(({ input, invoked }) => input.f === f && invoked < completed));
+
+const agree = (results: readonly unknown[]): true | string =>
+  results.every((result) => isSame(result, results[0])) || `The members disagree: ${preview(results)}.`;
+
+/** A linearizable register. `write(value)` sets it, and `read()` returns the value, or null at first. */
+export const REGISTER: Workload = {
+  property: 'the register is linearizable',
+  calls: { write: (n) => n, read: none },
+  check: (history) => explained(history, register()),
+  async checkMeasured({ ask, callers }) {
+    const value = await ask('read');
+    return callers.some(({ last }) => last === value);
+  },
+};
+
+/** A linearizable store. `put({ key, value })` sets a key, and `get(key)` returns its value, or null or undefined. */
+export const KEY_VALUE: Workload = {
+  property: 'the store is linearizable',
+  calls: { put: (value, key) => ({ key, value }), get: (_, key) => key },
+  check(history) {
+    const keyed = ({ f, value }: Call): Call =>
+      f === 'get' ? { f, key: value as string } : { f, ...(value as object) };
+    const operations = history.operations.map((operation) => ({ ...operation, input: keyed(operation.input) }));
+    return explained({ ...history, operations }, keyValue());
+  },
+  checkMeasured: ({ ask, callers }) => all(callers.map(async ({ key, last }) => (await ask('get', key)) === last)),
+};
+
+/** An eventually consistent counter. `add(amount)` raises it, and `read()` returns the total. */
+export const COUNTER: Workload = {
+  property: 'the counter converges to the sum',
+  calls: { add: (n) => n, read: none },
+  isEventual: true,
+  check(history, finals) {
+    for (const read of succeeded(history, 'read')) {
+      const { output } = read;
+      const most = sum(offeredBefore(history, 'add', read));
+      if (!(typeof output === 'number' && output >= 0 && output <= most))
+        return `A read returned ${preview(output)}, but at most ${most} had been added.`;
+    }
+    const least = sum(payloadsOf(succeeded(history, 'add')));
+    const low = finals.find((total) => (total as number) < least);
+    return low === undefined ? agree(finals) : `A final read returned ${low}, but ${least} was acknowledged.`;
+  },
+  checkMeasured: async ({ ask, results: { length } }) => (await ask('read')) === (length * (length + 1)) / 2,
+};
+
+const itemsOf = (output: unknown): unknown[] | undefined =>
+  Array.isArray(output) || output instanceof Set ? [...output] : undefined;
+
+/** A grow-only set, or a reliable broadcast. `add(item)` adds a number, and `read()` returns an array or a Set. */
+export const SET: Workload = {
+  property: 'every acknowledged item reaches every member once',
+  calls: { add: (n) => n, read: none },
+  isEventual: true,
+  check(history, finals) {
+    for (const read of succeeded(history, 'read')) {
+      const offered = new Set<unknown>(offeredBefore(history, 'add', read));
+      if (!itemsOf(read.output)?.every((item) => offered.delete(item)))
+        return `A read returned ${preview(read.output)}, which is not a list of different items that were added.`;
+    }
+    const sets = finals.map((output) => new Set(itemsOf(output)));
+    const lost = payloadsOf(succeeded(history, 'add')).find((item) => sets.some((set) => !set.has(item)));
+    return lost === undefined ? agree(sets) : `A final read lacks the acknowledged item ${lost}.`;
+  },
+  async checkMeasured({ ask, results }) {
+    const items = itemsOf(await ask('read'));
+    const set = new Set(items);
+    return items?.length === results.length && results.every((_, index) => set.has(index + 1));
+  },
+};
+
+/** The model of each key's log. */
+const logModel: Model<readonly unknown[], Call, unknown> = {
+  name: 'log',
+  init: () => [],
+  partition: ({ value }) => (value as { readonly key: string }).key,
+  isReadOnly: ({ f }) => f === 'poll',
+  step(log, input, output) {
+    const { value, offset } = input.value as { readonly value?: unknown; readonly offset?: number };
+    if (input.f === 'append') return output === undefined || output === log.length ? [...log, value] : ILLEGAL;
+    return output === undefined || isSame(output, log.slice(offset)) ? log : ILLEGAL;
+  },
+};
+
+/**
+ * Linearizable logs, one for each key. `append({ key, value })` returns the value's offset, counted from 0.
+ * `poll({ key, offset })` returns an array of the values from that offset on.
+ */
+export const LOG: Workload = {
+  property: 'the logs are linearizable',
+  calls: { append: (value, key) => ({ key, value }), poll: (n, key) => ({ key, offset: n % 3 === 0 ? 1 : 0 }) },
+  check: (history) => explained(history, logModel),
+  checkMeasured: ({ ask, callers }) =>
+    all(callers.map(async ({ key, last, count }) => isSame(await ask('poll', { key, offset: count - 1 }), [last]))),
+};
+
+/** `generate()` returns a value that no other call returns. */
+export const UNIQUE_IDS: Workload = {
+  property: 'the ids are unique',
+  calls: { generate: none },
+  check(history) {
+    const ids = succeeded(history, 'generate').map(({ output }) => fingerprint(output));
+    const repeated = ids.find((id, index) => ids.indexOf(id) < index);
+    return repeated === undefined || `The id ${repeated} was issued twice.`;
+  },
+  checkMeasured: ({ results }) => new Set(results.map((id) => fingerprint(id))).size === results.length,
+};
+
+/** Consensus on one value. Every `propose(value)` returns the same value, which one of them has proposed. */
+export const CONSENSUS: Workload = {
+  property: 'one proposed value is chosen',
+  calls: { propose: (n) => n },
+  check(history) {
+    const decisions = succeeded(history, 'propose');
+    const invented = decisions.find((each) => !offeredBefore(history, 'propose', each).includes(each.output as number));
+    return invented === undefined
+      ? agree([...new Set(decisions.map(({ output }) => output))])
+      : `${preview(invented.output)} was chosen, but not proposed.`;
+  },
+  checkMeasured: ({ results }) => new Set(results).size === 1 && results.some((_, index) => results[0] === index + 1),
+};

@@ -1,0 +1,47 @@
+import type { Call, History } from '@troupe/check';
+import { has, isObject, mustBe } from '../core/handlers.ts';
+
+/** The calls that a benchmark has made. Call number `n`, from 1, has the payload for `n` and for its caller's key. */
+export interface MeasuredCalls {
+  /** The result of each call, in the order of the numbers. */
+  readonly results: readonly unknown[];
+  /** For each caller: its key, the number of its last call, and how many calls it made. */
+  readonly callers: readonly { readonly key: string; readonly last: number; readonly count: number }[];
+  /** Makes a further call. */
+  readonly ask: (handler: string, payload?: unknown) => Promise<unknown>;
+}
+
+/** The calls that clients make in `simulation` and `benchmark`, and the checks of their results. */
+export interface Workload {
+  /** The property that `check` verifies, such as "the register is linearizable". */
+  readonly property: string;
+  /**
+   * By handler: returns a payload, from a unique positive integer and a key. A benchmark measures the first handler.
+   * A simulation calls all, and ends with a call of the last one at every member.
+   */
+  readonly calls: Readonly<Record<string, (n: number, key: string) => unknown>>;
+  /** Whether members only converge. In a simulation, every member is then up in the end. @default false */
+  readonly isEventual?: boolean;
+  /**
+   * Checks a simulated run. Returns true, or else false or an explanation.
+   *
+   * @param history has the handler as `f` and the payload as `value`. A result of undefined appears as null.
+   * @param finals the results of the calls that end the run. An exploration has none.
+   */
+  readonly check: (history: History<Call, unknown>, finals: readonly unknown[]) => boolean | string;
+  /** Checks a benchmark, whose history is too long for `check`. Without it, the results are not verified. */
+  readonly checkMeasured?: (calls: MeasuredCalls) => boolean | Promise<boolean>;
+}
+
+/** Returns the names of a workload's handlers. @throws TROUPE_DEFINITION_INVALID */
+export function handlersOf(workload: Workload): [string, ...string[]] {
+  const isValid = typeof workload?.check === 'function' && has(workload, 'property') && isObject(workload.calls);
+  mustBe(isValid, 'a workload with property, calls and check, such as REGISTER', workload);
+  const payloads = Object.values(workload.calls);
+  mustBe(
+    payloads.length > 0 && payloads.every((payload) => typeof payload === 'function'),
+    'calls to have a function for each handler',
+    workload.calls,
+  );
+  return Object.keys(workload.calls) as [string, ...string[]];
+}
