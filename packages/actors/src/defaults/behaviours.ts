@@ -147,6 +147,11 @@ export const BEHAVIOURS = {
   // --- protocol cores
 
   // --- simulations
+  inconclusiveSimulationFails: {
+    values: FROM_0_4,
+    current: 'A simulation of processes fails if its clients ran and no operation succeeded. Set `defaults` in its definition.',
+    risk: 'A simulation in which no operation succeeded is reported as inconclusive, but fails only with `--strict`.',
+  },
 } as const satisfies Readonly<Record<string, Behaviour>>;
 
 /** The name of a row in the table of defaults. */
