@@ -16,7 +16,7 @@ import type { Acknowledge } from './unknown-outcomes.ts';
 /** The overhead of a command beyond its data. */
 const ENVELOPE_BYTES = 64;
 /** A block of this size takes no more commands, because other clients wait while a large entry is replicated. */
-const SHARED_BYTES = threshold('replication.proposer.sharedBytes', 1 << 20, [1, 64, 1_024]);
+const SHARED_BYTES = threshold('replication.proposer.sharedBytes', 1 << 20, [64, 1_024]);
 const CLOSE_MILLISECONDS = 500;
 
 /** One log entry to append: a block of commands, or a command that opens, keeps or closes the session. */
