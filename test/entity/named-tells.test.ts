@@ -6,6 +6,8 @@ import * as saga from 'troupe/saga';
 import { describe, expect, it } from 'vitest';
 import { start, watch } from './fixtures/kit.ts';
 
+type Value = string | number | object;
+
 const INVALID = { code: 'TROUPE_ENTITY_TELL_INVALID' };
 const REVOKED = { code: 'TROUPE_REVOKED' };
 const scripts = new Map<string, (ctx: EntityContext) => unknown>();
@@ -13,7 +15,7 @@ let action: () => Promise<void>;
 
 const list = {
   init: (): unknown[] => [],
-  on: { add: (state: unknown[], value: unknown): void => void state.push(value), list: (state: unknown[]) => state },
+  on: { add: (state: unknown[], value: Value): void => void state.push(value), list: (state: unknown[]) => state },
 };
 const Shop = defineEntity(import.meta, 'Shop', list);
 const Clerk = defineActor(import.meta, 'Clerk', list);
@@ -80,6 +82,14 @@ describe("under the defaults '0.4'", () => {
       });
   });
 
+  it('ctx.tell takes a router', async () => {
+    const { system, run, clerk, received } = await setUp('0.4');
+    const router = system.router([clerk], 'round-robin');
+    await run('a', (ctx) => Promise.reject(new Error(`${ctx.tell(router).add('undone')}`)));
+    await run('a', (ctx) => ctx.tell(router).add('kept'));
+    expect(await received()).toEqual([[], ['kept']]);
+  });
+
   it('ref.tell throws in a handler, and names the fix', async () => {
     const { run, shop, clerk, received } = await setUp('0.4');
     const error = { ...INVALID, message: expect.stringContaining('ctx.tell(') };
@@ -143,7 +153,7 @@ it.each([
   'under the defaults %s, the cached ref of a handler that fails delivers %j',
   async (defaults, sent, warnings) => {
     const { run, received, superseded } = await setUp(defaults);
-    let cached: EntityRef<{ add(value: unknown): void }>;
+    let cached: EntityRef<{ add(value: Value): void }>;
     await run('creator', async (ctx) => {
       cached = ctx.entity(Shop, 'shop');
       await ctx.sleep(100);

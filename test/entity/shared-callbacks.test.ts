@@ -2,7 +2,6 @@
 
 import { EventEmitter } from 'node:events';
 import fc from 'fast-check';
-import { LRUCache } from 'lru-cache';
 import PQueue from 'p-queue';
 import type { DefaultsRelease } from 'troupe';
 import { defineEntity, type EntityContext, start } from 'troupe/entity';
@@ -67,7 +66,7 @@ async function play(defaults: DefaultsRelease, payments: readonly Payment[]) {
   await using system = testSystem({ defaults, askTimeout: 60_000 });
   await start(system, { entities: [Account], storage: 'memory' });
   const shared = sharedWrappers();
-  const cache = new LRUCache<string, object>({ max: 2 });
+  const cache = new Map<string, object>();
   const cached = <T extends object>(key: string, make: () => T): T =>
     (cache.get(key) ?? cache.set(key, make()).get(key)) as T;
   const sentInTime = new Set<number>();

@@ -21,9 +21,15 @@ export const epochOf = (ctx: BackgroundContext): number => gateOf(ctx).activatio
 export function serviceOf(ctx: BackgroundContext): {
   readonly name: string;
   readonly types: ReadonlyMap<string, object>;
+  /** Whether its store takes the rows of the `indexOf` hook. */
+  readonly acceptsAnyType: boolean;
 } {
   const { id, surroundings } = gateOf(ctx).activation;
-  return { name: nameIn(namespaceOf(id), surroundings), types: surroundings.types };
+  return {
+    name: nameIn(namespaceOf(id), surroundings),
+    types: surroundings.types,
+    acceptsAnyType: surroundings.acceptsAnyType,
+  };
 }
 
 /** Aborts background work immediately, and blocks its later sends. It no longer keeps the entity active. */

@@ -41,7 +41,7 @@ export interface BackgroundContext extends EntityOwner {
    * ```
    */
   tell<T>(definition: EntitySource<{ readonly tell: T }>, key: string): T;
-  /** Sends one message through the ref of an entity or an actor. An actor gets it after the save, at most once. */
+  /** Sends one message through the ref of an entity or an actor, or through a router. An actor gets it after the save, at most once. */
   tell<T>(ref: { readonly tell: T }): T;
   /**
    * Returns a resource, and opens it on first use. With the scope `actor`, each entity has its own instance, which is

@@ -9,9 +9,12 @@ import { ATTACHED_MAX } from './outgoing.ts';
 import { type OutputGate, ownerGate } from './output-gate.ts';
 import { post, tellUnsaved, usesOutbox } from './tells.ts';
 
+/** An actor, or a router. */
+type Actors = Pick<AnyRef, 'tell'>;
+
 interface PendingTell {
   readonly gate: OutputGate;
-  readonly target: EntityAddress | ActorRef;
+  readonly target: EntityAddress | Actors;
   /** The async context in which `ctx.tell` was called. */
   readonly ambient: Caller | undefined;
   isSent: boolean;
@@ -24,23 +27,30 @@ const prototypes = new WeakMap<readonly string[], object>();
 /** Returns an object that has a method for each handler of the receiver, and sends one message. */
 export function namedTell(gate: OutputGate, receiver: unknown, key: string | undefined): object {
   const target = targetOf(gate, receiver, key);
-  const { kinds } = target instanceof EntityAddress ? target.definition : target.interface;
-  const methods = Object.create(prototypes.get(kinds) ?? newPrototype(kinds));
   const { ambient } = Caller;
-  methods[PENDING] = {
-    gate: RULES.ownerOfTell(gate, ownerGate(ambient)),
-    target,
-    ambient,
-    isSent: false,
-  } satisfies PendingTell;
+  const pending: PendingTell = { gate: RULES.ownerOfTell(gate, ownerGate(ambient)), target, ambient, isSent: false };
+  const kinds = target instanceof EntityAddress ? target.definition.kinds : actorOf(target)?.interface.kinds;
+  // A router learns its kinds from the routee that it chooses.
+  if (kinds === undefined)
+    return new Proxy(
+      {},
+      {
+        get: (_none, kind) =>
+          typeof kind === 'string' && kind !== 'then' ? (payload: unknown) => send(pending, kind, payload) : undefined,
+      },
+    );
+  const methods = Object.create(prototypes.get(kinds) ?? newPrototype(kinds));
+  methods[PENDING] = pending;
   return methods;
 }
+
+const actorOf = (target: Actors): ActorRef | undefined => (isRef(target) ? (target as unknown as ActorRef) : undefined);
 
 function targetOf({ activation }: OutputGate, receiver: unknown, key: string | undefined): PendingTell['target'] {
   const definition = receiver as Partial<EntitySource<EntityAddress>> | undefined;
   if (typeof definition?.refOn === 'function') return definition.refOn(activation.kernel as never, key as string);
-  if (!(receiver instanceof EntityAddress || isRef(receiver)))
-    throw optionInvalid('the receiver of ctx.tell', "an entity's definition and key, or a ref", receiver);
+  if (!(receiver instanceof EntityAddress || isRef(receiver) || 'routees' in Object(receiver)))
+    throw optionInvalid('the receiver of ctx.tell', "an entity's definition and key, a ref or a router", receiver);
   if (key !== undefined) throw optionInvalid('the key after a ref', 'absent, as in ctx.tell(ref).kind(payload)', key);
   return receiver as PendingTell['target'];
 }
@@ -70,11 +80,17 @@ function send(pending: PendingTell, kind: string, payload: unknown): void {
   if (problem !== undefined) throw problem;
 }
 
-function tellActor(gate: OutputGate, target: ActorRef, kind: string, payload: unknown): void {
-  const { current } = target.kernel;
-  const copy = target.kernel.copy(payload, 'payload');
+function tellActor(gate: OutputGate, target: Actors, kind: string, payload: unknown): void {
+  const actor = actorOf(target);
+  const { kernel } = actor ?? gate.activation;
+  const { current } = kernel;
+  const copy = kernel.copy(payload, 'payload');
   const context = current.interceptor?.capture();
-  const tell = (): void => (target as unknown as AnyRef).tell[kind]?.(copy);
+  // After the save, no caller can get the error of a full mailbox, so the message becomes a dead letter.
+  const tell =
+    actor !== undefined && gate.isHolding
+      ? (): void => kernel.tellAgain(actor, actor.interface.kinds.indexOf(kind), copy)
+      : (): void => target.tell[kind]?.(copy);
   const traced = (): void => (context && current.interceptor ? current.interceptor.resume(context, tell) : tell());
   gate.send(() => current.as(undefined, traced));
 }
