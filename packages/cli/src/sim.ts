@@ -58,6 +58,7 @@ const USAGE_CODES: ReadonlySet<string> = new Set([
 
 const INCONCLUSIVE = {
   'no-seed-finished': 'Failed: the time limit ended first. Raise --seconds, or use --seeds.',
+  'nothing-succeeded': 'Failed: fix the errors above, or call world.completed() for each expected outcome.',
   'never-reached': "Failed: --strict requires every 'sometimes' condition. Run more seeds, or change the workload.",
 } as const;
 
@@ -70,7 +71,7 @@ stack and standalone simulate all services. To select one, use a name such as st
 
   --seeds N       The number of seeds to run. Default: ${SEEDS_DEFAULT}, or ${BUG_SEEDS_DEFAULT} with --bug.
   --seconds S     Stops after this time, even if seeds remain. Without --seeds, it runs seeds until then.
-  --strict        Also fails if a 'sometimes' condition was never reached.
+  --strict        Also fails if a 'sometimes' condition was never reached, or no client operation succeeded.
   --max-seeds N   Continues after --seeds until every 'sometimes' condition is reached, up to N seeds in total.
   --from N        The first seed. Default: 0.
   --seed N        Runs only this seed.
@@ -89,6 +90,7 @@ stack and standalone simulate all services. To select one, use a name such as st
 Exit codes:
   0         No violation was found.
   1         A property was violated, no seed finished within --seconds, or --strict found a condition never reached.
+            Also if no client operation succeeded, with --strict or defaults: '0.4'.
   2         Usage error, or the simulation's own code (such as a property or a client) threw.
   130, 143  Interrupted by SIGINT or SIGTERM. Partial results are printed.
 `;
@@ -174,6 +176,8 @@ async function runSeeds(parsed: Arguments): Promise<number> {
 function whyInconclusive(parsed: Arguments, report: SimulateReport): keyof typeof INCONCLUSIVE | undefined {
   if (report.found !== undefined || report.isCut) return undefined;
   if (report.tally.seeds === 0) return 'no-seed-finished';
+  if (report.inconclusive === 'failure' || (parsed.strict && report.inconclusive !== undefined))
+    return 'nothing-succeeded';
   return parsed.strict && neverReached(report.tally).length > 0 ? 'never-reached' : undefined;
 }
 
@@ -246,7 +250,8 @@ async function list(json: boolean): Promise<number> {
   return 0;
 }
 
-function reportJson(parsed: Arguments, { name, tally, found, shrunk }: SimulateReport, seconds: number): object {
+function reportJson(parsed: Arguments, report: SimulateReport, seconds: number): object {
+  const { name, tally, found, shrunk, inconclusive } = report;
   return {
     simulation: name,
     ...(parsed.bug === undefined ? {} : { bug: parsed.bug }),
@@ -262,6 +267,7 @@ function reportJson(parsed: Arguments, { name, tally, found, shrunk }: SimulateR
       titles: titlesOf(name, Object.keys(tally.sometimes)),
     },
     operationsPerSeed: operationsPerSeed(tally) ?? null,
+    evidence: tally.evidence && { ...tally.evidence, nothingSucceeded: inconclusive !== undefined },
     ...(found === undefined
       ? {}
       : {

@@ -27,6 +27,7 @@ export { RandomChooser } from './choices/random-chooser.ts';
 export type { Choice, Schedule, Span } from './choices/schedule.ts';
 export { readSchedule, SCHEDULE_VERSION, writeSchedule } from './choices/schedule.ts';
 export type { DiskCopy, SimulatedDisk } from './disk/disk-view.ts';
+export type { Evidence } from './evidence.ts';
 export {
   EXHAUSTIVE_DEFAULTS,
   type ExhaustiveBounds,

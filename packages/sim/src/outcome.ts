@@ -1,5 +1,6 @@
 /** The result of one run. */
 import { isTroupeError } from '@troupe/protocol';
+import type { Evidence } from './evidence.ts';
 
 /** A property violation or an error that ended a run. */
 export interface Violation {
@@ -43,6 +44,8 @@ export interface RunOutcome {
   readonly operations?: number;
   /** The number of replies that cores sent to clients, including rejections and replies to retries. */
   readonly replies?: number;
+  /** What the clients and processes did, in a simulation of processes. */
+  readonly evidence?: Evidence;
   /** The names of the `sometimes` conditions that held. */
   readonly reached: readonly string[];
   /** How often each kind of fault occurred. */

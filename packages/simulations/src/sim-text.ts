@@ -3,6 +3,7 @@ import type { TroupeError } from '@troupe/protocol';
 import {
   type BrokenPromise,
   drawForTerminal,
+  type Evidence,
   operationsPerSeed,
   SANDBOX_DEFAULTS,
   type ShrunkRun,
@@ -17,18 +18,21 @@ import { titleOf, withTitle } from './titles.ts';
 
 /** With more nodes than this, only the states of nodes that appear in the trace are shown. */
 const STATES_MAX = 8;
+/** Only this many of the most frequent errors are shown. */
+const ERRORS_MAX = 5;
 
 const number = new Intl.NumberFormat('en', { maximumFractionDigits: 1, notation: 'compact' });
 
 /** Formats a report: the totals, and any failure with its diagram and replay command. */
 export function reportText(
   asked: Asked,
-  { name, tally, found, shrunk, isCut }: SimulateReport,
+  { name, tally, found, shrunk, isCut, inconclusive }: SimulateReport,
   seconds?: number,
   terminal: TerminalOptions = {},
 ): string {
   const head = tallyText(name, tally, seconds);
   if (found === undefined && tally.seeds === 0 && !isCut) return `${head}No seed finished, so nothing was tested.\n`;
+  if (inconclusive !== undefined && !isCut) return `${head}Inconclusive: clients ran, but no operation succeeded.\n`;
   if (found === undefined) return `${head}${isCut ? 'Interrupted. No violation was found so far.' : 'No violation.'}\n`;
   if (shrunk === undefined)
     return `${head}\nSeed ${found.seed} ${failureText(withTitle(name, found.violation))}\nReplay: ${commandAgain(asked, `--seed ${found.seed}`)}\n`;
@@ -104,7 +108,8 @@ function tallyText(name: string, tally: Tally, seconds: number | undefined): str
   if (perSeed !== undefined) {
     const what = perSeed.counted === 'operations' ? 'Completed client operations' : 'Replies to clients';
     lines.push(`${what} per seed: median ${perSeed.median}, min ${perSeed.min}, max ${perSeed.max}.`);
-  } else if (seeds > 0) lines.push('No client operations were counted.');
+  } else if (seeds > 0 && !tally.evidence?.attempts) lines.push('No client operations were counted.');
+  if (tally.evidence !== undefined) lines.push(...evidenceLines(tally.evidence));
   const reached = Object.entries(sometimes).map(([condition, times]) => [titleOf(name, condition), times] as const);
   if (reached.length > 0) lines.push('Sometimes:', ...reached.map(([what, times]) => `  ${countText(times)} ${what}`));
   const met = Object.entries(faults).sort(([, a], [, b]) => b - a);
@@ -113,6 +118,31 @@ function tallyText(name: string, tally: Tally, seconds: number | undefined): str
   if (never.length > 0) lines.push(`Never reached: ${never.join(', ')}. These seeds did not test those cases.`);
   if (events === 0 && seeds > 0) lines.push('No events occurred, so nothing was tested.');
   return `${lines.join('\n')}\n`;
+}
+
+function evidenceLines({ attempts, succeeded, failed, exits, errors, accepted, caveats }: Evidence): string[] {
+  const ranked = (counts: Record<string, number>) => Object.entries(counts).sort(([, a], [, b]) => b - a);
+  const list = (title: string, counts: Record<string, number>): string[] => {
+    const rows = ranked(counts).map(([what, times]) => `  ${countText(times)} ${what.split('\n', 1)[0]}`);
+    const rest = rows.splice(ERRORS_MAX).length > 0 ? ' (--json lists more)' : '';
+    return rows.length === 0 ? [] : [`${title}${rest}:`, ...rows];
+  };
+  const sentence = (title: string, parts: string[]): string[] =>
+    parts.length === 0 ? [] : [`${title}: ${parts.join(', ')}.`];
+  return [
+    ...(attempts > 0 ? [`Client requests that succeeded: ${succeeded}.`] : []),
+    ...list('Errors that clients received', failed),
+    ...list('Uncaught errors', errors),
+    ...sentence(
+      'Exits',
+      ranked(exits).map((entry) => entry.join(' ')),
+    ),
+    ...sentence(
+      'Addresses that never answered',
+      Object.keys(accepted).filter((address) => accepted[address] === 0),
+    ),
+    ...Object.keys(caveats),
+  ];
 }
 
 /** Formats a violation and the node states. With many nodes, shows only those that acted in `trace`. */

@@ -68,7 +68,7 @@ export async function runSeeds(options: SimTestOptions, simulation: URL | string
     if (!isTroupeError(error, 'TROUPE_SIM_DEFINITION')) throw error;
     throw new TroupeError(error.code, definitionErrorText(asked, error), { data: error.data });
   });
-  if (report.found === undefined && !neverReachesSome(report.tally)) return;
+  if (report.found === undefined && report.inconclusive !== 'failure' && !neverReachesSome(report.tally)) return;
   throw new Error(`Expected ${seeds} seeds of ${report.name} to hold, got:\n${reportText(asked, report)}`);
 }
 

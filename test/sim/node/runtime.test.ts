@@ -199,7 +199,6 @@ describe('the thread pool', () => {
   });
 
   it.each<[string, () => unknown]>([
-    ['fs.open to write', () => fs.open(import.meta.filename, 'r+', () => expect.unreachable())],
     ['statfs', () => fs.statfs(import.meta.filename, () => expect.unreachable())],
     ['statfs', () => fs.promises.statfs(import.meta.filename)],
     ['MESSAGEPORT', () => new MessageChannel()],

@@ -40,7 +40,15 @@ it.each<[string, () => unknown]>([
   ['fs.openSync', () => fs.openSync(other, fs.constants.O_CREAT)],
   ['fs.chmodSync', () => fs.chmodSync(kept, 0o600)],
   ['fs.mkdtempDisposableSync', () => fs.mkdtempDisposableSync(other)],
-])('%s cannot change a real file (%#)', async (name, request) => {
+])('%s cannot change a real file (%#)', async (_name, request) => {
+  expect(await violationOf(request)).toBeUndefined();
+});
+
+it.each<[string, () => unknown]>([
+  ['fs.symlinkSync', () => fs.symlinkSync(kept, other)],
+  ['fs.cpSync', () => fs.cpSync(kept, other)],
+  ['fs.fchmod', () => fs.promises.open(kept).then((file) => file.chmod(0o600))],
+])('rejects %s', async (name, request) => {
   expect(await violationOf(request)).toContain(`Cannot call ${name}`);
 });
 

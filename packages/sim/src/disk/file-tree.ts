@@ -15,11 +15,16 @@ const EMPTY = new Uint8Array(0);
 export class FileNode {
   bytes: Uint8Array = EMPTY;
   synced: Uint8Array = EMPTY;
+  /** The length of the synced bytes that `node:fs` has not truncated since. A torn write cannot remove them. */
+  keptLength = 0;
 }
 
 export class DirectoryNode {
   entries = new Map<string, TreeNode>();
   readonly synced = new Map<string, TreeNode>();
+  /** For `node:fs`: the real directory beneath this one, and its names that no longer show through. */
+  real: string | undefined = undefined;
+  hidden = new Set<string>();
 }
 
 /** An image is the data file of a volume or table. It keeps track of its own unsynced writes. */
@@ -61,6 +66,7 @@ export class FileTree {
     const file = this.find(path);
     if (!(file instanceof FileNode)) throw systemError(file instanceof DirectoryNode ? 'EISDIR' : 'ENOTSUP');
     file.bytes = EMPTY;
+    file.keptLength = 0;
     return file;
   }
 
@@ -106,14 +112,15 @@ export class FileTree {
     for (const name of this.list(path)) this.remove(posix.join(path, name));
     for (const [name, node] of source.entries) this.create(posix.join(path, name), copyOf(node));
     this.syncDirectory(path);
+    this.directoryAt(path).hidden = new Set(source.hidden);
   }
 
   copyDirectory(path: string): DirectoryNode {
     return copyOf(this.directoryAt(path)) as DirectoryNode;
   }
 
-  syncDirectory(path: string): void {
-    const directory = this.directoryAt(path);
+  syncDirectory(given: string | DirectoryNode): void {
+    const directory = typeof given === 'string' ? this.directoryAt(given) : given;
     this.sync((entry) => entry.directory === directory);
   }
 
@@ -161,6 +168,7 @@ export class FileTree {
 }
 
 const DESCRIPTIONS = {
+  EBADF: 'bad file descriptor',
   EEXIST: 'file already exists',
   EINVAL: 'invalid argument',
   EIO: 'i/o error',
@@ -170,6 +178,7 @@ const DESCRIPTIONS = {
   ENOTDIR: 'not a directory',
   ENOTEMPTY: 'directory not empty',
   ENOTSUP: 'the data file of a simulated volume or table has no bytes',
+  EPERM: 'operation not permitted',
 } as const;
 
 export function systemError(code: keyof typeof DESCRIPTIONS): NodeJS.ErrnoException {
@@ -180,7 +189,7 @@ export function systemError(code: keyof typeof DESCRIPTIONS): NodeJS.ErrnoExcept
 function copyOf(node: TreeNode): TreeNode {
   if (node instanceof FileNode) return Object.assign(new FileNode(), { bytes: node.bytes, synced: node.bytes });
   if (!(node instanceof DirectoryNode)) return node.copyDurable();
-  const copy = new DirectoryNode();
+  const copy = Object.assign(new DirectoryNode(), { real: node.real, hidden: new Set(node.hidden) });
   for (const [name, child] of node.entries) copy.synced.set(name, copyOf(child));
   copy.entries = new Map(copy.synced);
   return copy;
@@ -210,7 +219,10 @@ function recover(node: TreeNode, choose: Choose): void {
     const { bytes, synced } = node;
     const fate = choose('disk loses or tears a file', bytes.length > 0 ? 3 : 2);
     if (fate === 1) node.bytes = synced;
-    if (fate === 2) node.bytes = bytes.subarray(0, bytes.length - 1 - choose('disk bytes lost', bytes.length));
+    if (fate === 2) {
+      const written = bytes.length - 1 - choose('disk bytes lost', bytes.length);
+      node.bytes = Buffer.concat([bytes.subarray(0, written), synced.subarray(written, node.keptLength)]);
+    }
     node.synced = node.bytes;
   }
 }

@@ -92,7 +92,7 @@ export const GUARDED_FUNCTIONS: readonly GuardedFunctions[] = [
 
 const NETWORK = 'TROUPE_SIM_NETWORK';
 const ESCAPE = 'TROUPE_SIM_ESCAPE';
-const FILE_CHANGES = [
+export const FILE_CHANGES = [
   ...'appendFile copyFile cp link mkdir mkdtemp mkdtempDisposable rename rm rmdir symlink truncate unlink'.split(' '),
   ...'writeFile chmod chown lchmod lchown lutimes utimes'.split(' '),
 ];
@@ -115,6 +115,14 @@ export const POOLED = {
 
 export const opensForWriting: Condition = ([, flags]) =>
   typeof flags === 'number' ? (flags & WRITE_FLAGS) !== 0 : typeof flags === 'string' && /[wa+]/.test(flags);
+
+/** Returns whether a guarded call can change real data. It is rejected even in code that has left virtual time. */
+export function changesData(name: string, args: readonly unknown[]): boolean {
+  const [holder = '', method = ''] = name.replace(/Sync$/, '').split('.');
+  if (!holder.startsWith('fs')) return /^(child_process|sqlite|DatabaseSync|StatementSync|SQLTagStore)$/.test(holder);
+  return method === 'open' ? opensForWriting(args) : [...FILE_CHANGES, 'createWriteStream'].includes(method);
+}
+
 const databasePrototype = (): object | undefined => sqlite()?.DatabaseSync.prototype;
 
 /**

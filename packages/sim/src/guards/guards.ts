@@ -6,7 +6,16 @@
 import module from 'node:module';
 import { simError } from '../errors.ts';
 import { mustRunOnNode } from '../runtime.ts';
-import { type Condition, GUARDED_FUNCTIONS, GUARDED_GETTERS, GUARDED_IO, hasNoDate, TIME } from './guarded-apis.ts';
+import {
+  type Condition,
+  changesData,
+  GUARDED_FUNCTIONS,
+  GUARDED_GETTERS,
+  GUARDED_IO,
+  hasNoDate,
+  TIME,
+} from './guarded-apis.ts';
+import { processContext } from './process-context.ts';
 import { belongsToFile, QUERIES, rememberingFiles, sqlite } from './sqlite.ts';
 
 export type GuardCode =
@@ -28,8 +37,6 @@ export interface Guarded {
   readonly guardsIo?: boolean;
   /** Returns the simulated version of an API, if there is one. */
   substitute?(name: string): Substitute | undefined;
-  /** Returns whether the caller is simulated code that has resumed between events. */
-  hasEscaped?(): boolean;
   /**
    * Reports a `process.nextTick` or `queueMicrotask` call, which promise hooks miss. `entry` is the guard's stack
    * frame.
@@ -82,13 +89,13 @@ export function installGuards(
 
 /** Sets a property. Returns the function that restores it. */
 export function replaceProperty(holder: object, name: string, value: unknown): () => void {
+  return replaceDescriptor(holder, name, { value, writable: true });
+}
+
+/** Like `replaceProperty`, for any kind of property. */
+export function replaceDescriptor(holder: object, name: string, descriptor: PropertyDescriptor): () => void {
   const own = Object.getOwnPropertyDescriptor(holder, name);
-  Object.defineProperty(holder, name, {
-    value,
-    writable: true,
-    configurable: true,
-    enumerable: own?.enumerable ?? false,
-  });
+  Object.defineProperty(holder, name, { ...descriptor, configurable: true, enumerable: own?.enumerable ?? false });
   return () => {
     if (own === undefined) Reflect.deleteProperty(holder, name);
     else Object.defineProperty(holder, name, own);
@@ -165,9 +172,11 @@ function replaceAll(): () => void {
   };
 }
 
+const isInProcess = (): boolean => processContext.getStore() !== undefined;
+
 /** Limits a condition to the runs that guard I/O. */
 function forIo(condition: Condition | undefined): Condition {
-  return (args, self) => guarding?.guarded.guardsIo === true && (condition?.(args, self) ?? true);
+  return (args, self) => (guarding?.guarded.guardsIo === true || isInProcess()) && (condition?.(args, self) ?? true);
 }
 
 /** Each of SQLite's tag stores has a prototype of its own. */
@@ -212,7 +221,8 @@ function intercept(rule: Rule, entry: object, args: readonly unknown[], self?: u
   if (guarding === undefined) return undefined;
   const { guarded, instead, onBreach } = guarding;
   const { name, code, verb = 'call', condition } = rule;
-  const isSimulated = guarded.isRunning || (code === 'TROUPE_SIM_NETWORK' && guarded.hasEscaped?.() === true);
+  const isSimulated =
+    guarded.isRunning || (isInProcess() && (code === 'TROUPE_SIM_NETWORK' || changesData(name, args)));
   if (!isSimulated || condition?.(args, self) === false) return undefined;
   const substitute = guarded.substitute?.(name);
   if (substitute !== undefined) return substitute;

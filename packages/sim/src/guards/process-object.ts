@@ -23,6 +23,10 @@ const LISTENING = [
   'prependOnceListener',
   'off',
   'removeListener',
+  'removeAllListeners',
+  'listeners',
+  'rawListeners',
+  'listenerCount',
 ] as const;
 const OWN_EVENTS = /^(SIG[A-Z0-9]+|exit|beforeExit|uncaughtException|unhandledRejection)$/;
 
@@ -35,10 +39,13 @@ export function redirectProcessObject(find: () => ProcessObject | undefined): ()
       const simulated = find();
       if (simulated !== undefined && name === 'exit') return exit(simulated, Number(args[0] ?? 0));
       if (simulated === undefined || !OWN_EVENTS.test(String(args[0]))) return original.apply(process, args);
-      (simulated.events[name as 'on'] as AnyFunction)(...args);
-      return process;
+      const result = (simulated.events[name as 'on'] as AnyFunction)(...args);
+      return result === simulated.events ? process : result;
     };
+  // signal-exit wraps these two, and a killed process cannot unwrap them.
+  const { emit, reallyExit } = real;
   return () => {
+    Object.assign(real, { emit, reallyExit });
     for (const [name, original] of originals) real[name] = original;
   };
 }

@@ -1,11 +1,12 @@
 /** Finds, reads and compiles the application's modules. The results are cached, because every incarnation needs them. */
 import { readFileSync } from 'node:fs';
-import { createRequire, isBuiltin, stripTypeScriptTypes } from 'node:module';
+import { createRequire, isBuiltin } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import vm from 'node:vm';
 import { initSync, parse } from 'cjs-module-lexer';
 import type { AnyFunction } from '../guards/guards.ts';
 import { isTroupeModule } from '../processes/application-actors.ts';
+import { needsTranspiling, transpileForImport, transpileForRequire } from './transpile.ts';
 
 const TROUPE_SPECIFIER = /^(troupe|@troupe\/[^/]+)(\/|$)/;
 const COMMONJS_VARIABLES = ['exports', 'require', 'module', '__filename', '__dirname'];
@@ -30,6 +31,8 @@ export class ModuleSources {
   private readonly targets = new Map<string, Target>();
   private readonly sources = new Map<string, Source>();
   private readonly importer: Importer;
+  /** One file is transpiled at a time, because the hook sees every import. */
+  private transpiling: Promise<unknown> = Promise.resolve();
 
   /** @param importer Implements `import()` in CommonJS modules. */
   constructor(importer: Importer) {
@@ -49,6 +52,16 @@ export class ModuleSources {
       this.targets.set(key, target);
     }
     return target;
+  }
+
+  /** Like `get`, for a module that is imported. */
+  async load(url: string): Promise<Source> {
+    if (!this.sources.has(url) && needsTranspiling(url)) {
+      const compile = async (): Promise<unknown> =>
+        this.sources.set(url, this.compile(url, await transpileForImport(url)));
+      await (this.transpiling = this.transpiling.then(compile, compile));
+    }
+    return this.get(url);
   }
 
   get(url: string): Source {
@@ -75,11 +88,10 @@ export class ModuleSources {
     return exports;
   }
 
-  private compile(url: string): Source {
+  private compile(url: string, code = needsTranspiling(url) ? transpileForRequire(url) : undefined): Source {
     const filename = fileURLToPath(url);
-    let text = readFileSync(filename, 'utf8').replace(/^\uFEFF/, '');
+    let text = (code ?? readFileSync(filename, 'utf8')).replace(/^\uFEFF/, '');
     if (filename.endsWith('.json')) text = `module.exports = JSON.parse(${JSON.stringify(text)});`;
-    if (/\.[cm]?ts$/.test(filename)) text = stripTypeScriptTypes(text);
     if (/\.m[jt]s$/.test(filename)) return { text, wrapper: undefined };
     try {
       const options = { filename, importModuleDynamically: (specifier: string) => this.importer(specifier, url) };

@@ -3,7 +3,7 @@
  * once and never frees it, so the copies are `vm` modules. They are linked between events and evaluated in an event.
  */
 import { createRequire } from 'node:module';
-import { dirname } from 'node:path';
+import { dirname, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import v8 from 'node:v8';
 import vm from 'node:vm';
@@ -36,7 +36,17 @@ function importOnRunningThread(specifier: string, parent: string | vm.Module): P
 }
 
 /** Without its flag, `import.meta.resolve` ignores the second argument. */
-const resolvesFrom = (folder: string, specifier = './'): boolean => import.meta.resolve(specifier, folder) === folder;
+function resolvesFromParent(): boolean {
+  const [folder, file] = import.meta.url.split('/').slice(-2);
+  try {
+    return (
+      import.meta.resolve(`./${folder}/${file}`, `${posix.dirname(posix.dirname(import.meta.url))}/`) ===
+      import.meta.url
+    );
+  } catch {
+    return false;
+  }
+}
 
 /** The modules of one incarnation. */
 export class ProcessModules {
@@ -46,7 +56,7 @@ export class ProcessModules {
 
   /** @throws TROUPE_SIM_DEFINITION if Node.js was started without `vm` modules. */
   constructor() {
-    if (vm.SourceTextModule !== undefined && resolvesFrom('file:///elsewhere/')) return;
+    if (vm.SourceTextModule !== undefined && resolvesFromParent()) return;
     throw simError(
       'TROUPE_SIM_DEFINITION',
       'Cannot load modules for a simulated process on this thread. Use troupe sim or simTest, or start Node.js with --experimental-vm-modules --experimental-import-meta-resolve.',
@@ -79,7 +89,7 @@ export class ThreadModules implements RegistryScope {
 
   /** Evaluates a module as the entry point of the process, and returns its exports. */
   async runEntry(url: string): Promise<object> {
-    this.entry = sources.resolve('import', url, url).url;
+    this.entry = this.host.cluster.loop.unguarded(() => sources.resolve('import', url, url)).url;
     return (await this.import(url)).namespace;
   }
 
@@ -119,7 +129,7 @@ export class ThreadModules implements RegistryScope {
       return synthetic(url, Object.keys(real), (name) => real[name]);
     }
     this.onLoad(url);
-    const source = sources.get(url);
+    const source = await sources.load(url);
     if (source.wrapper !== undefined)
       return synthetic(url, ['default', ...sources.exportNames(url)], (name) =>
         name === 'default' ? this.runCommonJs(url) : Object(this.runCommonJs(url))[name],
@@ -137,10 +147,12 @@ export class ThreadModules implements RegistryScope {
     if (known !== undefined) return known.exports;
     this.onLoad(url);
     const real = createRequire(url);
+    const { loop } = this.host.cluster;
     const require = (specifier: string): unknown => {
-      const target = sources.resolve('require', specifier, url);
+      // A registered loader uses real clocks, files and threads.
+      const target = loop.unguarded(() => sources.resolve('require', specifier, url));
       // A `vm` module cannot be linked synchronously, so a required ES module is shared too.
-      return target.isShared || sources.get(target.url).wrapper === undefined
+      return target.isShared || loop.unguarded(() => sources.get(target.url)).wrapper === undefined
         ? real(specifier)
         : this.runCommonJs(target.url);
     };

@@ -1,11 +1,13 @@
 /** The simulated TCP network: its host names, its listening ports and the faults of its connections. */
 import { demand } from '../definition.ts';
 import { simError } from '../errors.ts';
+import { countIn } from '../evidence.ts';
 import type { SimThread } from '../node/sim-thread.ts';
 import type { Environment } from '../processes/environment.ts';
 import type { FaultLimits } from '../processes/fault-limits.ts';
-import { PACKET_FAULT } from '../world/acts.ts';
+import { watchClient } from './client-evidence.ts';
 import { Endpoint } from './endpoint.ts';
+import { PacketFaults } from './packet-faults.ts';
 import { Wire } from './wire.ts';
 
 /** The host name of the scenario. */
@@ -13,10 +15,7 @@ export const CLIENTS = 'clients';
 const LOOPBACK = /^(localhost|127(\.\d+){3}|0\.0\.0\.0|\[?::1?\]?)$/i;
 const LOOPBACK_ADDRESS = '127.0.0.1';
 const FIRST_FREE_PORT = 32_768;
-/** A fault hits one packet in this many. Each run chooses an entry for each kind of fault, and 0 disables it. */
-const FAULT_INTERVALS = [0, 100, 15];
 
-type Fault = 'connection reset' | 'connection stalled';
 /** A TCP port, or the path of a Unix socket. */
 type Port = number | string;
 
@@ -30,7 +29,8 @@ export class Network {
   readonly environment: Environment;
   readonly limits: FaultLimits['connections'];
   /** How often each kind of fault occurred. */
-  readonly counts: Record<string, number> = {};
+  readonly counts: Record<string, number>;
+  readonly faults: PacketFaults;
   /** The address of each host, by its lower-case name and by the address itself. */
   private readonly addresses = new Map<string, string>();
   /** The processes and the scenario, by address. */
@@ -39,12 +39,13 @@ export class Network {
   private readonly listeners = new Map<string, Listener>();
   /** The outside services, by address and port. */
   private readonly services = new Map<string, Listener>();
-  private faults: (readonly [Fault, interval: number])[] | undefined = undefined;
   private ports = 0;
 
   constructor(environment: Environment, processes: readonly string[], limits: FaultLimits['connections']) {
     this.environment = environment;
     this.limits = limits;
+    this.faults = new PacketFaults(environment, limits);
+    this.counts = this.faults.counts;
     for (const name of [...processes, CLIENTS]) this.machines.set(this.addHost(name, '10.0'), name);
   }
 
@@ -83,6 +84,11 @@ export class Network {
     // A scenario that calls localhost means a process. It would take the refusals for faults, and test nothing.
     if (isLocal && thread.process === undefined && findListener() === undefined) this.unknown(target);
 
+    const { evidence } = this.environment;
+    const shown = isLocal ? `${target} (from ${from})` : target;
+    countIn(evidence.accepted, shown, 0);
+    if (from === CLIENTS) evidence.attempts++;
+    this.faults.onConnect();
     const [outbound, inbound] = [new Wire(this, from, to), new Wire(this, to, from)];
     const source = isLocal ? address : (this.find(from.replace(/:\d+$/, '')) as string);
     const client = new Endpoint(thread, { address: source, family: 'IPv4', port: this.freePort() }, target, outbound);
@@ -93,6 +99,8 @@ export class Network {
       const server = new Endpoint(listener.thread, { address, family: 'IPv4', port: Number(port) }, from, inbound);
       // The operating system completes the handshake even if the process is paused.
       server.accept(client);
+      countIn(evidence.accepted, shown);
+      if (from === CLIENTS) watchClient(client, server, evidence);
       listener.thread.plan(0, 'accept', () =>
         findListener() === listener ? listener.accept(server) : server.close(true),
       );
@@ -104,22 +112,6 @@ export class Network {
   /** Returns whether a partition is between two machines. Clients reach all of them. */
   separates(from: string, to: string): boolean {
     return from !== to && from !== CLIENTS && to !== CLIENTS && this.environment.partitions.separates(from, to);
-  }
-
-  /** Chooses the fault of a packet, if any. */
-  drawFault(route: string): Fault | undefined {
-    const { world, isHealed } = this.environment;
-    if (isHealed) return undefined;
-    const enable = (fault: Fault, isAllowed: boolean) =>
-      [fault, FAULT_INTERVALS[isAllowed ? world.choose(`rate of ${fault}`, FAULT_INTERVALS.length) : 0] ?? 0] as const;
-    this.faults ??= [
-      enable('connection reset', this.limits.resets),
-      enable('connection stalled', this.limits.stallMax > 0),
-    ];
-    return this.faults.find(
-      ([fault, interval]) =>
-        interval > 0 && world.choose(`${PACKET_FAULT}${route}: ${fault}`, interval) === interval - 1,
-    )?.[0];
   }
 
   private find(host: string): string | undefined {

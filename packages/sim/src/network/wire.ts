@@ -4,7 +4,7 @@ import { FaultAct, InternalAct } from '../world/acts.ts';
 import type { Network } from './network.ts';
 
 /** The interval at which a packet is sent again during a partition, in ticks. */
-const RETRANSMIT_TICKS = 200;
+export const RETRANSMIT_TICKS = 200;
 
 interface Packet {
   at: number;
@@ -12,7 +12,7 @@ interface Packet {
 }
 
 export class Wire {
-  private readonly network: Network;
+  readonly network: Network;
   private readonly from: string;
   private readonly to: string;
   private readonly packets: Packet[] = [];
@@ -35,16 +35,16 @@ export class Wire {
   /** Sends a packet with a chosen delay. A fault may stall it, or call `reset` before it arrives. */
   sendUnreliably(arrive: () => void, reset: () => void): void {
     if (this.isCut || this.from === this.to) return this.send(arrive);
-    const { environment, limits, counts } = this.network;
+    const { environment, limits, faults } = this.network;
     const { world } = environment;
     const route = `${this.from} to ${this.to}`;
     this.send(arrive, world.choose(`${DELAY}${route}`, limits.delayMax + 1));
     const packet = this.packets.at(-1) as Packet;
-    const fault = this.network.drawFault(route);
+    const fault = faults.draw(route);
     if (fault === undefined) return;
     const inject = (): void => {
       if (environment.isHealed) return;
-      counts[fault] = (counts[fault] ?? 0) + 1;
+      faults.count(fault);
       if (fault === 'connection reset') reset();
       else packet.at += 1 + world.choose('stall', limits.stallMax);
     };

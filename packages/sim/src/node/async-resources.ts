@@ -12,7 +12,7 @@ import { adoptImmediate, adoptTimeout } from './timers.ts';
 import type { VirtualNode } from './virtual-node.ts';
 
 /** Resources that start no work of their own. */
-const PASSIVE = new Set(['HTTPINCOMINGMESSAGE', 'HTTPCLIENTREQUEST', 'DNSCHANNEL', 'BLOBREADER']);
+const PASSIVE = new Set(['HTTPINCOMINGMESSAGE', 'HTTPCLIENTREQUEST', 'DNSCHANNEL', 'BLOBREADER', 'FSREQCALLBACK']);
 const STACK_FRAMES = 30;
 
 /** Runs inside an async hook, so it must not throw. */
@@ -23,11 +23,7 @@ export function adoptResource(node: VirtualNode, thread: SimThread, type: string
   else if (type === 'Immediate') adoptImmediate(thread, resource as never);
   else if (type === 'ZLIB') adoptZlib(thread, resource as never);
   else if (type.endsWith('REQUEST') && 'run' in resource) adoptCryptoJob(thread, resource as never);
-  else {
-    node.environment.loop.fail(realWork(type));
-    // The callback would resume the application after the run, with the real network.
-    if (type === 'FSREQCALLBACK') Object.defineProperty(resource, 'oncomplete', { get: () => () => {}, set() {} });
-  }
+  else node.environment.loop.fail(realWork(type));
 }
 
 /** An error in a deferred callback, such as an unhandled `error` event, ends the simulated thread and not the real one. */

@@ -1,9 +1,9 @@
-/** Asynchronous reads of real files, such as templates and static assets. Each runs synchronously, and completes later. */
+/** The functions of `node:fs`. An asynchronous read runs synchronously and completes later. The rest use the binding. */
 import fs from 'node:fs';
 import { simError } from '../errors.ts';
-import { opensForWriting } from '../guards/guarded-apis.ts';
+import { FILE_CHANGES, opensForWriting } from '../guards/guarded-apis.ts';
 import type { AnyFunction } from '../guards/guards.ts';
-import type { SimThread } from './sim-thread.ts';
+import { bindingPatches, canReplaceBinding, closeWithThread } from './file-binding.ts';
 import type { Call, Patch, StandIn, StandIns } from './stand-in.ts';
 import { completeJob } from './thread-pool.ts';
 
@@ -11,9 +11,7 @@ const GUARDED = ['access', 'readdir', 'readFile', 'realpath', 'stat'];
 /** The forms of these that take a callback have no guard. */
 const UNGUARDED = ['lstat', 'readlink'];
 const READ_BYTES = 16_384;
-
-/** The thread that opened each file descriptor. */
-const owners = new Map<number, SimThread>();
+const CHANGES = FILE_CHANGES.filter((name) => name !== 'cp' && name !== 'symlink');
 
 /** Returns the arguments for the callback, after the error. */
 type Operation = (call: Call, ...args: never[]) => unknown[];
@@ -22,11 +20,33 @@ const synchronous =
   (name: string): Operation =>
   (_call, ...args) => [Reflect.get(fs, `${name}Sync`)(...args)];
 
-export const FILE_READS: StandIns = Object.fromEntries([
-  ['fs.open', withCallback(open)],
+const READS: StandIns = Object.fromEntries([
   ...GUARDED.map((name) => [`fs.${name}`, withCallback(synchronous(name))]),
   ...[...GUARDED, ...UNGUARDED].map((name) => [`fs/promises.${name}`, withPromise(synchronous(name))]),
 ]);
+
+/** Calls Node's own function, which reaches the simulated disk through the binding. */
+function throughBinding({ node, original }: Call, ...args: unknown[]): unknown {
+  if (canReplaceBinding()) return original(...args);
+  return node.fail(
+    simError('TROUPE_SIM_ESCAPE', 'Cannot simulate file writes, because this Node.js hides process.binding.'),
+  );
+}
+
+const THROUGH_BINDING = [
+  ...CHANGES.flatMap((name) => [`fs.${name}`, `fs.${name}Sync`, `fs/promises.${name}`]),
+  ...['fs.createWriteStream', 'fs.openSync', 'fs/promises.glob', 'fs/promises.open'],
+];
+
+export const FILES: StandIns = {
+  ...READS,
+  ...Object.fromEntries(THROUGH_BINDING.map((name) => [name, throughBinding])),
+  'fs.open': (call, ...args) => (opensForWriting(args) ? throughBinding : withCallback(open))(call, ...args),
+  'fs/promises.readFile': (call, ...args) =>
+    'fd' in Object(args[0]) ? call.original(...args) : withPromise(synchronous('readFile'))(call, ...args),
+  'fs.opendir': withCallback(synchronous('opendir')),
+  'fs/promises.opendir': withPromise(synchronous('opendir')),
+};
 
 export function filePatches(): Patch[] {
   const plain = [...UNGUARDED, 'fstat'].map((name): Patch => [fs, name, withCallback(synchronous(name))]);
@@ -34,28 +54,30 @@ export function filePatches(): Patch[] {
     ...plain,
     [fs, 'read', withCallback(read)],
     [fs, 'close', withCallback(synchronous('close'))],
-    [fs, 'closeSync', close],
+    [fs, 'opendirSync', openDirectory],
+    ...bindingPatches(),
   ];
 }
 
-function open({ node, thread }: Call, path: string, flags: string | number = 'r'): unknown[] {
-  if (opensForWriting([path, flags])) {
-    const message = `Cannot call fs.open to write ${path} in a simulated run. Store data in a service with storage: { directory }.`;
-    node.fail(simError('TROUPE_SIM_ESCAPE', message));
-  }
-  const descriptor = fs.openSync(path, flags);
-  owners.set(descriptor, thread);
-  thread.host.onCrash(() => {
-    if (owners.get(descriptor) !== thread) return;
-    owners.delete(descriptor);
-    fs.closeSync(descriptor);
-  });
-  return [descriptor];
+function open({ thread }: Call, path: string, flags: string | number = 'r'): unknown[] {
+  return [closeWithThread(thread, fs.openSync(path, flags))];
 }
 
-function close({ original }: Call, descriptor: number): void {
-  owners.delete(descriptor);
-  original(descriptor);
+/** Node's `Dir` has a binding of its own, which would list only the real directory. */
+function openDirectory(call: Call<never>, path: string, options?: object): object {
+  const entries = fs.readdirSync(path, { ...options, withFileTypes: true });
+  const readSync = (): fs.Dirent | null => entries.shift() ?? null;
+  const closeSync = (): void => void entries.splice(0);
+  const later =
+    (operation: () => unknown) =>
+    (...args: never[]) =>
+      (args.length === 0 ? withPromise : withCallback)(() => [operation()])(call, ...args);
+  return {
+    ...{ path, readSync, closeSync, read: later(readSync), close: later(closeSync), [Symbol.dispose]: closeSync },
+    async *[Symbol.asyncIterator]() {
+      yield* entries.splice(0);
+    },
+  };
 }
 
 function read(_call: Call, descriptor: number, first?: Buffer | { buffer?: Buffer }, ...rest: unknown[]): unknown[] {

@@ -8,6 +8,7 @@ import tls from 'node:tls';
 import { simError } from '../errors.ts';
 import type { SimThread } from './sim-thread.ts';
 import type { Call, Patch, StandIns } from './stand-in.ts';
+import { useOwnTimers } from './undici-timers.ts';
 import type { VirtualNode } from './virtual-node.ts';
 
 /** The globals in which undici, the implementation of `fetch`, keeps its pool. */
@@ -15,6 +16,7 @@ const DISPATCHERS = [Symbol.for('undici.globalDispatcher.1'), Symbol.for('undici
 /** The defaults of undici, in milliseconds. */
 const CONNECT_TIMEOUT = 10_000;
 const RESPONSE_TIMEOUT = 300_000;
+const KEEP_ALIVE_DELAY = 60_000;
 /** The default size of the buffer of `performance` that has an entry for each `fetch`. */
 const RESOURCE_TIMINGS = 250;
 
@@ -88,7 +90,7 @@ function newFetchPool(node: VirtualNode, real: object): object {
   // A full buffer schedules an immediate, which would make this run depend on earlier ones.
   performance.setResourceTimingBufferSize(2 ** 31);
   node.afterRun.add(resetResourceTimings);
-  // One timer drives the timeouts of all undici pools, so `connect` implements them instead.
+  // One timer drives the timeouts of all undici pools, so `connect` implements the defaults.
   return new agent.constructor({ headersTimeout: 0, bodyTimeout: 0, connect });
 }
 
@@ -101,6 +103,7 @@ function connect({ protocol, hostname, port }: URL, done: (error: Error | null, 
   const isSecure = protocol === 'https:';
   const options = { host: hostname, port: Number(port || (isSecure ? 443 : 80)), timeout: CONNECT_TIMEOUT };
   const socket: net.Socket = isSecure ? tls.connect(options) : net.connect(options);
+  useOwnTimers(socket.setKeepAlive(true, KEEP_ALIVE_DELAY));
   socket.once('error', done);
   socket.once('connect', () => done(null, socket.off('error', done).setTimeout(RESPONSE_TIMEOUT)));
   socket.once('timeout', () => {

@@ -5,7 +5,7 @@ import { type Endpoint, systemError } from '../network/endpoint.ts';
 import type { Listener } from '../network/network.ts';
 import type { SimThread } from './sim-thread.ts';
 import { attach, markSecure, parseAddress, portOf } from './sockets.ts';
-import { type Call, override, type StandIns } from './stand-in.ts';
+import { type Call, override, privateField, type StandIns } from './stand-in.ts';
 import type { VirtualNode } from './virtual-node.ts';
 
 interface Server extends net.Server {
@@ -15,6 +15,9 @@ interface Server extends net.Server {
   readonly _unref: boolean;
   readonly allowHalfOpen: boolean;
   readonly pauseOnConnect: boolean;
+  readonly keepAlive: boolean;
+  /** In seconds. */
+  readonly keepAliveInitialDelay: number;
 }
 
 export const SERVERS: StandIns = { 'net.Server.listen': listen };
@@ -67,6 +70,7 @@ export function listenerOf(node: VirtualNode, given: net.Server, thread: SimThre
     Object.assign(socket, { server, _server: server });
     endpoints.set(socket, endpoint);
     server._connections++;
+    if (server.keepAlive) socket.setKeepAlive(true, 1_000 * server.keepAliveInitialDelay);
     if (server.pauseOnConnect) socket.pause();
     if (server instanceof tls.Server) given.emit('secureConnection', markSecure(socket));
     else server.emit('connection', socket);
@@ -81,8 +85,7 @@ const endpoints = new WeakMap<net.Socket, Endpoint>();
  * Neither is repeatable.
  */
 function orderHttpConnections(server: net.Server): void {
-  const key = Object.getOwnPropertySymbols(server).find(({ description }) => description === 'http.server.connections');
-  const list = key && Reflect.get(server, key);
+  const list = privateField<object>(server, 'http.server.connections');
   if (list === undefined) return;
   const sorted = (method: string) => (): unknown =>
     (Object.getPrototypeOf(list)[method].call(list) as { socket: net.Socket }[])

@@ -60,6 +60,7 @@ export class SimThread {
       } catch (error) {
         const isMain = host.isAlive && process?.main === host;
         if (!isMain || !process.events.emit('uncaughtException', error, 'uncaughtException')) throw error;
+        process.reportError(error);
       }
     } catch (error) {
       if (host.isAlive) host.cluster.onThrown(host, error);

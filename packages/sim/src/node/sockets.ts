@@ -6,8 +6,11 @@ import net from 'node:net';
 import { simError } from '../errors.ts';
 import { type Endpoint, systemError } from '../network/endpoint.ts';
 import type { Invoker } from './sim-thread.ts';
-import { type Call, override, type StandIns } from './stand-in.ts';
+import { type Call, override, privateField, type StandIns } from './stand-in.ts';
 import type { VirtualNode } from './virtual-node.ts';
+
+/** The default idle time before Linux sends a keep-alive probe. */
+const KEEP_ALIVE_SECONDS = 7_200;
 
 type Done = (error?: Error | null) => void;
 type Write = { readonly chunk: string | Uint8Array; readonly encoding: BufferEncoding };
@@ -149,9 +152,13 @@ export function attach(node: VirtualNode, given: net.Socket, endpoint: Endpoint,
       if (bytes === null) socket.read(0);
       return hasCapacity;
     },
-    onReset: () =>
+    keepAliveDelay: () =>
+      privateField(socket, 'kSetKeepAlive')
+        ? 1_000 * (privateField<number>(socket, 'kSetKeepAliveInitialDelay') || KEEP_ALIVE_SECONDS)
+        : undefined,
+    onReset: (code) =>
       socket.destroy(
-        socket.connecting ? systemError('connect', 'ECONNREFUSED', endpoint.target) : systemError('read', 'ECONNRESET'),
+        socket.connecting ? systemError('connect', 'ECONNREFUSED', endpoint.target) : systemError('read', code),
       ),
   };
   return socket;

@@ -30,3 +30,9 @@ export function allowed(prefix: string, names: readonly string[]): StandIns {
 export function override(target: object, members: object): void {
   Object.defineProperties(target, Object.getOwnPropertyDescriptors(members));
 }
+
+/** Reads a field that Node.js or a library keeps under a symbol that it does not export. */
+export function privateField<T>(holder: object, name: string): T | undefined {
+  const key = Object.getOwnPropertySymbols(holder).find(({ description }) => description === name);
+  return key && Reflect.get(holder, key);
+}

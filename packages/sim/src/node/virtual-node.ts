@@ -14,13 +14,15 @@ import { runningIncarnation } from '../processes/incarnation.ts';
 import { adoptResource } from './async-resources.ts';
 import { CLOCKS } from './clocks.ts';
 import { hostNamePatches, NAME_LOOKUPS } from './dns.ts';
-import { FILE_READS, filePatches } from './files.ts';
+import { FILES, filePatches } from './files.ts';
+import { separateGlobals } from './globals.ts';
 import { FETCH, httpPatches, separateFetchPools } from './http.ts';
 import { MACHINE_METRICS } from './machine-metrics.ts';
 import { outputPatches } from './output.ts';
 import { separateEnv } from './process-env.ts';
 import { RANDOMNESS } from './randomness.ts';
 import { SERVERS } from './servers.ts';
+import { SIGNALS, separatePids } from './signals.ts';
 import { SimThread } from './sim-thread.ts';
 import { SOCKETS } from './sockets.ts';
 import { sqlitePatches } from './sqlite.ts';
@@ -37,8 +39,9 @@ const STAND_INS: StandIns = {
   ...SERVERS,
   ...NAME_LOOKUPS,
   ...FETCH,
-  ...FILE_READS,
+  ...FILES,
   ...MACHINE_METRICS,
+  ...SIGNALS,
 };
 const SEEDS = 2 ** 30;
 
@@ -96,6 +99,8 @@ export class VirtualNode {
     const env = separateEnv(process.env, separation, () => installed?.running?.process);
     this.afterRun.add(replaceProperty(process, 'env', env));
     separateFetchPools(this);
+    this.afterRun.add(separatePids(() => this.running?.process));
+    this.afterRun.add(separateGlobals(() => (this.running?.process?.modules === undefined ? undefined : this.running)));
     syncBuiltinESMExports();
 
     const init = (_id: number, type: string, _trigger: number, resource: object): void => {
@@ -133,14 +138,8 @@ export class VirtualNode {
   }
 
   /** Runs synchronous code with the real APIs. */
-  unguarded(code: () => void): void {
-    const { loop } = this.environment;
-    loop.isRunning = false;
-    try {
-      code();
-    } finally {
-      loop.isRunning = true;
-    }
+  unguarded<T>(code: () => T): T {
+    return this.environment.loop.unguarded(code);
   }
 
   /** Runs code with the real APIs after the current event, even if that event ends the run. */

@@ -1,4 +1,5 @@
 /** Validates the definition of a simulation of processes. */
+import { checkDefaults } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { checkFaultNames, checkNames, checkProperties, demand } from '../definition.ts';
 import { simError } from '../errors.ts';
@@ -25,6 +26,7 @@ const KEYS: Readonly<Record<keyof ProcessSimulation, true>> = {
   shape: true,
   shownActors: true,
   nodeApis: true,
+  defaults: true,
 };
 
 /** @throws TROUPE_SIM_DEFINITION naming the invalid field. */
@@ -61,6 +63,7 @@ export function checkProcessDefinition(simulation: ProcessSimulation<Record<stri
   checkFaultNames(faults || undefined, PROCESS_FAULTS);
   const limits = faultLimits(faults);
   try {
+    checkDefaults(simulation.defaults);
     // The broker validates its own limits.
     assertBounds({ ...limits, broker: {} } as unknown as FaultBounds);
   } catch (error) {

@@ -9,6 +9,7 @@ import type { SimHost } from '../actors/nodes/sim-host.ts';
 import type { Origin } from '../choices/chooser.ts';
 import { DELAY } from '../choices/priority-chooser.ts';
 import { simError } from '../errors.ts';
+import { countIn, errorText } from '../evidence.ts';
 import type { EventDescription } from '../trace.ts';
 import type { Incarnation } from './incarnation.ts';
 import type { ProcessCallOptions } from './process-simulation.ts';
@@ -28,7 +29,19 @@ export function callProcess(
   request: ProcessRequest,
   options: ProcessCallOptions,
 ): Promise<unknown> {
-  return new Promise((resolve, reject) => new ClientCall(caller, process, request, options, resolve, reject).begin());
+  const { evidence } = process.environment;
+  evidence.attempts++;
+  return new Promise((resolve, reject) => {
+    const succeed = (value: unknown): void => {
+      evidence.succeeded++;
+      resolve(value);
+    };
+    const fail = (error: unknown): void => {
+      countIn(evidence.failed, String(Object(error).code ?? errorText(error)));
+      reject(error);
+    };
+    new ClientCall(caller, process, request, options, succeed, fail).begin();
+  });
 }
 
 /** Calls `fetch` as a client action, which the shrinker may remove. */

@@ -3,6 +3,7 @@ import type { Cell } from '@troupe/actors';
 import type { GuardedLoop } from '../actors/loop/guarded-loop.ts';
 import { Cluster, type ClusterOptions, type LogEntry } from '../actors/nodes/cluster.ts';
 import type { SimBroker } from '../broker/sim-broker.ts';
+import type { Evidence } from '../evidence.ts';
 import type { Separation } from '../node/separation.ts';
 import type { DrawnFaults } from '../swarm.ts';
 import type { Buggify } from '../world/buggify.ts';
@@ -25,6 +26,7 @@ export interface Environment {
   readonly logs: LogEntry[];
   readonly separation: Separation;
   readonly exits: ProcessExit[];
+  readonly evidence: Evidence;
   /** Whether the fault-free phase has begun. */
   isHealed: boolean;
 }

@@ -44,6 +44,10 @@ export interface ProcessSimulationFaults {
     readonly resets?: boolean;
     /** The most ticks for which a connection may stall. */
     readonly stallMax?: number;
+    /** Whether a write may arrive in pieces, or joined to other writes. */
+    readonly splits?: boolean;
+    /** Whether a power loss may leave other processes with connections that fail only when they are used. */
+    readonly halfOpen?: boolean;
   };
   /** The broker's limits, lost connections and outages. */
   readonly broker?: Partial<BrokerFaults>;
@@ -74,7 +78,7 @@ export const PROCESS_FAULTS: FaultLimits = {
     lengthMax: 12_000,
   },
   network: { partitions: true, slowMax: 200 },
-  connections: { delayMax: 10, resets: true, stallMax: 5_000 },
+  connections: { delayMax: 10, resets: true, stallMax: 5_000, splits: true, halfOpen: true },
   broker: BROKER_FAULTS,
   threads: { delayMax: 2 },
   disk: FAULTS.disks,
@@ -84,7 +88,7 @@ export const PROCESS_FAULTS: FaultLimits = {
 const NONE: ProcessSimulationFaults = {
   processes: { crashes: () => 0, pauses: false, threadCrashes: false },
   network: { partitions: false, slowMax: 0 },
-  connections: { delayMax: 0, resets: false, stallMax: 0 },
+  connections: { delayMax: 0, resets: false, stallMax: 0, splits: false, halfOpen: false },
   broker: NO_BROKER_FAULTS,
   threads: { delayMax: 0 },
   // A power loss that the scenario requests still loses unsynced writes.

@@ -2,7 +2,7 @@
  * One incarnation of a simulated process, from the call of `main` to the exit. It has a main thread, and a group of
  * simulated nodes for each system that it creates. After the exit, none of its events runs.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
+import type { AsyncLocalStorage } from 'node:async_hooks';
 import { EventEmitter } from 'node:events';
 import { existsSync } from 'node:fs';
 import { type Cell, type StopReason, System } from '@troupe/actors';
@@ -14,6 +14,8 @@ import { NodeSupervision } from '../actors/nodes/node-supervision.ts';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
 import type { Occasion } from '../choices/chooser.ts';
 import { demand } from '../definition.ts';
+import { countIn, errorText } from '../evidence.ts';
+import { processContext } from '../guards/process-context.ts';
 import { ProcessModules } from '../modules/thread-modules.ts';
 import type { Handle } from '../node/sim-thread.ts';
 import { InternalAct } from '../world/acts.ts';
@@ -26,9 +28,11 @@ import type { SimProcess } from './sim-process.ts';
 const KILL_TICKS = 10_000;
 /** As on threads, the process ends this many ticks after its drain, unless it has its own SIGTERM listener. */
 const GRACE_TICKS = 1_000;
+/** The signals that do not end a Node.js process. */
+const HARMLESS_SIGNAL = /^SIG(CHLD|CONT|PIPE|URG|USR1|WINCH)$/;
 const RANDOM_STEPS = 2 ** 30;
 
-const context = new AsyncLocalStorage<Incarnation>();
+const context = processContext as AsyncLocalStorage<Incarnation>;
 
 /** Returns the incarnation whose code is running. The kernel clears the async context, so the event decides there. */
 export function runningIncarnation(loop: EventLoop): Incarnation | undefined {
@@ -53,6 +57,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   offered: { readonly value: unknown } | undefined = undefined;
   /** Set if the process exited while its own code was running. The rest of that event has no effect. */
   exitedInOwnEvent = false;
+  hasLostPower = false;
   /** All threads so far, including those that have crashed. */
   readonly threads: SimHost[] = [];
   /** The timers, sockets and servers of the main thread. Undefined until it opens the first. */
@@ -61,7 +66,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   /** The reading of the monotonic clock at the start. */
   readonly startedAt: number;
   private readonly process: SimProcess;
-  private readonly environment: Environment;
+  readonly environment: Environment;
   private readonly drainedOnSigterm = new Set<System>();
   private isStopping = false;
   /** The number of `createSystem` calls in progress. */
@@ -94,6 +99,14 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   get host(): SimHost {
     const running = this.environment.loop.current as SimHost | undefined;
     return running?.cluster.options.process === this ? running : this.main;
+  }
+
+  get disk(): SimProcess['disk'] {
+    return this.process.disk;
+  }
+
+  get hasSuccessor(): boolean {
+    return this.process.incarnations > this.number;
   }
 
   get wallShift(): number {
@@ -149,10 +162,16 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   /** Passes an unhandled rejection to the listeners of the process. Returns `false` if it has none. */
   reportRejection(reason: unknown, promise: Promise<unknown>): boolean {
     if (!this.handlesRejections) return false;
+    this.reportError(reason);
     this.plan(0, 'unhandledRejection', () =>
       context.run(this, () => this.events.emit('unhandledRejection', reason, promise)),
     );
     return true;
+  }
+
+  /** Adds an uncaught error to the report. */
+  reportError(error: unknown): void {
+    countIn(this.environment.evidence.errors, `${this.name}: ${errorText(error)}`);
   }
 
   get handlesRejections(): boolean {
@@ -177,6 +196,15 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     this.after(KILL_TICKS, () => this.exit('killed'));
   }
 
+  /** Delivers a signal that the process has sent to itself. */
+  signal(name: string): void {
+    if (name === 'SIGKILL') this.exit('killed');
+    else if (name === 'SIGTERM' && !this.isStopping) this.stop();
+    else if (this.events.listenerCount(name) > 0)
+      this.plan(0, name, () => context.run(this, () => this.events.emit(name, name)));
+    else if (!HARMLESS_SIGNAL.test(name)) this.exit('stopped');
+  }
+
   /** Pauses all threads. Returns the function that ends this pause. */
   pause(): () => void {
     const { broker } = this.environment;
@@ -197,6 +225,8 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   exit(reason: ProcessExit['reason'], error?: unknown): void {
     if (!this.main.isAlive) return;
     this.exitedInOwnEvent = runningIncarnation(this.environment.loop) === this;
+    this.hasLostPower = reason === 'power-loss';
+    if (error !== undefined) this.reportError(error);
     this.end();
     if (this.held !== undefined) this.environment.broker.resume(this.name);
     const isOwn = reason === 'completed' || reason === 'failed';

@@ -12,6 +12,7 @@ import type { SimHost } from '../actors/nodes/sim-host.ts';
 import { SimBroker } from '../broker/sim-broker.ts';
 import type { Chooser } from '../choices/chooser.ts';
 import { SimDisk } from '../disk/sim-disk.ts';
+import { noEvidence } from '../evidence.ts';
 import { NO_FAULTS } from '../faults.ts';
 import { ProcessExited, redirectProcessObject } from '../guards/process-object.ts';
 import { CLIENTS, Network } from '../network/network.ts';
@@ -115,6 +116,7 @@ class ProcessRun {
       logs,
       separation: new Separation(logs, simulation.nodeApis === 'simulate'),
       exits: [],
+      evidence: noEvidence(),
       isHealed: false,
     };
     this.environment = environment;
@@ -141,7 +143,6 @@ class ProcessRun {
       const incarnation = loop.isRunning ? running() : undefined;
       return incarnation?.modules?.of(incarnation.host);
     });
-    loop.hasEscaped = () => running() !== undefined;
     try {
       if (this.simulation.variesThresholds === true) drawThresholds(world);
       if (this.simulation.nodeApis !== 'reject') this.node.install();
@@ -180,6 +181,7 @@ class ProcessRun {
       reached: this.checker.reached,
       faults,
       logs: environment.logs,
+      evidence: environment.evidence,
       exits: environment.exits,
     };
   }

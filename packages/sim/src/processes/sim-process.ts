@@ -5,6 +5,7 @@
 import type { NodeId } from '@troupe/protocol';
 import { DELAY } from '../choices/priority-chooser.ts';
 import type { SimDisk } from '../disk/sim-disk.ts';
+import { countIn, errorText } from '../evidence.ts';
 import { InternalAct } from '../world/acts.ts';
 import { NodeClock, outwards } from '../world/node-clock.ts';
 import type { Environment } from './environment.ts';
@@ -28,7 +29,7 @@ export class SimProcess {
   current: Incarnation | undefined = undefined;
   incarnations = 0;
   lastExit: ProcessExit | undefined = undefined;
-  private readonly environment: Environment;
+  readonly environment: Environment;
   /** The reasons for which the process must stay down. */
   private readonly holds = new Set<'scenario' | 'fault'>();
   private isStartPending = false;
@@ -100,11 +101,12 @@ export class SimProcess {
 
   /** Called when the threads of the incarnation have ended. */
   onExit(reason: ProcessExit['reason'], error: unknown): void {
-    const { world, exits } = this.environment;
+    const { world, exits, evidence } = this.environment;
     const exit = { process: this.name, incarnation: this.incarnations, at: world.now, reason, error };
     this.current = undefined;
     this.lastExit = exit;
     exits.push(exit);
+    countIn(evidence.exits, `${this.name} ${reason}`);
     world.tracer?.life(world.now, this.label, 'crash');
     world.tracer?.tell(exitText(exit));
     if (reason === 'completed' && !this.isStartPending) return;
@@ -118,6 +120,5 @@ export class SimProcess {
 /** Describes an exit, with its error. */
 export function exitText({ reason, error }: ProcessExit): string {
   if (error === undefined) return `exit: ${reason}`;
-  const { code, message } = Object(error) as { code?: string; message?: string };
-  return `exit: ${reason} with ${code === undefined ? '' : `${code}: `}${message ?? String(error)}`;
+  return `exit: ${reason} with ${errorText(error)}`;
 }

@@ -1,5 +1,6 @@
 /** A common interface for simulations of cores, of actors and of processes. */
 
+import { behaviourIn } from '@troupe/actors/internal';
 import { assertOption, type CoreShape } from '@troupe/protocol';
 import { runActors } from '../actors/actor-run.ts';
 import type { ActorSimulation } from '../actors/actor-simulation.ts';
@@ -26,6 +27,8 @@ export interface Runnable {
   readonly sometimes: readonly string[];
   /** Whether runs consist mostly of background activity. Shrinking then removes only faults and client actions. */
   readonly isLong?: boolean;
+  /** Whether a search fails if no client operation succeeded. */
+  readonly requiresSuccess?: boolean;
   /** Performs one run with the given choices, and records its events in `tracer` if given. */
   run(chooser: Chooser, tracer?: Tracer): RunOutcome | Promise<RunOutcome>;
   /**
@@ -109,6 +112,7 @@ export function processRunnable<P, O>(simulation: ProcessSimulation<P, O>): Runn
     name: simulation.name,
     sometimes: Object.keys(simulation.sometimes ?? {}),
     isLong: true,
+    requiresSuccess: behaviourIn(simulation.defaults, 'inconclusiveSimulationFails'),
     run: (chooser, tracer) => runProcesses(simulation, chooser, tracer),
     explore() {
       const message = `Cannot explore '${simulation.name}': a simulation of processes has too many states. Run it with troupe sim.`;

@@ -1,4 +1,5 @@
 /** Runs a range of seeds in order. */
+import { addEvidence, type Evidence, noEvidence } from '../evidence.ts';
 import type { RunOutcome, Violation } from '../outcome.ts';
 import { checkAgain } from './determinism.ts';
 import { addHistogram, type Histogram, summarize } from './histogram.ts';
@@ -21,6 +22,8 @@ export interface Tally {
   operations?: Histogram;
   /** Maps a number of replies to clients to the number of runs that had it. */
   replies?: Histogram;
+  /** What the clients and processes did, in a simulation of processes. */
+  evidence?: Evidence;
 }
 
 /** A failing seed. */
@@ -77,20 +80,31 @@ export function operationsPerSeed(tally: Tally): OperationsPerSeed | undefined {
   return undefined;
 }
 
+/** Returns whether clients ran, and none of their operations succeeded in any seed. */
+export function nothingSucceeded(tally: Tally): boolean {
+  const { attempts = 0, succeeded = 0 } = tally.evidence ?? {};
+  return attempts > 0 && succeeded === 0 && operationsPerSeed(tally) === undefined;
+}
+
 export function addTally(sum: Tally, more: Tally): void {
   sum.seeds += more.seeds;
   sum.events += more.events;
   sum.ticks += more.ticks;
+  if (more.evidence !== undefined) addEvidence((sum.evidence ??= noEvidence()), more.evidence);
   addHistogram((sum.operations ??= {}), more.operations ?? {});
   addHistogram((sum.replies ??= {}), more.replies ?? {});
   for (const [name, seeds] of Object.entries(more.sometimes)) sum.sometimes[name] = (sum.sometimes[name] ?? 0) + seeds;
   for (const [name, seeds] of Object.entries(more.faults)) sum.faults[name] = (sum.faults[name] ?? 0) + seeds;
 }
 
-function count(tally: Tally, { events, ticks, reached, faults, operations = 0, replies = 0 }: RunOutcome): void {
+function count(
+  tally: Tally,
+  { events, ticks, reached, faults, evidence, operations = 0, replies = 0 }: RunOutcome,
+): void {
   tally.seeds++;
   tally.events += events;
   tally.ticks += ticks;
+  if (evidence !== undefined) addEvidence((tally.evidence ??= noEvidence()), evidence);
   addHistogram((tally.operations ??= {}), { [operations]: 1 });
   addHistogram((tally.replies ??= {}), { [replies]: 1 });
   for (const name of reached) tally.sometimes[name] = (tally.sometimes[name] ?? 0) + 1;

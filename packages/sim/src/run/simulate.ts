@@ -14,7 +14,7 @@ import type { TracedEvent } from '../trace.ts';
 import { fatalViolation, loadFailure } from './fatal-violation.ts';
 import { Fatal, Sandbox } from './sandbox.ts';
 import type { SandboxOptions } from './sandbox-options.ts';
-import { addTally, emptyTally, type Found, type Tally } from './seeds.ts';
+import { addTally, emptyTally, type Found, nothingSucceeded, type Tally } from './seeds.ts';
 import type { OnShrink, ShrunkRun, SimulationWorker } from './worker.ts';
 
 /** The maximum value of `SimulateOptions.workers`. */
@@ -65,6 +65,8 @@ export interface SimulateReport {
   readonly shrunk: ShrunkRun | undefined;
   /** Whether `signal` aborted the simulation. */
   readonly isCut: boolean;
+  /** Set if clients ran and none of their operations succeeded. The simulation's `defaults` decide the severity. */
+  readonly inconclusive?: 'warning' | 'failure';
 }
 
 type Ran = Awaited<ReturnType<SimulationWorker['run']>>;
@@ -135,7 +137,9 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   const result = found as Found | undefined;
   rethrowDefinitionError(result?.violation, result?.seed);
   const shown = await shrinkFound(result, options, cut);
-  return { name: about.name, tally, ...shown, isCut: signal?.aborted === true };
+  const report = { name: about.name, tally, ...shown, isCut: signal?.aborted === true };
+  if (result !== undefined || !nothingSucceeded(tally)) return report;
+  return { ...report, inconclusive: about.requiresSuccess ? 'failure' : 'warning' };
 }
 
 /** Resolves when the signal aborts. Never settles without a signal. */

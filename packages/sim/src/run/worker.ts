@@ -61,7 +61,7 @@ export interface Failed {
   readonly failure: { readonly code: string | undefined; readonly message: string };
 }
 
-export type About = { readonly name: string; readonly sometimes: readonly string[] } | Failed;
+export type About = Required<Pick<Runnable, 'name' | 'sometimes' | 'requiresSuccess'>> | Failed;
 
 export type Explored = ExplorationReport | ActorExplorationReport | Failed;
 
@@ -150,8 +150,8 @@ function failed(error: unknown): Failed {
 const worker: SimulationWorker = {
   async about() {
     try {
-      const { name, sometimes } = await loaded;
-      return { name, sometimes };
+      const { name, sometimes, requiresSuccess = false } = await loaded;
+      return { name, sometimes, requiresSuccess };
     } catch (error) {
       return failed(error);
     }

@@ -7,6 +7,7 @@
  * queue is empty.
  */
 import { promiseHooks } from 'node:v8';
+import { processContext } from '../../guards/process-context.ts';
 
 export interface Steps {
   /** Runs the next event. Returns `false` when the run is over. */
@@ -51,6 +52,17 @@ export class EventLoop {
   /** Runs real asynchronous work, without guards, after the current event. The next event waits for it. */
   block(work: () => Promise<void>): void {
     this.blockers.push(work);
+  }
+
+  /** Runs synchronous code with the real APIs. */
+  unguarded<T>(code: () => T): T {
+    const { isRunning } = this;
+    this.isRunning = false;
+    try {
+      return processContext.exit(code);
+    } finally {
+      this.isRunning = isRunning;
+    }
   }
 
   /** Reports a `process.nextTick` or `queueMicrotask` call, which promise hooks miss. */

@@ -33,7 +33,8 @@ const INSTEAD_ON_VIRTUAL_NODE: typeof INSTEAD = {
   TROUPE_SIM_TIMER: 'Use setTimeout()',
   TROUPE_SIM_RANDOM: 'Its result cannot be derived from a seed. Compute the value before the run',
   TROUPE_SIM_NETWORK: 'The simulated network has only TCP and dns.lookup()',
-  TROUPE_SIM_ESCAPE: 'Store data in a service with storage: { directory }, or do that work only in production',
+  TROUPE_SIM_ESCAPE:
+    "Store data in files, simulatedPostgres, SQLite's ':memory:' or Troupe's services, or do that work only in production",
 };
 const ADVICE = { actors: INSTEAD, processes: INSTEAD_IN_PROCESSES, node: INSTEAD_ON_VIRTUAL_NODE };
 
@@ -56,7 +57,6 @@ export function serialized<T>(run: () => Promise<T>): Promise<T> {
 export class GuardedLoop extends EventLoop {
   readonly guardsIo: boolean;
   substitute: (name: string) => Substitute | undefined = () => undefined;
-  hasEscaped: () => boolean = () => false;
   private readonly instead: typeof INSTEAD;
   /** An error that fails the run when the current event finishes. */
   private failure: { readonly error: unknown } | undefined = undefined;
