@@ -88,9 +88,9 @@ export interface ProtocolDefinition<State, Reads, Writes, On> {
   /** Returns a new member's state, as plain data. */
   readonly init: (group: Group) => State;
   /** Handlers that members call, and that do not change the state. */
-  readonly reads?: Reads & HandlerTable<State, [CallContext]>;
+  readonly reads?: Reads & HandlerTable<NoInfer<State>, [CallContext]>;
   /** Handlers that members call to change the state. They run again to recover it, so they must be deterministic. */
-  readonly writes?: Writes & HandlerTable<State, [CallContext]>;
+  readonly writes?: Writes & HandlerTable<NoInfer<State>, [CallContext]>;
   /** Generators that answer clients. They must be deterministic, and a crash ends them. */
   // biome-ignore lint/suspicious/noExplicitAny: each handler declares its own payload.
   readonly on: On & Record<string, (context: ProtocolContext<Reads & Writes>, payload: any) => Waiting<unknown>>;

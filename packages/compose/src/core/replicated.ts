@@ -50,9 +50,9 @@ export interface ReplicatedDefinition<State, On, Reads> {
   /** Returns the initial state. */
   readonly init: () => State;
   /** Handlers that may change the state. A change stays even if the handler then throws. */
-  readonly on: On & HandlerTable<State>;
+  readonly on: On & HandlerTable<NoInfer<State>>;
   /** Handlers that do not change the state. They are safe to repeat. */
-  readonly reads?: Reads & HandlerTable<State>;
+  readonly reads?: Reads & HandlerTable<NoInfer<State>>;
 }
 
 /** @internal */

@@ -1,0 +1,75 @@
+import { durableFifo } from 'troupe/broadcast';
+import { protocol, replicated } from 'troupe/compose';
+import {
+  behavesLike,
+  CONSENSUS,
+  COUNTER,
+  KEY_VALUE,
+  LOG,
+  REGISTER,
+  SET,
+  simulation,
+  UNIQUE_IDS,
+} from 'troupe/workloads';
+import { expect, it } from 'vitest';
+import { violationOf } from './fixtures/network.ts';
+import { bank, tally } from './fixtures/services.ts';
+
+const list = (keeps: number) =>
+  replicated(
+    {
+      init: (): number[] => [],
+      on: { add: (items, item: number) => void items.push(item) },
+      reads: { read: (items) => items.slice(0, keeps) },
+    },
+    durableFifo(),
+  );
+
+const ids = (isSalted: boolean) =>
+  protocol({
+    ...tally.definition,
+    on: {
+      *generate({ id, local }) {
+        return isSalted ? id : yield* local.add(1);
+      },
+    },
+  });
+
+const BANK = behavesLike(bank, { add: (n) => (n % 3 === 0 ? -n : n), balance: () => undefined });
+
+it.each([
+  { workload: SET, right: list(Infinity), wrong: list(3) },
+  { workload: UNIQUE_IDS, right: ids(true), wrong: ids(false) },
+  { workload: BANK, right: bank, wrong: replicated(bank.definition, durableFifo()) },
+])('a simulation checks that $workload.property', async ({ workload, right, wrong }) => {
+  expect(await violationOf(simulation(right as never, workload), 20)).toBeUndefined();
+  expect(await violationOf(simulation(wrong as never, workload, { needsAll: true }), 20)).toContain(workload.property);
+});
+
+it('a simulation finds a missing handler, a failing timer and a lack of progress', async () => {
+  expect(await violationOf(simulation(tally, REGISTER), 5)).toContain('has no handler');
+  const failing = protocol({
+    ...tally.definition,
+    timers: { stray: { every: 10, run: ({ at }) => at('n9').total() } },
+  });
+  expect(await violationOf(simulation(failing, COUNTER), 1)).toContain('timer stray');
+  expect(await violationOf(simulation(tally, COUNTER, { needsAll: false }), 200)).toContain('answers in the end');
+});
+
+it.each([
+  { workload: REGISTER, right: 2, wrong: 1 },
+  { workload: KEY_VALUE, right: 2, wrong: 1 },
+  { workload: COUNTER, right: 3, wrong: 4 },
+  { workload: SET, right: [2, 1], wrong: [1, 1] },
+  { workload: LOG, right: [2], wrong: [2, 2] },
+  { workload: UNIQUE_IDS, right: 2, wrong: 1 },
+  { workload: CONSENSUS, right: 1, wrong: 2 },
+])('a benchmark checks that $workload.property', async ({ workload, right, wrong }) => {
+  const check = (value: unknown) =>
+    workload.checkMeasured?.({
+      results: [1, value],
+      callers: [{ key: 'a', last: 2, count: 2 }],
+      ask: async () => value,
+    });
+  expect([await check(right), await check(wrong)]).toEqual([true, false]);
+});
