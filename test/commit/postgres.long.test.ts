@@ -81,19 +81,26 @@ describe.skipIf(!hasPostgres)('a PostgreSQL participant (needs postgresql)', { t
     expect(await valuesOf('SELECT n FROM counter')).toEqual([1]);
   });
 
-  it.skipIf(!hasPgBouncer)('commits nothing that follows a rollback behind a pooler (needs pgbouncer)', async () => {
-    await using pooler = await startPgBouncer(server);
-    const port = process.env['PGPORT'];
-    vi.stubEnv('PGPORT', new URL(pooler.connectionString).port);
-    onTestFinished(() => void vi.stubEnv('PGPORT', port));
-    await using program = await startProgram(directory);
-    const run = (...database: string[]) => program.coordinator.run({ database });
-    for (const start of ['ROLLBACK', 'SELECT 1; abort work', '-- a\nROLLBACK /* b */', 'ROLLBACK AND CHAIN; COMMIT'])
-      await expect(run(`${start}; ${ADD}`)).rejects.toThrow(/multiple commands/);
-    await run(`SAVEPOINT s; ${ADD}; ROLLBACK TO s; SELECT 'abort'; ${ADD}`, "SELECT '; ROLLBACK;'");
-    await settled(program);
-    expect(await valuesOf('SELECT n FROM counter')).toEqual([1]);
-  });
+  it.skipIf(!hasPgBouncer).each(['honours', 'ignores'])(
+    'commits nothing that follows a rollback behind a pooler, if pg %s queryMode (needs pgbouncer)',
+    async (verb) => {
+      if (verb === 'ignores') {
+        Object.defineProperty(pg.Query.prototype, 'queryMode', { configurable: true, set() {} });
+        onTestFinished(() => void Reflect.deleteProperty(pg.Query.prototype, 'queryMode'));
+      }
+      await using pooler = await startPgBouncer(server);
+      const port = process.env['PGPORT'];
+      vi.stubEnv('PGPORT', new URL(pooler.connectionString).port);
+      onTestFinished(() => void vi.stubEnv('PGPORT', port));
+      await using program = await startProgram(directory);
+      const run = (...database: string[]) => program.coordinator.run({ database });
+      for (const start of ['ROLLBACK', 'SELECT 1; abort work', '-- a\nROLLBACK /* b */', 'ROLLBACK AND CHAIN; COMMIT'])
+        await expect(run(`${start}; ${ADD}`)).rejects.toThrow(/multiple commands/);
+      await run(`SAVEPOINT s; ${ADD}; ROLLBACK TO s; SELECT 'abort'; ${ADD}`, "SELECT '; ROLLBACK;'");
+      await settled(program);
+      expect(await valuesOf('SELECT n FROM counter')).toEqual([1]);
+    },
+  );
 
   it('passes no setting on to later transactions', async () => {
     await using program = await startProgram(directory);

@@ -81,12 +81,10 @@ export class Session {
 
   async #query(text: string, values?: unknown[]): Promise<Result> {
     if (this.#failure !== undefined) throw this.#failure;
-    const result = await this.#client
-      .query<never>(this.#guarded(text) as string, values)
-      .catch(async (error: unknown) => {
-        if (sqlStateOf(error) !== undefined) await this.#mustBeOpen();
-        throw error;
-      });
+    const result = await this.#send(text, values).catch(async (error: unknown) => {
+      if (sqlStateOf(error) !== undefined) await this.#mustBeOpen();
+      throw error;
+    });
     const commands = [result].flat().map((each) => (each as { readonly command?: string }).command);
     // A rollback to a savepoint has the same tag as one that ends the transaction.
     if (commands.includes('ROLLBACK') || commands.includes('COMMIT')) await this.#mustBeOpen();
@@ -95,9 +93,10 @@ export class Session {
   }
 
   /** Query builders pass an object instead of the text. */
-  #guarded(query: string | { readonly text: string }): string | object {
+  #send(query: string | { readonly text: string }, values?: unknown[]): Promise<Result> {
     const config = typeof query === 'string' ? { text: query } : query;
-    return this.begun.isDirect || !MAY_ROLL_BACK.test(config.text) ? query : { ...config, queryMode: 'extended' };
+    if (this.begun.isDirect || !MAY_ROLL_BACK.test(config.text)) return this.#client.query(query as string, values);
+    return queryExtended(this.#client, config, values);
   }
 
   async #mustBeOpen(): Promise<void> {
@@ -122,6 +121,20 @@ export class Session {
     if (now.role !== role)
       await this.#client.query(`SET CONSTRAINTS ALL IMMEDIATE; SELECT set_config('role', ${quoted(role)}, false)`);
   }
+}
+
+type QueryClass = new (config: object, values?: unknown[]) => { requiresPreparation?(): boolean };
+
+/** Sends a query in the extended protocol. `pg` 8.11 ignores `queryMode`, so its query object is adjusted instead. */
+function queryExtended(client: PostgresClient, given: object, values?: unknown[]): Promise<Result> {
+  const config = { ...given, queryMode: 'extended' };
+  const { Query } = client.constructor as { readonly Query?: QueryClass };
+  const query = Query && new Query(config, values);
+  if (query?.requiresPreparation?.() !== false) return client.query(config as never, values);
+  return new Promise((resolve, reject) => {
+    const callback = (error: unknown, result: Result): void => (error ? reject(error) : resolve(result));
+    void client.query(Object.assign(query, { callback, requiresPreparation: () => true }) as never);
+  });
 }
 
 /** Query builders send these statements by themselves. */
