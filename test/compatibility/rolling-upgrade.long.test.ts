@@ -1,4 +1,4 @@
-/** Four processes of the last release, taken from Git, are replaced with this checkout one at a time, under load. */
+/** Four processes of a release, taken from Git, are replaced with this checkout one at a time, under load. */
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,8 +17,13 @@ const RELEASE = RELEASES.at(-1) as string;
 interface Step {
   readonly process: string;
   readonly signal: 'SIGTERM' | 'SIGKILL';
-  readonly to: 'current' | 'released';
+  /** `'0.4'` is the current code with those defaults. */
+  readonly to: 'current' | 'released' | '0.4';
 }
+
+/** Restarts every process, and kills one of them. */
+const allTo = (to: Step['to'], killed: string): Step[] =>
+  PROCESSES.map((process) => ({ process, signal: process === killed ? 'SIGKILL' : 'SIGTERM', to }));
 
 type Running = ReadonlyMap<string, Child>;
 
@@ -62,8 +67,8 @@ async function expectNewFormats(running: Running, isOn: boolean): Promise<void> 
 }
 
 /** Starts all processes on the release, and restarts one in each step. */
-async function roll(steps: readonly Step[]): Promise<void> {
-  using release = checkOut(RELEASE);
+async function roll(steps: readonly Step[], commit = RELEASE): Promise<void> {
+  using release = checkOut(commit);
   using data = mkdtempDisposableSync(join(tmpdir(), 'upgrade-'));
   await using broker = await startNats();
   await pbft.writeKeys(join(data.path, 'keys'), pbft.generateKeys({ nodes: PROCESSES }));
@@ -72,8 +77,12 @@ async function roll(steps: readonly Step[]): Promise<void> {
   const running = new Map<string, Child>();
   await using children = new AsyncDisposableStack();
 
-  async function start(name: string, root: string): Promise<Child> {
-    const child = new Child(root, [name, broker.urls.join(), data.path], (text) => log.push(`${name}: ${text}`));
+  async function start(name: string, to: Step['to']): Promise<Child> {
+    const root = to === 'released' ? release.path : ROOT;
+    const defaults = to === '0.4' ? to : undefined;
+    const child = new Child(root, defaults, [name, broker.urls.join(), data.path], (text) =>
+      log.push(`${name}: ${text}`),
+    );
     children.defer(async () => void (await child.stop('SIGKILL')));
     await child.started;
     expect(checkoutsOf(await child.call('modules'))).toEqual(new Set([urlOf(child)]));
@@ -82,13 +91,13 @@ async function roll(steps: readonly Step[]): Promise<void> {
     return child;
   }
 
-  let [latest] = (await Promise.all(PROCESSES.map((name) => start(name, release.path)))) as [Child];
+  let [latest] = (await Promise.all(PROCESSES.map((name) => start(name, 'released')))) as [Child];
   await using load = new Load(running);
   await expectProgress(load);
-  await eventually(() => latest.call('beginDiary', steps.length));
   const diary: string[] = [];
   for (const { process, signal, to } of steps) {
     const entry = `step ${diary.length + 1}: ${process} to the ${to} code`;
+    await eventually(() => latest.call('beginDiary', entry, steps.length - diary.length));
     diary.push(entry);
     log.push(`${entry}\n`);
     const stopping = running.get(process) as Child;
@@ -96,12 +105,12 @@ async function roll(steps: readonly Step[]): Promise<void> {
     expect(await stopping.stop(signal)).toBe(signal === 'SIGKILL' ? signal : 0);
     // Each quorum now needs all three remaining processes, whatever their releases.
     if (signal === 'SIGKILL') await expectProgress(load);
-    await expectNewFormats(running, false);
-    latest = await start(process, to === 'current' ? ROOT : release.path);
+    if ([stopping, ...running.values()].some(({ root }) => root !== ROOT)) await expectNewFormats(running, false);
+    latest = await start(process, to);
     await Promise.all([
       expectProgress(load),
       expectAppliedOnce(load, latest),
-      eventually(() => latest.call('writeDiary', entry)),
+      ...diary.map((id) => eventually(() => latest.call('writeDiary', id, entry))),
       ...running.values().map((child) => expectMixed(running, child)),
     ]);
   }
@@ -110,7 +119,7 @@ async function roll(steps: readonly Step[]): Promise<void> {
   await expectProgress(load);
   await load[Symbol.asyncDispose]();
   await expectAppliedOnce(load, latest);
-  expect(await latest.call('readDiary')).toEqual(diary);
+  for (const [index, id] of diary.entries()) expect(await latest.call('readDiary', id)).toEqual(diary.slice(index));
   expect(load.unexpectedErrors).toEqual([]);
   // Retries would hide a message that the other release cannot read.
   expect(log.filter((line) => /was refused|MALFORMED|UNREADABLE|UNKNOWN_HANDLER|TROUPE_\w*VERSION/.test(line))).toEqual(
@@ -118,22 +127,29 @@ async function roll(steps: readonly Step[]): Promise<void> {
   );
 }
 
-describe.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
-  `a cluster under load (needs nats-server and commit ${RELEASE})`,
+describe.skipIf(!hasNatsServer() || !RELEASES.every(hasCommit))(
+  'a cluster under load (needs nats-server and the Git history)',
   { timeout: 900_000 },
   () => {
-    it('is upgraded one process at a time', () =>
+    it('is upgraded one process at a time, with mixed defaults', () =>
       roll([
         { process: 'a', signal: 'SIGTERM', to: 'current' },
-        { process: 'b', signal: 'SIGKILL', to: 'current' },
+        { process: 'b', signal: 'SIGKILL', to: '0.4' },
         { process: 'c', signal: 'SIGTERM', to: 'current' },
-        { process: 'd', signal: 'SIGTERM', to: 'current' },
+        { process: 'd', signal: 'SIGTERM', to: '0.4' },
+        { process: 'b', signal: 'SIGTERM', to: 'current' },
       ]));
+
+    it('is upgraded, changes to the defaults of 0.4, and changes back', { tags: 'full' }, () =>
+      roll([...allTo('current', 'b'), ...allTo('0.4', 'c'), ...allTo('current', 'a')]),
+    );
+
+    it('is upgraded from release 0.2', { tags: 'full' }, () => roll(allTo('current', 'b'), '2e47acb2'));
 
     it('is rolled back from the middle of an upgrade', { tags: 'full' }, () =>
       roll([
         { process: 'a', signal: 'SIGTERM', to: 'current' },
-        { process: 'b', signal: 'SIGTERM', to: 'current' },
+        { process: 'b', signal: 'SIGTERM', to: '0.4' },
         { process: 'a', signal: 'SIGKILL', to: 'released' },
         { process: 'b', signal: 'SIGTERM', to: 'released' },
       ]),

@@ -1,8 +1,9 @@
-/** The formats that release 2e47acb2 introduced open whole. `fixtures/stores` has the contents and the checks. */
+/** The formats that releases from 2e47acb2 on have introduced open whole. `fixtures/stores` has the contents and the checks. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Etcd3 } from 'etcd3';
 import pg from 'pg';
+import { createSystem } from 'troupe';
 import * as lock from 'troupe/lock';
 import { openTable } from 'troupe/storage';
 import { describe, expect, it } from 'vitest';
@@ -10,13 +11,26 @@ import { hasPostgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { isInstalled, startServers } from '../lock/servers.fixture.ts';
 import { releasesFrom } from './fixtures/releases.ts';
 import { unpackSample } from './fixtures/samples.ts';
-import { quietSystem } from './fixtures/services.ts';
+import { quietSystem, RICH_VALUE, startPaxos } from './fixtures/services.ts';
+import { STORES_SINCE } from './fixtures/stores/catalogue.ts';
+import { Mail } from './fixtures/stores/definitions.ts';
+import { DURABLE } from './fixtures/stores/durable.ts';
 import { MARKERS } from './fixtures/stores/markers.ts';
-import { type Form, STORES } from './fixtures/stores/stores.ts';
+import { startOnPostgres } from './fixtures/stores/postgres-cluster.ts';
+import { becomes, drain, type Form } from './fixtures/stores/stores.ts';
 
-const storesIn = (form: Form) => Object.entries(STORES).filter(([, { forms }]) => forms.includes(form));
+const SETS = (['2e47acb2', '4a16bb55'] as const).flatMap((first) =>
+  releasesFrom(first).map((release) => [release, first] as const),
+);
 
-describe.each(releasesFrom('2e47acb2'))('release %s', (release) => {
+async function loadDump(connectionString: string, sample: string, statements = ''): Promise<void> {
+  const pool = new pg.Pool({ connectionString });
+  await pool.query(readFileSync(join(sample, 'data/dump.sql'), 'utf8') + statements).finally(() => pool.end());
+}
+
+describe.each(SETS)('release %s, with the stores added in %s', (release, first) => {
+  const storesIn = (form: Form) => Object.entries(STORES_SINCE[first]).filter(([, { forms }]) => forms.includes(form));
+
   for (const form of ['killed', 'backup', 'restored'] as const)
     it.each(storesIn(form))(`opens %s (${form})`, async (name, store) => {
       using sample = unpackSample(release, `${name}-${form}`);
@@ -25,6 +39,19 @@ describe.each(releasesFrom('2e47acb2'))('release %s', (release) => {
       await store.check(await store.start(system, { directory: join(sample.path, 'data'), ...restore }), system);
     });
 
+  it.skipIf(!hasPostgres)('opens collections, queues and workflows in one database (needs PostgreSQL)', async () => {
+    await using server = await startPostgres();
+    const postgres = { connectionString: server.connectionString };
+    await using system = await quietSystem();
+    for (const [name, store] of storesIn('postgres')) {
+      using sample = unpackSample(release, `${name}-postgres`);
+      await loadDump(server.connectionString, sample.path);
+      await store.check(await store.start(system, { postgres } as never), system);
+    }
+  });
+});
+
+describe.each(releasesFrom('2e47acb2'))('release %s', (release) => {
   it.each(Object.entries(MARKERS))('finishes a %s that was killed', async (name, { paths: [marker], finish }) => {
     using sample = unpackSample(release, `${name}-marker`);
     const directory = join(sample.path, 'data');
@@ -42,18 +69,6 @@ describe.each(releasesFrom('2e47acb2'))('release %s', (release) => {
     expect(values).toEqual(values.map((_, index) => (index === 0 ? undefined : `value ${index}`)));
   });
 
-  it.skipIf(!hasPostgres)('opens collections, queues and workflows in one database (needs PostgreSQL)', async () => {
-    await using server = await startPostgres();
-    const postgres = { connectionString: server.connectionString };
-    await using system = await quietSystem();
-    for (const [name, store] of storesIn('postgres')) {
-      using sample = unpackSample(release, `${name}-postgres`);
-      const pool = new pg.Pool(postgres);
-      await pool.query(readFileSync(join(sample.path, 'data/dump.sql'), 'utf8')).finally(() => pool.end());
-      await store.check(await store.start(system, { postgres } as never), system);
-    }
-  });
-
   it.skipIf(!isInstalled('etcd'))('keeps the offset of fencing tokens (needs etcd)', async () => {
     using sample = unpackSample(release, 'token-offset-closed');
     await using servers = await startServers('etcd');
@@ -63,5 +78,34 @@ describe.each(releasesFrom('2e47acb2'))('release %s', (release) => {
     client.close();
     await using locks = await lock.connect({ backend: 'etcd', servers: servers.addresses });
     expect((await locks.lock('a')).token).toBeGreaterThan(2 ** 52);
+  });
+});
+
+describe.each(releasesFrom('4a16bb55'))('release %s', (release) => {
+  it('recognizes an older copy of a paxos store from the records of its group', async () => {
+    using sample = unpackSample(release, 'older-copy-closed');
+    await using system = await quietSystem();
+    await startPaxos(system, join(sample.path, 'data'), false);
+    expect(JSON.stringify(await system.health())).toMatch(/The store of n3 .* is an older copy/);
+  });
+
+  it('finishes the work in a durable store under the defaults of 0.4', async () => {
+    using sample = unpackSample(release, 'durable-killed');
+    await using system = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'fatal' });
+    await DURABLE.check(await DURABLE.start(system, { directory: join(sample.path, 'data') }), system);
+  });
+
+  it.skipIf(!hasPostgres)('opens the cluster, lock and staging tables of postgres (needs PostgreSQL)', async () => {
+    using sample = unpackSample(release, 'postgres-cluster-closed');
+    await using owned = new AsyncDisposableStack();
+    const { connectionString } = owned.use(await startPostgres());
+    // The longest TTL is 24 days, and the sample gets older than that.
+    await loadDump(connectionString, sample.path, 'UPDATE troupe_locks_claims SET expires_at = 2 * expires_at');
+    const { locks, app } = await startOnPostgres(owned, connectionString);
+    const token = Number(readFileSync(join(sample.path, 'data/token'), 'utf8'));
+    expect(await locks.info('held')).toMatchObject({ owner: 'ann', token });
+    expect((await locks.lock('new')).token).toBeGreaterThan(token);
+    await becomes(async () => (await app.queues.stats(Mail)).ready, 1);
+    expect(await drain(app.queues, Mail)).toEqual([RICH_VALUE]);
   });
 });

@@ -21,8 +21,8 @@ import * as raft from 'troupe/raft';
 import { encodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
 import { Counter, Store } from '../fixtures/definitions.ts';
 import { packSample } from '../fixtures/samples.ts';
+import { ALL_STORES } from '../fixtures/stores/catalogue.ts';
 import { MARKERS } from '../fixtures/stores/markers.ts';
-import { STORES } from '../fixtures/stores/stores.ts';
 import { troupe } from '../fixtures/troupe.ts';
 import { recordDhtVersions } from './dht-versions.ts';
 import { recordSnapshots } from './snapshots.ts';
@@ -81,7 +81,7 @@ function history(): string {
 
 const BOTH_ENDINGS = ['paxos', 'pbft', 'dht', 'transactions', 'commit', 'locks', 'saga-local', 'entities-embedded'];
 const SERVICE_SAMPLES = {
-  closed: [...BOTH_ENDINGS, 'entities-postgres', 'cluster', 'token-offset'],
+  closed: [...BOTH_ENDINGS, 'entities-postgres', 'cluster', 'token-offset', 'older-copy', 'postgres-cluster'],
   killed: [...BOTH_ENDINGS, 'raft-creation', 'saga-replicated', 'entities-raft', 'table'],
 };
 
@@ -112,7 +112,7 @@ function recordWith(program: string, service: string, ending: string): Promise<v
 
 for (const [ending, services] of Object.entries(SERVICE_SAMPLES))
   for (const service of services) await recordWith('sample.ts', service, ending);
-for (const [name, { forms }] of Object.entries(STORES))
+for (const [name, { forms }] of Object.entries(ALL_STORES))
   for (const form of forms) await recordWith('store.ts', name, form);
 for (const name of Object.keys(MARKERS)) await recordWith('store.ts', name, 'marker');
 await recordSample('dht-versions', recordDhtVersions);

@@ -2,10 +2,11 @@
  * `node sample.ts SERVICE DIRECTORY closed|killed` writes the data of one service. It then closes the service, or sends
  * itself SIGKILL. `../services.test.ts` and `../stores.test.ts` expect exactly these values.
  */
-import { existsSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { Etcd3 } from 'etcd3';
+import pg from 'pg';
 import type { System } from 'troupe';
 import * as lock from 'troupe/lock';
 import { startNats } from 'troupe/nats/testing';
@@ -16,6 +17,8 @@ import { startPostgres } from '../../entity/postgres.fixture.ts';
 import { startServers } from '../../lock/servers.fixture.ts';
 import { Account } from '../fixtures/service-definitions.ts';
 import * as services from '../fixtures/services.ts';
+import { Mail } from '../fixtures/stores/definitions.ts';
+import { startOnPostgres } from '../fixtures/stores/postgres-cluster.ts';
 import { dumpPostgres } from './postgres-dump.ts';
 
 const [service = '', directory = '', ending] = process.argv.slice(2);
@@ -127,6 +130,32 @@ const WRITERS: Record<string, () => Promise<unknown>> = {
     const client = new Etcd3({ hosts: [...servers.addresses] });
     writeFileSync(directory, JSON.stringify(await client.getAll().strings()));
     client.close();
+  },
+  /** Only the records of the group show that the store of n3 is from before the second start. */
+  async 'older-copy'() {
+    const [store, copy] = [join(directory, 'n3'), join(directory, '../copy')];
+    for (const value of [1, 2]) {
+      const handle = await services.startPaxos(system, directory, false, true);
+      await handle.propose({ kind: 'put', key: 'a', value });
+      await handle.close();
+      if (value === 1) cpSync(store, copy, { recursive: true });
+    }
+    rmSync(store, { recursive: true });
+    renameSync(copy, store);
+  },
+  /** The transaction commits after the queue has closed, so its message stays staged. */
+  async 'postgres-cluster'() {
+    const { connectionString } = owned.use(await startPostgres());
+    const { locks, app } = await startOnPostgres(owned, connectionString);
+    const { token } = await locks.lock('held', { owner: 'ann', ttl: 2 ** 31 - 1, autoRenew: false });
+    const client = owned.adopt(new pg.Client(connectionString), (opened) => opened.end());
+    await client.connect();
+    await client.query('BEGIN');
+    await app.queues.enqueue(Mail, RICH_VALUE, { transaction: client });
+    await app.close();
+    await client.query('COMMIT');
+    dumpPostgres(connectionString, directory);
+    writeFileSync(join(directory, 'token'), String(token));
   },
   async cluster() {
     const broker = owned.use(await startNats());

@@ -5,13 +5,14 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { startPostgres } from '../../entity/postgres.fixture.ts';
 import { quietSystem } from '../fixtures/services.ts';
+import { ALL_STORES } from '../fixtures/stores/catalogue.ts';
 import { mode } from '../fixtures/stores/definitions.ts';
 import { type Interrupted, MARKERS } from '../fixtures/stores/markers.ts';
-import { STORES, type Store } from '../fixtures/stores/stores.ts';
+import type { Store } from '../fixtures/stores/stores.ts';
 import { dumpPostgres } from './postgres-dump.ts';
 
 const [name = '', directory = '', form] = process.argv.slice(2);
-const store = STORES[name] as Store;
+const store = ALL_STORES[name] as Store;
 const system = await quietSystem();
 mode.isRecording = true;
 
