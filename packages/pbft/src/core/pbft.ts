@@ -187,7 +187,7 @@ function onRequest(replica: Replica, id: RequestId | null, input: PbftRequest): 
 }
 
 /** The size of the largest valid frame: a batch, a chunk or a NEW-VIEW, with its envelope. */
-function frameBytesMax(settings: PbftSettings): number {
+export function frameBytesMax(settings: PbftSettings): number {
   const newView = (settings.nodes.length + 1) * viewChangeBytesMax(settings);
   return 1_024 + Math.max(batchBytesMax(settings), settings.chunkBytes + MANIFEST_BYTES_MAX, newView);
 }

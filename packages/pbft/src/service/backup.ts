@@ -29,6 +29,17 @@ export function pbftBackup(definition: string, source: CopySource): BackupSource
   return (run) => encodeBackup(run, { service: 'pbft', definition }, pagesOf(run));
 }
 
+/** Where a restored group continues. It must be equal on all replicas. */
+export interface RestorePoint extends Pick<OpenBackup, 'counters'> {
+  readonly index: number;
+  readonly time: number;
+}
+
+export async function positionIn(backup: OpenBackup): Promise<Pick<RestorePoint, 'index' | 'time'>> {
+  const [index, time] = plainFromBytes(await backup.read(POSITION)) as [number, number];
+  return { index, time };
+}
+
 /**
  * Returns the first record of every replica. It holds no signature, so the new group may have other keys.
  *
@@ -40,14 +51,15 @@ export async function restoredRecord(
   machine: StateMachine<unknown, never, never, unknown, unknown>,
   options: Omit<PbftOptions, 'self'>,
   keys: KeySet,
+  point?: RestorePoint,
 ): Promise<PbftRecord> {
-  const { file, margin } = backup;
-  const [index, time] = plainFromBytes(await backup.read(POSITION)) as [number, number];
+  const { file } = backup;
+  const { index, time, counters } = point ?? { ...(await positionIn(backup)), counters: backup.counters };
   let data = await backup.read(STATE);
   try {
     const snapshots = ownSnapshots(machine);
     const state = await incrementally(host, restoreInTurns(snapshots, data));
-    machine.raiseCounters?.(state, margin, backup.counters.raise);
+    machine.raiseCounters?.(state, counters.margin, counters.raise);
     data = await incrementally(host, checkpointOf(snapshots, state));
   } catch (cause) {
     const message = `Cannot restore ${file}: the machine rejected its state: ${(cause as Error).message}`;

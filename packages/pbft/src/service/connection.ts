@@ -6,11 +6,11 @@ import { CallRecord, isLoss } from '@troupe/service-kit/internal';
 import { type Cryptography, PbftClient, type PbftClientOptions, type PbftOutcome } from '../index.ts';
 import { Alarm } from './alarm.ts';
 import { CLIENT_ERRORS } from './errors.ts';
-import type { ReplicaRef } from './replica.ts';
+import type { ReplicaEndpoint } from './replica.ts';
 import { fieldsOf } from './reports.ts';
 
 /** It allows for large requests and replies on slow links. A retransmission ends the earlier ask sooner. */
-const ASK = { timeout: 30_000 } as const;
+export const ASK = { timeout: 30_000 } as const;
 
 type ConnectionOptions = Omit<PbftClientOptions, 'instance'> & { readonly faults: number };
 
@@ -26,7 +26,7 @@ export class Connection {
   hasReply = false;
   private readonly host: ClientHost;
   private readonly client: PbftClient;
-  private readonly replicas: ReadonlyMap<NodeId, ReplicaRef>;
+  private readonly replicas: ReadonlyMap<NodeId, ReplicaEndpoint>;
   private readonly alarm: Alarm;
   /** The replicas whose latest answer rejected this client's credentials. */
   private readonly rejecting = new Set<NodeId>();
@@ -38,7 +38,7 @@ export class Connection {
 
   constructor(
     host: ClientHost,
-    replicas: ReadonlyMap<NodeId, ReplicaRef>,
+    replicas: ReadonlyMap<NodeId, ReplicaEndpoint>,
     options: ConnectionOptions,
     cryptography: Cryptography,
     listener: ConnectionListener,

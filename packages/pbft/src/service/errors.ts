@@ -11,6 +11,10 @@ export const PBFT_SERVICE_ERRORS = {
     'A private key, a store or a running group belongs to another key set. Use the keys and the authentication mode that the group was started with.',
   TROUPE_PBFT_KEYS_NOT_WRITTEN:
     'The key files could not be written. Existing files are never replaced. Choose a new or empty directory that is writable.',
+  TROUPE_PBFT_ROSTER_INVALID:
+    'A roster is malformed, has fewer than four replicas, or repeats a name, an address or a key. Build it with `troupe pbft roster`.',
+  TROUPE_PBFT_CANNOT_LISTEN:
+    "A party's replica cannot listen on its address. Stop the program that has the port, or pass the option `listen`.",
   TROUPE_PBFT_NOT_PLAIN_DATA:
     'A command or query holds a value that is not plain data. Nothing was sent. Use primitives, plain objects, arrays, maps, sets and typed arrays.',
   TROUPE_PBFT_MACHINE_FAILED:
@@ -29,7 +33,8 @@ export const PBFT_SERVICE_ERRORS = {
     'A watch asked for changes that the key-value machine no longer has. Read the range again, and watch from its revision.',
   TROUPE_PBFT_REPLY_INVALID:
     'A replica sent a malformed status. The group tolerates f such replicas. Check which code that replica runs.',
-  TROUPE_PBFT_NOT_RUNNING: 'No group of that name runs in this system. Start it first, or check the `name` option.',
+  TROUPE_PBFT_NOT_RUNNING:
+    'No group of that name runs in this system, or too few replicas of a roster accept the connection. Start it first, or check the `name` option.',
   TROUPE_PBFT_STORE_MISSING:
     "A replica's store does not exist. Bootstrap a new group once. For an existing group, check the path and the mount.",
   TROUPE_PBFT_STORE_EXISTS: 'Bootstrapping found an existing store. Start the group, or choose another directory.',

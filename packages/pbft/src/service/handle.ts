@@ -22,7 +22,7 @@ import { cryptographyOf } from './cryptography.ts';
 import { CLIENT_ERRORS, serviceError } from './errors.ts';
 import type { KeySet } from './keys.ts';
 import type { PbftEvent } from './listener.ts';
-import type { ReplicaRef } from './replica.ts';
+import type { ReplicaEndpoint, ReplicaRef } from './replica.ts';
 import { COPY } from './replica-machine.ts';
 import { isEvent, proofsIn, statusIn } from './reports.ts';
 
@@ -52,12 +52,14 @@ export interface HandleParts {
   /** With the client's private keys only. */
   readonly keys: KeySet;
   /** The handle keeps the refs of replicas in other processes current. */
-  readonly replicas: Map<NodeId, ReplicaRef>;
+  readonly replicas: Map<NodeId, ReplicaEndpoint>;
   readonly events: GroupEvents<PbftEvent>;
   /** The version of the machine. */
   readonly version: string;
   /** Whether the whole group stops when the handle closes. */
   readonly ownsGroup: boolean;
+  /** Whether the replicas are behind direct links, so that a cluster has no say in finding them. */
+  readonly isDirect?: true;
 }
 
 /**
@@ -127,7 +129,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     this.watch(({ node, indication }) => {
       if (indication.kind === 'view-changed') this.#views.set(node, indication.view);
     });
-    if (host.process !== undefined) followProcesses(parts);
+    if (host.process !== undefined && !parts.isDirect) followProcesses(parts);
     lifetime.onClose(() => this.#fail(CLIENT_ERRORS.closed(), false));
   }
 
@@ -200,6 +202,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
 
   /**
    * Calls `listener` with each event that a replica reports: view changes, checkpoints, state transfers and equivocation.
+   * With a roster, only the replica that this handle has started reports to it.
    *
    * @returns a function that removes the listener
    * @throws TROUPE_OPTION_INVALID

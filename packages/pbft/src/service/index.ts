@@ -17,14 +17,19 @@ export {
   type StateMachine,
 } from '@troupe/state-machine';
 export * from '../index.ts';
-export { type AttachOptions, attach } from './attach.ts';
+export { attach } from './attach.ts';
 export { verifierOf } from './cryptography.ts';
 export { definePbft, type PbftDefinition, type PbftDefinitionSettings, type PbftTuning } from './define-pbft.ts';
 export { PBFT_SERVICE_ERRORS } from './errors.ts';
+export type { AttachOptions } from './group-options.ts';
 export type { PbftHandle, ReadOptions } from './handle.ts';
 export { readKeys, writeKeys } from './key-files.ts';
 export { type KeyValueHandle, KeyValueStore } from './key-value-store.ts';
 export { type GenerateKeysOptions, generateKeys, type KeySet, type NamedKeys } from './keys.ts';
 export type { PbftEvent } from './listener.ts';
+export type { PartyOptions } from './parties/party.ts';
+export { createRoster, generateParty, type Roster, type RosterEntry, type RosterRestore } from './parties/roster.ts';
+export { readKey, readRoster } from './parties/roster-files.ts';
+export type { PartyStartOptions } from './parties/start-party.ts';
 export { type BootstrapOptions, bootstrap } from './replica-storage.ts';
 export { type StartOptions, start } from './start.ts';

@@ -18,6 +18,17 @@ const PRIVATE_SUFFIX = '.private.json';
 export async function writeKeys(directory: string, keys: KeySet): Promise<string[]> {
   checkKeySet(keys);
   const { replicas, clients, privateKeys } = keys;
+  return await writeKeyFiles(directory, [
+    { name: PUBLIC_FILE, isPrivate: false, content: { replicas, clients } },
+    ...privateKeys.map((content) => ({ name: content.name + PRIVATE_SUFFIX, isPrivate: true, content })),
+  ]);
+}
+
+/** Writes all of these files or none, and never replaces one. */
+export async function writeKeyFiles(
+  directory: string,
+  files: readonly { readonly name: string; readonly isPrivate: boolean; readonly content: object }[],
+): Promise<string[]> {
   const disk = currentDisk();
   const written: string[] = [];
   const write = async (name: string, mode: number, content: object): Promise<void> => {
@@ -31,8 +42,7 @@ export async function writeKeys(directory: string, keys: KeySet): Promise<string
   };
   try {
     await disk.makeDirectory(directory);
-    await write(PUBLIC_FILE, 0o644, { replicas, clients });
-    for (const own of privateKeys) await write(own.name + PRIVATE_SUFFIX, 0o600, own);
+    for (const { name, isPrivate, content } of files) await write(name, isPrivate ? 0o600 : 0o644, content);
     await disk.syncDirectory(directory);
     return written;
   } catch (error) {
@@ -66,9 +76,10 @@ export async function readKeys(directory: string): Promise<KeySet> {
 /** Returns the file system's own error. */
 const causeOf = (error: Error): NodeJS.ErrnoException => (error.cause ?? error) as Error;
 
-async function readKeyFile<T>(path: string): Promise<T> {
+/** @param action the action of `troupe pbft` that creates the file */
+export async function readKeyFile<T>(path: string, action = 'keygen'): Promise<T> {
   const missing = (why: string, cause?: Error): Error => {
-    const message = `Cannot read the key file ${path}: ${why}. Create keys with: npx troupe pbft keygen`;
+    const message = `Cannot read the key file ${path}: ${why}. Create keys with: npx troupe pbft ${action}`;
     return serviceError('TROUPE_PBFT_KEYS_MISSING', message, { path }, cause);
   };
   const text = await readText(currentDisk(), path).catch((error: Error) => {

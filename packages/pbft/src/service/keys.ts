@@ -74,7 +74,7 @@ export function deriveKeys(options: GenerateKeysOptions, secret: string): KeySet
 }
 
 /** On both curves, any 32 random bytes are a private key. */
-function deriveKey(secret: string, name: string, use: Use): KeyObject {
+export function deriveKey(secret: string, name: string, use: Use): KeyObject {
   const key = Buffer.from(PKCS8_HEADERS[use] + hash('sha256', `${secret} ${use} ${name}`), 'hex');
   return createPrivateKey({ format: 'der', type: 'pkcs8', key });
 }
@@ -135,7 +135,7 @@ export function isName(name: unknown): boolean {
   return typeof name === 'string' && NAME.test(name);
 }
 
-function isNamedKeys(keys: Partial<NamedKeys> | null): boolean {
+export function isNamedKeys(keys: Partial<NamedKeys> | null): boolean {
   return (
     isName(keys?.name) && [keys?.signing, keys?.agreement].every((key) => typeof key === 'string' && RAW_KEY.test(key))
   );

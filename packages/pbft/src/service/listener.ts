@@ -1,7 +1,8 @@
 /** The actor that receives the replicas' indications on a handle's node and passes them to the handle. */
 import { defineActor } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { forwardEvent } from '@troupe/replication';
+import { forwardEvent, GroupEvents } from '@troupe/replication';
+import type { Lifetime } from '@troupe/service-kit';
 import type { PbftIndication } from '../index.ts';
 
 /** An event that one replica reports. A faulty replica may report events that did not happen. */
@@ -16,3 +17,6 @@ export const PbftListener = defineActor(import.meta, 'PbftListener', {
   init: (id: string) => ({ id }),
   on: { indication: (_state, event: PbftEvent, ctx): void => forwardEvent(event, ctx) },
 });
+
+export const openEvents = (lifetime: Lifetime): Promise<GroupEvents<PbftEvent>> =>
+  GroupEvents.open(lifetime, PbftListener, '');

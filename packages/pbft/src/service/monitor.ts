@@ -20,6 +20,8 @@ const CATCH_UP_TIMEOUT = 1_000;
 
 interface Group {
   readonly isClustered: boolean;
+  /** This process's replica, if it is not named after the process. */
+  readonly self?: string | undefined;
   readonly storage: StorageOption;
   readonly quorum: number;
   readonly faults: number;
@@ -28,7 +30,7 @@ interface Group {
 export function monitorGroup(
   lifetime: Lifetime,
   handle: Pick<PbftHandle<never, never, unknown, unknown>, 'status' | 'statusOf' | 'watch' | 'checks'>,
-  { isClustered, storage, quorum, faults }: Group,
+  { isClustered, storage, quorum, faults, self: process = lifetime.host.process }: Group,
 ): void {
   const onLeader = countLeaderChanges(lifetime, 'pbft');
   // Every later view is a change.
@@ -65,7 +67,11 @@ export function monitorGroup(
     );
   });
   addCheck(lifetime, 'pbft', async ({ timeout }) =>
-    groupFindings(lifetime, 'pbft', await recordOf(lifetime).complete(view(timeout), timeout)),
+    groupFindings(
+      { name: lifetime.name, host: { process } },
+      'pbft',
+      await recordOf(lifetime).complete(view(timeout), timeout),
+    ),
   );
 }
 

@@ -12,7 +12,7 @@ const Encoding = { BinaryBlock: 1, TextBlock: 2, Numbers: 3, Plain: 4 } as const
 /** The most commands or queries in one operation. Replicas ignore an operation that has more. */
 export const CALLS_PER_OPERATION_MAX = 1_024;
 /** The size limit of all results of one operation. */
-const RESULTS_BYTES_MAX = 16 << 20;
+export const RESULTS_BYTES_MAX: number = 16 << 20;
 
 /** Stands in for the result of a call that the machine could not answer. */
 export class Failure {

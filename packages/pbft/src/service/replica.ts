@@ -1,8 +1,8 @@
 /** The types of a replica's actor: the core's, with the location of the store among the options. */
-import type { CoreProtocol, Ref } from '@troupe/actors';
+import type { AskOptions, CoreProtocol, Ref } from '@troupe/actors';
 import type { Shape } from '@troupe/protocol';
 import type { StoreLocation } from '@troupe/service-kit';
-import type { Pbft, PbftOptions } from '../index.ts';
+import type { Pbft, PbftOptions, PbftRequest } from '../index.ts';
 
 export interface StoreOptions {
   readonly location: StoreLocation;
@@ -22,3 +22,9 @@ export interface ReplicaOptions extends PbftOptions {
 export type Replica = Shape<Omit<Pbft, 'Options'> & { Options: ReplicaOptions }>;
 
 export type ReplicaRef = Ref<CoreProtocol<Replica>>;
+
+/** @internal What a handle needs of a replica: its actor, or a direct link to it. */
+export interface ReplicaEndpoint {
+  readonly ask: { request(request: PbftRequest, options: AskOptions): Promise<unknown> };
+  readonly tell: { request(request: Extract<PbftRequest, { kind: 'request' }>): unknown };
+}

@@ -1,30 +1,24 @@
 import { hash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
-import { GroupEvents } from '@troupe/replication';
 import {
   type ClientOwner,
   checkStorage,
   clientHost,
   mustBeBoolean,
-  openBackup,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   placementOf,
   type StorageOption,
-  startMembers,
   startService,
 } from '@troupe/service-kit';
-import { storageHost } from '@troupe/service-kit/internal';
-import { pbftSettings } from '../index.ts';
-import { type AttachOptions, nameOf, prepare } from './attach.ts';
-import { restoredRecord } from './backup.ts';
 import { serviceError } from './errors.ts';
+import { type AttachOptions, nameOf, prepare } from './group-options.ts';
 import { PbftHandle } from './handle.ts';
 import { deriveKeys, type KeySet, keysFor } from './keys.ts';
-import { type PbftEvent, PbftListener } from './listener.ts';
 import { monitorGroup } from './monitor.ts';
-import { createStores, isUnused, volumes } from './replica-storage.ts';
+import { hasRoster } from './parties/party.ts';
+import { type PartyStartOptions, startParty } from './parties/start-party.ts';
+import { openRestore, startReplicas } from './start-replicas.ts';
 
 /** The options of `start`. */
 export interface StartOptions<Command, Query, Result, Answer>
@@ -44,6 +38,22 @@ export interface StartOptions<Command, Query, Result, Answer>
 }
 
 /**
+ * Starts one party's replica, which reaches the other replicas of a roster over TLS, and returns a handle to the group.
+ * It needs no cluster, and does not wait for the other parties to start. Closing the handle stops this replica.
+ *
+ * @throws (rejects) TROUPE_PBFT_ROSTER_INVALID, TROUPE_PBFT_CANNOT_LISTEN, TROUPE_RESTORE_MISMATCH, and the errors of a
+ * start on threads
+ * @example
+ * ```ts
+ * const [roster, key] = [await pbft.readRoster('roster.json'), await pbft.readKey('bank.private.json')];
+ * await using handle = await pbft.start(system, { machine: Store, roster, key, storage: { directory: 'data' } });
+ * ```
+ */
+export function start<Command, Query, Result, Answer>(
+  owner: ClientOwner,
+  options: PartyStartOptions<Command, Query, Result, Answer>,
+): Promise<PbftHandle<Command, Query, Result, Answer>>;
+/**
  * Starts a group of replicas and returns a handle to it. Closing the handle stops the group. Up to f replicas whose
  * stores are older copies catch up with the others. After a failure, no replica is left running.
  *
@@ -60,10 +70,15 @@ export interface StartOptions<Command, Query, Result, Answer>
  * await handle.propose({ kind: 'put', key: 'colour', value: 'blue' });
  * ```
  */
-export async function start<Command, Query, Result, Answer>(
+export function start<Command, Query, Result, Answer>(
   owner: ClientOwner,
   options: StartOptions<Command, Query, Result, Answer>,
+): Promise<PbftHandle<Command, Query, Result, Answer>>;
+export async function start<Command, Query, Result, Answer>(
+  owner: ClientOwner,
+  options: StartOptions<Command, Query, Result, Answer> | PartyStartOptions<Command, Query, Result, Answer>,
 ): Promise<PbftHandle<Command, Query, Result, Answer>> {
+  if (hasRoster(options)) return await startParty(owner, options);
   const host = clientHost(owner);
   const name = nameOf('pbft.start', options, [...PLACEMENT_OPTIONS, 'storage', 'acceptMachine']);
   const placement = placementOf(host, options);
@@ -77,7 +92,8 @@ export async function start<Command, Query, Result, Answer>(
     );
   const { keys = deriveKeys({ nodes: members }, host.secret()) } = options;
   mustBeBoolean('acceptMachine', acceptMachine);
-  const { shared, group, clientKeys } = prepare(name, { ...options, keys });
+  const settings = prepare(name, { ...options, keys });
+  const { group, clientKeys } = settings;
   for (const self of local.keys()) keysFor(keys, 'replicas', self);
   if (members.length !== group.nodes.length || !members.every((self) => group.nodes.includes(self)))
     throw optionInvalid(
@@ -86,46 +102,10 @@ export async function start<Command, Query, Result, Answer>(
       members.join(', '),
     );
   const keysHash = hash('sha256', keys.replicas.map(({ signing }) => signing).join(), 'base64url');
-  const { faults, authentication, sessionsMax, chunkBytes } = pbftSettings({ ...shared, self: members[0] as NodeId });
-  // Replicas that differ in these settings reject each other's messages or checkpoints.
-  const version = `${machine.version} ${JSON.stringify({ faults, authentication, sessionsMax, chunkBytes, keys: keysHash })}`;
   return await startService(owner, name, async (lifetime) => {
-    const definition = acceptMachine ? undefined : machine.version;
-    const restore = await openBackup(lifetime, storage, { service: 'pbft', definition });
-    const events: GroupEvents<PbftEvent> = await GroupEvents.open(lifetime, PbftListener, '');
-    const replicas = await startMembers(lifetime, {
-      ...name,
-      placement,
-      storage,
-      volumes,
-      openVolume: machine.settings.openVolume,
-      restore,
-      async createStores(locations, origin, onDisk) {
-        const first =
-          restore && (await restoredRecord(lifetime.host, restore, machine.stateMachine, shared, clientKeys));
-        await createStores(locations, origin, onDisk, undefined, first, storageHost(lifetime.host.owner));
-      },
-      definition: machine.core,
-      optionsOf: (self, location) => ({
-        ...shared,
-        self,
-        keys: keysFor(keys, 'replicas', self),
-        store: location === null ? undefined : { location, keys: keysHash, machine: machine.version, acceptMachine },
-      }),
-      subscriber: events.listener,
-      holdsPrivateKeys: true,
-      whenLoaded: (replica, load) => replica.ask.request({ kind: 'status' }, load),
-      record: {
-        faults,
-        olderCopies: { max: faults, catchesUp: true },
-        machine: { version, isAccepted: acceptMachine, code: 'TROUPE_PBFT_OTHER_MACHINE' },
-      },
-      async positionOf(replica) {
-        const reply = await replica.ask.request({ kind: 'status' });
-        return (reply.kind === 'status' && reply.status.writes?.finished) || 0;
-      },
-      isUnused: machine.settings.openVolume === undefined ? isUnused : undefined,
-    });
+    const restore = await openRestore(lifetime, options);
+    const plan = { name, placement, machine, storage, acceptMachine, settings, keys, keysHash, restore };
+    const { replicas, events } = await startReplicas(lifetime, plan);
     const handle = new PbftHandle<Command, Query, Result, Answer>({
       lifetime,
       group,
@@ -135,7 +115,7 @@ export async function start<Command, Query, Result, Answer>(
       version: machine.version,
       ownsGroup: !isClustered,
     });
-    monitorGroup(lifetime, handle, { isClustered, storage, quorum: group.quorum, faults });
+    monitorGroup(lifetime, handle, { isClustered, storage, quorum: group.quorum, faults: group.faults });
     return handle;
   });
 }

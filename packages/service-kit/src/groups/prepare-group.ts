@@ -139,7 +139,9 @@ class Preparation implements PreparedGroup {
     const { placement, volumes, openVolume } = this.#plan;
     const locations = placement.members.toSorted().flatMap((self) => this.locate(self) ?? []);
     const [first] = locations;
-    if (first === undefined || openVolume !== undefined) return;
+    // Without stores to compare, only the machines of other processes remain to be checked.
+    if (first === undefined || openVolume !== undefined)
+      return await (this.#plan.record?.direct && this.#checkRecord());
     if (this.#mayCreate) {
       let creation = await this.#begun(first);
       if (creation === undefined && (await storesIn(this.#host, this.#directory as string)).length === 0) {

@@ -1,0 +1,166 @@
+/** The connection to one replica. It reconnects with a backoff, and matches replies to requests. */
+import { nextPause } from '@troupe/protocol/internal';
+import type { Cancel, ClientHost } from '@troupe/service-kit';
+import { serviceError } from '../errors.ts';
+import type { NamedKeys } from '../keys.ts';
+import { RESULTS_BYTES_MAX } from '../operations.ts';
+import { BYTES_MAX, decodeFailure, decodeReport, encodeReport, type Hello } from './bodies.ts';
+import { Kind, type LinkFrame } from './framing.ts';
+import { Link } from './link.ts';
+import { type Address, parseAddress, type Transport } from './transport.ts';
+
+/** @units milliseconds */
+const RECONNECT = { min: 50, max: 2_000 } as const;
+/** A further request fails the oldest. */
+const PENDING_MAX = 1_024;
+const HANDSHAKE = { [Kind.Welcome]: 0, [Kind.Failure]: BYTES_MAX.failure };
+const REPLIES = {
+  // The limit of results counts a character as one byte, and its encoding can take three.
+  [Kind.Request]: 4 * RESULTS_BYTES_MAX,
+  [Kind.Report]: BYTES_MAX.report,
+  [Kind.Failure]: BYTES_MAX.failure,
+};
+
+export interface LinkRequest {
+  readonly kind: string;
+  readonly frame?: Uint8Array;
+  readonly record?: unknown;
+}
+
+interface Pending {
+  readonly hasBytes: boolean;
+  resolve(reply: unknown): void;
+  reject(error: Error): void;
+  readonly cancelTimer: Cancel;
+}
+
+type Peer = NamedKeys & { readonly address: string };
+
+export class Dialer {
+  /** Why there is no connection, or undefined if there is one. */
+  problem: Error | undefined;
+  /** Resolves when the first attempt has succeeded or failed. */
+  readonly attempted: Promise<void>;
+  onConnected: (() => void) | undefined;
+  readonly #host: ClientHost;
+  readonly #transport: Transport;
+  readonly #peer: Peer;
+  readonly #hello: Hello;
+  readonly #pending = new Map<number, Pending>();
+  readonly #firstAttempt = Promise.withResolvers<void>();
+  #link: Link;
+  #lastId = 0;
+  #pause = 0;
+  #cancelRetry: Cancel | undefined;
+  #isClosed = false;
+
+  constructor(host: ClientHost, transport: Transport, peer: Peer, hello: Hello) {
+    this.#host = host;
+    this.#transport = transport;
+    this.#peer = peer;
+    this.#hello = hello;
+    this.attempted = this.#firstAttempt.promise;
+    this.problem = this.#error('it has not answered yet');
+    this.#link = host.detached(() => this.#connect());
+  }
+
+  /** Sends a frame that needs no reply. It is lost if there is no connection. */
+  send(kind: number, body: Uint8Array): void {
+    if (this.problem === undefined) this.#link.send(kind, 0, body);
+  }
+
+  /** Resolves with the replica's unchecked reply. @throws (rejects) TROUPE_PBFT_UNAVAILABLE */
+  request(request: LinkRequest, timeout: number): Promise<unknown> {
+    if (this.problem !== undefined) return Promise.reject(this.problem);
+    const id = (this.#lastId = (this.#lastId % 2 ** 30) + 1);
+    const { frame } = request;
+    if (!this.#link.send(frame === undefined ? Kind.Report : Kind.Request, id, frame ?? encodeReport(request)))
+      return Promise.reject(this.#error('it does not read its connection'));
+    if (this.#pending.size >= PENDING_MAX)
+      this.#fail(this.#pending.keys().next().value as number, 'it does not answer');
+    return new Promise((resolve, reject) => {
+      const cancelTimer = this.#host.after(timeout, () => this.#fail(id, `it did not answer within ${timeout} ms`));
+      this.#pending.set(id, { hasBytes: request.kind === 'proofs', resolve, reject, cancelTimer });
+    });
+  }
+
+  /** Shortens the backoff, because the replica has shown that it runs. */
+  retrySoon(): void {
+    if (this.#pause <= RECONNECT.min) return;
+    this.#pause = 0;
+    if (this.#link.isClosed) this.#scheduleRetry();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelRetry?.();
+    this.#link.close('the handle is closed');
+  }
+
+  #connect(): Link {
+    const begin = this.#host.now();
+    const socket = this.#transport.connect(parseAddress(this.#peer.address) as Address, () => {
+      if (this.#transport.isHeldBy(socket, this.#peer)) link.send(Kind.Hello, 0, encodeReport(this.#hello));
+      else link.close('its key is not the one in the roster');
+    });
+    const link = new Link(this.#host, socket, HANDSHAKE, {
+      onFrame: (frame) => (link.isEstablished ? this.#onReply(frame) : this.#onHandshake(frame)),
+      onClose: (reason) => {
+        if (link.isEstablished && this.#host.now() - begin > RECONNECT.max) this.#pause = 0;
+        this.#onClose(reason);
+      },
+    });
+    return link;
+  }
+
+  #onHandshake({ kind, body }: LinkFrame): void {
+    if (kind === Kind.Failure) return this.#link.close(`it rejected the connection (${decodeFailure(body)})`);
+    this.#link.establish(REPLIES);
+    this.problem = undefined;
+    this.#firstAttempt.resolve();
+    this.onConnected?.();
+  }
+
+  #onReply({ kind, id, body }: LinkFrame): void {
+    const pending = this.#pending.get(id);
+    if (pending === undefined) return;
+    if (kind === Kind.Failure) return this.#fail(id, `it rejected the request (${decodeFailure(body)})`);
+    const reply = kind === Kind.Request ? { kind: 'reply', frame: body } : decodeReport(body, pending.hasBytes);
+    this.#take(id)?.resolve(reply);
+  }
+
+  #onClose(reason: string): void {
+    if (this.#link.isEstablished && this.#pause === 0 && !this.#isClosed)
+      this.#host.log.warn({ replica: this.#peer.name, reason }, 'the link to a PBFT replica is down');
+    this.problem = this.#error(reason);
+    for (const id of this.#pending.keys()) this.#take(id)?.reject(this.problem);
+    this.#firstAttempt.resolve();
+    this.#scheduleRetry();
+  }
+
+  #scheduleRetry(): void {
+    if (this.#isClosed) return;
+    this.#cancelRetry?.();
+    this.#pause = nextPause(RECONNECT, this.#pause);
+    this.#cancelRetry = this.#host.after(this.#pause, () => {
+      this.#link = this.#connect();
+    });
+  }
+
+  #take(id: number): Pending | undefined {
+    const pending = this.#pending.get(id);
+    this.#pending.delete(id);
+    pending?.cancelTimer();
+    return pending;
+  }
+
+  #fail(id: number, reason: string): void {
+    this.#take(id)?.reject(this.#error(reason));
+  }
+
+  #error(reason: string): Error {
+    const { name: replica, address } = this.#peer;
+    const message = `Replica ${replica} at ${address} is unavailable: ${reason}.`;
+    return serviceError('TROUPE_PBFT_UNAVAILABLE', message, { replica, address, reason });
+  }
+}

@@ -1,0 +1,54 @@
+/** Everything that another party can ask of this party's replica. */
+import type { NodeId } from '@troupe/protocol';
+import type { Lifetime } from '@troupe/service-kit';
+import { recordOf } from '@troupe/service-kit/internal';
+import { batchBytesMax } from '../../core/batch.ts';
+import { decode } from '../../core/frames.ts';
+import { frameBytesMax } from '../../core/pbft.ts';
+import { type PbftRequest, pbftSettings } from '../../index.ts';
+import { ASK } from '../connection.ts';
+import type { Served } from '../links/acceptor.ts';
+import type { ReplicaRef } from '../replica.ts';
+import { fieldsOf } from '../reports.ts';
+import { reportOf } from './direct-records.ts';
+import type { Party } from './party.ts';
+import { clientNameOf } from './roster.ts';
+
+const REPORTS: readonly unknown[] = ['status', 'proofs', 'list-problems'];
+/** Each record may cause a disk write, so a party's further records are ignored for this long. @units milliseconds */
+const RECORD_INTERVAL = 100;
+
+export function servedReplica(lifetime: Lifetime, party: Party, replica: ReplicaRef): Served {
+  const { host } = lifetime;
+  const settings = pbftSettings({ ...party.settings.shared, self: party.self });
+  const keeper = recordOf(lifetime);
+  const recordDueAt = new Map<string, number>();
+
+  async function exchangeRecords(from: string, record: unknown): Promise<unknown> {
+    const report = reportOf(from, record);
+    if (report !== undefined && host.now() >= (recordDueAt.get(from) ?? 0)) {
+      recordDueAt.set(from, host.now() + RECORD_INTERVAL);
+      await keeper.receive(report);
+    }
+    return keeper.report;
+  }
+
+  return {
+    bytesMax: { message: frameBytesMax(settings), request: batchBytesMax(settings) },
+    onReplicaConnected: (name) => party.dialers.get(name as NodeId)?.retrySoon(),
+    onMessage: (from, message) => void replica.tell.message({ from: from as NodeId, message }),
+    onRequest(from, frame) {
+      // The reply goes to the latest copy of a request, so a party that repeated another's could take its replies.
+      if (decode(frame, settings.group)?.sender !== clientNameOf(party.roster, from))
+        throw new RangeError(`a request is not from ${from}`);
+      return replica.ask.request({ kind: 'request', frame }, ASK);
+    },
+    onReport(from, request) {
+      const { kind, record } = fieldsOf(request);
+      if (kind === 'record' && party.dialers.has(from as NodeId)) return exchangeRecords(from, record);
+      if (!REPORTS.includes(kind)) return Promise.resolve({ kind: 'dropped', reason: 'malformed' });
+      return replica.ask.request({ kind } as PbftRequest, ASK);
+    },
+    whenHandled: () => replica.ask.request({ kind: 'proofs' }, ASK),
+  };
+}

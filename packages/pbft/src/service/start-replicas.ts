@@ -1,0 +1,95 @@
+/** Prepares the stores of this process's replicas, and spawns the replicas. */
+import type { NodeId } from '@troupe/protocol';
+import type { GroupEvents } from '@troupe/replication';
+import {
+  type GroupName,
+  type Lifetime,
+  type OpenBackup,
+  openBackup,
+  type Placement,
+  type StorageOption,
+  startMembers,
+} from '@troupe/service-kit';
+import { type RecordOptions, storageHost } from '@troupe/service-kit/internal';
+import { pbftSettings } from '../index.ts';
+import { type RestorePoint, restoredRecord } from './backup.ts';
+import type { PbftDefinition } from './define-pbft.ts';
+import type { Prepared } from './group-options.ts';
+import { type KeySet, keysFor } from './keys.ts';
+import { openEvents, type PbftEvent } from './listener.ts';
+import type { ReplicaRef } from './replica.ts';
+import { createStores, isUnused, volumes } from './replica-storage.ts';
+
+interface StorePlan {
+  readonly machine: PbftDefinition<never, never, never, unknown>;
+  readonly storage: StorageOption;
+  readonly acceptMachine?: boolean;
+}
+
+interface ReplicasPlan extends Required<StorePlan> {
+  readonly name: GroupName;
+  readonly placement: Placement;
+  readonly settings: Prepared;
+  readonly keys: KeySet;
+  /** Identifies the replicas' keys in the stores. */
+  readonly keysHash: string;
+  readonly restore: OpenBackup | undefined;
+  readonly restorePoint?: RestorePoint | undefined;
+  readonly record?: RecordOptions;
+}
+
+export function openRestore(lifetime: Lifetime, plan: StorePlan): Promise<OpenBackup | undefined> {
+  const definition = plan.acceptMachine ? undefined : plan.machine.version;
+  return openBackup(lifetime, plan.storage, { service: 'pbft', definition });
+}
+
+export async function startReplicas(
+  lifetime: Lifetime,
+  plan: ReplicasPlan,
+): Promise<{ readonly replicas: Map<NodeId, ReplicaRef>; readonly events: GroupEvents<PbftEvent> }> {
+  const { name, placement, machine, storage, acceptMachine, keys, keysHash, restore, restorePoint } = plan;
+  const { shared, clientKeys } = plan.settings;
+  const { faults, authentication, sessionsMax, chunkBytes } = pbftSettings({
+    ...shared,
+    self: shared.nodes[0] as NodeId,
+  });
+  // Replicas that differ in these settings reject each other's messages or checkpoints.
+  const version = `${machine.version} ${JSON.stringify({ faults, authentication, sessionsMax, chunkBytes, keys: keysHash })}`;
+  const events = await openEvents(lifetime);
+  const replicas = await startMembers(lifetime, {
+    ...name,
+    placement,
+    storage,
+    volumes,
+    openVolume: machine.settings.openVolume,
+    restore,
+    async createStores(locations, origin, onDisk) {
+      const first =
+        restore &&
+        (await restoredRecord(lifetime.host, restore, machine.stateMachine, shared, clientKeys, restorePoint));
+      await createStores(locations, origin, onDisk, undefined, first, storageHost(lifetime.host.owner));
+    },
+    definition: machine.core,
+    optionsOf: (self, location) => ({
+      ...shared,
+      self,
+      keys: keysFor(keys, 'replicas', self),
+      store: location === null ? undefined : { location, keys: keysHash, machine: machine.version, acceptMachine },
+    }),
+    subscriber: events.listener,
+    holdsPrivateKeys: true,
+    whenLoaded: (replica, load) => replica.ask.request({ kind: 'status' }, load),
+    record: {
+      ...plan.record,
+      faults,
+      olderCopies: { max: faults, catchesUp: true },
+      machine: { version, isAccepted: acceptMachine, code: 'TROUPE_PBFT_OTHER_MACHINE' },
+    },
+    async positionOf(replica) {
+      const reply = await replica.ask.request({ kind: 'status' });
+      return (reply.kind === 'status' && reply.status.writes?.finished) || 0;
+    },
+    isUnused: machine.settings.openVolume === undefined ? isUnused : undefined,
+  });
+  return { replicas, events };
+}
