@@ -1,13 +1,16 @@
 /** Troupe's PBFT with one worker thread per replica. The handles are in the main thread. */
+
 import { createSystem, type OwnedRef } from 'troupe';
 import { attach, generateKeys, start } from 'troupe/pbft';
 import type { Bench } from '../harness/outcome.ts';
 import { commandBench, PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
 import type { Prepare } from './subject.ts';
 import { QuickTally, Tally } from './troupe.pbft.machines.ts';
+import { parties } from './troupe.pbft.parties.ts';
 
 export const pbft: Readonly<Record<string, Prepare>> = {
   ...Object.fromEntries(PBFT_LOADS.map((load) => [load.name, () => commands(load)])),
+  'parties-256': () => parties('tls'),
   'view-change': viewChange,
 };
 

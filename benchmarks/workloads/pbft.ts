@@ -28,6 +28,8 @@ export const PBFT_LOADS: readonly PbftLoad[] = [
   { ...BASE, name: 'mac-256-n13-1k', replicas: 13, bytes: 1_024 },
 ];
 
+export const PARTIES_LOAD: PbftLoad = { ...BASE, name: 'parties-256', authentication: 'signed' };
+
 export const VIEW_CHANGE_MILLISECONDS = 200;
 /** V8 needs thousands of rounds of agreement to compile the code that runs once per round. */
 const WARM_ROUNDS = 20_000;
@@ -50,6 +52,13 @@ function throughput({ name, authentication, replicas, bytes, inFlight, handles }
 /** Byzantine agreement, with one thread per replica. */
 export const PBFT: readonly Workload[] = [
   ...PBFT_LOADS.map(throughput),
+  {
+    ...throughput(PARTIES_LOAD),
+    about:
+      'Empty signed commands to 4 replicas in memory, each in a process of its own, 256 in flight from the process of a backup.',
+    warmsAfter: PARTIES_LOAD.inFlight * (WARM_ROUNDS / 4),
+    isSlow: true,
+  },
   {
     name: 'view-change',
     about: `The primary of 4 replicas stops. Reports the time until the next command completes, with a view-change timeout of ${VIEW_CHANGE_MILLISECONDS} ms, and the part of it from the first VIEW-CHANGE on.`,

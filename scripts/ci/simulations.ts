@@ -19,6 +19,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   paxos: 200,
   'paxos-single': 1_000,
   pbft: 160,
+  'pbft-parties': 4,
   queue: 50,
   raft: 40,
   saga: 400,

@@ -31,6 +31,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   paxos: () => import('@troupe/paxos/sim'),
   'paxos-single': () => import('@troupe/paxos/sim/single'),
   pbft: () => import('@troupe/pbft/sim'),
+  'pbft-parties': () => import('./pbft-parties.ts'),
   queue: () => import('@troupe/queue/sim'),
   raft: () => import('@troupe/raft/sim'),
   saga: () => import('@troupe/saga/sim'),

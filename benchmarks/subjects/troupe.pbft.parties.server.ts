@@ -1,0 +1,6 @@
+/** One of the other replicas of the workload `parties-256`. */
+import { serving } from '../peers/nats/processes.ts';
+import { startParty } from './troupe.pbft.parties.ts';
+
+await startParty(JSON.parse(process.argv[2] as string));
+serving();

@@ -1,0 +1,120 @@
+/**
+ * Four parties that do not trust each other keep one ledger. Each is a process with only its own key, and they connect
+ * directly over TLS. The bank misbehaves in five ways, while an auditor pays and checks every result.
+ */
+import assert from 'node:assert/strict';
+import { type ChildProcess, execFile, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { freePorts } from '@troupe/nats/testing';
+import { createSystem } from 'troupe';
+import * as pbft from 'troupe/pbft';
+import { ledger } from '../byzantine-ledger/ledger.ts';
+import type { Fault } from './faulty-party.ts';
+import { Ledger } from './ledger.ts';
+
+const HONEST = ['exchange', 'insurer', 'regulator'];
+/** The first by name is the first primary. */
+const PARTIES = ['bank', ...HONEST];
+const root = mkdtempSync(join(tmpdir(), 'consortium-'));
+const running = new Map<string, ChildProcess>();
+process.once('exit', () => {
+  for (const child of running.values()) child.kill('SIGKILL');
+  rmSync(root, { recursive: true, force: true, maxRetries: 5 });
+});
+
+// The processes load the same sources, so they share the compiled code.
+process.env['NODE_COMPILE_CACHE'] ??= join(root, 'compiled');
+
+// Each party makes its key in its own directory. Only the public entries and the roster are shared.
+const ports = await freePorts(PARTIES.length);
+await troupe('pbft key auditor --name auditor');
+await Promise.all(
+  PARTIES.map((name, at) => troupe(`pbft key ${name} --name ${name} --address 127.0.0.1:${ports[at]}`)),
+);
+const entries = [...PARTIES, 'auditor'].map((name) => `${name}/${name}.public.json`);
+console.log(await troupe(`pbft roster roster.json ${entries.join(' ')}`));
+for (const name of PARTIES) copyFileSync(join(root, 'roster.json'), join(root, name, 'roster.json'));
+await Promise.all([run('bank', 'equivocates'), ...HONEST.map((name) => run(name))]);
+
+await using system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+await using handle = await pbft.attach(system, {
+  machine: Ledger,
+  roster: await pbft.readRoster(join(root, 'roster.json')),
+  key: await pbft.readKey(join(root, 'auditor/auditor.private.json')),
+});
+const expected = ledger.create();
+let transfers = 0;
+
+await pay('equivocates');
+await until(async () => (await handle.proofs()).some(({ replica }) => replica === 'bank'));
+console.log('  The others hold two conflicting signatures of the bank.');
+
+await kill('bank');
+await pay('is killed');
+
+await run('bank', 'stops reading');
+await pay('stops reading');
+
+const answers = await run('bank', "claims another's name");
+assert.equal(answers.filter((answer) => answer.includes('no entry with this name and key')).length, HONEST.length);
+await pay("claims another's name");
+
+await run('bank', 'sends malformed frames');
+await pay('sends malformed frames');
+await until(async () => (await statuses()).filter(({ dropped }) => dropped['malformed message']).length === 3);
+
+await run('bank');
+await pay('runs the correct program again');
+await until(async () => (await statuses()).filter(({ index }) => index === transfers).length === PARTIES.length);
+console.log(`All four parties have applied ${transfers} transfers.`);
+await Promise.all(PARTIES.map(kill));
+
+/** Makes transfers, and compares their results and the balances with a local copy of the ledger. */
+async function pay(situation: string): Promise<void> {
+  const accounts = [...expected.keys()];
+  const options = { timeout: 60_000 };
+  for (const end = transfers + 20; transfers < end; transfers++) {
+    const [from, to] = [accounts[transfers % 3], accounts[(transfers + 1) % 3]] as [string, string];
+    const transfer = { from, to, amount: 1 + ((transfers * 37) % 150) };
+    assert.equal(await handle.propose(transfer, options), ledger.apply(expected, transfer, undefined as never));
+  }
+  assert.deepEqual(await handle.read(null, options), expected);
+  console.log(`The bank ${situation}: after ${transfers} transfers,`, Object.fromEntries(expected));
+}
+
+async function statuses(): Promise<pbft.PbftStatus[]> {
+  return [...(await handle.status()).values()].flatMap((status) => (status instanceof Error ? [] : [status]));
+}
+
+async function until(holds: () => Promise<boolean>): Promise<void> {
+  for (const deadline = Date.now() + 60_000; !(await holds()); await sleep(100))
+    assert.ok(Date.now() < deadline, `Timed out: ${holds}`);
+}
+
+/** Replaces a party's process, and resolves with the new one's first message. */
+async function run(name: string, fault?: Fault): Promise<string[]> {
+  await kill(name);
+  const program = new URL(fault === undefined ? './party.ts' : './faulty-party.ts', import.meta.url);
+  const child = fork(program, [name, fault ?? ''], { cwd: join(root, name) });
+  running.set(
+    name,
+    child.once('exit', (code) => assert.ok(child.killed, `${name} exited with code ${code}`)),
+  );
+  return (await once(child, 'message'))[0];
+}
+
+async function kill(name: string): Promise<void> {
+  const child = running.get(name);
+  if (child?.kill('SIGKILL')) await once(child, 'exit');
+}
+
+/** Runs `npx troupe ARGUMENTS`. */
+async function troupe(args: string): Promise<string> {
+  const program = join(import.meta.dirname, '../../scripts/troupe.js');
+  return (await promisify(execFile)(process.execPath, [program, ...args.split(' ')], { cwd: root })).stdout;
+}
