@@ -5,6 +5,7 @@ import { type CreateOptions, defineTask, move } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
 import {
+  echoOrExit,
   exit,
   fail,
   giveFunction,
@@ -144,6 +145,13 @@ for (const [name, options, node] of hosts) {
     });
   });
 }
+
+it('runs 5,000 small tasks together, and loses only the one that exits its thread', async () => {
+  await using run = await running({ defaults: '0.4' });
+  const inputs = Array.from({ length: 5_000 }, (_, n) => (n === 3_000 ? null : { [`key${n % 3}`]: n, at: { n } }));
+  const outcomes = await Promise.all(inputs.map((input) => settled(run.system.compute(echoOrExit, input))));
+  expect(outcomes).toEqual(inputs.map((input) => input ?? 'TROUPE_COMPUTE_LOST'));
+});
 
 it('an unhandled rejection fails its own task, not a later one', async () => {
   await using run = await running({ compute: { threads: 1 } });

@@ -13,3 +13,5 @@ export { NEWS } from './nodes/wire.ts';
 export { STORE_NOTICES } from './observers/store-notices.ts';
 export { RestoredActors } from './snapshot/restored-actors.ts';
 export { BLOCKING_ALLOWANCE, DurableWork } from './system/durable-work.ts';
+export { onAbort } from './compute/abort-listeners.ts';
+export { Queue } from './collections/queue.ts';

@@ -13,6 +13,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import type { Channel } from '../nodes/control.ts';
 import { asked, type Fields, listOf, record, text } from '../nodes/control-check.ts';
 import { isCount, MAIN_NODE } from '../nodes/wire.ts';
+import { onAbort } from './abort-listeners.ts';
 import { type AnyTask, asTask } from './task.ts';
 import { encodeWork, outcomeOf, runWork, type WorkBytes, type WorkOrder } from './work.ts';
 
@@ -47,6 +48,8 @@ export class Compute implements KernelListener {
   private readonly kernel: ComputeKernel;
   private readonly channel: Channel<ComputeMessage>;
   private serial = 0;
+  /** The signal of tasks that cannot be cancelled. */
+  private neverAborted: AbortSignal | undefined = undefined;
   /** The number of tasks that this node has submitted and still waits for. */
   private pending = 0;
   /** On the main node: the tasks in progress for other nodes, by node and task number. */
@@ -75,22 +78,22 @@ export class Compute implements KernelListener {
     const { url, name } = asTask(task);
     mustBeSignal(signal);
     if (signal?.aborted) throw cancelled(name, signal);
-    const order = { url, name, ...encodeWork(input, 'input', this.kernel.host.inspector) };
-    const controller = new AbortController();
-    let onAbort = (): void => {};
-    const aborted = new Promise<never>((_, reject) => {
-      onAbort = () => {
-        controller.abort(signal?.reason);
-        reject(cancelled(name, signal as AbortSignal));
-      };
-      signal?.addEventListener('abort', onAbort, { once: true });
-    });
+    const { bytes, moved } = encodeWork(input, 'input', this.kernel.host.inspector);
+    const id = ++this.serial;
+    let stopListening: (() => void) | undefined;
     this.pending++;
     try {
-      return outcomeOf(await Promise.race([this.carry(order, controller.signal), aborted]));
+      const outcome = new Promise<WorkBytes>((resolve, reject) => {
+        if (signal !== undefined) stopListening = onAbort(signal, () => {
+          reject(cancelled(name, signal));
+          this.cancel(id);
+        });
+        this.submit(id, { url, name, bytes, moved }, signal).then(resolve, reject);
+      });
+      return outcomeOf(await outcome);
     } finally {
       this.pending--;
-      signal?.removeEventListener('abort', onAbort);
+      stopListening?.();
     }
   }
 
@@ -115,13 +118,14 @@ export class Compute implements KernelListener {
     for (const [key, controller] of this.orders) if (key.startsWith(`${node}/`)) controller.abort();
   }
 
-  private carry(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {
+  private cancel(id: number): void {
     const { kernel } = this;
-    if (kernel.index === MAIN_NODE) return this.runHere(order, signal);
-    const id = ++this.serial;
-    signal.addEventListener('abort', () => {
-      if (kernel.isUp(MAIN_NODE)) this.channel.send(MAIN_NODE, { op: 'compute-cancel', id });
-    });
+    if (kernel.index !== MAIN_NODE && kernel.isUp(MAIN_NODE)) this.channel.send(MAIN_NODE, { op: 'compute-cancel', id });
+  }
+
+  private submit(id: number, order: WorkOrder, signal: AbortSignal | undefined): Promise<WorkBytes> {
+    if (this.kernel.index === MAIN_NODE)
+      return this.runHere(order, signal ?? (this.neverAborted ??= new AbortController().signal));
     return this.channel.call(MAIN_NODE, { op: 'compute', id, ...withMoves(order) }) as Promise<WorkBytes>;
   }
 

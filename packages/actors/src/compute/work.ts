@@ -26,17 +26,39 @@ export interface WorkOrder extends WorkBytes {
   readonly name: string;
 }
 
-type Outcome = { readonly value: unknown } | { readonly error: unknown };
+type Outcome = readonly [hasFailed: boolean, value: unknown];
+type Root = 'input' | 'result' | 'error';
+
+/**
+ * Creating these takes longer than a small task. They carry nothing from one value to the next. Each is taken out while
+ * it is in use, because a getter may submit another task.
+ */
+const spareEncoders = new Map<Root, Encoder | undefined>();
+const spareDecoders: Decoder[] = [];
 
 /** @throws TROUPE_VALUE_REFUSED */
-export function encodeWork(value: unknown, root: string, inspector: ValueInspector): WorkBytes {
-  const encoder = new Encoder({ inspector, root });
-  encoder.stayInProcess();
+export function encodeWork(value: unknown, root: Root, inspector: ValueInspector): WorkBytes {
+  let encoder = spareEncoders.get(root);
+  spareEncoders.set(root, undefined);
+  if (encoder?.rules.inspector !== inspector) {
+    encoder = new Encoder({ inspector, root });
+    encoder.stayInProcess();
+  }
+  encoder.rewind(0);
   const bytes = encoder.encodeToPost(value);
-  return { bytes, moved: encoder.takeTransfers() };
+  // An encoder keeps its last transfers alive.
+  if (encoder.transfers.length > 0) return { bytes, moved: encoder.takeTransfers() };
+  spareEncoders.set(root, encoder);
+  return { bytes, moved: [] };
 }
 
-const decodeWork = ({ bytes, moved }: WorkBytes): unknown => new Decoder().decode(bytes, 0, bytes.byteLength, moved);
+function decodeWork({ bytes, moved }: WorkBytes): unknown {
+  const decoder = spareDecoders.pop() ?? new Decoder();
+  const value = decoder.decode(bytes, 0, bytes.byteLength, moved);
+  decoder.reset();
+  spareDecoders.push(decoder);
+  return value;
+}
 
 /** Runs a task whose module is already loaded, and resolves with its encoded result or error. Never rejects. */
 export async function runWork(order: WorkOrder, inspector: ValueInspector): Promise<WorkBytes> {
@@ -57,7 +79,7 @@ export async function runWork(order: WorkOrder, inspector: ValueInspector): Prom
 
 function encodeResult(value: unknown, inspector: ValueInspector): WorkBytes {
   try {
-    return encodeWork({ value } satisfies Outcome, 'result', inspector);
+    return encodeWork([false, value] satisfies Outcome, 'result', inspector);
   } catch (error) {
     // This throws the same error with a path that starts at the task's result, and not at its wrapper.
     encodeWork(value, 'result', inspector);
@@ -68,17 +90,17 @@ function encodeResult(value: unknown, inspector: ValueInspector): WorkBytes {
 /** Encodes an error as the outcome of a task. If it cannot be encoded, only its serializable fields are kept. */
 export function failedWork(error: unknown, inspector: ValueInspector): WorkBytes {
   try {
-    return encodeWork({ error } satisfies Outcome, 'error', inspector);
+    return encodeWork([true, error] satisfies Outcome, 'error', inspector);
   } catch (refused) {
-    return encodeWork({ error: plainError(error, refused) } satisfies Outcome, 'error', inspector);
+    return encodeWork([true, plainError(error, refused)] satisfies Outcome, 'error', inspector);
   }
 }
 
 /** Decodes the result of a task. @throws the task's error */
 export function outcomeOf(work: WorkBytes): unknown {
-  const outcome = decodeWork(work) as Outcome;
-  if ('error' in outcome) throw outcome.error;
-  return outcome.value;
+  const [hasFailed, value] = decodeWork(work) as Outcome;
+  if (hasFailed) throw value;
+  return value;
 }
 
 /** Creates the error for a task whose module could not be imported. */

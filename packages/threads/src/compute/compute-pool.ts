@@ -9,6 +9,7 @@ import { setImmediate } from 'node:timers';
 import {
   actorError,
   type ComputePool,
+  type KernelOptions,
   type Logger,
   mustHaveOnly,
   optionInvalid,
@@ -17,7 +18,9 @@ import {
   type WorkOrder,
 } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import type PQueue from 'p-queue';
+import { Defaults } from '@troupe/actors/internal';
+import type { BatchOrder } from './batch-memory.ts';
+import { TaskScheduler } from './task-scheduler.ts';
 import type { Piscina } from 'piscina';
 import { safeLogger } from '../host/log.ts';
 import { keepGenericWrappers } from '../runtime/generic-wrappers.ts';
@@ -35,7 +38,7 @@ export interface ComputePoolOptions {
   /**
    * The maximum number of tasks waiting for a thread. Further tasks fail with `TROUPE_COMPUTE_FULL`.
    *
-   * @default 4_096
+   * @default 4_096, or as many as fit in 256 MiB if that is more
    */
   readonly queueMax?: number;
 }
@@ -43,16 +46,14 @@ export interface ComputePoolOptions {
 const ENTRY = isCommonJs ? COMPUTE_TASK : COMPUTE_WORKER;
 const { isArrayBuffer } = process.getBuiltinModule('node:util').types;
 const QUEUE_MAX_DEFAULT = 4_096;
+const QUEUE_BYTES_DEFAULT = 256 * 2 ** 20;
 /** How long a thread may be idle before it is stopped, in milliseconds. */
 const IDLE = 10_000;
 
+type PoolOwnerOptions = Partial<KernelOptions> & { readonly compute?: ComputePoolOptions };
+
 interface Threads {
   readonly pool: Piscina;
-  /**
-   * Limits concurrency to `threadsMax`. Tasks queued inside piscina would wait for existing threads instead of new
-   * ones.
-   */
-  readonly tasks: PQueue;
   /** The error that left the pool permanently without threads. */
   failure: unknown;
 }
@@ -60,28 +61,45 @@ interface Threads {
 export class PiscinaPool implements ComputePool {
   private readonly threadsMax: number;
   private readonly queueMax: number;
+  private readonly hasQueueMax: boolean;
+  private readonly defaults: Defaults;
+  /** Tasks that were queued inside piscina would wait for existing threads instead of new ones. */
+  private readonly scheduler: TaskScheduler;
   private readonly log: Logger;
   private threads: Promise<Threads> | undefined = undefined;
   private isClosed = false;
 
   /** @throws TROUPE_OPTION_INVALID */
-  constructor(cores: number, options: ComputePoolOptions = {}, log: Logger) {
+  constructor(cores: number, system: PoolOwnerOptions, log: Logger) {
+    const { compute: options = {} } = system;
     mustHaveOnly('compute', options, ['threads', 'queueMax']);
     this.threadsMax = positive('compute.threads', options.threads ?? cores);
     this.queueMax = positive('compute.queueMax', options.queueMax ?? QUEUE_MAX_DEFAULT);
+    this.hasQueueMax = options.queueMax !== undefined;
     this.log = safeLogger(log);
+    this.defaults = new Defaults({ options: system, host: { log: this.log } });
+    this.scheduler = new TaskScheduler(this.threadsMax, (order, signal) => this.runOnThread(order, signal));
   }
 
-  async run(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {
+  run(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {
+    return this.isFull() ? Promise.reject(this.full(order.name)) : this.scheduler.add(order, signal);
+  }
+
+  private isFull(): boolean {
+    if (this.scheduler.waiting < this.queueMax) return false;
+    if (this.hasQueueMax || this.scheduler.bytes >= QUEUE_BYTES_DEFAULT) return true;
+    if (this.defaults.get('taskQueueByBytes')) return false;
+    this.defaults.warn('taskQueueByBytes');
+    return true;
+  }
+
+  private async runOnThread(order: WorkOrder | BatchOrder, signal: AbortSignal): Promise<WorkBytes | undefined> {
+    if (this.isClosed) throw stopped();
     let threads: Threads | undefined;
     try {
       threads = await (this.threads ??= this.start());
       if (this.isClosed) throw stopped();
-      const { pool, tasks } = threads;
-      if (tasks.size >= this.queueMax) throw this.full(order.name);
-      return await tasks.add(() => pool.run(order, { signal, transferList: order.moved.filter(isArrayBuffer) }), {
-        signal,
-      });
+      return await threads.pool.run(order, { signal, transferList: 'moved' in order ? order.moved.filter(isArrayBuffer) : [] });
     } catch (thrown) {
       if (this.isClosed) throw stopped();
       if (signal.aborted || isTroupeError(thrown)) throw thrown;
@@ -99,14 +117,14 @@ export class PiscinaPool implements ComputePool {
   async close(): Promise<void> {
     this.isClosed = true;
     const threads = await this.threads?.catch(() => undefined);
-    if (threads !== undefined) await end(threads);
+    await threads?.pool.destroy();
   }
 
   private async start(): Promise<Threads> {
     try {
       // Leave the handler that submitted the first task, or the imports would count as a slow message.
       await new Promise((resolve) => setImmediate(resolve));
-      const [{ Piscina: Pool }, { default: Queue }] = await Promise.all([import('piscina'), import('p-queue')]);
+      const { Piscina: Pool } = await import('piscina');
       keepGenericWrappers();
       const pool = new Pool({
         filename: ENTRY.href,
@@ -118,7 +136,7 @@ export class PiscinaPool implements ComputePool {
         // task.
         atomics: 'disabled',
       });
-      const threads: Threads = { pool, tasks: new Queue({ concurrency: this.threadsMax }), failure: undefined };
+      const threads: Threads = { pool, failure: undefined };
       pool.on('error', (error) => this.onIdleEnd(threads, error));
       return threads;
     } catch (error) {
@@ -138,23 +156,17 @@ export class PiscinaPool implements ComputePool {
     // piscina does not replace the last thread, so queued tasks would wait forever.
     threads.failure = error;
     this.threads = undefined;
-    void end(threads);
+    void threads.pool.destroy();
   }
 
   private full(task: string): Error {
     const { queueMax, threadsMax } = this;
     return actorError(
       'TROUPE_COMPUTE_FULL',
-      `Cannot run task '${task}': ${queueMax} tasks are already waiting for the compute pool's ${threadsMax} threads. Await some tasks before submitting more, or raise compute.queueMax.`,
+      `Cannot run task '${task}': ${this.scheduler.waiting} tasks are already waiting for the compute pool's ${threadsMax} threads. Await some tasks before submitting more, or raise compute.queueMax.`,
       { task, queueMax, threads: threadsMax },
     );
   }
-}
-
-/** Clears the queue first, so that waiting tasks do not start new threads. */
-function end({ pool, tasks }: Threads): Promise<void> {
-  tasks.clear();
-  return pool.destroy();
 }
 
 function positive(option: string, value: number): number {

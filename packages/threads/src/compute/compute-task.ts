@@ -5,15 +5,30 @@ import * as util from 'node:util';
 import { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from '@troupe/actors';
 import { valueInspector } from '@troupe/codec';
 import { becomeNodeThread, loadModule } from '../host/node-thread.ts';
+import { BatchMemory, type BatchOrder } from './batch-memory.ts';
 
 becomeNodeThread('compute');
 process.setSourceMapsEnabled(true);
 
 const inspector = valueInspector(util);
+const loadedUrls = new Set<string>();
 
-export async function work(order: WorkOrder): Promise<WorkBytes> {
+/** Runs a task or a batch. A result that the batch's memory cannot take is returned, and ends the batch. */
+export async function work(order: WorkOrder | BatchOrder): Promise<WorkBytes | undefined> {
+  if ('bytes' in order) return await runTask(order);
+  const { url, name } = order;
+  const memory = new BatchMemory(order.memory);
+  for (let index = 0; ; index++) {
+    const bytes = memory.claim(index);
+    if (bytes === undefined) return undefined;
+    const result = await runTask({ url, name, bytes, moved: [] });
+    if (result.moved.length > 0 || !memory.finish(index, result.bytes)) return result;
+  }
+}
+
+async function runTask(order: WorkOrder): Promise<WorkBytes> {
   try {
-    await loadModule(order.url);
+    if (!loadedUrls.has(order.url)) await loadModule(order.url).then(() => loadedUrls.add(order.url));
     const result = await runWork(order, inspector);
     return result.moved.length === 0 ? result : await withTransfers(result);
   } catch (error) {

@@ -6,9 +6,10 @@
  */
 
 import type { WorkBytes, WorkOrder } from '@troupe/actors';
+import type { BatchOrder } from './batch-memory.ts';
 
 const loading = import('./compute-task.ts');
 
-export async function work(order: WorkOrder): Promise<WorkBytes> {
+export async function work(order: WorkOrder | BatchOrder): Promise<WorkBytes | undefined> {
   return (await loading).work(order);
 }

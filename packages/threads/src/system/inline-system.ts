@@ -34,7 +34,7 @@ export interface InlineOptions extends SystemOptions, CausalityOptions, Partial<
  * @throws TROUPE_OPTION_INVALID if an option is invalid.
  */
 export function inlineSystem(options: InlineOptions, log: Logger): System {
-  const compute = new PiscinaPool(availableParallelism(), options.compute, log);
+  const compute = new PiscinaPool(availableParallelism(), options, log);
   const host = nodeHost(options.network?.over(nowhere) ?? nowhere, log, compute);
   const causality = SystemCausality.of(options, ['main'])?.main;
   const kernel = new Kernel(host, { index: 0, nodes: ['main'], options, causality });

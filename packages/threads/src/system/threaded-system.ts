@@ -73,7 +73,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   // The main node is never restarted.
   const redelivery = ['none' as const, ...nodes.map(({ redeliver }) => redeliver)];
   const transport = new RingTransport({ index: 0, life: 1, doorbells, cores, ringBytes, redelivery });
-  const compute = new PiscinaPool(cores, options.compute, log);
+  const compute = new PiscinaPool(cores, options, log);
   const causality = SystemCausality.of(options, names)?.main;
   const local = causality?.over(transport) ?? transport;
   const host = nodeHost(options.network?.over(local) ?? local, log, compute);
