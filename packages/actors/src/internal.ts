@@ -1,5 +1,7 @@
 /** Names for the other packages of Troupe. They may change in any release. */
 
+export { Queue } from './collections/queue.ts';
+export { onAbort } from './compute/abort-listeners.ts';
 export type { HeldPeers } from './core/cluster-peers.ts';
 export type { Companion } from './core/companion.ts';
 export type { BehaviourName, BehaviourValue } from './defaults/behaviours.ts';
@@ -13,5 +15,3 @@ export { NEWS } from './nodes/wire.ts';
 export { STORE_NOTICES } from './observers/store-notices.ts';
 export { RestoredActors } from './snapshot/restored-actors.ts';
 export { BLOCKING_ALLOWANCE, DurableWork } from './system/durable-work.ts';
-export { onAbort } from './compute/abort-listeners.ts';
-export { Queue } from './collections/queue.ts';

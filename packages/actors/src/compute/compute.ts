@@ -84,10 +84,11 @@ export class Compute implements KernelListener {
     this.pending++;
     try {
       const outcome = new Promise<WorkBytes>((resolve, reject) => {
-        if (signal !== undefined) stopListening = onAbort(signal, () => {
-          reject(cancelled(name, signal));
-          this.cancel(id);
-        });
+        if (signal !== undefined)
+          stopListening = onAbort(signal, () => {
+            reject(cancelled(name, signal));
+            this.cancel(id);
+          });
         this.submit(id, { url, name, bytes, moved }, signal).then(resolve, reject);
       });
       return outcomeOf(await outcome);
@@ -120,7 +121,8 @@ export class Compute implements KernelListener {
 
   private cancel(id: number): void {
     const { kernel } = this;
-    if (kernel.index !== MAIN_NODE && kernel.isUp(MAIN_NODE)) this.channel.send(MAIN_NODE, { op: 'compute-cancel', id });
+    if (kernel.index !== MAIN_NODE && kernel.isUp(MAIN_NODE))
+      this.channel.send(MAIN_NODE, { op: 'compute-cancel', id });
   }
 
   private submit(id: number, order: WorkOrder, signal: AbortSignal | undefined): Promise<WorkBytes> {

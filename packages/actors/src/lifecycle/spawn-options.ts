@@ -11,6 +11,12 @@ export interface SpawnOptions extends ChildOptions {
    * uses the worker nodes in round-robin order, or the main node if there are none.
    */
   readonly node?: string;
+  /**
+   * Uses the worker nodes in round-robin order even if the parent is on a worker. It cannot be combined with `node`.
+   *
+   * @default false
+   */
+  readonly spread?: boolean;
   /** A name that is unique in the system, for `whereis`. */
   readonly name?: string;
   /** Overrides the mailbox options of the definition. */
@@ -34,6 +40,7 @@ const NAMES: { readonly [K in keyof Required<SpawnOptions>]: true } = {
   restart: true,
   shutdown: true,
   significant: true,
+  spread: true,
 };
 const KNOWN = Object.keys(NAMES);
 
@@ -42,7 +49,9 @@ export function checkSpawnOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null)
     throw optionInvalid('the options argument of spawn', 'an object of options, such as { name }', options);
   mustHaveOnly('spawn', options, KNOWN);
-  const { node } = options as SpawnOptions;
+  const { node, spread = false } = options as SpawnOptions;
+  if (typeof spread !== 'boolean') throw optionInvalid('spread', 'true or false', spread);
+  if (spread && node !== undefined) throw optionInvalid('spread', 'false if node is given', spread);
   if (typeof node === 'object' || typeof node === 'bigint') throw optionInvalid('node', 'a node name', node);
 }
 

@@ -31,7 +31,7 @@ export class Spawning {
     try {
       const type = asType(definition);
       if (options !== undefined) checkSpawnOptions(options);
-      const node = this.kernel.nodes.place(options?.node);
+      const node = this.kernel.nodes.place(options?.node, options?.spread);
       const policy = childPolicy(options);
       const mailbox = type.mailboxWith(options?.mailbox);
       if (options?.name !== undefined) checkName(options.name);

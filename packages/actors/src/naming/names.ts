@@ -14,6 +14,7 @@ import { NodeQuota } from '../nodes/node-quota.ts';
 import { MAIN_NODE } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
 import type { Child } from '../supervision/family.ts';
+import { NameCache } from './name-cache.ts';
 import { type NameMessage, nameMessages } from './name-messages.ts';
 
 /** How long to wait for a node to confirm that its earlier messages have arrived. */
@@ -37,7 +38,17 @@ interface AwaitedChild {
 
 type NamesKernel = Pick<
   Kernel,
-  'control' | 'departures' | 'index' | 'isUp' | 'name' | 'nodeName' | 'nodes' | 'refs' | 'remoteChildren'
+  | 'control'
+  | 'current'
+  | 'departures'
+  | 'host'
+  | 'index'
+  | 'isUp'
+  | 'name'
+  | 'nodeName'
+  | 'nodes'
+  | 'refs'
+  | 'remoteChildren'
 >;
 
 /** The registry of actor names. For use by hosts and extensions. */
@@ -50,6 +61,8 @@ export class Names implements NamePort, KernelListener {
    */
   private readonly awaited = new Map<string, AwaitedChild>();
   private readonly quota: NodeQuota;
+  /** Invalidated by the node that gives up a name, and again when the table has changed. */
+  private readonly cache: NameCache | undefined;
   private claims = 0;
   /** The claims of this node's actors. */
   private readonly held = new Map<ActorRef, number>();
@@ -63,6 +76,7 @@ export class Names implements NamePort, KernelListener {
     this.kernel = kernel;
     this.channel = kernel.control.register(nameMessages(this));
     this.quota = new NodeQuota(kernel, 'names');
+    this.cache = kernel.host.namesVersion && new NameCache(kernel.host.namesVersion);
   }
 
   /**
@@ -106,6 +120,7 @@ export class Names implements NamePort, KernelListener {
         { name },
       );
     this.quota.take(node);
+    if (this.awaited.has(name)) this.cache?.invalidate();
     const claim = ++this.claims;
     this.table.set(name, { ref: undefined, node, supervisor, claim });
     return claim;
@@ -129,10 +144,12 @@ export class Names implements NamePort, KernelListener {
     const entry = this.table.get(name);
     // Ignore the request if another actor has claimed the name since.
     if (entry?.node === ref.nodeIndex && entry.claim === claim) entry.ref = ref;
+    if (this.awaited.has(name)) this.cache?.invalidate();
   }
 
   /** Releases a claim. */
   release(name: string, claim: number): void {
+    this.cache?.invalidate();
     if (this.kernel.index === MAIN_NODE) this.releaseFrom(name, MAIN_NODE, claim);
     else if (this.kernel.isUp(MAIN_NODE)) this.channel.send(MAIN_NODE, { op: 'name-release', name, claim });
   }
@@ -192,6 +209,7 @@ export class Names implements NamePort, KernelListener {
   releaseName(ref: ActorRef): void {
     const { departures, index } = this.kernel;
     const { id, name, nodeIndex: node } = ref;
+    if (name !== undefined) this.cache?.invalidate();
     if (name !== undefined && index === MAIN_NODE) this.releaseNameFor(name, ref, MAIN_NODE);
     else if (name !== undefined) this.channel.send(MAIN_NODE, { op: 'name-forgo', name, ref });
     if (this.kernel.isUp(node)) departures.control(node, { op: 'child-forgo', id });
@@ -207,6 +225,7 @@ export class Names implements NamePort, KernelListener {
   }
 
   private drop(name: string, node: number): void {
+    this.cache?.invalidate();
     this.table.delete(name);
     this.quota.give(node);
   }
@@ -215,6 +234,7 @@ export class Names implements NamePort, KernelListener {
   setAwaited(ref: ActorRef, isAwaited: boolean): void {
     const { name } = ref;
     if (name === undefined) return;
+    this.cache?.invalidate();
     if (this.kernel.index === MAIN_NODE) this.setAwaitedFrom(name, ref, isAwaited, MAIN_NODE);
     else this.channel.send(MAIN_NODE, { op: 'name-awaited', name, ref, isAwaited });
   }
@@ -222,6 +242,7 @@ export class Names implements NamePort, KernelListener {
   setAwaitedFrom(name: string, ref: ActorRef, isAwaited: boolean, supervisor: number): void {
     const known = this.awaited.get(name);
     if (known !== undefined && (isAwaited || (known.ref === ref && known.supervisor === supervisor))) {
+      this.cache?.invalidate();
       this.awaited.delete(name);
       this.quota.give(known.supervisor);
     }
@@ -237,9 +258,13 @@ export class Names implements NamePort, KernelListener {
    */
   async find(name: string, orAwaited = true): Promise<ActorRef | undefined> {
     checkName(name);
-    if (this.kernel.index !== MAIN_NODE)
-      return (await this.channel.call(MAIN_NODE, { op: 'name-find', name, orAwaited })) as ActorRef | undefined;
-    return this.findHere(name, orAwaited);
+    if (this.kernel.index === MAIN_NODE) return this.findHere(name, orAwaited);
+    const cache = orAwaited ? this.cache : undefined;
+    const known = cache?.get(name);
+    // A loop that waits for the name to be released must let the event loop run.
+    if (known !== undefined) return await this.kernel.current.pace(Promise.resolve(known));
+    const lookup = this.channel.call(MAIN_NODE, { op: 'name-find', name, orAwaited }) as Promise<ActorRef | undefined>;
+    return await (cache?.fill(name, lookup) ?? lookup);
   }
 
   /** The spawner's lookup can overtake the binding from the actor's node, so an unbound name waits for that node. */

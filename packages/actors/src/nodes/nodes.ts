@@ -186,10 +186,12 @@ export class Nodes {
   }
 
   /** Returns the index of the named node, or chooses one if there is no name. @throws TROUPE_NODE_UNKNOWN */
-  place(name: string | undefined): number {
+  place(name: string | undefined, spreads = false): number {
     if (name !== undefined) return this.indexOf(name);
     // A worker node spawns locally. The main node spreads actors over the workers.
-    if (this.kernel.index !== MAIN_NODE) return this.kernel.index;
+    if (this.kernel.index !== MAIN_NODE && !spreads) return this.kernel.index;
+    // Each worker begins with its neighbour, so that their first children do not share a node.
+    this.turn ||= this.kernel.index;
     for (let tries = 1; tries < this.all.length; tries++) {
       this.turn = (this.turn % (this.all.length - 1)) + 1;
       if (this.mayPlaceOn(this.turn)) return this.turn;

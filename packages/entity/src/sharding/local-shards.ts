@@ -3,7 +3,7 @@
 import type { Context, Ref } from '@troupe/actors';
 import type { BareKernel, Channel } from '@troupe/actors/host';
 import { channelOf } from '../namespaces.ts';
-import { ALL_SHARDS, winnerOf } from '../routing/placement.ts';
+import { ALL_SHARDS } from '../routing/placement.ts';
 import type {
   HostMessage,
   HostRef,
@@ -15,6 +15,7 @@ import type {
 } from '../routing/protocol.ts';
 import type { StoreIdentity } from '../store/entity-store.ts';
 import { EntityHost, type HostProtocol } from './actors.ts';
+import { balance } from './balance.ts';
 import { CrashPauses, mayBlameEntities } from './crash-pauses.ts';
 
 type Host = HostRef & Ref<Pick<HostProtocol, 'start' | 'active'>>;
@@ -35,6 +36,8 @@ export class LocalShards {
   private crashed: number | undefined = undefined;
   /** Caches `nodeOf` by shard, until the nodes change. */
   private placement: number[] = [];
+  /** The last placement on workers, by their names. */
+  private balanced: readonly string[] = [];
 
   /**
    * @param isReachable Returns whether other processes can reach a worker. Call `replan` when that changes.
@@ -215,7 +218,8 @@ export class LocalShards {
       );
       const workers = usable.some(this.isReachable) ? usable.filter(this.isReachable) : usable;
       const names = workers.map((node) => nodes.nameOf(node));
-      this.placement = ALL_SHARDS.map((each) => workers[names.indexOf(winnerOf(each, names) as string)] ?? 0);
+      this.balanced = names.length === 0 ? [] : balance(names.toSorted(), this.owned.size === 0 ? [] : this.balanced);
+      this.placement = ALL_SHARDS.map((each) => workers[names.indexOf(this.balanced[each] as string)] ?? 0);
     }
     return this.placement[shard] as number;
   }

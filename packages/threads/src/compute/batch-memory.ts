@@ -68,7 +68,9 @@ export class BatchMemory {
     const offsets = this.words.subarray(OFFSETS + this.count);
     const start = offsets[0]!;
     const copy = this.bytes.slice(start, offsets[finished]);
-    return Array.from({ length: finished }, (_, index) => copy.subarray(offsets[index]! - start, offsets[index + 1]! - start));
+    return Array.from({ length: finished }, (_, index) =>
+      copy.subarray(offsets[index]! - start, offsets[index + 1]! - start),
+    );
   }
 
   private get count(): number {

@@ -17,15 +17,15 @@ import {
   type WorkBytes,
   type WorkOrder,
 } from '@troupe/actors';
-import { isTroupeError } from '@troupe/protocol';
 import { Defaults } from '@troupe/actors/internal';
-import type { BatchOrder } from './batch-memory.ts';
-import { TaskScheduler } from './task-scheduler.ts';
+import { isTroupeError } from '@troupe/protocol';
 import type { Piscina } from 'piscina';
 import { safeLogger } from '../host/log.ts';
 import { keepGenericWrappers } from '../runtime/generic-wrappers.ts';
 import { isCommonJs } from '../runtime/import-module.ts';
 import { COMPUTE_TASK, COMPUTE_WORKER } from '../worker-urls.ts';
+import type { BatchOrder } from './batch-memory.ts';
+import { TaskScheduler } from './task-scheduler.ts';
 
 /** Options for the pool of threads that runs compute tasks. */
 export interface ComputePoolOptions {
@@ -99,7 +99,10 @@ export class PiscinaPool implements ComputePool {
     try {
       threads = await (this.threads ??= this.start());
       if (this.isClosed) throw stopped();
-      return await threads.pool.run(order, { signal, transferList: 'moved' in order ? order.moved.filter(isArrayBuffer) : [] });
+      return await threads.pool.run(order, {
+        signal,
+        transferList: 'moved' in order ? order.moved.filter(isArrayBuffer) : [],
+      });
     } catch (thrown) {
       if (this.isClosed) throw stopped();
       if (signal.aborted || isTroupeError(thrown)) throw thrown;

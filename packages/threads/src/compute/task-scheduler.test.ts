@@ -36,26 +36,37 @@ it('does not keep other tasks behind one that never ends', async () => {
 });
 
 it('runs each task at most once, and fails only those that exit or are cancelled', async () => {
-  const kind = fc.oneof({ weight: 8, arbitrary: fc.constant('quick') }, fc.constantFrom('large', 'exits', 'cancels itself', 'cancels next'));
+  const kind = fc.oneof(
+    { weight: 8, arbitrary: fc.constant('quick') },
+    fc.constantFrom('large', 'exits', 'cancels itself', 'cancels next'),
+  );
   await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 1, max: 3 }), fc.array(kind, { maxLength: 120, size: 'max' }), async (threads, kinds) => {
-      const controllers = kinds.map(() => new AbortController());
-      const started: number[] = [];
-      const { scheduler } = schedulerOf(threads, async (id, signal) => {
-        started.push(id);
-        if (kinds[id] === 'cancels itself') controllers[id]?.abort('cancelled');
-        if (kinds[id] === 'cancels next') controllers[id + 1]?.abort('cancelled');
-        await setImmediate();
-        if (kinds[id] === 'exits' || signal.aborted) throw 'exited';
-        return new Uint8Array(kinds[id] === 'large' ? 100_000 : 1).fill(id);
-      });
-      const outcomes = await Promise.all(controllers.map(({ signal }, id) => scheduler.add(orderOf(id), signal).then(({ bytes }) => bytes.at(-1), String)));
-      outcomes.forEach((outcome, id) => {
-        if (outcome === 'cancelled') expect(controllers[id]?.signal.aborted).toBe(true);
-        else expect(outcome).toBe(kinds[id] === 'exits' ? 'exited' : id);
-      });
-      expect(new Set(started).size).toBe(started.length);
-      expect(scheduler.bytes).toBe(0);
-    }),
+    fc.asyncProperty(
+      fc.integer({ min: 1, max: 3 }),
+      fc.array(kind, { maxLength: 120, size: 'max' }),
+      async (threads, kinds) => {
+        const controllers = kinds.map(() => new AbortController());
+        const started: number[] = [];
+        const { scheduler } = schedulerOf(threads, async (id, signal) => {
+          started.push(id);
+          if (kinds[id] === 'cancels itself') controllers[id]?.abort('cancelled');
+          if (kinds[id] === 'cancels next') controllers[id + 1]?.abort('cancelled');
+          await setImmediate();
+          if (kinds[id] === 'exits' || signal.aborted) throw 'exited';
+          return new Uint8Array(kinds[id] === 'large' ? 100_000 : 1).fill(id);
+        });
+        const outcomes = await Promise.all(
+          controllers.map(({ signal }, id) =>
+            scheduler.add(orderOf(id), signal).then(({ bytes }) => bytes.at(-1), String),
+          ),
+        );
+        outcomes.forEach((outcome, id) => {
+          if (outcome === 'cancelled') expect(controllers[id]?.signal.aborted).toBe(true);
+          else expect(outcome).toBe(kinds[id] === 'exits' ? 'exited' : id);
+        });
+        expect(new Set(started).size).toBe(started.length);
+        expect(scheduler.bytes).toBe(0);
+      },
+    ),
   );
 });

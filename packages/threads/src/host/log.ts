@@ -1,10 +1,18 @@
 /** The default logger, which writes JSON lines in pino's format. */
 
+import type { EventEmitter } from 'node:events';
 import { type Logger, type LogLevel, loggerOf, plainError, readable } from '@troupe/actors';
 import { STORE_NOTICES } from '@troupe/actors/internal';
 
 /** The numeric levels that pino uses. */
-const LEVELS: { readonly [L in LogLevel]: number } = { trace: 10, debug: 20, info: 30, warn: 40, error: 50, fatal: 60 };
+export const LEVELS: { readonly [L in LogLevel]: number } = {
+  trace: 10,
+  debug: 20,
+  info: 30,
+  warn: 40,
+  error: 50,
+  fatal: 60,
+};
 
 /** The names of all log levels. */
 export const LOG_LEVELS: ReadonlySet<LogLevel> = new Set(Object.keys(LEVELS) as LogLevel[]);
@@ -17,12 +25,35 @@ export const LOG_LEVELS: ReadonlySet<LogLevel> = new Set(Object.keys(LEVELS) as 
  */
 export function jsonLogger(least: LogLevel | undefined, write: (line: string) => void): Logger {
   const notices: readonly unknown[] = least === undefined ? Object.values(STORE_NOTICES) : [];
-  return loggerOf((level) => (fields, text) => {
+  const log = loggerOf((level) => (fields, text) => {
     if (LEVELS[level] < LEVELS[least ?? 'warn'] && !notices.includes(text)) return;
     write(
       `${JSON.stringify({ level: LEVELS[level], time: Date.now(), ...jsonFields(fields), ...(text === undefined ? {} : { msg: text }) })}\n`,
     );
   });
+  lowestLevels.set(log, LEVELS[least ?? 'info']);
+  return log;
+}
+
+/** The lowest level that each of the loggers from `jsonLogger` may write. */
+const lowestLevels = new WeakMap<Logger, number>();
+
+/**
+ * Keeps the lowest level that a logger writes in `word`, so that workers need not send it other records. The word stays
+ * 0 unless the logger is Troupe's own, or reports changes of its level as pino does.
+ *
+ * @returns a function that stops the updates
+ */
+export function shareLogLevel(log: Logger, word: Int32Array): () => void {
+  const pino = log as Logger & EventEmitter & { readonly levelVal?: unknown; isLevelEnabled?(level: string): boolean };
+  word[0] = lowestLevels.get(log) ?? 0;
+  if (typeof pino.levelVal !== 'number' || typeof pino.on !== 'function') return () => {};
+  const update = (): void => {
+    Atomics.store(word, 0, LEVELS[[...LOG_LEVELS].find((level) => pino.isLevelEnabled?.(level) !== false) ?? 'fatal']);
+  };
+  update();
+  pino.on('level-change', update);
+  return () => void pino.off('level-change', update);
 }
 
 /** Wraps a logger so that it never throws. A broken logger must not fail the code that is logging. */

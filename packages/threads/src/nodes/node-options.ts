@@ -85,11 +85,15 @@ export type NodesOption = number | readonly (string | NodeOptions)[];
 export function nodeOptions(nodes: NodesOption): NodePolicy[] {
   if (typeof nodes === 'number') {
     if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX)
-      throw optionInvalid('nodes', `'inline', an integer from 1 to ${NODES_MAX}, or a list of options`, nodes);
+      throw optionInvalid('nodes', `'inline', 'auto', an integer from 1 to ${NODES_MAX}, or a list of options`, nodes);
     return Array.from({ length: nodes }, (_, index) => nodePolicy({ name: `n${index + 1}` }));
   }
   if (!Array.isArray(nodes) || nodes.length === 0 || nodes.length > NODES_MAX)
-    throw optionInvalid('nodes', `'inline', an integer from 1 to ${NODES_MAX}, or a list of as many options`, nodes);
+    throw optionInvalid(
+      'nodes',
+      `'inline', 'auto', an integer from 1 to ${NODES_MAX}, or a list of as many options`,
+      nodes,
+    );
   // Unlike `map`, `Array.from` does not skip holes in the array.
   const policies = Array.from(nodes, (node) => nodePolicy(typeof node === 'string' ? { name: node } : node));
   const names = new Set<string>(['main']);

@@ -20,7 +20,8 @@ export interface NodeSetup {
   /** The memory of this thread's `ThreadGate`. */
   readonly gate: SharedArrayBuffer;
   readonly cores: number;
-  readonly ringBytes: number;
+  readonly ringBytes: number | undefined;
+  readonly shared: SharedWords;
   /** The `redeliver` option of each node. */
   readonly redelivery: readonly Redelivery[];
   /** Whether handlers that were awaiting are suspected of the previous incarnation's crash. */
@@ -35,6 +36,14 @@ export interface NodeSetup {
   readonly orphanedRings: readonly OrphanedRing[];
   /** The port for log records and ring notices to the main node, and for the watchdog's pings from it. */
   readonly reports: MessagePort;
+}
+
+/** Single words in memory that all nodes of a system share. */
+export interface SharedWords {
+  /** See `shareLogLevel`. */
+  readonly logLevel: Int32Array;
+  /** See `Host.namesVersion`. */
+  readonly namesVersion: Int32Array;
 }
 
 /** A port to one incarnation of another node. */

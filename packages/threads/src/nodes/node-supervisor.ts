@@ -29,7 +29,7 @@ import { RingRegistry } from '../transport/ring-registry.ts';
 import type { RingTransport } from '../transport/ring-transport.ts';
 import { CALL_TIMEOUT, type NodeEnd, NodeLife } from './node-life.ts';
 import { type NodePolicy, nodePolicy } from './node-options.ts';
-import type { NodeAdmin, NodePort } from './node-setup.ts';
+import type { NodeAdmin, NodePort, SharedWords } from './node-setup.ts';
 import { StartQueue } from './start-queue.ts';
 import { Watchdog } from './watchdog.ts';
 
@@ -39,7 +39,8 @@ interface NodeSupervisorSetup {
   readonly nodes: readonly NodePolicy[];
   readonly doorbells: SharedArrayBuffer;
   readonly cores: number;
-  readonly ringBytes: number;
+  readonly ringBytes: number | undefined;
+  readonly shared: SharedWords;
   /** The `redeliver` option of each node. The main node's transport reads this array. */
   readonly redelivery: Redelivery[];
   readonly options: Partial<KernelOptions>;
@@ -291,6 +292,7 @@ export class NodeSupervisor implements NodeThreads {
         doorbells,
         cores,
         ringBytes,
+        shared: this.setup.shared,
         redelivery,
         blamesWaiting: node.blamesWaiting,
         firstId: node.record.firstId,

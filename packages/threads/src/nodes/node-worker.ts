@@ -5,7 +5,7 @@ import { Causality, Kernel, loggerOf, type NetworkModule, Stat } from '@troupe/a
 import { TimeSlice } from '@troupe/actors/internal';
 import * as Comlink from 'comlink/dist/esm/comlink.mjs';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
-import { jsonFields } from '../host/log.ts';
+import { jsonFields, LEVELS } from '../host/log.ts';
 import { nodeHost } from '../host/node-host.ts';
 import { becomeNodeThread, LOAD_TIMEOUT, loadModule } from '../host/node-thread.ts';
 import { flushCompileCache, flushCompileCacheSoon } from '../runtime/compile-cache.ts';
@@ -23,7 +23,10 @@ becomeNodeThread(setup.nodes[setup.index] as string, (reason) => blameActor(reas
 new ThreadGate(setup.gate).guardThisThread();
 process.setSourceMapsEnabled(true);
 const report = (what: NodeReport): void => setup.reports.postMessage(what);
-const log = loggerOf((level) => (fields, text) => report({ log: [level, jsonFields(fields), text] }));
+const { logLevel, namesVersion } = setup.shared;
+const log = loggerOf((level) => (fields, text) => {
+  if (LEVELS[level] >= Atomics.load(logLevel, 0)) report({ log: [level, jsonFields(fields), text] });
+});
 
 // This file has no top-level await, so that it can be part of a CommonJS bundle.
 if (setup.network === undefined) start(undefined);
@@ -42,7 +45,7 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
   });
   const causality = setup.causality === undefined ? undefined : new Causality(setup.causality);
   const local = causality?.over(transport) ?? transport;
-  const host = { ...nodeHost(network?.over(local) ?? local, log), load };
+  const host = { ...nodeHost(network?.over(local) ?? local, log), load, namesVersion };
   const kernel = new Kernel(host, {
     ...setup,
     causality,

@@ -1,6 +1,6 @@
 import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
-import { assertRingMemory, createRingMemory } from './memory.ts';
+import { assertRingMemory, budgetedRingBytes, createRingMemory } from './memory.ts';
 
 it('ring memory may come from another realm, as it does when a test runner uses a VM context', () => {
   const Foreign = runInNewContext('SharedArrayBuffer') as SharedArrayBufferConstructor;
@@ -14,4 +14,8 @@ it('ring memory may come from another realm, as it does when a test runner uses 
   const memory = Object.fromEntries(Object.entries(parts).map(([name, part]) => [name, foreign(part)]));
   expect(memory['control']).not.toBeInstanceOf(SharedArrayBuffer);
   assertRingMemory(memory as typeof parts);
+});
+
+it('the rings between workers shrink as workers are added', () => {
+  expect([2, 8, 9, 64, 256].map((workers) => budgetedRingBytes(workers) / 1024)).toEqual([256, 256, 128, 32, 8]);
 });

@@ -42,6 +42,8 @@ interface RingMemoryOptions {
 export const RING_BYTES_MIN = 1024;
 export const RING_BYTES_MAX = 1 << 30;
 export const RING_BYTES_DEFAULT = 1 << 18;
+/** The budget of one worker for its rings to the others. */
+const WORKER_RINGS_BYTES = 1 << 22;
 const SHAPES_BYTES = 1 << 17;
 
 /** A frame may take at most 1/SHARES of the ring, so that one frame cannot fill it. */
@@ -149,6 +151,11 @@ export function assertRingMemory(memory: RingMemory): void {
       'Invalid ring memory. Create it with createRingMemory and pass it on unchanged.',
     );
   }
+}
+
+/** Returns the size of the rings between workers. Each has two to every other, so a fixed size would take quadratic memory. */
+export function budgetedRingBytes(workers: number): number {
+  return Math.min(RING_BYTES_DEFAULT, 2 ** Math.floor(Math.log2(WORKER_RINGS_BYTES / (2 * workers))));
 }
 
 export function isRingSize(bytes: number): boolean {

@@ -17,10 +17,11 @@ import {
   type SystemSnapshot,
 } from '@troupe/actors';
 import { currentProcess, type Host, type SystemLauncher } from '@troupe/actors/host';
-import { checkDefaults, warningOnce } from '@troupe/actors/internal';
+import { checkDefaults } from '@troupe/actors/internal';
 import type { ComputePoolOptions } from '../compute/compute-pool.ts';
 import { jsonLogger, LOG_LEVELS } from '../host/log.ts';
 import { loadModule, mustNotBeNode } from '../host/node-thread.ts';
+import { autoNodeCount, SIMULATED_AUTO_NODES } from '../nodes/auto-nodes.ts';
 import { type NodesOption, nodeOptions, ringBytesOption } from '../nodes/node-options.ts';
 import { mustBeSupported } from '../runtime/node-version.ts';
 import { inlineSystem } from './inline-system.ts';
@@ -31,11 +32,12 @@ import { threadedSystem } from './threaded-system.ts';
 export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
   /**
    * Where actors run. `'inline'` runs everything on the calling thread. A number starts that many worker threads, named
-   * `n1`, `n2` and so on. An array starts one worker thread for each name or options object.
+   * `n1`, `n2` and so on. An array starts one worker thread for each name or options object. `'auto'` starts one for
+   * each CPU core, or fewer if each thread would have less than 128 MiB. It respects a container's limits.
    *
    * @default 'inline'
    */
-  readonly nodes?: 'inline' | NodesOption;
+  readonly nodes?: 'inline' | 'auto' | NodesOption;
   /** A logger with pino's interface. By default, warnings and errors are written to stderr as JSON lines. */
   readonly logger?: Logger;
   /**
@@ -47,7 +49,7 @@ export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<
   /**
    * The size in bytes of each ring buffer between two nodes. It must be a power of two.
    *
-   * @default 262144
+   * @default 262144, and less between worker nodes if there are more than eight
    */
   readonly ringBytes?: number;
   /**
@@ -171,13 +173,14 @@ function realRuntime(options: CreateOptions): Runtime {
     startSystem: (network) =>
       nodes === 'inline'
         ? inlineSystem({ ...options, network }, log)
-        : threadedSystem({ ...options, network, nodes }, warningOnce(log)),
+        : threadedSystem({ ...options, network, nodes: nodes === 'auto' ? autoNodeCount() : nodes }, log),
     drainOnSigterm,
   };
 }
 
 function simulatedRuntime(options: CreateOptions, host: Host, launcher: SystemLauncher): Runtime {
-  const nodes = (options.nodes ?? 'inline') === 'inline' ? [] : nodeOptions(options.nodes as NodesOption);
+  const { nodes: chosen = 'inline' } = options;
+  const nodes = chosen === 'inline' ? [] : nodeOptions(chosen === 'auto' ? SIMULATED_AUTO_NODES : chosen);
   const load = (url: string): Promise<unknown> => launcher.load(() => loadModule(url));
   return {
     connect: (cluster) => cluster.connect(options.definitions, load, host.broker),

@@ -18,7 +18,9 @@ import {
   type SystemOptions,
 } from '@troupe/actors';
 import { NODES_MAX } from '@troupe/actors/host';
+import { warningOnce } from '@troupe/actors/internal';
 import { type ComputePoolOptions, PiscinaPool } from '../compute/compute-pool.ts';
+import { shareLogLevel } from '../host/log.ts';
 import { nodeHost } from '../host/node-host.ts';
 import { type NodesOption, nodeOptions, ringBytesOption } from '../nodes/node-options.ts';
 import { NodeSupervisor } from '../nodes/node-supervisor.ts';
@@ -36,7 +38,7 @@ export interface ThreadedOptions extends SystemOptions, CausalityOptions, Partia
   /**
    * The size of each shared-memory ring between two nodes, in bytes. Must be a power of two.
    *
-   * @default 262_144
+   * @default 262_144, and less between worker nodes if there are more than eight
    */
   readonly ringBytes?: number;
   /** Options for the compute pool. */
@@ -68,7 +70,8 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   const names = ['main', ...nodes.map((node) => node.name)];
   const doorbells = createDoorbellMemory(1 + NODES_MAX);
   const cores = availableParallelism();
-  const ringBytes = ringBytesOption(options.ringBytes);
+  const ringBytes = options.ringBytes === undefined ? undefined : ringBytesOption(options.ringBytes);
+  const shared = { logLevel: sharedWord(), namesVersion: sharedWord() };
   process.setSourceMapsEnabled(true);
   // The main node is never restarted.
   const redelivery = ['none' as const, ...nodes.map(({ redeliver }) => redeliver)];
@@ -76,7 +79,8 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   const compute = new PiscinaPool(cores, options, log);
   const causality = SystemCausality.of(options, names)?.main;
   const local = causality?.over(transport) ?? transport;
-  const host = nodeHost(options.network?.over(local) ?? local, log, compute);
+  const host = nodeHost(options.network?.over(local) ?? local, warningOnce(log), compute);
+  host.namesVersion = shared.namesVersion;
   const kernel = new Kernel(host, { index: 0, nodes: names, options, causality });
   options.network?.attach(kernel);
   transport.start(kernel);
@@ -87,6 +91,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
     doorbells,
     cores,
     ringBytes,
+    shared,
     redelivery,
     options: kernelOptions(options),
     network: options.network,
@@ -101,6 +106,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
       const unread = transport.close();
       if (unread > 0) kernel.deadLetters.count('lost-with-node', unread);
       clearInterval(keepAlive);
+      stopSharingLevel();
     },
     setRef: (isRef) => {
       if (isRef) keepAlive.ref();
@@ -117,6 +123,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   const system = new System(kernel, options.network?.around(systemHost) ?? systemHost, options);
   // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
   const keepAlive = setInterval(() => transport.recheck(), RECHECK_MILLISECONDS);
+  const stopSharingLevel = shareLogLevel(log, shared.logLevel);
   try {
     await supervisor.start();
   } catch (error) {
@@ -126,3 +133,5 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   failWithSystem(system);
   return system;
 }
+
+const sharedWord = (): Int32Array => new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));

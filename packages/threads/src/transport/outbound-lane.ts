@@ -43,7 +43,7 @@ export interface LaneSetup {
   readonly pump: Pump;
   readonly flushes: FlushQueue;
   readonly doorbell: Doorbell;
-  readonly ringBytes: number;
+  readonly ringBytes: () => number;
   /** Returns an id that is unique across all nodes. */
   readonly nextRingId: () => string;
   readonly reports: RingReports | undefined;
@@ -166,7 +166,7 @@ export class OutboundLane {
 
   private open(): RingWriter {
     const { kernel, doorbell, flushes, ringBytes } = this.setup;
-    this.memory = createRingMemory(ringBytes, { redelivers: this.redelivers });
+    this.memory = createRingMemory(ringBytes(), { redelivers: this.redelivers });
     this.id = this.setup.nextRingId();
     const theirs = this.makeOutOfBand();
     const encoder = new Encoder({

@@ -29,6 +29,7 @@ import {
 import { NEWS } from '@troupe/actors/internal';
 import { Decoder, share } from '@troupe/codec';
 import { Doorbell, FlushQueue, PortReceiver, Pump, RedeliveringReader, type RingMemory, TAKEN } from '../ring/index.ts';
+import { budgetedRingBytes, RING_BYTES_DEFAULT } from '../ring/memory.ts';
 import { soon } from '../runtime/soon.ts';
 import { InboundLane } from './inbound-lane.ts';
 import { type LaneSetup, OutboundLane, type RingMade } from './outbound-lane.ts';
@@ -52,8 +53,8 @@ interface RingTransportOptions {
   /** The doorbells of all nodes. */
   readonly doorbells: SharedArrayBuffer;
   readonly cores: number;
-  /** The size of each ring in bytes, a power of two. */
-  readonly ringBytes: number;
+  /** The size of each ring in bytes, a power of two. By default it depends on the number of nodes. */
+  readonly ringBytes: number | undefined;
   /** The `redeliver` option of each node. */
   readonly redelivery: readonly Redelivery[];
   /** This node's incarnation number. */
@@ -337,16 +338,20 @@ export class RingTransport implements Transport {
   private newLane(node: number, lane: Lane, port: MessagePort, life: number): OutboundLane {
     const { kernel, pump, flushes } = this;
     const { index, life: own, ringBytes, reports } = this.options;
+    const redelivers = lane === DATA && (this.options.redelivery[node] ?? 'none') !== 'none';
+    // The size of a redelivering ring decides which messages survive a crash.
+    const isBudgeted = index !== 0 && node !== 0 && !redelivers;
     const setup: LaneSetup = {
       kernel,
       pump,
       flushes,
       doorbell: this.doorbell(node),
-      ringBytes,
+      ringBytes: () =>
+        ringBytes ??
+        (isBudgeted ? budgetedRingBytes(Math.max(1, kernel.nodes.placeable().length - 1)) : RING_BYTES_DEFAULT),
       nextRingId: () => `${index}/${own}/${this.rings++}`,
       reports,
     };
-    const redelivers = lane === DATA && (this.options.redelivery[node] ?? 'none') !== 'none';
     return new OutboundLane(setup, node, lane, redelivers, port, life);
   }
 
