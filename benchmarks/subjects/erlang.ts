@@ -14,18 +14,28 @@ const NO_COUNTERPART = [
   'ask-1-busy',
 ];
 
+const unavailable = () => (erlangRelease() === undefined ? '`erl` and `erlc` are not on the PATH' : undefined);
+const { 'n-queens': _queens, ...withGenServer } = all('savina', 2, 'otp/');
+
 export const subjects: readonly Subject[] = [
   {
     name: 'erlang',
     kind: 'peer',
     note: 'Erlang/OTP processes, which copy messages; one scheduler for local and spawn, one per side for threads, and two for savina',
-    unavailable: () => (erlangRelease() === undefined ? '`erl` and `erlc` are not on the PATH' : undefined),
+    unavailable,
     suites: {
       local: all('local', 1, ''),
       spawn: all('spawn', 1, ''),
       threads: all('threads', 2, 'threads/'),
       savina: all('savina', 2, 'savina/'),
     },
+  },
+  {
+    name: 'erlang:otp',
+    kind: 'peer',
+    note: 'gen_server on two schedulers, whose calls have a monitor and a timeout',
+    unavailable,
+    suites: { savina: withGenServer },
   },
 ];
 

@@ -4,6 +4,7 @@ import { type Bench, timed } from '../harness/outcome.ts';
 import { type Message, realistic, small } from '../messages.ts';
 import { firstReply } from '../workloads/first-reply.ts';
 import { type Echo, roundTripWorkloads } from '../workloads/round-trips.ts';
+import { POOL_THREADS, type TaskPool, taskWorkloads } from '../workloads/tasks.ts';
 import type { Subject } from './subject.ts';
 
 const TASKS_IN_FLIGHT = 256;
@@ -21,13 +22,14 @@ export const subjects: readonly Subject[] = [
   {
     name: 'piscina',
     kind: 'peer',
-    note: `a pool with one thread; every message is a task with a result, ${TASKS_IN_FLIGHT} in flight when counting`,
+    note: `a pool with one thread, or two for tasks; every message is a task with a result, ${TASKS_IN_FLIGHT} in flight when counting`,
     suites: {
       spawn: {
         'node-start': nodeStart('node-start'),
         'node-start-one': nodeStart('node-start-one'),
         'first-reply': () => firstReply({ files: PROGRAM }),
       },
+      tasks: taskWorkloads(taskPool),
       threads: {
         'counting-small': () => counting(small),
         'counting-realistic': () => counting(realistic),
@@ -45,6 +47,15 @@ function pool(threads: number, inFlight: number): Piscina {
     concurrentTasksPerWorker: inFlight,
     recordTiming: false,
   });
+}
+
+function taskPool(): TaskPool {
+  const tasks = pool(POOL_THREADS, 1);
+  return {
+    slug: (title) => tasks.run(title, { name: 'slug' }),
+    stepSequence: (steps) => tasks.run(steps, { name: 'stepSequence' }),
+    close: () => tasks.destroy(),
+  };
 }
 
 function counting(message: (n: number) => Message): Bench {

@@ -1,6 +1,8 @@
 import { threadId } from 'node:worker_threads';
 import type { Message } from '../messages.ts';
 
+export { slug, stepSequence } from '../workloads/task-functions.ts';
+
 let count = 0;
 
 export function inc(_message: Message): void {

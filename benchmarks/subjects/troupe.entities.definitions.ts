@@ -1,3 +1,4 @@
+import { defineActor } from 'troupe';
 import { defineEntity, type EntityDefinition } from 'troupe/entity';
 
 export const Counter = defineEntity(import.meta, 'Counter', {
@@ -5,6 +6,27 @@ export const Counter = defineEntity(import.meta, 'Counter', {
   on: {
     increment: (state) => ++state.count,
     read: (state) => state.count,
+  },
+});
+
+/** Increments counters of its own in turn. */
+export const Incrementer = defineActor(import.meta, 'Incrementer', {
+  init: (keys: number) => ({ keys, sent: 0 }),
+  on: {
+    /** Returns the number of correct replies. */
+    async run(state, count: number, ctx) {
+      const end = state.sent + count;
+      let correct = 0;
+      const client = async (): Promise<void> => {
+        while (state.sent < end) {
+          const n = state.sent++;
+          const reply = await ctx.entity(Counter, `${ctx.node}-${n % state.keys}`).ask.increment();
+          if (reply === Math.floor(n / state.keys) + 1) correct++;
+        }
+      };
+      await Promise.all(Array.from({ length: 64 }, client));
+      return correct;
+    },
   },
 });
 

@@ -1,4 +1,4 @@
-/** Troupe's entities on the main thread, with the embedded store. */
+/** Troupe's entities with the embedded store. They run on the main thread, except in `serial-share`. */
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { startEntities } from 'troupe/entity';
@@ -8,7 +8,7 @@ import { residentBytes, type ServerCommand } from '../peers/http/counter-server.
 import { ACTIVE_MAX, appends, cycle, httpWorkloads, KEYS } from '../workloads/entities.ts';
 import { scratch } from '../workloads/storage.ts';
 import type { Prepare } from './subject.ts';
-import { Account, Counter } from './troupe.entities.definitions.ts';
+import { Account, Counter, Incrementer } from './troupe.entities.definitions.ts';
 
 const SERVER = join(import.meta.dirname, 'troupe.entities.server.ts');
 const GATEWAY = join(import.meta.dirname, 'troupe.entities.gateway.ts');
@@ -25,6 +25,7 @@ export const entities: Readonly<Record<string, Prepare>> = {
   'http-append-64': () => appends(serve('conversations')),
   'transfer-256': () => transfers(true),
   'increment-256': increments,
+  'serial-share': serialShare,
   activation,
   'memory-100k-keys': () => memory('100k-keys', 100_000),
   'memory-1m-keys': () => memory('1m-keys', 1_000_000),
@@ -116,6 +117,31 @@ async function increments(): Promise<Bench> {
   const nextKey = cycle(KEYS);
   let total = 0;
   return { run: (count) => ask('increment', count, 256, nextKey, () => Math.floor(total++ / KEYS) + 1), close };
+}
+
+async function serialShare(): Promise<Bench> {
+  const nodes = 4;
+  const { folder: directory, remove } = scratch();
+  const system = await createSystem({ defaults: '0.4', nodes, logLevel: 'error', askTimeout: 120_000 });
+  await startEntities(system, { entities: [Counter], storage: { directory } });
+  const clients = await Promise.all(Array.from({ length: nodes }, () => system.spawn(Incrementer, KEYS / nodes)));
+  const microseconds = (usage: NodeJS.CpuUsage): number => usage.user + usage.system;
+  return {
+    async run(count) {
+      const each = Math.ceil(count / nodes);
+      const [mainBefore, allBefore] = [process.threadCpuUsage(), process.cpuUsage()];
+      let correct: number[] = [];
+      const work = async () => (correct = await Promise.all(clients.map((client) => client.ask.run(each))));
+      const outcome = await timed(each * nodes, work, () => correct.reduce((a, b) => a + b, 0));
+      const main = microseconds(process.threadCpuUsage(mainBefore));
+      const share = main / microseconds(process.cpuUsage(allBefore));
+      return { ...outcome, figures: { 'serial-share': share, 'serial-share-cpu': main / outcome.sent } };
+    },
+    async close() {
+      await system[Symbol.asyncDispose]();
+      remove();
+    },
+  };
 }
 
 /** Writes `keys` entities once. Reads then visit them in order, so each has been passivated before it is read. */

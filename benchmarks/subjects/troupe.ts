@@ -27,6 +27,7 @@ import { sim } from './troupe.sim.ts';
 import { snapshot } from './troupe.snapshot.ts';
 import { packedFirstReply, start, stopOnThreads } from './troupe.start.ts';
 import { storage } from './troupe.storage.ts';
+import { tasks } from './troupe.tasks.ts';
 import { floods, inspected, recorded, threads } from './troupe.threads.ts';
 import { postgresWorkflow, shortWorkflow, workflow } from './troupe.workflow.ts';
 
@@ -41,6 +42,7 @@ export const subjects: readonly Subject[] = [
       local: local.inc,
       spawn: { ...spawn, ...start, 'stop-on-threads': stopOnThreads, 'first-reply': packedFirstReply },
       threads,
+      tasks,
       payloads,
       codec,
       savina,

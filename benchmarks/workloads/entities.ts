@@ -70,6 +70,14 @@ export const ENTITIES: readonly Workload[] = [
     warmsAfter: 20_000,
   },
   {
+    name: 'serial-share',
+    about:
+      "The main thread's share of the process's CPU time, while four worker nodes each keep 64 durable increments in flight. The main thread writes the store for all nodes, so the inverse of its share is the most CPU cores that saves can use.",
+    results: [cost('serial-share', 'share'), cost('serial-share-cpu', 'µs')],
+    count: 200_000,
+    warmsAfter: 100_000,
+  },
+  {
     name: 'activation',
     about: 'The mean time to read a passivated entity, one at a time. Its record is in the page cache.',
     results: [cost('activation', 'µs')],

@@ -63,6 +63,14 @@ export const HEADLINES: readonly Headline[] = [
     ordinary: inFlight('ask', 1),
   },
   {
+    title: 'Tasks in a pool',
+    suite: 'tasks',
+    peer: 'piscina',
+    peerTitle: 'piscina',
+    best: { workload: 'small-256', label: 'small, 256 in flight' },
+    ordinary: { workload: 'cpu-10ms', label: '10 ms each' },
+  },
+  {
     title: 'Process start to first reply',
     suite: 'spawn',
     peer: 'piscina',

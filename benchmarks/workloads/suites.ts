@@ -21,6 +21,7 @@ import { SIM } from './sim.ts';
 import { SNAPSHOT } from './snapshot.ts';
 import { SPAWN } from './spawn.ts';
 import { STORAGE } from './storage.ts';
+import { TASKS } from './tasks.ts';
 import { THREADS } from './threads.ts';
 import { WORKFLOW } from './workflow.ts';
 import type { SuiteName, Workload } from './workload.ts';
@@ -30,6 +31,7 @@ export const SUITES: Readonly<Record<SuiteName, readonly Workload[]>> = {
   local: LOCAL,
   spawn: SPAWN,
   threads: THREADS,
+  tasks: TASKS,
   payloads: PAYLOADS,
   codec: CODEC,
   savina: SAVINA,

@@ -31,6 +31,7 @@ export type SuiteName =
   | 'local'
   | 'spawn'
   | 'threads'
+  | 'tasks'
   | 'payloads'
   | 'codec'
   | 'savina'

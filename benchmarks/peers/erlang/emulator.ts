@@ -12,7 +12,7 @@ import type { Outcome } from '../../harness/outcome.ts';
 
 const MODULE = 'troupe_peer';
 /** The main module is last, so that its compiled file marks a complete build. */
-const MODULES = ['troupe_savina', MODULE];
+const MODULES = ['troupe_savina', 'troupe_savina_otp', MODULE];
 const SOURCES = MODULES.map((name) => path.join(import.meta.dirname, `${name}.erl`));
 
 export interface Emulator {

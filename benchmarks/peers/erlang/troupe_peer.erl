@@ -35,7 +35,8 @@ workload("ask", N) -> asks(N, 1, any, any);
 workload("create", N) -> create(N);
 workload("idle-actor-bytes", N) -> idle(N);
 %% Two schedulers.
-workload("savina/" ++ Name, N) -> troupe_savina:workload(Name, N);
+workload("savina/" ++ Name, N) -> troupe_savina:workload(Name, N, troupe_savina);
+workload("otp/" ++ Name, N) -> troupe_savina:workload(Name, N, troupe_savina_otp);
 %% Two schedulers; each side is bound to its own.
 workload("threads/counting-small", N) -> counting(N, 1, 1, 2, fun small/1);
 workload("threads/counting-realistic", N) -> counting(N, 1, 1, 2, fun realistic/1);

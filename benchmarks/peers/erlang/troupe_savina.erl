@@ -1,8 +1,10 @@
 %% The programs of the savina suite, with the sizes of workloads/savina.ts. The VM places the processes.
 %% A wrong result fails a match, or makes the handled count differ from the sent one.
 -module(troupe_savina).
--export([workload/2]).
--import(troupe_peer, [call/2, timed/2]).
+-export([workload/3, transfer/1, holders/2, hold/3]).
+%% The actors, as plain processes. `troupe_savina_otp` exports the same functions.
+-export([start/1, call/2, cast/2, transfers/3, children/2]).
+-import(troupe_peer, [timed/2]).
 
 -define(ACCOUNTS, 1000).
 -define(TRANSFERS_IN_FLIGHT, 1000).
@@ -16,39 +18,49 @@
 -define(SOLVERS, 20).
 -define(SPLIT_ROWS, 4).
 
-workload("bank", N) ->
-    Accounts = [spawn(fun() -> account(0) end) || _ <- lists:seq(1, ?ACCOUNTS)],
-    Result = timed(N, fun() -> teller(list_to_tuple(Accounts), 0, 0, N) end),
+workload("bank", N, M) ->
+    Accounts = [M:start({account, 0}) || _ <- lists:seq(1, ?ACCOUNTS)],
+    Result = timed(N, fun() -> M:transfers(list_to_tuple(Accounts), ?TRANSFERS_IN_FLIGHT, N) end),
     Expected = balances(N),
-    Expected = [call(A, balance) || A <- Accounts],
+    Expected = [M:call(A, balance) || A <- Accounts],
     stop(Accounts, Result);
-workload("philosophers", N) ->
+workload("philosophers", N, M) ->
     Each = ceil(N / ?PHILOSOPHERS),
-    Arbitrator = spawn(fun() -> arbitrator(erlang:make_tuple(?PHILOSOPHERS, free), 0) end),
+    Arbitrator = M:start({arbitrator, erlang:make_tuple(?PHILOSOPHERS, free), 0}),
     stop([Arbitrator], timed(Each * ?PHILOSOPHERS, fun() ->
-        lists:max(all([fun() -> dine(Arbitrator, Seat, Each) end || Seat <- lists:seq(1, ?PHILOSOPHERS)]))
+        lists:max(all([fun() -> dine(M, Arbitrator, Seat, Each) end || Seat <- lists:seq(1, ?PHILOSOPHERS)]))
     end));
-workload("bounded-buffer", N) ->
+workload("bounded-buffer", N, M) ->
     Each = ceil(N / ?PRODUCERS),
-    Buffer = spawn(fun() -> buffer(queue:new(), 0) end),
-    Pair = [fun() -> consume(Buffer, Each, 0, 0) end, fun() -> produce(Buffer, Each) end],
+    Buffer = M:start({buffer, ?CAPACITY}),
+    Pair = [fun() -> consume(M, Buffer, Each, 0, 0) end, fun() -> produce(M, Buffer, Each) end],
     stop([Buffer], timed(Each * ?PRODUCERS, fun() ->
         Results = all(lists:append(lists:duplicate(?PRODUCERS, Pair))),
         Expected = ?PRODUCERS * Each * (Each + 1) div 2,
         Expected = lists:sum([Sum || {_, Sum} <- Results]),
         lists:sum([Items || {Items, _} <- Results])
     end));
-workload("fibonacci", N) ->
-    in_rounds(N, 2 * ?FIBONACCI_ACTORS, fun() -> 2 * children(?FIBONACCI, ?FIBONACCI) - 2 end);
-workload("n-queens", N) ->
+workload("fibonacci", N, M) ->
+    in_rounds(N, 2 * ?FIBONACCI_ACTORS, fun() -> 2 * M:children(?FIBONACCI, ?FIBONACCI) - 2 end);
+workload("n-queens", N, ?MODULE) ->
     Solvers = [spawn(fun solver/0) || _ <- lists:seq(1, ?SOLVERS)],
     stop(Solvers, in_rounds(N, ?SOLUTIONS, fun() -> master(list_to_tuple(Solvers), [[]], 0, 0, 0) end)).
+
+start({account, Balance}) -> spawn(fun() -> account(Balance) end);
+start({arbitrator, Forks, Meals}) -> spawn(fun() -> arbitrator(Forks, Meals) end);
+start({buffer, ?CAPACITY}) -> spawn(fun() -> buffer(queue:new(), 0) end).
+
+call(Process, Request) -> troupe_peer:call(Process, Request).
+
+cast(Process, Message) -> Process ! Message.
 
 %% ---- bank transactions
 
 transfer(N) ->
     From = N * 37 rem (?ACCOUNTS * 8 div 10),
     {From + 1, From + 2 + N * 101 rem (?ACCOUNTS - From - 1), 1 + N rem 100}.
+
+transfers(Accounts, ?TRANSFERS_IN_FLIGHT, N) -> teller(Accounts, 0, 0, N).
 
 teller(_, _, N, N) -> N;
 teller(Accounts, Started, Completed, N) when Started < N, Started - Completed < ?TRANSFERS_IN_FLIGHT ->
@@ -79,11 +91,11 @@ balances(N) ->
 
 %% ---- dining philosophers
 
-dine(Arbitrator, _, 0) -> call(Arbitrator, meals);
-dine(Arbitrator, Seat, Left) ->
-    case call(Arbitrator, {take, Seat}) of
-        true -> Arbitrator ! {release, Seat}, dine(Arbitrator, Seat, Left - 1);
-        false -> dine(Arbitrator, Seat, Left)
+dine(M, Arbitrator, _, 0) -> M:call(Arbitrator, meals);
+dine(M, Arbitrator, Seat, Left) ->
+    case M:call(Arbitrator, {take, Seat}) of
+        true -> M:cast(Arbitrator, {release, Seat}), dine(M, Arbitrator, Seat, Left - 1);
+        false -> dine(M, Arbitrator, Seat, Left)
     end.
 
 arbitrator(Forks, Meals) ->
@@ -114,11 +126,11 @@ buffer(Items, Size) ->
             buffer(Rest, Size - 1)
     end.
 
-produce(_, 0) -> done;
-produce(Buffer, Item) -> ok = call(Buffer, {put, Item}), produce(Buffer, Item - 1).
+produce(_, _, 0) -> done;
+produce(M, Buffer, Item) -> ok = M:call(Buffer, {put, Item}), produce(M, Buffer, Item - 1).
 
-consume(_, N, N, Sum) -> {N, Sum};
-consume(Buffer, N, Items, Sum) -> consume(Buffer, N, Items + 1, Sum + call(Buffer, take)).
+consume(_, _, N, N, Sum) -> {N, Sum};
+consume(M, Buffer, N, Items, Sum) -> consume(M, Buffer, N, Items + 1, Sum + M:call(Buffer, take)).
 
 %% ---- Fibonacci
 
