@@ -3,6 +3,7 @@
 import { Cell, Flag } from '../cell/cell.ts';
 import type { Address } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
+import type { AskRequest } from './ask-request.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
 /** @returns the cycle, starting and ending at the target, or undefined if this ask does not close one */
@@ -10,24 +11,28 @@ export function cyclePath(pending: PendingAsk, caller: Cell): string[] | undefin
   const target = pending.target;
   if (target.cell === caller) return [caller.toString(), target.toString()];
   if (waitsForEndOf(caller, target.cell)) return [target.toString(), caller.toString(), target.toString()];
-  let askRequest = pending.parent;
-  if (askRequest === undefined) return undefined;
-  const path = [caller];
   // The chain ends at a settled ask, because its caller is no longer waiting.
-  while (askRequest !== undefined && !askRequest.settled) {
-    const local: PendingAsk | undefined = askRequest.local;
+  for (let request = pending.parent; request !== undefined && !request.settled; ) {
+    const local: PendingAsk | undefined = request.local;
     if (local === undefined) {
-      const round = remotePath(target, askRequest.chain);
-      return round === undefined
-        ? undefined
-        : [target.toString(), ...round.reverse(), ...path.reverse().map(String), target.toString()];
+      const at = indexIn(request.chain, target);
+      return at < 0 ? undefined : pathOf(pending, request, request.chain.slice(0, at));
     }
     if (local.caller === undefined) return undefined;
-    if (local.caller.ref === target) return [target, ...path.reverse(), target].map(String);
-    path.push(local.caller);
-    askRequest = local.parent;
+    if (local.caller.ref === target) return pathOf(pending, request, []);
+    request = local.parent;
   }
   return undefined;
+}
+
+/** Lists the callers from `pending` back to the ask `last`, and the `remote` ones before them. */
+function pathOf(pending: PendingAsk, last: AskRequest, remote: readonly Address[]): string[] {
+  const { target, kernel } = pending;
+  const callers: unknown[] = [];
+  for (let request: AskRequest | undefined = pending; request !== last; request = request?.local?.parent)
+    callers.push(request?.local?.caller);
+  for (const [node, id] of remote) callers.push(kernel.refs.known(node, id));
+  return [target, ...callers.reverse(), target].map(String);
 }
 
 /**
@@ -40,8 +45,7 @@ function waitsForEndOf(cell: Cell, target: Cell | undefined): boolean {
   return above === target;
 }
 
-function remotePath(target: ActorRef, chain: readonly Address[]): string[] | undefined {
-  const at = chain.findIndex(([node, id]) => node === target.nodeIndex && id === target.id);
-  if (at < 0) return undefined;
-  return chain.slice(0, at).map(([node, id]) => target.kernel.refs.known(node, id).toString());
+function indexIn(chain: readonly Address[], { nodeIndex, id }: ActorRef): number {
+  for (let at = 0; at < chain.length; at++) if (chain[at]![1] === id && chain[at]![0] === nodeIndex) return at;
+  return -1;
 }

@@ -9,7 +9,7 @@ interface OpensStream {
 }
 
 export const opensStream = (extra: unknown): extra is OpensStream =>
-  typeof extra === 'object' && extra !== null && Object.hasOwn(extra, 'opens');
+  typeof extra === 'object' && extra !== null && 'opens' in extra;
 
 /** The options object that marks such an ask, by identity. */
 export const OPENS: AskOptions = {};

@@ -13,6 +13,8 @@ import type { Cell } from './cell.ts';
 
 export class CellExtras {
   children: Chain<Child> | undefined = undefined;
+  /** Whether any field other than `children` may have been used. If not, the actor can stop on the fast path. */
+  isUsed = false;
   supervisor: Supervisor | undefined = undefined;
   attempts = 0;
   /** How often the actor has restarted on this incarnation of its node. Unlike `attempts`, it is never reset. */

@@ -6,6 +6,7 @@
  */
 
 import type { AskRequest } from '../ask/ask-request.ts';
+import { Chain } from '../collections/chain.ts';
 import type { ActorType, HandlerFunction } from '../definition/actor-type.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
@@ -126,7 +127,14 @@ export class Cell implements Child {
   }
 
   get extra(): CellExtras {
-    return (this.more ??= new CellExtras());
+    this.more ??= new CellExtras();
+    this.more.isUsed = true;
+    return this.more;
+  }
+
+  addChild(child: Cell): void {
+    this.more ??= new CellExtras();
+    (this.more.children ??= new Chain()).add(child);
   }
 
   get attempts(): number {

@@ -257,10 +257,12 @@ export class Kernel {
   }
 
   /**
-   * Stops an actor and resolves when it has stopped, or when the calling actor `by` is told to stop. Otherwise the two
+   * Stops an actor and resolves when it has stopped, or when the calling actor is told to stop. Otherwise the two
    * could wait for each other, as when a child stops its parent.
    */
-  async stop(ref: ActorRef, by = this.running?.ctx ?? this.current.acrossAwait()): Promise<void> {
+  async stop(ref: ActorRef, caller?: Cell['ctx']): Promise<void> {
+    if (ref.cell !== undefined && this.lifecycle.stopsImmediately(ref.cell)) return;
+    const by = caller ?? this.running?.ctx ?? this.current.acrossAwait();
     const stopped = this.stopped(ref);
     await (by === undefined || by.revoked ? stopped : by.unlessStopping(stopped));
   }

@@ -306,5 +306,7 @@ export const endOf = (cell: Cell, reason: StopReason): StopReason => (cell.ctx?.
 /** Whether the actor is idle and has no children, timers, links, monitors, streams or `stopped` hook. */
 export function isPlain(cell: Cell): boolean {
   const isIdle = !cell.isBusy && (cell.flags & (Flag.Stopping | Flag.Failed | Flag.Blocked)) === 0;
-  return cell.more === undefined && isIdle && cell.type.spec.hooks?.stopped === undefined;
+  const { more, parent } = cell;
+  const hasExtras = more !== undefined && (more.isUsed || more.children?.first !== undefined || parent === undefined);
+  return !hasExtras && isIdle && cell.type.spec.hooks?.stopped === undefined;
 }

@@ -5,7 +5,6 @@
 
 import { Cell, Flag, type Origin } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
-import { Chain } from '../collections/chain.ts';
 import { type ActorType, Signal } from '../definition/actor-type.ts';
 import { plainError } from '../diagnostics/plain-error.ts';
 import { actorError } from '../errors.ts';
@@ -95,7 +94,7 @@ export class Lifecycle {
       throw error;
     }
     cell.parent = parent;
-    if (parent instanceof Cell) (parent.extra.children ??= new Chain()).add(cell);
+    if (parent instanceof Cell) parent.addChild(cell);
     else kernel.guests.add(cell);
     (kernel.stats[Stat.Spawned] as number)++;
     if (!kernel.observers.isEmpty) kernel.observers.tell({ type: 'started', actor: cell.ref });
@@ -197,13 +196,17 @@ export class Lifecycle {
     this.ending.end(cell, reason, done);
   }
 
+  /** Stops an actor permanently if there is nothing to wait for. @returns whether it has stopped */
+  stopsImmediately(cell: Cell, reason: StopReason = SHUTDOWN): boolean {
+    if ((cell.flags & Flag.Stopped) !== 0) return true;
+    if (!isPlain(cell)) return false;
+    this.ending.finishPlain(cell, isKilled(cell) ? KILLED : reason);
+    return true;
+  }
+
   /** @see Child.discard */
   discard(cell: Cell, reason: StopReason, done: () => void): void {
-    if ((cell.flags & Flag.Stopped) !== 0) return done();
-    if (isPlain(cell)) {
-      this.ending.finishPlain(cell, isKilled(cell) ? KILLED : reason);
-      return done();
-    }
+    if (this.stopsImmediately(cell, reason)) return done();
     const more = cell.extra;
     more.isDiscarded = true;
     (more.ends ??= new Set()).add(done);

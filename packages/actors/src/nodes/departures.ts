@@ -104,9 +104,9 @@ export class Departures {
     // The chain ends at a settled ask, because its caller is no longer waiting.
     while (askRequest !== undefined && !askRequest.settled) {
       const local: PendingAsk | undefined = askRequest.local;
-      if (local === undefined) return [...chain, ...askRequest.chain];
-      if (local.caller === undefined) return chain;
-      chain.push([this.kernel.index, this.kernel.refs.exportId(local.caller)]);
+      if (local === undefined) for (const address of askRequest.chain) chain.push(address);
+      if (local?.caller === undefined) return chain;
+      chain.push([this.kernel.index, local.caller.ref.id || this.kernel.refs.exportId(local.caller)]);
       askRequest = local.parent;
     }
     return chain;

@@ -74,7 +74,7 @@ interface ExtraWithContext {
 }
 
 const hasContext = (extra: unknown): extra is ExtraWithContext =>
-  typeof extra === 'object' && extra !== null && Object.hasOwn(extra, 'context');
+  typeof extra === 'object' && extra !== null && 'context' in extra;
 
 /** Adds a context to a frame's `extra` field. Returns `extra` unchanged if there is no context. */
 export const withContext = (context: MessageContext | undefined, extra: unknown): unknown =>

@@ -10,6 +10,8 @@ import type { KernelEvent } from './events.ts';
 import { listening } from './subscription.ts';
 
 export class Observers {
+  /** Whether events other than `started` and `stopped` go to the main node. A listener would have to receive those too. */
+  reportsToMain = false;
   private readonly kernel: Kernel;
   private readonly observers = new Set<(event: KernelEvent) => void>();
 
@@ -29,11 +31,17 @@ export class Observers {
 
   tell(event: KernelEvent): void {
     for (const observer of listening(this.observers)) {
-      try {
-        observer(event);
-      } catch (error) {
-        this.kernel.host.log.error({ err: error }, 'an event listener threw');
-      }
+      this.notify(observer, event);
+    }
+    if (this.reportsToMain && event.type !== 'started' && event.type !== 'stopped')
+      this.notify((each) => this.report(each), event);
+  }
+
+  private notify(observer: (event: KernelEvent) => void, event: KernelEvent): void {
+    try {
+      observer(event);
+    } catch (error) {
+      this.kernel.host.log.error({ err: error }, 'an event listener threw');
     }
   }
 

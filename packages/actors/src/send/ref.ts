@@ -282,8 +282,8 @@ export class ActorRef {
     return `Ref<${this.toString()}>`;
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.kernel.stop(this);
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.kernel.stop(this);
   }
 }
 

@@ -241,25 +241,29 @@ export class Encoder {
   }
 
   /**
-   * Like `encodeInto`, but for a dense array of numbers that the caller built itself and that needs no validation.
+   * Like `encodeInto`, but for a dense array of numbers, or of such arrays, that the caller built itself.
    *
    * @returns The end offset, -1 if the array does not fit, or `undefined` if an element is not a number.
    */
   encodeNumbers(numbers: readonly unknown[], target: Uint8Array, position: number, limit: number): number | undefined {
-    const { out } = this;
-    out.bind(target, limit);
+    this.out.bind(target, limit);
     try {
-      let at = out.lengthHeader(0x90, Token.Array16, numbers.length, position);
-      for (let index = 0; index < numbers.length; index++) {
-        const number = numbers[index];
-        if (typeof number !== 'number') return undefined;
-        at = out.number(number, at);
-      }
-      return at;
+      return this.writeNumbers(numbers, position);
     } catch (thrown) {
       if (thrown === OVERFLOW) return -1;
       throw thrown;
     }
+  }
+
+  private writeNumbers(numbers: readonly unknown[], position: number): number | undefined {
+    const { out } = this;
+    let at: number | undefined = out.lengthHeader(0x90, Token.Array16, numbers.length, position);
+    for (let index = 0; index < numbers.length && at !== undefined; index++) {
+      const element = numbers[index];
+      if (typeof element === 'number') at = out.number(element, at);
+      else at = Array.isArray(element) ? this.writeNumbers(element, at) : undefined;
+    }
+    return at;
   }
 
   private encodeGraph(value: unknown, position: number, announced: number): number {

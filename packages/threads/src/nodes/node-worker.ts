@@ -60,9 +60,7 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
   transport.inherit(setup.orphanedRings);
   for (const { node, port, life } of setup.ports) connect(node, port, life);
   for (const { node, reason } of setup.gone) kernel.nodeDown(node, reason, true);
-  kernel.observers.add((event) => {
-    if (event.type !== 'started' && event.type !== 'stopped') kernel.observers.report(event);
-  });
+  kernel.observers.reportsToMain = true;
 
   // Answer the watchdog's pings. A blocked event loop receives none, so the counter stops.
   setup.reports.on('message', () => {

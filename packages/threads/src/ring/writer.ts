@@ -288,9 +288,8 @@ export class RingWriter {
     const encoder = this.encoder;
     let end = -1;
     try {
-      const isRow = Array.isArray(extra) && typeof extra[0] === 'number';
       end =
-        (isRow ? encoder.encodeNumbers?.(extra, this.bytes, position, limit) : undefined) ??
+        (Array.isArray(extra) ? encoder.encodeNumbers?.(extra, this.bytes, position, limit) : undefined) ??
         encoder.encodeInto(extra, this.bytes, position, limit);
     } finally {
       // The frame will not be sent, so undo the payload's announcements.
