@@ -52,8 +52,13 @@ export function shareLogLevel(log: Logger, word: Int32Array): () => void {
     Atomics.store(word, 0, LEVELS[[...LOG_LEVELS].find((level) => pino.isLevelEnabled?.(level) !== false) ?? 'fatal']);
   };
   update();
-  pino.on('level-change', update);
-  return () => void pino.off('level-change', update);
+  // A child follows the level of its parent, which is its prototype.
+  const loggers: EventEmitter[] = [];
+  for (let each = pino; typeof each?.levelVal === 'number'; each = Object.getPrototypeOf(each)) loggers.push(each);
+  for (const each of loggers) each.on('level-change', update);
+  return () => {
+    for (const each of loggers) each.off('level-change', update);
+  };
 }
 
 /** Wraps a logger so that it never throws. A broken logger must not fail the code that is logging. */
