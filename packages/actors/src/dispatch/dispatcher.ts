@@ -81,7 +81,7 @@ export class Dispatcher {
   /** Set while yielding to the event loop. The callbacks run after the next slice. */
   private yielding: (() => void)[] | undefined = undefined;
   private readonly nextSlice = () => {
-    if (this.hasOverrun && this.protocols.size > 0) this.kernel.host.scope.outside(this.serveProtocols);
+    if (this.delaysProtocols) this.kernel.host.scope.outside(this.serveProtocols);
     const { yielding } = this;
     this.yielding = undefined;
     this.sliceMessages = 0;
@@ -139,9 +139,9 @@ export class Dispatcher {
     return this.yielding !== undefined;
   }
 
-  /** Whether a slow handler has made the slice much too long. */
-  get hasOverrun(): boolean {
-    return this.sliceSpent >= OVERRUN_MS;
+  /** Whether the node runs protocol cores, and a slow handler has made the slice much too long. */
+  get delaysProtocols(): boolean {
+    return this.sliceSpent >= OVERRUN_MS && this.protocols.size > 0;
   }
 
   /** Gives an actor precedence over slow handlers, until the returned function is called. */

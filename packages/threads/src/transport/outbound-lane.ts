@@ -52,6 +52,7 @@ export interface LaneSetup {
 export class OutboundLane {
   declare readonly node: number;
   declare readonly lane: Lane;
+  declare readonly doorbell: Doorbell;
   /** Whether the ring's memory outlives the reader's thread. */
   declare readonly redelivers: boolean;
   /** The lane whose earlier frames are read before this lane's. Its ring must be announced first. */
@@ -71,6 +72,7 @@ export class OutboundLane {
     this.setup = setup;
     this.node = node;
     this.lane = lane;
+    this.doorbell = setup.doorbell;
     this.redelivers = redelivers;
     this.port = port;
     this.life = life;

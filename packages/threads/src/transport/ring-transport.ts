@@ -119,7 +119,7 @@ export class RingTransport implements Transport {
         arrived: () => this.kernel.dispatcher.runNow(),
         flush: () => this.flushes.flush(),
         isYielding: () => this.kernel.dispatcher.isYielding,
-        hasOverrun: () => this.kernel.dispatcher.hasOverrun,
+        hasOverrun: () => this.kernel.dispatcher.delaysProtocols,
       },
       { cores: options.cores },
     );
@@ -160,9 +160,7 @@ export class RingTransport implements Transport {
       return true;
     }
     const hasRoom = lane.send(type, kind, target, sender, correlation, deadline, payload, extra);
-    if (type <= FrameType.Ask || (type === FrameType.Control && kind === NEWS)) {
-      if (this.unbatchedLeft > 0 || (this.doorbells[node] as Doorbell).seemsAsleep) this.flushEarly();
-    }
+    if (this.unbatchedLeft > 0 || lane.doorbell.seemsAsleep) this.flushEarly(type, kind);
     if (type === FrameType.Ask) {
       // Even in a flood, the other thread can work on the program's first ask after replies.
       if (sender === 0 && this.hasReceived) this.flushes.flush();
@@ -176,7 +174,8 @@ export class RingTransport implements Transport {
    * Publishes a message, so that the other thread works while the sender computes. Replies wait for the end of the
    * turn, because a caller could otherwise get one before its handler is counted as finished.
    */
-  private flushEarly(): void {
+  private flushEarly(type: FrameType, kind: number): void {
+    if (laneOf(type) !== DATA && (type !== FrameType.Control || kind !== NEWS)) return;
     if (this.unbatchedLeft === 0) this.renewUnbatched(this.kernel.host.clock.now());
     if (this.unbatchedLeft === 0) return;
     this.unbatchedLeft--;
