@@ -1,5 +1,6 @@
 import { durableFifo } from 'troupe/broadcast';
 import { protocol, replicated } from 'troupe/compose';
+import { explore } from 'troupe/sim';
 import {
   behavesLike,
   CONSENSUS,
@@ -44,6 +45,11 @@ it.each([
 ])('a simulation checks that $workload.property', async ({ workload, right, wrong }) => {
   expect(await violationOf(simulation(right as never, workload), 20)).toBeUndefined();
   expect(await violationOf(simulation(wrong as never, workload, { needsAll: true }), 20)).toContain(workload.property);
+});
+
+it('an exploration tells total order from FIFO order', async () => {
+  expect((await explore(simulation(bank, BANK))).verdict).toBe('holds');
+  expect((await explore(simulation(replicated(bank.definition, durableFifo()), BANK))).verdict).toBe('violated');
 });
 
 it('a simulation finds a missing handler, a failing timer and a lack of progress', async () => {

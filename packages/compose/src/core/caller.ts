@@ -16,6 +16,8 @@ import { reportUnawaited } from './unawaited.ts';
 
 /** A member rejects requests while it runs this many generators. */
 const TASKS_MAX = 16_384;
+/** With more tasks than this, a new one waits for the requests in the mailbox, so that they share messages and records. */
+const UNBATCHED_MAX = 2;
 const TIMEOUT_DEFAULT = 10_000;
 /** A call is retransmitted after 2, 4, 8 and so on periods, and at least this often. */
 const BACKOFF_PERIODS_MAX = 32;
@@ -51,10 +53,19 @@ export function startTask(step: Step, request: Required<HandlerRequest>, id: Req
     round: null,
   };
   state.tasks.set(task.number, task);
-  if (state.isReady) advance(step, task);
+  if (state.tasks.size <= UNBATCHED_MAX) startQueued(step);
+  else if (task.number === state.firstQueued) step.out.send(state.self, 'start-queued');
 }
 
-export function advance(step: Step, task: Task): void {
+export function startQueued(step: Step): void {
+  const { state } = step;
+  while (state.isReady && state.firstQueued < state.nextTask) {
+    const task = state.tasks.get(state.firstQueued++);
+    if (task !== undefined) advance(step, task);
+  }
+}
+
+function advance(step: Step, task: Task): void {
   const wait = resume(step, task);
   if (!('members' in wait)) return endTask(step, task, wait);
   const sequence = step.state.nextSequence++;

@@ -2,7 +2,7 @@
 import { assertOption, type Core, type Event, type NodeId, sortedIds, type Ticks } from '@troupe/protocol';
 import { copyValue, needsNoCopies } from '@troupe/protocol/internal';
 import { beginIncarnation, fold, initialStore, onCalls, rebuiltStore, write } from './callee.ts';
-import { advance, oldestCallTo, onAnswers, onPeriod, onRequest, onRoundTimeout, startTask } from './caller.ts';
+import { oldestCallTo, onAnswers, onPeriod, onRequest, onRoundTimeout, startQueued, startTask } from './caller.ts';
 import type { Group, ProtocolDefinition, ProtocolOptions } from './definition.ts';
 import { checkFields, checkHandlers, type Defined, mustBe, mustHaveFormat, type None } from './handlers.ts';
 import { isMessage, pagesOf } from './messages.ts';
@@ -98,6 +98,7 @@ function memberState({ retransmitTicks = 50 }: ProtocolOptions, stored: Stored):
     isReady: false,
     isTicking: false,
     nextTask: 0,
+    firstQueued: 0,
     nextSequence: 0,
     tasks: new Map(),
     rounds: new Map(),
@@ -118,6 +119,7 @@ function dispatch(step: Step, event: Event<Member>): void {
       return onRequest(step, event);
     case 'message': {
       const { from, message } = event;
+      if (message === 'start-queued') return startQueued(step);
       if (!state.nodes.includes(from) || !isMessage(message))
         return out.ignore('a malformed message, or one from outside the group');
       return message.kind === 'calls' ? onCalls(step, from, message) : onAnswers(step, from, message);
@@ -131,7 +133,7 @@ function dispatch(step: Step, event: Event<Member>): void {
       state.writing = null;
       if (state.isReady) return;
       state.isReady = true;
-      for (const task of state.tasks.values()) advance(step, task);
+      startQueued(step);
   }
 }
 
@@ -141,6 +143,8 @@ function onTimeout(step: Step, timer: Member['Timer']): void {
   else if (timer === 'retransmit') {
     state.isTicking = false;
     onPeriod(step);
+    // A link below this core may have lost the message 'start-queued'.
+    startQueued(step);
   } else if (timer !== 'rewrite')
     startTask(step, { handler: timer.slice('every '.length), payload: undefined, timeout: Infinity }, null, true);
   else if (state.writing !== null) out.persist('log', state.writing.record);

@@ -110,6 +110,8 @@ export interface MemberState<State = unknown> extends Stored<State> {
   isReady: boolean;
   isTicking: boolean;
   nextTask: number;
+  /** The first task whose generator has not started. */
+  firstQueued: number;
   nextSequence: number;
   readonly tasks: Map<number, Task>;
   readonly rounds: Map<number, Round>;
@@ -129,7 +131,8 @@ export type Member<State = unknown, Request = HandlerRequest> = Shape<{
   State: MemberState<State>;
   Durable: Stored<State>;
   Record: LogRecord;
-  Message: Calls | Answers;
+  /** A member sends 'start-queued' to itself. */
+  Message: Calls | Answers | 'start-queued';
   /** A number is the timeout of that round. */
   Timer: 'retransmit' | 'rewrite' | `every ${string}` | number;
   Token: 'log';

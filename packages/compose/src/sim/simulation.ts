@@ -7,6 +7,7 @@ import { type ClientWorld, DURABILITY_FAULTS, type Observer, type Simulation, ty
 import { type CallsOf, type ClientHistory, newHistory, noteCall } from '@troupe/sim/history';
 import { type HandlerRequest, mustBe } from '../core/handlers.ts';
 import { defectIn, type HandlerReply } from '../core/outcome.ts';
+import { findTable } from '../core/replicated.ts';
 import type { HandlerShape } from '../service/define-protocol.ts';
 import { handlersOf, type Workload } from './workload.ts';
 
@@ -36,6 +37,12 @@ const CALLS_PER_CLIENT = 16;
 /** A client makes its next call if it has no reply after this many ticks. */
 const CLIENT_TIMEOUT = 300;
 const KEYS = ['a', 'b'] as const;
+/** Total order needs a leader. The explorer branches on every possible election timeout, so that is short. */
+const ONE_ELECTION = {
+  timeouts: 1,
+  fifo: true,
+  instead: { options: (self: NodeId, nodes: readonly NodeId[]) => ({ self, nodes, electionTimeoutTicks: 2 }) },
+};
 
 /**
  * Creates a simulation of a core from `protocol` or `replicated`. Clients call random members under crashes, power losses,
@@ -98,7 +105,7 @@ export function simulation<S extends HandlerShape>(
     sometimes: { 'a call succeeds': ({ observed }) => observed.events.some(({ type }) => type === 'ok') },
     exploration: {
       nodes: 2,
-      timeouts: 0,
+      ...(findTable(core) === undefined ? { timeouts: 0 } : ONE_ELECTION),
       requests: (members) =>
         members.map((node, index) => ({ node, request: requestOf(index % handlers.length, index + 1, KEYS[0]) })),
     },
