@@ -75,12 +75,13 @@ it('the simulator finds the invoice number that is issued twice', { tags: 'full'
   );
 });
 
-it('the counter passes its simulation, and keeps its data between runs', { tags: 'full' }, () => {
+it('the protocols of the guide pass their simulation, and keep their data', { tags: 'full' }, () => {
   const run = programsOf('docs/guides/writing-a-protocol.md');
   run([TROUPE, 'sim', './simulation.ts', '--workers', '1', '--seeds', '20']);
-  expect(['main.ts', 'main.ts', 'stacked.ts', 'stacked.ts'].flatMap((file) => run([file]))).toEqual([
-    '1',
-    '2',
+  run([TROUPE, 'bench', './simulation.ts', '--seconds', '0.5']);
+  expect(['replicated.ts', 'replicated.ts', 'stacked.ts', 'stacked.ts'].flatMap((file) => run([file]))).toEqual([
+    '5',
+    '10',
     '5',
     '10',
   ]);
