@@ -1,6 +1,6 @@
 import type { Flow } from 'troupe/workflow';
 import { describe, expect, it } from 'vitest';
-import { define, never, setUp } from './fixtures/kit.ts';
+import { define, never, setUp, setUpUnder } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;
 type Race = (flow: Flow, members: Promise<unknown>[]) => Promise<unknown>;
@@ -32,8 +32,9 @@ describe.each<[string, Race]>([
     expect(await kit.result(5 * HOUR)).toEqual([undefined, undefined, 'ann', undefined]);
   });
 
-  it('gets one event if it is awaited again', async () => {
-    const kit = await setUp(
+  it.each(['0.3', '0.4'] as const)('gets one event under %s if it is awaited again', async (defaults) => {
+    const kit = await setUpUnder(
+      defaults,
       define(async (flow) => {
         await flow.sleep(HOUR);
         const kept = flow.waitFor('b');
@@ -66,9 +67,10 @@ describe.each<[string, Race]>([
   });
 });
 
-describe('flow.race', () => {
+describe.each(['0.2', '0.3', '0.4'] as const)('flow.race under %s', (defaults) => {
   it('takes buffered events and a kept deadline in the order of their arrival, and runs no callback of a loser', async () => {
-    const kit = await setUp(
+    const kit = await setUpUnder(
+      defaults,
       define(async (flow) => {
         const seen: unknown[] = [];
         const take = (name: string) => flow.waitFor(name).then((value) => seen.push(value));
@@ -93,7 +95,7 @@ describe('flow.race', () => {
       const [value] = await Promise.all([kept, flow.race([...losers, kept, flow.sleep(100)])]);
       return [value, aborted?.aborted, ...(await Promise.all(losers.map((each) => each.catch((error) => error.code))))];
     });
-    const kit = await setUp(W, Child);
+    const kit = await setUpUnder(defaults, W, Child);
     await kit.begin();
     expect(await kit.result(6_000)).toEqual(['kept', true, 'TROUPE_WORKFLOW_CANCELLED', 'TROUPE_WORKFLOW_CANCELLED']);
   });

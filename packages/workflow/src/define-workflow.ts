@@ -6,10 +6,11 @@ import type { AnyWorkflow, Flow, Workflow } from './flow.ts';
 import { definitionOf, type WorkflowOptions } from './options.ts';
 import { defineRuns } from './run/handlers.ts';
 
-const entities = new WeakMap<AnyWorkflow, AnyEntityDefinition>();
+const defined = new WeakMap<AnyWorkflow, { readonly entity: AnyEntityDefinition; readonly retention: number }>();
 
 /** Returns undefined for anything but a workflow. */
-export const entityOf = (workflow: AnyWorkflow): AnyEntityDefinition | undefined => entities.get(workflow);
+export const entityOf = (workflow: AnyWorkflow): AnyEntityDefinition | undefined => defined.get(workflow)?.entity;
+export const retentionOption = (workflow: AnyWorkflow): number => defined.get(workflow)?.retention ?? Infinity;
 
 /**
  * Defines a workflow: an async function whose progress is recorded, so that it continues after a restart. Call it at the
@@ -39,6 +40,7 @@ export function defineWorkflow<Input = undefined, Output = void>(
       `Cannot define the workflow ${String(name).slice(0, 128)}: expected an async function as the third argument.`,
     );
   const workflow = { name, url: meta?.url, run };
-  entities.set(workflow, defineRuns(meta, definitionOf(workflow, options)));
+  const definition = definitionOf(workflow, options);
+  defined.set(workflow, { entity: defineRuns(meta, definition), retention: definition.retention });
   return workflow;
 }

@@ -8,14 +8,15 @@ import type { RunError } from './history.ts';
 export const WORKFLOW_ERRORS = {
   TROUPE_WORKFLOW_NOT_STARTED: 'No workflow service with that name runs in this process. Call `workflow.start` first.',
   TROUPE_WORKFLOW_UNKNOWN: 'The service does not run this workflow. Pass it to `workflow.start` in every process.',
-  TROUPE_WORKFLOW_NOT_FOUND: 'The workflow has no run with this id. It never began, or its retention has ended.',
+  TROUPE_WORKFLOW_NOT_FOUND:
+    'The workflow has no run with this id. It never began, it was deleted, or its retention has ended.',
   TROUPE_WORKFLOW_ID_CONFLICT: 'A run with this id has another input or parent. It was not changed. Use another id.',
   TROUPE_WORKFLOW_TOO_LARGE:
     'An input, an event, a result, the pending operations or the history of a run exceed their limit. Store large data elsewhere, and use `flow.continueAsNew` or child workflows for long runs.',
   TROUPE_WORKFLOW_STEP_DUPLICATE:
     'A run used one name for two steps or children, and is parked. Add a loop index to the name, deploy, and retry the run.',
   TROUPE_WORKFLOW_WAIT_DUPLICATE:
-    'A run called `flow.waitFor` while an earlier call still waited for that event, and is parked. Await the earlier promise again, deploy, and retry the run.',
+    'A run called `flow.waitFor` while an earlier call still waited for that event, and is parked. Use `flow.race` or await the earlier promise again, deploy, and retry the run.',
   TROUPE_WORKFLOW_NONDETERMINISTIC:
     'The function no longer matches the history of a run, it awaited something other than `flow`, or a step called `flow`. The run is parked. Restore the code or guard the change with `flow.version`, and retry the run.',
   TROUPE_WORKFLOW_STEP_TIMEOUT:
@@ -30,13 +31,15 @@ export const WORKFLOW_ERRORS = {
   TROUPE_WORKFLOW_TERMINATED: 'The run was terminated. Its steps were not compensated.',
   TROUPE_WORKFLOW_PARKED: 'The run waits for an operator, for the reason in `cause`. Retry, cancel or terminate it.',
   TROUPE_WORKFLOW_FEATURE_UNAVAILABLE:
-    'The call needs Troupe 0.3 in every process of the cluster. Finish the upgrade, and repeat it.',
+    'The call needs a later release of Troupe in every process of the cluster. Finish the upgrade, and repeat it.',
+  TROUPE_WORKFLOW_NOT_FINISHED: 'Only a run that has ended can be deleted. Cancel or terminate it first.',
   TROUPE_WORKFLOW_FINISHED: 'The run has ended or is compensating, so the call had no effect. Read its status.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
 const KINDS: Partial<Record<ErrorCode, 'invalid' | 'failed'>> = {
   TROUPE_WORKFLOW_UNKNOWN: 'invalid',
   TROUPE_WORKFLOW_NOT_FOUND: 'invalid',
+  TROUPE_WORKFLOW_NOT_FINISHED: 'invalid',
   TROUPE_WORKFLOW_EVENT_TIMEOUT: 'failed',
   TROUPE_WORKFLOW_CANCELLED: 'failed',
 };

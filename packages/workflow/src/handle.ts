@@ -52,7 +52,10 @@ export interface BeginOptions extends RequestOptions {
 export interface SendOptions<Input = unknown> extends RequestOptions {
   /** Makes the call safe to repeat, for as long as an entity keeps its ids. It belongs to one event name and one run. */
   readonly requestId?: string;
-  /** Begins the run with this input if it does not exist, in the same save. An existing run keeps its own input. */
+  /**
+   * Begins the run with this input if it does not exist, in the same save. An existing run keeps its own input. Under
+   * `defaults: '0.4'`, the event starts the next run if the existing one completes or fails without reading it.
+   */
   readonly begin?: { readonly input: Input };
 }
 
@@ -334,6 +337,18 @@ export class Workflows extends EntityServiceHandle {
   }
 
   /**
+   * Deletes a run that has ended, with its history, so that its id can be used again. Its children are runs of their own.
+   *
+   * @returns whether the run existed
+   * @throws (rejects) TROUPE_WORKFLOW_NOT_FINISHED
+   */
+  async delete(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<boolean> {
+    const [{ ask }, limits] = [this.#ref(workflow, id), limitsOf('workflows.delete', options)];
+    this.#mustBeUpgraded('delete a run', '0.4');
+    return await ask.delete(undefined, limits);
+  }
+
+  /**
    * Creates or replaces a schedule, of which a workflow can have 100. It is safe to repeat at every start. Its runs have
    * ids such as `nightly@2030-01-01T03:00:00.000Z`. Times that were missed during an outage start one run in total.
    *
@@ -463,11 +478,11 @@ export class Workflows extends EntityServiceHandle {
     return state.progress === undefined ? info : { ...info, progress: this.#decode(state.progress) };
   }
 
-  #mustBeUpgraded(action: string): void {
-    if (clusterSupports(this.#kernel, '0.3')) return;
+  #mustBeUpgraded(action: string, release: '0.3' | '0.4' = '0.3'): void {
+    if (clusterSupports(this.#kernel, release)) return;
     throw workflowError(
       'TROUPE_WORKFLOW_FEATURE_UNAVAILABLE',
-      `Cannot ${action} while the cluster has a process of Troupe 0.2. Finish the upgrade.`,
+      `Cannot ${action} while the cluster has a process older than Troupe ${release}. Finish the upgrade.`,
     );
   }
 

@@ -4,6 +4,7 @@
  */
 
 import type { ErrorKind } from '@troupe/protocol';
+import type { Marks } from './legacy/turn-marks.ts';
 
 /** The stored fields of an error. Texts are cut to 2,048 characters. */
 export interface RunError {
@@ -56,7 +57,7 @@ export interface Command {
 }
 
 /** What the function did in one turn. */
-export interface Decisions {
+export interface Decisions extends Marks {
   readonly commands: Command[];
   /** The waits that have received an event, and the sleeps that had ended when they were resumed. */
   received?: number[];
@@ -67,8 +68,6 @@ export interface Decisions {
   aborted?: number[];
   /** The value of `flow.now()`, if the turn ran later than its input arrived. */
   readonly at?: number;
-  /** Set if release 0.2 would have run the turn differently. A turn without it is replayed as that release did. */
-  hasNewRules?: true;
   /** Set if the input, the failure of a step, was annulled by a retry of the run. */
   readonly isVoid?: true;
   versions?: [name: string, version: number][];
@@ -89,9 +88,17 @@ export interface Outcome {
   readonly isUnstorable?: boolean | undefined;
 }
 
+export interface EventInput {
+  readonly type: 'event';
+  readonly name: string;
+  readonly value: Uint8Array;
+  /** The input of the run that the event starts if this run does not read it. */
+  readonly begin?: Uint8Array | undefined;
+}
+
 export type Input =
   | { readonly type: 'start'; readonly value: Uint8Array }
-  | { readonly type: 'event'; readonly name: string; readonly value: Uint8Array }
+  | EventInput
   | { readonly type: 'compensation'; readonly index: number }
   | Outcome;
 
@@ -107,6 +114,10 @@ export const counterpart = (index: number): number => -1 - index;
 
 /** Returns the encoded value of a start or an event. */
 export const payloadOf = (turn: Turn | undefined): Uint8Array => ((turn as Turn).input as Outcome).value as Uint8Array;
+
+/** Returns the number of bytes in the values of an input. */
+export const bytesOf = (input: Input): number =>
+  ('value' in input ? (input.value?.length ?? 0) : 0) + ('begin' in input ? (input.begin?.length ?? 0) : 0);
 
 /** An entry while the turns are folded. `bytes` is its encoded value. */
 export type Entry = { -readonly [K in keyof HistoryEntry]: HistoryEntry[K] } & {

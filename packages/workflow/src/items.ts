@@ -5,7 +5,7 @@
 
 import type { EntityItems, RangeOptions } from '@troupe/entity';
 import { encodeValue } from '@troupe/entity/extension';
-import type { Decisions, Turn } from './history.ts';
+import { bytesOf, type Decisions, type Turn } from './history.ts';
 
 export const PART_BYTES = 1_000_000;
 const PARTS_MAX = 6;
@@ -41,6 +41,11 @@ export function putValue(items: EntityItems, key: string, value: unknown, size: 
     items.put(`${key}!${part}`, bytes.slice(part * PART_BYTES, (part + 1) * PART_BYTES));
 }
 
+export function deleteValue(items: EntityItems, key: string): void {
+  items.delete(key);
+  for (let part = 0; part < PARTS_MAX; part++) items.delete(`${key}!${part}`);
+}
+
 /** Reads all values of a range. */
 export async function readValues(range: Range, decode: Decode): Promise<[key: string, value: unknown][]> {
   const found: { readonly key: string; readonly value: unknown; readonly parts?: Uint8Array[] }[] = [];
@@ -62,10 +67,9 @@ export async function readTurns(range: Range, decode: Decode): Promise<Turn[]> {
 
 /** An upper estimate of the stored size, in bytes. */
 export function sizeOfTurn({ input, decisions }: Turn): number {
-  const value = 'value' in input ? (input.value?.length ?? 0) : 0;
   const error =
     'error' in input && input.error ? Buffer.byteLength(JSON.stringify(input.error)) + (input.thrown?.length ?? 0) : 0;
-  return 512 + value + error + (decisions === undefined ? 0 : sizeOfDecisions(decisions));
+  return 512 + bytesOf(input) + error + (decisions === undefined ? 0 : sizeOfDecisions(decisions));
 }
 
 export function sizeOfDecisions({ commands, versions = [] }: Decisions): number {

@@ -31,7 +31,7 @@ export interface WorkflowOptions<Input = unknown> {
    * Parks a run whose function throws, instead of compensating it. With `true`, a `StepRejection`, the timeout of a wait
    * and a child that did not complete still fail the run. A function selects the errors itself.
    *
-   * @default false
+   * @default true under `defaults: '0.4'`, and otherwise false
    */
   readonly parkOnError?: boolean | ((error: unknown) => boolean);
 }
@@ -42,7 +42,8 @@ export interface Definition extends AnyWorkflow {
   readonly limit: number;
   readonly limitPerKey: number;
   readonly keyOf: ((input: never) => string) | undefined;
-  parksOn(error: unknown): boolean;
+  /** Undefined if the rules of the run decide. */
+  readonly parksOn: ((error: unknown) => boolean) | undefined;
 }
 
 const RETENTION_DEFAULT = 7 * 24 * 3_600_000;
@@ -51,7 +52,7 @@ const EXPECTED = /^TROUPE_WORKFLOW_(EVENT_TIMEOUT|FAILED|CANCELLED|TERMINATED)$/
 /** @throws TROUPE_OPTION_INVALID */
 export function definitionOf(workflow: AnyWorkflow, options: WorkflowOptions<never>): Definition {
   mustHaveOnly('a workflow', options, ['retention', 'concurrency', 'parkOnError']);
-  const { retention = RETENTION_DEFAULT, concurrency = {}, parkOnError = false } = options;
+  const { retention = RETENTION_DEFAULT, concurrency = {}, parkOnError } = options;
   mustBeDuration('retention', retention, 1_000);
   const limits = typeof concurrency === 'number' ? { limit: concurrency } : concurrency;
   mustHaveOnly('concurrency', limits, ['limit', 'key', 'limitPerKey']);
@@ -61,11 +62,11 @@ export function definitionOf(workflow: AnyWorkflow, options: WorkflowOptions<nev
     mustBeInteger('concurrency.limitPerKey', limitPerKey, 1);
     mustBeFunction('concurrency.key', keyOf);
   }
-  if (typeof parkOnError !== 'boolean' && typeof parkOnError !== 'function')
+  if (parkOnError !== undefined && typeof parkOnError !== 'boolean' && typeof parkOnError !== 'function')
     throw optionInvalid('parkOnError', 'true, false or a function', parkOnError);
-  const parksOn = parkOnError === true ? isUnexpected : parkOnError || (() => false);
+  const parksOn = parkOnError === true ? isUnexpected : parkOnError === false ? () => false : parkOnError;
   return { ...workflow, retention, limit, limitPerKey, keyOf, parksOn };
 }
 
-const isUnexpected = (error: unknown): boolean =>
+export const isUnexpected = (error: unknown): boolean =>
   !isStepRejection(error) && !(isTroupeError(error) && EXPECTED.test(error.code));

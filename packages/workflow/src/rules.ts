@@ -15,10 +15,12 @@ export interface Rules {
   isRepeatedStart(hasRun: boolean): boolean;
   /** Whether the decisions of a turn need an item of their own, given the number of turns that are already stored. */
   storesDecisionsApart(turn: number, saved: number): boolean;
-  /** Whether a new wait gets the event that was lent to the loser of a race. */
+  /** Whether a new wait gets an event, and not the loser of a race. */
   takesBackEvent(): boolean;
   /** Whether the next generation of a run gets the unused events. */
   carriesEvents(): boolean;
+  /** Whether an unread event that was sent with `begin` starts the next run. */
+  startsNextRun(): boolean;
   /** How many waiting runs a concurrency limit admits. */
   freeSlots(limit: number, held: number): number;
 }
@@ -33,5 +35,6 @@ export const RULES: Rules = {
   storesDecisionsApart: (turn, saved) => turn < saved,
   takesBackEvent: () => true,
   carriesEvents: () => true,
+  startsNextRun: () => true,
   freeSlots: (limit, held) => limit - held,
 };

@@ -4,6 +4,7 @@ import { type BareKernel, EntityAddress } from '@troupe/actors/host';
 import type { EntityRef } from '@troupe/entity';
 import { nameOf, restoreError, restoreThrown, workflowError } from './errors.ts';
 import type { HistoryEntry, Outcome, RunError } from './history.ts';
+import type { RunRules } from './run-rules.ts';
 
 /** `running` runs have a step to do, and `waiting` runs only a timer, an event, a child or a slot. The last four are final. */
 export type RunStatus =
@@ -61,8 +62,10 @@ export interface RunInfo<Output = unknown> {
   readonly output: Output | undefined;
   /** The last value of `flow.setProgress`. `list` leaves it out. */
   readonly progress?: unknown;
-  /** How often it has continued as new, if it has. */
+  /** How often it has continued as new or was started by an unread event, if at all. */
   readonly generation?: number;
+  /** The number of events that it had not read when it ended, if there were any. They remain in its history. */
+  readonly unreadEvents?: number;
   /** The run that started it with `flow.child`. */
   readonly parent: { readonly workflow: string; readonly id: string } | undefined;
 }
@@ -96,9 +99,13 @@ export interface Parent {
   readonly index: number;
 }
 
+export type HeldSlot = readonly [slot: string, holder: string];
+
 export interface RunState {
-  /** Set once the run uses a feature that release 0.2 lacks. */
-  version?: 2;
+  /** 2 once the run uses a feature that release 0.2 lacks, and 3 for one that release 0.3 lacks. */
+  version?: 2 | 3;
+  /** Absent if an earlier release began the run. */
+  rules?: RunRules;
   status: RunStatus;
   /** The status under which the index has the run. It differs from `status` after release 0.2 has changed the run. */
   indexed?: RunStatus;
@@ -120,9 +127,19 @@ export interface RunState {
   /** The number of turns when the run was last retried. */
   retriedTurns?: number | undefined;
   /** While the run continues as new: its input, the turns of the unused events, and how many have been copied. */
-  next?: { readonly input: Uint8Array; readonly events: number[]; copied: number } | undefined;
+  next?:
+    | {
+        readonly input: Uint8Array;
+        readonly events: number[];
+        copied: number;
+        /** Set if this run has ended, and the first of the events starts another. */
+        readonly isNewRun?: true;
+      }
+    | undefined;
   /** The semaphores that the run needs, and how many of them it holds. */
   slots?: { readonly keys: readonly string[]; held: number };
+  /** The slots of its parent and further ancestors, which keep them until it has ended. */
+  heldAbove?: readonly HeldSlot[];
   progress?: Uint8Array;
   schedule?: string;
   parent?: Parent;
@@ -135,6 +152,7 @@ export interface RunState {
     undoneFrom: number;
   };
   endedAt?: number;
+  unreadEvents?: number;
   output?: Uint8Array;
   /** Set if the output is in the collection. */
   hasLargeOutput?: true;
@@ -155,6 +173,7 @@ export interface RunProtocol {
   begin(message: {
     readonly input: Uint8Array;
     readonly parent?: Parent;
+    readonly heldAbove?: readonly HeldSlot[];
     readonly isDetached?: true;
     readonly schedule?: string;
   }): void;
@@ -164,6 +183,9 @@ export interface RunProtocol {
   cancel(parent: Parent | undefined): void;
   terminate(parent: Parent | undefined): void;
   retry(): boolean;
+  delete(): boolean;
+  /** Applies the workflow's retention to a run that has ended, and returns that retention. */
+  applyRetention(): number;
   report(report: AttemptReport): void;
   admit(message: { readonly index: number; readonly isAlone: boolean }): void;
   childEnded(
@@ -195,6 +217,8 @@ const KINDS = [
   'output',
   'get',
   'items',
+  'delete',
+  'applyRetention',
 ];
 const interfaces = new Map<string, ConstructorParameters<typeof EntityAddress>[1]>();
 
@@ -223,7 +247,7 @@ export const waitsForSlot = ({ slots, endedAt }: RunState): boolean =>
 export const isAttempted = ({ kind }: Pending): boolean => kind === 'step' || kind === 'compensation';
 
 export function describeRun<Output>(workflow: string, id: string, state: RunState, output?: Output): RunInfo<Output> {
-  const { status, startedAt, endedAt, parked, ending, parent, generation } = state;
+  const { status, startedAt, endedAt, parked, ending, parent, generation, unreadEvents } = state;
   const pending = state.pending.map(({ kind, name, dueAt, failures, error }) => {
     return { kind, name, dueAt: dueAt || undefined, failures, error };
   });
@@ -239,6 +263,7 @@ export function describeRun<Output>(workflow: string, id: string, state: RunStat
     error,
     output,
     ...(generation && { generation }),
+    ...(unreadEvents && { unreadEvents }),
     parent: parent && { workflow: parent.workflow, id: parent.id },
   };
 }

@@ -13,7 +13,7 @@ import { payloadOf, type Turn } from './history.ts';
 import type { Definition } from './options.ts';
 import { RULES } from './rules.ts';
 import type { Run } from './run/run.ts';
-import { runRef } from './run-state.ts';
+import { type HeldSlot, runRef } from './run-state.ts';
 
 /** The waiting runs are the items from `head` up to `tail`. */
 interface State {
@@ -21,15 +21,23 @@ interface State {
   held: number;
   head: number;
   tail: number;
+  /** For each holder, the number of its descendants that wait. */
+  blocked?: Map<string, number>;
+  isReported?: boolean;
 }
 
 interface Waiter {
   readonly id: string;
   readonly startedAt: number;
+  /** Its ancestors that hold one of these slots. */
+  readonly holders?: readonly string[];
 }
 
 /** The most grants in one handler. */
 const GRANTS_MAX = 256;
+/** Bound the search for deadlocks. One with more holders, or across more ancestors, is not reported. */
+const BLOCKED_MAX = 1_000;
+const ANCESTORS_MAX = 32;
 const RETRY = 1_000;
 
 const itemKey = (position: number): string => String(position).padStart(16, '0');
@@ -43,6 +51,7 @@ export const Slots: AnyEntityDefinition = defineEntityIn('workflow', import.meta
       state.limit = limit;
       if (state.head === state.tail && state.held < limit && hasOutboxRoom(ctx)) return grant(state, waiter, ctx);
       ctx.items.put(itemKey(state.tail++), waiter);
+      countBlocked(state, waiter, 1);
       return grantNext(state, ctx);
     },
     release(state, limit: number, ctx) {
@@ -67,10 +76,40 @@ async function grantNext(state: State, ctx: EntityContext): Promise<void> {
     : []) {
     ctx.items.delete(key);
     state.head++;
+    countBlocked(state, waiter, -1);
     grant(state, waiter, ctx);
   }
   if (due() > 0) ctx.remind('wake', RETRY);
   else if (state.held === 0) ctx.erase();
+  else reportDeadlock(state, ctx);
+}
+
+function countBlocked(state: State, { holders = [] }: Waiter, change: 1 | -1): void {
+  for (const holder of holders) {
+    const blocked = (state.blocked ??= new Map());
+    const count = (blocked.get(holder) ?? 0) + change;
+    if (count <= 0) blocked.delete(holder);
+    else if (blocked.has(holder) || blocked.size < BLOCKED_MAX) blocked.set(holder, count);
+  }
+}
+
+function reportDeadlock(state: State, ctx: EntityContext): void {
+  // An earlier release grants slots without counting.
+  if (state.head === state.tail) state.blocked?.clear();
+  const { blocked, limit, held, isReported } = state;
+  if (blocked === undefined) return;
+  state.isReported = blocked.size >= held;
+  if (state.isReported && !isReported)
+    ctx.log.error(
+      { workflow: ctx.key.split('/')[0], limit, holders: [...blocked.keys().take(10)] },
+      'every slot of a concurrency limit is held by a run whose child needs one: cancel these runs, and give the children their own workflow or key',
+    );
+}
+
+/** Returns the slots that a run and its ancestors keep while its child runs. */
+export function slotsForChild({ state, ctx }: Run): { readonly heldAbove?: HeldSlot[] } {
+  const held = [...(state.heldAbove ?? []), ...(state.slots?.keys ?? []).map((slot) => [slot, ctx.key] as const)];
+  return held.length === 0 ? {} : { heldAbove: held.slice(-ANCESTORS_MAX) };
 }
 
 /** Asks for the slots of a run that has not begun its function. Returns whether the function may run. */
@@ -89,15 +128,21 @@ export function takeSlots(run: Run, turns: readonly Turn[]): boolean {
     run.park(storeError(error));
     return false;
   }
-  if (run.useNewFormat()) state.slots = { keys, held: 0 };
+  if (run.useFormat(2)) state.slots = { keys, held: 0 };
   acquireNext(run);
   return false;
 }
 
-export function acquireNext({ state: { slots, startedAt }, ctx, definition }: Run): void {
+export function acquireNext({ state: { slots, startedAt, heldAbove = [] }, ctx, definition }: Run): void {
   const slot = slots?.keys[slots.held];
-  if (slot !== undefined)
-    tellReliably(ctx, ctx.entity(Slots, slot), 'acquire', { id: ctx.key, startedAt, limit: limitOf(definition, slot) });
+  if (slot === undefined) return;
+  const holders = heldAbove.filter(([held]) => held === slot).map(([, holder]) => holder);
+  tellReliably(ctx, ctx.entity(Slots, slot), 'acquire', {
+    id: ctx.key,
+    startedAt,
+    limit: limitOf(definition, slot),
+    ...(holders.length > 0 && { holders }),
+  });
 }
 
 export function releaseSlots({ state: { slots }, ctx, definition }: Run): void {

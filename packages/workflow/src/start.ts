@@ -6,11 +6,12 @@ import type { AnyEntityDefinition, StartOptions as EntityOptions } from '@troupe
 import { describeNamespace, kernelOf, startNamespace } from '@troupe/entity/extension';
 import type { Part } from '@troupe/entity/internal';
 import { attachService, type ClientOwner, PLACEMENT_OPTIONS, serviceName } from '@troupe/service-kit';
-import { entityOf } from './define-workflow.ts';
+import { entityOf, retentionOption } from './define-workflow.ts';
 import { workflowError } from './errors.ts';
 import type { AnyWorkflow } from './flow.ts';
 import { Workflows } from './handle.ts';
 import { monitorWorkflows } from './monitor.ts';
+import { announceRetention } from './retention.ts';
 import { typeOf } from './run-state.ts';
 import { Schedules } from './schedules.ts';
 import { Slots } from './slots.ts';
@@ -66,6 +67,7 @@ export function workflowPart(workflows: readonly AnyWorkflow[]): Part<Workflows>
     open(lifetime) {
       const handle = new Workflows(lifetime, names);
       monitorWorkflows(lifetime, handle);
+      for (const each of workflows) announceRetention(lifetime, each.name, retentionOption(each));
       if (names.length > 0) kernelOf(lifetime.host.owner).use(DurableWork).drainOnSigint();
       return handle;
     },

@@ -1,7 +1,8 @@
 /**
  * Decides when the index of runs by status is complete. Each save of a run updates the index, but release 0.2 does not.
  * The first use therefore starts a pass over the records, and lists read all records until it has finished. A use
- * repeats the pass once a day, which repairs the index after a rollback.
+ * repeats the pass once a day, which repairs the index after a rollback. A start with a lower retention also makes
+ * a pass, which applies it to the runs that have ended.
  */
 
 import type { BackgroundContext, EntityDefinition } from '@troupe/entity';
@@ -14,39 +15,51 @@ const REPAIR_PERIOD = 24 * 3_600_000;
 
 interface IndexProtocol {
   isComplete(): boolean;
-  repaired(): void;
+  setRetention(retention: number): void;
+  /** Ends a pass. `retention` is the longest that an ended run now has, if the pass has applied it. */
+  repaired(retention: number | undefined): void;
 }
 
 /** Its key is the workflow's name. */
 export const StatusIndex: EntityDefinition<IndexProtocol> = defineEntityIn('workflow', import.meta, 'troupe.index', {
-  init: (): { repairedAt?: number } => ({}),
+  init: (): { repairedAt?: number; retention?: number } => ({}),
   idle: 1_000,
   on: {
     isComplete({ repairedAt }, _none: undefined, ctx): boolean {
       const isDue = repairedAt === undefined || Math.abs(ctx.now() - repairedAt) > REPAIR_PERIOD;
-      if (isDue && !ctx.hasBackground('repair')) ctx.background('repair', repair);
+      if (isDue && !ctx.hasBackground('repair')) ctx.background('repair', (task) => repair(task));
       return repairedAt !== undefined;
     },
-    repaired(state, _none: undefined, ctx): void {
+    setRetention(state, retention: number, ctx): void {
+      if (retention >= (state.retention ?? Infinity)) state.retention = retention;
+      else if (!ctx.hasBackground('retention')) ctx.background('retention', (task) => repair(task, retention));
+    },
+    repaired(state, retention: number | undefined, ctx): void {
+      if (retention !== undefined) state.retention = retention;
       state.repairedAt = ctx.now();
     },
   },
 });
 
-async function repair(task: BackgroundContext): Promise<void> {
+async function repair(task: BackgroundContext, retention?: number): Promise<void> {
   const [kernel, workflow] = [kernelOf(task), task.key];
-  const reindex = (id: string): Promise<void> =>
-    runRef(kernel, workflow, id)
-      .ask.reindex()
-      .catch((error: unknown) => {
-        if (!isTroupeError(error, 'TROUPE_ENTITY_UNREADABLE')) throw error;
-      });
+  let longest = retention;
+  const visit = async (id: string, { indexed, status, endedAt }: RunState): Promise<void> => {
+    const { ask } = runRef(kernel, workflow, id);
+    if (indexed !== status) await ask.reindex();
+    // During a deployment, the run's host can still have the earlier code. The next start then repeats the pass.
+    if (longest !== undefined && endedAt !== undefined) longest = Math.max(await ask.applyRetention(), longest);
+  };
   let after: string | undefined;
   do {
     task.signal.throwIfAborted();
     const { states, last } = await readStates<RunState>(kernel, typeOf(workflow), after);
-    await Promise.all(states.filter(([, { indexed, status }]) => indexed !== status).map(([id]) => reindex(id)));
+    await Promise.all(states.map(([id, state]) => visit(id, state).catch(skipUnreadable)));
     after = last;
   } while (after !== undefined);
-  await task.entity(StatusIndex, workflow).ask.repaired();
+  await task.entity(StatusIndex, workflow).ask.repaired(longest);
+}
+
+function skipUnreadable(error: unknown): void {
+  if (!isTroupeError(error, 'TROUPE_ENTITY_UNREADABLE')) throw error;
 }

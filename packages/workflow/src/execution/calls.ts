@@ -4,15 +4,16 @@ import { hash } from 'node:crypto';
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { mustBeFunction } from '@troupe/actors/host';
 import { mustBeInteger } from '@troupe/service-kit';
-import { retryPolicy } from '@troupe/service-kit/internal';
+import { stepPolicy, type WorkPolicy } from '@troupe/service-kit/internal';
 import type { AnyWorkflow, ChildOptions, Flow, StepOptions, UndoOptions } from '../flow.ts';
+import { sharedChildId } from '../legacy/released-rules.ts';
 import { BYTES_MAX, encode, mustBeDuration, mustBeId, mustBeName, PENDING_MAX } from '../limits.ts';
 import type { Execution } from './execution.ts';
 import { FlowPromise } from './flow-promise.ts';
 import type { Action } from './operations.ts';
 
 const TIMEOUT_DEFAULT = 30_000;
-const POLICY_DEFAULT = retryPolicy('retry', {}, TIMEOUT_DEFAULT, 3);
+const POLICIES_DEFAULT = [false, true].map((isLong) => stepPolicy('retry', {}, TIMEOUT_DEFAULT, 'action', isLong));
 const UNDO_OPTIONS = ['compensate', 'compensationRetry'];
 const STEP_OPTIONS = ['timeout', 'heartbeatTimeout', 'retry', ...UNDO_OPTIONS];
 
@@ -31,7 +32,7 @@ export function flowOf(execution: Execution): Flow {
     begin: (name, workflow, input, options = {}) =>
       operation(() => {
         mustHaveOnly('flow.begin', options, ['id']);
-        execution.useNewRules();
+        execution.marks?.mark();
         return child(execution, name, workflow, input, options, true);
       }, name),
     sleep: (delay) =>
@@ -68,7 +69,12 @@ function step(
 ): Promise<never> {
   execution.claim(name);
   mustBeFunction('a step', run);
-  if (options === undefined) return execution.schedule({ kind: 'step', name }, { run, policy: POLICY_DEFAULT });
+  const { longRetries } = execution.surroundings.rules;
+  if (options === undefined)
+    return execution.schedule(
+      { kind: 'step', name },
+      { run, policy: POLICIES_DEFAULT[Number(longRetries)] as WorkPolicy },
+    );
   mustHaveOnly('flow.step', options, STEP_OPTIONS);
   const {
     heartbeatTimeout,
@@ -80,8 +86,8 @@ function step(
   const action = {
     run,
     heartbeatTimeout,
-    policy: retryPolicy('retry', retry, timeout, 3),
-    ...undoOf(options, timeout),
+    policy: stepPolicy('retry', retry, timeout, 'action', longRetries),
+    ...undoOf(execution, options, timeout),
   };
   return execution.schedule({ kind: 'step', name, ...(action.compensate && { hasCompensation: true }) }, action);
 }
@@ -98,18 +104,20 @@ function child(
   execution.surroundings.mustRun(workflow);
   const { id = childId(execution, name) } = options;
   mustBeId(id);
-  const action = { childInput: encode(`the input of the child '${name}'`, input), ...undoOf(options, TIMEOUT_DEFAULT) };
+  const action = {
+    childInput: encode(`the input of the child '${name}'`, input),
+    ...undoOf(execution, options, TIMEOUT_DEFAULT),
+  };
   const flags = { ...(action.compensate && { hasCompensation: true as const }), ...(isDetached && { isDetached }) };
   return execution.schedule({ kind: 'child', name, child: { workflow: workflow.name, id }, ...flags }, action);
 }
 
-/** A hash replaces the parent's part of an id that would be too long, so children can nest to any depth. */
+/** An id that would be too long leaves out that of the parent, so children can nest to any depth. */
 function childId(execution: Execution, name: string): string {
-  const { id, generation } = execution.surroundings;
-  const parent = generation === 0 ? id : `${id}#${generation}`;
-  if (Buffer.byteLength(`${parent}/${name}`) <= BYTES_MAX.id) return `${parent}/${name}`;
-  execution.useNewRules();
-  return `${hash('sha256', parent, 'base64url')}/${name}`;
+  const { id, identity, rules } = execution.surroundings;
+  if (!rules.uniqueChildIds) return sharedChildId(execution, name);
+  const own = `${name}~${hash('sha256', identity, 'base64url').slice(0, 16)}`;
+  return Buffer.byteLength(`${id}/${own}`) <= BYTES_MAX.id ? `${id}/${own}` : own;
 }
 
 function race(execution: Execution, members: readonly unknown[]): Promise<never> {
@@ -118,7 +126,7 @@ function race(execution: Execution, members: readonly unknown[]): Promise<never>
   const expected = 'the promise of a step, sleep, wait or child, and not that of an async function';
   for (const member of members)
     if (!(member instanceof FlowPromise)) throw optionInvalid('each member of flow.race', expected, member);
-  execution.useNewRules();
+  execution.marks?.mark();
   return execution.operations.race([...members]);
 }
 
@@ -127,8 +135,15 @@ function timerOf(what: string, delay: number): Action {
   return { delay: Math.ceil(Math.max(0, delay)) };
 }
 
-function undoOf({ compensate, compensationRetry = {} }: UndoOptions<unknown>, timeout: number): Action {
+function undoOf(
+  { surroundings: { rules } }: Execution,
+  { compensate, compensationRetry = {} }: UndoOptions<unknown>,
+  timeout: number,
+): Action {
   if (compensate === undefined) return {};
   mustBeFunction('compensate', compensate);
-  return { compensate, compensationPolicy: retryPolicy('compensationRetry', compensationRetry, timeout, 10) };
+  return {
+    compensate,
+    compensationPolicy: stepPolicy('compensationRetry', compensationRetry, timeout, 'compensation', rules.longRetries),
+  };
 }

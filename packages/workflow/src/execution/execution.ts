@@ -10,16 +10,21 @@ import { containRejections, type RejectionOwner, rejectionOwner } from '@troupe/
 import { AWAITS_OTHER, restoreThrown, storeError, workflowError } from '../errors.ts';
 import type { AnyWorkflow } from '../flow.ts';
 import type { Command, Decisions, Input, Outcome, RunError, Turn } from '../history.ts';
+import { LentEvents } from '../legacy/lent-events.ts';
+import { TurnMarks } from '../legacy/turn-marks.ts';
 import { mustBeName } from '../limits.ts';
+import type { RunRules } from '../run-rules.ts';
 import { flowOf } from './calls.ts';
 import { type Action, type Operation, Operations, type Owner } from './operations.ts';
+import { OrderedEvents } from './ordered-events.ts';
 
 /** What an execution needs from its run. */
 export interface Surroundings extends RejectionOwner {
   readonly id: string;
   readonly generation: number;
-  /** Whether release 0.2 began the run. */
-  readonly isLegacy: boolean;
+  /** Distinguishes the run from every other, also from one with the same id. */
+  readonly identity: string;
+  readonly rules: RunRules;
   readonly turns: BareKernel['host']['turns'];
   decode(bytes: Uint8Array): unknown;
   random(): number;
@@ -27,8 +32,8 @@ export interface Surroundings extends RejectionOwner {
   mustRun(workflow: AnyWorkflow): void;
   /** Called when `problem` is set between turns. */
   onProblem(): void;
-  /** Called when a wait gets an event that the callback of a race's loser has already seen. */
-  onSeenTwice(event: string): void;
+  /** Called under earlier rules when a wait gets the event of a race's loser, whose callback may have seen it. */
+  onTakenBack(event: string, isSeen: boolean): void;
 }
 
 /** The function has returned, thrown, or continued as new with the input `next`. */
@@ -40,7 +45,8 @@ const CAUSES_MAX = 4;
 
 export class Execution implements Owner, RejectionOwner {
   readonly surroundings: Surroundings;
-  readonly operations: Operations = new Operations(this);
+  readonly operations: Operations;
+  readonly marks: TurnMarks | undefined;
   /** The number of turns that the function has been given. */
   turns = 0;
   time = 0;
@@ -61,6 +67,10 @@ export class Execution implements Owner, RejectionOwner {
   constructor(workflow: AnyWorkflow, surroundings: Surroundings) {
     this.workflow = workflow;
     this.surroundings = surroundings;
+    const marks = (this.marks = surroundings.rules.events === 'ordered' ? undefined : new TurnMarks());
+    this.operations = new Operations(this, (operations) =>
+      marks === undefined ? new OrderedEvents(operations) : new LentEvents(operations, marks, surroundings),
+    );
   }
 
   /** How the function has ended. Unless it threw, its detached children begin first, even if it did not await them. */
@@ -77,10 +87,12 @@ export class Execution implements Owner, RejectionOwner {
   /** Runs a turn at `time`, and returns its decisions. They must begin with the turn's recorded ones, if it has any. */
   async apply(turn: Turn, time: number): Promise<Decisions> {
     this.begin(turn, time, false);
-    await new Promise<void>((resolve) => this.surroundings.turns.later(resolve));
+    await this.untilBlocked();
     this.finish(turn);
     if (this.end === undefined && this.operations.open.size === 0) this.fail(awaitsOther());
-    return time === turn.at ? this.decisions : { ...this.decisions, at: time, hasNewRules: true };
+    if (time === turn.at) return this.decisions;
+    this.marks?.mark();
+    return { ...this.decisions, at: time };
   }
 
   /** Repeats a recorded turn. */
@@ -94,10 +106,11 @@ export class Execution implements Owner, RejectionOwner {
     // A function that uses a stream, for example, also needs the callbacks of `process.nextTick`.
     if (
       !isFast ||
+      this.hasEvent ||
       this.decisions.commands.length < commands.length ||
       (this.decisions.versions?.length ?? 0) < versions.length
     )
-      await new Promise<void>((resolve) => turns.later(resolve));
+      await this.untilBlocked();
     this.finish(turn);
     if (this.end !== undefined) this.mismatch(undefined, this.ending);
   }
@@ -166,21 +179,8 @@ export class Execution implements Owner, RejectionOwner {
   }
 
   continueAsNew(next: Uint8Array): void {
-    this.useNewRules();
+    this.operations.inbox.onContinue();
     this.result ??= { next };
-    this.operations.keepsEvents = true;
-  }
-
-  takesBackFrom({ isPassedOn, command }: Operation): boolean {
-    // The loser's callback may have acted on the event, which release 0.2 then gave to no other wait.
-    if ((isPassedOn && this.surroundings.isLegacy) || !this.useNewRules()) return false;
-    if (isPassedOn && !this.isReplaying) this.surroundings.onSeenTwice(command.name);
-    return true;
-  }
-
-  useNewRules(): boolean {
-    if (this.isReplaying) return this.turn?.decisions?.hasNewRules === true;
-    return (this.decisions.hasNewRules = true);
   }
 
   hasExpired({ index, dueAt }: Operation): boolean {
@@ -195,12 +195,27 @@ export class Execution implements Owner, RejectionOwner {
     this.surroundings.onUnhandled(reason);
   }
 
+  /** Whether a wait can get an event. A function that has ended could no longer act on it. */
+  private get hasEvent(): boolean {
+    return this.result === undefined && this.problem === undefined && this.operations.inbox.peek() !== undefined;
+  }
+
+  /** Lets the function run, and gives it one buffered event whenever it can make no more progress. */
+  private async untilBlocked(): Promise<void> {
+    for (;;) {
+      await new Promise<void>((resolve) => this.surroundings.turns.later(resolve));
+      if (!this.hasEvent) return;
+      containRejections(this, () => this.guarded(() => this.operations.deliverEvent()));
+    }
+  }
+
   private begin(turn: Turn, time: number, isReplaying: boolean): void {
     assert(this.turn === undefined, 'the function to get one input at a time');
     this.decisions = { commands: [] };
     this.turn = turn;
     this.time = time;
     this.isReplaying = isReplaying;
+    this.marks?.begin(isReplaying ? (turn.decisions ?? {}) : this.decisions, isReplaying);
     this.arrivedAt = Math.max(this.arrivedAt, turn.at);
     containRejections(this, () => this.deliver(turn.input));
   }
@@ -223,8 +238,10 @@ export class Execution implements Owner, RejectionOwner {
         (value) => this.onEnded({ value }),
         (error: unknown) => this.onEnded({ error }),
       );
-    else if (input.type === 'event') this.operations.onEvent(input.name, { ...arrival, value: input.value });
-    else if (input.type === 'outcome') {
+    else if (input.type === 'event') {
+      this.operations.inbox.addEvent(input.name, { ...arrival, value: input.value });
+      if (this.hasEvent) this.operations.deliverEvent();
+    } else if (input.type === 'outcome') {
       const operation = this.operations.all[input.index];
       const error =
         input.error && restoreThrown(input.error, input.thrown && this.decode(input.thrown), input.isRejected);

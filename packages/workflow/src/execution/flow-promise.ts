@@ -10,10 +10,14 @@
 export interface Source {
   /** Its promise. A wait gets a new one when its event is taken back. */
   readonly promise: FlowPromise;
+  /** Set when a promise has been derived with `then`, `catch` or `finally`. */
+  hasCallback: boolean;
   /** Set when a derived promise has been given the value. */
   isPassedOn: boolean;
   /** Changes the number of observers. */
   count(change: 1 | -1): void;
+  /** Only the rules of earlier releases depend on what a `then` callback returns. */
+  onCallbackResult(result: unknown): void;
 }
 
 type Callback = ((value: never) => unknown) | null | undefined;
@@ -71,8 +75,7 @@ export class FlowPromise extends Promise<never> {
     const isFinally = species !== undefined;
     return this.passOn((value) => {
       const result = onFulfilled(value);
-      // A callback that acts on an event, instead of converting it for a race, has received it.
-      if (!isFinally && (result === undefined || result instanceof Promise)) this.source.count(1);
+      if (!isFinally) this.source.onCallbackResult(result);
       return result;
     }, onRejected);
   }
@@ -104,6 +107,7 @@ export class FlowPromise extends Promise<never> {
   }
 
   private passOn(onFulfilled: NonNullable<Callback>, onRejected: Callback): FlowPromise {
+    this.source.hasCallback = true;
     return this.follow((value) => {
       this.source.isPassedOn = true;
       return onFulfilled(value);

@@ -1,46 +1,27 @@
 /**
- * The operations of one execution, and the events that wait for them.
- *
- * An operation without observers has lost a race. `flow.race` withdraws it until it is awaited again. The loser of a
- * `Promise.race` stays pending, because its callbacks may have effects. An event is only lent to such a wait: the next
- * `flow.waitFor` gets the event, unless the loser is awaited first.
+ * The operations of one execution. One without observers has lost a race, and `flow.race` withdraws it until it is
+ * awaited again.
  */
 
-import type { RetryPolicy } from '@troupe/protocol/internal';
-import { workflowError } from '../errors.ts';
+import type { WorkPolicy } from '@troupe/service-kit/internal';
 import type { StepAttempt, UndoOptions } from '../flow.ts';
 import type { Command, Decisions } from '../history.ts';
+import { handlesEvent } from '../legacy/lent-events.ts';
+import type { TurnMarks } from '../legacy/turn-marks.ts';
 import { PENDING_MAX } from '../limits.ts';
-import { RULES } from '../rules.ts';
 import { FlowPromise, type Source } from './flow-promise.ts';
+import { type Arrival, compareArrivals, type Event, type Inbox } from './inbox.ts';
 
 /** The parts of an operation that are not stored, and come from the current code. */
 export interface Action {
   readonly run?: (context: StepAttempt) => unknown;
-  readonly policy?: RetryPolicy;
+  readonly policy?: WorkPolicy;
   readonly heartbeatTimeout?: number | undefined;
   readonly compensate?: UndoOptions<unknown>['compensate'];
-  readonly compensationPolicy?: RetryPolicy | undefined;
+  readonly compensationPolicy?: WorkPolicy | undefined;
   /** The delay of a sleep, or the timeout of a wait. */
   readonly delay?: number;
   readonly childInput?: Uint8Array;
-}
-
-/** When an input arrived, and the index of its turn. The times of one execution never decrease. */
-export interface Arrival {
-  readonly at: number;
-  readonly turn: number;
-}
-
-interface Event extends Arrival {
-  readonly value: Uint8Array;
-  borrower?: Operation | undefined;
-}
-
-/** The events and the pending waits with one name, oldest first. */
-interface Channel {
-  readonly events: Event[];
-  readonly waits: Set<Operation>;
 }
 
 /** What the operations need from their execution. */
@@ -49,10 +30,8 @@ export interface Owner {
   readonly isInTurn: boolean;
   readonly time: number;
   decode(bytes: Uint8Array): unknown;
-  /** Marks the turn as one that release 0.2 cannot replay. Returns false if the turn was recorded without that mark. */
-  useNewRules(): boolean;
-  /** Decides whether the next wait gets an event that was lent to this one. */
-  takesBackFrom(loser: Operation): boolean;
+  /** Present in a run under earlier rules. */
+  readonly marks: TurnMarks | undefined;
   /** Decides whether a sleep has ended while it was withdrawn. */
   hasExpired(sleep: Operation): boolean;
 }
@@ -68,6 +47,7 @@ export class Operation implements Source {
   declare resolve: (value: never) => void;
   declare reject: (error: unknown) => void;
   observers = 1;
+  hasCallback = false;
   isPassedOn = false;
   isWithdrawn = false;
   /** Set for a wait until the function next awaits. After that, it may have lost a race unnoticed. */
@@ -100,6 +80,10 @@ export class Operation implements Source {
   count(change: 1 | -1): void {
     this.operations.count(this, change);
   }
+
+  onCallbackResult(result: unknown): void {
+    if (this.operations.owner.marks !== undefined && handlesEvent(result)) this.count(1);
+  }
 }
 
 export class Operations {
@@ -107,15 +91,16 @@ export class Operations {
   readonly all: Operation[] = [];
   /** Those that have neither ended nor been withdrawn. */
   readonly open = new Set<Operation>();
-  /** Set by continue-as-new. The next input is fixed by then, so an event that a wait took would be lost. */
-  keepsEvents = false;
-  private readonly owner: Owner;
-  private readonly channels = new Map<string, Channel>();
+  readonly inbox: Inbox;
+  readonly owner: Owner;
+  /** The calls of `flow.race` with a member that has ended, and another whose earlier event is yet to be delivered. */
+  private readonly postponed = new Set<() => void>();
   /** Those whose state the function has changed in this turn. */
   private readonly changed = new Set<Operation>();
 
-  constructor(owner: Owner) {
+  constructor(owner: Owner, inboxOf: (operations: Operations) => Inbox) {
     this.owner = owner;
+    this.inbox = inboxOf(this);
   }
 
   /** @throws TROUPE_WORKFLOW_WAIT_DUPLICATE */
@@ -123,14 +108,16 @@ export class Operations {
     const operation = new Operation(this, command, action, this.owner.time);
     this.all.push(operation);
     if (command.kind !== 'random') this.open.add(operation);
-    if (command.kind === 'wait') this.addWait(operation);
+    if (command.kind === 'wait') {
+      void Promise.resolve().then(() => (operation.isNew = false));
+      this.inbox.addWait(operation);
+    }
     return operation;
   }
 
-  onEvent(name: string, event: Event): void {
-    const channel = this.channelOf(name);
-    if (channel.waits.size > 0 || RULES.keepsEarlyEvent()) channel.events.push(event);
-    this.match(channel);
+  deliverEvent(): void {
+    this.inbox.deliver();
+    for (const decide of [...this.postponed]) decide();
   }
 
   settle(operation: Operation, arrival: Arrival, value: Uint8Array | undefined, error?: Error): void {
@@ -150,15 +137,8 @@ export class Operations {
   count(operation: Operation, change: 1 | -1): void {
     if (!this.owner.isInTurn) return;
     operation.observers += change;
-    const { observers, event, command } = operation;
-    if (change === 1 && operation.isWithdrawn) return this.resume(operation);
-    if (event === undefined || (observers === 0) === (event.borrower === operation)) return;
-    const channel = this.channelOf(command.name);
-    event.borrower = observers === 0 ? operation : undefined;
-    if (observers > 0) return void channel.events.splice(channel.events.indexOf(event), 1);
-    const later = channel.events.findIndex(({ turn }) => turn > event.turn);
-    channel.events.splice(later === -1 ? Infinity : later, 0, event);
-    this.match(channel);
+    if (change === 1 && operation.isWithdrawn) this.resume(operation);
+    else if (operation.command.kind === 'wait') this.inbox.onObservers(operation);
   }
 
   race(members: readonly FlowPromise[]): Promise<never> {
@@ -167,7 +147,9 @@ export class Operations {
     const decide = (): void => {
       const [winner] = operations.filter(({ arrival }) => arrival !== undefined).sort(byArrival);
       if (winner === undefined) return;
-      this.owner.useNewRules();
+      if (operations.some((each) => this.hasEarlierEvent(each, winner))) return void this.postponed.add(decide);
+      this.postponed.delete(decide);
+      this.owner.marks?.mark();
       for (const each of operations) each.races?.delete(decide);
       for (const each of operations) if (each !== winner) this.lose(each);
       resolve(members[operations.indexOf(winner)] as never);
@@ -186,7 +168,7 @@ export class Operations {
   endTurn(decisions: Decisions): void {
     if (this.open.size > PENDING_MAX && decisions.commands.some(isTimed))
       for (const each of this.open)
-        if (each.observers === 0 && isTimed(each.command) && this.owner.useNewRules()) this.withdraw(each);
+        if (each.observers === 0 && isTimed(each.command) && (this.owner.marks?.mark() ?? true)) this.withdraw(each);
     for (const { index, command, observers, arrival, isWithdrawn } of this.changed)
       if (isTimed(command))
         (decisions[isWithdrawn ? 'withdrawn' : arrival ? 'received' : 'resumed'] ??= []).push(index);
@@ -197,47 +179,24 @@ export class Operations {
   /** Returns the turns of the events that the function has not used, in order. */
   unusedEvents(): number[] {
     const unawaited = this.all.flatMap(({ event, promise }) => (event && promise.first.isUnused ? [event] : []));
-    const buffered = [...this.channels.values()].flatMap(({ events }) => events);
-    return [...buffered, ...unawaited].map(({ turn }) => turn).sort((a, b) => a - b);
+    return [...this.inbox.buffered(), ...unawaited].map(({ turn }) => turn).sort((a, b) => a - b);
   }
 
-  private addWait(wait: Operation): void {
-    const { name } = wait.command;
-    const channel = this.channelOf(name);
-    for (const earlier of channel.waits) {
-      if (earlier.observers === 0 && this.owner.useNewRules()) this.withdraw(earlier);
-      else if (!earlier.isNew) {
-        const message = `An earlier flow.waitFor('${name}') is still pending, and would take the next event. Await its promise again instead of repeating the call, and retry the run.`;
-        throw workflowError('TROUPE_WORKFLOW_WAIT_DUPLICATE', message);
-      }
-    }
-    void Promise.resolve().then(() => (wait.isNew = false));
-    channel.waits.add(wait);
-    this.match(channel);
-  }
-
-  /** Gives events to the waits that are observed, and lends the rest to those that have lost. */
-  private match({ events, waits }: Channel): void {
-    while (!this.keepsEvents && events.length > 0 && waits.size > 0) {
-      const [event, first] = [events[0] as Event, waits.values().next().value as Operation];
-      const observed = waits.values().find(({ observers }) => observers > 0);
-      if (observed !== undefined && event.borrower !== undefined) {
-        if (RULES.takesBackEvent() && this.owner.takesBackFrom(event.borrower)) this.withdraw(event.borrower);
-        else event.borrower.event = void events.shift();
-      } else if (observed !== undefined && (observed === first || this.owner.useNewRules()))
-        this.receive(observed, events.shift() as Event);
-      else {
-        const free = events.find(({ borrower }) => borrower === undefined);
-        if (free === undefined) return;
-        this.receive((free.borrower = first), free);
-      }
-    }
-  }
-
-  private receive(wait: Operation, event: Event): void {
+  receive(wait: Operation, event: Event): void {
     wait.event = event;
     this.changed.add(wait);
     this.settle(wait, event, event.value);
+  }
+
+  withdraw(operation: Operation): void {
+    if (operation.event !== undefined) {
+      this.inbox.takeBack(operation.command.name, operation.event);
+      operation.reset();
+      operation.promise.first.isUnused = false;
+    }
+    operation.isWithdrawn = true;
+    this.close(operation);
+    this.changed.add(operation);
   }
 
   private lose(operation: Operation): void {
@@ -248,41 +207,25 @@ export class Operations {
     else this.changed.add(operation);
   }
 
-  private withdraw(operation: Operation): void {
-    if (operation.event !== undefined) {
-      operation.event.borrower = undefined;
-      operation.reset();
-      operation.promise.first.isUnused = false;
-    }
-    operation.isWithdrawn = true;
-    this.close(operation);
-    this.changed.add(operation);
-  }
-
   private resume(operation: Operation): void {
     const { command, dueAt } = operation;
     operation.isWithdrawn = false;
     this.open.add(operation);
     this.changed.add(operation);
-    if (command.kind === 'wait') {
-      this.channelOf(command.name).waits.add(operation);
-      this.match(this.channelOf(command.name));
-    } else if (this.owner.hasExpired(operation)) this.settle(operation, { at: dueAt, turn: -1 }, undefined);
+    if (command.kind === 'wait') this.inbox.resumeWait(operation);
+    else if (this.owner.hasExpired(operation)) this.settle(operation, { at: dueAt, turn: -1 }, undefined);
   }
 
   private close(operation: Operation): void {
     this.open.delete(operation);
-    if (operation.command.kind === 'wait') this.channelOf(operation.command.name).waits.delete(operation);
+    if (operation.command.kind === 'wait') this.inbox.removeWait(operation);
   }
 
-  private channelOf(name: string): Channel {
-    const channel = this.channels.get(name) ?? { events: [], waits: new Set() };
-    this.channels.set(name, channel);
-    return channel;
+  /** Whether a pending wait is about to get an event that arrived before `winner` ended. */
+  private hasEarlierEvent({ command, arrival }: Operation, winner: Operation): boolean {
+    const event = command.kind === 'wait' && arrival === undefined ? this.inbox.peek(command.name) : undefined;
+    return event !== undefined && compareArrivals(event, winner.arrival as Arrival) < 0;
   }
 }
 
-function byArrival(first: Operation, second: Operation): number {
-  const [a, b] = [first.arrival as Arrival, second.arrival as Arrival];
-  return a.at - b.at || a.turn - b.turn;
-}
+const byArrival = (a: Operation, b: Operation): number => compareArrivals(a.arrival as Arrival, b.arrival as Arrival);

@@ -1,18 +1,20 @@
 /** One attempt of a step or a compensation. It runs as background work of its run, and reports its end with an ask. */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports, TimeSlice } from '@troupe/actors/internal';
+import { clusterSupports, Defaults, TimeSlice } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
 import { isTroupeFailure, throwIfAborted } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
-import { JITTER_STEPS, pauseAfter, type RetryPolicy, retryDelay } from '@troupe/protocol/internal';
+import { JITTER_STEPS, pauseAfter, retryDelay } from '@troupe/protocol/internal';
 import {
   containRejections,
+  countsOutage,
   isLostCall,
   isServiceOutage,
   isStepRejection,
   uniqueKeyOf,
+  type WorkPolicy,
 } from '@troupe/service-kit/internal';
 import { storeError, workflowError } from '../errors.ts';
 import type { StepAttempt } from '../flow.ts';
@@ -29,7 +31,7 @@ const OUTAGE_DELAY = { min: 200, max: 30_000 } as const;
 const LOST_CALLS_MAX = 4;
 
 export interface AttemptPlan {
-  readonly policy: RetryPolicy;
+  readonly policy: WorkPolicy;
   readonly heartbeatTimeout: number | undefined;
   readonly call: (context: StepAttempt) => unknown;
 }
@@ -102,6 +104,7 @@ export class Attempt {
     const { policy } = this.plan;
     const isRejected = isStepRejection(error);
     const isFinal = isRejected || failures + 1 >= policy.attempts;
+    if (isFinal && !isRejected && !policy.hasOwnAttempts) this.kernel.use(Defaults).warn('longStepRetries');
     const retryIn = isFinal ? undefined : retryDelay(policy, failures + 1, Math.floor(random * JITTER_STEPS));
     return this.reportOf({ error: storeError(error, name), retryIn, isRejected });
   }
@@ -172,7 +175,8 @@ export class Attempt {
     if (isTroupeError(error, 'TROUPE_WORKFLOW_NONDETERMINISTIC'))
       return this.reportOf({ error: storeError(error, name), isUncounted: true });
     const isOutage = isServiceOutage(error) && (starts - failures <= LOST_CALLS_MAX || !isLostCall(error));
-    if (this.startedAt === undefined || isOutage || (!isStepRejection(error) && isTroupeFailure(error))) {
+    const isBlameless = isOutage || (!isStepRejection(error) && isTroupeFailure(error));
+    if (this.startedAt === undefined || (isBlameless && !countsOutage(this.plan.policy, error))) {
       const delay = pauseAfter(OUTAGE_DELAY, starts - failures - 1);
       return this.reportOf({
         error: storeError(error, name),

@@ -7,6 +7,7 @@ import { storeError } from '../errors.ts';
 import type { Execution } from '../execution/execution.ts';
 import { encodeThrown } from '../limits.ts';
 import { failureOf, type Parent, type Pending, runRef } from '../run-state.ts';
+import { slotsForChild } from '../slots.ts';
 import type { Run } from './run.ts';
 
 function asParent({ definition, ctx, state: { startedAt, generation } }: Run, index: number): Parent {
@@ -19,7 +20,12 @@ export function startChildren(run: Run, { operations }: Execution): void {
     if (child === undefined || starts > 0) continue;
     if (!hasOutboxRoom(run.ctx)) return run.continueIn();
     const { action, command } = operations.all[index] ?? {};
-    const message = { input: action?.childInput, parent: asParent(run, index), isDetached: command?.isDetached };
+    const message = {
+      input: action?.childInput,
+      parent: asParent(run, index),
+      isDetached: command?.isDetached,
+      ...(!command?.isDetached && slotsForChild(run)),
+    };
     tellReliably(run.ctx, runRef(run.kernel, child.workflow, child.id), 'begin', message);
     pending.starts = 1;
     pending.dueAt = null;

@@ -6,8 +6,8 @@
 import type { EntityContext } from '@troupe/entity';
 import { assertDefined } from '@troupe/protocol';
 import type { Execution } from '../execution/execution.ts';
-import { payloadOf, type Turn } from '../history.ts';
-import { INPUT_KEY, prefixOf, sizeOfTurn, turnKey } from '../items.ts';
+import { bytesOf, type EventInput, payloadOf, type Turn } from '../history.ts';
+import { deleteValue, INPUT_KEY, OUTPUT_KEY, prefixOf, sizeOfTurn, turnKey } from '../items.ts';
 import { RULES } from '../rules.ts';
 import type { RunState } from '../run-state.ts';
 import type { Run } from './run.ts';
@@ -16,11 +16,17 @@ import { giveUp } from './steps.ts';
 /** The delay before the old generations are deleted, in milliseconds. */
 const SWEEP_DELAY = 500;
 
-export function endGeneration(run: Run, execution: Execution, input: Uint8Array): void {
-  const { state, memory } = run;
-  const events = RULES.carriesEvents() ? execution.operations.unusedEvents() : [];
-  for (let index = state.applied; index < state.turns; index++)
+/** Returns the turns of the events that the function has not used or not been given, in order. */
+export function unreadEvents({ state, memory }: Run, execution: Execution): number[] {
+  const events = execution.operations.unusedEvents();
+  for (let index = Math.max(state.applied, execution.turns); index < state.turns; index++)
     if (memory.turns?.[index]?.input.type === 'event') events.push(index);
+  return events;
+}
+
+export function endGeneration(run: Run, execution: Execution, input: Uint8Array): void {
+  const { state } = run;
+  const events = RULES.carriesEvents() ? unreadEvents(run, execution) : [];
   for (const each of [...state.pending]) giveUp(run, each, undefined);
   state.next = { input, events, copied: 0 };
 }
@@ -29,9 +35,11 @@ export function continueAsNew(run: Run, turns: readonly Turn[]): void {
   const { state, ctx, memory } = run;
   const next = assertDefined(state.next, 'the input of the next generation');
   const generation = (state.generation ?? 0) + 1;
-  const events = next.events.map(
-    (index): Turn => ({ at: (turns[index] as Turn).at, input: (turns[index] as Turn).input }),
-  );
+  const events = next.events.map((index, position): Turn => {
+    const { at, input } = turns[index] as Turn;
+    // An event starts at most one run. Otherwise a function that never reads it would run without end.
+    return { at, input: next.isNewRun && position === 0 ? { ...(input as EventInput), begin: undefined } : input };
+  });
   run.continueIn(0);
   for (const event of events.slice(next.copied)) {
     if (run.isFull) return;
@@ -47,10 +55,11 @@ export function continueAsNew(run: Run, turns: readonly Turn[]): void {
   state.generation = generation;
   state.turns = run.saved = memory.turns.length;
   state.entries = events.length;
-  state.bytes = memory.turns.reduce((sum, turn) => sum + payloadOf(turn).length, 0);
+  state.bytes = memory.turns.reduce((sum, turn) => sum + bytesOf(turn.input), 0);
   state.applied = 0;
   state.next = state.backlog = state.retriedTurns = undefined;
-  run.count('continued');
+  if (next.isNewRun) deleteValue(ctx.items, OUTPUT_KEY);
+  run.count(next.isNewRun ? 'started' : 'continued');
   if (!ctx.reminders().some(({ name }) => name === 'sweep')) ctx.remind('sweep', SWEEP_DELAY);
 }
 

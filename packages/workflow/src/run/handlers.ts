@@ -1,20 +1,22 @@
 /** The entity type whose entities are the runs of one workflow. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { clusterSupports } from '@troupe/actors/internal';
+import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
 import { decodeOn, defineEntityIn, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
 import { isSameInput } from '@troupe/service-kit/internal';
 import { AWAITS_OTHER, nameOf, storeError, workflowError } from '../errors.ts';
-import { payloadOf, type Turn } from '../history.ts';
+import { bytesOf, payloadOf, type Turn } from '../history.ts';
 import { checkpointKey, INPUT_KEY, OUTPUT_KEY, readValues, turnKey, turnRange } from '../items.ts';
 import { encode } from '../limits.ts';
 import type { Definition } from '../options.ts';
 import { RULES } from '../rules.ts';
+import { rulesForNewRun } from '../run-rules.ts';
 import { hasOutcome, notFound, type Parent, type RunProtocol, type RunState, runRef } from '../run-state.ts';
 import { reportToSchedule } from '../schedules.ts';
 import { acquireNext, releaseSlot } from '../slots.ts';
 import { sweep } from './continuation.ts';
+import { beginNextRun, retentionOf } from './ending.ts';
 import { Run } from './run.ts';
 import { interruptAttempts, isInFlight, onReports, pendingFor } from './steps.ts';
 
@@ -30,6 +32,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
   const { name } = definition;
   const change = (state: RunState, ctx: Context, apply?: (run: Run) => void): Promise<void> => {
     const run = new Run(definition, state, ctx);
+    if (state.endedAt !== undefined && state.next !== undefined) beginNextRun(run);
     apply?.(run);
     if (state.endedAt === undefined && (ctx.reminder?.attempt ?? messageRetries(ctx)) > FAILURES_MAX) {
       const message = 'The function ended its thread repeatedly, or its progress could not be stored. Check the log.';
@@ -44,8 +47,9 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
   const stop = (status: 'cancelled' | 'terminated') => (state: RunState, parent: Parent | undefined, ctx: Context) => {
     if (parent !== undefined && (!isDeepStrictEqual(parent, state.parent) || state.endedAt !== undefined)) return;
     if (state.turns === 0) throw notFound(name, ctx.key);
-    if (state.status === 'completed') throw finished(state, ctx, status === 'cancelled' ? 'cancel' : 'terminate');
-    if (state.endedAt !== undefined) return;
+    if (state.status === 'completed' && hasEnded(state))
+      throw finished(state, ctx, status === 'cancelled' ? 'cancel' : 'terminate');
+    if (hasEnded(state)) return;
     const code = status === 'cancelled' ? 'TROUPE_WORKFLOW_CANCELLED' : 'TROUPE_WORKFLOW_TERMINATED';
     return change(state, ctx, (run) => run.unwind(status, storeError(workflowError(code, `The run was ${status}.`))));
   };
@@ -61,14 +65,16 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       bytes: 0,
       pending: [],
     }),
-    version: 2,
+    version: 3,
     migrate: (state) => state as RunState,
     idle: IDLE,
     readOnly: ['get', 'items', 'output'],
     hooks: {
       versionOf: ({ version = 1 }) => version,
       indexOf: ({ indexed }) => indexed,
-      requestScope: ({ startedAt }, payload) => `${startedAt}/${(payload as Payload<'event'> | undefined)?.name}`,
+      // A run that an unread event starts keeps the nonce, so a repeated send is still recognized.
+      requestScope: ({ rules, nonce, startedAt }, payload) =>
+        `${rules?.startsNextRun ? nonce : startedAt}/${(payload as Payload<'event'> | undefined)?.name}`,
       // A message may start a child, without which its parent could not finish.
       addsWork: ({ isNew, isMessage }) => isNew && !isMessage,
       releasing(state, ctx) {
@@ -85,13 +91,20 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
           : change(state, ctx, (run) => begin(run, message)),
       event(state, { name: event, value, input }: Payload<'event'>, ctx: Context) {
         if (state.turns === 0 && input === undefined) throw notFound(name, ctx.key);
-        if (state.endedAt !== undefined || state.ending !== undefined) throw finished(state, ctx, `send '${event}' to`);
+        if (state.next === undefined && (state.endedAt !== undefined || state.ending !== undefined))
+          throw finished(state, ctx, `send '${event}' to`);
         return change(state, ctx, (run) => {
+          const turn = {
+            type: 'event',
+            name: event,
+            value,
+            ...(input && state.rules?.startsNextRun && { begin: input }),
+          } as const;
           if (state.turns === 0) begin(run, { input: input as Uint8Array });
-          run.mustFitHistory(1, value.length);
+          run.mustFitHistory(1, bytesOf(turn));
           state.entries++;
           run.fireTimers();
-          run.add({ type: 'event', name: event, value });
+          run.add(turn);
         });
       },
       cancel: stop('cancelled'),
@@ -111,7 +124,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       checkpoint(state, report: Payload<'checkpoint'>, ctx: Context) {
         const pending = pendingFor(state, report);
         if (pending === undefined || !clusterSupports(kernelOf(ctx), '0.3')) return;
-        state.version = 2;
+        state.version ??= 2;
         pending.hasCheckpoint = true;
         ctx.items.put(checkpointKey(state.generation, pending.index), report.value);
       },
@@ -124,12 +137,14 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
         const pending = state.pending.find(({ index, child }) => index === parent.index && child !== undefined);
         if (pending === undefined || parent.startedAt !== state.startedAt || parent.generation !== state.generation)
           return;
+        if (error?.code === 'TROUPE_WORKFLOW_ID_CONFLICT' && pending.child?.id.endsWith(`/${pending.name}`))
+          kernelOf(ctx).use(Defaults).warn('uniqueChildIds');
         const failure = error && { error: { ...error, step: pending.name }, thrown, hasNoEffect: true };
         return change(state, ctx, (run) => {
           run.fireTimers();
           if (!hasLargeOutput) return run.settle({ type: 'outcome', index: parent.index, value, ...failure });
           pending.hasLargeOutput = true;
-          state.version = 2;
+          state.version ??= 2;
         });
       },
       grant(state, { slot, startedAt }: { readonly slot: string; readonly startedAt: number }, ctx: Context) {
@@ -142,6 +157,21 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       wake: (state, _none: undefined, ctx: Context) => (state.turns === 0 ? undefined : change(state, ctx)),
       sweep,
       expire: (_state, _none: undefined, ctx: Context) => ctx.erase(),
+      delete(state, _none: undefined, ctx: Context) {
+        if (state.turns === 0) return false;
+        if (!hasEnded(state)) {
+          const message = `Cannot delete ${nameOf(name, ctx.key)}: it has not ended. Cancel or terminate it first.`;
+          throw workflowError('TROUPE_WORKFLOW_NOT_FINISHED', message, { workflow: name, id: ctx.key });
+        }
+        ctx.erase();
+        return true;
+      },
+      applyRetention(state, _none: undefined, ctx: Context) {
+        const dueAt = hasEnded(state) ? (state.endedAt as number) + retentionOf(definition, state) : Infinity;
+        if (dueAt < (ctx.reminders().find((each) => each.name === 'expire')?.dueAt ?? Infinity))
+          ctx.remind('expire', Math.max(0, dueAt - ctx.now()));
+        return definition.retention;
+      },
       reindex(state) {
         if (state.turns > 0) state.indexed = state.status;
       },
@@ -162,19 +192,25 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
   });
 }
 
+/** Whether a run has ended, and no unread event is starting the next one. */
+const hasEnded = ({ endedAt, next }: RunState): boolean => endedAt !== undefined && next === undefined;
+
 const decoderOf = (ctx: Context) => (bytes: Uint8Array) => decodeOn(kernelOf(ctx), 'workflow', bytes);
 
 function answer(ctx: Context, parent: Parent, outcome: Omit<Payload<'childEnded'>, 'parent'>): void {
   tellReliably(ctx, runRef(kernelOf(ctx), parent.workflow, parent.id), 'childEnded', { parent, ...outcome });
 }
 
-function begin(run: Run, { input, parent, isDetached, schedule }: Payload<'begin'>): void {
+function begin(run: Run, { input, parent, heldAbove, isDetached, schedule }: Payload<'begin'>): void {
   const { state, ctx } = run;
   state.startedAt = run.now;
   state.nonce = ctx.random();
   if (parent !== undefined && isDetached) answer(ctx, parent, { value: encode('the id', ctx.key) });
   else if (parent !== undefined) state.parent = parent;
   if (schedule !== undefined) Object.assign(state, { schedule, version: 2 });
+  if (heldAbove !== undefined) state.heldAbove = heldAbove;
+  state.rules = rulesForNewRun(run.kernel);
+  if (state.rules.events === 'ordered') state.version = 3;
   run.add({ type: 'start', value: input });
   run.count('started');
 }

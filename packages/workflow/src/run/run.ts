@@ -11,10 +11,12 @@ import { decodeOn, kernelOf, serviceOf } from '@troupe/entity/extension';
 import { assert } from '@troupe/protocol';
 import { restoreError, storeError, workflowError } from '../errors.ts';
 import { isTimed } from '../execution/operations.ts';
-import type { Input, Outcome, RunError, Turn } from '../history.ts';
+import { bytesOf, type Input, type Outcome, type RunError, type Turn } from '../history.ts';
 import { putValue, readTurns, sizeOfTurn, turnKey, turnRange } from '../items.ts';
+import { releasedRules } from '../legacy/released-rules.ts';
 import { DELAY_MAX, HISTORY_MAX } from '../limits.ts';
 import type { Definition } from '../options.ts';
+import type { RunRules } from '../run-rules.ts';
 import { isAttempted, type Pending, type RunState, runRef, waitsForSlot } from '../run-state.ts';
 import { reportToSchedule } from '../schedules.ts';
 import { releaseSlots, takeSlots } from '../slots.ts';
@@ -22,6 +24,7 @@ import type { Attempts } from './attempt.ts';
 import { endChildren, fetchOutput, notifyParent, startChildren } from './children.ts';
 import { compensate, planOf } from './compensation.ts';
 import { continueAsNew } from './continuation.ts';
+import { retentionOf, settleUnreadEvents } from './ending.ts';
 import { type Memory, recall, remember } from './memory.ts';
 import { abandon, checkAttempts, giveUp, nextAttemptTime, nextCheckTime, startAttempts } from './steps.ts';
 import { admitBacklog, replay, runFunction } from './turns.ts';
@@ -33,8 +36,6 @@ const RETRY = 1_000;
 const UPGRADE_POLL = 30_000;
 /** A handler that has this many bytes to write leaves the rest to the next one. */
 const WRITE_BYTES_MAX = 2 ** 20;
-/** How long a large output is kept at least, for the parent to fetch it, in milliseconds. */
-const FETCH_RETENTION = 7 * 24 * 3_600_000;
 
 export class Run {
   readonly definition: Definition;
@@ -66,6 +67,10 @@ export class Run {
     this.memory.revision = ++state.revision;
   }
 
+  get rules(): RunRules {
+    return this.state.rules ?? releasedRules(this.state);
+  }
+
   get isFull(): boolean {
     return this.written >= WRITE_BYTES_MAX;
   }
@@ -82,7 +87,7 @@ export class Run {
     const turn = { at: this.now, input };
     if (input.type === 'event') this.state.next?.events.push(this.state.turns);
     this.state.turns++;
-    if ('value' in input) this.state.bytes += input.value?.length ?? 0;
+    this.state.bytes += bytesOf(input);
     this.written += sizeOfTurn(turn);
     this.added.push(turn);
     this.memory.turns?.push(turn);
@@ -110,11 +115,16 @@ export class Run {
     this.continueAt = Math.min(this.continueAt, this.now + delay);
   }
 
-  /** Stores the run in the format that release 0.2 rejects. Returns false if the run must wait for an upgrade first. */
-  useNewFormat(): boolean {
-    if (clusterSupports(this.kernel, '0.3')) this.state.version = 2;
-    if (this.state.version === 2) return true;
-    this.ctx.log.warn({}, 'a run uses a feature of Troupe 0.3, and waits until all processes have been upgraded');
+  /** Stores the run in a version of the format. Returns false if the run must wait for an upgrade first. */
+  useFormat(version: 1 | 2 | 3): boolean {
+    if (version === 1 || version <= (this.state.version ?? 1)) return true;
+    const release = version === 2 ? '0.3' : '0.4';
+    if (clusterSupports(this.kernel, release)) this.state.version = version;
+    if (this.state.version === version) return true;
+    this.ctx.log.warn(
+      {},
+      `a run uses a feature of Troupe ${release}, and waits until all processes have been upgraded`,
+    );
     this.continueIn(UPGRADE_POLL);
     return false;
   }
@@ -142,7 +152,9 @@ export class Run {
   unwind(status: 'failed' | 'cancelled' | 'terminated', error: RunError, thrown?: Uint8Array): void {
     const { state } = this;
     if (state.ending === undefined || status === 'terminated') {
-      state.ending = { status, error, thrown, undoneFrom: state.backlog ?? Number.MAX_SAFE_INTEGER };
+      // Until a next run has its own history, the recorded steps are those of a run that has ended.
+      const undoneFrom = state.next?.isNewRun ? 0 : (state.backlog ?? Number.MAX_SAFE_INTEGER);
+      state.ending = { status, error, thrown, undoneFrom };
       state.parked = state.next = undefined;
       endChildren(this, status === 'terminated' ? 'terminate' : 'cancel');
     }
@@ -187,13 +199,15 @@ export class Run {
     for (const each of state.pending.splice(0)) abandon(this, each, reason);
     state.endedAt = this.now;
     state.status = state.indexed = state.ending?.status ?? 'completed';
+    settleUnreadEvents(this);
     memory.turns = memory.execution = memory.undoable = undefined;
     this.count(state.status);
     notifyParent(this);
     releaseSlots(this);
     if (state.schedule !== undefined) reportToSchedule(ctx, definition.name, state.schedule);
+    if (state.next !== undefined) return ctx.remind('wake', this.wakeAfterSave());
     ctx.cancelReminder('wake');
-    const retention = Math.max(definition.retention, state.hasLargeOutput && state.parent ? FETCH_RETENTION : 0);
+    const retention = retentionOf(definition, state);
     if (retention !== Infinity) ctx.remind('expire', retention);
   }
 
@@ -205,14 +219,16 @@ export class Run {
     state.status = state.indexed = parked ? 'parked' : ending ? 'compensating' : isBusy ? 'running' : 'waiting';
     const scheduled = ctx.reminders().find(({ name }) => name === 'wake')?.dueAt;
     let next = Math.min(nextCheckTime(this, scheduled), parked ? Infinity : this.nextTime());
-    if (this.continueAt === this.now && !parked) {
-      // Under the test kit, a reminder would wait until the test advances the clock. It remains for a crash.
-      const { ask } = runRef(this.kernel, this.definition.name, ctx.key);
-      ctx.background('wake', () => ask.wake(undefined, { timeout: Infinity }));
-      next = this.now + RETRY;
-    }
+    if (this.continueAt === this.now && !parked) next = this.now + this.wakeAfterSave();
     if (next === Infinity) ctx.cancelReminder('wake');
     else if (next !== scheduled) ctx.remind('wake', Math.min(next - ctx.now(), DELAY_MAX));
+  }
+
+  /** Returns the delay of the reminder that remains for a crash. Alone, it would wait for the test kit's clock. */
+  private wakeAfterSave(): number {
+    const { ask } = runRef(this.kernel, this.definition.name, this.ctx.key);
+    this.ctx.background('wake', () => ask.wake(undefined, { timeout: Infinity }));
+    return RETRY;
   }
 
   private nextTime(): number {
@@ -233,8 +249,9 @@ export class Run {
     const execution = await replay(this, turns);
     if (state.ending === undefined) await runFunction(this, execution, turns);
     state.applied = Math.max(state.applied, applied);
+    if (state.endedAt !== undefined) return;
     if (state.next !== undefined) return continueAsNew(this, turns);
-    if (state.ending !== undefined && state.endedAt === undefined) compensate(this, turns);
+    if (state.ending !== undefined) compensate(this, turns);
     if (!this.isActive) return;
     admitBacklog(this, execution);
     startChildren(this, execution);

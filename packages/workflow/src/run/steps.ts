@@ -152,7 +152,7 @@ function onReport(run: Run, report: AttemptReport): void {
   run.attempts.delete(index);
   const attempts = isUncounted ? failures : failures + 1;
   run.count(error === undefined ? 'attempt-succeeded' : isUncounted ? 'attempt-postponed' : 'attempt-failed');
-  if (value !== undefined && value.length > BYTES_MAX.input) run.state.version = 2;
+  if (value !== undefined && value.length > BYTES_MAX.input) run.state.version ??= 2;
   if (error === undefined) return run.settle({ type: 'outcome', index, value, attempts });
   if (pending.kind === 'step' && ((retryIn === undefined && !isUncounted) || run.state.ending !== undefined)) {
     const hasNoEffect = !RULES.mayHaveEffect(pending.starts, isRejected);

@@ -1,6 +1,6 @@
 /** Gives the turns of a run to its function, and turns the function's decisions into pending operations. */
 
-import { clusterSupports } from '@troupe/actors/internal';
+import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import { decodeOn, serviceOf } from '@troupe/entity/extension';
 import { assertDefined } from '@troupe/protocol';
 import { storeError, unknownWorkflow, workflowError } from '../errors.ts';
@@ -8,11 +8,15 @@ import { type End, Execution } from '../execution/execution.ts';
 import { isTimed, type Operation } from '../execution/operations.ts';
 import type { Decisions, Turn } from '../history.ts';
 import { decisionsKey, OUTPUT_KEY, PART_BYTES, putValue, sizeOfDecisions } from '../items.ts';
-import { BYTES_MAX, encode, encodeThrown, PENDING_MAX } from '../limits.ts';
+import { SEEN_TWICE } from '../legacy/lent-events.ts';
+import { versionFor } from '../legacy/turn-marks.ts';
+import { BYTES_MAX, encode, PENDING_MAX } from '../limits.ts';
+import { isUnexpected } from '../options.ts';
 import { RULES } from '../rules.ts';
 import { type Pending, runRef, typeOf } from '../run-state.ts';
 import { endChildren } from './children.ts';
 import { endGeneration } from './continuation.ts';
+import { fail } from './ending.ts';
 import type { Run } from './run.ts';
 import { giveUp } from './steps.ts';
 
@@ -30,14 +34,15 @@ export async function replay(run: Run, turns: readonly Turn[]): Promise<Executio
   return execution;
 }
 
-function newExecution({ kernel, ctx, state, definition }: Run): Execution {
+function newExecution({ kernel, ctx, state, definition, rules }: Run): Execution {
   const { types } = serviceOf(ctx);
   const { key: id } = ctx;
   const wake = (): void => runRef(kernel, definition.name, id).tell.wake();
   return new Execution(definition, {
     id,
     generation: state.generation ?? 0,
-    isLegacy: state.nonce === undefined,
+    identity: `${definition.name}/${state.startedAt}/${state.nonce}/${state.generation}/${id}`,
+    rules,
     turns: kernel.host.turns,
     decode: (bytes) => decodeOn(kernel, 'workflow', bytes),
     random: () => kernel.host.choose('random', RANDOM_STEPS) / RANDOM_STEPS,
@@ -45,11 +50,11 @@ function newExecution({ kernel, ctx, state, definition }: Run): Execution {
       if (!types.has(typeOf(child?.name))) throw unknownWorkflow(String(child?.name));
     },
     onProblem: () => kernel.current.as(undefined, wake),
-    onSeenTwice: (event) =>
-      kernel.host.log.warn(
-        { workflow: definition.name, id, event },
-        'an event went to the callback of a wait that lost a Promise.race, and also to the next wait: use flow.race',
-      ),
+    onTakenBack(event, isSeen) {
+      const fields = { workflow: definition.name, id, event };
+      kernel.use(Defaults).warn('workflowEvents', fields);
+      if (isSeen) kernel.host.log.warn(fields, SEEN_TWICE);
+    },
     onUnhandled: (err) =>
       kernel.host.log.warn(
         { workflow: definition.name, id, err },
@@ -74,7 +79,7 @@ export async function runFunction(run: Run, execution: Execution, turns: Turn[])
 
 function timeOf({ now, state, kernel }: Run, { at, decisions }: Turn): number {
   if (decisions !== undefined) return decisions.at ?? at;
-  return state.version === 2 || (now - at > LATE_AFTER && clusterSupports(kernel, '0.3')) ? now : at;
+  return state.version !== undefined || (now - at > LATE_AFTER && clusterSupports(kernel, '0.3')) ? now : at;
 }
 
 /** Records a turn unless it parks the run or must wait. Returns whether the function can take another. */
@@ -89,7 +94,7 @@ function accept(run: Run, execution: Execution, turn: Turn, decisions: Decisions
     run.park(storeError(error));
     return false;
   }
-  if (needsNewFormat(run, decisions, output) && !run.useNewFormat()) {
+  if (!run.useFormat(formatOf(run, decisions, output))) {
     run.memory.execution = undefined;
     return false;
   }
@@ -101,12 +106,14 @@ function accept(run: Run, execution: Execution, turn: Turn, decisions: Decisions
   return end === undefined;
 }
 
-function needsNewFormat({ state }: Run, decisions: Decisions, output: Uint8Array | undefined): boolean {
-  const { hasNewRules, commands } = decisions;
+/** Returns the version of the format that a turn needs. */
+function formatOf({ state }: Run, decisions: Decisions, output: Uint8Array | undefined): 1 | 2 | 3 {
+  const { commands } = decisions;
   const isWide =
     state.pending.length + commands.length > PENDING_MAX && countWork([...state.pending, ...commands]) > PENDING_MAX;
   const isLarge = (output?.length ?? 0) > BYTES_MAX.input || sizeOfDecisions(decisions) + BYTES_MAX.input > PART_BYTES;
-  return hasNewRules || isWide || isLarge;
+  const version = versionFor(decisions);
+  return version === 1 && (isWide || isLarge) ? 2 : version;
 }
 
 /**
@@ -116,11 +123,12 @@ function needsNewFormat({ state }: Run, decisions: Decisions, output: Uint8Array
 function holdsError(run: Run, execution: Execution, turn: Turn, error: unknown): boolean {
   const { state, definition } = run;
   const source = execution.sourceOf(error);
-  if (!source?.isUnstorable && !definition.parksOn(error)) return false;
+  const parksOn = definition.parksOn ?? (run.rules.parkOnError ? isUnexpected : undefined);
+  if (!source?.isUnstorable && !parksOn?.(error)) return false;
   run.memory.execution = undefined;
   if (source !== turn.input || !source.attempts || state.applied >= (state.retriedTurns ?? 0))
     run.park(storeError(error));
-  else if (run.useNewFormat()) {
+  else if (run.useFormat(2)) {
     record(run, turn, { commands: [], isVoid: true });
     const step = pendingOf(assertDefined(execution.operations.all[source.index], 'the failed step'), 0);
     state.pending.push({ ...step, starts: source.attempts, hasCheckpoint: true });
@@ -130,7 +138,7 @@ function holdsError(run: Run, execution: Execution, turn: Turn, error: unknown):
 }
 
 function onEnd(run: Run, execution: Execution, end: End, output: Uint8Array | undefined): void {
-  if ('error' in end) return run.unwind('failed', storeError(end.error), encodeThrown(end.error));
+  if ('error' in end) return fail(run, end.error);
   endChildren(run, 'cancel');
   if ('next' in end) return endGeneration(run, execution, end.next);
   const bytes = output as Uint8Array;

@@ -59,7 +59,7 @@ export const Tick: Workflow<undefined, boolean> = defineWorkflow(import.meta, 'T
 });
 
 export const Batch: Workflow<string, boolean> = defineWorkflow(import.meta, 'Batch', async (flow, kind: string) => {
-  if (kind === 'detached') return (await flow.begin('job', Job, 'a')) === 'batch/job';
+  if (kind === 'detached') return (await flow.begin('job', Job, 'a', { id: 'batch/job' })) === 'batch/job';
   if (kind === 'wide') {
     const rows = await Promise.all(Array.from({ length: WIDE }, (_, row) => flow.step(`${row}`, () => row)));
     observer().reached.add('steps wait in the history');

@@ -1,4 +1,5 @@
 /** The state of one run of the workflow simulation: its settings, and what its clients and steps have seen. */
+import type { DefaultsRelease } from '@troupe/actors';
 import type { EntityStore } from '@troupe/entity';
 import { memoryStore } from '@troupe/entity/extension';
 import type { RunInfo } from '../index.ts';
@@ -23,6 +24,8 @@ export const DEPLOYMENTS: readonly Deployment[] = [
   WITH_ENTITIES,
 ];
 
+const DEFAULTS = [['0.4'], ['0.3'], ['0.3', '0.4'], ['0.4', '0.3']] as const;
+
 export interface Effect {
   readonly name: string;
   readonly key: string;
@@ -40,6 +43,8 @@ export interface Known {
 
 export class Observer {
   readonly deployment: Deployment;
+  /** The `defaults` that the incarnations of a process take in turn. */
+  readonly defaults: readonly DefaultsRelease[];
   readonly workers: number;
   readonly sharedStore: EntityStore = memoryStore();
   /** The `sometimes` conditions that have held. */
@@ -51,6 +56,8 @@ export class Observer {
   /** The numbers that the tally has acknowledged, and the progress that was read. */
   readonly sent: number[] = [];
   readonly progress: (readonly number[])[] = [];
+  /** The notes that were sent to the digest, and that no step has mailed. */
+  readonly unmailed: Set<number> = new Set();
   /** The jobs that must exist, the tenants of those that are working, and those that have finished. */
   readonly jobs: Set<string> = new Set();
   readonly working: Map<string, string> = new Map();
@@ -69,6 +76,7 @@ export class Observer {
   constructor(choose: (label: string, n: number) => number) {
     this.deployment = DEPLOYMENTS[choose('deployment', DEPLOYMENTS.length)] as Deployment;
     this.workers = this.deployment.isCluster ? 0 : choose('workers', 2);
+    this.defaults = DEFAULTS[choose('defaults', DEFAULTS.length)] ?? [];
     this.reached.add(this.deployment.name);
   }
 

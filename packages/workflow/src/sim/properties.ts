@@ -37,6 +37,8 @@ export const PROPERTIES: ProcessProperties<Observer> = {
     const received = tallyOf(runs);
     return isDeepStrictEqual(received.toSorted(), sent.toSorted()) || `sent ${sent}, received ${received}`;
   },
+  'an event that was sent with begin reaches a run': ({ observed: { unmailed } }) =>
+    unmailed.size === 0 || `no run has read the notes ${[...unmailed]}`,
   'progress is never taken back': ({ observed: { runs, progress } }) => {
     const wrong = progress.find((seen) => !isDeepStrictEqual(seen, tallyOf(runs).slice(0, seen.length)));
     return wrong === undefined || `read ${wrong}, but the output is ${tallyOf(runs)}`;

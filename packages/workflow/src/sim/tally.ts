@@ -5,6 +5,8 @@ import { insist, operate, type World } from './client.ts';
 interface Input {
   readonly numbers: readonly number[];
   readonly usesFlowRace: boolean;
+  /** Under the defaults of 0.4, only `flow.race` can withdraw a wait with a callback. */
+  readonly hasCallback: boolean;
 }
 
 const BURSTS = 3;
@@ -18,7 +20,7 @@ export const Tally: Workflow<Input, number[]> = defineWorkflow(import.meta, 'Tal
       return await flow.continueAsNew({ ...input, numbers });
     const members = [
       flow.waitFor<number>('even'),
-      flow.waitFor<number>('odd').then(Number),
+      input.hasCallback ? flow.waitFor<number>('odd').then(Number) : flow.waitFor<number>('odd'),
       flow.sleep(1_000 * (1 + round)),
     ];
     const number = await (input.usesFlowRace ? flow.race(members) : Promise.race(members));
@@ -31,8 +33,9 @@ export const Tally: Workflow<Input, number[]> = defineWorkflow(import.meta, 'Tal
 });
 
 export async function count(world: World): Promise<void> {
-  const { sent, progress } = world.observed;
-  const begin = { input: { numbers: [], usesFlowRace: world.choose('flow.race', 2) === 1 } };
+  const { sent, progress, defaults } = world.observed;
+  const usesFlowRace = world.choose('flow.race', 2) === 1;
+  const begin = { input: { numbers: [], usesFlowRace, hasCallback: usesFlowRace || !defaults.includes('0.4') } };
   const send = async (number: number): Promise<void> => {
     const options = { begin, requestId: String(number >> 1) };
     await insist(world, `send ${number}`, ({ workflows }) =>

@@ -26,6 +26,7 @@ export const bugs: readonly Bug[] = [
   bug('workflow-8', 'a wait that has lost a race keeps its event', { takesBackEvent: () => false }),
   bug('workflow-9', 'continue-as-new drops the unused events', { carriesEvents: () => false }),
   bug('workflow-10', 'a concurrency limit admits one run too many', { freeSlots: (limit, held) => limit - held + 1 }),
+  bug('workflow-11', 'an event that arrives during the last step is dropped', { startsNextRun: () => false }),
 ];
 
 /** Swaps the inputs of neighbouring turns whose operations ended out of order. */

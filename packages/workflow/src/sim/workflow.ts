@@ -1,8 +1,9 @@
 /**
  * Simulates workflows with the code and the stores that ship. Orders with parallel steps, a race, an event, a sleep, a child
  * and compensations run while processes are killed, stopped and paused, threads crash, disks fail, and a step is added.
- * Beside them run a tally of events, and jobs with limits, schedules or large results.
+ * Beside them run a tally of events, and jobs with limits, schedules or large results. A restart can change the defaults.
  */
+import type { DefaultsRelease } from '@troupe/actors';
 import { currentProcess } from '@troupe/actors/host';
 import { startEntities } from '@troupe/entity';
 import { nats } from '@troupe/nats';
@@ -12,6 +13,7 @@ import { createSystem } from '@troupe/threads';
 import { type RunInfo, start } from '../index.ts';
 import { type Application, insist, operate, type World } from './client.ts';
 import { Cart, Order, observers, Parcel, type Plan } from './definitions.ts';
+import { Digest, sendNotes } from './digest.ts';
 import { Batch, Job, runJobs, Tick } from './jobs.ts';
 import { DEPLOYMENTS, type Known, Observer } from './observer.ts';
 import { PROPERTIES } from './properties.ts';
@@ -31,6 +33,8 @@ const CONDITIONS = [
   'old and new runs share the function',
   'a parked run is fixed and retried',
   'a run continues as new',
+  'a run is deleted',
+  'the defaults change',
   'a run waits for a slot',
   'a step resumes at a checkpoint',
   'a schedule starts a run',
@@ -40,15 +44,18 @@ const CONDITIONS = [
 ];
 
 /** The start-up code of each process. */
-export async function main({ name, observed }: SimulatedProcess<Observer>): Promise<Application> {
-  const { deployment, workers, sharedStore } = observed;
+export async function main({ name, incarnation, observed }: SimulatedProcess<Observer>): Promise<Application> {
+  const { deployment, workers, sharedStore, defaults } = observed;
+  const position = (incarnation + (name === 'a' ? 1 : 0)) % defaults.length;
+  if (incarnation > 1 && defaults.length > 1) observed.reached.add('the defaults change');
   observers.set(currentProcess()?.launcher as object, observed);
   const system = await createSystem({
+    defaults: defaults[position] as DefaultsRelease,
     nodes: workers === 0 ? 'inline' : workers,
     ...(deployment.isCluster && { cluster: nats({ ...CLUSTER, process: name }) }),
   });
   const storage = deployment.isCluster ? sharedStore : { directory: 'workflows' };
-  const workflows = await start(system, { workflows: [Order, Parcel, Tally, Job, Tick, Batch], storage });
+  const workflows = await start(system, { workflows: [Order, Parcel, Tally, Digest, Job, Tick, Batch], storage });
   if (deployment.hasEntities) await startEntities(system, { entities: [Cart], storage: { directory: 'entities' } });
   return { system, workflows };
 }
@@ -80,6 +87,7 @@ const simulation: ProcessSimulation<Record<string, Application>, Observer> = def
       upgrade,
       healed,
       count(world),
+      sendNotes(world),
       runJobs(world),
       ...['first', 'second'].map((id) => order(world, id)),
     ]);
@@ -152,6 +160,7 @@ async function settle(world: World): Promise<void> {
     observed.cart = await read('read the cart', ({ system }) => system.entity(Cart, '').ask.ids());
   let runs: RunInfo[];
   const isOver = (): boolean =>
+    observed.unmailed.size === 0 &&
     runs.every(({ endedAt }) => endedAt !== undefined) &&
     [...(observed.cart ?? []), ...observed.jobs].every((id) => runs.some((run) => run.id === id));
   const end = world.now + SETTLE_TICKS;
