@@ -89,8 +89,9 @@ it.each([
   await kit.begin();
   await kit.system.advance(2 * HOUR);
   await kit.restart(keptFor(3 * HOUR));
+  await kit.system.advance(HOUR / 2);
   expect(await kit.get()).toBeDefined();
-  await kit.system.advance(HOUR + 1_000);
+  await kit.system.advance(HOUR / 2 + 1_000);
   expect((await kit.get())?.status).toBe(status);
 });
 

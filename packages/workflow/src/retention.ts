@@ -1,33 +1,32 @@
-/** Applies a lowered `retention` to the runs that have ended. The entity of the index makes the pass over them. */
+/** Applies a lowered `retention` to the runs that have ended. */
 
 import { clusterSupports, Defaults } from '@troupe/actors/internal';
-import { kernelOf } from '@troupe/entity/extension';
+import { isStopping, kernelOf } from '@troupe/entity/extension';
 import { isTransient } from '@troupe/protocol/internal';
 import type { Lifetime } from '@troupe/service-kit';
-import { StatusIndex } from './status-index.ts';
+import { repair, StatusIndex } from './status-index.ts';
 
-/** The delay while the cluster is being upgraded or the entity cannot be reached, in milliseconds. */
-const RETRY = 60_000;
+/** In milliseconds. The first delay keeps the check out of the start, and out of a stop that follows immediately. */
+const DELAY = { first: 1_000, retry: 60_000 } as const;
 
-/** Reports a workflow's retention when its service starts. */
-export function announceRetention(lifetime: Lifetime, workflow: string, retention: number): void {
+/** Call it when the service starts. It makes a pass over the runs in the background, if one is needed. */
+export function checkRetention(lifetime: Lifetime, workflow: string, retention: number): void {
   const { host } = lifetime;
   const kernel = kernelOf(host.owner);
-  if (lifetime.isClosed || !kernel.use(Defaults).get('retentionOfEndedRuns')) return;
-  const repeat = (): void => {
-    const stopListening = lifetime.onClose(
-      host.after(RETRY, () => {
-        stopListening();
-        announceRetention(lifetime, workflow, retention);
-      }),
-    );
-  };
-  if (!clusterSupports(kernel, '0.4')) return repeat();
-  StatusIndex.refOn(kernel as never, workflow)
-    .ask.setRetention(retention)
-    .catch((err: unknown) => {
-      if (lifetime.isClosed) return;
-      if (isTransient(err)) repeat();
+  if (!kernel.use(Defaults).get('retentionOfEndedRuns')) return;
+  const isStopped = (): boolean => lifetime.isClosed || isStopping(host.owner, 'workflow');
+  const retry = (): void => void (cancel = host.after(DELAY.retry, check));
+  const check = async (): Promise<void> => {
+    if (!clusterSupports(kernel, '0.4')) return retry();
+    try {
+      const { ask } = StatusIndex.refOn(kernel as never, workflow);
+      if (await ask.lowersRetention(retention)) await repair(kernel, workflow, isStopped, retention);
+    } catch (err) {
+      if (isStopped()) return;
+      if (isTransient(err)) retry();
       else host.log.warn({ workflow, err }, 'the retention of ended runs could not be checked');
-    });
+    }
+  };
+  let cancel = host.after(DELAY.first, check);
+  lifetime.onClose(() => cancel());
 }

@@ -11,7 +11,7 @@ import { workflowError } from './errors.ts';
 import type { AnyWorkflow } from './flow.ts';
 import { Workflows } from './handle.ts';
 import { monitorWorkflows } from './monitor.ts';
-import { announceRetention } from './retention.ts';
+import { checkRetention } from './retention.ts';
 import { typeOf } from './run-state.ts';
 import { Schedules } from './schedules.ts';
 import { Slots } from './slots.ts';
@@ -67,7 +67,7 @@ export function workflowPart(workflows: readonly AnyWorkflow[]): Part<Workflows>
     open(lifetime) {
       const handle = new Workflows(lifetime, names);
       monitorWorkflows(lifetime, handle);
-      for (const each of workflows) announceRetention(lifetime, each.name, retentionOption(each));
+      for (const each of workflows) checkRetention(lifetime, each.name, retentionOption(each));
       if (names.length > 0) kernelOf(lifetime.host.owner).use(DurableWork).drainOnSigint();
       return handle;
     },

@@ -5,7 +5,8 @@
  * a pass, which applies it to the runs that have ended.
  */
 
-import type { BackgroundContext, EntityDefinition } from '@troupe/entity';
+import type { BareKernel } from '@troupe/actors/host';
+import type { EntityDefinition } from '@troupe/entity';
 import { defineEntityIn, kernelOf } from '@troupe/entity/extension';
 import { readStates } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
@@ -15,7 +16,8 @@ const REPAIR_PERIOD = 24 * 3_600_000;
 
 interface IndexProtocol {
   isComplete(): boolean;
-  setRetention(retention: number): void;
+  /** Whether ended runs can have a longer retention than this one, which new runs get. */
+  lowersRetention(retention: number): boolean;
   /** Ends a pass. `retention` is the longest that an ended run now has, if the pass has applied it. */
   repaired(retention: number | undefined): void;
 }
@@ -27,12 +29,14 @@ export const StatusIndex: EntityDefinition<IndexProtocol> = defineEntityIn('work
   on: {
     isComplete({ repairedAt }, _none: undefined, ctx): boolean {
       const isDue = repairedAt === undefined || Math.abs(ctx.now() - repairedAt) > REPAIR_PERIOD;
-      if (isDue && !ctx.hasBackground('repair')) ctx.background('repair', (task) => repair(task));
+      if (isDue && !ctx.hasBackground('repair'))
+        ctx.background('repair', (task) => repair(kernelOf(task), task.key, () => task.signal.aborted));
       return repairedAt !== undefined;
     },
-    setRetention(state, retention: number, ctx): void {
-      if (retention >= (state.retention ?? Infinity)) state.retention = retention;
-      else if (!ctx.hasBackground('retention')) ctx.background('retention', (task) => repair(task, retention));
+    lowersRetention(state, retention: number): boolean {
+      if (retention < (state.retention ?? Infinity)) return true;
+      state.retention = retention;
+      return false;
     },
     repaired(state, retention: number | undefined, ctx): void {
       if (retention !== undefined) state.retention = retention;
@@ -41,8 +45,13 @@ export const StatusIndex: EntityDefinition<IndexProtocol> = defineEntityIn('work
   },
 });
 
-async function repair(task: BackgroundContext, retention?: number): Promise<void> {
-  const [kernel, workflow] = [kernelOf(task), task.key];
+/** Makes a pass over the runs of a workflow, unless `isStopped` returns true first. */
+export async function repair(
+  kernel: BareKernel,
+  workflow: string,
+  isStopped: () => boolean,
+  retention?: number,
+): Promise<void> {
   let longest = retention;
   const visit = async (id: string, { indexed, status, endedAt }: RunState): Promise<void> => {
     const { ask } = runRef(kernel, workflow, id);
@@ -52,12 +61,12 @@ async function repair(task: BackgroundContext, retention?: number): Promise<void
   };
   let after: string | undefined;
   do {
-    task.signal.throwIfAborted();
+    if (isStopped()) return;
     const { states, last } = await readStates<RunState>(kernel, typeOf(workflow), after);
     await Promise.all(states.map(([id, state]) => visit(id, state).catch(skipUnreadable)));
     after = last;
   } while (after !== undefined);
-  await task.entity(StatusIndex, workflow).ask.repaired(longest);
+  await StatusIndex.refOn(kernel as never, workflow).ask.repaired(longest);
 }
 
 function skipUnreadable(error: unknown): void {

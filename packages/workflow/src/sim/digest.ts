@@ -29,6 +29,6 @@ export async function sendNotes(world: World): Promise<void> {
     };
     unmailed.add(note);
     await insist(world, `send note ${note}`, send);
-    await world.sleep(world.choose('note after', 1_200));
+    await world.sleep(world.pick('note after', [0, 300, 600, 2_500]));
   }
 }
