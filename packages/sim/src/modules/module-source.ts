@@ -30,6 +30,7 @@ type Importer = (specifier: string, parent: string) => Promise<vm.Module>;
 export class ModuleSources {
   private readonly targets = new Map<string, Target>();
   private readonly sources = new Map<string, Source>();
+  private readonly wrappers = new Map<string, AnyFunction | undefined>();
   private readonly importer: Importer;
   /** One file is transpiled at a time, because the hook sees every import. */
   private transpiling: Promise<unknown> = Promise.resolve();
@@ -70,6 +71,13 @@ export class ModuleSources {
     return source;
   }
 
+  /** Returns the function that `require` evaluates. An ES module has one only if a loader, such as tsx, converts it. */
+  wrapperOf(url: string): AnyFunction | undefined {
+    if (!this.wrappers.has(url))
+      this.wrappers.set(url, this.get(url).wrapper ?? this.wrap(url, transpileForRequire(url)));
+    return this.wrappers.get(url);
+  }
+
   /** Returns the names that an ES module can import from a CommonJS module, as Node.js detects them. */
   exportNames(url: string): readonly string[] {
     const source = this.get(url);
@@ -92,14 +100,18 @@ export class ModuleSources {
     const filename = fileURLToPath(url);
     let text = (code ?? readFileSync(filename, 'utf8')).replace(/^\uFEFF/, '');
     if (filename.endsWith('.json')) text = `module.exports = JSON.parse(${JSON.stringify(text)});`;
-    if (/\.m[jt]s$/.test(filename)) return { text, wrapper: undefined };
+    return { text, wrapper: /\.m[jt]s$/.test(filename) ? undefined : this.wrap(url, text) };
+  }
+
+  private wrap(url: string, text: string): AnyFunction | undefined {
+    const filename = fileURLToPath(url);
     try {
       const options = { filename, importModuleDynamically: (specifier: string) => this.importer(specifier, url) };
-      return { text, wrapper: vm.compileFunction(text, COMMONJS_VARIABLES, options) as AnyFunction };
+      return vm.compileFunction(text, COMMONJS_VARIABLES, options) as AnyFunction;
     } catch (error) {
       if (/\.c[jt]s$/.test(filename)) throw error;
       // It has the syntax of an ES module, or an error that compiling it as one will report.
-      return { text, wrapper: undefined };
+      return undefined;
     }
   }
 }

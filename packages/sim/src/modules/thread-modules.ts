@@ -152,7 +152,7 @@ export class ThreadModules implements RegistryScope {
       // A registered loader uses real clocks, files and threads.
       const target = loop.unguarded(() => sources.resolve('require', specifier, url));
       // A `vm` module cannot be linked synchronously, so a required ES module is shared too.
-      return target.isShared || loop.unguarded(() => sources.get(target.url)).wrapper === undefined
+      return target.isShared || loop.unguarded(() => sources.wrapperOf(target.url)) === undefined
         ? real(specifier)
         : this.runCommonJs(target.url);
     };
@@ -163,7 +163,7 @@ export class ThreadModules implements RegistryScope {
       main: this.entry && this.required[fileURLToPath(this.entry)],
     });
     try {
-      sources.get(url).wrapper?.call(module.exports, module.exports, require, module, filename, module.path);
+      sources.wrapperOf(url)?.call(module.exports, module.exports, require, module, filename, module.path);
     } catch (error) {
       delete this.required[filename];
       throw error;

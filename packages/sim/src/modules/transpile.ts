@@ -37,7 +37,7 @@ export function transpileForRequire(url: string): string {
   let code: string | undefined;
   const module = Object.assign(new Module(filename), { _compile: (text: string) => void (code = text) });
   createRequire(url).extensions[extname(filename)]?.(module, filename);
-  return code ?? strip(filename);
+  return code ?? (needsTranspiling(url) ? strip(filename) : readFileSync(filename, 'utf8'));
 }
 
 function strip(filename: string): string {
