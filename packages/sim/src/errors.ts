@@ -20,6 +20,8 @@ export const SIM_ERRORS = {
     'A simulated client called a process that was down or still starting, so the request did not run. Retry it, or call another process.',
   TROUPE_SIM_OUTCOME_UNKNOWN:
     'A simulated process exited during a call, or did not answer in time. The request may or may not take effect. Record it as indeterminate in the history.',
+  TROUPE_SIM_UNSUPPORTED:
+    'The application used a feature that simulatedPostgres cannot reproduce. The message names it. Test that code against a real server.',
   TROUPE_SIM_UNHANDLED:
     'A promise was rejected during a simulation and had no handler. On a real thread this would crash the node. Await the promise or catch its error.',
   TROUPE_SIM_MUTATED:

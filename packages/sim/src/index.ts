@@ -61,6 +61,7 @@ export {
   type ProcessFaults,
 } from './faults.ts';
 export type { BrokenPromise, RunOutcome, Violation as RunViolation } from './outcome.ts';
+export { type SimulatedPostgresOptions, simulatedPostgres } from './postgres/simulated-postgres.ts';
 export {
   type FaultLimits,
   PROCESS_FAULTS,
