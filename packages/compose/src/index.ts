@@ -11,7 +11,6 @@ export type {
   QuorumCalls,
   Waiting,
 } from './core/definition.ts';
-export { COMPOSE_ERRORS } from './core/errors.ts';
 export type { HandlerRequest, HandlerTable } from './core/handlers.ts';
 export type { HandlerFailure, HandlerReply } from './core/outcome.ts';
 export { protocol } from './core/protocol.ts';

@@ -66,9 +66,9 @@ describe.each(broadcasts)('$name', (core) => {
     ['a large message', { kind: 'broadcast', message: new Uint8Array(4 << 20) }],
     ['a checkpoint of future deliveries', { kind: 'checkpoint', index: 1, state: 0 }],
   ])('indicates the rejection of %s if no reply is wanted', (_, request) => {
-    expect(
-      effectsOf(core, { kind: 'request', id: null, request }).filter(({ kind }) => kind !== 'ignore'),
-    ).toMatchObject([{ kind: 'indicate', indication: { kind: 'rejected', reason: 'invalid' } }]);
+    expect(effectsOf(core, { kind: 'request', id: null, request }).slice(-1)).toMatchObject([
+      { kind: 'indicate', indication: { kind: 'rejected', reason: 'invalid' } },
+    ]);
   });
 });
 

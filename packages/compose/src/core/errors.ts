@@ -1,4 +1,4 @@
-import type { ErrorCode } from '@troupe/protocol';
+import { type ErrorCode, type ErrorDetails, TroupeError } from '@troupe/protocol';
 
 /** The error codes of `troupe/compose`, each with its meaning and remedy. */
 export const COMPOSE_ERRORS = {
@@ -9,3 +9,6 @@ export const COMPOSE_ERRORS = {
   TROUPE_PROTOCOL_NONDETERMINISTIC:
     'A generator of a protocol acted differently when it was replayed with the same answers. Use only its arguments, and take time and randomness from its context.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
+
+export const composeError = (code: keyof typeof COMPOSE_ERRORS, message: string, details: ErrorDetails): TroupeError =>
+  new TroupeError(code, message, details);

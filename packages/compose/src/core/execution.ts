@@ -5,6 +5,7 @@
 import { fingerprint, preview, TroupeError } from '@troupe/protocol';
 import { Context, type Runner } from './context.ts';
 import type { Waiting } from './definition.ts';
+import { composeError } from './errors.ts';
 import { mustBe } from './handlers.ts';
 import { copy, failed, type HandlerReply } from './outcome.ts';
 import type { Action, Step, Task, Wait } from './state.ts';
@@ -130,7 +131,7 @@ class Execution implements Runner {
   #differs({ input }: Action, instead: string): TroupeError {
     const { handler } = this.task;
     const message = `The generator '${handler}' is not deterministic. With the same answers, ${textOf(input)} became ${instead}. Use only its arguments, and take time and randomness from its context.`;
-    return (this.#mistake ??= new TroupeError('TROUPE_PROTOCOL_NONDETERMINISTIC', message, { data: { handler } }));
+    return (this.#mistake ??= composeError('TROUPE_PROTOCOL_NONDETERMINISTIC', message, { data: { handler } }));
   }
 }
 
