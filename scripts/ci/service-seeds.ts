@@ -15,9 +15,9 @@ import * as stack from '../../packages/simulations/src/stack/stack.ts';
 import * as standalone from '../../packages/simulations/src/stack/standalone.ts';
 import { bugs as stackBugs } from '../../packages/simulations/src/stack.bug.ts';
 import { bugs as standaloneBugs } from '../../packages/simulations/src/standalone.bug.ts';
+import { SERVICE_SEEDS, seedsOf } from './simulations.ts';
 
-const SEEDS_MIN = 2;
-const SEEDS_MAX = 80;
+const { count: SEEDS_MIN, max: SEEDS_MAX } = SERVICE_SEEDS;
 
 const selected = process.argv.slice(2);
 
@@ -74,11 +74,10 @@ for (const [{ default: whole, focused }, bugs] of [
   for (const bug of bugs) if (!focused.some(({ name }) => name === nameOf(bug))) fail(`${nameOf(bug)} does not exist.`);
   for (const [index, simulation] of focused.entries()) {
     if (selected.length > 0 && !selected.includes(simulation.name)) continue;
-    // Equal seeds would give all services the same settings and faults.
     await check(
       simulation,
       bugs.filter((bug) => nameOf(bug) === simulation.name),
-      index * SEEDS_MIN,
+      seedsOf(simulation.name, index).from,
     );
   }
   if (selected.length > 0 && !selected.includes(whole.name)) continue;

@@ -7,6 +7,8 @@ const SEEDS: Readonly<Record<string, number>> = {
   cluster: 250,
   'cluster-snapshot': 40,
   commit: 1_000,
+  // About 40 seconds. These seeds must catch the known mutations in scripts/sim-mutants.
+  deployment: 40,
   dht: 80,
   durable: 60,
   'durable-causal': 60,
@@ -47,17 +49,21 @@ const EXTENSION_MAX = 10;
 const PACKAGED_SEEDS_DEFAULT = 20;
 const EXAMPLE_SEEDS_DEFAULT = 200;
 
+/** The seeds of each service in those simulations. */
+export const SERVICE_SEEDS = { count: 2, max: 80 } as const;
+
+/** @param service The index of the service, for a name such as `stack:queue`. */
+export function seedsOf(simulation: string, service = 0): { from: number; count: number; max: number } {
+  // Equal seeds would give all services the same settings and faults.
+  if (BY_SERVICE.some((name) => simulation.startsWith(`${name}:`)))
+    return { from: service * SERVICE_SEEDS.count, ...SERVICE_SEEDS };
+  const count =
+    SEEDS[simulation] ?? (simulation.startsWith('examples/') ? EXAMPLE_SEEDS_DEFAULT : PACKAGED_SEEDS_DEFAULT);
+  return { from: FIRST_SEEDS[simulation] ?? 0, count, max: EXTENSION_MAX * count };
+}
+
 /** Returns the options of `troupe sim` for a packaged simulation or the path of an example's. */
 export function seedOptions(simulation: string): string[] {
-  const seeds =
-    SEEDS[simulation] ?? (simulation.startsWith('examples/') ? EXAMPLE_SEEDS_DEFAULT : PACKAGED_SEEDS_DEFAULT);
-  const from = FIRST_SEEDS[simulation];
-  return [
-    ...(from === undefined ? [] : ['--from', String(from)]),
-    '--seeds',
-    String(seeds),
-    '--max-seeds',
-    String(EXTENSION_MAX * seeds),
-    '--strict',
-  ];
+  const { from, count, max } = seedsOf(simulation);
+  return ['--from', `${from}`, '--seeds', `${count}`, '--max-seeds', `${max}`, '--strict'];
 }

@@ -10,7 +10,7 @@ export type AnyActorSimulation = ActorSimulation<unknown> | ProcessSimulation<Re
 
 interface SimulationModule {
   readonly default: unknown;
-  /** Variants that run one service, each named `SIMULATION:SERVICE`. */
+  /** Variants for one service or one variation, each named `SIMULATION:VARIANT`. */
   readonly focused?: readonly { readonly name: string }[];
 }
 
@@ -19,6 +19,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   cluster: () => import('./cluster.ts'),
   'cluster-snapshot': () => import('@troupe/snapshot/sim/cluster'),
   commit: () => import('@troupe/commit/sim'),
+  deployment: () => import('./deployment/deployment.ts'),
   dht: () => import('@troupe/dht/sim'),
   durable: () => import('@troupe/durable/sim'),
   'durable-causal': () => import('@troupe/broadcast/sim/durable-causal'),

@@ -8,6 +8,7 @@ import { hash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
 import { defineEntityIn, hasOutboxRoom, kernelOf, tellReliably } from '@troupe/entity/extension';
+import { threshold } from '@troupe/protocol/internal';
 import { storeError } from './errors.ts';
 import { payloadOf, type Turn } from './history.ts';
 import type { Definition } from './options.ts';
@@ -34,7 +35,7 @@ interface Waiter {
 }
 
 /** The most grants in one handler. */
-const GRANTS_MAX = 256;
+const GRANTS_MAX = threshold('workflow.slots.grantsMax', 256, [1, 2, 5]);
 /** Bound the search for deadlocks. One with more holders, or across more ancestors, is not reported. */
 const BLOCKED_MAX = 1_000;
 const ANCESTORS_MAX = 32;
@@ -69,7 +70,8 @@ function grant(state: State, { id, startedAt }: Waiter, ctx: EntityContext): voi
 }
 
 async function grantNext(state: State, ctx: EntityContext): Promise<void> {
-  const due = (): number => Math.min(RULES.freeSlots(state.limit, state.held), state.tail - state.head, GRANTS_MAX);
+  const due = (): number =>
+    Math.min(RULES.freeSlots(state.limit, state.held), state.tail - state.head, GRANTS_MAX.value);
   const range = { from: itemKey(state.head), limit: due() };
   for (const [key, waiter] of due() > 0 && hasOutboxRoom(ctx)
     ? await ctx.items.range<Waiter>(range).catch(() => [])

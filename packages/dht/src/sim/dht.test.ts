@@ -14,7 +14,10 @@ const RETURNS = 'no deleted or overwritten value returns';
 const SET = 'a set keeps every element that no delete has seen';
 const ORDER = 'a write wins over every write that was acknowledged before it began';
 
-/** To find a new seed, run `troupe sim dht --bug ID --seeds 2000 --strategy random`. */
+/**
+ * These seeds have the real thresholds. To find a new one, turn `variesThresholds` off and run
+ * `troupe sim dht --bug ID --seeds 2000 --strategy random`.
+ */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string]>> = {
   'dht-1': [242, RETURNS],
   'dht-2': [1, RETURNS],
@@ -51,7 +54,9 @@ describe('the DHT simulation', { timeout: 60_000 }, () => {
 
   it.each(bugs)('finds $id: $what', async ({ id }) => {
     const [seed, property] = FOUND_AT[id] ?? [0, 'a recorded seed'];
-    const { violation } = await coreRunnable(injectBug(loaded, id)).run(new RandomChooser(seed));
+    const { violation } = await coreRunnable({ ...injectBug(loaded, id), variesThresholds: false }).run(
+      new RandomChooser(seed),
+    );
     expect(violation?.property).toBe(property);
   });
 });

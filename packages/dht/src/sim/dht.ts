@@ -21,6 +21,7 @@ type DhtView = View<Node, DhtObserved>;
 /** The simulation of the DHT that `troupe sim dht` runs. */
 export default defineSimulation<Node, DhtObserved>({
   name: 'dht',
+  variesThresholds: true,
   core: nodeOf(withSharedMemory(dht)),
   nodes: [4, 6],
   options,

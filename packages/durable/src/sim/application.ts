@@ -3,6 +3,7 @@ import type { System } from '@troupe/actors';
 import * as entity from '@troupe/entity';
 import * as queue from '@troupe/queue';
 import type { SimulatedProcess } from '@troupe/sim';
+import type { DefaultsPlan } from '@troupe/sim/internal';
 import { createSystem } from '@troupe/threads';
 import * as workflow from '@troupe/workflow';
 import { start } from '../start.ts';
@@ -17,6 +18,7 @@ export interface Run {
   readonly isSeparate: boolean;
   readonly isOnRaft: boolean;
   readonly hasWorker: boolean;
+  readonly defaults: DefaultsPlan;
   /** Backs up separate stores under load too. Only an injected bug sets it. */
   isAlwaysLive?: boolean;
   stage: 'original' | 'restored';
@@ -79,11 +81,12 @@ const separateStarts = (system: System, run: Run) => [
   () => entity.start(system, { entities: [Book, Till], ...placed(run, { directory: 'entities' }) }),
 ];
 
-export async function main({ observed: run, incarnation }: SimulatedProcess<Run>): Promise<Application> {
+export async function main({ name, observed: run, incarnation }: SimulatedProcess<Run>): Promise<Application> {
   const { stage } = run;
   // Random crashes must not stop the only worker permanently.
   const system = await createSystem({
     nodes: run.hasWorker ? [{ name: 'n1', restarts: 20 }] : 'inline',
+    defaults: run.defaults.of({ name, incarnation }),
     askTimeout: 2_000,
   });
   const services = [];

@@ -4,6 +4,7 @@
  */
 import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessSimulation, type ProcessWorld } from '@troupe/sim';
+import { DEFAULTS_CHANGE, DefaultsPlan } from '@troupe/sim/internal';
 import { type Application, Book, EFFECTS, main, type Run, Till } from './application.ts';
 
 type World = ProcessWorld<{ a: Application }, Run>;
@@ -84,10 +85,12 @@ function addsUp({ final }: Run): true | string {
 const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimulation<{ a: Application }, Run>({
   name: 'durable',
   nodeApis: 'reject',
+  variesThresholds: true,
   observed: (choose) => ({
     isSeparate: choose('separate stores', 5) === 4,
     isOnRaft: choose('Raft', 8) === 7,
     hasWorker: choose('worker', 4) === 3,
+    defaults: new DefaultsPlan(choose),
     stage: 'original',
     backups: [],
     promised: [],
@@ -118,6 +121,7 @@ const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimu
     'every order has exactly one tell, one job and one run': ({ observed }) => addsUp(observed),
   },
   sometimes: {
+    [DEFAULTS_CHANGE]: ({ observed }) => observed.defaults.hasChanged,
     [DURING_BACKUP]: ({ observed }) => observed.reached.has(DURING_BACKUP),
     'three stores are merged': ({ observed }) => observed.isSeparate && observed.final !== undefined,
     'a Raft store is restored': ({ observed }) => observed.isOnRaft && observed.final !== undefined,

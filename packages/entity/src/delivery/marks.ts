@@ -18,11 +18,9 @@ import type { Delivery, Receipt } from '../routing/protocol.ts';
 import { RULES } from '../rules.ts';
 import { SHARDS } from '../store/entity-store.ts';
 
-/** Marks are dropped when there are `step` more than after the last attempt. The `kept` newest ones stay. */
-const PRUNING = {
-  step: threshold('entity.marks.pruningStep', 96, [1, 2]),
-  kept: threshold('entity.marks.pruningKept', 32, [0, 0, 1]),
-} as const;
+/** Marks are dropped when there are this many more than after the last attempt. The newest ones stay, a third as many. */
+const PRUNING_STEP = threshold('entity.marks.pruningStep', 96, [1, 1, 3]);
+const marksKept = (): number => Math.floor(PRUNING_STEP.value / 3);
 /** Beyond this size, new senders have to retry. */
 const BYTES_MAX = 2 ** 20;
 
@@ -64,7 +62,7 @@ export class Marks {
   private uses = 0;
   private readonly floors = new Map<number, Sequence>();
   private bytes = 0;
-  private pruneAt = PRUNING.kept.value + PRUNING.step.value;
+  private pruneAt = marksKept() + PRUNING_STEP.value;
   private isPruning = false;
 
   constructor({ marks = [], floors = [] }: Extras) {
@@ -109,7 +107,7 @@ export class Marks {
   /** @param findDone Resolves with those of the senders whose stored outbox has no message for this entity. */
   async prune(
     findDone: (senders: readonly string[]) => Promise<readonly string[]>,
-    kept: number = PRUNING.kept.value,
+    kept: number = marksKept(),
   ): Promise<void> {
     const oldest = [...this.marks].sort((a, b) => a[1].use - b[1].use).slice(0, Math.max(0, this.marks.size - kept));
     const candidates = new Map(oldest.map(([from, { sequence }]) => [from, sequence]));
@@ -123,7 +121,7 @@ export class Marks {
       this.packed = this.floorRows = undefined;
     }
     this.isPruning = false;
-    this.pruneAt = this.marks.size + PRUNING.step.value;
+    this.pruneAt = this.marks.size + PRUNING_STEP.value;
   }
 
   /** Returns the stored form of the marks, a MessagePack array. The next `set` may change the bytes. */

@@ -3,6 +3,7 @@
 import { optionInvalid } from '@troupe/actors';
 import type { EntityAddress } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
+import { threshold } from '@troupe/protocol/internal';
 import { encodeValue, tooLarge } from '../data/values.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
@@ -10,6 +11,9 @@ import { type Request, routerFor } from '../routing/router.ts';
 import { isEnforced } from '../safeguards.ts';
 import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from './outgoing.ts';
 import type { OutputGate } from './output-gate.ts';
+
+/** Beyond this size, the tells of one handler go to an attachment if the store and the cluster allow it. */
+const INLINE_BYTES_MAX = threshold('entity.tells.inlineBytesMax', HANDLER_MESSAGE_BYTES_MAX, [1, 256]);
 
 /** Whether a tell goes from a running handler of a durable entity to a durable entity of the same system. */
 export const usesOutbox = ({ isHolding, activation }: OutputGate, { kernel, definition }: EntityAddress): boolean =>
@@ -48,7 +52,8 @@ export function post(
     if (!contents.canAttach) return needsAnyType(gate);
     if (bytes > ATTACHED_MAX.bytes || index >= ATTACHED_MAX.messages) return tooManyTells(gate);
     gate.needsAttachment = true;
-  }
+  } else if (bytes > INLINE_BYTES_MAX.value)
+    gate.needsAttachment ||= contents.canAttach && clusterSupports(kernel, '0.3');
   gate.messageBytes = bytes;
   (gate.messages ??= []).push(message);
   // Writing an attachment reorders the tells to different receivers.

@@ -1,6 +1,8 @@
 /** The clients of one service. They send operations to random processes until the faults end, and then demand progress. */
 import { isTroupeError } from '@troupe/protocol';
 import type { ProcessWorld } from '@troupe/sim';
+import { callAndCrash } from '@troupe/sim/internal';
+import { HealthWatch } from '../health-reports.ts';
 import { CHANGED_MEMBER } from './administration.ts';
 import { type Application, UNEXPECTED } from './application.ts';
 import type { Run } from './run.ts';
@@ -12,6 +14,10 @@ const CLIENTS = 4;
 /** The longest pause between two operations of a client, in ticks. */
 const PAUSE_MAX = 60;
 const TIMEOUT = 1_000;
+/** Long enough for a change of leader, and shorter than the timeout of an ask. */
+const PLANNED_TIMEOUT = 4_500;
+/** In some runs, the power fails at one of this many replies. */
+const REPLIES_PER_CRASH = 80;
 /** A hasty call has a timeout or an abort that is shorter than this, so it often ends while a write is in flight. */
 const HASTY_MAX = 40;
 /** The time for one operation to succeed after the faults have ended. */
@@ -39,7 +45,10 @@ export class Clients {
     const world = this.#world;
     const history = world.observed.historyOf(this.#workload);
     const operate = async (client: StackClient): Promise<void> => {
-      while (client.callsAfterFaults < CALLS_AFTER_FAULTS && world.now < end) {
+      while (
+        (client.callsAfterFaults < CALLS_AFTER_FAULTS || world.observed.draining !== undefined) &&
+        world.now < end
+      ) {
         await this.#workload.operate(client, history);
         await world.sleep(1 + world.choose('pause', PAUSE_MAX));
       }
@@ -75,6 +84,7 @@ class StackClient implements Client<AnyOperations> {
   readonly #world: World;
   readonly #workload: Workload;
   readonly #ids: { last: number };
+  readonly #health: HealthWatch;
   #process = '';
   /** When this client last succeeded, or faults were last seen to be active. */
   #progressAt = 0;
@@ -88,6 +98,7 @@ class StackClient implements Client<AnyOperations> {
     this.#world = world;
     this.#workload = workload;
     this.#ids = ids;
+    this.#health = new HealthWatch(world);
   }
 
   get now(): number {
@@ -109,7 +120,7 @@ class StackClient implements Client<AnyOperations> {
 
   async crash(): Promise<void> {
     const { observed, pick, kill, start } = this.#world;
-    if (observed.workloads.length > 1) return;
+    if (observed.workloads.length > 1 || observed.isPlanned) return;
     const process = pick('crashed process', observed.processesOf(this.#workload));
     kill(process);
     await start(process);
@@ -151,28 +162,50 @@ class StackClient implements Client<AnyOperations> {
     const world = this.#world;
     const service = this.#workload.name;
     const processes = world.observed.processesOf(this.#workload);
-    if (!isSameProcess) {
+    const { isPlanned, draining, callsInFlight, crashesOnReply } = world.observed;
+    if (!isSameProcess || this.#process === draining) {
       // A load balancer avoids processes that are down, but cannot tell which are paused or cut off.
-      const ready = processes.filter((process) => ['up', 'stopping'].includes(world.status(process)));
+      const ready = processes.filter(
+        (process) => process !== draining && ['up', 'stopping'].includes(world.status(process)),
+      );
       this.#process = world.pick('process', ready.length > 0 ? ready : processes);
     }
+    const limit = isPlanned ? PLANNED_TIMEOUT : TIMEOUT;
     const haste = world.isHealed ? 0 : world.choose('haste', 24);
-    const timeout = haste === 1 ? 1 + world.choose('timeout', HASTY_MAX) : TIMEOUT;
-    const abortAfter = haste === 2 ? world.choose('abort after', HASTY_MAX) : TIMEOUT + 100;
+    const timeout = haste === 1 ? 1 + world.choose('timeout', HASTY_MAX) : limit;
+    const abortAfter = haste === 2 ? world.choose('abort after', HASTY_MAX) : limit + 100;
     const request = { service, name, argument, timeout, abortAfter, isFromActor: this.id === CLIENTS - 1 };
-    const options = { timeout: TIMEOUT + 300, label: `${service} ${name} ${JSON.stringify(argument)}` };
-    const result = await world
-      .call(this.#process, (application) => application.perform(request), options)
-      .catch((error): Result<never> => {
-        const type = isTroupeError(error, 'TROUPE_SIM_NOT_DELIVERED') ? 'fail' : 'info';
-        return { type, code: error.code?.startsWith('TROUPE_SIM_') ? error.code : UNEXPECTED, message: error.message };
-      });
-    const { reached } = world.observed;
+    const options = { timeout: limit + 300, label: `${service} ${name} ${JSON.stringify(argument)}` };
+    const process = this.#process;
+    const isCrash = crashesOnReply && !world.isHealed && world.choose('crash on reply', REPLIES_PER_CRASH) === 1;
+    const victims = isCrash ? world.pick('victims', [[process], processes]) : [];
+    callsInFlight.push(process);
+    const result = await callAndCrash(world, process, (application) => application.perform(request), {
+      ...options,
+      victims,
+    }).catch((error): Result<never> => {
+      const type = isTroupeError(error, 'TROUPE_SIM_NOT_DELIVERED') ? 'fail' : 'info';
+      return { type, code: error.code?.startsWith('TROUPE_SIM_') ? error.code : UNEXPECTED, message: error.message };
+    });
+    callsInFlight.splice(callsInFlight.indexOf(process), 1);
     if (result.type === 'ok') {
-      if (request.isFromActor) reached.add('an actor uses a service');
-    } else if (result.code === UNEXPECTED) world.observed.unexpectedError ??= `${options.label}: ${result.message}`;
+      if (request.isFromActor) world.observed.reached.add('an actor uses a service');
+      this.#health.onSuccess();
+    } else {
+      const text = `${options.label} in '${process}': ${result.code}: ${result.message}`;
+      // A call that continues another, such as the renewal of a lock, cannot outlive its process.
+      if (draining !== undefined && !isSameProcess) world.observed.failedAsPlanned ??= text;
+      await this.#onFailure(process, text, result);
+    }
+    return result;
+  }
+
+  async #onFailure(process: string, text: string, result: Exclude<Result<unknown>, { type: 'ok' }>): Promise<void> {
+    const run = this.#world.observed;
+    const { reached } = run;
+    if (result.code === UNEXPECTED) run.unexpectedError ??= text;
     else if (!result.code.startsWith('TROUPE_SIM_'))
       reached.add(result.type === 'fail' ? 'an error promises no effect' : 'a service reports an unknown outcome');
-    return result;
+    await this.#health.onFailure(process, text);
   }
 }

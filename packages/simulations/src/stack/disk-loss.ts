@@ -2,7 +2,6 @@
 import type { ProcessWorld } from '@troupe/sim';
 import type { Application } from './application.ts';
 import type { Run } from './run.ts';
-import { THREE } from './workload.ts';
 
 export const REPLACED = 'a member is replaced after a disk loss';
 
@@ -12,10 +11,10 @@ export async function loseDisk(world: ProcessWorld<Record<string, Application>, 
   const run = world.observed;
   if (!run.workloads.every(({ canJoin }) => canJoin === true) || world.choose('disk loss', 2) === 0) return;
   // A group can replace a member only after all its founders have created their stores.
-  await Promise.all(THREE.map(world.whenUp));
+  await Promise.all(world.processes.map(world.whenUp));
   await world.sleep(world.choose('time of the disk loss', DELAY_MAX));
   if (world.isHealed) return;
-  const process = world.pick('lost disk', THREE);
+  const process = world.pick('lost disk', world.processes);
   world.kill(process);
   world.disk(process).wipe();
   run.replaced = process;

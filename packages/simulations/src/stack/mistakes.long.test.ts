@@ -2,7 +2,7 @@
 import { RandomChooser, runProcesses } from '@troupe/sim';
 import { expect, it } from 'vitest';
 import type { ServiceSimulation } from './focus.ts';
-import { SURVIVED } from './health-reports.ts';
+import { SURVIVED } from './member-loss.ts';
 import { methodBug } from './method.bug.ts';
 import type { Run } from './run.ts';
 import { stackOf } from './stack.ts';
@@ -16,6 +16,7 @@ const REJECTED = 'a member with the wrong disk or machine is rejected';
 function withMistake(service: string, kind: string): ServiceSimulation {
   const simulation = stackOf(WORKLOADS.filter(({ name }) => name === service));
   const forced: Record<string, unknown> = {
+    planned: 0,
     mistake: 4,
     'kind of mistake': kind,
     'mistaken process': 'b',
@@ -30,7 +31,14 @@ function withMistake(service: string, kind: string): ServiceSimulation {
   });
   const run: ServiceSimulation['run'] = (world) =>
     simulation.run(Object.create(world, { choose: forcing(world.choose), pick: forcing(world.pick) }));
-  return { ...simulation, faults: false, safetyTicks: 0, observed: () => simulation.observed?.(() => 0) as Run, run };
+  return {
+    ...simulation,
+    faults: false,
+    variesThresholds: false,
+    safetyTicks: 0,
+    observed: () => simulation.observed?.(() => 0) as Run,
+    run,
+  };
 }
 
 const run = (simulation: ServiceSimulation) => runProcesses(simulation, new RandomChooser(1));

@@ -3,8 +3,8 @@
  * with another state machine. The service must repair or reject it. The operator follows the advice in the error.
  */
 import type { DiskCopy } from '@troupe/sim';
+import { healthOf, whenHealthy } from '../health-reports.ts';
 import type { World } from './clients.ts';
-import { healthOf, whenHealthy } from './health-reports.ts';
 import { olderCopy } from './older-copy.ts';
 import type { Mistake } from './run.ts';
 import type { Workload } from './workload.ts';

@@ -1,6 +1,8 @@
 /** The properties of `stack` and `standalone`: the promises of the manual, checked against what the clients saw. */
 import { isTroupeError } from '@troupe/protocol';
 import type { ProcessExit, ProcessProperties } from '@troupe/sim';
+import { DEFAULTS_CHANGE } from '@troupe/sim/internal';
+import { HEALTH_PROPERTIES } from '../health-reports.ts';
 import type { Run } from './run.ts';
 import type { Workload } from './workload.ts';
 
@@ -27,6 +29,8 @@ export function propertiesOf(
       'a member with the wrong disk or machine is rejected': ({ observed }) => observed.admitted ?? true,
       'a group that is reported as healthy survives the loss of one member': ({ observed: { stalled, memberLoss } }) =>
         stalled === undefined || memberLoss === undefined || `${memberLoss.description}: ${stalled}`,
+      'no call fails during planned events': ({ observed }) => observed.failedAsPlanned ?? true,
+      ...HEALTH_PROPERTIES,
       'every service makes progress after the faults end': ({ observed }) => observed.stalled ?? true,
     },
     finally: Object.assign({ ...BACKUP_PROMISE }, ...workloads.map(promisesOf)),
@@ -38,6 +42,7 @@ export function propertiesOf(
           ({ observed }) => observed.isFinished && observed.reached.has(name),
         ]),
       ),
+      [DEFAULTS_CHANGE]: ({ observed }) => observed.defaults.hasChanged,
       'a process stops gracefully': ({ exits }) => exits.at(-1)?.reason === 'stopped',
       'a process loses power': ({ exits }) => exits.at(-1)?.reason === 'power-loss',
     },

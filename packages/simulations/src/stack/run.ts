@@ -1,6 +1,11 @@
 /** The state of one run: its services and settings, and what their clients have seen. */
+
+import { DefaultsPlan } from '@troupe/sim/internal';
 import type { Placement, Settings, Workload } from './workload.ts';
 
+export const PROCESSES: readonly string[] = [...'abcdefghi'];
+/** Three members are the usual case, and the cost of a run grows with their square. */
+const SIZES = [...Array<number>(16).fill(3), 1, 2, 4, 5, 6, 7, 8, 9];
 const LARGE_LENGTHS = [0, 0, 20_000, 150_000];
 /** Shorter than the defaults, so that a short fault also makes nodes go down and processes be evicted. */
 const SHORT_TIMEOUTS = { peerTimeout: 1_500, evictAfter: 3_000 };
@@ -16,6 +21,20 @@ export interface Mistake {
 /** The `observed` value of the simulation. */
 export class Run {
   readonly settings: Settings;
+  readonly defaults: DefaultsPlan;
+  /** Whether the power sometimes fails at the moment of a reply. */
+  readonly crashesOnReply: boolean;
+  readonly workloads: readonly Workload[];
+  /** Whether the run has a rolling restart, and no faults. */
+  isPlanned = false;
+  /** The process that gets no new calls, because it is next in the rolling restart. */
+  draining: string | undefined = undefined;
+  /** The process of each unanswered call. */
+  readonly callsInFlight: string[] = [];
+  /** The first call that failed during the rolling restart. */
+  failedAsPlanned: string | undefined = undefined;
+  /** The first health report that stayed bad without faults, or good while calls failed. */
+  wrongHealth: string | undefined = undefined;
   readonly clusterTimeouts: Partial<typeof SHORT_TIMEOUTS>;
   /** The `sometimes` conditions that have held. */
   readonly reached = new Set<string>();
@@ -49,15 +68,16 @@ export class Run {
   changesMembers = false;
   /** The backup from which each restored service starts. */
   readonly restored = new Map<Workload, string>();
-  readonly #histories = new Map<Workload, unknown>();
+  readonly #histories = new Map<string, unknown>();
 
   /** Chooses one service, or sometimes two. */
-  constructor(candidates: readonly Workload[], choose: (label: string, n: number) => number) {
+  constructor(candidates: readonly Workload[], choose: (label: string, n: number) => number, isCluster: boolean) {
     const count = choose('second service', 6) === 5 ? 2 : 1;
-    for (let index = 0; index < count; index++) {
-      const workload = candidates[choose('service', candidates.length)] as Workload;
-      this.#histories.set(workload, workload.history());
-    }
+    const chosen = Array.from({ length: count }, () => candidates[choose('service', candidates.length)] as Workload);
+    const isResized = isCluster && chosen.every(({ hasAnySize }) => hasAnySize === true);
+    const processes = isResized ? PROCESSES.slice(0, SIZES[choose('processes', SIZES.length)]) : undefined;
+    this.workloads = Array.from(new Set(chosen), (each) => ({ ...each, processes: processes ?? each.processes }));
+    for (const workload of this.workloads) this.#histories.set(workload.name, workload.history());
     const threads = choose('threads', 3);
     this.settings = {
       hasWorker: threads > 0,
@@ -66,10 +86,8 @@ export class Run {
       authentication: choose('signed', 3) === 2 ? 'signed' : 'mac',
     };
     this.clusterTimeouts = choose('short timeouts', 4) === 0 ? {} : SHORT_TIMEOUTS;
-  }
-
-  get workloads(): Workload[] {
-    return [...this.#histories.keys()];
+    this.defaults = new DefaultsPlan(choose);
+    this.crashesOnReply = choose('crashes on reply', 3) === 2;
   }
 
   processesOf({ processes }: Workload): readonly string[] {
@@ -93,6 +111,6 @@ export class Run {
 
   /** Returns undefined if the run does not have this service. */
   historyOf(workload: Workload): unknown {
-    return this.#histories.get(workload);
+    return this.#histories.get(workload.name);
   }
 }

@@ -1,17 +1,19 @@
 /**
- * Simulates the services as they ship: three processes in a cluster, each with its own threads and disk, and a fourth
- * for PBFT. Each seed runs one or two services. The properties are the promises of the manual, checked against what the
+ * Simulates the services as they ship: one to nine processes in a cluster, each with its own threads and disk.
+ * Each seed runs one or two services. The properties are the promises of the manual, checked against what the
  * clients saw.
  */
 import { defineProcessSimulation, type ProcessSimulation } from '@troupe/sim';
+import { whenAllHealthy } from '../health-reports.ts';
 import { type Application, main } from './application.ts';
 import { Clients, type World } from './clients.ts';
 import { loseDisk, REPLACED } from './disk-loss.ts';
 import { focusOnEach } from './focus.ts';
-import { loseMemberWhenHealthy, SURVIVED } from './health-reports.ts';
+import { loseMemberWhenHealthy, SURVIVED } from './member-loss.ts';
 import { MISTAKE_CONDITIONS, MistakenOperator } from './mistakes.ts';
 import { propertiesOf } from './properties.ts';
-import { Run } from './run.ts';
+import { DEPLOYED, restartEach } from './rolling-restart.ts';
+import { PROCESSES, Run } from './run.ts';
 import type { Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
 
@@ -22,22 +24,38 @@ export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Recor
   return defineProcessSimulation<Record<string, Application>, Run>({
     name: 'stack',
     nodeApis: 'reject',
-    observed: (choose) => new Run(workloads, choose),
-    processes: { a: main, b: main, c: main, d: main },
+    observed: (choose) => new Run(workloads, choose, true),
+    variesThresholds: true,
+    processes: Object.fromEntries(PROCESSES.map((name) => [name, main])),
+    shape: (run) => run.workloads.flatMap(({ processes }) => processes),
     faults: { processes: { gapMax: 1_200, lengthMax: 6_000 }, disk: { failurePerMille: 5, full: true } },
     safetyTicks: SAFETY_TICKS,
     livenessTicks: 180_000,
     async run(world) {
-      const chosen = world.observed.workloads;
-      if (!chosen.some(({ processes }) => processes.includes('d'))) world.kill('d');
-      const mistaken = MistakenOperator.choose(world);
-      await mistaken?.prepare();
-      const operating = operate(world, mistaken);
-      await Promise.all(chosen.map((workload) => use(world, workload, operating)));
+      const operating = (await prepareOperator(world))();
+      await Promise.all(world.observed.workloads.map((workload) => use(world, workload, operating)));
+      // A group of two always reports that it cannot survive a loss.
+      if (world.processes.length !== 2) await whenAllHealthy(world);
       world.observed.isFinished = true;
     },
-    ...propertiesOf(workloads, [REPLACED, SURVIVED, ...MISTAKE_CONDITIONS]),
+    ...propertiesOf(workloads, [DEPLOYED, REPLACED, SURVIVED, ...MISTAKE_CONDITIONS]),
   });
+}
+
+/** Resolves with what the operator does while the clients run. */
+async function prepareOperator(world: World): Promise<() => Promise<void>> {
+  const run = world.observed;
+  // A smaller group needs all of its members.
+  if (world.processes.length < 3) return async () => {};
+  run.isPlanned = run.workloads.every(({ probe }) => probe !== undefined) && world.choose('planned', 8) === 7;
+  if (run.isPlanned) {
+    world.heal();
+    await whenAllHealthy(world);
+    return () => restartEach(world);
+  }
+  const mistaken = MistakenOperator.choose(world);
+  await mistaken?.prepare();
+  return () => operate(world, mistaken);
 }
 
 /** The health report is read while the group is being repaired, because it is most likely to be wrong then. */

@@ -3,6 +3,7 @@
  * run on threads, or a service has one local store. In some runs, an operator changes the members or restores a backup.
  */
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessSimulation } from '@troupe/sim';
+import { whenAllHealthy } from '../health-reports.ts';
 import { type Application, main } from './application.ts';
 import { Clients, type World } from './clients.ts';
 import { focusOnEach } from './focus.ts';
@@ -23,13 +24,14 @@ export function standaloneOf(workloads: readonly Workload[]): ProcessSimulation<
     name: 'standalone',
     nodeApis: 'reject',
     observed(choose) {
-      const run = new Run(workloads, choose);
+      const run = new Run(workloads, choose, false);
       const { hasWorker, node } = run.settings;
       run.threads = { a: node, b: hasWorker ? 'n2' : 'main', c: hasWorker ? 'n3' : 'main', d: 'main' };
       run.isLocal = choose('local store', 2) === 1;
       run.changesMembers = !run.isLocal && choose('member change', 2) === 1;
       return run;
     },
+    variesThresholds: true,
     processes: { a: main },
     faults: {
       processes: { gapMax: 1_500, lengthMax: 600 },
@@ -41,6 +43,7 @@ export function standaloneOf(workloads: readonly Workload[]): ProcessSimulation<
     livenessTicks: 180_000,
     async run(world) {
       await Promise.all(world.observed.workloads.map((workload) => use(world, workload)));
+      await whenAllHealthy(world);
       world.observed.isFinished = true;
     },
     ...propertiesOf(workloads, [CHANGED, RESTORED, BACKED_UP]),

@@ -7,6 +7,8 @@ export interface Workload<Handle = unknown, Operations = AnyOperations, History 
   readonly name: string;
   /** The processes that run the service in a cluster. Members on threads have the same names. */
   readonly processes: readonly string[];
+  /** Whether a run may replace `processes` with one to nine of them. */
+  readonly hasAnySize?: boolean;
   /** Whether a process can replace its lost disk with `storage.join`. */
   readonly canJoin?: boolean;
   /** Whether a process with an empty disk gets its data back without an option. */

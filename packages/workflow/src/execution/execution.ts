@@ -6,6 +6,7 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { assert } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { containRejections, type RejectionOwner, rejectionOwner } from '@troupe/service-kit/internal';
 import { AWAITS_OTHER, restoreThrown, storeError, workflowError } from '../errors.ts';
 import type { AnyWorkflow } from '../flow.ts';
@@ -40,7 +41,7 @@ export interface Surroundings extends RejectionOwner {
 export type End = { readonly value: unknown } | { readonly error: unknown } | { readonly next: Uint8Array };
 
 /** A replay lets the event loop run after this many turns. */
-const REPLAY_SLICE = 512;
+const REPLAY_SLICE = threshold('workflow.execution.replaySlice', 512, [1, 2, 5]);
 const CAUSES_MAX = 4;
 
 export class Execution implements Owner, RejectionOwner {
@@ -101,7 +102,7 @@ export class Execution implements Owner, RejectionOwner {
     const { commands = [], versions = [], at = turn.at, isVoid } = turn.decisions ?? {};
     if (isVoid) return void this.turns++;
     this.begin(turn, at, true);
-    const isFast = turns.whenDrained !== undefined && this.turns % REPLAY_SLICE !== 0;
+    const isFast = turns.whenDrained !== undefined && this.turns % REPLAY_SLICE.value !== 0;
     if (isFast) await new Promise<void>((resolve) => turns.soon(() => turns.whenDrained?.(resolve)));
     // A function that uses a stream, for example, also needs the callbacks of `process.nextTick`.
     if (

@@ -2,7 +2,7 @@
 
 import { abandonBackground } from '@troupe/entity/extension';
 import { assert } from '@troupe/protocol';
-import { afterCrash, FIRST_PROGRESS, isSuspect, RECOVERY_TIMING } from '@troupe/protocol/internal';
+import { afterCrash, FIRST_PROGRESS, isSuspect, RECOVERY_TIMING, threshold } from '@troupe/protocol/internal';
 import { storeError, workflowError } from '../errors.ts';
 import type { RunError } from '../history.ts';
 import { BYTES_MAX } from '../limits.ts';
@@ -16,7 +16,7 @@ const IN_FLIGHT_MAX = 256;
 /** The bounds on the time between two saves of a long attempt, in milliseconds. A crash delays the run by as much. */
 const WATCHDOG = { min: 2_000, max: 10_000 } as const;
 /** The most bytes of results that one handler takes, and an estimate for an error. */
-const REPORTS_BYTES_MAX = 2 ** 19;
+const REPORTS_BYTES_MAX = threshold('workflow.steps.reportsBytesMax', 2 ** 19, [1, 64, 1_024]);
 const ERROR_BYTES = 2 ** 14;
 /** An attempt is logged after this many milliseconds without a heartbeat. */
 const SLOW_AFTER = 60_000;
@@ -138,7 +138,7 @@ export function onReports(run: Run, first: AttemptReport): void {
     const { report } = attempt;
     if (report === undefined) continue;
     bytes += report.value?.length ?? ERROR_BYTES + (report.thrown?.length ?? 0);
-    if (bytes > REPORTS_BYTES_MAX) return;
+    if (bytes > REPORTS_BYTES_MAX.value) return;
     attempt.report = undefined;
     onReport(run, report);
   }

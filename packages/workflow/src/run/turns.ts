@@ -3,6 +3,7 @@
 import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import { decodeOn, serviceOf } from '@troupe/entity/extension';
 import { assertDefined } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { storeError, unknownWorkflow, workflowError } from '../errors.ts';
 import { type End, Execution } from '../execution/execution.ts';
 import { isTimed, type Operation } from '../execution/operations.ts';
@@ -21,7 +22,7 @@ import type { Run } from './run.ts';
 import { giveUp } from './steps.ts';
 
 /** The most new turns in one handler. */
-const TURNS_MAX = 512;
+const TURNS_MAX = threshold('workflow.turns.turnsMax', 512, [1, 2, 5]);
 /** A turn that has waited for longer than this many milliseconds runs at the current time, not that of its input. */
 const LATE_AFTER = 1_000;
 const RANDOM_STEPS = 2 ** 30;
@@ -67,7 +68,7 @@ function newExecution({ kernel, ctx, state, definition, rules }: Run): Execution
 export async function runFunction(run: Run, execution: Execution, turns: Turn[]): Promise<void> {
   const { state } = run;
   for (let count = 0; execution.problem === undefined; count++) {
-    if (count === TURNS_MAX || run.isFull) return run.continueIn(0);
+    if (count === TURNS_MAX.value || run.isFull) return run.continueIn(0);
     if (state.applied === state.turns) run.fireTimers(1);
     const turn = turns[state.applied];
     if (turn === undefined) return;

@@ -65,6 +65,7 @@ const simulation: ProcessSimulation<Record<string, Application>, Observer> = def
   Observer
 >({
   name: 'workflow',
+  variesThresholds: true,
   nodeApis: 'reject',
   observed: (choose) => new Observer(choose),
   processes: { a: main, b: main },

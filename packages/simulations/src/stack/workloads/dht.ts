@@ -29,6 +29,7 @@ const keyOf = (id: number): string => `key/${id}`;
 export const dhtWorkload = defineWorkload({
   name: 'dht',
   processes: THREE,
+  hasAnySize: true,
   probe: ['put', [`${STRONG}probe`, 0, 'strong']],
   refills: true,
   start: (system, placement): Promise<DhtCaller['handle']> =>

@@ -118,6 +118,7 @@ const counter = defineModel<number, Call, unknown>({
 export const entityWorkload = defineWorkload({
   name: 'entity',
   processes: THREE,
+  hasAnySize: true,
   probe: ['get', 'probe'],
   canJoin: true,
   canBeLocal: true,

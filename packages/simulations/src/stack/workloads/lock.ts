@@ -34,6 +34,7 @@ function findPair(grants: readonly Grant[], isWrong: (earlier: Grant, later: Gra
 export const lockWorkload = defineWorkload({
   name: 'lock',
   processes: THREE,
+  hasAnySize: true,
   probe: ['withAll', ['probe']],
   canJoin: true,
   start: (system, placement) => lock.start(system, { ...placement, ttl: TTL }),

@@ -14,6 +14,7 @@ type PaxosCaller = Caller<ReturnType<typeof open>>;
 export const paxosWorkload = defineWorkload({
   name: 'paxos',
   processes: THREE,
+  hasAnySize: true,
   probe: ['put', ['probe', 0]],
   start: async (system, placement) => open(await paxos.start(system, { machine: PaxosStore, ...placement })),
   startOtherMachine: async (system, placement) =>
@@ -26,7 +27,7 @@ export const paxosWorkload = defineWorkload({
   history: () => new StoreHistory(),
   async operate(client, history) {
     if (client.choose('administration', 50) < 49) return await operateStore(client, history);
-    return await client.call('snapshot', client.pick('member', THREE));
+    return await client.call('snapshot', client.pick('member', client.processes));
   },
   finish: (client, history) => finishStore(client, history),
   promises: storePromises,

@@ -82,6 +82,7 @@ function consume(queues: queue.Queues): queue.Queues {
 export const queueWorkload = defineWorkload({
   name: 'queue',
   processes: THREE,
+  hasAnySize: true,
   probe: ['depth', null],
   canJoin: true,
   canBeLocal: true,

@@ -16,6 +16,7 @@ type RaftCaller = Caller<ReturnType<typeof open>>;
 export const raftWorkload = defineWorkload({
   name: 'raft',
   processes: THREE,
+  hasAnySize: true,
   probe: ['put', ['probe', 0]],
   canJoin: true,
   start: async (system, placement) => open(await raft.start(system, { machine: RaftStore, ...placement })),
@@ -37,13 +38,13 @@ export const raftWorkload = defineWorkload({
   async operate(client, history) {
     const choice = client.choose('administration', 50);
     if (choice < 48) return await operateStore(client, history);
-    const members = THREE.filter((member) => member !== client.replaced);
+    const members = client.processes.filter((member) => member !== client.replaced);
     const result = await client.call(choice === 48 ? 'transfer' : 'snapshot', client.pick('member', members));
     return result.type === 'ok' && choice === 48 && client.reach('leadership is transferred');
   },
   async finish(client, history) {
     await finishStore(client, history);
-    for (const member of THREE) await client.until('hasApplied', [member, history.revision], (has) => has);
+    for (const member of client.processes) await client.until('hasApplied', [member, history.revision], (has) => has);
   },
   promises: storePromises,
   sometimes: ['a history is checked', 'a watch reports changes', 'leadership is transferred'],

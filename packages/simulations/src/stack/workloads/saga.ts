@@ -50,6 +50,7 @@ const STOP_IN_BACKOFF = 'an orchestrator stops gracefully while a saga waits in 
 export const sagaWorkload = defineWorkload({
   name: 'saga',
   processes: THREE,
+  hasAnySize: true,
   probe: ['get', 'probe'],
   canJoin: true,
   canBeLocal: true,

@@ -15,6 +15,7 @@ type StoreCaller = Caller<transactions.TransactionalStore>;
 export const transactionWorkload = defineWorkload({
   name: 'transaction',
   processes: THREE,
+  hasAnySize: true,
   probe: ['transact', [['append', 'probe', 0]]],
   canJoin: true,
   start: (system, placement) => transactions.start(system, { ...placement, groups: GROUPS }),

@@ -68,6 +68,7 @@ function ofEachRun(holds: (run: History['runs'][number], history: History) => bo
 export const workflowWorkload = defineWorkload({
   name: 'workflow',
   processes: THREE,
+  hasAnySize: true,
   probe: ['list', null],
   canJoin: true,
   canBeLocal: true,

@@ -1,0 +1,66 @@
+/** The start-up code of the application's processes. */
+import type { System } from '@troupe/actors';
+import { currentProcess } from '@troupe/actors/host';
+import { type DurableApp, type StartOptions, start } from '@troupe/durable';
+import { nats } from '@troupe/nats';
+import type { ProcessMain, ProcessWorld, SimulatedProcess } from '@troupe/sim';
+import { DEFAULTS_CHANGE } from '@troupe/sim/internal';
+import { type CreateOptions, createSystem } from '@troupe/threads';
+import { compute, type Definitions, definitionsOf, runs } from './definitions.ts';
+import type { Host, Run } from './run.ts';
+
+/** What a process offers to clients. */
+export interface Application extends Definitions, Pick<System, 'health'> {
+  readonly system: System;
+  readonly app: DurableApp;
+}
+
+export type World = ProcessWorld<Record<string, Application>, Run>;
+
+/** Shorter than the defaults, so that a short fault also evicts a process. */
+const SHORT_TIMEOUTS = { peerTimeout: 1_000, evictAfter: 1_500 };
+
+/** The broker and the store. */
+export interface Backend {
+  cluster(member: { readonly name: string; readonly process: string }): CreateOptions['cluster'] & {};
+  storage(process: SimulatedProcess<Run>): StartOptions['storage'];
+}
+
+export const mainOn =
+  (backend: Backend): ProcessMain<Application, Run> =>
+  (process) =>
+    startOn(backend, process);
+
+export const main = mainOn({
+  cluster: (member) => nats({ ...member, servers: 'broker:4222' }),
+  storage(process) {
+    const { topology, store } = process.observed;
+    return topology === 'one process with a directory' ? { directory: 'data' } : store.linkFrom(process);
+  },
+});
+
+async function startOn(backend: Backend, process: SimulatedProcess<Run>): Promise<Application> {
+  const { name, observed: run } = process;
+  const { role, workers, version } = run.hosts.get(name) as Host;
+  runs.set(currentProcess()?.launcher as object, run);
+  const member = { name: 'shop', process: name, role, version: `${version}`, ...(!run.isPlanned && SHORT_TIMEOUTS) };
+  const system = await createSystem({
+    defaults: run.defaults.of(process),
+    nodes: workers === 0 ? 'inline' : workers,
+    ...(run.topology === 'a cluster' && { cluster: backend.cluster(member) }),
+  });
+  const definitions = definitionsOf(version, run.variation);
+  if (run.defaults.hasChanged) run.reached.add(DEFAULTS_CHANGE);
+  const app = await start(system, { ...definitions.all, storage: backend.storage(process) });
+  if (role === 'host')
+    app.queues.consume(
+      definitions.Jobs,
+      async (message) => {
+        compute(message.payload);
+        // The request id hides a repeated delivery, but not a job that was stored twice.
+        await message.entity(definitions.Book, '').ask.note(message.payload, { requestId: message.uniqueId });
+      },
+      { concurrency: 2 * version },
+    );
+  return { ...definitions, system, app, health: () => system.health() };
+}

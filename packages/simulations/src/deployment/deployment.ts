@@ -1,0 +1,25 @@
+/**
+ * Simulates an application of entities, queues and workflows while it is deployed. A seed chooses one to nine processes
+ * with their roles and threads, and the CPU time of handlers. Processes join, and a second version is rolled out and
+ * back. Most seeds add faults, which include a host that reaches only its store or only its broker.
+ */
+import { DEFAULTS_CHANGE } from '@troupe/sim/internal';
+import { OPERATOR_CONDITIONS } from './operator.ts';
+import { TOPOLOGIES, type Variation } from './run.ts';
+import { deploymentOf } from './scenario.ts';
+
+const CONDITIONS = [...TOPOLOGIES, ...OPERATOR_CONDITIONS, DEFAULTS_CHANGE, 'a process is only a client'];
+
+const VARIATIONS: Readonly<Record<string, Variation>> = {
+  // These find known faults, so the default seeds do not draw them.
+  'new-handler': { isPlanned: true, change: 'handler' },
+  'new-state': { isPlanned: true, change: 'state' },
+  'new-definition': { isPlanned: true, change: 'definition' },
+  'long-steps': { isPlanned: true, stepTicks: 5_000 },
+  'lost-store': { isPlanned: false, losesStore: true },
+};
+
+export default deploymentOf('deployment', {}, CONDITIONS);
+
+/** The named variations, such as `deployment:lost-store`. */
+export const focused = Object.entries(VARIATIONS).map(([name, each]) => deploymentOf(`deployment:${name}`, each));

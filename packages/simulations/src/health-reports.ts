@@ -1,0 +1,77 @@
+/** Reads the health reports of the processes, which must become `ok` after the faults. */
+import type { System } from '@troupe/actors';
+import type { ProcessProperties, ProcessWorld } from '@troupe/sim';
+
+interface Observed {
+  /** The first health report that stayed bad without faults, or good while calls failed. */
+  wrongHealth: string | undefined;
+}
+
+type World = Pick<
+  ProcessWorld<Record<string, Pick<System, 'health'>>, Observed>,
+  'call' | 'isHealed' | 'now' | 'observed' | 'pick' | 'processes' | 'sleep'
+>;
+
+export const HEALTH_PROPERTIES: ProcessProperties<Observed> = {
+  'health becomes ok, and then calls do not keep failing': ({ observed }) => observed.wrongHealth ?? true,
+};
+
+const POLL_TICKS = 150;
+/** The time without faults in which a group must become healthy. Some problems are reported for a minute. */
+const RECOVERY_TICKS = 70_000;
+/** For this long, calls may fail in processes that report no problem. */
+const UNREPORTED_TICKS = 25_000;
+
+interface Report {
+  readonly isHealthy: boolean;
+  readonly reasons: string;
+}
+
+export async function healthOf(world: World, process: string): Promise<Report> {
+  const asked = world.call(
+    process,
+    async (application) => {
+      const { isHealthy, parts } = await application.health();
+      return { isHealthy, reasons: parts.flatMap(({ state, reason }) => (state === 'ok' ? [] : [reason])).join(' ') };
+    },
+    { label: 'health', timeout: 3_000 },
+  );
+  return await asked.catch((error: Error) => ({ isHealthy: false, reasons: error.message }));
+}
+
+/** Waits for the end of the faults, and returns the first process that then reports no problem. */
+export async function whenHealthy(world: World, processes: readonly string[]): Promise<string> {
+  while (!world.isHealed) await world.sleep(POLL_TICKS);
+  for (const since = world.now; ; await world.sleep(POLL_TICKS)) {
+    const process = world.pick('reporting process', processes);
+    const { isHealthy, reasons } = await healthOf(world, process);
+    if (isHealthy) return process;
+    if (world.now - since > RECOVERY_TICKS) world.observed.wrongHealth ??= `'${process}' stays unhealthy: ${reasons}`;
+  }
+}
+
+export async function whenAllHealthy(world: World, processes = world.processes): Promise<void> {
+  await Promise.all(processes.map((process) => whenHealthy(world, [process])));
+}
+
+/** Compares the consecutive failures of one client with the health reports. */
+export class HealthWatch {
+  readonly #world: World;
+  #unreportedSince: number | undefined;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  onSuccess(): void {
+    this.#unreportedSince = undefined;
+  }
+
+  async onFailure(process: string, failure: string): Promise<void> {
+    const world = this.#world;
+    const isUnreported = world.isHealed && (await healthOf(world, process)).isHealthy;
+    this.#unreportedSince = isUnreported ? (this.#unreportedSince ?? world.now) : undefined;
+    if (world.now - (this.#unreportedSince ?? world.now) > UNREPORTED_TICKS)
+      world.observed.wrongHealth ??= `health was ok while calls failed for ${UNREPORTED_TICKS} ticks, last ${failure}`;
+  }
+}
