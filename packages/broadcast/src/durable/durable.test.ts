@@ -192,7 +192,7 @@ describe.each(broadcasts)('a rebuilt member of $name', (core) => {
   });
 });
 
-function effectsOf(core: Core<AnyShape>, event: object): unknown {
+function effectsOf(core: Core<AnyShape>, event: object): unknown[] {
   const out = new EffectRecorder<AnyShape>();
   core.step(core.init({ self: n1, nodes }, undefined), { now: ticks(0), ...event } as never, out);
   return out.take();
