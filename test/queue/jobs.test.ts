@@ -1,5 +1,6 @@
 /** The standard patterns of job queues: times, priorities, schedules, chosen retries and the operator's calls. */
 import fc from 'fast-check';
+import { TroupeError } from 'troupe';
 import * as entity from 'troupe/entity';
 import * as queue from 'troupe/queue';
 import { instrument, requestContext, withRequestContext } from 'troupe/telemetry';
@@ -56,6 +57,14 @@ describe('a message', () => {
     await advance(40_000, 1_000);
     expect(seen).toEqual(['1@0', '1@7000', '1@14000', '2@21000', '3@28000']);
     expect(await queues.deadLetters(Jobs)).toMatchObject([{ error: { code: 'TROUPE_QUEUE_MESSAGE_RETRY' } }]);
+  });
+
+  it('uses its explicit attempts while another service is down', async () => {
+    const { queues, advance } = await setUp();
+    await queues.enqueue(Jobs, 1);
+    queues.consume(Jobs, () => Promise.reject(new TroupeError('TROUPE_DHT_UNAVAILABLE', 'down')));
+    await advance(2 * MINUTE);
+    expect(await queues.deadLetters(Jobs)).toMatchObject([{ error: { code: 'TROUPE_DHT_UNAVAILABLE' } }]);
   });
 
   it('uses no attempt while a service has not started, or its store is down', async () => {

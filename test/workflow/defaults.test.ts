@@ -120,3 +120,17 @@ it('gives different children to parents that share or reuse an id', async () => 
   }
   expect([...ids]).toEqual(Array(3).fill(expect.stringMatching(/^r\/notify~/)));
 });
+
+it('rejects the request id of an event with another payload', async () => {
+  const kit = await setUpUnder(
+    '0.4',
+    define((flow) => flow.sleep(HOUR)),
+  );
+  const send = (payload: string) => kit.settle(kit.workflows.send('W', 'r', 'e', payload, { requestId: 'id' }));
+  await kit.begin();
+  expect([await send('a'), await send('a'), await send('b')]).toMatchObject([
+    undefined,
+    undefined,
+    { code: expect.stringContaining('CONFLICT') },
+  ]);
+});
