@@ -22,6 +22,7 @@ export interface RetryOptions {
   readonly backoff?: BackoffOptions;
 }
 
+/** The validated retries of a job, a step or a compensation. */
 export interface WorkPolicy extends RetryPolicy {
   /** Whether the program has set `attempts`. */
   readonly hasOwnAttempts: boolean;
