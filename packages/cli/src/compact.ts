@@ -45,14 +45,14 @@ export const compact: Command = {
   },
 };
 
-function storesIn(directory: string): string[] {
+export function storesIn(directory: string, command: string = NAME): string[] {
   try {
     const paths = findVolumes(directory);
     if (paths.length > 0) return paths;
   } catch (error) {
-    throw new UsageError(NAME, `Cannot search ${directory}: ${(error as Error).message}.`);
+    throw new UsageError(command, `Cannot search ${directory}: ${(error as Error).message}.`);
   }
-  throw new UsageError(NAME, `There is no store in ${directory}. Check the path and the mount.`);
+  throw new UsageError(command, `There is no store in ${directory}. Check the path and the mount.`);
 }
 
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(2)} MB`;

@@ -21,6 +21,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   bench: async () => (await import('./bench.ts')).bench,
   cluster: async () => (await import('./cluster.ts')).cluster,
   backup: async () => (await import('./backup.ts')).backup,
+  accept: async () => (await import('./accept.ts')).accept,
   compact: async () => (await import('./compact.ts')).compact,
   compare: async () => (await import('./compare.ts')).compare,
   members: async () => (await import('./members.ts')).members,

@@ -12,6 +12,7 @@ export { isReport, type RecordReport } from './groups/group-record.ts';
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
 export { askPresences } from './groups/presence.ts';
 export { checkExclusion } from './groups/private-service.ts';
+export { RECORD_FILE } from './groups/record-file.ts';
 export { RecordKeeper } from './groups/record-keeper.ts';
 export type { ReportChannel } from './groups/record-peers.ts';
 export type { RecordOptions } from './groups/record-plan.ts';

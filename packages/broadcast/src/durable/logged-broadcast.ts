@@ -208,7 +208,9 @@ function loggedBroadcast(name: string, isCausal: boolean): Core<LoggedBroadcast<
 /** Extends one member's log with the messages that only others have. Each log is in causal order, and so is the result. */
 function rebuild(options: DurableBroadcastOptions, others: readonly StoredLog[]): StoredLog | undefined {
   for (const other of others) mustHaveFormat(other);
-  const [first, ...rest] = others;
+  // Among copies from different moments, only the latest is sure to have all that the others have dropped.
+  const sizeOf = ({ counts }: StoredLog): number => counts.reduce((sum, count) => sum + count, 0);
+  const [first, ...rest] = others.toSorted((a, b) => sizeOf(b) - sizeOf(a));
   if (first === undefined) return undefined;
   const nodes = sortedGroup(options);
   const [counts, nonces] = [[...first.counts], [...first.nonces]];
@@ -323,8 +325,8 @@ function mustHaveCurrentDisk(state: LoggedState, peer: NodeId, echo: Echo): void
   const hasOwn = count <= (stored.counts[at] as number) && (nonce === undefined || nonce === echo.nonce);
   // A rebuilt store lacks the member's own messages that no peer has received.
   if (hasOwn && covers(stored.counts, echo.acknowledged.with(at, 0))) return;
-  const message = `The member ${self} lacks messages that ${peer} knows it to have stored, so its store is an old copy or was lost. Start it on its current disk, or move the store away and start with storage.join.`;
-  throw new TroupeError('TROUPE_CORE_OPTIONS', message, { data: { member: self, peer } });
+  const message = `The member ${self} lacks messages that ${peer} knows it to have stored, so its store is an old copy or was lost. Start it on its current disk, or start with storage.join.`;
+  throw new TroupeError('TROUPE_CORE_OPTIONS', message, { data: { member: self, peer, isOlderCopy: true } });
 }
 
 function receive(state: LoggedState, entry: Entry, out: Out): void {

@@ -183,7 +183,7 @@ function eligibleVoters({ members, next }: Ring): string[] {
 /** Raft's own advice names options that a DHT does not have. */
 export function explainRejectedLog(error: unknown): never {
   if (isTroupeError(error, 'TROUPE_GROUP_STORE_OUTDATED'))
-    error.message = `The Raft log at ${error.data['path']} is an older copy. Mount the current files. ${REFILL_ADVICE} If all members were set back on purpose, delete every group.json.`;
+    error.message = `The Raft log at ${error.data['path']} is an older copy. Mount the current files. ${REFILL_ADVICE} If all members were set back on purpose, stop them and run 'troupe accept' on their directories.`;
   else if (isTroupeError(error, 'TROUPE_RAFT_FOREIGN_STORE'))
     error.message += " If the DHT was recovered from another process, delete this process's folder 'raft'.";
   throw error;

@@ -1,4 +1,5 @@
 /** Gives a user's core the life cycle of Troupe's own services. */
+
 import {
   type CoreDefinition,
   type CoreSettings,
@@ -24,7 +25,7 @@ import {
   placementOf,
   type StorageOption,
 } from '../groups/placement.ts';
-import { startMembers } from '../groups/start-members.ts';
+import { type ReplaceRunning, startMembers } from '../groups/start-members.ts';
 import { watchStoreSize } from '../monitoring/service-monitor.ts';
 import { createdOnFirstUse, mustBeBoolean, serviceName } from '../options.ts';
 import { attachService, mustRunDefinition, startService } from '../service-handle.ts';
@@ -33,6 +34,7 @@ import { CoreHandle, type RepeatSettings } from './core-handle.ts';
 import { isOwnReply, type Member, type MemberRef, memberCore } from './member-core.ts';
 import { memberStorage, raiseRestored, restoreLog, volumes, writeIdentity } from './member-storage.ts';
 import { Members, PROTOCOL } from './members.ts';
+import { mergeOlderCopies } from './merge-older-copies.ts';
 import { monitorService } from './monitor.ts';
 import { rebuildMember } from './rebuild-member.ts';
 import { subjectOf } from './service-backup.ts';
@@ -152,11 +154,19 @@ export function defineService<S extends GroupShape, Details = undefined>(
         mustRunDefinition(lifetime.host, elsewhere, 'the service', definition);
         const identity = { service: name, version, members: nodes };
         const restore = await openBackup(lifetime, storage, subjectOf(identity));
-        const refill = async (self: NodeId, volume: Volume): Promise<void> => {
-          const others = new Members(lifetime, definition, new Map(), nodes);
+        const refill = async (self: NodeId, volume: Volume, all?: Members): Promise<void> => {
+          const others = all ?? new Members(lifetime, definition, new Map(), nodes);
           writeIdentity(volume, identity);
-          await rebuildMember(lifetime, others, core as Core<AnyShape>, { ...options, self, nodes }, volume);
+          await rebuildMember(
+            lifetime,
+            others,
+            core as Core<AnyShape>,
+            { ...options, self, nodes },
+            volume,
+            all !== undefined,
+          );
         };
+        let replace: ReplaceRunning;
         const refs = await startMembers<Member>(lifetime, {
           protocol: PROTOCOL,
           group,
@@ -175,7 +185,13 @@ export function defineService<S extends GroupShape, Details = undefined>(
                   raiseCounters(durable as never, restore.margin, restore.counters.raise),
                 );
             }),
-          optionsOf: (self: NodeId, storeLocation) => ({ ...options, self, nodes, storeLocation }),
+          optionsOf: (self: NodeId, storeLocation) => ({
+            ...options,
+            self,
+            nodes,
+            storeLocation,
+            ...(mayJoin && { mayJoin }),
+          }),
           whenLoaded: (member, limit) => member.ask.request({ kind: 'status' }, limit).catch(throwFailure),
           // A core without durable state has nothing to forget.
           record: core.fold && {
@@ -184,8 +200,11 @@ export function defineService<S extends GroupShape, Details = undefined>(
           },
           positionOf: async (member) => (await member.ask.request({ kind: 'status' })).progress.writes?.finished ?? 0,
           refill: mayJoin ? refill : undefined,
+          onReplaceable: (given) => (replace = given),
         });
         const members = new Members(lifetime, definition, refs, nodes);
+        const merge = (self: NodeId) => replace(self, (volume) => refill(self, volume, members));
+        if (mayJoin) await mergeOlderCopies(lifetime, members, [...refs.keys()], merge);
         const handle = new CoreHandle<S, Details>(lifetime, members, handleSettings, name);
         watchStoreSize(lifetime, name, storage);
         monitorService(lifetime, name, members, placement.isClustered);

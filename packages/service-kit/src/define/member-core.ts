@@ -1,6 +1,14 @@
 /** Wraps a user's core as a member of a service. The wrapper answers status and backup requests, which the core never sees. */
 import type { CoreProtocol, GroupShape, Ref } from '@troupe/actors';
-import type { AnyShape, Core, Event, NodeId, Shape, Ticks } from '@troupe/protocol';
+import {
+  type AnyShape,
+  type Core,
+  type Event,
+  isTroupeError,
+  type NodeId,
+  type Shape,
+  type Ticks,
+} from '@troupe/protocol';
 import { needsCopies, RecordCopyingPort } from '@troupe/protocol/internal';
 import type { Progress } from '../monitoring/member-progress.ts';
 import type { StoreLocation } from '../volumes/location.ts';
@@ -10,12 +18,14 @@ import { type CopyRequest, copiers, serveCopy } from './member-copy.ts';
 /** The shape of a wrapped core. `storeLocation` is null for a member in memory. */
 export type Member = Shape<
   Omit<AnyShape, 'Options' | 'State' | 'Request' | `Lower${string}`> & {
-    Options: GroupShape['Options'] & { readonly storeLocation: StoreLocation | null };
+    Options: GroupShape['Options'] & { readonly storeLocation: StoreLocation | null; readonly mayJoin?: true };
     State: {
       readonly members: readonly NodeId[];
       readonly core: unknown;
       readonly location?: StoreLocation | null;
       hasLeft?: boolean;
+      /** Present if the member may be rebuilt. True once its core has found the store to be an older copy. */
+      isOlderCopy?: boolean;
     };
     /** `readsLeft` means that the caller knows the reply `LEFT`. Release 0.2 would take it for the core's. */
     Request:
@@ -39,6 +49,8 @@ export interface StatusReply {
   readonly members: readonly NodeId[];
   readonly status: unknown;
   readonly hasLeft?: boolean;
+  /** Whether the member has stopped its core, and waits to be rebuilt. */
+  readonly isOlderCopy?: boolean;
   /** Absent in release 0.2. */
   readonly progress?: Progress;
 }
@@ -59,20 +71,28 @@ export function memberCore(
   pauseTicks: Ticks,
   statusOf?: (state: never) => unknown,
 ): Core<Member> {
-  const statusReply = ({ members, location, hasLeft, core: inner }: Member['State']): StatusReply => {
+  const statusReply = ({ members, location, hasLeft, isOlderCopy, core: inner }: Member['State']): StatusReply => {
     const writes = location && diskWrites.get(location);
     const progress = {
       position: typeof core.progress === 'function' ? core.progress(inner) : 0,
       ...(writes && { writes: { ...writes } }),
     };
-    return { kind: STATUS, members, status: statusOf?.(inner as never), progress, ...(hasLeft && { hasLeft }) };
+    return {
+      kind: STATUS,
+      members,
+      status: statusOf?.(inner as never),
+      progress,
+      ...(hasLeft && { hasLeft }),
+      ...(isOlderCopy && { isOlderCopy }),
+    };
   };
   const copying = needsCopies(core) ? new RecordCopyingPort() : undefined;
-  return {
+  return haltingOnOlderCopy({
     name: core.name,
     init: (options, durable) => ({
       members: options.nodes,
       location: options.storeLocation,
+      ...(options.mayJoin && { isOlderCopy: false }),
       core: core.init(options, durable === NO_RECORDS ? undefined : durable),
     }),
     step(state, event, direct) {
@@ -102,5 +122,24 @@ export function memberCore(
       out.reply(id, statusReply(state));
     },
     ...(core.fold !== undefined && { fold: core.fold.bind(core) }),
+  });
+}
+
+/** Keeps a member that may be rebuilt running without its core, so that its status and its log stay available. */
+function haltingOnOlderCopy(member: Core<Member>): Core<Member> {
+  return {
+    ...member,
+    step(state, event, out) {
+      if (state.isOlderCopy === undefined) return member.step(state, event, out);
+      const isOwn =
+        event.kind === 'request' ? event.request.kind !== 'request' : 'timer' in event && event.timer === COPY;
+      if (state.isOlderCopy && !isOwn) return out.ignore('the store is an older copy');
+      try {
+        return member.step(state, event, out);
+      } catch (error) {
+        if (!isTroupeError(error) || error.data['isOlderCopy'] !== true) throw error;
+        state.isOlderCopy = true;
+      }
+    },
   };
 }

@@ -17,7 +17,8 @@ export function monitorService(lifetime: Lifetime, kind: string, members: Member
     const deadline = host.now() + timeout;
     const statuses = await memberStatuses(host, members.listed ?? [], { timeout }, ask);
     const found = new Map<string, Progress>();
-    const views = membersIn(statuses, ({ hasLeft, progress }, id) => {
+    const views = membersIn(statuses, ({ hasLeft, isOlderCopy, progress }, id) => {
+      if (isOlderCopy) return { problem: 'Its store is an older copy. It is rebuilt once all members run.' };
       if (hasLeft) return { problem: `It ${HAS_LEFT}` };
       if (progress !== undefined) found.set(id, progress);
       return {};

@@ -22,9 +22,10 @@ export async function rebuildMember(
   core: Core<AnyShape>,
   options: { readonly self: NodeId; readonly nodes: readonly NodeId[] },
   volume: Volume,
+  includesOwnLog = false,
 ): Promise<void> {
   const { self, nodes } = options;
-  const others = nodes.filter((id) => id !== self);
+  const others = nodes.filter((id) => includesOwnLog || id !== self);
   // A member may have counted an acknowledgement from the lost store for a record that is not on its own disk yet.
   // That record is in the write in flight, or in the next one.
   for (let round = 0; round < 2; round++) await finishWrites(lifetime, members, self, others);

@@ -3,7 +3,6 @@ import { type ErrorCode, type NodeId, TroupeError } from '@troupe/protocol';
 import { serviceError } from '../errors.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import type { VolumeErrors } from '../volumes/volumes.ts';
-import { RECORD_FILE } from './record-file.ts';
 
 export type RecordErrors = Pick<VolumeErrors, 'foreign' | 'lostAdvice'>;
 
@@ -15,7 +14,7 @@ export function outdatedStore(
 ): TroupeError {
   return serviceError(
     'TROUPE_GROUP_STORE_OUTDATED',
-    `The store of ${self} at ${path} is an older copy: a later state of it is known to ${witnesses.join(', ')}. It may have forgotten votes and acknowledged writes, so it cannot run in '${cluster}'. Mount the current store. ${lostAdvice} If all stores were set back on purpose, stop all members and delete ${RECORD_FILE} in each store.`,
+    `The store of ${self} at ${path} is an older copy: a later state of it is known to ${witnesses.join(', ')}. It may have forgotten votes and acknowledged writes, so it cannot run in '${cluster}'. Mount the current store. ${lostAdvice} If all stores were set back on purpose, stop all members and run 'troupe accept' on their directories.`,
     { path, cluster, self, witnesses },
   );
 }

@@ -31,9 +31,14 @@ export interface MembersPlan<S extends GroupShape> extends GroupPlan {
   readonly positionOf?: (member: OwnedRef<CoreProtocol<S>>) => Promise<number>;
   /** @internal Fills a new store for a member whose own is missing, damaged or outdated. The others have started. */
   readonly refill?: ((self: NodeId, volume: Volume) => Promise<void>) | undefined;
+  /** @internal Receives a function that gives a running member a new store, and restarts it on that. */
+  readonly onReplaceable?: (replace: ReplaceRunning) => void;
   /** @internal For a protocol that replaces a lost store with an empty one: whether no member has run on this volume. */
   readonly isUnused?: ((volume: Volume) => boolean) | undefined;
 }
+
+/** @internal The member runs on its old store until `fill` has finished. */
+export type ReplaceRunning = (self: NodeId, fill: (volume: Volume) => Promise<void>) => Promise<void>;
 
 const records = new WeakMap<Lifetime, RecordKeeper>();
 
@@ -88,6 +93,14 @@ export async function startMembers<S extends GroupShape>(
     }
     return [self, ref] as const;
   };
+  plan.onReplaceable?.(async (self, fill) => {
+    await replaceStore(host, prepared, plan.volumes, prepared.locate(self) as StoreLocation, async (volume) => {
+      await fill(volume);
+      await record.stopped(self);
+      await spawned.get(self)?.[Symbol.asyncDispose]();
+    });
+    await startMember(self);
+  });
   // A member that is still spawning when another fails would be left running.
   const outcomes = await Promise.allSettled([...placement.local.keys()].map(startMember));
   const running = new Map(outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : [])));

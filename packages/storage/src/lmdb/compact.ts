@@ -49,6 +49,18 @@ export function findVolumes(directory: string, seen: Set<string> = new Set()): s
   return existsSync(dataFile(directory)) ? [directory, ...below] : below;
 }
 
+/** Runs `work` while no process can open a volume. @throws (rejects) TROUPE_STORAGE_LOCKED if it is in use */
+export async function whileUnused(path: string, work: () => Promise<void>): Promise<void> {
+  const unlock = await lockPath(path);
+  try {
+    await exclusively(path, work);
+  } catch (error) {
+    throw await diskError(error, path);
+  } finally {
+    unlock();
+  }
+}
+
 /**
  * Rewrites a volume or table without its free space. The files keep their owner and mode.
  *
