@@ -65,7 +65,7 @@ describe.each(protocols)('%s', (_name, members, start) => {
 
     it('survives across processes', async () => {
       const outcome = await simulateProcesses({ processes: inProcesses, seed: 1 }, scenario);
-      expect(exitsIn(outcome)).toBeLessThanOrEqual(2 * members.length);
+      expect(exitsIn(outcome)).toBe(members.length);
     });
   });
 

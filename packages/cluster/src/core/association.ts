@@ -117,6 +117,8 @@ export interface Association {
   silentTicks: number;
   /** The ticks since the last packet to the peer. */
   idleTicks: number;
+  /** The ticks since this side last granted credit. */
+  unusedTicks?: number;
   /** The queues and counters of the current session. */
   session: Session;
 }
@@ -153,6 +155,7 @@ export function write(
 
 /** Allows the peer to send this many more bytes on the data lane. */
 export function grant(state: Association, bytes: number, out: AssociationEffects): void {
+  state.unusedTicks = 0;
   state.session.granted += bytes;
   state.session.unreportedBytes += bytes;
   reportIfDue(state, out);
@@ -179,20 +182,28 @@ export function receive(state: Association, packet: Packet, out: AssociationEffe
   if (packet.probe && session === state.session) out.send({ ...packetOf(state), echo: packet.probe });
 }
 
-/** Advances time. Call it at a fixed interval, without catching up after a pause. */
-export function tick(state: Association, out: AssociationEffects): void {
+/** Records a sign of life that has arrived outside the association. Segments must still be acknowledged in time. */
+export function confirmAlive(state: Association): void {
+  if (state.status === 'up') state.silentTicks = 0;
+}
+
+/**
+ * Advances time. Call it at a fixed interval, without catching up after a pause.
+ *
+ * @param slowdown lengthens `keepAliveTicks` while the session is unused. The peer then needs other signs of life.
+ */
+export function tick(state: Association, out: AssociationEffects, slowdown = 1): void {
   const { session, options } = state;
+  state.unusedTicks = slowdown > 1 && state.status === 'up' ? (state.unusedTicks ?? 0) + 1 : 0;
+  // Keep-alives also repeat a grant that was lost.
+  const keepAliveTicks = options.keepAliveTicks * (state.unusedTicks > options.timeoutTicks ? slowdown : 1);
   if (session.unacked.length > 0) session.stalledTicks++;
   if (++state.silentTicks > options.timeoutTicks || session.stalledTicks > options.timeoutTicks)
     return reset(state, 'it did not respond', out);
   if (session.stalledTicks >= options.retransmitTicks + session.retransmitAt) {
     session.retransmitAt += Math.min(session.stalledTicks, options.keepAliveTicks);
     probe(state, out);
-  } else if (
-    ++state.idleTicks >= options.keepAliveTicks ||
-    session.unreportedBytes > 0 ||
-    state.status === 'connecting'
-  )
+  } else if (++state.idleTicks >= keepAliveTicks || session.unreportedBytes > 0 || state.status === 'connecting')
     send(state, out);
 }
 

@@ -141,6 +141,11 @@ class MainNetwork implements actors.ClusterConnection {
     // A worker misses the changes made while it starts.
     kernel.events.listen({
       onNodeUp: (index) => kernel.nodes.isRemote(index) || this.node.channel.send(index, this.syncMessage()),
+      // Until a slow restart has finished, clients would repeat the call that ended the thread on other processes.
+      onNodeDown: (index, isFinal) => {
+        if (!isFinal && !kernel.nodes.isRemote(index))
+          this.membership?.announce({ exited: [index, kernel.nodes.life(index)] });
+      },
     });
   }
 
@@ -187,7 +192,11 @@ class MainNetwork implements actors.ClusterConnection {
           this.tellAll({ op: 'cluster-peer', incarnation, isUp: true });
           this.directory.addPeer(main);
         },
-        onPeerHeartbeat: (heartbeat, record) => this.detector.onHeartbeat(heartbeat, record),
+        onPeerHeartbeat: (heartbeat, record) => {
+          this.detector.onHeartbeat(heartbeat, record);
+          this.node.onHeartbeat(heartbeat.incarnation);
+          this.onThreadExit(heartbeat.incarnation, record['exited']);
+        },
         onFeatureLevel: (level) => this.setFeatureLevel(level),
         peerDown: (incarnation, reason) => {
           if (reason !== 'unresponsive') this.detector.processes.remove(incarnation);
@@ -291,6 +300,13 @@ class MainNetwork implements actors.ClusterConnection {
 
   private syncMessage(): Extract<LocalMessage, { op: 'cluster-sync' }> {
     return { op: 'cluster-sync', allowed: this.node.allowed.entries, peers: [...this.node.peers] };
+  }
+
+  private onThreadExit(incarnation: string, exited: unknown): void {
+    if (!Array.isArray(exited) || exited.length !== 2 || !exited.every(Number.isSafeInteger)) return;
+    const message = { op: 'cluster-exit', id: `${incarnation}.${exited[0]}`, life: exited[1] as number } as const;
+    for (const index of this.kernel.nodes.othersUp()) this.node.channel.send(index, message);
+    this.node.onThreadExit(message.id, message.life);
   }
 
   private tellAll(message: Extract<LocalMessage, { op: 'cluster-peer' }>): void {

@@ -5,7 +5,8 @@
 
 import { type AnyDefinition, FrameType, type Kernel, type NodeNetwork, type Transport } from '@troupe/actors';
 import { type Channel, REMOTE_FIRST, type RemoteNodes } from '@troupe/actors/host';
-import { tick } from '../../core/association.ts';
+import { clusterSupports } from '@troupe/actors/internal';
+import { confirmAlive, tick } from '../../core/association.ts';
 import { decodeRecord, encodeRecord, type Fields } from '../broker/records.ts';
 import type { Settings } from '../settings.ts';
 import { timeLeftAt } from '../wire/frames.ts';
@@ -52,11 +53,14 @@ export type LocalMessage =
       readonly isUp: boolean;
       readonly ended?: string | undefined;
     }
+  | { readonly op: 'cluster-exit'; readonly id: string; readonly life: number }
   | { readonly op: 'cluster-allow'; readonly entry: Allowed }
   | { readonly op: 'cluster-connection' }
   | { readonly op: 'cluster-flushed' };
 
 const TICK_MAX = 100;
+/** The keep-alives of a main node's unused links slow down so that they cost as much as this many links. */
+const FULL_RATE_PEERS = 4;
 
 export class ClusterNode implements NodeNetwork, RemoteNodes {
   readonly process: string;
@@ -144,6 +148,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
         fields: [],
         handle: (_, { incarnation, isUp, ended }) => this.setPeer(incarnation, isUp, ended),
       },
+      'cluster-exit': { fields: [], handle: (_, { id, life }) => this.onThreadExit(id, life) },
       'cluster-allow': { fields: [], handle: (_, { entry }) => this.onAllow(entry) },
       'cluster-connection': { fields: [], handle: () => this.bus.state },
       'cluster-flushed': { fields: [], handle: () => [...this.links.values()].every(({ isFlushed }) => isFlushed) },
@@ -188,6 +193,17 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
     }
   }
 
+  /** Ends the session with an incarnation of a thread whose process has announced its exit. */
+  onThreadExit(id: string, life: number): void {
+    this.links.get(this.table.indexOf(id) ?? -1)?.endIncarnation(life);
+  }
+
+  /** A heartbeat comes from a main node's thread and connection, so it can replace that node's keep-alives. */
+  onHeartbeat(incarnation: string): void {
+    const link = this.links.get(this.table.indexOf(`${incarnation}.0`) ?? -1);
+    if (link !== undefined && this.peers.size > FULL_RATE_PEERS) confirmAlive(link.association);
+  }
+
   /** Handles a packet from the bus. Never throws. */
   receive(bytes: Uint8Array): void {
     const { kernel, linkSetup } = this;
@@ -206,8 +222,12 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
 
   /** Advances the time of all links, and forgets those to processes that are gone. */
   tick(): void {
+    const { kernel, setup, peers } = this;
+    const hasHeartbeats = kernel.index === 0 && setup.settings.evictAfter <= 2 * setup.settings.peerTimeout;
+    const slowdown = hasHeartbeats && clusterSupports(kernel, '0.4') ? peers.size / FULL_RATE_PEERS : 1;
     for (const [index, link] of this.links) {
-      if (link.association.status !== 'down' || this.linkSetup.isPeer(link)) tick(link.association, link);
+      if (link.association.status !== 'down' || this.linkSetup.isPeer(link))
+        tick(link.association, link, link.id.endsWith('.0') ? slowdown : 1);
       else if (link.inbox.isEmpty && ++link.goneTicks > this.linkSetup.options.timeoutTicks) {
         this.nextEpoch = Math.max(this.nextEpoch, link.association.epoch + 1);
         this.links.delete(index);

@@ -107,13 +107,18 @@ export class Link implements core.AssociationEffects {
   }
 
   receive(packet: core.Packet): void {
-    const { status, peerEpoch } = this.association;
-    // Clients count a restart against the calls in flight, so its reason differs from that of a network fault.
-    if (status === 'up' && incarnationOf(packet.epoch) > incarnationOf(peerEpoch)) this.end('its thread was restarted');
+    this.endIncarnation(incarnationOf(packet.epoch) - 1);
     core.receive(this.association, packet, this);
     if (this.association.session.dataBytes >= DATA_QUEUED_MAX) return;
     if (!this.backlog.isEmpty) this.drain();
     if (this.waiters.length > 0) this.resume();
+  }
+
+  /** Ends the session if it is with this incarnation of the peer's thread, or with an earlier one. */
+  endIncarnation(life: number): void {
+    const { status, peerEpoch } = this.association;
+    // Clients count a restart against the calls in flight, so its reason differs from that of a network fault.
+    if (status === 'up' && incarnationOf(peerEpoch) <= life) this.end('its thread was restarted');
   }
 
   reset(reason: string): void {
