@@ -9,7 +9,7 @@ import { Echo } from './troupe.actors.ts';
 
 export const idle: Readonly<Record<string, Prepare>> = {
   async dht() {
-    const system = await createSystem({ nodes: IDLE_NODES, logLevel: 'error' });
+    const system = await createSystem({ defaults: '0.4', nodes: IDLE_NODES, logLevel: 'error' });
     const store = await dht.start(system, { nodes: IDLE_NODES });
     await store.put('key', 'value');
     const countRunning = async () => countAnswers((await store.status()).members);

@@ -126,6 +126,12 @@ export const BEHAVIOURS = {
     current: 'A store that is close to its memory limit rejects writes that would make it grow.',
     risk: 'A store that is close to its memory limit accepts writes until it crashes.',
   },
+  rareDhtProbes: {
+    values: FROM_0_4,
+    current:
+      'While a DHT on threads is healthy, each member probes another every 5 seconds, unless you set `probeInterval` or `partitionStrategy`.',
+    risk: 'Each member of a healthy DHT on threads probes another every second. That finds a hung member sooner, and uses more CPU time.',
+  },
   rejectsOlderCopy: {
     values: FROM_0_4,
     current:
@@ -149,7 +155,8 @@ export const BEHAVIOURS = {
   // --- simulations
   inconclusiveSimulationFails: {
     values: FROM_0_4,
-    current: 'A simulation of processes fails if its clients ran and no operation succeeded. Set `defaults` in its definition.',
+    current:
+      'A simulation of processes fails if its clients ran and no operation succeeded. Set `defaults` in its definition.',
     risk: 'A simulation in which no operation succeeded is reported as inconclusive, but fails only with `--strict`.',
   },
 } as const satisfies Readonly<Record<string, Behaviour>>;

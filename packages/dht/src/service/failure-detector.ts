@@ -8,7 +8,7 @@ import { DhtViewRelay, viewTopic } from './actors.ts';
 import type { StoreSettings } from './options.ts';
 
 /** Clients avoid a slow member by themselves, so a healthy store needs few probes. */
-const STABLE_MULTIPLIER = 4;
+const STABLE_MULTIPLIER = { usual: 4, rare: 20 } as const;
 
 type Report = (observer: NodeId, unreachable: readonly NodeId[]) => void;
 
@@ -31,7 +31,8 @@ export class FailureDetector {
   }
 
   /** @param nodes the node of each member */
-  async start(nodes: ReadonlyMap<string, string>, { probeInterval, core }: StoreSettings): Promise<void> {
+  async start(nodes: ReadonlyMap<string, string>, settings: StoreSettings): Promise<void> {
+    const { probeInterval, hasProbeInterval, core } = settings;
     const host = clientHost(this.#system);
     // The handles fetch a view when it changes. Their usual polling would cost more CPU time than the rest of an idle store.
     this.#unsubscribe = host.subscribe(viewTopic(this.#store), (id) => {
@@ -40,8 +41,9 @@ export class FailureDetector {
     });
     const subscriber = await host.spawn(DhtViewRelay, this.#store, { node: host.node });
     this.#relay = subscriber;
+    const rate = !hasProbeInterval && host.defaults.get('rareDhtProbes') ? 'rare' : 'usual';
     // With any other strategy, a member that notices a partition later would serve in the minority for longer.
-    const stableMultiplier = core.partitionStrategy === 'continue' ? STABLE_MULTIPLIER : 1;
+    const stableMultiplier = core.partitionStrategy === 'continue' ? STABLE_MULTIPLIER[rate] : 1;
     const options = { name: this.#name, nodes: Object.fromEntries(nodes), probeInterval, stableMultiplier, subscriber };
     this.#cluster = await start(this.#system, options);
     this.#cluster.refresh();

@@ -107,7 +107,7 @@ export interface StartOptions<V = unknown> {
   readonly recoverFrom?: string;
   /** The number of hash ranges, which are the units of ownership and transfer. @default 256 */
   readonly partitions?: number;
-  /** The interval between a member's anti-entropy exchanges. @default 1000 */
+  /** The interval between a member's anti-entropy exchanges. It is 20 times longer while idle. @default 1000 */
   readonly antiEntropyInterval?: number;
   /** The interval between a member's failure-detection probes. @default 250 */
   readonly probeInterval?: number;
@@ -136,6 +136,8 @@ export interface StoreSettings {
   readonly core: DhtSettings;
   readonly waitTimeout: number;
   readonly probeInterval: number;
+  /** Whether the program has chosen it. */
+  readonly hasProbeInterval: boolean;
   readonly storage: StorageOption;
   readonly acceptDataLoss: boolean;
   readonly throttle: { readonly concurrency: number; readonly bytesPerSecond: number };
@@ -222,6 +224,7 @@ export function storeSettings<V>(options: StartOptions<V>, system?: System): Sto
     core,
     waitTimeout,
     probeInterval,
+    hasProbeInterval: options.probeInterval !== undefined,
     storage,
     acceptDataLoss,
     throttle,

@@ -98,6 +98,7 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     unacknowledgedPurge: null,
     due: { antiEntropy: 0, purge: 0, proposal: 0 },
     isIdle: false,
+    isAsleep: false,
     hasChanged: true,
     changedAt: 0,
     isQuiescent: false,

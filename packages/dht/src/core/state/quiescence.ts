@@ -7,7 +7,7 @@ import type { DhtState, Step } from './state.ts';
 /** A member is quiescent after this many times `retryTicks` without a change. */
 const QUIET_PERIODS = 50;
 /** The factor by which a quiescent member lengthens the intervals of its periodic work. */
-const SLOWDOWN = 5;
+const SLOWDOWN = 20;
 
 /** Returns the interval to use for periodic work. */
 export function intervalOf({ isQuiescent }: DhtState, ticks: number): number {

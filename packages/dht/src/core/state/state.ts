@@ -76,6 +76,8 @@ export interface DhtState {
   readonly due: { antiEntropy: number; purge: number; proposal: number };
   /** Whether the timer is set for longer than `retryTicks`. */
   isIdle: boolean;
+  /** Whether the timer is set only for the next periodic work, so that any change must set it again. */
+  isAsleep: boolean;
   /** Whether a key has changed, or has differed from a peer's, since the last tick. */
   hasChanged: boolean;
   changedAt: number;
