@@ -17,6 +17,7 @@ import { lock } from './troupe.lock.ts';
 import { membership } from './troupe.membership.ts';
 import { paxos } from './troupe.paxos.ts';
 import { payloads } from './troupe.payloads.ts';
+import { parties } from './troupe.pbft.parties.ts';
 import { pbft } from './troupe.pbft.ts';
 import { jobsInProcesses } from './troupe.queue.processes.ts';
 import { postgresJobs, queue } from './troupe.queue.ts';
@@ -155,9 +156,12 @@ export const subjects: readonly Subject[] = [
   {
     name: 'troupe:nats',
     ...installed,
-    note: 'with the store of troupe:postgres, and NATS between the processes',
+    note: 'with NATS between the processes; queues have the store of troupe:postgres',
     unavailable: () => withoutPostgres() ?? withoutNats(),
-    suites: { queue: { 'jobs-processes-64': () => jobsInProcesses('nats') } },
+    suites: {
+      queue: { 'jobs-processes-64': () => jobsInProcesses('nats') },
+      pbft: { 'parties-256': () => parties('nats') },
+    },
   },
   { name: 'troupe:short', ...installed, note: 'with a history of 100 entries', suites: { workflow: shortWorkflow } },
   {
