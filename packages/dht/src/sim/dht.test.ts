@@ -20,7 +20,7 @@ const ORDER = 'a write wins over every write that was acknowledged before it beg
  */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string]>> = {
   'dht-1': [242, RETURNS],
-  'dht-2': [1, RETURNS],
+  'dht-2': [7, RETURNS],
   'dht-3': [75, LOST],
   'dht-4': [119, LOST],
   'dht-7': [40, LOST],
