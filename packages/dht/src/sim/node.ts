@@ -11,6 +11,7 @@ import {
   stack,
   ticks,
 } from '@troupe/protocol';
+import { needsNoCopies } from '@troupe/protocol/internal';
 import { type Raft, type RaftReply, type RaftRequest, raft } from '@troupe/raft';
 import type { ControlCommand, ControlResult, Dht, DhtReply, DhtState, Ring } from '../index.ts';
 import { type Losable, withDataLoss } from './data-loss.ts';
@@ -86,7 +87,7 @@ function propose({ voters }: Host['State'], command: ControlCommand, out: Effect
 }
 
 export function nodeOf(member: Core<Dht>) {
-  return stack(host, beside(withDataLoss(member), raft));
+  return stack(needsNoCopies(host), needsNoCopies(beside(withDataLoss(member), raft)));
 }
 
 export type Node = ReturnType<typeof nodeOf> extends Core<infer S> ? S : never;
