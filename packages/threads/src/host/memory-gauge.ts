@@ -12,6 +12,8 @@ const YOUNG = { share: 0.08, bytes: 192 * MIB } as const;
 const RELEASE_MILLISECONDS = 100;
 /** After a collection, a thread ignores the requests of others for this multiple of its duration. */
 const REQUEST_PAUSE = 10;
+/** Above 80% of its heap, V8 ends a thread after a few slow collections. Earlier defaults keep their higher share. */
+const HEAP_FULL_SHARE = 0.77;
 const SEVERITY = { ok: 0, high: 1, full: 2 } as const;
 const UNLIMITED: MemoryReading = { level: 'ok', resource: 'heap', used: 0, limit: Number.POSITIVE_INFINITY };
 
@@ -37,17 +39,19 @@ export function memoryGauge(): MemoryGauge {
   }
   return (reserve, isStrictByDefault) => {
     const isStrict = isStrictByDefault || env['TROUPE_MEMORY_GUARD'] === 'strict';
-    const gauge = gauges.get(isStrict) ?? createGauge(isStrict);
-    gauges.set(isStrict, gauge);
+    const gauge =
+      gauges.get(isStrictByDefault) ?? createGauge(isStrict, isStrictByDefault ? HEAP_FULL_SHARE : undefined);
+    gauges.set(isStrictByDefault, gauge);
     return { ...gauge(reserve), isStrict };
   };
 }
 
-function createGauge(isStrict: boolean): (reserve: number) => MemoryReading {
+function createGauge(isStrict: boolean, fullShare: number | undefined): (reserve: number) => MemoryReading {
   const v8 = process.getBuiltinModule('node:v8');
   const probe: MemoryProbe = {
     resource: 'heap',
     limit: oldGenerationLimit(v8.getHeapStatistics().heap_size_limit),
+    fullShare,
     releaseTime: 0,
     used: () => v8.getHeapStatistics().used_heap_size,
     collect,

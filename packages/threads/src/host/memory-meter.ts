@@ -8,6 +8,8 @@ import type { MemoryReading } from '@troupe/actors/internal';
 export interface MemoryProbe {
   readonly resource: MemoryReading['resource'];
   readonly limit: number;
+  /** Overrides the share of the limit at which `full` begins. */
+  readonly fullShare?: number | undefined;
   /** How long after `collect` the memory has been released. */
   readonly releaseTime: number;
   /** Returns the current use, including garbage. */
@@ -30,6 +32,7 @@ const BYTES_PER_MILLISECOND = 2 ** 20;
 export class MemoryMeter {
   readonly #probe: MemoryProbe;
   readonly #isStrict: boolean;
+  readonly #fullBytes: number;
   /** The lowest use since the last collection of any kind, and since the last forced one. */
   #estimate = 0;
   #confirmed = 0;
@@ -48,6 +51,7 @@ export class MemoryMeter {
   constructor(probe: MemoryProbe, isStrict: boolean) {
     this.#isStrict = isStrict;
     this.#probe = probe;
+    this.#fullBytes = (probe.fullShare ?? SHARES[probe.resource].full) * probe.limit;
   }
 
   /** Call it after each full collection. */
@@ -89,8 +93,8 @@ export class MemoryMeter {
 
   #level(reserve: number): MemoryReading['level'] {
     const { resource, limit } = this.#probe;
-    const { high, full } = SHARES[resource];
-    if (this.#isStrict && (this.#canCollect ? this.#confirmed : this.#estimate) + reserve >= full * limit)
+    const { high } = SHARES[resource];
+    if (this.#isStrict && (this.#canCollect ? this.#confirmed : this.#estimate) + reserve >= this.#fullBytes)
       return 'full';
     return this.#estimate + reserve >= high * limit ? 'high' : 'ok';
   }
@@ -102,8 +106,7 @@ export class MemoryMeter {
     // V8 does not know the container's limit, so it collects no sooner because of it.
     const suspected = Math.max(this.#estimate, resource === 'heap' ? raw - URGENT_SHARE * limit : raw) + reserve;
     const canRise = level !== (this.#isStrict ? 'full' : 'high');
-    if (canRise && suspected >= SHARES[resource].full * limit)
-      return now() >= this.#forcedAt + PAUSES.urgent * duration;
+    if (canRise && suspected >= this.#fullBytes) return now() >= this.#forcedAt + PAUSES.urgent * duration;
     // A store that has just been loaded may see no collection for a long time.
     if (level === 'ok') return this.#estimate === 0 && raw + reserve >= SHARES[resource].high * limit;
     return now() >= Math.max(this.#forcedAt, this.#okAt) + Math.max(RECHECK_MILLISECONDS_MIN, PAUSES[level] * duration);
