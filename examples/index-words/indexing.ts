@@ -29,6 +29,8 @@ export class Index {
   /** Files found. */
   files = 0;
   isListed = false;
+  /** When the readers had loaded their code, as `performance.now()`. */
+  startedAt = 0;
 
   merge({ counts, files, skipped }: Counted): void {
     this.counts.merge(counts);
@@ -77,6 +79,7 @@ export async function buildIndex(system: System, options: IndexingOptions): Prom
 
   const nodes = system.nodes.filter((node) => node !== 'main');
   const readers = await Promise.all(nodes.map((node, n) => system.spawn(Reader, isAll, { node, name: `reader-${n}` })));
+  index.startedAt = performance.now();
   await Promise.all(readers.flatMap((reader) => Array.from({ length: ASKS_PER_READER }, () => feed(reader))));
   // An empty folder has no halfway point.
   killOnce();

@@ -9,7 +9,7 @@ import { LiveView } from 'troupe/live';
 import '../textbook/outlive-reader.ts';
 import { buildIndex } from './indexing.ts';
 import { type Options, readOptions, USAGE, UsageError } from './options.ts';
-import { plainCount } from './plain-count.ts';
+import { plainCount, readOnce } from './plain-count.ts';
 import { progressLine } from './progress-line.ts';
 import { makeReport, type Report, renderReport } from './report.ts';
 import { Timeline } from './timeline.ts';
@@ -80,11 +80,11 @@ async function waitForEnter(prompt: string, signal: AbortSignal): Promise<void> 
 async function run(system: System, options: Options, signal: AbortSignal): Promise<Report> {
   let heading = 'starting';
   using view = new LiveView(system, { heading: () => [heading] });
+  await readOnce(options, signal);
   const timeline = new Timeline(({ what }) => view.log(what));
   system.onEvent((event) => timeline.add(event));
 
   const since = Date.now();
-  const startedAt = performance.now();
   const index = await buildIndex(system, {
     folder: options.folder,
     isAll: options.isAll,
@@ -99,6 +99,6 @@ async function run(system: System, options: Options, signal: AbortSignal): Promi
   const plain = await plainCount(options, since, signal, (files) => {
     heading = progressLine('counting', files, index.files, 'files');
   });
-  const seconds = { index: (indexedAt - startedAt) / 1_000, plain: (performance.now() - indexedAt) / 1_000 };
+  const seconds = { index: (indexedAt - index.startedAt) / 1_000, plain: (performance.now() - indexedAt) / 1_000 };
   return makeReport(options, index, plain, seconds, timeline);
 }

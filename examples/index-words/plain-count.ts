@@ -56,6 +56,22 @@ export async function plainCount(
   return { counts, found, files, changed };
 }
 
+/**
+ * Reads the files without counting. The first read of a file fetches it from the disk and updates its access time, which
+ * would otherwise slow down only the count that runs first.
+ */
+export async function readOnce(
+  { folder, isAll }: { readonly folder: string; readonly isAll: boolean },
+  signal: AbortSignal,
+): Promise<void> {
+  const read = textReader(isAll);
+  for (const file of walk(folder, { links: 0, unreadable: 0, tooLarge: 0 })) {
+    read(file);
+    await setImmediate();
+    signal.throwIfAborted();
+  }
+}
+
 /** Returns a function that reads the text of a file, or returns undefined if the file is skipped or unreadable. */
 function textReader(isAll: boolean): (file: File) => Buffer | undefined {
   let buffer = Buffer.allocUnsafe(HEAD_BYTES);
