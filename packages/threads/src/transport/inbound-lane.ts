@@ -15,6 +15,7 @@ import {
   TAKEN,
   writeOff,
 } from '../ring/index.ts';
+import { CompactRefs } from './compact-refs.ts';
 import type { RingMade } from './outbound-lane.ts';
 
 export class InboundLane {
@@ -49,7 +50,7 @@ export class InboundLane {
     this.node = node;
     this.made = made;
     made.outOfBand.unref();
-    const decoder = new Decoder({ references: kernel.refs });
+    const decoder = new Decoder({ references: kernel.use(CompactRefs) });
     const options = { writerDoorbell: writer, outOfBand: new PortReceiver(made.outOfBand) };
     if (made.memory.spill === undefined && made.survives === undefined) {
       this.reader = new RingReader(made.memory, decoder, options);

@@ -20,6 +20,7 @@ import {
   readLedger,
   SENT,
 } from '../ring/index.ts';
+import { CompactRefs } from './compact-refs.ts';
 import type { RingReports } from './ring-registry.ts';
 
 /**
@@ -173,7 +174,7 @@ export class OutboundLane {
     const theirs = this.makeOutOfBand();
     const encoder = new Encoder({
       inspector: kernel.host.inspector,
-      references: kernel.refs,
+      references: kernel.use(CompactRefs),
       // The start of the path in errors about values that cannot be sent.
       root: this.lane === DATA ? 'payload' : 'value',
     });

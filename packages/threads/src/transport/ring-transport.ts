@@ -31,6 +31,7 @@ import { Decoder, share } from '@troupe/codec';
 import { Doorbell, FlushQueue, PortReceiver, Pump, RedeliveringReader, type RingMemory, TAKEN } from '../ring/index.ts';
 import { budgetedRingBytes, RING_BYTES_DEFAULT } from '../ring/memory.ts';
 import { soon } from '../runtime/soon.ts';
+import { CompactRefs } from './compact-refs.ts';
 import { InboundLane } from './inbound-lane.ts';
 import { type LaneSetup, OutboundLane, type RingMade } from './outbound-lane.ts';
 import { checkRingMade } from './ring-made.ts';
@@ -258,7 +259,7 @@ export class RingTransport implements Transport {
    */
   giveUpRing(from: number, node: number, memory: RingMemory, outOfBand?: MessagePort): void {
     const { kernel } = this;
-    const reader = new RedeliveringReader(memory, new Decoder({ references: kernel.refs }), {
+    const reader = new RedeliveringReader(memory, new Decoder({ references: kernel.use(CompactRefs) }), {
       writerDoorbell: this.doorbell(this.options.index),
       ...(outOfBand && { outOfBand: new PortReceiver(outOfBand) }),
     });
