@@ -2,7 +2,7 @@
  * Bundles the modules of a package into as few files as its entry points allow. Every thread loads the runtime again,
  * and resolving two hundred modules would take longer than the rest of a node's startup.
  */
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { rolldown } from 'rolldown';
 import { isTestMaterial, type Package } from '../workspace.ts';
 import { constantBindings } from './constant-bindings.ts';
@@ -37,6 +37,9 @@ export async function joinModules({ id, manifest, sources }: Package, root: stri
     cwd: root,
     input: Object.fromEntries(entries),
     platform: 'node',
+    plugins: [
+      { name: 'urls', transform: (code, path) => ({ code: withUrlsFrom(dirname(main), path, code), map: null }) },
+    ],
     external: (name) => !/^[./]/.test(name),
   });
   const { output } = await bundle.generate({
@@ -59,6 +62,12 @@ export async function joinModules({ id, manifest, sources }: Package, root: stri
     path: `dist/${file.fileName}`,
     text: file.type === 'chunk' ? asciiOnly(constantBindings(file.fileName, file.code)) : String(file.source),
   }));
+}
+
+/** Makes a module's URLs relative to the package's root folder, where the chunk with its code is. */
+function withUrlsFrom(root: string, path: string, code: string): string {
+  const fromRoot = (name: string): string => `./${relative(root, join(dirname(path), name)).replaceAll(sep, '/')}`;
+  return code.replace(LOADED_BY_URL, (call, name: string) => call.replace(name, fromRoot(name)));
 }
 
 /**

@@ -23,7 +23,6 @@ import type { Piscina } from 'piscina';
 import { safeLogger } from '../host/log.ts';
 import { keepGenericWrappers } from '../runtime/generic-wrappers.ts';
 import { isCommonJs } from '../runtime/import-module.ts';
-import { COMPUTE_TASK, COMPUTE_WORKER } from '../worker-urls.ts';
 import type { BatchOrder } from './batch-memory.ts';
 import { TaskScheduler } from './task-scheduler.ts';
 
@@ -43,7 +42,9 @@ export interface ComputePoolOptions {
   readonly queueMax?: number;
 }
 
-const ENTRY = isCommonJs ? COMPUTE_TASK : COMPUTE_WORKER;
+const ENTRY = isCommonJs
+  ? new URL('./compute-task.ts', import.meta.url)
+  : new URL('./compute-worker.ts', import.meta.url);
 const { isArrayBuffer } = process.getBuiltinModule('node:util').types;
 const QUEUE_MAX_DEFAULT = 4_096;
 const QUEUE_BYTES_DEFAULT = 256 * 2 ** 20;

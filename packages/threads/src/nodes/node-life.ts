@@ -11,7 +11,6 @@ import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { threadError } from '../errors.ts';
 import { ThreadGate } from '../runtime/thread-gate.ts';
 import type { RingNotice } from '../transport/ring-registry.ts';
-import { NODE_WORKER } from '../worker-urls.ts';
 import type { NodePolicy } from './node-options.ts';
 import { readReport } from './node-report.ts';
 import type { NodeAdmin, NodeSetup } from './node-setup.ts';
@@ -49,7 +48,7 @@ const START_TIMEOUT = 60_000;
 /** How long termination may wait for a native call before the delay is reported, in milliseconds. */
 const LINGER_NOTICE = 1_000;
 
-const ENTRY = NODE_WORKER.href;
+const ENTRY = new URL('./node-worker.ts', import.meta.url).href;
 
 export class NodeLife {
   readonly policy: NodePolicy;
