@@ -42,7 +42,9 @@ export function taskWorkloads(open: () => TaskPool | Promise<TaskPool>): Record<
   };
 }
 
-function bench({ close }: TaskPool, inFlight: number, isRight: (n: number) => Promise<boolean>): Bench {
+async function bench(pool: TaskPool, inFlight: number, isRight: (n: number) => Promise<boolean>): Promise<Bench> {
+  // A pool may start its threads on demand.
+  await Promise.all(Array.from({ length: 32 }, () => pool.stepSequence(SEQUENCE_STEPS)));
   return {
     run(count) {
       let [started, right] = [0, 0];
@@ -55,6 +57,6 @@ function bench({ close }: TaskPool, inFlight: number, isRight: (n: number) => Pr
         () => right,
       );
     },
-    close,
+    close: () => pool.close(),
   };
 }

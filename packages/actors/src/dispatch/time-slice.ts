@@ -19,6 +19,7 @@ export const SLICE_MS: Milliseconds = 1.5;
 
 type SliceKernel = Pick<Kernel, 'host' | 'stats'>;
 
+/** A node's time slice. Get it with `kernel.use(TimeSlice)`. */
 export class TimeSlice implements KernelListener {
   private readonly kernel: SliceKernel;
   private endsAt: Milliseconds | undefined = undefined;

@@ -344,7 +344,10 @@ export class ShardHost implements Surroundings, KernelListener {
 
   private activate(activation: Activation, record: Uint8Array | undefined): void {
     if (activation.isClosed) return;
-    const { name } = activation.type;
+    const { name, hooks } = activation.type;
+    const { slice } = this.invoker;
+    if (hooks.activated !== undefined && slice.isUsedUp())
+      return void slice.next(activation.type).then(() => this.activate(activation, record));
     activation.refunds = this.refunds.get(activation.id) ?? activation.refunds;
     this.refunds.delete(activation.id);
     const onFailed = (err: unknown): void => {

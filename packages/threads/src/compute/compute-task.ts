@@ -11,6 +11,8 @@ becomeNodeThread('compute');
 process.setSourceMapsEnabled(true);
 
 const inspector = valueInspector(util);
+/** After this many milliseconds, a thread returns the rest of its batch, so that other threads can share it. */
+const BATCH_TIME = 4;
 const loadedUrls = new Set<string>();
 
 /** Runs a task or a batch. A result that the batch's memory cannot take is returned, and ends the batch. */
@@ -18,11 +20,13 @@ export async function work(order: WorkOrder | BatchOrder): Promise<WorkBytes | u
   if ('bytes' in order) return await runTask(order);
   const { url, name } = order;
   const memory = new BatchMemory(order.memory);
+  const endsAt = performance.now() + BATCH_TIME;
   for (let index = 0; ; index++) {
     const bytes = memory.claim(index);
     if (bytes === undefined) return undefined;
     const result = await runTask({ url, name, bytes, moved: [] });
     if (result.moved.length > 0 || !memory.finish(index, result.bytes)) return result;
+    if (performance.now() > endsAt) return undefined;
   }
 }
 

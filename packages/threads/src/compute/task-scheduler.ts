@@ -11,8 +11,8 @@ import { onAbort, Queue } from '@troupe/actors/internal';
 import { soon } from '../runtime/soon.ts';
 import { BATCH_INPUT_BYTES_MAX, BATCH_TASKS_MAX, BatchMemory, type BatchOrder } from './batch-memory.ts';
 
-/** A batch that takes longer is recalled. */
-const BATCH_TIME: Milliseconds = 4;
+/** A batch that takes longer is recalled. A thread ends its batch much sooner, unless one task is slow. */
+const RECALL_AFTER: Milliseconds = 20;
 /** The approximate memory of a waiting task, apart from its input. */
 const TASK_BYTES = 1_024;
 
@@ -122,16 +122,16 @@ export class TaskScheduler {
     let isSlow = false;
     const timer = setTimeout(() => {
       isSlow = true;
-      this.batchSize = Math.ceil(this.batchSize / 2);
       this.recall(batch);
-    }, BATCH_TIME);
+    }, RECALL_AFTER);
     this.running++;
     try {
       const result = await this.runOnThread(order, batch.controller.signal);
       const last = this.recall(batch);
       if (last !== undefined && this.settle(last)) last.resolve(result as WorkBytes);
       if (memory !== undefined) this.spareMemory.push(memory);
-      if (!isSlow) this.batchSize = Math.min(2 * this.batchSize, BATCH_TASKS_MAX);
+      const isEasy = !isSlow && tasks.length === orders.length;
+      this.batchSize = isEasy ? Math.min(2 * this.batchSize, BATCH_TASKS_MAX) : Math.ceil(this.batchSize / 2);
     } catch (error) {
       // If no thread can start, only a task that is sent alone gets the error.
       this.batchSize = 1;
