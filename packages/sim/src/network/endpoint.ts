@@ -55,6 +55,8 @@ export class Endpoint {
   isClosed = false;
   bytesRead = 0;
   bytesWritten = 0;
+  /** Describes the packets that this end sends. The diagram leaves out those without a text. */
+  describer: (bytes: Buffer) => string | undefined = (bytes) => this.describe(bytes);
   /** Observes the packets that arrive. */
   onPacket: ((bytes: Buffer) => void) | undefined = undefined;
   private readonly wire: Wire;
@@ -148,7 +150,7 @@ export class Endpoint {
   private send(bytes: Buffer): void {
     const peer = this.peer as Endpoint;
     const { tracer } = this.thread.host.world;
-    const text = tracer && this.describe(bytes);
+    const text = tracer && this.describer(bytes);
     const id = text === undefined ? undefined : tracer?.send(peer.thread.host.label as NodeId, text, 'sent');
     this.bytesWritten += bytes.length;
     const split = this.wire.network.faults.drawSplit(bytes.length);

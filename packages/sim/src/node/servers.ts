@@ -80,6 +80,17 @@ export function listenerOf(node: VirtualNode, given: net.Server, thread: SimThre
 
 const endpoints = new WeakMap<net.Socket, Endpoint>();
 
+/** Sets the texts with which diagrams show the packets of an accepted connection. */
+export function describePackets(
+  socket: net.Socket,
+  inbound: Endpoint['describer'],
+  outbound: Endpoint['describer'],
+): void {
+  const endpoint = endpoints.get(socket) as Endpoint;
+  endpoint.describer = outbound;
+  (endpoint.peer as Endpoint).describer = inbound;
+}
+
 /**
  * An HTTP server lists its connections by memory address when it closes them, and expires them by the real clock.
  * Neither is repeatable.

@@ -4,7 +4,8 @@ import type { Extension, Extensions, PGlite } from '@electric-sql/pglite';
 import { simError } from '../errors.ts';
 import { CATALOG, REQUEST_FOLDER } from './catalog.ts';
 import { checkpoint, type Runtime } from './checkpoint.ts';
-import { decode, encode, errorOf, type Message, message } from './messages.ts';
+import { emptyCluster } from './empty-cluster.ts';
+import { decode, encode, errorOf, firstColumn, type Message, message } from './messages.ts';
 
 const SETTINGS = ['fsync=on', 'shared_buffers=8MB', 'timezone=UTC', 'search_path="$user", public'];
 /** Shortly before the clocks of a run start. */
@@ -39,7 +40,7 @@ export class Engine {
     const engine = new Engine();
     engine.database = await PGlite.create({
       extensions: { ...(extensions as Extensions), virtualTime: engine.virtualTime() },
-      initDbStartParams: ['--wal-segsize=1'],
+      loadDataDir: await emptyCluster(PGlite),
       startParams: [...PGlite.defaultStartParams, ...SETTINGS.flatMap((setting) => ['-c', setting])],
     });
     if (engine.query('SELECT extract(epoch FROM now())::bigint * 1000')[0] !== String(SCHEMA_TIME)) throw wrongPGlite();
@@ -73,9 +74,7 @@ export class Engine {
     const answer = this.execute([message('Q', sql)]);
     const error = errorOf(answer);
     if (error !== undefined) throw Object.assign(new Error(error.text), { code: error.code });
-    return answer
-      .filter(({ type }) => type === 'D')
-      .map(({ body }) => body.toString('utf8', 6, 6 + body.readInt32BE(2)));
+    return answer.filter(({ type }) => type === 'D').map(firstColumn);
   }
 
   private get runtime(): Runtime {

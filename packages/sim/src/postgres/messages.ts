@@ -65,6 +65,18 @@ export function errorOf(answer: readonly Message[]): { readonly code: string; re
   return fields && { code: field('C'), text: field('M') };
 }
 
+/** Describes a server's answer by its error, or by its last command and the first value that it returns. */
+export function answerText(answer: readonly Message[]): string | undefined {
+  const row = answer.find(({ type }) => type === 'D');
+  const tag = tagsOf(answer).at(-1);
+  return errorOf(answer)?.text ?? (tag && `done ${tag}${row === undefined ? '' : `: ${firstColumn(row)}`}`);
+}
+
+/** Returns the first value of a DataRow message as text. Null is empty. */
+export function firstColumn({ body }: Message): string {
+  return body.length < 6 ? '' : body.toString('utf8', 6, 6 + body.readInt32BE(2));
+}
+
 function int32(value: number): Buffer {
   const bytes = Buffer.alloc(4);
   bytes.writeInt32BE(value);

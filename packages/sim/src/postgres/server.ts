@@ -1,11 +1,12 @@
 /** One incarnation of the database's process. It accepts connections, and gives their requests turns in order of arrival. */
 import type { Socket } from 'node:net';
 import { countIn } from '../evidence.ts';
+import { describePackets } from '../node/servers.ts';
 import type { Environment } from '../processes/environment.ts';
 import { type AdvisoryLock, AdvisoryLocks, INTERRUPT, type LockState } from './advisory-locks.ts';
 import { Backend, unsupported } from './backend.ts';
 import type { Engine } from './engine.ts';
-import { errorOf, type Message, tagsOf } from './messages.ts';
+import { answerText, decode, type Message } from './messages.ts';
 import { Session } from './session.ts';
 
 /** A transaction that holds up others for this many ticks fails the run. Random faults are shorter by default. */
@@ -42,6 +43,12 @@ export class Server {
     const session = new Session(pid, socket);
     const cancel = (target: number): void => this.locks.cancel(this.sessions.get(target));
     this.sessions.set(pid, session);
+    const labelled = (text: string | undefined): string | undefined => (text ? `#${pid} ${brief(text)}` : undefined);
+    describePackets(
+      socket,
+      (bytes) => labelled(session.describe(decode(bytes).messages)),
+      (bytes) => labelled(answerText(decode(bytes).messages)),
+    );
     socket.on('error', () => {});
     socket.on('data', (bytes: Buffer) => {
       for (const request of session.receive(bytes, cancel)) this.queue.push({ session, request });
@@ -88,9 +95,6 @@ export class Server {
   }
 
   private answer(session: Session, answer: readonly Message[]): void {
-    const result = errorOf(answer)?.text ?? tagsOf(answer).at(-1);
-    if (result !== undefined)
-      this.environment.world.tracer?.tell(`#${session.pid} ${brief(session.lastSql)} → ${result}`);
     session.send(answer);
     const [setting, code, kind] =
       session.status === 'I'

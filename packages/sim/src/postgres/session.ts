@@ -90,6 +90,13 @@ export class Session {
     return texts.join(';\n');
   }
 
+  /** Returns the first SQL in a packet that has not arrived yet. */
+  describe(messages: readonly Message[]): string | undefined {
+    const first = messages.find(({ type }) => 'BPQ'.includes(type));
+    const source = first?.type === 'B' ? this.statements.get(stringAt(first.body, statementOffset(first))) : first;
+    return source && sqlOf(source);
+  }
+
   /** Makes the name of a prepared statement unique among the sessions. */
   qualify(next: Message): Message {
     const { type, body } = next;
