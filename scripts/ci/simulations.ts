@@ -34,6 +34,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'examples/conversation/simulation.ts': 20,
   // About 15 seconds, because each seed starts the whole shop.
   'examples/shop/simulation.ts': 13,
+  'examples/crash-test/simulation.ts': 10,
   'examples/webhooks/simulation.ts': 20,
   'test/web/simulation.ts': 12,
 };

@@ -94,7 +94,10 @@ function toolchainStep(): Step {
 const MAIN_JOB: Step = { name: 'example: index-words', command: ['npm', 'start'], timeoutSeconds: 60 };
 
 /** Options that shorten an example. */
-const EXAMPLE_OPTIONS: Readonly<Record<string, readonly string[]>> = { shop: ['--orders', '2000'] };
+const EXAMPLE_OPTIONS: Readonly<Record<string, readonly string[]>> = {
+  'crash-test': ['lost-update'],
+  shop: ['--orders', '2000'],
+};
 
 function exampleSteps(): Step[] {
   const folder = join(ROOT, 'examples');

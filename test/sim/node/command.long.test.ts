@@ -21,6 +21,7 @@ it('calls a run inconclusive if no request succeeds, and shows why', () => {
 
 it.each(['module', 'commonjs'])(
   'loads enums and decorators with tsx, and ends globals with their process (%s)',
+  { tags: 'full' },
   (type) => {
     const folder = project({
       'package.json': JSON.stringify({ type }),
