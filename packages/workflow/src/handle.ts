@@ -3,7 +3,13 @@ import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityRef } from '@troupe/entity';
-import { decodeOn, EntityServiceHandle, kernelOf, type SqlTransaction } from '@troupe/entity/extension';
+import {
+  decodeOn,
+  describeNamespace,
+  EntityServiceHandle,
+  kernelOf,
+  type SqlTransaction,
+} from '@troupe/entity/extension';
 import { readStates, tellInTransaction, untilRelayed } from '@troupe/entity/internal';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import {
@@ -447,6 +453,7 @@ export class Workflows extends EntityServiceHandle {
   /** A list needs only the store, so it reads all records if the index's entity does not answer soon. */
   async #isIndexed(workflow: string, { timeout = TIMEOUT_DEFAULT }: RequestOptions): Promise<boolean> {
     if (this.#lifetime.isClosed || !clusterSupports(this.#kernel, '0.3')) return false;
+    if ((await describeNamespace(this.#lifetime.host.owner, 'workflow'))?.acceptsAnyType === false) return false;
     const { ask } = StatusIndex.refOn(this.#kernel as never, workflow);
     return await ask.isComplete(undefined, { timeout: Math.min(timeout, INDEX_TIMEOUT) }).catch(() => false);
   }

@@ -1,7 +1,7 @@
 /** Applies a lowered `retention` to the runs that have ended. */
 
 import { clusterSupports, Defaults } from '@troupe/actors/internal';
-import { isStopping, kernelOf } from '@troupe/entity/extension';
+import { describeNamespace, isStopping, kernelOf } from '@troupe/entity/extension';
 import { isTransient } from '@troupe/protocol/internal';
 import type { Lifetime } from '@troupe/service-kit';
 import { repair, StatusIndex } from './status-index.ts';
@@ -18,6 +18,8 @@ export function checkRetention(lifetime: Lifetime, workflow: string, retention: 
   const retry = (): void => void (cancel = host.after(DELAY.retry, check));
   const check = async (): Promise<void> => {
     if (!clusterSupports(kernel, '0.4')) return retry();
+    // The pass keeps its progress in a record type of its own.
+    if ((await describeNamespace(host.owner, 'workflow'))?.acceptsAnyType === false) return;
     try {
       const { ask } = StatusIndex.refOn(kernel as never, workflow);
       if (await ask.lowersRetention(retention)) await repair(kernel, workflow, isStopped, retention);

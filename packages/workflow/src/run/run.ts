@@ -198,7 +198,7 @@ export class Run {
     assert(state.endedAt === undefined, 'a run to end once');
     for (const each of state.pending.splice(0)) abandon(this, each, reason);
     state.endedAt = this.now;
-    state.status = state.indexed = state.ending?.status ?? 'completed';
+    this.setStatus(state.ending?.status ?? 'completed');
     settleUnreadEvents(this);
     memory.turns = memory.execution = memory.undoable = undefined;
     this.count(state.status);
@@ -216,12 +216,18 @@ export class Run {
     const { state, ctx } = this;
     const { parked, ending, pending } = state;
     const isBusy = this.continueAt === this.now || pending.some(isAttempted);
-    state.status = state.indexed = parked ? 'parked' : ending ? 'compensating' : isBusy ? 'running' : 'waiting';
+    this.setStatus(parked ? 'parked' : ending ? 'compensating' : isBusy ? 'running' : 'waiting');
     const scheduled = ctx.reminders().find(({ name }) => name === 'wake')?.dueAt;
     let next = Math.min(nextCheckTime(this, scheduled), parked ? Infinity : this.nextTime());
     if (this.continueAt === this.now && !parked) next = this.now + this.wakeAfterSave();
     if (next === Infinity) ctx.cancelReminder('wake');
     else if (next !== scheduled) ctx.remind('wake', Math.min(next - ctx.now(), DELAY_MAX));
+  }
+
+  private setStatus(status: RunState['status']): void {
+    const { state, ctx } = this;
+    state.status = status;
+    if (state.indexed !== undefined || serviceOf(ctx).acceptsAnyType) state.indexed = status;
   }
 
   /** Returns the delay of the reminder that remains for a crash. Alone, it would wait for the test kit's clock. */

@@ -1,0 +1,21 @@
+import { start } from 'troupe/durable';
+import { testSystem } from 'troupe/testkit';
+import { expect, it } from 'vitest';
+import { newDisk } from '../entity/fixtures/kit.ts';
+import { Order, SHOP } from './shop.fixture.ts';
+
+it('lists runs by status without index rows, until a custom store declares that it takes them', async () => {
+  const disk = await newDisk();
+  const ids: string[] = [];
+  for (const acceptsAnyType of [false, true]) {
+    await using system = testSystem({ defaults: '0.4' });
+    const { workflows } = await start(system, { ...SHOP, storage: { ...disk, acceptsAnyType } });
+    ids.push(await workflows.begin(Order, 3_600_000, { id: `${ids.length}` }));
+    // The first list starts to build the index, and the second uses it.
+    for (let pass = 0; pass < 2; pass++) {
+      await system.advance(5_000);
+      expect((await workflows.list({ status: 'waiting' })).map(({ id }) => id)).toEqual(ids);
+    }
+    expect(disk.saves.flat().some(({ type }) => type !== 'workflow:Order')).toBe(acceptsAnyType);
+  }
+});
