@@ -23,7 +23,7 @@ it('a ring is announced to its reader before main, in case the writer dies in be
     pump: { forgetRoom() {} } as unknown as Pump,
     flushes: new FlushQueue(() => {}),
     doorbell: new Doorbell(createDoorbellMemory(1), 0, () => {}),
-    ringBytes: 1 << 16,
+    ringBytes: () => 1 << 16,
     nextRingId: () => '0/1/0',
     reports: {
       made: ({ id, life }) => {
