@@ -12,7 +12,7 @@ const counter: Core<AnyShape> = {
   init: () => ({ count: 0 }),
   step(state, event, out) {
     if (event.kind === 'request' && event.request === 'get') out.reply(event.id, state.count);
-    else if (event.kind === 'request') out.request({ kind: 'broadcast', message: 1 }, event.id);
+    else if (event.kind === 'request') out.request({ kind: 'broadcast', message: 1 }, event.id ?? undefined);
     else if (event.kind === 'replied') out.reply(event.token, event.reply.kind);
     else if (event.kind === 'indication') {
       const { kind, index, state: saved } = event.indication;
@@ -29,8 +29,8 @@ const main = async ({ name }: { name: string }) => {
   return { system, handle: await Counter.start(system, { processes, storage: { directory: '/data', join: true } }) };
 };
 
-it.each([0, 1, 2])('storage.join merges accepted snapshots of all disks from different moments (seed %i)', (seed) =>
-  simulateProcesses({ processes: replicas(processes, main), seed, safetyTicks: 100_000 }, async (world) => {
+it.each([0, 1, 2])('storage.join merges accepted disk snapshots from different moments (seed %i)', async (seed) => {
+  await simulateProcesses({ processes: replicas(processes, main), seed, safetyTicks: 100_000 }, async (world) => {
     const everywhere = async (request: string) => {
       const calls = processes.map((member) => world.call(member, ({ handle }) => handle.request(request, { member })));
       return await Promise.all(calls).finally(() => world.sleep(1_000));
@@ -52,5 +52,5 @@ it.each([0, 1, 2])('storage.join merges accepted snapshots of all disks from dif
     expect(await everywhere('add')).toEqual(['accepted', 'accepted', 'accepted']);
     expect(await everywhere('get')).toEqual([12, 12, 12]);
     expect(await world.call('a', ({ system }) => system.health())).toMatchObject({ isHealthy: true });
-  }),
-);
+  });
+});

@@ -7,6 +7,7 @@ import type { StoreLocation } from '../volumes/location.ts';
 import { readOrigin } from '../volumes/origin.ts';
 import { type GroupRecord, NO_HISTORY } from './group-record.ts';
 
+/** The name of the file in a store. */
 export const RECORD_FILE = 'group.json';
 const VERSION = 1;
 

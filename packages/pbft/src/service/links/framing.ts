@@ -3,6 +3,7 @@
  * a reply to its request. Integers have four bytes, in network order.
  */
 
+/** The kinds of frames. */
 export const Kind = {
   /** The first frame of the side that has connected. */
   Hello: 1,
@@ -30,6 +31,7 @@ export type FrameLimits = Readonly<Record<number, number>>;
 export const HEADER_BYTES = 9;
 export const EMPTY: Buffer = Buffer.alloc(0);
 
+/** Returns the frames as one buffer, for one write. */
 export function encodeFrames(frames: readonly LinkFrame[]): Buffer {
   const bytes = Buffer.allocUnsafe(frames.reduce((sum, { body }) => sum + HEADER_BYTES + body.length, 0));
   let at = 0;

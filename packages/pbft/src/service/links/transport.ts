@@ -8,6 +8,7 @@ import tls from 'node:tls';
 import { currentProcess } from '@troupe/actors/host';
 import { type NamedKeys, privateKey, publicKey } from '../keys.ts';
 
+/** Where a replica listens. */
 export interface Address {
   readonly host: string;
   readonly port: number;
@@ -29,6 +30,7 @@ const SIMULATED: Transport = {
   isHeldBy: () => true,
 };
 
+/** Returns the transport of the party with these private and public keys. */
 export function transportOf(own: NamedKeys, listed: NamedKeys): Transport {
   if (currentProcess() !== undefined) return SIMULATED;
   const key = privateKey(own, listed, 'signing');
