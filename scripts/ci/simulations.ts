@@ -7,8 +7,9 @@ const SEEDS: Readonly<Record<string, number>> = {
   cluster: 250,
   'cluster-snapshot': 40,
   commit: 1_000,
-  // About 40 seconds. These seeds must catch the known mutations in scripts/sim-mutants.
+  // About 40 and 30 seconds. These seeds must catch the known mutations in scripts/sim-mutants.
   deployment: 40,
+  'deployment:postgres': 3,
   dht: 80,
   durable: 60,
   'durable-causal': 60,
@@ -40,6 +41,9 @@ const SEEDS: Readonly<Record<string, number>> = {
 };
 
 const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269 };
+
+/** The named variations that CI runs, which `troupe sim --list` does not have. */
+export const VARIATIONS: readonly string[] = ['deployment:postgres'];
 
 /** `service-seeds.ts` runs these simulations, with seeds for each service. */
 export const BY_SERVICE: readonly string[] = ['stack', 'standalone'];

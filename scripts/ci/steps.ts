@@ -5,7 +5,7 @@ import { delimiter, join } from 'node:path';
 import { CHECKS } from '../checks.ts';
 import { TOOL_ENV } from '../run-tool.ts';
 import { ROOT, readJson } from '../workspace.ts';
-import { BY_SERVICE, seedOptions } from './simulations.ts';
+import { BY_SERVICE, seedOptions, VARIATIONS } from './simulations.ts';
 import type { Step, Tally } from './step.ts';
 import { REPORT_VARIABLE, type TestReport } from './test-reporter.ts';
 
@@ -129,11 +129,11 @@ function simulationSteps(): { seeds: Step[]; explorations: Step[] } {
     ]);
   });
   const explorations = packaged.filter(({ command }) => command.includes('explore'));
-  const examples = [...files.sort(), 'test/web/simulation.ts'].map((file) =>
+  const others = [...VARIATIONS, ...files.sort(), 'test/web/simulation.ts'].map((file) =>
     troupeStep('sim', file, ...seedOptions(file)),
   );
   return {
-    seeds: [SERVICE_SEEDS, ...packaged.filter((step) => !explorations.includes(step)), ...examples],
+    seeds: [SERVICE_SEEDS, ...packaged.filter((step) => !explorations.includes(step)), ...others],
     explorations,
   };
 }

@@ -44,10 +44,16 @@ export async function loadAnySimulation(nameOrFile: string): Promise<LoadedSimul
   const [name = ''] = nameOrFile.split(':');
   const packaged = Object.hasOwn(SIMULATIONS, name) && !looksLikeFile(nameOrFile) ? SIMULATIONS[name] : undefined;
   if (packaged !== undefined) {
-    const { default: whole, focused = [] } = await packaged();
-    const simulation = name === nameOrFile ? whole : focused.find((each) => each.name === nameOrFile);
+    const { default: whole, focused = [], onDemand = {} } = await packaged();
+    const simulation =
+      name === nameOrFile
+        ? whole
+        : (focused.find((each) => each.name === nameOrFile) ?? (await onDemand[nameOrFile]?.(nameOrFile)));
     if (simulation === undefined)
-      throw wrong(`one of ${[name, ...focused.map((each) => each.name)].join(', ')}`, `'${nameOrFile}'`);
+      throw wrong(
+        `one of ${[name, ...focused.map((each) => each.name), ...Object.keys(onDemand)].join(', ')}`,
+        `'${nameOrFile}'`,
+      );
     return loadedOf(checked(simulation, nameOrFile), await packagedBugs(name));
   }
   if (!looksLikeFile(nameOrFile)) {

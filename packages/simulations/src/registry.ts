@@ -12,6 +12,8 @@ interface SimulationModule {
   readonly default: unknown;
   /** Variants for one service or one variation, each named `SIMULATION:VARIANT`. */
   readonly focused?: readonly { readonly name: string }[];
+  /** Further variants by name, which are created only when they run. */
+  readonly onDemand?: Readonly<Record<string, (name: string) => Promise<unknown>>>;
 }
 
 export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule>>> = {

@@ -13,7 +13,7 @@ import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } 
 import type { OutputGate } from './output-gate.ts';
 
 /** Beyond this size, the tells of one handler go to an attachment if the store and the cluster allow it. */
-const INLINE_BYTES_MAX = threshold('entity.tells.inlineBytesMax', HANDLER_MESSAGE_BYTES_MAX, [1, 256]);
+const INLINE_BYTES_MAX = threshold('entity.tells.inlineBytesMax', HANDLER_MESSAGE_BYTES_MAX, [1, 1, 128]);
 
 /** Whether a tell goes from a running handler of a durable entity to a durable entity of the same system. */
 export const usesOutbox = ({ isHolding, activation }: OutputGate, { kernel, definition }: EntityAddress): boolean =>

@@ -1,5 +1,5 @@
 /** What an operator does to the first queue or subscription of a run. */
-import type { Subscription } from '../index.ts';
+import type { DeadLetter, Queues, Subscription } from '../index.ts';
 import { type Job, sourcesOf, Ticks } from './application.ts';
 import { insist, newJob, send, type World } from './clients.ts';
 
@@ -64,7 +64,7 @@ async function schedule(world: World): Promise<void> {
 /** Requeues a rejected message behind a new one with its ordering key. */
 export async function requeue(world: World): Promise<void> {
   const [{ observed }, source] = [world, sourceOf(world)];
-  const dead = await insist(world, 'list the dead letters', ({ queues }) => queues.deadLetters(source));
+  const dead = await insist(world, 'list the dead letters', ({ queues }) => allDeadLetters(queues, source));
   const rejected = dead.filter(({ payload }) => payload.behavior === 'rejected');
   const letter = rejected.find(({ orderingKey }) => orderingKey !== undefined) ?? rejected[0];
   const history = observed.histories.get(`${source.name} ${letter?.payload.number}`);
@@ -88,6 +88,15 @@ export async function releaseTogether(world: World): Promise<void> {
   await insist(world, 'resume', ({ queues }) => queues.resume(source));
   observed.releasedTogether = jobs;
   observed.reached.add('messages with priorities are ready together');
+}
+
+export async function allDeadLetters(queues: Queues, source: Subscription<Job>): Promise<DeadLetter<Job>[]> {
+  const all: DeadLetter<Job>[] = [];
+  for (;;) {
+    const page = await queues.deadLetters(source, { after: all.at(-1)?.id });
+    if (page.length === 0) return all;
+    all.push(...page);
+  }
 }
 
 async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {

@@ -19,7 +19,7 @@ export const PROPERTIES: ProcessProperties<Run> = {
           !dead.some((each) => each.payload.number === number) &&
           !(stats.name === observed.operated && observed.mayBeRemoved.has(number))
         )
-          return `job ${number} is missing from ${stats.name}`;
+          return `job ${number} is missing from ${JSON.stringify(stats)}`;
     return true;
   },
   'the counts match the messages': ({ observed: { final, acknowledged, operated, removed, mayBeRemoved } }) =>

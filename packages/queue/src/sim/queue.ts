@@ -7,7 +7,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessProperties, type ProcessSimulation } from '@troupe/sim';
 import { type Application, Jobs, main, sourcesOf } from './application.ts';
 import { insist, newJob, send, submit, type World } from './clients.ts';
-import { OPERATIONS, releaseTogether, requeue } from './operator.ts';
+import { allDeadLetters, OPERATIONS, releaseTogether, requeue } from './operator.ts';
 import { PROPERTIES } from './properties.ts';
 import { Run } from './run.ts';
 
@@ -28,6 +28,7 @@ const CONDITIONS = [
 
 const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimulation<{ a: Application }, Run>({
   name: 'queue',
+  variesThresholds: true,
   nodeApis: 'reject',
   observed: (choose) => new Run(choose),
   processes: { a: main },
@@ -99,7 +100,7 @@ async function settle(world: World): Promise<void> {
   await world.sleep(2_000);
   for (const source of sourcesOf(observed)) {
     const [dead, stats] = await insist(world, 'read the final state', ({ queues }) =>
-      Promise.all([queues.deadLetters(source), queues.stats(source)]),
+      Promise.all([allDeadLetters(queues, source), queues.stats(source)]),
     );
     for (const { error } of dead) observed.reached.add(error.code ?? '');
     observed.final.push({ dead, stats });

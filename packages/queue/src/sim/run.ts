@@ -112,6 +112,7 @@ export class Run {
     const store = memoryStore();
     return {
       ...store,
+      storeId: 'external',
       save: async (changes) => {
         const draw = this.drawFailure('failed save', 2 * FAILURE_ODDS);
         const fenced = draw === 1 ? [] : await store.save(changes);

@@ -7,6 +7,7 @@ import type { ProcessMain, ProcessWorld, SimulatedProcess } from '@troupe/sim';
 import { DEFAULTS_CHANGE } from '@troupe/sim/internal';
 import { type CreateOptions, createSystem } from '@troupe/threads';
 import { compute, type Definitions, definitionsOf, runs } from './definitions.ts';
+import { duplicateDeliveries } from './late-duplicates.ts';
 import type { Host, Run } from './run.ts';
 
 /** What a process offers to clients. */
@@ -52,6 +53,7 @@ async function startOn(backend: Backend, process: SimulatedProcess<Run>): Promis
   const definitions = definitionsOf(version, run.variation);
   if (run.defaults.hasChanged) run.reached.add(DEFAULTS_CHANGE);
   const app = await start(system, { ...definitions.all, storage: backend.storage(process) });
+  if (!run.isPlanned) duplicateDeliveries(system, process);
   if (role === 'host')
     app.queues.consume(
       definitions.Jobs,

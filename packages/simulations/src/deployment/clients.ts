@@ -2,7 +2,6 @@
 import { followEvents } from '@troupe/entity';
 import type { World } from './application.ts';
 import { insist } from './calls.ts';
-import { accountedFor } from './properties.ts';
 import type { Run } from './run.ts';
 
 const BURST_MAX = 3;
@@ -45,6 +44,7 @@ async function placeOrder(world: World, client: string): Promise<void> {
   await insist(world, `order ${requestId}`, ({ system, Order }) =>
     system.entity(Order, key).ask.place(effects, { requestId }),
   );
+  world.observed.placed.set(key, 1 + (world.observed.placed.get(key) ?? 0));
   for (const [, id] of effects) acknowledge(world, id);
 }
 
@@ -72,6 +72,8 @@ async function readBook(world: World): Promise<void> {
 /** Reads the final state, once all work is in the book or the time is up. */
 export async function settle(world: World): Promise<void> {
   const run = world.observed;
+  const isMissing = ({ outcome }: Run['work'][number], id: number): boolean =>
+    outcome === 'acknowledged' && !run.reads.at(-1)?.includes(id);
   const end = world.now + SETTLE_TICKS;
   do {
     await world.sleep(POLL_TICKS);
@@ -80,7 +82,12 @@ export async function settle(world: World): Promise<void> {
       for (const { workflow, id, error } of await workflows.list({ status: 'parked' }))
         if (error?.code === 'TROUPE_WORKFLOW_STEP_CRASHED') await workflows.retry(workflow, id);
     });
-  } while (world.now < end && accountedFor(run) !== true);
+  } while (world.now < end && run.work.some(isMissing));
+  const placed = [...run.placed];
+  const counts = await insist(world, 'read the orders', ({ system, Order }) =>
+    Promise.all(placed.map(([key]) => system.entity(Order, key).ask.count())),
+  );
+  run.wrongOrder = placed.find(([, expected], index) => counts[index] !== expected)?.[0];
   const count = run.reads.at(-1)?.length ?? 0;
   if (count === 0) return;
   run.events = await insist(world, 'read the events', async ({ system, Book }) => {

@@ -12,7 +12,6 @@ const currentRun = (): Run => runs.get(currentProcess()?.launcher as object) as 
 
 /** One of this many handlers computes. */
 const HANDLERS_PER_COMPUTATION = 8;
-const EVENTS_PER_GENERATION = 2;
 
 export const compute = (id: number): void => useCpu(id % HANDLERS_PER_COMPUTATION === 0 ? currentRun().cpuTicks : 0);
 
@@ -56,12 +55,10 @@ function define(version: 1 | 2, change?: Variation['change']) {
   const Task = defineTask('Task');
   const LatestTask = change === 'definition' ? defineTask('NewTask') : Task;
 
-  const Listener = defineWorkflow(meta, 'Listener', async (flow, _: null): Promise<void> => {
-    for (let count = 0; count < EVENTS_PER_GENERATION; count++) {
-      const id = await flow.waitFor<number>('work');
-      await flow.step(`note ${count}`, (context) => step(id, context), { retry });
-    }
-    await flow.continueAsNew(null);
+  // Its generations end after a step and after an event in turn, while further events wait.
+  const Listener = defineWorkflow(meta, 'Listener', async (flow, id: number | null): Promise<void> => {
+    if (id !== null) await flow.step('note', (context) => step(id, context), { retry });
+    await flow.continueAsNew(id === null ? await flow.waitFor<number>('work') : null);
   });
 
   const Order = defineEntity(meta, 'Order', {
@@ -69,6 +66,7 @@ function define(version: 1 | 2, change?: Variation['change']) {
     idle: 300 * version,
     ...(change === 'state' && { version: 2, migrate: (old: { count: number }) => old }),
     on: {
+      count: (state) => state.count,
       place(state, effects: readonly (readonly [Effect, number])[], ctx) {
         state.count++;
         for (const [effect, id] of effects) {

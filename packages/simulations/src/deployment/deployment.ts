@@ -11,7 +11,7 @@ import { deploymentOf } from './scenario.ts';
 const CONDITIONS = [...TOPOLOGIES, ...OPERATOR_CONDITIONS, DEFAULTS_CHANGE, 'a process is only a client'];
 
 const VARIATIONS: Readonly<Record<string, Variation>> = {
-  // These find known faults, so the default seeds do not draw them.
+  // Troupe does not handle these yet, so the default seeds do not draw them.
   'new-handler': { isPlanned: true, change: 'handler' },
   'new-state': { isPlanned: true, change: 'state' },
   'new-definition': { isPlanned: true, change: 'definition' },
@@ -23,3 +23,13 @@ export default deploymentOf('deployment', {}, CONDITIONS);
 
 /** The named variations, such as `deployment:lost-store`. */
 export const focused = Object.entries(VARIATIONS).map(([name, each]) => deploymentOf(`deployment:${name}`, each));
+
+const onPostgres = (variation: Variation) => async (name: string) =>
+  (await import('./postgres.ts')).onPostgres(name, { ...variation, isOnPostgres: true });
+
+/** The variations that need the packages `pg` and `@electric-sql/pglite`, and take seconds to load. */
+export const onDemand = {
+  'deployment:postgres': onPostgres({ isPlanned: false }),
+  // This one finds a known fault.
+  'deployment:postgres-order': onPostgres({ isPlanned: true, ordersTransactions: true }),
+};

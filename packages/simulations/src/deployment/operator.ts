@@ -53,13 +53,14 @@ export async function deploy(world: World, joining: readonly string[]): Promise<
   if (rollsBack) reached.add(ROLLED_BACK);
 }
 
-/** Stalls requests to the store, and breaks half of a host. Unlike most random faults, this outlasts a change of owner. */
+/** Stalls and fails requests to the store, and breaks half of a host for longer than a change of owner takes. */
 export async function breakLinks(world: World): Promise<void> {
   const { store, hosts, reached, topology } = world.observed;
   store.stallShare = world.pick('store stalls', [0, 0, 0.003, 0.02]);
+  store.failureShare = world.pick('store failures', [0, 0.1, 0.1, 0.2]);
   const host = world.pick('half-broken host', [...hosts.keys()]);
   const isCluster = topology === 'a cluster';
-  const lost = world.pick('lost link', ['none', 'store', 'answers', isCluster ? 'broker' : 'answers']);
+  const lost = world.pick('lost link', ['none', 'store', isCluster ? 'broker' : 'answers']);
   await world.sleep(world.choose('link lost after', 2 * PAUSE_MAX));
   if (!world.isHealed) {
     const ticks = OUTAGE_MIN + world.choose('link lost for', OUTAGE_MIN);
@@ -71,7 +72,7 @@ export async function breakLinks(world: World): Promise<void> {
     store.cutOff.clear();
   }
   while (!world.isHealed) await world.sleep(POLL_TICKS);
-  store.stallShare = 0;
+  store.stallShare = store.failureShare = 0;
 }
 
 /** Takes the store from a host that has shards, for the rest of the run. */

@@ -8,7 +8,7 @@ const ALLOWED_COUNTS = { unknown: [0, 1], acknowledged: [1], 'rolled back': [0] 
 
 const finalBook = ({ reads }: Run): readonly number[] => reads.at(-1) ?? [];
 
-export function accountedFor(run: Run): true | string {
+function accountedFor(run: Run): true | string {
   const entries = Map.groupBy(finalBook(run), (id) => id);
   for (const [id, { kind, outcome }] of run.work.entries()) {
     const count = entries.get(id)?.length ?? 0;
@@ -35,6 +35,8 @@ export const FINALLY: ProcessProperties<Run> = {
     return lost === undefined || `a client read [${lost}], but the book ends as [${book}]`;
   },
   'every acknowledged message, job and event takes effect once': ({ observed }) => accountedFor(observed),
+  'every acknowledged call is applied once': ({ observed: { wrongOrder } }) =>
+    wrongOrder === undefined || `the order '${wrongOrder}' has the wrong count`,
   'jobs with one ordering key run in the order of their acknowledgements': ({ observed }) => {
     for (const ids of observed.ordered.values()) {
       const run = finalBook(observed).filter((id) => ids.includes(id));

@@ -6,6 +6,7 @@ export const PROCESSES: readonly string[] = [...'abcdefghi'];
 
 /** What a named variation adds to all of its seeds. */
 export interface Variation {
+  /** Such processes have no worker threads, which would connect to the simulator's model of a broker. */
   readonly isOnPostgres?: boolean;
   /** Whether all seeds have only planned events. */
   readonly isPlanned?: boolean;
@@ -57,6 +58,10 @@ export class Run {
   readonly work: { readonly kind: string; outcome: 'unknown' | 'acknowledged' | 'rolled back' }[] = [];
   /** The acknowledged jobs of each ordering key, oldest first. */
   readonly ordered = new Map<string, number[]>();
+  /** The acknowledged calls of each order, and the first order that ends with another count. */
+  readonly placed = new Map<string, number>();
+  wrongOrder: string | undefined = undefined;
+  failovers = 0;
   readonly steps = new Set<number>();
   /** The ids that each read of the book has returned. */
   readonly reads: (readonly number[])[] = [];
@@ -73,7 +78,8 @@ export class Run {
     const size = isCluster && isDefault ? pick('processes', CLUSTER_SIZES) : usual;
     for (const [index, name] of PROCESSES.slice(0, size).entries()) {
       const role = index < 2 ? 'host' : pick('role', ['host', 'client'] as const);
-      this.hosts.set(name, { role, workers: pick('workers', [0, 0, 0, 0, 1, 2]), version: 1 });
+      const workers = variation.isOnPostgres === true ? 0 : pick('workers', [0, 0, 0, 0, 1, 2]);
+      this.hosts.set(name, { role, workers, version: 1 });
       if (role === 'client') this.reached.add('a process is only a client');
     }
     this.isPlanned = variation.isPlanned ?? (isCluster && size > 1 && choose('planned', 3) === 2);

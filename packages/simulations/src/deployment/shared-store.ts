@@ -4,6 +4,7 @@ import { memoryStore } from '@troupe/entity/extension';
 import type { SimulatedProcess } from '@troupe/sim';
 
 const METHODS = ['claim', 'epochs', 'load', 'save', 'due', 'keys', 'loadItems', 'listItems'] as const;
+const COMMITTED_SHARE = 0.25;
 const LATENCY_MAX = 4;
 /** A stall can outlast a change of owner, so that a former owner acts on an old answer. */
 const STALL_MAX = 6_000;
@@ -11,8 +12,10 @@ const STALL_MAX = 6_000;
 export class SharedStore {
   /** The processes that cannot reach the store. */
   readonly cutOff = new Set<string>();
-  /** The share of requests that are stalled, on their way there or back. */
+  /** The share of the requests and answers that are stalled. */
   stallShare = 0;
+  /** The share of saves that time out. Some of them have committed. */
+  failureShare = 0;
   /** By process, the ticks for which the acknowledgement of its next save is delayed. */
   readonly lateSaves = new Map<string, number>();
   readonly #tables = memoryStore();
@@ -26,6 +29,10 @@ export class SharedStore {
     ]);
     const linked = Object.fromEntries(methods) as EntityStore;
     const save: EntityStore['save'] = async (changes) => {
+      if (1 - process.random() < this.failureShare) {
+        if (process.random() < COMMITTED_SHARE) await linked.save(changes);
+        throw new Error('The save timed out.');
+      }
       const fenced = await linked.save(changes);
       const delay = this.lateSaves.get(process.name) ?? 0;
       if (fenced.length === 0 && this.lateSaves.delete(process.name)) await process.sleep(delay);

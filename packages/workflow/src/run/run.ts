@@ -9,6 +9,7 @@ import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
 import { decodeOn, kernelOf, serviceOf } from '@troupe/entity/extension';
 import { assert } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { restoreError, storeError, workflowError } from '../errors.ts';
 import { isTimed } from '../execution/operations.ts';
 import { bytesOf, type Input, type Outcome, type RunError, type Turn } from '../history.ts';
@@ -35,7 +36,7 @@ const RETRY = 1_000;
 /** How often a run that needs the new format checks whether the cluster has been upgraded, in milliseconds. */
 const UPGRADE_POLL = 30_000;
 /** A handler that has this many bytes to write leaves the rest to the next one. */
-const WRITE_BYTES_MAX = 2 ** 20;
+const WRITE_BYTES_MAX = threshold('workflow.run.writeBytesMax', 2 ** 20, [1, 64, 1_024]);
 
 export class Run {
   readonly definition: Definition;
@@ -72,7 +73,7 @@ export class Run {
   }
 
   get isFull(): boolean {
-    return this.written >= WRITE_BYTES_MAX;
+    return this.written >= WRITE_BYTES_MAX.value;
   }
 
   private get isActive(): boolean {
