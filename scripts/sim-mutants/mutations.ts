@@ -1,0 +1,73 @@
+/** Lists the small mistakes that can be made in a module, and applies one. */
+import { parseSync } from 'rolldown/utils';
+import { asNode, lineOf, type Node } from '../syntax.ts';
+
+/** Replaces `old` with `new`. If `old` occurs more than once, the occurrence nearest to the position is replaced. */
+export interface Mutation {
+  readonly id: string;
+  /** Relative to the repository. */
+  readonly file: string;
+  readonly line?: number;
+  readonly column?: number;
+  readonly old: string;
+  readonly new: string;
+}
+
+const OPERATORS: Readonly<Record<string, string>> = {
+  '<': '<=',
+  '<=': '<',
+  '>': '>=',
+  '>=': '>',
+  '===': '!==',
+  '!==': '===',
+  '+': '-',
+  '-': '+',
+};
+/** Assertions, validation and logging do not decide what is saved, delivered or acknowledged. */
+const REPORTING = /^(assert|must|optionInvalid)|\blog\.\w+$/;
+
+export function mutationsOf(file: string, source: string): Mutation[] {
+  const found: Mutation[] = [];
+  const text = (node: unknown): string => source.slice((node as Node).start, (node as Node).end);
+  const isReporting = (node: Node | undefined): boolean =>
+    node?.type === 'CallExpression' && REPORTING.test(text(node['callee']));
+
+  function replace(target: unknown, replacement: string): void {
+    const { start } = target as Node;
+    const [line, column] = [lineOf(source, start), start - source.lastIndexOf('\n', start)];
+    found.push({ id: `${file}:${line}:${column}`, file, line, column, old: text(target), new: replacement });
+  }
+
+  function mutate(node: Node): void {
+    const { type, left, right, operator, test } = node;
+    const swapped = OPERATORS[operator as string];
+    if (type === 'BinaryExpression' && swapped !== undefined) replace(node, `${text(left)} ${swapped} ${text(right)}`);
+    if (type === 'LogicalExpression' && operator !== '??') for (const kept of [left, right]) replace(node, text(kept));
+    if (type === 'IfStatement' || type === 'ConditionalExpression')
+      for (const constant of ['true', 'false']) replace(test, constant);
+    if (type === 'ExpressionStatement' && !text(node).startsWith('super(')) replace(node, ';');
+  }
+
+  function visit(value: unknown, isInFunction: boolean): void {
+    const node = asNode(value);
+    if (node === undefined || node.type === 'ThrowStatement' || isReporting(asNode(node['expression']) ?? node)) return;
+    if (isInFunction) mutate(node);
+    for (const child of Object.values(node).flat()) visit(child, isInFunction || node.type.includes('Function'));
+  }
+
+  visit(parseSync(file, source, { sourceType: 'module' }).program, false);
+  return found;
+}
+
+/** @throws if the source does not contain the mutation's text */
+export function applyMutation(source: string, mutation: Mutation): string {
+  const { id, file, old, line = 1, column = 1 } = mutation;
+  const starts: number[] = [];
+  for (let at = source.indexOf(old); at !== -1; at = source.indexOf(old, at + 1)) starts.push(at);
+  const distance = (at: number): number =>
+    Math.abs(lineOf(source, at) - line) * source.length + Math.abs(at - source.lastIndexOf('\n', at) - column);
+  const [start] = starts.sort((a, b) => distance(a) - distance(b));
+  if (start === undefined)
+    throw new Error(`${file} does not contain ${JSON.stringify(old)}. Update the mutation ${id}.`);
+  return source.slice(0, start) + mutation.new + source.slice(start + old.length);
+}

@@ -1,0 +1,23 @@
+/** The code that decides what is saved, delivered or acknowledged, and the simulations that run it. */
+import { isTestMaterial } from '../workspace.ts';
+
+const both = (...services: string[]): string[] => services.flatMap((name) => [`standalone:${name}`, `stack:${name}`]);
+
+/** By package, with the simulation that is most likely to catch a mistake first. */
+const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
+  entity: ['deployment', 'deployment:postgres', 'entity', 'queue', 'workflow', 'durable', ...both('entity')],
+  queue: ['queue', 'deployment', 'durable', ...both('queue')],
+  workflow: ['deployment', 'workflow', 'durable', ...both('workflow')],
+  dht: ['dht', ...both('dht')],
+  replication: ['raft', ...both('raft', 'paxos', 'pbft', 'lock')],
+  'service-kit': [...both('raft', 'own-service', 'paxos', 'dht', 'saga'), 'entity', 'durable'],
+};
+
+/** Simulations, superseded behaviour, reports and the validation of options. */
+const OTHER_CODE = /\/(sim|testing|legacy|admin|monitoring)\/|(errors|options|monitor|metrics|tracing|inspect)\.ts$/;
+
+export const simulationsOf = (file: string): readonly string[] =>
+  SIMULATIONS[/^packages\/([^/]+)\/src\//.exec(file)?.[1] ?? ''] ?? [];
+
+export const isTarget = (file: string): boolean =>
+  simulationsOf(file).length > 0 && !isTestMaterial(file) && !OTHER_CODE.test(file);
