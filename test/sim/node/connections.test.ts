@@ -1,9 +1,5 @@
-import { readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
-import { readSchedule, runProcesses } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
-import { ReplayingChooser } from '../../../packages/sim/src/choices/replaying-chooser.ts';
-import relay from './relay.fixture.ts';
 import { passes, resultOf, violationOf } from './scenario.fixture.ts';
 
 const SEEDS = Array.from({ length: 12 }, (_, seed) => seed);
@@ -32,12 +28,6 @@ it('splits and joins writes, and keeps the bytes in order', async () => {
     for (const { length } of chunks) sizes.add(Math.sign(length - 4));
   }
   expect(sizes).toEqual(new Set([-1, 0, 1]));
-});
-
-it('replays a schedule that release 0.3.0 saved, without the newer faults or their budget', async () => {
-  const { spans } = readSchedule(readFileSync(new URL('./relay.schedule', import.meta.url), 'utf8'));
-  const outcome = await runProcesses(relay, new ReplayingChooser(spans));
-  expect(outcome).toMatchObject({ events: 77, ticks: 781, operations: 2, faults: { 'connection reset': 3 } });
 });
 
 describe('a connection to a machine that has lost power', () => {

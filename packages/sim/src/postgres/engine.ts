@@ -10,7 +10,8 @@ import { decode, encode, errorOf, firstColumn, type Message, message } from './m
 const SETTINGS = ['fsync=on', 'shared_buffers=8MB', 'timezone=UTC', 'search_path="$user", public'];
 /** Shortly before the clocks of a run start. */
 const SCHEMA_TIME = Date.UTC(2023, 11, 31, 23, 59);
-const REPLY_FILE = '/tmp/reply';
+/** In PGlite's file system, which is in memory. */
+const REPLY_FILE = '/reply';
 /** PostgreSQL opens the random device again for each value, and none is longer than this. */
 const RANDOM_BYTES = 1_024;
 
