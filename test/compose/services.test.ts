@@ -6,6 +6,7 @@ import { expect, expectTypeOf, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { Network, n1, n2, n3 } from './fixtures/network.ts';
+import { OnPbft as RenamedOnPbft } from './fixtures/renamed.ts';
 import { bank, OnBroadcast, OnPaxos, OnPbft, OnRaft, Tally, tally } from './fixtures/services.ts';
 
 it.each([OnRaft, OnPaxos, OnPbft, OnBroadcast] as (typeof OnRaft)[])('one table runs $name', async (Bank) => {
@@ -16,10 +17,11 @@ it.each([OnRaft, OnPaxos, OnPbft, OnBroadcast] as (typeof OnRaft)[])('one table 
   {
     await using handle = await Bank.start(system, options);
     const { ask } = handle;
+    await ask.watch(5);
     const results = await Promise.all(Array.from({ length: 1_200 }, () => ask.add(1)));
     expectTypeOf(results).toEqualTypeOf<{ ann: number }[]>();
     expectTypeOf(ask.add).parameter(0).toEqualTypeOf<number>();
-    expectTypeOf<keyof typeof ask>().toEqualTypeOf<'add' | 'fail' | 'stamp' | 'balance'>();
+    expectTypeOf<keyof typeof ask>().toEqualTypeOf<'add' | 'fail' | 'stamp' | 'watch' | 'balance' | 'watched'>();
     expect(results.map(({ ann }) => ann).sort((a, b) => a - b)).toEqual(results.map((_, index) => index + 1));
     await expect(ask.add(-5_000)).rejects.toEqual(new Refusal('Insufficient funds.', { balance: 1_200 }));
     await expect(ask.fail()).rejects.toMatchObject({ code: 'TROUPE_PROTOCOL_HANDLER_FAILED' });
@@ -29,11 +31,26 @@ it.each([OnRaft, OnPaxos, OnPbft, OnBroadcast] as (typeof OnRaft)[])('one table 
   await using _restarted = await Bank.start(system, options);
   await using attached = await Bank.attach(system, { ...keys } as object);
   expect(await attached.ask.balance()).toBe(1_200);
+  await attached.ask.add(1);
+  expect(await attached.ask.watched()).toBe(JSON.stringify([[new Date(5), { ann: 1_201 }]]));
 });
 
-it('a Date in a replicated state fails the first call that stores it', () => {
+it('PBFT rejects a store whose handler was renamed, rather than skip its calls', async () => {
+  const nodes = { a: 'main', b: 'main', c: 'main', d: 'main' };
+  const options = { nodes, storage: { directory: testDirectory() }, keys: generateKeys({ nodes: Object.keys(nodes) }) };
+  const add = async (Bank: typeof OnPbft) => {
+    await using system = await createSystem({ logLevel: 'fatal' });
+    await using handle = await Bank.start(system, options);
+    return await handle.ask.add(1);
+  };
+  await add(OnPbft);
+  await expect(add(RenamedOnPbft as never)).rejects.toThrow('no longer has: add.');
+  expect(await add(OnPbft)).toEqual({ ann: 2 });
+});
+
+it('a value that cannot be stored fails the first call that puts it in the state', () => {
   const network = new Network(bank);
-  expect(network.ask('stamp', true).error.message).toMatch(/after 'stamp'.*Date at changedAt/);
+  expect(network.ask('stamp', true).error.message).toMatch(/after 'stamp'.*WeakMap at changedAt/);
   expect(network.ask('stamp', false)).toEqual({ value: undefined });
 });
 

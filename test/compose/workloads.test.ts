@@ -1,3 +1,4 @@
+import { Refusal } from 'troupe';
 import { durableFifo } from 'troupe/broadcast';
 import { protocol, replicated } from 'troupe/compose';
 import { explore } from 'troupe/sim';
@@ -45,6 +46,21 @@ it.each([
 ])('a simulation checks that $workload.property', async ({ workload, right, wrong }) => {
   expect(await violationOf(simulation(right as never, workload), 20)).toBeUndefined();
   expect(await violationOf(simulation(wrong as never, workload, { needsAll: true }), 20)).toContain(workload.property);
+});
+
+it('a member that restores a checkpoint keeps its dates and shared objects', async () => {
+  const watching = behavesLike(bank, { add: (n) => n, watch: (n) => n, watched: () => undefined });
+  expect(await violationOf(simulation(bank, watching), 10)).toBeUndefined();
+});
+
+it('a protocol cannot pass by rejecting calls', async () => {
+  const reject = () => {
+    throw new Refusal('No.');
+  };
+  const closed = replicated({ ...bank.definition, on: { add: reject } });
+  expect(await violationOf(simulation(closed, BANK), 3)).toContain(BANK.property);
+  const unreadable = replicated({ ...list(0).definition, reads: { read: reject } });
+  expect(await violationOf(simulation(unreadable, SET), 3)).toContain('answers in the end');
 });
 
 it('an exploration tells total order from FIFO order', async () => {

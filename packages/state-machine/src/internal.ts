@@ -26,3 +26,4 @@ export {
   snapshotPages,
   trustMethods,
 } from './pages/paged-snapshots.ts';
+export { AFTER_CHECKPOINT, HANDLER_NAMES } from './pbft-hooks.ts';

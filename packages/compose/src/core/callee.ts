@@ -3,10 +3,9 @@
  * leaves before every write that it may reflect is durable.
  */
 import { assertDefined, type NodeId } from '@troupe/protocol';
-import { drawNonce } from '@troupe/protocol/internal';
+import { copyValue, drawNonce } from '@troupe/protocol/internal';
 import type { Group } from './definition.ts';
 import { type AnyTable, FORMAT, guarded, has, mustHaveFormat, run, runWrite } from './handlers.ts';
-import { copy } from './outcome.ts';
 import type { Answer, Call, Calls, LogRecord, Session, Step, Stored } from './state.ts';
 import { reportUnawaited } from './unawaited.ts';
 
@@ -94,7 +93,9 @@ export function write({ state, out }: Step, base: Stored | null = null): void {
 
 export function fold(writes: AnyTable, durable: Stored | undefined, record: LogRecord): Stored {
   mustHaveFormat(record);
-  const stored = durable ?? copy(assertDefined(record.base ?? undefined, 'the first record to have the initial state'));
+  const stored =
+    durable ??
+    (copyValue(assertDefined(record.base ?? undefined, 'the first record to have the initial state')) as Stored);
   // A write that failed may have survived, so its retry is a duplicate.
   if (record.index < stored.records) return stored;
   stored.records++;

@@ -1,6 +1,8 @@
 /** Tables of handlers: their types, their validation, and running one on a state. */
 import { type Answered, preview, TroupeError } from '@troupe/protocol';
+import { copyValue } from '@troupe/protocol/internal';
 import { copy, failed, type HandlerReply } from './outcome.ts';
+import { packState } from './packed-state.ts';
 
 /** Synchronous handlers by name. Each receives the state and the payload of a call. */
 export type HandlerTable<State, More extends unknown[] = []> = Record<
@@ -101,9 +103,13 @@ export function unknownHandler(name: unknown, table: object): TroupeError {
   return new TroupeError('TROUPE_UNKNOWN_HANDLER', message);
 }
 
+/** @throws TROUPE_NOT_PLAIN_DATA */
+const mustBeStorable = (data: unknown): void => void copy(packState(data).tree);
+
 export function guarded(data: unknown): Guarded {
   mustBe(isObject(data), 'the state to be an object, which handlers can change', data);
-  return { data: copy(data), runs: new Map() };
+  mustBeStorable(data);
+  return { data: copyValue(data), runs: new Map() };
 }
 
 /** A table whose types have been checked where it was defined. */
@@ -132,7 +138,7 @@ export function runWrite(table: AnyTable, state: Guarded, call: HandlerRequest, 
   const reply = run(table, state, call, context);
   const runs = (state.runs.get(handler) ?? 0) + 1;
   try {
-    if ((runs & (runs - 1)) === 0) copy(state.data);
+    if ((runs & (runs - 1)) === 0) mustBeStorable(state.data);
   } catch (thrown) {
     const { error } = failed(thrown, handler);
     return {

@@ -42,6 +42,7 @@ import {
   unknownHandler,
 } from './handlers.ts';
 import { copy, failed, type HandlerReply } from './outcome.ts';
+import { type PackedState, packState, unpackState } from './packed-state.ts';
 
 /** The argument of `replicated`. Its functions must be deterministic, and its state plain data. */
 export interface ReplicatedDefinition<State, On, Reads> {
@@ -163,8 +164,9 @@ function layerOf(name: string, table: Table): Core<TableLayer> {
       const { indication } = event;
       if (indication.kind === 'deliver') onDelivery(table, state, indication, out);
       if (indication.kind !== 'restore') return;
-      mustHaveFormat(indication.state as Replica<unknown>);
-      Object.assign(state, copyValue(indication.state));
+      const { data, ...rest } = indication.state as Replica<PackedState>;
+      mustHaveFormat(rest);
+      Object.assign(state, copyValue(rest), { data: unpackState(data) });
     },
   };
 }
@@ -192,7 +194,12 @@ function onDelivery(table: Table, state: State, delivery: DurableDelivery<unknow
     }
     replies.set(from, kept.set(sequence, runWrite(table.on, state, { handler, payload })));
   }
-  if (isCheckpointDue) out.request({ kind: 'checkpoint', index, state: copyValue({ format, data, runs, replies }) });
+  if (!isCheckpointDue) return;
+  out.request({
+    kind: 'checkpoint',
+    index,
+    state: { ...(copyValue({ format, runs, replies }) as object), data: packState(data) },
+  });
 }
 
 function onReplied(table: Table, state: State, sequence: number, reply: DurableBroadcastReply, out: Out): void {

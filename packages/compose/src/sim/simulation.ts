@@ -88,7 +88,7 @@ export function simulation<S extends HandlerShape>(
     safetyTicks: SAFETY_TICKS,
     livenessTicks: 2 * settleTicks,
     clients: (world) => startClients(world, requestOf, handlers.length, finalAt),
-    observer: observerOf(finalAt),
+    observer: observerOf(finalAt, callsOf(workload)),
     always: { 'no handler fails': ({ observed }) => observed.defect ?? true },
     finally: {
       [workload.property]: ({ observed: { events, finals } }) =>
@@ -99,7 +99,7 @@ export function simulation<S extends HandlerShape>(
       'every running member answers in the end': ({ observed }) =>
         observed.finals
           .values()
-          .every((reply) => reply !== null && ('value' in reply || reply.error.code === 'TROUPE_REFUSED')) ||
+          .every((reply) => reply !== null && ('value' in reply || (!workload.isEventual && isRefusal(reply)))) ||
         'A call got no result after the faults had ended. If the protocol needs all members, pass needsAll: true.',
     },
     sometimes: { 'a call succeeds': ({ observed }) => observed.events.some(({ type }) => type === 'ok') },
@@ -140,20 +140,23 @@ function startClients(world: ClientWorld<AnyShape>, requestOf: RequestOf, handle
     world.after(finalAt, () => world.request(node, requestOf(-1, ++n, KEYS[index % KEYS.length] as string)));
 }
 
-const CALLS: CallsOf<HandlerShape> = {
-  call: ({ handler, payload }) => ({ f: handler, ...(payload !== undefined && { value: payload }) }),
-  // A handler may have had an effect before it failed.
-  answer: (reply) =>
-    'value' in reply
-      ? { type: 'ok', output: reply.value ?? null }
-      : { type: reply.error.kind === 'overloaded' ? 'fail' : 'info' },
-};
+const isRefusal = (reply: HandlerReply): boolean => 'error' in reply && reply.error.code === 'TROUPE_REFUSED';
 
-function observerOf(finalAt: number): Observer<AnyShape, WorkloadHistory> {
+const callsOf = ({ refusalOutput }: Workload): CallsOf<HandlerShape> => ({
+  call: ({ handler, payload }) => ({ f: handler, ...(payload !== undefined && { value: payload }) }),
+  answer(reply) {
+    if ('value' in reply) return { type: 'ok', output: reply.value ?? null };
+    if (refusalOutput !== undefined && isRefusal(reply)) return { type: 'ok', output: refusalOutput };
+    // A handler may have had an effect before it failed.
+    return { type: reply.error.kind === 'overloaded' ? 'fail' : 'info' };
+  },
+});
+
+function observerOf(finalAt: number, calls: CallsOf<HandlerShape>): Observer<AnyShape, WorkloadHistory> {
   return {
     init: () => ({ ...newHistory(), finals: new Map(), defect: null }),
     on(history, occurrence, now) {
-      noteCall<HandlerShape>(history, occurrence, CALLS);
+      noteCall<HandlerShape>(history, occurrence, calls);
       if (occurrence.kind === 'request' && now >= finalAt) history.finals.set(occurrence.id, null);
       if (occurrence.kind !== 'reply') return;
       if (history.finals.has(occurrence.id)) history.finals.set(occurrence.id, occurrence.reply);

@@ -2,12 +2,17 @@
 import { type Call, type History, ILLEGAL, keyValue, type Model, type Operation, register } from '@troupe/check';
 import { type Core, type CoreShape, fingerprint, preview } from '@troupe/protocol';
 import { explained } from '@troupe/sim/history';
-import { guarded, has, run, unknownHandler } from '../core/handlers.ts';
+import { plainToBytes } from '@troupe/state-machine';
+import { has, run, unknownHandler } from '../core/handlers.ts';
+import { type PackedState, packState, unpackState } from '../core/packed-state.ts';
 import { tableOf } from '../core/replicated.ts';
 import type { Workload } from './workload.ts';
 
+const REFUSED = { threw: 'Refusal' };
+
 /**
- * Creates a workload that requires a protocol to be linearizable, with a table as its sequential specification.
+ * Creates a workload that requires a protocol to be linearizable, with a table as its sequential specification. A call
+ * must throw a `Refusal` exactly when the table does.
  *
  * @param specification the result of `replicated`
  * @param calls by handler: returns a payload, from a unique positive integer and a key
@@ -20,21 +25,27 @@ export function behavesLike<S extends CoreShape>(specification: Core<S>, calls: 
   return {
     property: 'the history is linearizable',
     calls,
+    refusalOutput: REFUSED,
     check: (history) => explained(history, modelOf(specification)),
   };
 }
 
-function modelOf(specification: { readonly name: string }): Model<unknown, Call, unknown> {
+function modelOf(specification: { readonly name: string }): Model<PackedState, Call, unknown> {
   const { init, on, reads } = tableOf(specification);
   const handlers = { ...on, ...reads };
   return {
     name: specification.name.split('/')[0] as string,
-    init,
+    init: () => packState(init()),
+    // The default ignores the order of keys, which a handler can observe.
+    fingerprint: (state) => plainToBytes(state).join(),
+    describeState: ({ tree }) => preview(tree),
     isReadOnly: ({ f }) => has(reads, f),
     step(state, { f, value }, output) {
-      const next = guarded(state);
+      const next = { data: unpackState(state), runs: new Map() };
       const reply = run(handlers, next, { handler: f, payload: value });
-      return output === undefined || ('value' in reply && isSame(reply.value ?? null, output)) ? next.data : ILLEGAL;
+      if (output === undefined) return packState(next.data);
+      if ('error' in reply && reply.error.code !== 'TROUPE_REFUSED') return ILLEGAL;
+      return isSame('value' in reply ? (reply.value ?? null) : REFUSED, output) ? packState(next.data) : ILLEGAL;
     },
   };
 }

@@ -22,6 +22,8 @@ export interface Workload {
   readonly calls: Readonly<Record<string, (n: number, key: string) => unknown>>;
   /** Whether members only converge. In a simulation, every member is then up in the end. @default false */
   readonly isEventual?: boolean;
+  /** The output in the history of a call that threw a `Refusal`. @default none, so its outcome is unknown */
+  readonly refusalOutput?: unknown;
   /**
    * Checks a simulated run. Returns true, or else false or an explanation.
    *

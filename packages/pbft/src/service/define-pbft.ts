@@ -5,6 +5,7 @@ import { memoryChecks } from '@troupe/replication/internal';
 import type { OpenVolume } from '@troupe/service-kit';
 import { storageHost } from '@troupe/service-kit/internal';
 import type { StateMachine } from '@troupe/state-machine';
+import { HANDLER_NAMES } from '@troupe/state-machine/internal';
 import { type Cryptography, type Pbft, type PbftOptions, type PbftSettings, pbft } from '../index.ts';
 import { cryptographyOf } from './cryptography.ts';
 import type { KeySet } from './keys.ts';
@@ -90,12 +91,13 @@ export function definePbft<State, Command, Query, Result, Answer>(
     ...inner,
     init: ({ store: _store, ...options }: ReplicaOptions, durable) => inner.init(options, durable),
   };
+  const handlers: readonly string[] | undefined = Reflect.get(machine, HANDLER_NAMES);
   const core = defineCore(meta, name, replica, {
     startsAlone: true,
     companion: memoryChecks('pbft', machine),
     machine: replicaMachine(machine),
     storage: ({ options: { store, ...options } }, { disk, owner }) =>
-      store && replicaStorage(inner, options, store, settings.openVolume, disk, storageHost(owner)),
+      store && replicaStorage(inner, options, store, settings.openVolume, disk, storageHost(owner), handlers),
   });
   return { name, core, settings, stateMachine: machine, version: `${name}: ${machine.version ?? 'no version'}` };
 }

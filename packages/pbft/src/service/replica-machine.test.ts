@@ -1,7 +1,8 @@
 import type { Ticks } from '@troupe/protocol';
 import { BlockWriter, type CopyQuery } from '@troupe/replication';
 import { keyValue } from '@troupe/state-machine';
-import { expect, it } from 'vitest';
+import { AFTER_CHECKPOINT } from '@troupe/state-machine/internal';
+import { expect, it, vi } from 'vitest';
 import { decodeResults, encodeOperation } from './operations.ts';
 import { COPY, replicaMachine } from './replica-machine.ts';
 
@@ -23,4 +24,15 @@ it('serves a page of a backup to a retransmitted query, which is not ordered', (
   expect(result.kind === 'results' && result.results.map(decodeResults)).toStrictEqual([
     [{ kind: 'copy-page', data: store.snapshot(store.create()), isLast: true }],
   ]);
+});
+
+it('notifies the machine of a checkpoint, but not of a backup, which the other replicas do not restore', () => {
+  const onCheckpoint = vi.fn();
+  const machine = replicaMachine(Object.assign(keyValue(), { [AFTER_CHECKPOINT]: onCheckpoint }));
+  const running = machine.create({} as never) as never;
+  const data = operationOf({ kind: 'copy-begin', id: 'a', hasTail: false });
+  machine.apply(running, { kind: 'execute', operations: [{ index: 3, time: 0 as Ticks, isQuery: true, data }] }, true);
+  expect(onCheckpoint).not.toHaveBeenCalled();
+  machine.apply(running, { kind: 'snapshot' }, true);
+  expect(onCheckpoint).toHaveBeenCalledOnce();
 });

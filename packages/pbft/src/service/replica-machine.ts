@@ -4,6 +4,7 @@ import type { Ticks } from '@troupe/protocol';
 import { type CopyQuery, StateCopies } from '@troupe/replication';
 import { atOnce, type LogIndex, restoreInTurns, type StateMachine } from '@troupe/state-machine';
 import {
+  AFTER_CHECKPOINT,
   asCoreData,
   ownSnapshots,
   PAGED_BYTES_MIN,
@@ -114,8 +115,11 @@ export function replicaMachine<State, Command, Query>(
           return executeAll(running, command.operations);
         case 'query':
           return { kind: 'results', results: command.queries.map((data) => query(running, data, command.at)) };
-        case 'snapshot':
-          return { kind: 'snapshot', data: machine.snapshot(running.state) };
+        case 'snapshot': {
+          const data = machine.snapshot(running.state);
+          Reflect.get(machine, AFTER_CHECKPOINT)?.(running.state);
+          return { kind: 'snapshot', data };
+        }
         case 'restore':
           // Copied, because a machine may view the whole underlying buffer or keep and mutate it.
           running.state = machine.restore(new Uint8Array(command.data));

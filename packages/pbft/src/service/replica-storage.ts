@@ -90,6 +90,7 @@ export function replicaStorage(
   open: OpenVolume | undefined,
   disk: Disk | undefined,
   host: StorageHost,
+  handlers: readonly string[] | undefined,
 ): CoreStorage<Replica> {
   return volumeStorage<Replica>(volumes.on(disk), options.location, open, (volume) => {
     if (!volume.stores().includes(LOG))
@@ -98,7 +99,7 @@ export function replicaStorage(
         `${options.location.path} holds no PBFT log. It belongs to another protocol, or its bootstrap was interrupted.`,
       );
     const store = volume.open(LOG);
-    checkClaim(store, options);
+    checkClaim(store, options, handlers);
     const log = replicaLog(core, store, host);
     return {
       async load() {
@@ -106,6 +107,7 @@ export function replicaStorage(
         // `init` rejects a store with other settings. Here that fails `start`. Later it would cause a restart loop.
         core.init(coreOptions, durable);
         store.write({ values: { keys: Buffer.from(options.keys), machine: Buffer.from(options.machine) } });
+        if (handlers !== undefined) store.write({ values: { handlers: Buffer.from(JSON.stringify(handlers)) } });
         return durable as PbftDurable;
       },
       writeAll: (records) => log.append(records),
@@ -114,7 +116,11 @@ export function replicaStorage(
 }
 
 /** Checks the keys and the machine against those that the store was written with. */
-function checkClaim(store: LogStore, { location: { path }, keys, machine, acceptMachine }: StoreOptions): void {
+function checkClaim(
+  store: LogStore,
+  { location: { path }, keys, machine, acceptMachine }: StoreOptions,
+  handlers: readonly string[] = [],
+): void {
   const stored = (name: string): string | undefined => {
     const bytes = store.get(name);
     return bytes && Buffer.from(bytes).toString();
@@ -130,5 +136,12 @@ function checkClaim(store: LogStore, { location: { path }, keys, machine, accept
       'TROUPE_PBFT_OTHER_MACHINE',
       `The store at ${path} was written by '${stored('machine')}', not by '${machine}'. Start that machine, or pass acceptMachine.`,
       { path, expected: machine, got: stored('machine') },
+    );
+  const removed = (JSON.parse(stored('handlers') ?? '[]') as string[]).filter((name) => !handlers.includes(name));
+  if (removed.length > 0 && !acceptMachine)
+    throw serviceError(
+      'TROUPE_PBFT_OTHER_MACHINE',
+      `The store at ${path} may hold calls of handlers that the table no longer has: ${removed.join(', ')}. Add them again. If they were never called, pass acceptMachine.`,
+      { path, removed },
     );
 }
