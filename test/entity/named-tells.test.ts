@@ -82,6 +82,11 @@ describe("under the defaults '0.4'", () => {
       });
   });
 
+  it('a method of ctx.tell cannot be passed as a callback', async () => {
+    const { run, shop } = await setUp('0.4');
+    expect(await run('a', (ctx) => [1, 2].forEach(ctx.tell(shop).add))).toMatchObject(INVALID);
+  });
+
   it('ctx.tell takes a router', async () => {
     const { system, run, clerk, received } = await setUp('0.4');
     const router = system.router([clerk], 'round-robin');

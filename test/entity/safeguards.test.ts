@@ -112,6 +112,19 @@ describe('a custom store without acceptsAnyType', () => {
     expect(new Set(disk.saves.flat().map(({ type }) => type))).toEqual(new Set(['Counter']));
   });
 
+  it('saves the large tells of other entities once it has loaded an attachment', async () => {
+    const disk = await newDisk(false);
+    const declaring = { ...disk, acceptsAnyType: true };
+    const earlier = await setUp({ disk: declaring });
+    await addMany(earlier);
+    await earlier.stop();
+    const { ref, system } = await setUp({ disk });
+    await ref.ask.add(0);
+    await system.entity(Counter, 'other').ask.forward(2 ** 20);
+    await system.advance(5_000);
+    expect(await system.entity(Counter, 'b').ask.add(0)).toBe(2 ** 20);
+  });
+
   it('keeps using the attachments that it holds', async () => {
     const disk = { ...(await newDisk(false)), storeId: 'written for 0.3' };
     for (const [defaults, first] of [

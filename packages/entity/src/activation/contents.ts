@@ -19,6 +19,7 @@ import { entityError, nameOf } from '../errors.ts';
 import { RULES } from '../rules.ts';
 import { isEnforced } from '../safeguards.ts';
 import type { EntityChange } from '../store/entity-store.ts';
+import { holdsAttachments } from '../store/legacy/implied-types.ts';
 import type { Activation } from './activation.ts';
 
 const NONE: readonly never[] = [];
@@ -57,6 +58,8 @@ export class Contents {
   private eventLog: EventLog | undefined = undefined;
   private hasWarnedOfReuse = false;
   private readonly activation: Activation;
+  /** Fixed at the load, because an archive of request ids that began in memory cannot move to the store. */
+  private storeHoldsAttachments = false;
 
   constructor(activation: Activation) {
     this.activation = activation;
@@ -72,9 +75,9 @@ export class Contents {
     );
   }
 
-  /** A store that already holds an attachment of this entity takes further ones. */
+  /** A store that already holds an attachment takes further ones. */
   get canAttach(): boolean {
-    return this.activation.surroundings.acceptsAnyType || this.attached !== undefined;
+    return this.activation.surroundings.acceptsAnyType || this.storeHoldsAttachments || this.attached !== undefined;
   }
 
   get attachments(): Attachments {
@@ -93,6 +96,7 @@ export class Contents {
    */
   load(record: Uint8Array | undefined): Promise<void> | undefined {
     const extras = record && this.restore(record);
+    this.storeHoldsAttachments = holdsAttachments(this.activation.surroundings, extras?.attachments !== undefined);
     if (RULES.checksRevision(this.activation.surroundings.isExclusive)) this.expected = endOf(record);
     if (this.isBlank) this.state = this.initialState();
     this.savedState = this.state;

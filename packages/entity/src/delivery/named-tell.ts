@@ -58,8 +58,10 @@ function targetOf({ activation }: OutputGate, receiver: unknown, key: string | u
 function newPrototype(kinds: readonly string[]): object {
   const prototype: Record<string, unknown> = Object.create(null);
   for (const kind of kinds)
-    prototype[kind] = function (this: { [PENDING]: PendingTell }, payload: unknown): void {
-      send(this[PENDING], kind, payload);
+    prototype[kind] = function (this: { [PENDING]?: PendingTell } | undefined, payload: unknown): void {
+      const pending = this?.[PENDING];
+      if (pending === undefined) throw detached(kind);
+      send(pending, kind, payload);
     };
   prototypes.set(kinds, prototype);
   return prototype;
@@ -97,4 +99,9 @@ function tellActor(gate: OutputGate, target: Actors, kind: string, payload: unkn
 
 function invalid({ label }: OutputGate, kind: string, reason: string): Error {
   return entityError('TROUPE_ENTITY_TELL_INVALID', `${label} cannot tell '${kind}': ${reason}`, { handler: label });
+}
+
+function detached(kind: string): Error {
+  const message = `Cannot tell '${kind}': the method was separated from ctx.tell. Pass (payload) => ctx.tell(ref).${kind}(payload) instead.`;
+  return entityError('TROUPE_ENTITY_TELL_INVALID', message);
 }

@@ -10,3 +10,17 @@ export function impliesAnyType(kernel: BareKernel, store: EntityStoreOption, kin
     (kind === 'durable' || (store as EntityStore).storeId !== undefined) && !isEnforced(kernel, 'declaresRecordTypes')
   );
 }
+
+interface Host {
+  readonly kernel: BareKernel;
+  readonly acceptsAnyType: boolean;
+}
+
+const hostsWithAttachments = new WeakSet<Host>();
+
+/** Call it for each loaded record. Returns whether one has shown that a store takes attachments without declaring it. */
+export function holdsAttachments(host: Host, hasAttachment: boolean): boolean {
+  if (host.acceptsAnyType) return false;
+  if (hasAttachment && !isEnforced(host.kernel, 'declaresRecordTypes')) hostsWithAttachments.add(host);
+  return hostsWithAttachments.has(host);
+}
