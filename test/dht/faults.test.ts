@@ -160,6 +160,32 @@ it('reports diverging replicas with check() and fixes them with repair()', () =>
     expect(await copies(store)).toEqual([1, 1, 1]);
   }));
 
+describe('while two of five members are paused', () => {
+  const PAUSE = 120_000;
+
+  it.each([
+    ['0.4', {}, 'TROUPE_DHT_UNAVAILABLE'],
+    ['0.4', { sloppy: true }, 'resolved'],
+    ['0.4', { conflicts: 'siblings' }, 'resolved'],
+    ['0.3', {}, 'resolved'],
+  ] as const)('under the defaults %s with %j, a put that only fallbacks can complete is %s', (defaults, options, put) =>
+    simulate(
+      5,
+      async (system, world) => {
+        const store = await start(system, { ...SMALL, nodes: FIVE, probeInterval: 100, ...options });
+        world.pause('n4', PAUSE);
+        world.pause('n5', PAUSE);
+        await world.sleep(12_000);
+        const putAll = () => Promise.all(keysOf(30).map((key) => codeOf(store.put(key, 1, { timeout: 15_000 }))));
+        // The first calls can go to a paused coordinator.
+        await putAll();
+        expect(new Set(await putAll())).toEqual(new Set(['resolved', put]));
+      },
+      { defaults },
+    ),
+  );
+});
+
 describe('while only one of three members is reachable', () => {
   const PAUSE = 30_000;
   const cases: [PartitionStrategy, get: string, put: string][] = [

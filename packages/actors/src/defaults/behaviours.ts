@@ -77,7 +77,7 @@ export const BEHAVIOURS = {
   declaresRecordTypes: {
     values: FROM_0_4,
     current: "A custom store gets Troupe's own record types only if it has `acceptsAnyType: true`.",
-    risk: "A custom store also gets Troupe's own record types if it has a `storeId` or serves `troupe/durable`, unless it has `acceptsAnyType: false`.",
+    risk: "A custom store also gets Troupe's own record types if it has a `storeId` or serves `troupe/durable`, unless it has `acceptsAnyType: false`. So does a store in which Troupe has found such records.",
   },
   revokesSagaSteps: {
     values: FROM_0_4,
@@ -86,6 +86,11 @@ export const BEHAVIOURS = {
   },
 
   // --- queues and workflows
+  messageIdsFromClock: {
+    values: FROM_0_4,
+    current: "The id of a queue's message is at least the time in microseconds, so it does not repeat after a restore.",
+    risk: 'A queue numbers its messages consecutively. After a restore, an earlier id can name a new message.',
+  },
   workflowEvents: {
     values: { '0.2': 'kept', '0.3': 'lent', '0.4': 'ordered' },
     current:
@@ -125,6 +130,11 @@ export const BEHAVIOURS = {
     values: FROM_0_4,
     current: 'A store that is close to its memory limit rejects writes that would make it grow.',
     risk: 'A store that is close to its memory limit accepts writes until it crashes.',
+  },
+  strictDhtQuorums: {
+    values: FROM_0_4,
+    current: "A DHT with `conflicts: 'last-writer'` counts only a key's own replicas, unless you set `sloppy: true`.",
+    risk: "While a DHT's replicas are slow or down, a write can succeed without them, and an earlier write can replace it.",
   },
   rareDhtProbes: {
     values: FROM_0_4,

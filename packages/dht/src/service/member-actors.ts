@@ -46,7 +46,10 @@ export class MemberActors {
     this.records = new MemberRecords(clientHost(system), settings, directory);
     this.catchUp = new CatchUp(clientHost(system), this.refs);
     const { name, process } = settings;
-    const suspect = (id: string, members: readonly NodeId[]): void => this.tell(id, { kind: 'suspect', members });
+    const suspect = (id: string, members: readonly NodeId[]): void => {
+      if (members.length > 0 && settings.hasDefaultQuorums) clientHost(system).defaults.warn('strictDhtQuorums');
+      this.tell(id, { kind: 'suspect', members });
+    };
     const ids = (): NodeId[] => activeMembers(ring()).map(({ id }) => id);
     this.detector =
       process === undefined

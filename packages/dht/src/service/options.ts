@@ -1,5 +1,6 @@
 /** The options of `start`, their defaults and their validation. */
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { Defaults } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
 import { createdOnFirstUse, locationOf, mustBeBoolean, type StorageOption } from '@troupe/service-kit';
 import {
@@ -70,7 +71,11 @@ export interface StartOptions<V = unknown> {
   readonly level?: Level;
   /** Keys with one of these prefixes are stored by Raft and are linearizable. @default [] */
   readonly strongPrefixes?: readonly string[];
-  /** Whether other members stand in for unreachable replicas at the levels that allow it. @default true */
+  /**
+   * Whether other members count towards a quorum in place of unreachable replicas, at the levels that allow it.
+   *
+   * @default false with `'last-writer'` and `defaults: '0.4'`, and otherwise true
+   */
   readonly sloppy?: boolean;
   /** How concurrent writes to one key are resolved. @default 'last-writer' */
   readonly conflicts?: 'last-writer' | 'siblings' | Merge<V>;
@@ -138,6 +143,8 @@ export interface StoreSettings {
   readonly probeInterval: number;
   /** Whether the program has chosen it. */
   readonly hasProbeInterval: boolean;
+  /** Whether the program's defaults decide `sloppy`. */
+  readonly hasDefaultQuorums: boolean;
   readonly storage: StorageOption;
   readonly acceptDataLoss: boolean;
   readonly throttle: { readonly concurrency: number; readonly bytesPerSecond: number };
@@ -200,12 +207,14 @@ export function storeSettings<V>(options: StartOptions<V>, system?: System): Sto
     strongPrefixes: level === 'strong' ? [''] : options.strongPrefixes,
   };
   const firstRing = createRing(layout, members);
+  // A sloppy write can get a lower timestamp than an earlier write. Only 'last-writer' then discards it.
+  const hasDefaultQuorums = (options.sloppy ?? null) === null && firstRing.layout.conflicts === 'last-writer';
   const core = settingsOf({
     ring: firstRing,
     level: level === 'strong' ? undefined : level,
     r: options.r,
     w: options.w,
-    sloppy: options.sloppy,
+    sloppy: hasDefaultQuorums ? !system?.kernel.use(Defaults).get('strictDhtQuorums') : options.sloppy,
     partitionStrategy: options.partitionStrategy,
     timeoutTicks: quorumTimeout,
     antiEntropyTicks: antiEntropyInterval,
@@ -225,6 +234,7 @@ export function storeSettings<V>(options: StartOptions<V>, system?: System): Sto
     waitTimeout,
     probeInterval,
     hasProbeInterval: options.probeInterval !== undefined,
+    hasDefaultQuorums,
     storage,
     acceptDataLoss,
     throttle,

@@ -1,5 +1,6 @@
 /** Stores new messages in every lane of a queue or topic, unless they are duplicates or a lane is full. */
 
+import { Defaults } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
 import { kernelOf } from '@troupe/entity/extension';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
@@ -28,6 +29,8 @@ export const BATCH_BYTES: Threshold = threshold('queue.admission.batchBytes', 2 
 /** An upper bound on what a message takes in one lane without its payload, besides the text of its keys. */
 const OVERHEAD_BYTES = 512;
 const READ_RETRY = 1_000;
+/** Keeps ids safe integers, even if the clock is centuries ahead. */
+const CLOCK_ID_MAX = 2 ** 52;
 
 export interface Admitted {
   /** For each of the first messages: its id, the negated id of the message that it repeats, or 0 for a conflict. */
@@ -121,6 +124,8 @@ class Admission {
   private readonly lanes: readonly Lane[];
   private readonly now: number;
   private readonly nonce: number;
+  /** A queue cannot see every restore, such as that of a database dump, so its ids always follow the clock. */
+  private readonly idMin: number;
 
   constructor(settings: Settings, state: State, { lanes, items, expired, purgeAt }: Known, ctx: EntityContext) {
     this.settings = settings;
@@ -130,6 +135,8 @@ class Admission {
     this.lanes = lanes;
     this.nonce = Math.floor(ctx.random() * 2 ** 30);
     this.now = queueTime(state, ctx.now());
+    const usesClock = kernelOf(ctx).use(Defaults).get('messageIdsFromClock');
+    this.idMin = usesClock ? Math.min(Math.floor(ctx.now() * 1_000), CLOCK_ID_MAX) : 0;
     state.purgeAt = purgeAt;
     for (const [key, id] of expired) for (const each of [key, KEYS.id(id)]) ctx.items.delete(each);
   }
@@ -165,7 +172,7 @@ class Admission {
 
   private entryOf({ payload, key, delay, runAt, priority, context }: NewMessage): Entry {
     const { state, lanes, now, nonce, ctx } = this;
-    const id = ++state.lastId;
+    const id = (state.lastId = Math.max(state.lastId + 1, this.idMin));
     const size = payload.length + (context?.length ?? 0);
     const isInline = size <= INLINE_BYTES_MAX.value;
     state.time = now;

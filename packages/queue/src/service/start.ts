@@ -70,6 +70,7 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
     const { host } = lifetime;
     consumers.isStoreShared = has('postgres') || has('claim');
     consumers.isStoreInMemory = storage === 'memory';
+    if (queues.length > 0 && has('restore')) host.defaults.warn('messageIdsFromClock');
     const handle = new Queues(lifetime, entities);
     const beforeShutdown = async (phase: ShutdownPhase): Promise<void> => {
       const closing = consumers.closeAll(host);
