@@ -67,6 +67,8 @@ describe('a stream', () => {
     expect(encoder.encodeNumbers(row, bytes, 3, end - 1)).toBe(-1);
     for (const other of [[1, '2'], [1, undefined], [[1]]])
       expect(encoder.encodeNumbers(other, bytes, 0, bytes.length)).toBeUndefined();
+    const nestedEnd = encoder.encodeNestedNumbers([1, row, []], bytes, 0, bytes.length) as number;
+    expect(new Decoder().decode(bytes, 0, nestedEnd)).toEqual([1, row, []]);
   });
 
   test('falls back to maps when the shape ids run out', () => {

@@ -241,11 +241,21 @@ export class Encoder {
   }
 
   /**
-   * Like `encodeInto`, but for a dense array of numbers, or of such arrays, that the caller built itself.
+   * Like `encodeInto`, but for a dense array of numbers that the caller built itself and that needs no validation.
    *
    * @returns The end offset, -1 if the array does not fit, or `undefined` if an element is not a number.
    */
   encodeNumbers(numbers: readonly unknown[], target: Uint8Array, position: number, limit: number): number | undefined {
+    return numbers.some(Array.isArray) ? undefined : this.encodeNestedNumbers(numbers, target, position, limit);
+  }
+
+  /** @internal Like `encodeNumbers`, but an element may also be such an array. */
+  encodeNestedNumbers(
+    numbers: readonly unknown[],
+    target: Uint8Array,
+    position: number,
+    limit: number,
+  ): number | undefined {
     this.out.bind(target, limit);
     try {
       return this.writeNumbers(numbers, position);

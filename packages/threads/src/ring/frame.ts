@@ -105,8 +105,13 @@ export interface FrameEncoder {
    * The fast path of `encodeInto`, for values that announce and transfer nothing. Returns -1 otherwise. Never throws.
    */
   encodeUsual?(value: unknown, target: Uint8Array, position: number, limit: number): number;
-  /** Like `encodeInto`, for an extra value that is an array of numbers. Returns `undefined` for any other array. */
-  encodeNumbers?(numbers: readonly unknown[], target: Uint8Array, position: number, limit: number): number | undefined;
+  /** Like `encodeInto`, for an extra value that has only numbers and arrays. Returns `undefined` for any other array. */
+  encodeNestedNumbers?(
+    numbers: readonly unknown[],
+    target: Uint8Array,
+    position: number,
+    limit: number,
+  ): number | undefined;
   /** Encodes into a new buffer, as part of the same stream of announcements. */
   encode(value: unknown): Uint8Array;
   /** Like `encode`, for a payload that is posted only once. It may add copies of large binaries to `transfers`. */

@@ -289,7 +289,7 @@ export class RingWriter {
     let end = -1;
     try {
       end =
-        (Array.isArray(extra) ? encoder.encodeNumbers?.(extra, this.bytes, position, limit) : undefined) ??
+        (Array.isArray(extra) ? encoder.encodeNestedNumbers?.(extra, this.bytes, position, limit) : undefined) ??
         encoder.encodeInto(extra, this.bytes, position, limit);
     } finally {
       // The frame will not be sent, so undo the payload's announcements.
