@@ -1,4 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { BatchMemory } from './batch-memory.ts';
@@ -69,4 +69,30 @@ it('runs each task at most once, and fails only those that exit or are cancelled
       },
     ),
   );
+});
+
+it('finishes tasks that each wait for the one before', async () => {
+  const done = Array.from({ length: 100 }, () => Promise.withResolvers<void>());
+  const { scheduler } = schedulerOf(2, async (id) => {
+    if (id === 0) await setTimeout(50);
+    await done[id - 1]?.promise;
+    done[id]?.resolve();
+    return Uint8Array.of(id);
+  });
+  // Quick tasks make the batches large.
+  await Promise.all(Array.from({ length: 256 }, () => scheduler.add(orderOf(255), NEVER)));
+  const results = await Promise.all(done.map((_, id) => scheduler.add(orderOf(id), NEVER)));
+  expect(results.map(({ bytes }) => bytes[0])).toEqual([...done.keys()]);
+});
+
+it('continues after every waiting task was cancelled', async () => {
+  const { scheduler, trips } = schedulerOf(1, async (id) => Uint8Array.of(id));
+  await scheduler.add(orderOf(0), NEVER);
+  const controller = new AbortController();
+  const cancelled = scheduler.add(orderOf(1), controller.signal);
+  controller.abort('cancelled');
+  await expect(cancelled).rejects.toBe('cancelled');
+  await setImmediate();
+  expect((await scheduler.add(orderOf(2), NEVER)).bytes[0]).toBe(2);
+  expect(trips.count).toBe(2);
 });

@@ -8,6 +8,7 @@
 import { clearTimeout, setTimeout } from 'node:timers';
 import type { Milliseconds, WorkBytes, WorkOrder } from '@troupe/actors';
 import { onAbort, Queue } from '@troupe/actors/internal';
+import type PQueue from 'p-queue';
 import { soon } from '../runtime/soon.ts';
 import { BATCH_INPUT_BYTES_MAX, BATCH_TASKS_MAX, BatchMemory, type BatchOrder } from './batch-memory.ts';
 
@@ -20,6 +21,7 @@ const TASK_BYTES = 1_024;
 export type RunOnThread = (order: WorkOrder | BatchOrder, signal: AbortSignal) => Promise<WorkBytes | undefined>;
 
 interface Task {
+  readonly serial: number;
   /** Undefined once the task has settled. */
   order: WorkOrder | undefined;
   readonly bytes: number;
@@ -45,8 +47,10 @@ export class TaskScheduler {
   /** Cancelled tasks stay here until they reach the front. */
   private readonly queue = new Queue<Task>();
   private readonly spareMemory: BatchMemory[] = [];
+  /** Admits one batch for each thread. At most one more waits here. */
+  private batches: PQueue | undefined = undefined;
   private unsettled = 0;
-  private running = 0;
+  private serial = 0;
   private batchSize = 1;
   private isScheduled = false;
 
@@ -65,7 +69,7 @@ export class TaskScheduler {
       signal.throwIfAborted();
       const bytes = order.moved.reduce((sum, { byteLength }) => sum + byteLength, TASK_BYTES + order.bytes.length);
       const stopListening = onAbort(signal, () => this.cancel(task, signal.reason));
-      const task: Task = { order, bytes, resolve, reject, stopListening, batch: undefined };
+      const task: Task = { serial: this.serial++, order, bytes, resolve, reject, stopListening, batch: undefined };
       this.unsettled++;
       this.bytes += bytes;
       this.queue.push(task);
@@ -75,17 +79,35 @@ export class TaskScheduler {
 
   /** Waits for a microtask, so that the tasks of one loop can share a batch. */
   private dispatchSoon(): void {
-    if (this.isScheduled || this.running === this.threads) return;
+    if (this.isScheduled || this.queue.size === 0) return;
     this.isScheduled = true;
-    soon(this.dispatch);
+    if (this.batches === undefined) void this.load();
+    else soon(this.dispatch);
+  }
+
+  /** A program without tasks does not pay for the import. */
+  private async load(): Promise<void> {
+    try {
+      const { default: Batches } = await import('p-queue');
+      this.batches = new Batches({ concurrency: this.threads });
+    } catch (error) {
+      while (this.queue.size > 0) this.fail(this.queue.shift(), error);
+    }
+    this.dispatch();
   }
 
   private readonly dispatch = (): void => {
     this.isScheduled = false;
-    while (this.running < this.threads && this.queue.size > 0) {
-      const tasks = this.take(Math.min(this.batchSize, Math.ceil(this.unsettled / this.threads)));
-      if (tasks.length > 0) void this.run(tasks);
-    }
+    while (this.queue.size > 0 && this.batches?.size === 0) void this.batches.add(this.runNext);
+  };
+
+  /** A batch gets its tasks only when it is admitted, so it has the oldest ones. */
+  private readonly runNext = (): Promise<void> | undefined => {
+    // At least one, because the queue may hold only cancelled tasks.
+    const share = Math.max(1, Math.ceil(this.unsettled / this.threads));
+    const tasks = this.take(Math.min(this.batchSize, share));
+    this.dispatchSoon();
+    return tasks.length === 0 ? undefined : this.run(tasks);
   };
 
   private take(count: number): Task[] {
@@ -103,8 +125,16 @@ export class TaskScheduler {
     return tasks;
   }
 
-  private putBack(tasks: readonly Task[]): void {
-    for (const task of tasks) {
+  /** Keeps the order of submission. Otherwise every thread could run a task that waits for an older one in the queue. */
+  private putBack(tasks: Task[]): void {
+    const last = tasks.at(-1);
+    if (last === undefined) return;
+    while (this.queue.size > 0) {
+      const next = this.queue.shift();
+      tasks.push(next);
+      if (next.serial > last.serial) break;
+    }
+    for (const task of tasks.sort((a, b) => a.serial - b.serial)) {
       task.batch = undefined;
       this.queue.push(task);
     }
@@ -124,7 +154,6 @@ export class TaskScheduler {
       isSlow = true;
       this.recall(batch);
     }, RECALL_AFTER);
-    this.running++;
     try {
       const result = await this.runOnThread(order, batch.controller.signal);
       const last = this.recall(batch);
@@ -135,12 +164,9 @@ export class TaskScheduler {
     } catch (error) {
       // If no thread can start, only a task that is sent alone gets the error.
       this.batchSize = 1;
-      const last = this.recall(batch);
-      if (last !== undefined && this.settle(last)) last.reject(error);
+      this.fail(this.recall(batch), error);
     }
     clearTimeout(timer);
-    this.running--;
-    this.dispatch();
   }
 
   /** Closes a batch, and returns the last task that started. It is the only one that may still be unsettled. */
@@ -160,6 +186,10 @@ export class TaskScheduler {
     if (!this.settle(task)) return;
     task.reject(reason);
     task.batch?.controller.abort();
+  }
+
+  private fail(task: Task | undefined, error: unknown): void {
+    if (task !== undefined && this.settle(task)) task.reject(error);
   }
 
   /** @returns false if the task has settled before */
