@@ -20,7 +20,7 @@ async function restoring(
   const main = async ({ name }: { name: string }) => {
     const cluster = options.processes && nats({ servers: 'broker:4222', name: 'test', process: name, snapshots: true });
     try {
-      const system = await createSystem({ cluster, logLevel: 'fatal', ...(restore && { restore }) });
+      const system = await createSystem({ defaults: '0.4', cluster, logLevel: 'fatal', ...(restore && { restore }) });
       const opening =
         restore && reopen === 'attach'
           ? subject.attach(system, { name: NAME })

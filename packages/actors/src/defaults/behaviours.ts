@@ -29,6 +29,11 @@ export const BEHAVIOURS = {
     current: 'Messages sent from the async context of a stopped or restarted actor are delivered.',
     risk: "Messages sent from the async context of a stopped or restarted actor are dropped. A shared limiter can run other actors' sends in that context.",
   },
+  snapshotOmitsStoredState: {
+    values: FROM_0_4,
+    current: "A system snapshot omits the state of a service's member on disk, which a restore loads from its store.",
+    risk: "A system snapshot copies the state of a service's member on disk. A large state blocks the member's thread.",
+  },
   taskQueueByBytes: {
     values: FROM_0_4,
     current: 'More than 4,096 compute tasks may wait for a thread, up to 256 MiB in total.',

@@ -8,8 +8,10 @@ const isOfCluster = ({ nodes }: SystemSnapshot): boolean => nodes.some((node) =>
 
 /** Returns the protocol members that could damage a live group if they were restored. */
 export function unsafeMembers(snapshot: SystemSnapshot, isJoining: boolean): ActorSnapshot[] {
-  return snapshot.actors.filter(({ core }) => {
+  return snapshot.actors.filter(({ core, argument }) => {
     if (core === undefined) return false;
+    // A cluster snapshot omits an argument that holds private keys, and the member cannot run without it.
+    if (argument === undefined) return true;
     // A copy of a cluster must not write to the stores of the original.
     if (!core.isInMemory) return isOfCluster(snapshot);
     // A member in memory has forgotten what it promised its peers after the snapshot.
