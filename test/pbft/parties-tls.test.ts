@@ -1,5 +1,6 @@
 /** Parties on real TLS connections over loopback. Each is a system of its own. */
 import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
@@ -138,6 +139,21 @@ describe('parties over TLS', { timeout: 120_000 }, () => {
     // With three replicas, a checkpoint becomes stable only if all have restored the same bytes.
     for (let count = 0; count < 20; count++) await first.propose(put('count', count), LONG);
     await until(async () => ((await first.status()).get('a' as never) as pbft.PbftStatus).stableCheckpoint >= 16);
+
+    // A party without a backup gets the state from the others.
+    await pbft.bootstrap({ directory: join(folder, 'c'), name: 'Shared', nodes: ['c'] });
+    const late = await start(c, { roster, ...onDisk('c', {}) });
+    await last.close();
+    await late.propose(put('count', 0), LONG);
+    expect(await get(late, 'key')).toBe('kept');
+  });
+
+  it('reject a second instance before it creates a store', async () => {
+    const { a, start } = await consortium();
+    await start(a);
+    const storage = { directory: testDirectory(), create: true };
+    await expect(start(a, { storage })).rejects.toMatchObject({ code: 'TROUPE_PBFT_CANNOT_LISTEN' });
+    expect(readdirSync(storage.directory)).toEqual([]);
   });
 
   it('reject wrong options, keys and rosters', async () => {

@@ -98,3 +98,12 @@ it('a party with other settings does not start, and the others return one at a t
     }
     expect(await valueAt(world, 'c')).toBe(1);
   }));
+
+it('a party of another group logs why each replica rejects it, once', async () => {
+  const log = await logOf(async (world) => {
+    await world.upgrade('d', main({ name: 'other', storage: 'memory' }));
+    expect(await healthOf(world, 'd')).toMatchObject({ isHealthy: false });
+  });
+  // Its three peers each report it too.
+  expect(log.match(/cannot connect to a PBFT replica/g)).toHaveLength(6);
+});

@@ -42,7 +42,10 @@ export async function checkRoster(file: string, key: string | undefined, backup:
 function summaryOf(file: string, roster: Roster, heading: readonly string[]): Output {
   const { replicas, clients, restore } = roster;
   const id = rosterId(roster);
-  const fingerprint = hash('sha256', JSON.stringify(roster));
+  // Tools that distribute the file may reorder its fields. The id covers the replicas' keys and the backup.
+  const addresses = replicas.map(({ address }) => address);
+  const clientKeys = clients.map(({ name, signing, agreement }) => [name, signing, agreement]);
+  const fingerprint = hash('sha256', JSON.stringify([id, addresses, clientKeys]));
   const faults = Math.floor((replicas.length - 1) / 3);
   const restored = restore && [
     `Restores index ${restore.index} and log time ${restore.time}, as of ${new Date(restore.restoredAt).toISOString()}.`,

@@ -1,4 +1,4 @@
-import { readdir, stat } from 'node:fs/promises';
+import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readKeys } from '@troupe/pbft/service';
 import { testDirectory } from '@troupe/test/directories';
@@ -33,6 +33,14 @@ describe('troupe pbft', () => {
     const { id, fingerprint } = await run(`roster ~/one.json ${entries('abcd')}`);
     expect(await run(`roster ~/same.json ${entries('dcba')}`)).toMatchObject({ fingerprint });
     expect(await run('check ~/one.json --key ~/a.private.json')).toMatchObject({ ok: true, fingerprint, faults: 1 });
+    const text = await readFile(`${folder}/one.json`, 'utf8');
+    const sorted = ['address', 'agreement', 'clients', 'format', 'name', 'replicas', 'signing', 'version'];
+    await writeFile(`${folder}/sorted.json`, JSON.stringify(JSON.parse(text), sorted));
+    expect(await run('check ~/sorted.json')).toMatchObject({ fingerprint });
+    await writeFile(`${folder}/moved.json`, text.replace('a.example', 'z.example'));
+    expect(await run('check ~/moved.json')).not.toMatchObject({ fingerprint });
+    await writeFile(`${folder}/edited.json`, `// a has moved\n${text}`);
+    await expect(run('check ~/edited.json')).rejects.toThrow('not a valid JSON');
     const larger = await run(`roster ~/larger.json ${entries('abcde')}`);
     expect([larger.id, larger.fingerprint === fingerprint]).toEqual([id, false]);
     for (const [args, code] of Object.entries({

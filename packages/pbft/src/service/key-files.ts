@@ -86,13 +86,15 @@ export async function readKeyFile<T>(path: string, action = 'keygen'): Promise<T
     throw missing(causeOf(error).message, error);
   });
   if (text === undefined) throw missing('it does not exist (ENOENT)');
+  let advice = 'Restore the original file.';
   try {
     // trim() also removes a byte order mark.
     const content = JSON.parse(text.trim()) as T & { readonly version?: unknown };
     if (content.version === VERSION) return content;
   } catch {
     // The parser's message is not passed on, because it may quote a private key.
+    advice = 'It is not a valid JSON object. Check for comments and trailing commas, or restore the original file.';
   }
-  const message = `${path} is not a PBFT key file of version ${VERSION}. Restore the original file.`;
+  const message = `${path} is not a PBFT key file of version ${VERSION}. ${advice}`;
   throw serviceError('TROUPE_PBFT_KEYS_INVALID', message, { path });
 }

@@ -41,12 +41,24 @@ interface Peer {
   openRequests: number;
 }
 
+const turnAway = (socket: net.Socket): void => void socket.destroy();
+
+/** Binds a port. It closes every connection until an acceptor takes over. @throws (rejects) TROUPE_PBFT_CANNOT_LISTEN */
+export async function reservePort(address: Address): Promise<net.Server> {
+  const server = net.createServer(turnAway).on('error', () => {});
+  await once(server.listen(address), 'listening').catch((cause: Error) => {
+    const message = `Cannot listen on ${address.host}:${address.port}: ${cause.message}. Check that this party is not running already. If the roster's address is not one of this machine, pass the option 'listen'.`;
+    throw serviceError('TROUPE_PBFT_CANNOT_LISTEN', message, { ...address }, cause);
+  });
+  return server;
+}
+
 export class Acceptor {
   readonly #host: ClientHost;
   readonly #transport: Transport;
   readonly #group: string;
   readonly #served: Served;
-  readonly #server = net.createServer((socket) => this.#accept(socket));
+  readonly #server: net.Server;
   readonly #peers = new Map<unknown, Peer>();
   /** The remote address of each link that is in its handshake, oldest first. */
   readonly #handshakes = new Map<Link, string | undefined>();
@@ -58,25 +70,19 @@ export class Acceptor {
     group: string,
     roster: Omit<KeySet, 'privateKeys'>,
     served: Served,
+    server: net.Server,
   ) {
     this.#host = host;
     this.#transport = transport;
     this.#group = group;
     this.#served = served;
+    this.#server = server.off('connection', turnAway).on('connection', (socket) => this.#accept(socket));
+    server.on('error', (error) => this.#warn(undefined, undefined, error.message));
     for (const entry of [...roster.replicas, ...roster.clients]) {
       const quota = new Quota(() => Promise.allSettled([served.whenHandled(), host.nextTurn()]));
       const isReplica = roster.replicas.includes(entry);
       this.#peers.set(entry.name, { entry, isReplica, quota, handles: new Set(), openRequests: 0 });
     }
-  }
-
-  /** @throws (rejects) TROUPE_PBFT_CANNOT_LISTEN */
-  async listen(address: Address): Promise<void> {
-    await once(this.#server.listen(address), 'listening').catch((cause: Error) => {
-      const message = `Cannot listen on ${address.host}:${address.port}: ${cause.message}. If the roster's address is not one of this machine, pass the option 'listen'.`;
-      throw serviceError('TROUPE_PBFT_CANNOT_LISTEN', message, { ...address }, cause);
-    });
-    this.#server.on('error', (error) => this.#warn(undefined, undefined, error.message));
   }
 
   close(): void {

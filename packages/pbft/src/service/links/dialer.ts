@@ -53,6 +53,7 @@ export class Dialer {
   #pause = 0;
   #cancelRetry: Cancel | undefined;
   #isClosed = false;
+  #hasLoggedRejection = false;
 
   constructor(host: ClientHost, transport: Transport, peer: Peer, hello: Hello) {
     this.#host = host;
@@ -101,7 +102,7 @@ export class Dialer {
     const begin = this.#host.now();
     const socket = this.#transport.connect(parseAddress(this.#peer.address) as Address, () => {
       if (this.#transport.isHeldBy(socket, this.#peer)) link.send(Kind.Hello, 0, encodeReport(this.#hello));
-      else link.close('its key is not the one in the roster');
+      else this.#reject('its key is not the one in the roster');
     });
     const link = new Link(this.#host, socket, HANDSHAKE, {
       onFrame: (frame) => (link.isEstablished ? this.#onReply(frame) : this.#onHandshake(frame)),
@@ -113,10 +114,19 @@ export class Dialer {
     return link;
   }
 
+  /** Unlike an outage, a wrong key or roster needs an operator. It is logged once, because the attempts continue. */
+  #reject(reason: string): void {
+    if (!this.#hasLoggedRejection)
+      this.#host.log.warn({ replica: this.#peer.name, reason }, 'cannot connect to a PBFT replica');
+    this.#hasLoggedRejection = true;
+    this.#link.close(reason);
+  }
+
   #onHandshake({ kind, body }: LinkFrame): void {
-    if (kind === Kind.Failure) return this.#link.close(`it rejected the connection (${decodeFailure(body)})`);
+    if (kind === Kind.Failure) return this.#reject(`it rejected the connection (${decodeFailure(body)})`);
     this.#link.establish(REPLIES);
     this.problem = undefined;
+    this.#hasLoggedRejection = false;
     this.#firstAttempt.resolve();
     this.onConnected?.();
   }

@@ -4,7 +4,7 @@ import { TroupeError } from '@troupe/protocol';
 import { type ClientOwner, checkStorage, mustBeBoolean, type StorageOption, startService } from '@troupe/service-kit';
 import { nameOf } from '../group-options.ts';
 import { PbftHandle } from '../handle.ts';
-import { Acceptor } from '../links/acceptor.ts';
+import { Acceptor, reservePort } from '../links/acceptor.ts';
 import { parseAddress } from '../links/transport.ts';
 import { monitorGroup } from '../monitor.ts';
 import type { ReplicaRef } from '../replica.ts';
@@ -55,6 +55,13 @@ export async function startParty<Command, Query, Result, Answer>(
     const { host } = lifetime;
     const restore = await openRestore(lifetime, options);
     const restorePoint = restore && (await agreedPoint(roster, restore));
+    // A second instance must fail before it takes over the first one's links, or reports another store to the peers.
+    const reserving = host.detached(() => reservePort(address));
+    lifetime.defer(async () => {
+      const server = await reserving.catch(() => undefined);
+      if (server?.listening) server.close();
+    });
+    const server = await reserving;
     await party.connect(lifetime, 'replica', CONNECT_TIMEOUT);
     await spawnProxies(lifetime, dialers);
     const { replicas, events } = await startReplicas(lifetime, {
@@ -74,18 +81,9 @@ export async function startParty<Command, Query, Result, Answer>(
       },
     });
     const replica = replicas.get(self) as ReplicaRef;
-    await host.detached(() => {
-      const acceptor = new Acceptor(
-        host,
-        party.transport,
-        group.group,
-        roster,
-        servedReplica(lifetime, party, replica),
-      );
-      const listening = acceptor.listen(address);
-      lifetime.defer(() => listening.catch(() => {}).then(() => acceptor.close()));
-      return listening;
-    });
+    const served = servedReplica(lifetime, party, replica);
+    const acceptor = new Acceptor(host, party.transport, group.group, roster, served, server);
+    lifetime.defer(() => acceptor.close());
     const handle = new PbftHandle<Command, Query, Result, Answer>({
       lifetime,
       group,
