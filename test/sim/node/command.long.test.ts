@@ -19,6 +19,28 @@ it('calls a run inconclusive if no request succeeds, and shows why', () => {
   expect([json.status, JSON.parse(json.stdout).inconclusive]).toEqual([1, 'nothing-succeeded']);
 });
 
+it('shares globals and reads SQLite files in a simulation written for 0.3.0', () => {
+  const folder = project({
+    'app.mjs': `
+      import { DatabaseSync } from 'node:sqlite';
+      for (const readOnly of [true, false])
+        globalThis.total += new DatabaseSync('prices.db', { readOnly }).prepare('SELECT * FROM prices').get().cents;
+      globalThis.cache = new DatabaseSync('file:cache?mode=memory');`,
+    'simulation.mjs': `
+      import assert from 'node:assert/strict';
+      import { DatabaseSync } from 'node:sqlite';
+      const database = new DatabaseSync('prices.db');
+      database.exec('CREATE TABLE IF NOT EXISTS prices AS SELECT 5 AS cents');
+      const price = database.prepare('WITH p AS (SELECT * FROM prices) SELECT * FROM p');
+      const a = ({ load }) => load(new URL('./app.mjs', import.meta.url));
+      const observed = () => (globalThis.total = 0);
+      const run = (world) => world.whenUp('a').then(() => assert.deepEqual([total, price.get().cents], [10, 5]));
+      export default { name: 'prices', faults: false, observed, processes: { a }, run };`,
+  });
+  const { stdout, stderr } = troupeSim(folder);
+  expect(stdout + stderr).toMatch(/survive every kill: cache\..*No violation/s);
+});
+
 it.each(['module', 'commonjs'])(
   'loads enums and decorators with tsx, and ends globals with their process (%s)',
   { tags: 'full' },
@@ -43,7 +65,7 @@ it.each(['module', 'commonjs'])(
         await world.restart('a');
         assert.deepEqual([await next('a'), globalThis.total, escape(' ')], ['3,replaced', undefined, '%20']);
       }
-      export default { name: 'globals', faults: false, processes: { a, b: a }, run };`,
+      export default { name: 'globals', defaults: '0.4', faults: false, processes: { a, b: a }, run };`,
     });
     const { stdout, stderr } = troupeSim(folder, ['--seeds=2'], { NODE_OPTIONS: '--import tsx' });
     expect(stdout + stderr).toContain('No violation.');

@@ -14,6 +14,10 @@ const REJECTED = [
   "new DatabaseSync('new.db')",
   'closed.open()',
   "early.exec('DELETE FROM outbox')",
+  "early.exec('SELECT 1; DELETE FROM outbox')",
+  "early.exec('WITH a AS (SELECT 1) DELETE FROM outbox')",
+  "early.exec('PRAGMA user_version = 2')",
+  "writeSync(descriptor, 'changed')",
   'statement.run()',
   'sql.run`DELETE FROM outbox`',
   `memory.exec("/* first */ ATTACH 'app.db' AS app; DELETE FROM app.outbox")`,
@@ -27,16 +31,18 @@ it('troupe sim rejects native access to real files', () => {
   const folder = project({
     'simulation.mjs': `
       import { execSync } from 'node:child_process';
+      import { openSync, writeSync } from 'node:fs';
       import { backup, DatabaseSync } from 'node:sqlite';
       import { Worker } from 'node:worker_threads';
       const [early, memory] = [new DatabaseSync('app.db'), new DatabaseSync(':memory:')];
+      const descriptor = openSync('app.db', 'r+');
       const closed = new DatabaseSync('new.db', { open: false });
       const [statement, sql] = [early.prepare('DELETE FROM outbox'), early.createTagStore()];
       const calls = [${REJECTED.map((call) => `() => ${call}`)}];
       const a = () => calls.forEach((call, index) => {
         try { call(); } catch (error) { console.log('call', index, error.code); }
       });
-      export default { name: 'guards', faults: false, processes: { a }, run: (world) => world.whenUp('a') };`,
+      export default { name: 'guards', defaults: '0.4', faults: false, processes: { a }, run: (world) => world.whenUp('a') };`,
   });
   using database = new DatabaseSync(join(folder, 'app.db'));
   database.exec("CREATE TABLE outbox AS SELECT 'mail'");

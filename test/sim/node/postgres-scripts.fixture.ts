@@ -23,6 +23,13 @@ export const SCRIPTS: Readonly<Record<string, readonly string[]>> = {
     'a: ROLLBACK',
     'b: TABLE t',
   ],
+  'SET in a function': [
+    "a: CREATE FUNCTION log_in() RETURNS void LANGUAGE plpgsql AS 'BEGIN PERFORM set_shop(); END'",
+    "a: CREATE FUNCTION set_shop() RETURNS void LANGUAGE plpgsql AS 'BEGIN SET app.shop = 7; END'",
+    'a= SELECT log_in()',
+    "b: SELECT nullif(current_setting('app.shop', true), '')",
+    'a: SHOW app.shop',
+  ],
   errors: [
     'a= INSERT INTO t VALUES (1)',
     'a= SELEC',

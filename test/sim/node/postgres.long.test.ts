@@ -61,6 +61,7 @@ it.each([
     'a: SELECT pg_advisory_lock(1)',
   ],
   ['COPY FROM STDIN', 'a: COPY t FROM STDIN'],
+  ['deep recursion', "a: CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN f(); END'; SELECT f()"],
   ['pg_sleep', 'a: SELECT pg_sleep(1)'],
   ['a temporary table', 'a: CREATE TEMP TABLE x ()'],
   ['a cursor WITH HOLD', 'a: DECLARE c CURSOR WITH HOLD FOR TABLE t'],
@@ -73,6 +74,26 @@ it.each([
 ])('fails the run and names the feature: %s', async (feature, ...steps) => {
   const { violation } = await attempt({ db }, async () => void (await runScript(steps, ADDRESS)));
   expect(violation).toMatchObject({ property: 'TROUPE_SIM_UNSUPPORTED', message: expect.stringContaining(feature) });
+});
+
+it("does not count the scenario's queries as evidence that the application works", async () => {
+  const { evidence } = await passes({ db }, async () => void (await (await connect()).query('TABLE t')));
+  expect(evidence).toMatchObject({ attempts: 0, succeeded: 0 });
+});
+
+it.each([
+  ['SET LOCAL app.n = 5', "current_setting('app.n')", '5'],
+  ['LOCK t IN EXCLUSIVE MODE', 'n', 0],
+])('keeps the effect of %s in a function while another session waits', async (statement, column, value) => {
+  await passes({ db }, async (world) => {
+    const [a, b] = [await connect(), await connect()];
+    await a.query(`CREATE FUNCTION f() RETURNS void LANGUAGE plpgsql AS 'BEGIN ${statement}; END'`);
+    await a.query('BEGIN; SELECT f()');
+    const update = b.query('UPDATE t SET n = 9');
+    await world.sleep(100);
+    expect((await a.query(`SELECT ${column} AS value FROM t`)).rows).toEqual([{ value }]);
+    await Promise.all([a.query('COMMIT'), update]);
+  });
 });
 
 it('rejects invalid uses', async () => {

@@ -168,6 +168,16 @@ export const BEHAVIOURS = {
   // --- protocol cores
 
   // --- simulations
+  separateSimulatedGlobals: {
+    values: FROM_0_4,
+    current: 'The globals that a loaded module sets end with its simulated process. Read them inside `world.call`.',
+    risk: 'Simulated processes share their globals, which survive a kill. The report names those that a run has created.',
+  },
+  simulationGuardsOpenFiles: {
+    values: FROM_0_4,
+    current: 'A simulated run fails if it writes to a file that was opened before the run.',
+    risk: 'In a simulated run, `fs.writeSync` changes a real file that was opened before the run.',
+  },
   inconclusiveSimulationFails: {
     values: FROM_0_4,
     current:

@@ -2,7 +2,7 @@
 import crypto from 'node:crypto';
 import { constants } from 'node:fs';
 import type { GuardCode } from './guards.ts';
-import { belongsToFile, namesFile, QUERIES, sqlite, usesFile } from './sqlite.ts';
+import { changesFile, createsFile, QUERIES, sqlite, statementChangesFile } from './sqlite.ts';
 
 /** Returns whether a call with these arguments and this receiver is nondeterministic. */
 export type Condition = (args: readonly unknown[], self?: unknown) => boolean;
@@ -169,11 +169,11 @@ export const GUARDED_IO: readonly GuardedFunctions[] = [
   ],
   ['fs', builtin('node:fs'), ESCAPE, ['openSync'], opensForWriting],
   // `syncBuiltinESMExports` skips this module, so these two guards reach only later imports, as in a simulation worker.
-  ['sqlite', sqlite, ESCAPE, ['DatabaseSync'], namesFile],
+  ['sqlite', sqlite, ESCAPE, ['DatabaseSync'], createsFile],
   ['sqlite', sqlite, ESCAPE, ['backup']],
-  ['DatabaseSync', databasePrototype, ESCAPE, ['applyChangeset', 'createTagStore', 'exec', 'prepare'], usesFile],
-  ['DatabaseSync', databasePrototype, ESCAPE, ['open'], belongsToFile],
-  ['StatementSync', () => sqlite()?.StatementSync.prototype, ESCAPE, QUERIES, belongsToFile],
+  ['DatabaseSync', databasePrototype, ESCAPE, ['applyChangeset', 'exec', 'prepare'], changesFile],
+  ['DatabaseSync', databasePrototype, ESCAPE, ['open'], statementChangesFile],
+  ['StatementSync', () => sqlite()?.StatementSync.prototype, ESCAPE, QUERIES, statementChangesFile],
 ];
 
 /** Properties that expose the real clock. */

@@ -16,7 +16,7 @@ import {
   TIME,
 } from './guarded-apis.ts';
 import { processContext } from './process-context.ts';
-import { belongsToFile, QUERIES, rememberingFiles, sqlite } from './sqlite.ts';
+import { QUERIES, rememberingFiles, sqlite, statementChangesFile } from './sqlite.ts';
 
 export type GuardCode =
   | 'TROUPE_SIM_TIME'
@@ -184,7 +184,11 @@ function guardingTagStores(create: AnyFunction): AnyFunction {
   return function (this: unknown, ...args) {
     const store = create.apply(this, args) as object;
     for (const name of QUERIES) {
-      const rule: Rule = { name: `SQLTagStore.${name}`, code: 'TROUPE_SIM_ESCAPE', condition: forIo(belongsToFile) };
+      const rule: Rule = {
+        name: `SQLTagStore.${name}`,
+        code: 'TROUPE_SIM_ESCAPE',
+        condition: forIo(statementChangesFile),
+      };
       replaceProperty(store, name, guardFunction(Reflect.get(store, name), rule));
     }
     return store;

@@ -31,6 +31,8 @@ export class Network {
   /** How often each kind of fault occurred. */
   readonly counts: Record<string, number>;
   readonly faults: PacketFaults;
+  /** The target machine of each connection that the scenario has begun. */
+  readonly clientTargets: string[] = [];
   /** The address of each host, by its lower-case name and by the address itself. */
   private readonly addresses = new Map<string, string>();
   /** The processes and the scenario, by address. */
@@ -84,10 +86,10 @@ export class Network {
     // A scenario that calls localhost means a process. It would take the refusals for faults, and test nothing.
     if (isLocal && thread.process === undefined && findListener() === undefined) this.unknown(target);
 
-    const { evidence } = this.environment;
+    const { evidence, databases } = this.environment;
     const shown = isLocal ? `${target} (from ${from})` : target;
     countIn(evidence.accepted, shown, 0);
-    if (from === CLIENTS) evidence.attempts++;
+    if (from === CLIENTS) this.clientTargets.push(to);
     this.faults.onConnect();
     const [outbound, inbound] = [new Wire(this, from, to), new Wire(this, to, from)];
     const source = isLocal ? address : (this.find(from.replace(/:\d+$/, '')) as string);
@@ -100,7 +102,7 @@ export class Network {
       // The operating system completes the handshake even if the process is paused.
       server.accept(client);
       countIn(evidence.accepted, shown);
-      if (from === CLIENTS) watchClient(client, server, evidence);
+      if (from === CLIENTS && !databases.has(to)) watchClient(client, server, evidence);
       listener.thread.plan(0, 'accept', () =>
         findListener() === listener ? listener.accept(server) : server.close(true),
       );

@@ -2,8 +2,10 @@
  * Replaces the native functions beneath `node:fs`. Node's own code then provides the callback, promise, synchronous and
  * stream forms on the simulated disk. An asynchronous call takes effect when it completes, so a crash can prevent it.
  */
+
 import fs, { statSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
+import { behaviourIn } from '@troupe/actors/internal';
 import { simError } from '../errors.ts';
 import { FIRST_DESCRIPTOR, FileSystem, type Path, textOf } from '../files/file-system.ts';
 import { CHANGES, READS, type SystemCall } from '../files/system-calls.ts';
@@ -110,13 +112,17 @@ function perform({ node, thread, original }: Call, name: string, args: unknown[]
   if ((name === 'statfs' && isSync) || (isRead && (isRealDescriptor || process === undefined)))
     return original(...args);
   // Only code before the run can have opened a real file for writing, such as a log.
-  if (isRealDescriptor && isSync && /^write(Buffers?|String)$/.test(name)) return original(...args);
+  const isRealWrite = isRealDescriptor && isSync && /^write(Buffers?|String)$/.test(name);
+  if (isRealWrite && (first <= 2 || !behaviourIn(node.environment.defaults, 'simulationGuardsOpenFiles')))
+    return original(...args);
   const simulated = READS[name] ?? CHANGES[name];
   if (simulated === undefined || process === undefined || isRealDescriptor) {
     const advice =
       process === undefined ? 'The scenario has no disk. Use world.disk(process)' : 'It would use a real file';
+    const target = isRealDescriptor ? `the descriptor ${first}` : first;
+    const remedy = isRealDescriptor ? ' Open the file for writing in main, or import its module with load.' : '';
     return node.fail(
-      simError('TROUPE_SIM_ESCAPE', `Cannot call fs.${name} on ${first} in a simulated run. ${advice}.`),
+      simError('TROUPE_SIM_ESCAPE', `Cannot call fs.${name} on ${target} in a simulated run. ${advice}.${remedy}`),
     );
   }
   const files = systems.get(process) ?? new FileSystem(process);

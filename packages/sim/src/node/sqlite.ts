@@ -1,4 +1,4 @@
-/** Makes an SQLite database in memory repeatable. Its own functions read the real clock and real randomness. */
+/** Makes an SQLite database repeatable. Its own functions read the real clock and real randomness. */
 import crypto from 'node:crypto';
 import type { DatabaseSync, SQLOutputValue } from 'node:sqlite';
 import { sqlite } from '../guards/sqlite.ts';
@@ -13,7 +13,7 @@ let calculator: DatabaseSync | undefined;
 export function sqlitePatches(): Patch[] {
   const prototype = sqlite()?.DatabaseSync.prototype ?? {};
   const use = ({ self, original }: Call<DatabaseSync>, ...args: unknown[]): unknown => {
-    if (self !== calculator && !adapted.has(self) && self.location() === null) adapt(self);
+    if (self !== calculator && !adapted.has(self)) adapt(self);
     return original(...args);
   };
   return ['exec', 'prepare', 'createTagStore']

@@ -4,14 +4,17 @@
  * A READ COMMITTED transaction that has only read has no state in the database. It is rolled back when another session
  * needs a turn, and begun again afterwards, which exposes lost updates. Any other transaction keeps its turn to its end.
  */
+
 import { simError } from '../errors.ts';
 import type { Engine } from './engine.ts';
 import { errorOf, type Message, message, SYNC, statementOffset, stringAt, tagsOf } from './messages.ts';
 import type { Session, Settings } from './session.ts';
+import { StatefulFunctions } from './stateful-functions.ts';
 
 /** After these commands, only a transaction id shows whether the transaction has state. */
 const STATELESS = /^(BEGIN|START TRANSACTION|SHOW|SELECT \d+|(INSERT 0|UPDATE|DELETE|MERGE) 0)$/;
 const CHANGES_SESSION = /^(SET|RESET|DO|CALL|DECLARE|LISTEN|UNLISTEN)\b/;
+const CHANGES_FUNCTIONS = /^(DO|(CREATE|ALTER) (FUNCTION|PROCEDURE|EXTENSION))$/;
 const UNSUPPORTED_COMMAND = /^(PREPARE|DEALLOCATE( ALL)?|DISCARD ALL|(CREATE|ALTER) DATABASE|ALTER SYSTEM)$/;
 const UNSUPPORTED_ERROR =
   /not yet defined in this session|^extension .* is not available|^prepared transactions are disabled/;
@@ -48,12 +51,15 @@ export class Backend {
   /** PGlite listens to every channel that any session has listened to. */
   private readonly channels = new Set<string>();
   private database: string | undefined = undefined;
+  private functions: StatefulFunctions;
+  private haveFunctionsChanged = false;
 
   constructor(engine: Engine, sessions: ReadonlyMap<number, Session>) {
     this.engine = engine;
     this.sessions = sessions;
     this.rollBack();
     engine.query('DISCARD ALL');
+    this.functions = new StatefulFunctions(engine);
   }
 
   /** Frees PGlite for another session. Returns `false` if the current one must keep it. */
@@ -174,7 +180,10 @@ export class Backend {
     const [tags, error] = [tagsOf(answer), errorOf(answer)];
     if (UNSUPPORTED_ERROR.test(error?.text ?? '')) throw unsupported(`a statement: ${error?.text}`);
     followCommands(session, sql, tags);
+    this.followFunctions(session, sql, tags);
     const ready = isMidRequest ? undefined : answer.findLast(({ type }) => type === 'Z');
+    if (ready === undefined && !isMidRequest)
+      throw unsupported('a statement that crashes PGlite, as deep recursion does');
     session.isMidRequest = isMidRequest;
     session.status = (ready?.body.toString() ?? session.status) as Session['status'];
     const hasPortal = answer.some(({ type }) => type === 's');
@@ -184,9 +193,18 @@ export class Backend {
       session.isPinned = false;
       session.locks = session.locks.filter(({ isTransactional }) => !isTransactional);
       if (session.isChanged) this.readState(session);
+      if (this.haveFunctionsChanged) this.functions = new StatefulFunctions(this.engine);
+      this.haveFunctionsChanged = false;
     }
     for (const { type, body } of answer) if (type === 'A') this.notify(session, body);
     return [...answer.filter(({ type }) => type !== 'A' && type !== 'Z'), ...(ready ? [ready] : [])];
+  }
+
+  private followFunctions(session: Session, sql: string, tags: readonly string[]): void {
+    this.haveFunctionsChanged ||= tags.some((tag) => CHANGES_FUNCTIONS.test(tag));
+    if (!this.functions.areCalledBy(sql)) return;
+    session.isPinned = session.isChanged = true;
+    for (const source of this.functions.sources) addCustomSettings(session, source);
   }
 
   private notify(sender: Session, body: Buffer): void {
@@ -226,11 +244,11 @@ function lostStatement(session: Session, request: readonly Message[]): Message[]
 
 /** Applies the commands that have succeeded to the session's state. */
 function followCommands(session: Session, sql: string, tags: readonly string[]): void {
-  const { channels, customSettings } = session;
+  const { channels } = session;
   const listens = sql.matchAll(LISTEN);
   // A SET LOCAL ends with its transaction, and reading the state is slow.
   const isLocal = (tag: string): boolean => tag === 'SET' && !/(^|;)\s*set\s+(?!local\b|transaction\b|\s)/i.test(sql);
-  for (const [, name = ''] of sql.matchAll(CUSTOM_SETTING)) customSettings.add(name.toLowerCase());
+  addCustomSettings(session, sql);
   for (const tag of tags) {
     if (UNSUPPORTED_COMMAND.test(tag)) throw unsupported(`the command ${tag}`);
     session.isChanged ||= (CHANGES_SESSION.test(tag) && !isLocal(tag)) || /\b(pg_)?temp(orary)?\b/i.test(sql);
@@ -242,6 +260,10 @@ function followCommands(session: Session, sql: string, tags: readonly string[]):
     if (tag === 'LISTEN') session.onCommit.push(() => channels.add(name));
     else session.onCommit.push(() => (plain === '*' ? channels.clear() : channels.delete(name)));
   }
+}
+
+function addCustomSettings({ customSettings }: Session, sql: string): void {
+  for (const [, name = ''] of sql.matchAll(CUSTOM_SETTING)) customSettings.add(name.toLowerCase());
 }
 
 function settleListens(session: Session, isCommitted: boolean): void {

@@ -14,7 +14,7 @@ import { Server } from './server.ts';
 /** Keep-alive ends the transaction of a client that has lost power, which would hold up all others. */
 const SOCKET_OPTIONS = { allowHalfOpen: true, keepAlive: true, keepAliveInitialDelay: 2_000 };
 const CAVEAT =
-  'Database concurrency was only partly explored: transactions overlap only until their first write, and every commit is durable.';
+  'Database concurrency was only partly explored: transactions overlap only until their first write, and every commit is durable. NOWAIT, SKIP LOCKED and timeouts never meet a locked row.';
 
 /** Options of `simulatedPostgres`. */
 export interface SimulatedPostgresOptions {
@@ -60,6 +60,7 @@ export async function simulatedPostgres(
     const owner = owners.get(environment);
     if (owner === undefined) {
       owners.set(environment, name);
+      environment.databases.add(name);
       engine.reset(randomBytes(32));
       lastPid = 0;
       countIn(environment.evidence.caveats, CAVEAT);

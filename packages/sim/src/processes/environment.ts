@@ -1,5 +1,5 @@
 /** The parts of a run that all its processes and clients share. */
-import type { Cell } from '@troupe/actors';
+import type { Cell, DefaultsRelease } from '@troupe/actors';
 import type { GuardedLoop } from '../actors/loop/guarded-loop.ts';
 import { Cluster, type ClusterOptions, type LogEntry } from '../actors/nodes/cluster.ts';
 import type { SimBroker } from '../broker/sim-broker.ts';
@@ -27,6 +27,9 @@ export interface Environment {
   readonly separation: Separation;
   readonly exits: ProcessExit[];
   readonly evidence: Evidence;
+  /** The processes of `simulatedPostgres`. Their answers to the scenario do not show that the application works. */
+  readonly databases: Set<string>;
+  readonly defaults: DefaultsRelease | undefined;
   /** Whether the fault-free phase has begun. */
   isHealed: boolean;
 }

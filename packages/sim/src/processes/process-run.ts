@@ -117,6 +117,8 @@ class ProcessRun {
       separation: new Separation(logs, simulation.nodeApis === 'simulate'),
       exits: [],
       evidence: noEvidence(),
+      databases: new Set(),
+      defaults: simulation.defaults,
       isHealed: false,
     };
     this.environment = environment;
@@ -168,6 +170,9 @@ class ProcessRun {
       restoreProcessObject();
       restoreThresholds();
     }
+    environment.evidence.attempts += this.node.network.clientTargets.filter(
+      (to) => !environment.databases.has(to),
+    ).length;
     const faults = { ...this.faults.counts };
     for (const { counts } of [environment.broker, this.node.network, ...this.processes.map(({ disk }) => disk)])
       for (const [kind, count] of Object.entries(counts)) faults[kind] = (faults[kind] ?? 0) + count;

@@ -93,7 +93,8 @@ export interface SimulatedProcess<O = unknown> {
   random(): number;
   /**
    * Runs a module as `node FILE` does, and resolves with its exports. The module and the libraries that it imports are
-   * evaluated again for each incarnation and thread, so their variables and globals end with it.
+   * evaluated again for each incarnation and thread, so their variables end with it. With `defaults: '0.4'`, their
+   * globals do too.
    *
    * @throws (rejects) TROUPE_SIM_DEFINITION if the file does not exist, or outside `troupe sim` and `simTest`.
    * @example
