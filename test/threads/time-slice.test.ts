@@ -1,5 +1,6 @@
 /** User code that computes shares its thread. Here a call computes by moving the node's clock. */
 
+import { CALL_ALLOWANCE } from '@troupe/actors/internal';
 import { createSystem } from 'troupe';
 import { start } from 'troupe/durable';
 import { start as startRaft } from 'troupe/raft';
@@ -61,6 +62,22 @@ it.each([1, CALLS.length])('a protocol runs ahead of the slow messages of %i act
   await raft.status();
   expect(seen.calls).toBeLessThan(CALLS.length / 2);
 });
+
+it.each([
+  ['0.3', 0],
+  ['0.4', 30_000],
+] as const)(
+  'under the defaults of %s, a step declares %i ms of blocking to the watchdog',
+  async (defaults, expected) => {
+    await using system = await createSystem({ defaults, logLevel: 'fatal' });
+    const { workflows } = await start(system, { workflows: [Render], storage: 'memory' });
+    const allowances: unknown[] = [];
+    work.run = () => void allowances.push(system.kernel.stats[CALL_ALLOWANCE]);
+    await workflows.run(Render, 1);
+    work.run();
+    expect(allowances).toEqual([expected, 0]);
+  },
+);
 
 it('a tell, an ask and a published message reach another thread while their sender is still running', async () => {
   await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal', askTimeout: 20_000 });

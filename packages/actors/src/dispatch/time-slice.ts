@@ -9,6 +9,7 @@
  */
 
 import { Queue } from '../collections/queue.ts';
+import { Defaults } from '../defaults/defaults.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { KernelListener } from '../kernel/extension.ts';
 import type { Kernel } from '../kernel/kernel.ts';
@@ -17,11 +18,12 @@ import { CALL_ALLOWANCE, Stat } from '../kernel/stats.ts';
 /** How long user code may run before timers, I/O and protocols get a turn. */
 export const SLICE_MS: Milliseconds = 1.5;
 
-type SliceKernel = Pick<Kernel, 'host' | 'stats'>;
+type SliceKernel = Pick<Kernel, 'host' | 'stats' | 'use'>;
 
 /** A node's time slice. Get it with `kernel.use(TimeSlice)`. */
 export class TimeSlice implements KernelListener {
   private readonly kernel: SliceKernel;
+  private readonly blocksUntilTimeout: boolean;
   private endsAt: Milliseconds | undefined = undefined;
   /** The waiting calls by group. The first group has the next slice. */
   private readonly waiting = new Map<unknown, Queue<() => void>>();
@@ -30,6 +32,7 @@ export class TimeSlice implements KernelListener {
 
   constructor(kernel: SliceKernel) {
     this.kernel = kernel;
+    this.blocksUntilTimeout = kernel.use(Defaults).get('blocksUntilTimeout');
   }
 
   /** Returns whether the next call must wait. Begins a slice if none is in progress. */
@@ -55,20 +58,21 @@ export class TimeSlice implements KernelListener {
 
   /** Lets a call block the thread for its timeout without counting as a hang. `Infinity` means that it declares none. */
   beginCall(timeout: Milliseconds): void {
-    if (timeout !== Number.POSITIVE_INFINITY) this.count(timeout, 1);
+    if (timeout !== Number.POSITIVE_INFINITY && this.blocksUntilTimeout) this.allow(timeout, 1);
   }
 
   /** Undoes `beginCall`, and shows the watchdog that the node makes progress. */
   endCall(timeout: Milliseconds = Number.POSITIVE_INFINITY): void {
     if (this.kernel.host.turns.whenDrained !== undefined) (this.kernel.stats[Stat.Heartbeat] as number)++;
-    if (timeout !== Number.POSITIVE_INFINITY) this.count(timeout, -1);
+    if (timeout !== Number.POSITIVE_INFINITY && this.blocksUntilTimeout) this.allow(timeout, -1);
   }
 
   isBusy(): boolean {
     return this.waiting.size > 0;
   }
 
-  private count(timeout: Milliseconds, change: number): void {
+  /** Adds or removes a call that may block the thread for `timeout`, under any defaults. */
+  allow(timeout: Milliseconds, change: 1 | -1): void {
     const { timeouts } = this;
     const { stats } = this.kernel;
     const calls = (timeouts.get(timeout) ?? 0) + change;

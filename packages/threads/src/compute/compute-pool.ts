@@ -79,7 +79,11 @@ export class PiscinaPool implements ComputePool {
     this.hasQueueMax = options.queueMax !== undefined;
     this.log = safeLogger(log);
     this.defaults = new Defaults({ options: system, host: { log: this.log } });
-    this.scheduler = new TaskScheduler(this.threadsMax, (order, signal) => this.runOnThread(order, signal));
+    this.scheduler = new TaskScheduler(
+      this.threadsMax,
+      (order, signal) => this.runOnThread(order, signal),
+      this.defaults.get('batchesTasks'),
+    );
   }
 
   run(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {

@@ -2,15 +2,19 @@ import { setImmediate, setTimeout } from 'node:timers/promises';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { BatchMemory } from './batch-memory.ts';
-import { TaskScheduler } from './task-scheduler.ts';
+import { type RunOnThread, TaskScheduler } from './task-scheduler.ts';
 
 const NEVER = new AbortController().signal;
 const orderOf = (id: number) => ({ url: 'file:///tasks.js', name: 'task', bytes: Uint8Array.of(id), moved: [] });
 
 /** Returns a scheduler whose threads call `run` with the id of each task. A thread exits if that throws. */
-function schedulerOf(threads: number, run: (id: number, signal: AbortSignal) => Promise<Uint8Array>) {
+function schedulerOf(
+  threads: number,
+  run: (id: number, signal: AbortSignal) => Promise<Uint8Array>,
+  isBatching = true,
+) {
   const trips = { count: 0 };
-  const scheduler = new TaskScheduler(threads, async (order, signal) => {
+  const runOnThread: RunOnThread = async (order, signal) => {
     trips.count++;
     if ('bytes' in order) return { bytes: await run(order.bytes[0]!, signal), moved: [] };
     const memory = new BatchMemory(order.memory);
@@ -19,14 +23,22 @@ function schedulerOf(threads: number, run: (id: number, signal: AbortSignal) => 
       if (!memory.finish(index, bytes)) return { bytes, moved: [] };
     }
     return undefined;
-  });
-  return { scheduler, trips };
+  };
+  return { scheduler: new TaskScheduler(threads, runOnThread, isBatching), trips };
 }
 
 it('sends quick tasks in batches', async () => {
   const { scheduler, trips } = schedulerOf(2, async (id) => Uint8Array.of(id));
   await Promise.all(Array.from({ length: 256 }, (_, id) => scheduler.add(orderOf(id), NEVER)));
   expect(trips.count).toBeLessThan(20);
+});
+
+it('starts tasks in order if batching is off', async () => {
+  const started: number[] = [];
+  const { scheduler } = schedulerOf(2, async (id) => Uint8Array.of(started.push(id)), false);
+  const ids = Array.from({ length: 256 }, (_, id) => id);
+  await Promise.all(ids.map((id) => scheduler.add(orderOf(id), NEVER)));
+  expect(started).toEqual(ids);
 });
 
 it('does not keep other tasks behind one that never ends', async () => {

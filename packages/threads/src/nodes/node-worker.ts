@@ -72,8 +72,11 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
   /** Compiling modules can block a slow machine for seconds, which is not a hang. */
   function load(url: string): Promise<unknown> {
     const slice = kernel.use(TimeSlice);
-    slice.beginCall(LOAD_TIMEOUT);
-    return loadModule(url).finally(() => slice.endCall(LOAD_TIMEOUT));
+    slice.allow(LOAD_TIMEOUT, 1);
+    return loadModule(url).finally(() => {
+      slice.endCall();
+      slice.allow(LOAD_TIMEOUT, -1);
+    });
   }
 
   function connect(node: number, port: MessagePort, life: number): void {

@@ -26,7 +26,7 @@ import {
   type Redelivery,
   type Transport,
 } from '@troupe/actors';
-import { NEWS } from '@troupe/actors/internal';
+import { Defaults, NEWS } from '@troupe/actors/internal';
 import { Decoder, share } from '@troupe/codec';
 import { Doorbell, FlushQueue, PortReceiver, Pump, RedeliveringReader, type RingMemory, TAKEN } from '../ring/index.ts';
 import { budgetedRingBytes, RING_BYTES_DEFAULT } from '../ring/memory.ts';
@@ -340,7 +340,7 @@ export class RingTransport implements Transport {
     const { index, life: own, ringBytes, reports } = this.options;
     const redelivers = lane === DATA && (this.options.redelivery[node] ?? 'none') !== 'none';
     // The size of a redelivering ring decides which messages survive a crash.
-    const isBudgeted = index !== 0 && node !== 0 && !redelivers;
+    const isBudgeted = index !== 0 && node !== 0 && !redelivers && kernel.use(Defaults).get('budgetsRings');
     const setup: LaneSetup = {
       kernel,
       pump,
