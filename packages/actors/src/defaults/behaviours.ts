@@ -34,6 +34,21 @@ export const BEHAVIOURS = {
     current: "A system snapshot omits the state of a service's member on disk, which a restore loads from its store.",
     risk: "A system snapshot copies the state of a service's member on disk. A large state blocks the member's thread.",
   },
+  blocksUntilTimeout: {
+    values: FROM_0_4,
+    current: "A workflow's step or an entity's handler may block a worker node for its `timeout`.",
+    risk: "A step or an entity's handler that blocks for `hangTimeout` has its node terminated, even within its own `timeout`.",
+  },
+  budgetsRings: {
+    values: FROM_0_4,
+    current: 'With more than eight workers, the rings between them are smaller, so backpressure begins sooner.',
+    risk: 'Each ring takes 256 KiB, so ring memory grows with the square of the number of workers.',
+  },
+  batchesTasks: {
+    values: FROM_0_4,
+    current: 'Quick compute tasks travel in batches and can start out of order. A task must not wait for a later one.',
+    risk: 'Compute tasks go to threads one at a time and in order, which is several times slower for small tasks.',
+  },
   taskQueueByBytes: {
     values: FROM_0_4,
     current: 'More than 4,096 compute tasks may wait for a thread, up to 256 MiB in total.',
