@@ -33,7 +33,13 @@ export const dhtWorkload = defineWorkload({
   probe: ['put', [`${STRONG}probe`, 0, 'strong']],
   refills: true,
   start: (system, placement): Promise<DhtCaller['handle']> =>
-    dht.start<string>(system, { ...placement, strongPrefixes: [STRONG], partitions: 16, quorumTimeout: 500 }),
+    dht.start<string>(system, {
+      ...placement,
+      strongPrefixes: [STRONG],
+      // Few partitions are cheaper, but leave out most of the replica sets of a large group.
+      ...((placement.processes?.length ?? 0) <= 5 && { partitions: 16 }),
+      quorumTimeout: 500,
+    }),
   attach: (ctx) => dht.attach<string>(ctx),
   operations: {
     backup,
