@@ -31,9 +31,9 @@ async function observe(storage: 'memory' | typeof DISK, options: { readonly defa
   await simulateProcesses({ processes: replicas(processes, main) }, async (world) => {
     await allUp(world);
     await world.call('a', async ({ system, handle }) => {
-      await handle.propose(put('key', 1));
       const replica = await system.whereis<Ref<{ status(): object }>>(memberName('Shared', 'a' as never));
       const status = await replica?.ask.status();
+      await handle.propose(put('key', 1));
       const local = await system.snapshot();
       seen = { status, local, cluster: await system.snapshot({ cluster: true, whenIdle: true }) };
     });
