@@ -24,6 +24,7 @@ async function main(): Promise<System> {
 
 const simulation = defineProcessSimulation({
   name: 'conversation',
+  defaults: '0.4',
   observed: (): Observed => ({ accepted: new Map(), history: undefined }),
   processes: { server: main },
   faults: {

@@ -48,6 +48,7 @@ function exited(reason: string): ProcessProperties<Observed>[string] {
 
 const simulation = defineProcessSimulation({
   name: 'shop',
+  defaults: '0.4',
   observed: (): Observed => ({ carts: 0, statuses: new Map(), repeated: 0, books: undefined }),
   processes: { shop: mainWith(RULES) },
   // The shop has no broker and no peer.
