@@ -71,7 +71,7 @@ stack and standalone simulate all services. To select one, use a name such as st
 
   --seeds N       The number of seeds to run. Default: ${SEEDS_DEFAULT}, or ${BUG_SEEDS_DEFAULT} with --bug.
   --seconds S     Stops after this time, even if seeds remain. Without --seeds, it runs seeds until then.
-  --strict        Also fails if a 'sometimes' condition was never reached, or no client operation succeeded.
+  --strict        Also fails if a 'sometimes' condition was never reached.
   --max-seeds N   Continues after --seeds until every 'sometimes' condition is reached, up to N seeds in total.
   --from N        The first seed. Default: 0.
   --seed N        Runs only this seed.
@@ -176,8 +176,7 @@ async function runSeeds(parsed: Arguments): Promise<number> {
 function whyInconclusive(parsed: Arguments, report: SimulateReport): keyof typeof INCONCLUSIVE | undefined {
   if (report.found !== undefined || report.isCut) return undefined;
   if (report.tally.seeds === 0) return 'no-seed-finished';
-  if (report.inconclusive === 'failure' || (parsed.strict && report.inconclusive !== undefined))
-    return 'nothing-succeeded';
+  if (report.inconclusive === 'failure') return 'nothing-succeeded';
   return parsed.strict && neverReached(report.tally).length > 0 ? 'never-reached' : undefined;
 }
 

@@ -197,7 +197,7 @@ export const BEHAVIOURS = {
     values: FROM_0_4,
     current:
       'A simulation of processes fails if its clients ran and no operation succeeded. Set `defaults` in its definition.',
-    risk: 'A simulation in which no operation succeeded is reported as inconclusive, but fails only with `--strict`.',
+    risk: 'A simulation in which no operation succeeded is reported as inconclusive, but does not fail.',
   },
 } as const satisfies Readonly<Record<string, Behaviour>>;
 

@@ -15,6 +15,6 @@ export interface MemoryReading {
  * @internal Measures a node's memory. It takes some microseconds, but near a limit it may first collect garbage.
  *
  * @param reserve the bytes outside the heap that the caller will need later, such as for a snapshot
- * @param isStrict the program's default, which `TROUPE_MEMORY_GUARD` overrides
+ * @param isStrict the program's default, which the environment variable TROUPE_MEMORY_GUARD overrides
  */
 export type MemoryGauge = (reserve: number, isStrict: boolean) => MemoryReading;
