@@ -14,7 +14,7 @@ interface Observed {
 function counting(kind: 'count' | 'countByHand'): ActorSimulation<Observed> {
   return defineActorSimulation<Observed>({
     name: 'lost-update',
-    system: { defaults: '0.4' },
+    options: { defaults: '0.4' },
     nodes: 2,
     observed: () => ({ inTheBook: 0 }),
     run: async (system, world) => {
