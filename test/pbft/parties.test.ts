@@ -62,7 +62,7 @@ const healthOf = (world: World, name: string) =>
   world.sleep(6_000).then(() => world.call(name, ({ system }) => system.health()));
 const valueAt = (world: World, name: string) => world.call(name, async ({ starting }) => get(await starting, 'key'));
 
-it('a party that has lost its disk is told so by the others, and catches up', async () => {
+it('a party that has lost its disk is notified by the others, and catches up', async () => {
   const log = await logOf(async (world) => {
     await world.stop('b');
     expect(await healthOf(world, 'a')).toMatchObject({ isReady: true, isHealthy: false });

@@ -8,10 +8,12 @@ import { besidePayload } from './postmark.ts';
 export class StampingTransport implements Transport {
   private readonly inner: Transport;
   private readonly causality: Causality;
+  private readonly flushEarly: (() => void) | undefined;
 
   constructor(inner: Transport, causality: Causality) {
     this.inner = inner;
     this.causality = causality;
+    this.flushEarly = inner.deferEarlyFlush?.();
   }
 
   readonly send: Transport['send'] = (node, type, kind, target, sender, correlation, deadline, payload, extra) => {
@@ -23,6 +25,8 @@ export class StampingTransport implements Transport {
     const hasRoom = this.inner.send(node, type, kind, target, sender, correlation, deadline, payload, beside);
     // Record after sending, because `send` throws if the payload is rejected.
     recorder?.sent(node, type, kind, target, payload, lamport, times);
+    // A kill between publishing and recording would leave a receipt without its send in the trace.
+    this.flushEarly?.();
     return hasRoom;
   };
 

@@ -101,6 +101,8 @@ export interface Transport {
   ): boolean;
   /** Publishes buffered frames. Called at the end of a turn, and before slow work. */
   flush(): void;
+  /** @internal Keeps `send` from publishing a lone message. Call the result after each `send` to publish it. */
+  deferEarlyFlush?(): () => void;
   /** Returns whether the lane to the node has free capacity, and the node has not paused the actor `target`. */
   hasRoom(node: number, target?: number): boolean;
   /** Calls `resume` once, when `hasRoom` has become true or the node is gone. */

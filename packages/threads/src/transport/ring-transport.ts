@@ -95,6 +95,7 @@ export class RingTransport implements Transport {
     if (!this.pump.flushesSoon) soon(flush);
   });
   private kernel!: Kernel;
+  private deferred: { isDue: boolean } | undefined = undefined;
   private rings = 0;
   /** Caches the last lane used, keyed by node and lane kind. The next frame usually takes the same one. */
   private lastLaneKey = NO_LANE;
@@ -180,7 +181,16 @@ export class RingTransport implements Transport {
     if (this.unbatchedLeft === 0) this.renewUnbatched(this.kernel.host.clock.now());
     if (this.unbatchedLeft === 0) return;
     this.unbatchedLeft--;
-    this.flushes.flush();
+    if (this.deferred === undefined) this.flushes.flush();
+    else this.deferred.isDue = true;
+  }
+
+  deferEarlyFlush(): () => void {
+    const deferred = (this.deferred = { isDue: false as boolean });
+    return () => {
+      if (deferred.isDue) this.flushes.flush();
+      deferred.isDue = false;
+    };
   }
 
   private renewUnbatched(now: Milliseconds): void {
