@@ -1,6 +1,6 @@
 /**
  * Deadlines of asks. Asks with the same timeout expire in creation order, so each timeout value has one list with one
- * timer for its head. Inherited deadlines share one more list while they arrive in order. An ask that is answered in time needs no timer of its own.
+ * timer for its head. An ask that is answered in time needs no timer of its own.
  */
 
 import { optionInvalid } from '../diagnostics/option.ts';
@@ -27,7 +27,6 @@ export class Deadlines {
   declare private readonly timers: Timers;
   private readonly lists = new Map<Milliseconds, DeadlineList>();
   private latest: DeadlineList | undefined = undefined;
-  private readonly inherited: DeadlineList = { timeout: -1, first: undefined, timer: undefined };
 
   constructor(timers: Timers) {
     this.timers = timers;
@@ -39,22 +38,11 @@ export class Deadlines {
    * @throws TROUPE_OPTION_INVALID
    */
   add(ask: PendingAsk, now: Milliseconds, timeout: Milliseconds, limit: Milliseconds): void {
-    if (limit > now && limit < now + timeout) return this.addInherited(ask, limit);
+    if (limit > now && limit < now + timeout) return this.addAlone(ask, limit);
     if (timeout === Number.POSITIVE_INFINITY) return;
     const list = this.latest?.timeout === timeout ? this.latest : this.list(timeout);
     if (list === undefined) return this.addAlone(ask, now + timeout);
-    this.append(list, ask, now + timeout);
-  }
-
-  private addInherited(ask: PendingAsk, deadline: Milliseconds): void {
-    const { first, timer } = this.inherited;
-    const earliest = (first?.previous ?? first)?.deadline ?? timer?.at ?? 0;
-    if (deadline < earliest) this.addAlone(ask, deadline);
-    else this.append(this.inherited, ask, deadline);
-  }
-
-  private append(list: DeadlineList, ask: PendingAsk, deadline: Milliseconds): void {
-    ask.deadline = deadline;
+    ask.deadline = now + timeout;
     ask.list = list;
     const { first } = list;
     if (first === undefined) list.first = ask;
@@ -116,7 +104,6 @@ export class Deadlines {
       due.timeOut();
     }
     if (list.first !== undefined) return this.arm(list, list.first.deadline);
-    list.timer = undefined;
     this.lists.delete(list.timeout);
     if (this.latest === list) this.latest = undefined;
   }
