@@ -15,7 +15,6 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/clocks': ['Logical and hybrid clocks, and time-based ids.', 'guides/clocks', ['lamportClock', 'vectorClock', 'hybridLogicalClock', 'Snowflake', 'UuidV7']],
   'troupe/commit': ['Commits a transaction at all of your participants or at none.', 'guides/commit', ['defineParticipant', 'start', 'attach', 'postgresHooks']],
   'troupe/compose': ['Builds your own protocol from handlers and quorum calls.', 'guides/writing-a-protocol', ['replicated', 'defineReplicated', 'protocol', 'defineProtocol']],
-  'troupe/workloads': ['Simulates or benchmarks your protocol in one line.', 'guides/writing-a-protocol', ['simulation', 'benchmark', 'behavesLike']],
   'troupe/dht': ['A partitioned, replicated key-value store with tunable consistency.', 'guides/dht', ['start', 'attach']],
   'troupe/durable': ['Starts entities, queues and workflows on one store.', 'guides/durable', ['start', 'attach']],
   'troupe/entity': ['Actors that are identified by a key, and whose state is stored.', 'guides/entities', ['defineEntity', 'startEntities', 'attach']],
@@ -46,6 +45,7 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/vitest': ['Runs simulations as tests.', 'guides/simulation', ['simTest', 'runSeeds']],
   'troupe/web': ['An HTTP gateway to entities, actors, queues and workflows.', 'guides/web', ['createGateway', 'Expose']],
   'troupe/workflow': ['Runs async functions whose steps, timers and events survive restarts.', 'guides/workflows', ['defineWorkflow', 'start', 'attach', 'beginWorkflow', 'StepRejection']],
+  'troupe/workloads': ['Simulates or benchmarks your protocol in one line.', 'guides/writing-a-protocol', ['simulation', 'benchmark', 'behavesLike']],
 };
 
 /** Returns the comment that gives TypeDoc the name and the introduction of an entry point. */
