@@ -45,8 +45,9 @@ const operations = {
     for (const source of SUBSCRIPTIONS.map(Events.subscription)) depth += (await handle.stats(source, options)).depth;
     return depth + (await requeue(caller, null)) + (await handle.stats(Receipts, options)).depth;
   },
+  // With tiny thresholds, each entry is a read of the store, and a page must fit in the timeout of one call.
   receipts: async ({ handle, options }: QueueCaller, after: number) =>
-    (await handle.deadLetters(Receipts, { ...options, after, limit: 1_000 })).map(({ id, payload }) => ({
+    (await handle.deadLetters(Receipts, { ...options, after, limit: 16 })).map(({ id, payload }) => ({
       id,
       payload,
     })),
