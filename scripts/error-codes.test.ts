@@ -49,12 +49,18 @@ describe('error codes', () => {
     );
   });
 
-  it('are rendered in order, with bars escaped', () => {
-    const table = renderErrorDocs([listed('TROUPE_B', 'a | b.'), listed('TROUPE_A')]);
-    expect(table.split('\n').slice(-3)).toEqual([
-      '| `TROUPE_A` | `failed` | `@troupe/a` | It went wrong. Fix it. |',
-      '| `TROUPE_B` | `failed` | `@troupe/a` | a \\| b. |',
-      '',
+  it('are rendered in order, below their package and with their kind', () => {
+    const codes = [
+      listed('TROUPE_C', 'Third.', '@troupe/b'),
+      listed('TROUPE_B', 'Second.'),
+      listed('TROUPE_ASK_TIMEOUT', 'First.'),
+    ];
+    expect(renderErrorDocs(codes).split(/\n+/).slice(-6, -1)).toEqual([
+      '## @troupe/a',
+      '- `TROUPE_ASK_TIMEOUT` (timeout): First.',
+      '- `TROUPE_B`: Second.',
+      '## @troupe/b',
+      '- `TROUPE_C`: Third.',
     ]);
   });
 

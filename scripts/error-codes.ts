@@ -56,26 +56,29 @@ export function checkErrorCodes(codes: readonly ErrorCode[], sources: readonly S
   return findings;
 }
 
+/** Renders docs/errors.md, with a section for each package. */
 export function renderErrorDocs(codes: readonly ErrorCode[]): string {
-  const rows = codes
-    .toSorted((a, b) => (a.code < b.code ? -1 : 1))
-    .map(
-      ({ code, listedBy, meaning }) =>
-        `| \`${code}\` | \`${kindOfCode(code)}\` | \`${listedBy}\` | ${meaning.replaceAll('|', '\\|')} |`,
-    );
+  const sorted = codes.toSorted((a, b) => (`${a.listedBy} ${a.code}` < `${b.listedBy} ${b.code}` ? -1 : 1));
+  const sections = [...Map.groupBy(sorted, ({ listedBy }) => listedBy)].flatMap(([name, own]) => [
+    `## ${name}`,
+    '',
+    ...own.map(({ code, meaning }) => {
+      const kind = kindOfCode(code);
+      return `- \`${code}\`${kind === 'failed' ? '' : ` (${kind})`}: ${meaning}`;
+    }),
+    '',
+  ]);
   return [
     '# Error codes',
     '',
+    "<!-- Generated from each package's errors.ts by npm run fix. -->",
+    '',
     'Troupe throws a `TroupeError` with one of these codes, and details in `data`. Test for a code with',
-    '`isTroupeError(error, code)`. Codes are stable, and messages may change. The table gives the usual `kind` of each code.',
-    'An error can have another, for example when one code covers both a timeout and a cancellation.',
+    '`isTroupeError(error, code)`. Codes are stable, and messages may change. The usual',
+    '[`kind`](guides/services.md#calls-and-errors) follows the code, unless it is `failed`. An error can have another kind, for',
+    'example when one code covers both a timeout and a cancellation.',
     '',
-    "`npm run fix` generates this table from each package's `errors.ts`.",
-    '',
-    '| Code | Kind | Package | Meaning |',
-    '| --- | --- | --- | --- |',
-    ...rows,
-    '',
+    ...sections,
   ].join('\n');
 }
 

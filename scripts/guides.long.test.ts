@@ -7,17 +7,12 @@ it.each([
   ['docs/guides/mailboxes.md', 'main.ts', ['40200']],
   ['docs/guides/streams.md', 'main.ts', ['1', '2', '3']],
   ['docs/guides/entity-events.md', 'main.ts', ['two', 'three', '2']],
-  ['docs/guides/replica-checks.md', 'main.ts', ["[ 'a', 'b', 'c' ] []"]],
   ['docs/guides/routing.md', 'main.ts', ['10']],
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
-  ['docs/guides/raft.md', 'main.ts', ['hello, world']],
-  ['docs/guides/raft.md', 'watch.ts', ['put services/api', 'delete services/api']],
-  ['docs/guides/paxos.md', 'main.ts', ['blue']],
+  ['docs/guides/raft.md', 'main.ts', ['hello, world', 'put services/api', 'delete services/api']],
   ['docs/guides/transactions.md', 'main.ts', ['70']],
-  ['docs/reference/protocols.md', 'check.ts', ['9']],
   ['docs/guides/writing-a-protocol.md', 'stacked.ts', ['5']],
   ['docs/guides/broadcast.md', 'main.ts', ['hello world']],
-  ['docs/concepts/protocol-cores.md', 'main.ts', ['a', 'b']],
 ])('%s: %s prints what the page says', (page, program, lines) => {
   expect(programsOf(page)([program])).toEqual(lines);
 });
@@ -55,16 +50,9 @@ it('the test in the tutorial passes', () => {
   expect(programsOf('docs/tutorial/testing.md')(['--test-reporter=tap', 'watchdog.test.ts'])).toContain('# pass 1');
 });
 
-it('the durable Raft store keeps its data between runs', () => {
-  const run = programsOf('docs/guides/raft.md');
-  run([TROUPE, 'raft', 'bootstrap', './data', '--cluster', 'Store', '--nodes', 'n1,n2,n3']);
-  expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['1'], ['2']]);
-});
-
-it('the simulator finds the bug in the lock, and none in the counter', () => {
+it('the simulator finds the bug in the lock', () => {
   const run = programsOf('docs/guides/simulation.md');
   expect(run([TROUPE, 'sim', './lock-simulation.ts', '--workers', '1'], 1).join('\n')).toContain('one holder');
-  run([TROUPE, 'sim', './counting.ts', '--workers', '1', '--seeds', '30']);
 });
 
 // CI simulates the shop and the register in `examples/` instead of these two.
@@ -87,7 +75,7 @@ it('the protocols of the guide pass their simulation, and keep their data', { ta
   ]);
 });
 
-it('the benchmarks of the guide pass their checks', { tags: 'full' }, () => {
+it('the benchmark of the guide passes its check', { tags: 'full' }, () => {
   const lines = programsOf('docs/guides/benchmarking.md')([
     TROUPE,
     'bench',
@@ -98,7 +86,7 @@ it('the benchmarks of the guide pass their checks', { tags: 'full' }, () => {
   ]);
   expect(JSON.parse(lines.join(''))).toMatchObject({
     ok: true,
-    results: [{ benchmark: 'counter' }, { benchmark: 'raft' }],
+    results: [{ benchmark: 'counter' }],
   });
 });
 

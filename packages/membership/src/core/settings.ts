@@ -15,24 +15,24 @@ import type { Resolver } from './split-brain.ts';
 export interface SwimSettings {
   /** The cluster's name. Messages from another cluster are dropped. */
   readonly cluster: string;
-  /** The time between two probes by one member (SWIM's protocol period). */
+  /** The time between two probes by one member (SWIM's protocol period). @default 250 */
   readonly probeInterval: number;
-  /** The time to wait for an ack before probing indirectly. At most half of `probeInterval`. */
+  /** The time to wait for an ack before probing indirectly. At most half of `probeInterval`. @default 100 */
   readonly probeTimeout: number;
-  /** The number of intermediaries in an indirect probe. */
+  /** The number of intermediaries in an indirect probe. @default 3 */
   readonly indirectProbes: number;
-  /** The shortest suspicion, in probe intervals. Above 10 members it is multiplied by log10(members). */
+  /** The shortest suspicion, in probe intervals. Above 10 members it is multiplied by log10(members). @default 4 */
   readonly suspicionMultiplier: number;
-  /** The factor by which a suspicion lasts longer if no other member confirms it. */
+  /** The factor by which a suspicion lasts longer if no other member confirms it. @default 6 */
   readonly unconfirmedMultiplier: number;
-  /** The largest factor by which a member slows its probes when it appears to be slow itself. */
+  /** The largest factor by which a member slows its probes when it appears to be slow itself. @default 8 */
   readonly slowdownMax: number;
   /**
    * The factor by which a member lengthens its probe interval while every member is active. An idle cluster then uses
    * less CPU time, and the first suspicion comes later. @default 1
    */
   readonly stableMultiplier?: number;
-  /** The split-brain strategy. With null, every side of a partition keeps serving. */
+  /** The split-brain strategy. With null, every side of a partition keeps serving. @default null */
   readonly resolver: Resolver | null;
 }
 

@@ -2,7 +2,7 @@
 import type { NodeId, Ticks } from '@troupe/protocol';
 import type { LogPosition } from './log/entry.ts';
 
-/** The options of one Raft member. `RAFT_DEFAULTS` has the default values. */
+/** The options of one Raft member. */
 export interface RaftOptions {
   /** This member's id. */
   readonly self: NodeId;
@@ -20,62 +20,84 @@ export interface RaftOptions {
   readonly joinedAfter?: LogPosition;
   /** The cluster's name. A store written for another cluster is rejected. */
   readonly cluster: string;
-  /** Each election timeout is drawn uniformly between this value and twice this value. @units ticks @paper Raft §9.3 */
+  /**
+   * Each election timeout is drawn uniformly between this value and twice this value. @units ticks @paper Raft §9.3
+   *
+   * @default 150
+   */
   readonly electionTimeoutTicks?: Ticks;
-  /** The interval between heartbeats. @units ticks */
+  /** The interval between heartbeats. @units ticks @default 30 */
   readonly heartbeatTicks?: Ticks;
-  /** Whether a member checks that it could win before it starts an election. @paper Ongaro's thesis §9.6 */
+  /**
+   * Whether a member checks that it could win before it starts an election. @paper Ongaro's thesis §9.6
+   *
+   * @default true
+   */
   readonly preVote?: boolean;
-  /** Whether a leader steps down if no quorum answers within an election timeout. @paper Ongaro's thesis §6.2 */
+  /**
+   * Whether a leader steps down if no quorum answers within an election timeout. @paper Ongaro's thesis §6.2
+   *
+   * @default true
+   */
   readonly checkQuorum?: boolean;
   /**
    * Enables lease reads, given the largest difference in rate between two clocks. Null disables them. They need
    * `checkQuorum` here and at a quorum of voters, whose election timeouts must be at least as long as this member's.
    * @paper Ongaro's thesis §6.4.1
+   * @default null
    */
   readonly leaseReads?: { readonly driftPerMillionMax: number } | null;
-  /** The largest command. At most 64 MiB minus 1 KiB, because 64 MiB is the largest entry of a volume. @units bytes */
+  /**
+   * The largest command. At most 64 MiB minus 1 KiB, because 64 MiB is the largest entry of a volume. @units bytes
+   *
+   * @default 8 MiB
+   */
   readonly commandBytesMax?: number;
-  /** The most entry data in one message. A larger entry is sent alone. @units bytes */
+  /** The most entry data in one message. A larger entry is sent alone. @units bytes @default 256 KiB */
   readonly appendBytesMax?: number;
-  /** The most entries in one message. */
+  /** The most entries in one message. @default 1024 */
   readonly appendEntriesMax?: number;
-  /** The most messages with entries in flight to one member. */
+  /** The most messages with entries in flight to one member. @default 4 */
   readonly inflightMax?: number;
   /**
    * While small proposals arrive in quick succession, followers that the quorum does not need receive them in batches,
    * at most this much later. With 0, every follower receives each entry immediately. `raft.start` uses 10 ms for
    * clusters on disk. @units ticks
+   * @default 10 ms on disk within one process, otherwise 0
    */
   readonly thriftyTicks?: Ticks;
   /**
    * A group that has been idle for this long stops its heartbeats and timers until it is used again. It then replaces a
    * failed leader only when a request needs one. With 0 it never quiesces. `coalesce` uses the election timeout by
    * default, and detects failed nodes itself. @units ticks
+   * @default 0
    */
   readonly quiesceTicks?: Ticks;
   /**
    * The most data that a leader holds before it is committed and on its own disk. Further proposals are rejected.
    * @units bytes
+   * @default 64 MiB
    */
   readonly uncommittedBytesMax?: number;
-  /** The most reads that may wait at one member. */
+  /** The most reads that may wait at one member. @default 16384 */
   readonly waitingReadsMax?: number;
   /**
    * A log snapshot is taken at least once in this many applied entries. Voters stagger their snapshots. With 0,
    * snapshots are taken only on request.
+   * @default 65536
    */
   readonly snapshotEntries?: number;
   /**
    * A log snapshot is also taken once the entries reach this size, counting 64 bytes of overhead each. 0 means no
    * limit. @units bytes
+   * @default 64 MiB
    */
   readonly snapshotBytes?: number;
-  /** How many entries are kept after they are covered by a log snapshot, for slightly lagging members. */
+  /** How many entries are kept after they are covered by a log snapshot, for slightly lagging members. @default 4096 */
   readonly retainedEntries?: number;
-  /** The size limit of those entries. @units bytes */
+  /** The size limit of those entries. @units bytes @default 16 MiB */
   readonly retainedBytes?: number;
-  /** The size of one chunk of a log snapshot. @units bytes */
+  /** The size of one chunk of a log snapshot. @units bytes @default 256 KiB */
   readonly snapshotChunkBytes?: number;
 }
 

@@ -8,23 +8,27 @@ import type { KeyValueChange, KeyValueEntry } from './key-value-types.ts';
 import { type Lease, LeaseTable } from './lease-table.ts';
 import { OrderedKeys } from './ordered-keys.ts';
 
-/** The limits of a key-value machine. `KEY_VALUE_DEFAULTS` has the default values. */
+/** The limits of a key-value machine. */
 export interface KeyValueLimits {
-  /** The longest key. @units UTF-16 code units */
+  /** The longest key. @units UTF-16 code units @default 1024 */
   readonly keyLengthMax: number;
-  /** The largest value, as measured by `plainSize`. @units bytes */
+  /** The largest value, as measured by `plainSize`. @units bytes @default 1 MiB */
   readonly valueBytesMax: number;
-  /** The total size of all keys and values. @units bytes */
+  /** The total size of all keys and values. @units bytes @default 256 MiB */
   readonly storeBytesMax: number;
-  /** The most leases that may exist at one time. */
+  /** The most leases that may exist at one time. @default 65536 */
   readonly leasesMax: number;
-  /** The most entries or changes in one answer. It caps a query's own `limit`. */
+  /** The most entries or changes in one answer. It caps a query's own `limit`. @default 1024 */
   readonly answerMax: number;
-  /** The largest answer to a range query. A larger first entry is still returned. @units bytes */
+  /** The largest answer to a range query. A larger first entry is still returned. @units bytes @default 1 MiB */
   readonly answerBytesMax: number;
-  /** How many recent changes are kept for watches. The keys alone are kept for 16 times as many, so that a watch can skip changes to other keys. */
+  /**
+   * How many recent changes are kept for watches. The keys alone are kept for 16 times as many, so that a watch can skip changes to other keys.
+   *
+   * @default 4096
+   */
   readonly changesMax: number;
-  /** The total size of those changes. @units bytes */
+  /** The total size of those changes. @units bytes @default 4 MiB */
   readonly changesBytesMax: number;
 }
 

@@ -51,9 +51,9 @@ export type SessionRefusal =
 
 /** The limits of client sessions. `SESSION_DEFAULTS` has the default values. */
 export interface SessionOptions {
-  /** How long a session may be idle, in log time. */
+  /** How long a session may be idle, in log time. @default 60000 */
   readonly lifetimeTicks: Ticks;
-  /** The most open sessions. Opening another drops the least recently used one. */
+  /** The most open sessions. Opening another drops the least recently used one. @default 1024 */
   readonly sessionsMax: number;
   /** The most unacknowledged results per session. A further command is rejected and not applied. */
   readonly repliesMax: number;

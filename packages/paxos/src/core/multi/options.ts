@@ -1,23 +1,31 @@
 import { assertOption, type Ticks } from '@troupe/protocol';
 import { isCount, type RoleOptions, type Roles, rolesOf } from '../roles.ts';
 
-/** The timeouts and limits of `multiPaxos`. `PAXOS_DEFAULTS` has the default values. */
+/** The timeouts and limits of `multiPaxos`. */
 export interface PaxosLimits {
-  /** A proposer campaigns after one to two times this long without a leader. @units ticks */
+  /** A proposer campaigns after one to two times this long without a leader. @units ticks @default 150 */
   readonly electionTimeoutTicks: Ticks;
-  /** The interval of the leader's heartbeats. @units ticks */
+  /** The interval of the leader's heartbeats. @units ticks @default 30 */
   readonly heartbeatTicks: Ticks;
-  /** The maximum size of one command. */
+  /** The maximum size of one command. @default 8 MiB, which is the maximum */
   readonly commandBytesMax: number;
-  /** The maximum number of slots that are proposed but not chosen. The leader rejects further proposals. */
+  /**
+   * The maximum number of slots that are proposed but not chosen. The leader rejects further proposals.
+   *
+   * @default 1024
+   */
   readonly windowSlots: number;
-  /** The same limit in bytes. */
+  /** The same limit in bytes. @default 16 MiB */
   readonly windowBytes: number;
-  /** A node takes a log snapshot after this many slots, and drops the slots before its previous snapshot. */
+  /**
+   * A node takes a log snapshot after this many slots, and drops the slots before its previous snapshot.
+   *
+   * @default 8192
+   */
   readonly snapshotSlots: number;
-  /** The same threshold in bytes. */
+  /** The same threshold in bytes. @default 16 MiB */
   readonly snapshotBytes: number;
-  /** The target size of a message that carries chosen slots or part of a log snapshot. */
+  /** The target size of a message that carries chosen slots or part of a log snapshot. @default 256 KiB */
   readonly chunkBytes: number;
 }
 
