@@ -79,6 +79,23 @@ export const BEHAVIOURS = {
     current: '`ctx.erase()` throws if the entity has set-aside messages, unless `discardSetAside` is true.',
     risk: "`ctx.erase()` deletes the entity's set-aside messages.",
   },
+  savesMigrations: {
+    values: FROM_0_4,
+    current: 'The result of `migrate` is saved before a handler runs. Older code can then no longer load that entity.',
+    risk: 'The result of `migrate` is saved only with the next change, so a value that it generates differs after every load.',
+  },
+  erasesReplies: {
+    values: FROM_0_4,
+    current:
+      '`ctx.erase()` also erases remembered replies. A retry that needs one rejects with `TROUPE_ENTITY_REPLY_DISCARDED`.',
+    risk: 'The replies to calls with a `requestId` stay in the store for up to a day after `ctx.erase()`.',
+  },
+  validatesPagesOnUse: {
+    values: FROM_0_4,
+    current:
+      'A large directory of entities, queues or workflows is validated page by page on first use, so damage fails a call and not `start`.',
+    risk: '`start` validates the whole directory of entities, queues or workflows, which takes longer as it grows.',
+  },
   rejectsSharedTables: {
     values: FROM_0_4,
     current: 'A system without the `cluster` option cannot start on PostgreSQL tables that another system is using.',
