@@ -21,6 +21,8 @@ const TIMEOUT_INTERVALS = 4;
 
 /** A poller that is notified of changes still polls after this many probe intervals, in case a notification is lost. */
 const NOTIFIED_INTERVALS = 20;
+/** It waits at least for this many of a stable member's probes, so that polling costs less than probing. */
+const NOTIFIED_PROBES = 5;
 
 /** The members that a poller can ask. */
 export interface Observers {
@@ -104,9 +106,10 @@ export class ViewPoller {
 
   /** Returns when the member has left. */
   private async poll(ref: MemberRef): Promise<void> {
-    const timeout = TIMEOUT_INTERVALS * this.settings.probeInterval;
-    const interval = this.settings.probeInterval / POLLS_PER_INTERVAL;
-    const rest = NOTIFIED_INTERVALS * this.settings.probeInterval;
+    const { probeInterval, stableMultiplier = 1 } = this.settings;
+    const timeout = TIMEOUT_INTERVALS * probeInterval;
+    const interval = probeInterval / POLLS_PER_INTERVAL;
+    const rest = Math.max(NOTIFIED_INTERVALS, NOTIFIED_PROBES * stableMultiplier) * probeInterval;
     for (let after = -1; !this.isStopped; await this.pause(this.isNotified && !this.isStale ? rest : interval)) {
       this.isStale = false;
       const reply = await this.host.detached(() => ref.ask.request({ kind: 'view', after }, { timeout }));
