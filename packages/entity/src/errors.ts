@@ -25,6 +25,8 @@ export const ENTITY_ERRORS = {
     '`ctx.items` or an event log was used by an entity that is not durable, or with a custom store that has no collections. Implement `loadItems` and `listItems`, or use a built-in store.',
   TROUPE_ENTITY_REPLY_DISCARDED:
     'A call with this `requestId` has already been applied, but its reply was discarded because the entity keeps only 256 KiB of replies. Do not repeat the call. Read the state instead.',
+  TROUPE_ENTITY_OUT_OF_ORDER:
+    'A call from the gateway arrived before an earlier call of the same client had been applied. The gateway sends it again by itself.',
   TROUPE_ENTITY_UNREADABLE:
     'The stored record is from a newer version, is malformed, or its `migrate` threw. It was not changed. Deploy the newer version, or fix `migrate`.',
   TROUPE_ENTITY_READ_ONLY:

@@ -1,7 +1,10 @@
 export { epochOf, throwIfAborted } from './activation/handler-access.ts';
+export type { EntityType } from './definition/define-entity.ts';
 export { isTroupeFailure } from './delivery/blame.ts';
+export { AFTER } from './delivery/request-order.ts';
 export { DEFAULT_NAMES, NAMESPACES, qualified } from './namespaces.ts';
 export { routerFor } from './routing/router.ts';
+export type { StreamReader } from './routing/stream-reader.ts';
 export { RULES } from './rules.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
 export { readStates } from './service/saved-states.ts';

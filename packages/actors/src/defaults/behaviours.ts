@@ -197,6 +197,20 @@ export const BEHAVIOURS = {
     risk: 'After `raft.restore`, a group repeats the revisions and fencing tokens that it issued after the backup.',
   },
 
+  // --- the gateway
+  gatewayReportsGaps: {
+    values: FROM_0_4,
+    current:
+      'A handler that a client reads with `follow` fails with TROUPE_WEB_STREAM_GAP if values may have been lost.',
+    risk: 'A handler that a client reads with `follow` starts again after a restart or a move. Values in between are missed.',
+  },
+  gatewayLimitsCallRate: {
+    values: FROM_0_4,
+    current:
+      "A gateway accepts 200 calls and follows a second from each user's sessions, unless `limits` sets another rate.",
+    risk: 'Calls within a session have no rate limit unless `limits` sets one. A limiter in front counts only requests.',
+  },
+
   // --- protocol cores
 
   // --- simulations

@@ -15,6 +15,7 @@ import { isTroupeFailure, type ReadHealth } from '../delivery/blame.ts';
 import { Inbox } from '../delivery/inbox.ts';
 import { OutputGate, StateOwner } from '../delivery/output-gate.ts';
 import type { Receiver, Refund, Sender } from '../delivery/parties.ts';
+import { orderError } from '../delivery/request-order.ts';
 import { encodeReply } from '../delivery/requests.ts';
 import { Fifo, job, type Output, type Step, type Work } from '../delivery/work.ts';
 import { entityError, moved, nameOf } from '../errors.ts';
@@ -489,7 +490,8 @@ export class Activation implements Sender, Receiver<CallContext> {
     const reply =
       requestId === undefined
         ? undefined
-        : this.contents.replyTo(this.requestKind(kind, work, digest), requestId, digest);
+        : (this.contents.replyTo(this.requestKind(kind, work, digest), requestId, digest) ??
+          orderError(this.contents.requests, origin));
     if (reply === undefined)
       return this.write(work, {
         kind,
