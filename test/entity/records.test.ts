@@ -59,7 +59,7 @@ describe('the stored format', () => {
   });
 
   it.each([
-    ['a newer format', `9604${RECORD.slice(4)}`],
+    ['a newer format', `967f${RECORD.slice(4)}`],
     ['a truncated record', RECORD.slice(0, 40)],
     ['another value', 'c0'],
   ])('reports %s, and does not overwrite it', async (_, hex) => {

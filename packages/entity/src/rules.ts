@@ -23,6 +23,10 @@ export interface Rules {
   scanAfterClaim(): number;
   /** Whether a reliable message has been applied, given the last sequence number that was applied from its sender. */
   isDuplicate(sequence: number, last: number): boolean;
+  /** Whether a migrated state is saved before a handler runs, where the defaults ask for that. */
+  savesMigration(): boolean;
+  /** The first key of the items that remain to be migrated, given the last one that has been. */
+  resumesMigrationAt(converted: string): string;
 }
 
 /** The rules that ship. */
@@ -38,4 +42,6 @@ export const RULES: Rules = {
   losesShardAfterFailedSave: () => true,
   scanAfterClaim: () => 0,
   isDuplicate: (sequence, last) => sequence <= last,
+  savesMigration: () => true,
+  resumesMigrationAt: (converted) => `${converted}\0`,
 };

@@ -9,10 +9,24 @@ const POLL = 2;
 export const sleep = ({ timers }: Timed, delay: number): Promise<void> =>
   new Promise((resolve) => void timers.after(delay, resolve));
 
+/** Lets `until` react to a node's finished calls without a timer, which the test kit's clock would not fire. */
+export class Progress {
+  private waiting: PromiseWithResolvers<void> | undefined = undefined;
+
+  next(): Promise<void> {
+    return (this.waiting ??= Promise.withResolvers()).promise;
+  }
+
+  notify(): void {
+    this.waiting?.resolve();
+    this.waiting = undefined;
+  }
+}
+
 /** Polls until `attempt` returns true or the time is up. */
-export async function until(kernel: Timed, timeout: number, attempt: () => boolean): Promise<void> {
+export async function until(kernel: BareKernel, timeout: number, attempt: () => boolean): Promise<void> {
   const end = kernel.timers.now() + timeout;
-  while (!attempt() && kernel.timers.now() < end) await sleep(kernel, POLL);
+  while (!attempt() && kernel.timers.now() < end) await within(kernel, POLL, kernel.use(Progress).next());
 }
 
 /** Resolves when `work` settles or the time is up. It never rejects. */

@@ -3,14 +3,16 @@
 import { actorError } from '@troupe/actors';
 import type { AnyEntityDefinition } from '@troupe/entity';
 import type { AnyWorkflow, Flow, Workflow } from './flow.ts';
-import { definitionOf, type WorkflowOptions } from './options.ts';
+import { type Definition, definitionOf, type WorkflowOptions } from './options.ts';
 import { defineRuns } from './run/handlers.ts';
 
-const defined = new WeakMap<AnyWorkflow, { readonly entity: AnyEntityDefinition; readonly retention: number }>();
+const defined = new WeakMap<AnyWorkflow, { readonly entity: AnyEntityDefinition; readonly definition: Definition }>();
 
 /** Returns undefined for anything but a workflow. */
 export const entityOf = (workflow: AnyWorkflow): AnyEntityDefinition | undefined => defined.get(workflow)?.entity;
-export const retentionOption = (workflow: AnyWorkflow): number => defined.get(workflow)?.retention ?? Infinity;
+export const retentionOption = (workflow: AnyWorkflow): number =>
+  defined.get(workflow)?.definition.retention ?? Infinity;
+export const optionsOf = (workflow: AnyWorkflow): Definition | undefined => defined.get(workflow)?.definition;
 
 /**
  * Defines a workflow: an async function whose progress is recorded, so that it continues after a restart. Call it at the
@@ -41,6 +43,6 @@ export function defineWorkflow<Input = undefined, Output = void>(
     );
   const workflow = { name, url: meta?.url, run };
   const definition = definitionOf(workflow, options);
-  defined.set(workflow, { entity: defineRuns(meta, definition), retention: definition.retention });
+  defined.set(workflow, { entity: defineRuns(meta, definition), definition });
   return workflow;
 }

@@ -3,31 +3,24 @@ import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityRef } from '@troupe/entity';
-import {
-  decodeOn,
-  describeNamespace,
-  EntityServiceHandle,
-  kernelOf,
-  type SqlTransaction,
-} from '@troupe/entity/extension';
-import { readStates, tellInTransaction, untilRelayed } from '@troupe/entity/internal';
+import { decodeOn, EntityServiceHandle, kernelOf } from '@troupe/entity/extension';
+import { tellInTransaction, untilRelayed } from '@troupe/entity/internal';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
   createError,
   type Lifetime,
-  limitedCall,
-  mustBeInteger,
   type RequestOptions,
   TIMEOUT_DEFAULT,
-  withinLimits,
 } from '@troupe/service-kit';
+import { type BeginOptions, limitsOf, type SendOptions } from './call-options.ts';
 import { nameOf, unknownWorkflow, workflowError } from './errors.ts';
 import type { AnyWorkflow, Workflow } from './flow.ts';
 import { entriesOf, type HistoryEntry } from './history.ts';
 import { generationOf, readTurns } from './items.ts';
 import { BYTES_MAX, encode, mustBeId, mustBeName } from './limits.ts';
-import { RunReader } from './run-reader.ts';
+import { type ListOptions, listRuns } from './listing.ts';
+import { RunReader, waitForRun } from './run-reader.ts';
 import {
   describeRun,
   failureOf,
@@ -35,52 +28,13 @@ import {
   type RunInfo,
   type RunProtocol,
   type RunState,
-  type RunStatus,
   runRef,
-  STATUSES,
   typeOf,
 } from './run-state.ts';
 import { OVERLAPS, type Schedule, type ScheduleInfo, type ScheduleProtocol, Schedules } from './schedules.ts';
-import { StatusIndex } from './status-index.ts';
-
-/** Options of `begin` and `run`. */
-export interface BeginOptions extends RequestOptions {
-  /** Identifies the run among those of its workflow, with at most 512 bytes of UTF-8. @default a random id */
-  readonly id?: string;
-  /**
-   * A `pg` client inside a transaction on the store's database. The run begins if, and only if, that transaction commits.
-   * A conflict of ids is then only logged. `run` rejects this option, because it would wait for its own commit.
-   */
-  readonly transaction?: SqlTransaction;
-}
-
-/** Options of `send`. */
-export interface SendOptions<Input = unknown> extends RequestOptions {
-  /** Makes the call safe to repeat, for as long as an entity keeps its ids. It belongs to one event name and one run. */
-  readonly requestId?: string;
-  /**
-   * Begins the run with this input if it does not exist, in the same save. An existing run keeps its own input. Under
-   * `defaults: '0.4'`, the event starts the next run if the existing one completes or fails without reading it.
-   */
-  readonly begin?: { readonly input: Input };
-}
-
-/** Options of `list`. The timeout applies to each read of the store. */
-export interface ListOptions extends RequestOptions {
-  /** Lists only the runs of this workflow. */
-  readonly workflow?: AnyWorkflow | string | undefined;
-  /** Lists only the runs with this status. */
-  readonly status?: RunStatus | undefined;
-  /** The last run of the previous page. */
-  readonly after?: Pick<RunInfo, 'workflow' | 'id'> | undefined;
-  /** The most runs, from 1 to 1,000. @default 100 */
-  readonly limit?: number | undefined;
-}
 
 /** A workflow with this output, and any input. */
 export type WorkflowOf<Output> = Workflow<Parameters<AnyWorkflow['run']>[1], Output>;
-
-const INDEX_TIMEOUT = 1_000;
 
 /** A handle to the workflows of a process, returned by `start` and `attach`. Its methods take a workflow or its name. */
 export class Workflows extends EntityServiceHandle {
@@ -172,7 +126,7 @@ export class Workflows extends EntityServiceHandle {
         return this.#decode(output) as Output;
       };
       try {
-        return await this.#wait(name, id, options, read, host.now() - startedAt);
+        return await waitForRun(host, nameOf(name, id), options, read, host.now() - startedAt);
       } finally {
         reader.close();
       }
@@ -197,7 +151,7 @@ export class Workflows extends EntityServiceHandle {
     let reader: RunReader | undefined;
     const read = async () => {
       const open = (reader ??= new RunReader(this.#lifetime, ref, 'changes'));
-      const next = await this.#wait(name, id, options, () => open.next(), host.now() - startedAt);
+      const next = await waitForRun(host, nameOf(name, id), options, () => open.next(), host.now() - startedAt);
       if (next.state.turns > 0) return next;
       open.close();
       reader = undefined;
@@ -255,29 +209,12 @@ export class Workflows extends EntityServiceHandle {
   }
 
   /**
-   * Resolves with a page of runs, ordered by workflow and id. Runs are indexed by status. A page
-   * that is shorter than `limit` is the last.
+   * Resolves with a page of runs, ordered by workflow and id. A page that is shorter than `limit` is the last.
    */
   async list(options: ListOptions = {}): Promise<RunInfo[]> {
-    const limits = limitsOf('workflows.list', options, ['workflow', 'status', 'after', 'limit']);
-    const { workflow, status, after, limit = 100 } = options;
-    mustBeInteger('limit', limit, 1, 1_000);
-    if (status !== undefined && !STATUSES.includes(status))
-      throw optionInvalid('status', `one of ${STATUSES.join(', ')}`, status);
-    if (after !== undefined && (typeof after?.workflow !== 'string' || typeof after.id !== 'string'))
-      throw optionInvalid('after', 'a run of the previous page', after);
-    const runs: RunInfo[] = [];
-    for (const name of workflow === undefined ? this.workflows : [this.#nameOf(workflow)]) {
-      if (after !== undefined && name < after.workflow) continue;
-      for await (const [id, state] of this.#states(
-        name,
-        status,
-        name === after?.workflow ? after.id : undefined,
-        limits,
-      ))
-        if ((status ?? state.status) === state.status && runs.push(describeRun(name, id, state)) === limit) return runs;
-    }
-    return runs;
+    const limits = limitsOf('workflows.list', options, ['workflow', 'status', 'prefix', 'after', 'limit']);
+    const names = options.workflow === undefined ? this.workflows : [this.#nameOf(options.workflow)];
+    return await listRuns(this.#lifetime, names, options, limits);
   }
 
   /**
@@ -434,52 +371,6 @@ export class Workflows extends EntityServiceHandle {
     return Schedules.refOn(this.#kernel as never, this.#nameOf(workflow)).ask;
   }
 
-  /** Yields at least the runs with this status. */
-  async *#states(
-    workflow: string,
-    status: RunStatus | undefined,
-    first: string | undefined,
-    limits: RequestOptions,
-  ): AsyncIterable<readonly [string, RunState]> {
-    const label = status && (await this.#isIndexed(workflow, limits)) ? status : undefined;
-    if (label === undefined) return yield* this.states<RunState>(typeOf(workflow), limits, first);
-    const next = (after: string | undefined) =>
-      limitedCall(this.#lifetime.host, 'workflows.list', limits, () =>
-        readStates<RunState>(this.#kernel, typeOf(workflow), after, label),
-      );
-    for (let page = await next(first); page.last !== undefined; page = await next(page.last)) yield* page.states;
-  }
-
-  /** A list needs only the store, so it reads all records if the index's entity does not answer soon. */
-  async #isIndexed(workflow: string, { timeout = TIMEOUT_DEFAULT }: RequestOptions): Promise<boolean> {
-    if (this.#lifetime.isClosed || !clusterSupports(this.#kernel, '0.3')) return false;
-    if ((await describeNamespace(this.#lifetime.host.owner, 'workflow'))?.acceptsAnyType === false) return false;
-    const { ask } = StatusIndex.refOn(this.#kernel as never, workflow);
-    return await ask.isComplete(undefined, { timeout: Math.min(timeout, INDEX_TIMEOUT) }).catch(() => false);
-  }
-
-  #wait<T>(
-    workflow: string,
-    id: string,
-    { timeout = Infinity, signal }: RequestOptions,
-    read: () => Promise<T>,
-    elapsed = 0,
-  ): Promise<T> {
-    const giveUp = (reason: string): Error =>
-      reason === 'timeout'
-        ? createError(
-            'TROUPE_SERVICE_TIMEOUT',
-            `${nameOf(workflow, id)} did not end within ${timeout} ms. It continues.`,
-          )
-        : createError(
-            'TROUPE_SERVICE_CANCELLED',
-            `The wait for ${nameOf(workflow, id)} was cancelled.`,
-            {},
-            signal?.reason,
-          );
-    return withinLimits(this.#lifetime.host, Math.max(0, timeout - elapsed), signal, read, giveUp);
-  }
-
   #describe<Output>(workflow: string, id: string, state: RunState, output: Uint8Array | undefined): RunInfo<Output> {
     const info = describeRun(workflow, id, state, (output && this.#decode(output)) as Output);
     return state.progress === undefined ? info : { ...info, progress: this.#decode(state.progress) };
@@ -514,13 +405,6 @@ export class Workflows extends EntityServiceHandle {
   #decode(bytes: Uint8Array): unknown {
     return decodeOn(this.#kernel, 'workflow', bytes);
   }
-}
-
-/** Validates the options of a call, and returns those of its ask. */
-function limitsOf(what: string, options: RequestOptions, others?: readonly string[]): RequestOptions {
-  checkRequestOptions(what, options, others);
-  const { timeout = TIMEOUT_DEFAULT, signal } = options;
-  return signal === undefined ? { timeout } : { timeout, signal };
 }
 
 const withId = ({ code, message, data, cause }: TroupeError, id: string): Error =>

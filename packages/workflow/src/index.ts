@@ -1,6 +1,7 @@
 /** Durable workflows: `import * as workflow from 'troupe/workflow'`. */
 export type { SqlTransaction } from '@troupe/entity/extension';
 export { type RetryOptions, StepRejection } from '@troupe/service-kit/internal';
+export type { BeginOptions, SendOptions } from './call-options.ts';
 export { defineWorkflow } from './define-workflow.ts';
 export { WORKFLOW_ERRORS } from './errors.ts';
 export type {
@@ -16,8 +17,9 @@ export type {
   Workflow,
 } from './flow.ts';
 export { beginWorkflow, sendEvent } from './from-entity.ts';
-export type { BeginOptions, ListOptions, SendOptions, WorkflowOf, Workflows } from './handle.ts';
+export type { WorkflowOf, Workflows } from './handle.ts';
 export type { HistoryEntry, RunError } from './history.ts';
+export type { ListOptions } from './listing.ts';
 export type { ConcurrencyOptions, WorkflowOptions } from './options.ts';
 export type { PendingOperation, RunInfo, RunStatus } from './run-state.ts';
 export type { Schedule, ScheduleInfo } from './schedules.ts';

@@ -3,7 +3,14 @@
 import type { EntityRef } from '@troupe/entity';
 import { isTroupeError } from '@troupe/protocol';
 import { isTransient, nextPause } from '@troupe/protocol/internal';
-import { createError, type Lifetime, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import {
+  type ClientHost,
+  createError,
+  type Lifetime,
+  type RequestOptions,
+  TIMEOUT_DEFAULT,
+  withinLimits,
+} from '@troupe/service-kit';
 import { hasOutcome, type RunProtocol, type RunState } from './run-state.ts';
 
 /** The bounds on the delay before the stream is opened again, in milliseconds. */
@@ -81,4 +88,19 @@ export class RunReader {
     if (isClosed) throw createError('TROUPE_SERVICE_CLOSED', `The handle of '${name}' is closed.`);
     if (this.isClosed) throw createError('TROUPE_SERVICE_CANCELLED', 'The caller has stopped waiting.');
   }
+}
+
+/** Limits a wait for the run with this label, of which `elapsed` milliseconds have passed. */
+export function waitForRun<T>(
+  host: ClientHost,
+  run: string,
+  { timeout = Infinity, signal }: RequestOptions,
+  read: () => Promise<T>,
+  elapsed: number,
+): Promise<T> {
+  const giveUp = (reason: string): Error =>
+    reason === 'timeout'
+      ? createError('TROUPE_SERVICE_TIMEOUT', `${run} did not end within ${timeout} ms. It continues.`)
+      : createError('TROUPE_SERVICE_CANCELLED', `The wait for ${run} was cancelled.`, {}, signal?.reason);
+  return withinLimits(host, Math.max(0, timeout - elapsed), signal, read, giveUp);
 }

@@ -237,6 +237,10 @@ export function runRef(kernel: BareKernel, workflow: string, id: string): Entity
   return new EntityAddress(kernel as never, known, id) as never;
 }
 
+/** Distinguishes a run from every other, also from one with the same id. */
+export const identityOf = (workflow: string, id: string, { startedAt, nonce, generation }: RunState): string =>
+  `${workflow}/${startedAt}/${nonce}/${generation}/${id}`;
+
 /** Whether a wait for the result of a run is over. */
 export const hasOutcome = ({ turns, endedAt, parked }: RunState): boolean =>
   turns === 0 || endedAt !== undefined || parked !== undefined;

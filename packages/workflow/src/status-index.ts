@@ -1,8 +1,8 @@
 /**
  * Decides when the index of runs by status is complete. Each save of a run updates the index, but release 0.2 does not.
- * The first use therefore starts a pass over the records, and lists read all records until it has finished. A use
- * repeats the pass once a day, which repairs the index after a rollback. A start with a lower retention also makes
- * a pass, which applies it to the runs that have ended.
+ * On a store that it has used, the first use therefore starts a pass over the records, and lists read all records until
+ * that has finished. A use repeats the pass once a day, which repairs the index after a rollback. A start with a lower
+ * retention also makes a pass, which applies it to the runs that have ended.
  */
 
 import type { BareKernel } from '@troupe/actors/host';
@@ -15,7 +15,7 @@ import { type RunState, runRef, typeOf } from './run-state.ts';
 const REPAIR_PERIOD = 24 * 3_600_000;
 
 interface IndexProtocol {
-  isComplete(): boolean;
+  isComplete(wasAlwaysIndexed: boolean): boolean;
   /** Whether ended runs can have a longer retention than this one, which new runs get. */
   lowersRetention(retention: number): boolean;
   /** Ends a pass. `retention` is the longest that an ended run now has, if the pass has applied it. */
@@ -27,7 +27,9 @@ export const StatusIndex: EntityDefinition<IndexProtocol> = defineEntityIn('work
   init: (): { repairedAt?: number; retention?: number } => ({}),
   idle: 1_000,
   on: {
-    isComplete({ repairedAt }, _none: undefined, ctx): boolean {
+    isComplete(state, wasAlwaysIndexed: boolean, ctx): boolean {
+      if (wasAlwaysIndexed) state.repairedAt ??= ctx.now();
+      const { repairedAt } = state;
       const isDue = repairedAt === undefined || Math.abs(ctx.now() - repairedAt) > REPAIR_PERIOD;
       if (isDue && !ctx.hasBackground('repair'))
         ctx.background('repair', (task) => repair(kernelOf(task), task.key, () => task.signal.aborted));

@@ -6,6 +6,12 @@ export interface TableOptions {
   readonly path: string;
   /** Identifies what the data is for. Opening another owner's table fails. */
   readonly owner: string;
+  /**
+   * With `'on-use'`, opening a large table takes a fixed time, and damage fails the first read or commit that reaches it.
+   *
+   * @default 'on-open'
+   */
+  readonly validate?: 'on-open' | 'on-use';
 }
 
 /** Sets a key to a value, or removes it if the value is undefined. */

@@ -6,6 +6,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessSimulation, type ProcessWorld } from '@troupe/sim';
 import { DEFAULTS_CHANGE, DefaultsPlan } from '@troupe/sim/internal';
 import { type Application, Book, EFFECTS, main, type Run, Till } from './application.ts';
+import { upkeep } from './upkeep.ts';
 
 type World = ProcessWorld<{ a: Application }, Run>;
 
@@ -131,3 +132,6 @@ const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimu
 
 /** The simulation that `troupe sim durable` runs. */
 export default simulation;
+
+/** The variant for migrations and erasure. */
+export const focused: readonly { readonly name: string }[] = [upkeep];

@@ -9,6 +9,7 @@ import { EventLog, type PendingEvents } from '../data/event-log.ts';
 import { IndexRow } from '../data/index-rows.ts';
 import { decodeRecord, type Extras, encodeRecord, endOf, type Reminder, type Sequence } from '../data/record.ts';
 import { encodeValue, tooLarge, VALUE_BYTES_MAX } from '../data/values.ts';
+import { convertState, mustReadVersion, outdatedItems } from '../definition/conversions.ts';
 import { Inbox } from '../delivery/inbox.ts';
 import { Outbox, RECOVERY_DELAY } from '../delivery/outbox.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
@@ -16,11 +17,14 @@ import { nextDue } from '../delivery/reminders.ts';
 import { Requests } from '../delivery/requests.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, nameOf } from '../errors.ts';
+import { namespaceOf } from '../namespaces.ts';
+import { Outcome } from '../routing/protocol.ts';
 import { RULES } from '../rules.ts';
 import { isEnforced } from '../safeguards.ts';
 import type { EntityChange } from '../store/entity-store.ts';
 import { holdsAttachments } from '../store/legacy/implied-types.ts';
 import type { Activation } from './activation.ts';
+import { Migration } from './migration.ts';
 
 const NONE: readonly never[] = [];
 const EMPTY = new Uint8Array(0);
@@ -50,6 +54,9 @@ export class Contents {
   /** The `dueAt` of this activation's last save, or 0 before the first. */
   dueAt = 0;
   indexRow: IndexRow | undefined = undefined;
+  /** The record of the last save, if that was before the entity became active. It replaces the loaded one. */
+  earlyRecord: Uint8Array | undefined = undefined;
+  private migration: Migration | undefined = undefined;
   /** The version of the state, if it can be lower than that of the definition. */
   private version: number | undefined = undefined;
   /** How the stored record ends, if the store could lose a commit. */
@@ -89,8 +96,14 @@ export class Contents {
     return this.outbox?.isSending === true || this.attached?.isChanging === true;
   }
 
+  /** Whether only a sweep has needed the entity, which can therefore leave memory without running its hooks. */
+  get isOnlySwept(): boolean {
+    const { migration, activation } = this;
+    return migration?.hasAnswered === true && activation.isIdle && !this.isDirty && activation.refunds.length === 0;
+  }
+
   /**
-   * Returns a promise if attachments or the end of the event log must still be read.
+   * Returns a promise if attachments or the end of the event log must still be read, or a migration must be saved.
    *
    * @throws TROUPE_ENTITY_UNREADABLE, or the error of `init`
    */
@@ -101,7 +114,13 @@ export class Contents {
     if (this.isBlank) this.state = this.initialState();
     this.savedState = this.state;
     const hasLog = extras?.hasItems === true && this.activation.type.eventLog !== undefined;
-    return hasLog || extras?.attachments ? this.loadParts(extras, hasLog) : undefined;
+    return hasLog || extras?.attachments || this.migration ? this.loadParts(extras ?? {}, hasLog) : undefined;
+  }
+
+  /** Answers a sweep when the state is saved. Under earlier defaults, loading has not done that. */
+  saveVersion(work: Work): void {
+    if (this.migration !== undefined) this.isDirty = true;
+    this.activation.output(work, [Outcome.Value, this.activation.type.version]);
   }
 
   /** @throws TROUPE_ENTITY_ITEMS_UNSUPPORTED, or TROUPE_OPTION_INVALID if the definition has no event log */
@@ -258,6 +277,7 @@ export class Contents {
     if (!isPlain) {
       extras = {};
       if (collection?.hasItems) extras.hasItems = true;
+      if (this.migration?.remaining.length) extras.itemVersions = this.migration.remaining;
       if (inbox !== undefined) dueAt = Math.min(dueAt, inbox.writeTo(extras, now));
       outbox?.writeTo(extras, now);
       dueAt = Math.min(dueAt, this.writeAttachmentsTo(extras, now));
@@ -281,6 +301,8 @@ export class Contents {
           marks,
           this.nextRevision(),
         );
+    const isEarly = activation.phase === 'loading' || activation.phase === 'activating';
+    this.earlyRecord = isEarly ? record?.slice() : undefined;
     const change = { type: type.name, key, shard, epoch, record, dueAt: Number.isFinite(dueAt) ? dueAt : undefined };
     const items = collection?.take();
     this.eventLog?.onSaving();
@@ -340,6 +362,7 @@ export class Contents {
       if (hasLog) await this.openEventLog().load();
       if (outbox?.attached) await this.outbox?.load(outbox);
       if (archive) await this.requests?.loadArchive(archive);
+      await this.migration?.run();
     } catch (cause) {
       throw isTroupeError(cause) ? cause : this.unreadable(cause);
     }
@@ -347,21 +370,23 @@ export class Contents {
 
   private restore(record: Uint8Array): Extras {
     const { activation } = this;
-    const { name, version, migrate } = activation.type;
+    const { type } = activation;
     try {
-      const { version: stored, state, reminders, requests, extras = {} } = decodeRecord(name, record);
+      const fields = decodeRecord(type.name, record);
+      const { version: stored, state, reminders, requests, extras = {} } = fields;
       this.isBlank = extras.expiresAt !== undefined;
       this.expiresAt = extras.expiresAt ?? 0;
       if (!this.isBlank) {
-        if (stored > version || (stored < version && migrate === undefined))
-          throw new Error(
-            `Its state has version ${stored}, but the definition has version ${version}${stored < version ? ' and no migrate function' : ''}.`,
-          );
+        mustReadVersion(type, stored);
         const value = activation.decode(state);
         this.classify(value);
         this.indexRow?.onLoaded();
         // Encode it again, so that an unchanged state compares equal.
-        this.state = encodeValue('state', stored < version ? migrate?.(value, stored) : value);
+        this.state = convertState(type, value, stored);
+        const items = outdatedItems(type, fields);
+        // Runs and queues keep the lowest version that can read them.
+        if ((stored < type.version || items.length > 0) && namespaceOf(type.name) === 'entity')
+          this.migration = new Migration(activation, items);
       }
       this.reminders = reminders;
       if (requests.length > 0) this.requests = new Requests(activation, requests);
@@ -376,7 +401,8 @@ export class Contents {
 
   private unreadable(cause: unknown): Error {
     const { type, key } = this.activation;
-    const message = `Cannot load ${nameOf(type.name, key)}, and its record was not changed: ${(cause as Error)?.message ?? cause}`;
+    const outcome = this.earlyRecord ? 'its migration will continue at the next call' : 'its record was not changed';
+    const message = `Cannot load ${nameOf(type.name, key)}, and ${outcome}: ${(cause as Error)?.message ?? cause}`;
     return entityError('TROUPE_ENTITY_UNREADABLE', message, { type: type.name, key }, cause);
   }
 }

@@ -39,6 +39,8 @@ export interface Surroundings {
   saveLater(activation: Activation): void;
   /** Calls `run` in a later microtask, outside any handler. */
   schedule(activation: Activation): void;
+  /** Removes a loaded entity that has no calls, before its hooks have run. */
+  unload(activation: Activation): void;
   /** Returns a number that is greater than all earlier ones. */
   nextSerial(): number;
   /** Returns the wall-clock time since which only this incarnation of the node has served a shard. */

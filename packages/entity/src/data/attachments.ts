@@ -6,11 +6,21 @@
  * crash at any point, the next activation can therefore delete the attachments that nothing uses.
  */
 
+import { hash } from 'node:crypto';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
-import type { Extras } from './record.ts';
+import { namespaceOf, qualified } from '../namespaces.ts';
+import type { EntityId } from '../store/entity-store.ts';
+import { type Extras, escapeId } from './record.ts';
 
 /** The size at which a part ends. */
 export const PART_BYTES: Threshold = threshold('entity.attachments.partBytes', 2 ** 20, [256, 4_096]);
+
+/** Returns the function that names the parts of an entity, given its `type/key`. */
+export function partIdsOf(entity: string): (id: string, index: number) => EntityId {
+  const type = qualified(namespaceOf(entity), '#attachment');
+  const owner = hash('sha256', escapeId(entity), 'base64url').slice(0, 22);
+  return (id, index) => ({ type, key: `${owner}.${id}.${index}` });
+}
 
 /** The parts of one entity's attachments in the store. If a write or a deletion rejects, the entity has lost its shard. */
 export interface StoredParts {

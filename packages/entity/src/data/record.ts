@@ -2,7 +2,8 @@
  * The stored form of an entity: the MessagePack array `[format, type, version, state, reminders, requests]`. Format 2
  * appends a map with the fields of `Extras`. A record that needs none of them and has no cron reminder is written in
  * format 1, so that a rollback can still read it. Format 3 is format 2 with tells in attachments, which release 0.2
- * would lose. In any format, an eighth element may hold the record's revision.
+ * would lose. Format 4 has items that are still being migrated, which an earlier release would take for migrated. In
+ * any format, an eighth element may hold the record's revision.
  */
 
 import type { MessageContext } from '@troupe/actors';
@@ -65,11 +66,16 @@ export type InboxRow = readonly [
   context: MessageContext | undefined,
 ];
 
+/** Consecutive ranges of items in the order of their keys, each with its first key. The last extends to the end. */
+export type ItemVersions = readonly (readonly [from: string, version: number])[];
+
 export interface Extras {
   /** Set if the entity has no state, because it was erased or never changed. The record can be deleted at this time. */
   expiresAt?: number;
   /** Whether the collection may have items. */
   hasItems?: boolean;
+  /** The items that have an earlier version than the state. */
+  itemVersions?: ItemVersions;
   outbox?: {
     readonly retryAt: number;
     readonly failures: number;
@@ -96,7 +102,17 @@ export interface EntityRecord {
   readonly extras: Extras | undefined;
 }
 
-const FORMATS: readonly unknown[] = [1, 2, 3];
+/** The state in a record has a higher version than its definition. */
+export class NewerRecordError extends Error {
+  readonly version: number;
+
+  constructor(version: number, known: number) {
+    super(`Its state has version ${version}, but the definition has version ${known}.`);
+    this.version = version;
+  }
+}
+
+const FORMATS: readonly unknown[] = [1, 2, 3, 4];
 /** A revision is a MessagePack array of two 64-bit floats. */
 const REVISION = { bytes: 19, array: 0x92, float: 0xcb } as const;
 const NO_RECORD = new Uint8Array(0);
@@ -124,7 +140,8 @@ export function unpack(bytes: Uint8Array): unknown {
 export function encodeRecord(type: string, fields: EntityRecord, marks?: Uint8Array, revision?: Sequence): Uint8Array {
   const { version, state, reminders, requests, extras } = fields;
   const isPlain = extras === undefined && marks === undefined && !reminders.some((each) => each[7] !== undefined);
-  const row: unknown[] = [isPlain ? 1 : extras?.outbox?.attached ? 3 : 2, type, version, state, reminders, requests];
+  const format = isPlain ? 1 : extras?.itemVersions ? 4 : extras?.outbox?.attached ? 3 : 2;
+  const row: unknown[] = [format, type, version, state, reminders, requests];
   // The placeholder for the marks is the last byte.
   if (!isPlain) row.push(Object.assign({}, mapIds(extras ?? {}, escapeId), marks && { marks: 0 }));
   else if (revision !== undefined) row.push(undefined);
@@ -185,15 +202,15 @@ export function peekRecord(type: string, record: Uint8Array): EntityRecord | und
 }
 
 /** MessagePack strings are UTF-8, which has no lone surrogates. A `type/key` with one is stored as a JSON string. */
-export const escapeId = (id: string): string => (id.isWellFormed() ? id : JSON.stringify(id));
+export const escapeId = (id: string): string => (id.isWellFormed() && id[0] !== '"' ? id : JSON.stringify(id));
 export const unescapeId = (id: string): string => (id.startsWith('"') ? JSON.parse(id) : id);
 
-/** Converts the `type/key` in each row. It copies nothing in the usual case that none changes. */
+/** Converts the `type/key` or the item's key in each row. It copies nothing in the usual case that none changes. */
 function mapIds(extras: Extras, convert: (id: string) => string): Extras {
-  const { outbox, inbox, marks } = extras;
+  const { outbox, inbox, marks, itemVersions } = extras;
   const changes = (rows: readonly (readonly [string, ...unknown[]])[] | undefined): boolean =>
     rows?.some((row) => convert(row[0]) !== row[0]) === true;
-  if (!changes(outbox?.messages) && !changes(inbox) && !changes(marks)) return extras;
+  if (!changes(outbox?.messages) && !changes(inbox) && !changes(marks) && !changes(itemVersions)) return extras;
   const map = <Row extends readonly [string, ...unknown[]]>(rows: readonly Row[]): Row[] =>
     rows.map((row) => row.with(0, convert(row[0])) as unknown as Row);
   return {
@@ -201,6 +218,7 @@ function mapIds(extras: Extras, convert: (id: string) => string): Extras {
     ...(outbox && { outbox: { ...outbox, messages: map(outbox.messages) } }),
     ...(inbox && { inbox: map(inbox) }),
     ...(marks && { marks: map(marks) }),
+    ...(itemVersions && { itemVersions: map(itemVersions) }),
   };
 }
 
@@ -213,6 +231,7 @@ function areExtras(extras: Extras | undefined): boolean {
     areRows(outbox?.attached ?? [], ['string', 'number', 'number', 'number', 'number']) &&
     areRows(attachments, ['string', 'number']) &&
     areRows(archive, ['string', 'number', 'boolean']) &&
+    areRows(extras.itemVersions ?? [], ['string', 'number']) &&
     areRows(inbox, message) &&
     areRows(marks, ['string', 'number', 'number']) &&
     areRows(floors, ['number', 'number', 'number']) &&

@@ -60,9 +60,18 @@ export interface EntitySpec<S, On, E = unknown, V = unknown> {
   readonly views?: V & Record<string, EntityView<S>>;
   /** The version of the state's shape, a positive integer. @default 1 */
   readonly version?: number;
-  /** Converts a state that was saved with an earlier `version`. The result is saved with the next change. */
+  /**
+   * Converts a state that was saved with an earlier `version`. Under `defaults: '0.4'` the result is saved before any
+   * handler runs, and otherwise with the next change.
+   */
   // biome-ignore lint/suspicious/noExplicitAny: the shape depends on the version
   readonly migrate?: (state: any, version: number) => NoInfer<S>;
+  /**
+   * Converts an item of an entity that was saved with an earlier `version`. It must return the value, even if that is
+   * unchanged. All of the entity's items are converted and saved before any handler runs.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: the shape depends on the version
+  readonly migrateItem?: (value: any, version: number, key: string) => unknown;
   /** How long an entity stays in memory without a message, in milliseconds. @default 120000 */
   readonly idle?: number;
   /** With `false`, nothing is stored: the state is lost when the entity is passivated or moved. @default true */
@@ -101,6 +110,7 @@ export interface EntityType extends AnyEntityDefinition {
   readonly handlers: ReadonlyMap<string, Handler>;
   readonly version: number;
   readonly migrate: ((state: unknown, version: number) => unknown) | undefined;
+  readonly migrateItem?: ((value: unknown, version: number, key: string) => unknown) | undefined;
   readonly idle: number;
   readonly durable: boolean;
   readonly timeout: number;
@@ -114,6 +124,7 @@ const SPEC_KEYS = [
   'readOnly',
   'version',
   'migrate',
+  'migrateItem',
   'idle',
   'durable',
   'timeout',
@@ -199,6 +210,7 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S, E>>
     readOnly = [],
     version = 1,
     migrate,
+    migrateItem,
     idle = 120_000,
     durable = true,
     timeout = Infinity,
@@ -209,7 +221,8 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S, E>>
     throw invalid('on to be an object of functions');
   if (!Array.isArray(readOnly) || !readOnly.every((kind) => Object.hasOwn(on, kind)))
     throw invalid('readOnly to list handlers in on');
-  if (migrate !== undefined && typeof migrate !== 'function') throw invalid('migrate to be a function');
+  for (const [option, convert] of Object.entries({ migrate, migrateItem }))
+    if (convert !== undefined && typeof convert !== 'function') throw invalid(`${option} to be a function`);
   if (!Number.isSafeInteger(version) || version < 1) throw optionInvalid('version', 'a positive integer', version);
   if (typeof idle !== 'number' || !(idle > 0)) throw optionInvalid('idle', 'a positive number of milliseconds', idle);
   if (typeof durable !== 'boolean') throw optionInvalid('durable', 'true or false', durable);
@@ -241,6 +254,7 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S, E>>
     handlers,
     version,
     migrate,
+    migrateItem,
     idle,
     durable,
     timeout,

@@ -1,15 +1,25 @@
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
-import type { Lifetime, RequestOptions } from '@troupe/service-kit';
+import { mustBeFunction } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
+import { checkRequestOptions, type Lifetime, type RequestOptions, unsupported } from '@troupe/service-kit';
 import { STUCK_AFTER } from '../activation/invoker.ts';
 import { decodeRecord, type EntityRecord } from '../data/record.ts';
 import { decodeValue } from '../data/values.ts';
-import type { AnyEntityDefinition } from '../definition/define-entity.ts';
+import type { AnyEntityDefinition, EntityType } from '../definition/define-entity.ts';
 import { mustBeKey, timeoutOf } from '../definition/ref.ts';
 import type { SetAsideMessage } from '../delivery/set-aside.ts';
 import { stopped } from '../errors.ts';
 import type { Description, KeysPage, KeysQuery, NodeLoad, SetAsideCommand, StuckHandler } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
+import { KEY_LENGTH_MAX } from '../store/entity-store.ts';
 import { EntityServiceHandle, kernelOf } from './service-handle.ts';
+import { type MigrateOptions, sweep } from './sweep.ts';
+
+/** Options of `entities.keys`. The timeout applies to each page. */
+export interface KeysOptions extends RequestOptions {
+  /** Lists only the keys that start with this string. */
+  readonly prefix?: string | undefined;
+}
 
 /** Options of `entities.setAside`. The timeout applies to each page. */
 export interface SetAsideOptions extends RequestOptions {
@@ -37,8 +47,35 @@ export class Entities extends EntityServiceHandle {
    * Lists the keys that have a saved state, in the order of their UTF-16 code units. It activates no entity. The timeout
    * applies to each page of keys.
    */
-  keys(definition: AnyEntityDefinition, options: RequestOptions = { timeout: Infinity }): AsyncIterable<string> {
+  keys(definition: AnyEntityDefinition, options: KeysOptions = { timeout: Infinity }): AsyncIterable<string> {
     return this.#keys(definition, 'state', options);
+  }
+
+  /**
+   * Migrates and saves every entity that has an earlier `version`, with its items, while calls continue. It runs no
+   * handler or hook. Call it once all processes have the new code. When it resolves, the code for earlier versions can be
+   * deleted. It is safe to interrupt and to repeat.
+   *
+   * @returns the number of entities that it has migrated
+   * @throws (rejects) TROUPE_ENTITY_UNREADABLE with the first 100 keys in `data.keys`, after migrating all others
+   * @example
+   * ```ts
+   * await app.entities.migrate(Profile, { onProgress: ({ migrated }) => console.log(migrated) });
+   * ```
+   */
+  async migrate(definition: AnyEntityDefinition, options: MigrateOptions = {}): Promise<number> {
+    checkRequestOptions('entities.migrate', options, ['onProgress']);
+    if (options.onProgress !== undefined) mustBeFunction('onProgress', options.onProgress);
+    const [type, { version }, lifetime] = [typeOf(definition), definition as EntityType, this.#lifetime];
+    const kernel = kernelOf(lifetime.host.owner);
+    if (!(await this.savedTypes({})).includes(type))
+      throw optionInvalid('the definition', `among those that '${this.name}' runs`, type);
+    if (!clusterSupports(kernel, '0.4'))
+      throw unsupported(this.name, 'migrate the entities of', 'the cluster has a process older than Troupe 0.4');
+    const having = { otherVersionThan: version };
+    const outdated = (after: string | undefined, limits: RequestOptions): Promise<KeysPage> =>
+      this.askCoordinator('entities.migrate', limits, () => ({ op: 'entity-keys', type, after, having }));
+    return await sweep({ lifetime, kernel, type: { name: type, version }, outdated }, options);
   }
 
   /** @internal Returns the names of the definitions, for the inspector. */
@@ -119,11 +156,15 @@ export class Entities extends EntityServiceHandle {
   async *#keys(
     definition: AnyEntityDefinition,
     having: KeysQuery['having'],
-    options: RequestOptions,
+    options: KeysOptions,
   ): AsyncIterable<string> {
     const type = typeOf(definition);
+    checkRequestOptions('entities.keys', options, ['prefix']);
+    const { prefix = '', ...limits } = options;
+    if (typeof prefix !== 'string' || prefix.length > KEY_LENGTH_MAX)
+      throw optionInvalid('prefix', `a string of at most ${KEY_LENGTH_MAX} characters`, prefix);
     const next = (after: string | undefined): Promise<KeysPage> =>
-      this.askCoordinator('entities.keys', options, () => ({ op: 'entity-keys', type, after, having }));
+      this.askCoordinator('entities.keys', limits, () => ({ op: 'entity-keys', type, after, prefix, having }));
     for (let page = await next(undefined); page.last !== undefined; page = await next(page.last)) yield* page.keys;
   }
 

@@ -9,24 +9,30 @@ import { decodeOn } from './service-handle.ts';
 /**
  * Reads a page of the saved states of a type, without activating an entity. `last` is undefined after the last page.
  *
- * @param label Reads only the entities that the index has under this label. Their label may have changed since.
+ * @param options `label` reads only the entities that the index has under this label. Their label may have changed since.
  */
 export async function readStates<S>(
   kernel: BareKernel,
   type: string,
   after: string | undefined,
-  label?: string,
+  { label, prefix }: { readonly label?: string | undefined; readonly prefix?: string | undefined } = {},
 ): Promise<{ readonly states: readonly (readonly [key: string, state: S])[]; readonly last: string | undefined }> {
   const { coordinator } = routerFor(kernel, type);
   const decode = (bytes: Uint8Array | undefined): S => decodeOn(kernel, namespaceOf(type), bytes as Uint8Array) as S;
   if (label === undefined) {
-    const { keys, states, last } = (await coordinator.call(0, { op: 'entity-states', type, after })) as KeysPage;
+    const { keys, states, last } = (await coordinator.call(0, {
+      op: 'entity-states',
+      type,
+      after,
+      prefix,
+    })) as KeysPage;
     return { states: keys.map((key, index) => [key, decode(states?.[index])]), last };
   }
   const { keys, last } = (await coordinator.call(0, {
     op: 'entity-keys',
     type: indexType(type, label),
     after,
+    prefix,
     having: 'state',
   })) as KeysPage;
   if (keys.length === 0) return { states: [], last };

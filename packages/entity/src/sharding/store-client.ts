@@ -1,16 +1,15 @@
 /** One node's calls to the store, which is on the main node, except for the batches of the saver. */
 
-import { hash } from 'node:crypto';
 import type { BareKernel } from '@troupe/actors/host';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { Activation } from '../activation/activation.ts';
-import type { StoredParts } from '../data/attachments.ts';
+import { partIdsOf, type StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
-import { endOf, escapeId, peekRecord } from '../data/record.ts';
+import { endOf, peekRecord } from '../data/record.ts';
 import { ReadHealth } from '../delivery/blame.ts';
 import { nextDue } from '../delivery/reminders.ts';
 import { moved } from '../errors.ts';
-import { namespaceOf, qualified } from '../namespaces.ts';
+import { namespaceOf } from '../namespaces.ts';
 import { splitId } from '../routing/placement.ts';
 import type { CoordinatorMessage, Lease } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
@@ -46,15 +45,14 @@ export class StoreClient {
   /** Parts are written under their entity's lease, so a former owner can neither add nor delete one. */
   partsOf(activation: Activation, lose: (lease: Lease, error: unknown) => void): StoredParts {
     const { shard, epoch, surroundings } = activation;
-    const type = qualified(namespaceOf(activation.id), '#attachment');
-    const owner = hash('sha256', escapeId(activation.id), 'base64url').slice(0, 22);
-    const idOf = (id: string, index: number): EntityId => ({ type, key: `${owner}.${id}.${index}` });
+    const idOf = partIdsOf(activation.id);
     const save = async (ids: readonly EntityId[], record?: Uint8Array): Promise<void> => {
       if (activation.phase === 'removed') throw moved(activation);
       const changes = ids.map((id) => ({ ...id, shard, epoch, record, dueAt: undefined }));
       let error: unknown;
       try {
-        if ((await this.call<readonly number[]>(type, { op: 'entity-save', changes })).length === 0) return;
+        if ((await this.call<readonly number[]>(activation.type.name, { op: 'entity-save', changes })).length === 0)
+          return;
       } catch (thrown) {
         error = thrown;
       }
@@ -103,7 +101,8 @@ export class StoreClient {
    *
    * @returns whether the write was accepted
    */
-  async postpone(activation: Activation, record: Uint8Array): Promise<boolean> {
+  async postpone(activation: Activation, loaded: Uint8Array): Promise<boolean> {
+    const record = activation.contents.earlyRecord ?? loaded;
     const { type, key, shard, epoch } = activation;
     const now = activation.now();
     const { reminders = [], extras } = peekRecord(type.name, record) ?? {};

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { Table } from '@troupe/actors/host';
+import type { Table, TableOptions } from '@troupe/actors/host';
 import { TroupeError } from '@troupe/protocol';
 import { isStray } from '@troupe/storage/internal';
 import { OpenBackup, placeRestored, type RestoreId } from '../backup/restore.ts';
@@ -28,6 +28,7 @@ export interface TableSource extends RestoreId {
 
 interface TablePlan extends Pick<DirectoryPlan, 'protocol' | 'group' | 'storage'> {
   readonly owner: string;
+  readonly validate?: TableOptions['validate'];
   readonly restore?: OpenBackup | TableSource | undefined;
   /** Raises the epochs in a restored table. */
   readonly raise?: (table: Table, margin: number, raise: (counter: number) => number) => Promise<void>;
@@ -40,7 +41,7 @@ interface TablePlan extends Pick<DirectoryPlan, 'protocol' | 'group' | 'storage'
  */
 export async function lockTable(host: ClientHost, plan: TablePlan): Promise<LockedTable> {
   const { disk } = host;
-  const { group, storage, owner } = plan;
+  const { group, storage, owner, validate = 'on-open' } = plan;
   const directory = disk.resolve(storage.directory);
   if (plan.restore !== undefined) await restoreTable(host, directory, plan, plan.restore);
   const names = (await disk.list(directory)).filter((name) => !name.endsWith('.part'));
@@ -54,7 +55,7 @@ export async function lockTable(host: ClientHost, plan: TablePlan): Promise<Lock
   };
   const reopen = async (): Promise<CopyableTable> => {
     if (await isEmpty()) throw mayNotCreate(group, path);
-    return new CopyableTable(await disk.openTable({ path, owner }));
+    return new CopyableTable(await disk.openTable({ path, owner, validate }));
   };
   // A lock is named after the real path, so the directory must exist first.
   if (storage.create !== false && !(await disk.exists(path))) await disk.makeDirectory(path);

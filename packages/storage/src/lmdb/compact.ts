@@ -20,7 +20,8 @@ import { assertNoOtherProcess, locked, openVolume } from './open-volume.ts';
 import { isPartOf, partOf } from './place.ts';
 import { dataFile, newestTransaction, openPages } from './read-volume.ts';
 import { unseal } from './record.ts';
-import { openTable } from './table.ts';
+import { openTable, type Table } from './table.ts';
+import { ROW_TAG } from './table-rows.ts';
 
 /** A transaction keeps its pages in memory, so the copy is committed in parts of this size. */
 const COMMIT_BYTES = 2 ** 24;
@@ -30,6 +31,10 @@ export interface Compacted {
   readonly before: number;
   readonly after: number;
 }
+
+/** Reads a table, and returns which of its keys the copy leaves out, because their owner is yet to delete them. */
+export type FindGarbage = (table: Table, owner: string) => IsGarbage | undefined;
+type IsGarbage = (key: Buffer) => boolean;
 
 /** The second record of a volume or table. */
 interface Header {
@@ -66,14 +71,16 @@ export async function whileUnused(path: string, work: () => Promise<void>): Prom
  *
  * @throws (rejects) TROUPE_STORAGE_LOCKED if it is in use, and the errors of `openVolume`. No data has changed then.
  */
-export async function compactVolume(path: string): Promise<Compacted> {
+export async function compactVolume(path: string, findGarbage?: FindGarbage): Promise<Compacted> {
   const unlock = await lockPath(path);
   const staging = partOf(dataFile(path));
   try {
     const before = bytesIn(path);
-    await validate(path, await exclusively(path, async () => headerOf(path)));
+    const isGarbage = await validate(path, await exclusively(path, async () => headerOf(path)), findGarbage);
+    const inspected = newestTransaction(path);
     await exclusively(path, async (environment) => {
-      await copy(path, staging);
+      if (newestTransaction(path) !== inspected) throw usedMeanwhile(path);
+      await copy(path, staging, isGarbage);
       const copied = newestTransaction(path);
       // Windows cannot replace an open file, so the rename itself fails if another process has opened it since.
       if (process.platform === 'win32') await environment.close();
@@ -93,13 +100,13 @@ export async function compactVolume(path: string): Promise<Compacted> {
   }
 }
 
-async function copy(path: string, staging: string): Promise<void> {
+async function copy(path: string, staging: string, isGarbage: IsGarbage | undefined): Promise<void> {
   const header = headerOf(path);
   if (header.journal) throw usedMeanwhile(path);
   for (const name of readdirSync(path))
     if (isPartOf(dataFile(path), name)) await rm(join(path, name), { recursive: true });
   await mkdir(staging, { mode: 0o700 });
-  await copyRecords(path, staging);
+  await copyRecords(path, staging, isGarbage);
   await validate(staging, header);
   const { uid, gid, mode } = statSync(dataFile(path));
   for (const file of [dataFile(staging), lockFile(staging)]) {
@@ -118,7 +125,7 @@ function usedMeanwhile(path: string): Error {
 }
 
 /** LMDB's own compacting copy leaves one meta page empty, which validation cannot tell from damage. */
-async function copyRecords(from: string, to: string): Promise<void> {
+async function copyRecords(from: string, to: string, isGarbage: IsGarbage | undefined): Promise<void> {
   const { pages, close } = openPages(from);
   let target: Environment | undefined;
   try {
@@ -128,6 +135,7 @@ async function copyRecords(from: string, to: string): Promise<void> {
       target.transact((put) => {
         for (let bytes = 0; next.done !== true && bytes < COMMIT_BYTES; next = records.next()) {
           const [key, record] = next.value;
+          if (key[0] === ROW_TAG && isGarbage?.(key.subarray(1))) continue;
           put(key, record);
           bytes += key.length + record.length;
         }
@@ -153,8 +161,18 @@ async function exclusively<T>(path: string, work: (environment: Environment) => 
 }
 
 /** Opening checks every record, and replays and removes the journal of a killed process. */
-async function validate(path: string, { owner, table }: Header): Promise<void> {
-  await (await (table === undefined ? openVolume : openTable)({ path, owner })).close();
+async function validate(
+  path: string,
+  { owner, table }: Header,
+  findGarbage?: FindGarbage,
+): Promise<IsGarbage | undefined> {
+  if (table === undefined) return void (await (await openVolume({ path, owner })).close());
+  const opened = await openTable({ path, owner });
+  try {
+    return findGarbage?.(opened, owner);
+  } finally {
+    await opened.close();
+  }
 }
 
 function headerOf(path: string): Header {

@@ -203,6 +203,16 @@ export class Environment {
     }
   }
 
+  /** Like `pinned`, for synchronous work. */
+  whilePinned<T>(work: () => T): T {
+    const transaction = guarded(this.guard, () => this.database.useReadTransaction());
+    try {
+      return work();
+    } finally {
+      guarded(this.guard, () => transaction.done());
+    }
+  }
+
   /** Returns the ids of the processes that have the environment open. */
   readingProcesses(): number[] {
     const table = guarded(this.guard, () => this.hidden.readerList());

@@ -50,10 +50,32 @@ interface Meta {
 
 type Compare = (a: Buffer, b: Buffer) => number;
 
+/** An entry of a page. In a branch page, `size` and `flags` together are the number of the child. */
+interface Node {
+  readonly page: Buffer;
+  readonly key: Buffer;
+  readonly valueAt: number;
+  readonly size: number;
+  readonly flags: number;
+}
+
+const childOf = ({ size, flags }: Node): number => size + flags * 2 ** 32;
+
 interface Order {
   readonly compare: Compare;
   bound: Buffer | undefined;
   isKey: boolean;
+}
+
+/** Keys from `low` (inclusive) to `high` (exclusive). Undefined is no bound. */
+export interface KeyRange {
+  readonly low: Buffer | undefined;
+  readonly high: Buffer | undefined;
+}
+
+/** The child of a branch page. */
+interface Child extends KeyRange {
+  readonly page: number;
 }
 
 const NO_PAGE = 0xffff_ffff_ffff_ffffn;
@@ -65,8 +87,8 @@ export class PageFile {
   private counted = { branchPages: 0, leafPages: 0, overflowPages: 0, entries: 0 };
   /** Tracks the previous key or branch separator, to verify key order. */
   private order: Order = { compare: Buffer.compare, bound: undefined, isKey: false };
-  /** One bit per page, set if the page is referenced. */
-  private readonly used: Uint8Array;
+  /** One bit per page, set if the page is referenced. Only a pass over all records counts them. */
+  private used = new Uint8Array(0);
 
   /** @throws PageDamage */
   constructor(file: number, fileBytes: number) {
@@ -74,16 +96,71 @@ export class PageFile {
     this.fileBytes = fileBytes;
     if (fileBytes === 0) throw new PageDamage('empty', 'an empty file');
     this.meta = this.newestMeta();
-    this.used = new Uint8Array(Math.ceil(fileBytes / this.meta.pageBytes / 8));
   }
 
   /** Yields the keys and values of the main tree in key order. Call it only once. @throws PageDamage */
   *records(): Generator<readonly [key: Buffer, value: Buffer]> {
+    this.used = new Uint8Array(Math.ceil(this.fileBytes / this.meta.pageBytes / 8));
     yield* this.tree(this.meta.main, 'main tree', Buffer.compare);
   }
 
+  /** Whether the file is long enough for every page. A valid file can lack free pages at its end. */
+  get hasAllPages(): boolean {
+    return (this.meta.lastPage + 1) * this.meta.pageBytes <= this.fileBytes;
+  }
+
   /**
-   * Validates the tree of free pages, because LMDB would overwrite a used page listed there. Call it after `records`.
+   * Visits the records of the leaf for a key, and of further leaves until it has read `bytes`. It also checks the
+   * neighbouring leaves, which LMDB uses to end a range and to rebalance.
+   *
+   * @param isBelow Selects the leaf for the keys just below `key`, and continues downwards.
+   * @returns the keys that the visited leaves cover
+   * @throws PageDamage
+   */
+  visitAround(key: Buffer, isBelow: boolean, bytes: number, visit: (key: Buffer, value: Buffer) => void): KeyRange {
+    const { root, depth } = this.meta.main;
+    if (depth < 1 || depth > DEPTH_MAX) throw new PageDamage('corrupt', `a main tree of depth ${depth}`);
+    let siblings: readonly Child[] = [{ page: root, low: undefined, high: undefined }];
+    let at = 0;
+    for (let level = depth; level > 1; level--) {
+      siblings = this.childrenOf(siblings[at] as Child, level);
+      at = siblings.findLastIndex(({ low }) => low === undefined || low.compare(key) < (isBelow ? 0 : 1));
+    }
+    const step = isBelow ? -1 : 1;
+    let next = at;
+    for (let read = 0; read < bytes && siblings[next] !== undefined; next += step) {
+      read += this.meta.pageBytes;
+      for (const node of this.nodesIn(siblings[next] as Child, 1)) {
+        if (node.flags !== 0) read += node.size;
+        visit(node.key, this.value(node, 'main tree'));
+      }
+    }
+    for (const neighbour of [siblings[at - step], siblings[next]]) if (neighbour) this.nodesIn(neighbour, 1);
+    const [first, last] = isBelow ? [next + 1, at] : [at, next - 1];
+    return { low: siblings[first]?.low, high: siblings[last]?.high };
+  }
+
+  private childrenOf(parent: Child, depth: number): Child[] {
+    return this.nodesIn(parent, depth).map((node, at, nodes) => ({
+      page: childOf(node),
+      low: at === 0 ? parent.low : node.key,
+      high: nodes[at + 1]?.key ?? parent.high,
+    }));
+  }
+
+  /** Reads a page of the main tree, and checks that its keys ascend within their range. */
+  private nodesIn({ page: index, low, high }: Child, depth: number): Node[] {
+    const nodes = this.nodes(this.page(index, 'main tree'), depth, 'main tree');
+    this.order = { compare: Buffer.compare, bound: low, isKey: false };
+    const isOrdered = nodes.slice(depth === 1 ? 0 : 1).every(({ key }) => this.isNext(key, true));
+    if (nodes.length === 0 || !isOrdered || (high !== undefined && !this.isNext(high, true)))
+      throw new PageDamage('corrupt', `page ${index} of the main tree with a key out of order`);
+    return nodes;
+  }
+
+  /**
+   * Validates the tree of free pages, because LMDB would overwrite a used page listed there. It finds such a page only
+   * after `records`.
    *
    * @throws PageDamage
    */
@@ -187,29 +264,37 @@ export class PageFile {
 
   private *subtree(page: Buffer, depth: number, what: string): Generator<readonly [key: Buffer, value: Buffer]> {
     const isLeaf = depth === 1;
-    const index = number(page, 0);
-    if (page.readUInt16LE(18) !== (isLeaf ? PageFlag.Leaf : PageFlag.Branch) || depth < 1 || depth > DEPTH_MAX)
-      throw new PageDamage('corrupt', `the wrong page type at page ${index} of the ${what}`);
+    const nodes = this.nodes(page, depth, what);
     this.counted[isLeaf ? 'leafPages' : 'branchPages']++;
+    for (const node of nodes) {
+      // The first key of a branch page is unused.
+      if ((isLeaf || node !== nodes[0]) && !this.isNext(node.key, isLeaf))
+        throw new PageDamage('corrupt', `page ${number(page, 0)} of the ${what} with a key out of order`);
+      if (isLeaf) {
+        this.counted.entries++;
+        yield [node.key, this.value(node, what)];
+      } else yield* this.subtree(this.page(childOf(node), what), depth - 1, what);
+    }
+  }
+
+  private nodes(page: Buffer, depth: number, what: string): Node[] {
+    const index = number(page, 0);
+    if (page.readUInt16LE(18) !== (depth === 1 ? PageFlag.Leaf : PageFlag.Branch) || depth < 1 || depth > DEPTH_MAX)
+      throw new PageDamage('corrupt', `the wrong page type at page ${index} of the ${what}`);
     const lower = page.readUInt16LE(20);
     if (lower % 2 !== 0 || HEAD + lower > page.length || page.readUInt16LE(22) < lower)
       throw new PageDamage('corrupt', `page ${index} of the ${what} with impossible bounds`);
+    const nodes: Node[] = [];
     for (let at = 0; at < lower / 2; at++) {
       const node = HEAD + page.readUInt16LE(HEAD + 2 * at);
       if (node < HEAD + lower || node + NODE_HEAD > page.length) throw this.badNode(index, what);
-      const low = page.readUInt32LE(node);
-      const flags = page.readUInt16LE(node + 4);
-      const keyEnd = node + NODE_HEAD + page.readUInt16LE(node + 6);
-      if (keyEnd > page.length) throw this.badNode(index, what);
-      const key = page.subarray(node + NODE_HEAD, keyEnd);
-      // The first key of a branch page is unused.
-      if ((isLeaf || at > 0) && !this.isNext(key, isLeaf))
-        throw new PageDamage('corrupt', `page ${index} of the ${what} with a key out of order`);
-      if (isLeaf) {
-        this.counted.entries++;
-        yield [key, this.value(page, keyEnd, low, flags, what)];
-      } else yield* this.subtree(this.page(low + flags * 2 ** 32, what), depth - 1, what);
+      const [size, flags] = [page.readUInt32LE(node), page.readUInt16LE(node + 4)];
+      const valueAt = node + NODE_HEAD + page.readUInt16LE(node + 6);
+      const inline = depth > 1 ? 0 : flags === NODE_IS_BIG ? 8 : flags === 0 ? size : Infinity;
+      if (valueAt + inline > page.length) throw this.badNode(index, what);
+      nodes.push({ page, key: page.subarray(node + NODE_HEAD, valueAt), valueAt, size, flags });
     }
+    return nodes;
   }
 
   /** Checks key order. A branch separator must exceed all earlier keys and be at most the next key. */
@@ -223,10 +308,8 @@ export class PageFile {
     return isRight;
   }
 
-  private value(page: Buffer, at: number, size: number, flags: number, what: string): Buffer {
-    const isBig = flags === NODE_IS_BIG;
-    if ((flags !== 0 && !isBig) || at + (isBig ? 8 : size) > page.length) throw this.badNode(number(page, 0), what);
-    if (!isBig) return page.subarray(at, at + size);
+  private value({ page, valueAt: at, size, flags }: Node, what: string): Buffer {
+    if (flags !== NODE_IS_BIG) return page.subarray(at, at + size);
     const first = number(page, at);
     const head = this.bytes(first * this.meta.pageBytes, HEAD, `page ${first} of the ${what}`);
     const pages = head.readUInt32LE(20);

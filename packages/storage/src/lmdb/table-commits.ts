@@ -52,10 +52,11 @@ export class TableCommits {
   }
 
   /** Replays the journal of an earlier opening into LMDB. `recover.ts` explains why that opening may still be running. */
-  async recover(mark: JournalMark): Promise<void> {
+  async recover(mark: JournalMark, validate: (key: Buffer) => void): Promise<void> {
     const found = new TableRows();
     for (const { batch } of takenFrom(this.parts.path, mark))
       for (const entry of batch.append?.entries ?? []) found.add(entry as Buffer, 0);
+    found.writeTo({ put: validate, remove: validate });
     await this.transact(found);
   }
 

@@ -26,16 +26,19 @@ import { FENCE_KEY, fenceRecord, type JournalMark, readFence, unseal } from './r
 import { assertNotStale } from './recover.ts';
 import { HEADER_KEY, headerRecord, TableCommits, TableFormat } from './table-commits.ts';
 import { encodeRows, ROW_TAG } from './table-rows.ts';
+import { ValidatedKeys } from './validated-keys.ts';
 
 /** Validation yields after this many records. */
 const STRIDE = 1_024;
+/** A table with up to this many pages is validated when it opens, even with `validate: 'on-use'`. */
+const SMALL_PAGES = 1_024;
 
 /** An ordered table on disk, whose reads return buffers. */
 export type Table = HostTable<Buffer>;
 
 /**
- * Opens a table, and creates it if the directory has none. Opening validates all stored data. An earlier handle in this
- * process can no longer commit.
+ * Opens a table, and creates it if the directory has none. By default, opening validates all stored data. An earlier
+ * handle in this process can no longer commit.
  *
  * @throws TROUPE_STORAGE_LOCKED if another process has the table open.
  * @throws TROUPE_STORAGE_OWNER, TROUPE_STORAGE_EXISTS if the directory has other data.
@@ -46,7 +49,7 @@ export type Table = HostTable<Buffer>;
  * console.log(table.get(Buffer.from('ann'))?.toString());
  * await table.close();
  */
-export async function openTable({ path: given, owner }: TableOptions): Promise<Table> {
+export async function openTable({ path: given, owner, validate = 'on-open' }: TableOptions): Promise<Table> {
   const path = resolve(given);
   if (!existsSync(dataFile(path)))
     await place(path, (directory) =>
@@ -61,11 +64,11 @@ export async function openTable({ path: given, owner }: TableOptions): Promise<T
   try {
     await syncAncestors(path);
     environment = await Environment.open(path);
-    const { epoch, journal } = await claim(environment, path, owner);
+    const { epoch, journal, validated } = await claim(environment, path, owner, validate === 'on-use');
     const commits = new TableCommits({ path, owner, environment, epoch });
-    if (journal !== undefined) await commits.recover(journal);
+    if (journal !== undefined) await commits.recover(journal, (key) => void validated?.cover(key));
     removeJournals(path, epoch);
-    return new LmdbTable(path, environment, commits);
+    return new LmdbTable(path, environment, commits, validated);
   } catch (error) {
     await environment?.close();
     throw await diskError(error, path);
@@ -77,10 +80,15 @@ async function claim(
   environment: Environment,
   path: string,
   owner: string,
-): Promise<{ readonly epoch: number; readonly journal: JournalMark | undefined }> {
+  mayDefer: boolean,
+): Promise<{ epoch: number; journal: JournalMark | undefined; validated: ValidatedKeys | undefined }> {
   if (!environment.lockProcessId()) throw locked(path, process.pid, 'another container');
   assertNoOtherProcess(environment, path);
-  await environment.pinned(() => runIncrementally(validate(path, owner)));
+  const isComplete = await environment.pinned(() => runIncrementally(validateFile(path, owner, mayDefer)));
+  const checkRecord = (key: Buffer, record: Buffer): void =>
+    void (key.equals(FENCE_KEY) || contentOf(path, key, record));
+  const validated = isComplete ? undefined : new ValidatedKeys(path, environment, checkRecord);
+  validated?.cover(FENCE_KEY);
   environment.takeReaderSlot();
   let epoch = 0;
   let journal: JournalMark | undefined;
@@ -96,11 +104,13 @@ async function claim(
     put(FENCE_KEY, fenceRecord(epoch));
   });
   await environment.flushCommits();
-  return { epoch, journal };
+  return { epoch, journal, validated };
 }
 
-function* validate(path: string, owner: string): Generator<void, void> {
+/** Returns whether it has validated all records. It always validates the first ones, and the free pages. */
+function* validateFile(path: string, owner: string, mayDefer: boolean): Generator<void, boolean> {
   const { pages, close } = openPages(path);
+  const defers = mayDefer && pages.meta.lastPage >= SMALL_PAGES && pages.hasAllPages;
   let count = 0;
   try {
     for (const [key, record] of pages.records()) {
@@ -108,10 +118,12 @@ function* validate(path: string, owner: string): Generator<void, void> {
       if (index === 0) continue;
       const content = contentOf(path, key, record);
       if (index === 1) checkHeader(path, owner, key, content);
+      if (defers) break;
       if (index % STRIDE === 0) yield;
     }
     if (count < 2) throw corrupt(path, 'no header');
     yield* pages.checkFree();
+    return !defers;
   } catch (error) {
     throw damaged(path, error);
   } finally {
@@ -148,10 +160,13 @@ class LmdbTable implements Table {
   private readonly path: string;
   private readonly environment: Environment;
   private readonly commits: TableCommits;
+  /** Undefined if the opening has validated everything. */
+  private readonly validated: ValidatedKeys | undefined;
   private committing: Promise<unknown> = Promise.resolve();
   private closing: Promise<void> | undefined = undefined;
 
-  constructor(path: string, environment: Environment, commits: TableCommits) {
+  constructor(path: string, environment: Environment, commits: TableCommits, validated: ValidatedKeys | undefined) {
+    this.validated = validated;
     this.path = path;
     this.environment = environment;
     this.commits = commits;
@@ -182,12 +197,16 @@ class LmdbTable implements Table {
 
   private async write(changes: readonly TableChange[]): Promise<void> {
     this.mustBeUsable();
-    await this.commits.commit(encodeRows(changes));
+    const rows = encodeRows(changes);
+    // Damage then fails only this commit, and not the checkpoint that all later ones need.
+    if (this.validated !== undefined) for (const [key] of changes) this.validated.cover(storedKey(key));
+    await this.commits.commit(rows);
   }
 
   private valueOf(key: Buffer): Buffer | undefined {
     const changed = this.commits.rows.get(key);
     if (changed !== undefined) return changed ?? undefined;
+    this.validated?.cover(key);
     const record = this.environment.get(key);
     return record && contentOf(this.path, key, record);
   }
@@ -195,7 +214,7 @@ class LmdbTable implements Table {
   private storedKeys(start: Uint8Array, end: Uint8Array, limit: number, reverse: boolean): Buffer[] {
     this.mustBeUsable();
     return this.commits.rows.keys(storedKey(start), storedKey(end), limit, reverse, (from, to, count) =>
-      this.environment.keys(from, to, count, reverse),
+      (this.validated ?? this.environment).keys(from, to, count, reverse),
     );
   }
 

@@ -14,7 +14,7 @@ import { versionFor } from '../legacy/turn-marks.ts';
 import { BYTES_MAX, encode, PENDING_MAX } from '../limits.ts';
 import { isUnexpected } from '../options.ts';
 import { RULES } from '../rules.ts';
-import { type Pending, runRef, typeOf } from '../run-state.ts';
+import { identityOf, type Pending, runRef, typeOf } from '../run-state.ts';
 import { endChildren } from './children.ts';
 import { endGeneration } from './continuation.ts';
 import { fail } from './ending.ts';
@@ -42,7 +42,7 @@ function newExecution({ kernel, ctx, state, definition, rules }: Run): Execution
   return new Execution(definition, {
     id,
     generation: state.generation ?? 0,
-    identity: `${definition.name}/${state.startedAt}/${state.nonce}/${state.generation}/${id}`,
+    identity: identityOf(definition.name, id, state),
     rules,
     turns: kernel.host.turns,
     decode: (bytes) => decodeOn(kernel, 'workflow', bytes),
