@@ -12,6 +12,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'deployment:postgres': 3,
   dht: 80,
   durable: 60,
+  'durable:upkeep': 40,
   'durable-causal': 60,
   'durable-fifo': 60,
   'durable-leadership': 60,

@@ -33,7 +33,7 @@ export type { SetAsideMessage } from './delivery/set-aside.ts';
 export { ENTITY_ERRORS } from './errors.ts';
 export type { Namespace, ServiceKind } from './namespaces.ts';
 export type { NodeLoad, StuckHandler } from './routing/protocol.ts';
-export type { Entities, SetAsideOptions, StuckOptions } from './service/handle.ts';
+export type { Entities, KeysOptions, SetAsideOptions, StuckOptions } from './service/handle.ts';
 export type { RuntimeOptions } from './service/runtime.ts';
 export {
   type AttachOptions,
@@ -43,6 +43,7 @@ export {
   start,
   startEntities,
 } from './service/start.ts';
+export type { MigrateOptions } from './service/sweep.ts';
 export type {
   DueEntity,
   EntityChange,

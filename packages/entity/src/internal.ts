@@ -1,11 +1,13 @@
 export { epochOf, throwIfAborted } from './activation/handler-access.ts';
 export type { EntityType } from './definition/define-entity.ts';
+export { findGarbage } from './data/garbage.ts';
 export { isTroupeFailure } from './delivery/blame.ts';
 export { AFTER } from './delivery/request-order.ts';
 export { DEFAULT_NAMES, NAMESPACES, qualified } from './namespaces.ts';
 export { routerFor } from './routing/router.ts';
 export type { StreamReader } from './routing/stream-reader.ts';
 export { RULES } from './rules.ts';
+export { tryEntity } from './service/preflight.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
 export { readStates } from './service/saved-states.ts';
 export { tellInTransaction, untilRelayed } from './service/staged-messages.ts';

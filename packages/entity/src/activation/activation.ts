@@ -185,6 +185,7 @@ export class Activation implements Sender, Receiver<CallContext> {
 
   private activate(onFailed: (error: unknown) => void): void {
     const { contents } = this;
+    if (contents.isOnlySwept) return this.surroundings.unload(this);
     if (this.refunds.length > 0) this.refunds = this.refunds.filter((refund) => refund(contents, true));
     this.become('activating');
     const begin = (): void => {
@@ -475,6 +476,7 @@ export class Activation implements Sender, Receiver<CallContext> {
   private command(work: Work, command: Command | undefined): void {
     if (command === undefined) return (this.wakeUps ??= new WakeUps(this)).wake(work);
     if (command.op === 'probe') return this.surroundings.deadlocks.onProbe(this, work, command.path);
+    if (command.op === 'migrate') return this.contents.saveVersion(work);
     const inbox = (this.contents.inbox ??= new Inbox(this));
     if (command.op === 'deliver' || command.op === 'send') inbox.receive(work, command);
     else inbox.manage(work, command);

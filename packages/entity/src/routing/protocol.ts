@@ -70,7 +70,12 @@ export interface Probe {
   readonly path: readonly string[];
 }
 
-export type Command = Delivery | DurableSend | SetAsideCommand | Probe;
+/** Saves an entity in the version of its host's definition, and is answered with that version. It needs release 0.4. */
+export interface Migrate {
+  readonly op: 'migrate';
+}
+
+export type Command = Delivery | DurableSend | SetAsideCommand | Probe | Migrate;
 
 /** Names a call in an error message. */
 export function kindOf({ kind, payload }: { readonly kind: string | null; readonly payload: unknown }): string {
@@ -109,7 +114,7 @@ function isCommand(command: Command): boolean {
     case 'probe':
       return areStrings(command.path);
     default:
-      return false;
+      return command?.op === 'migrate';
   }
 }
 
@@ -149,11 +154,12 @@ export interface RouteTable {
   readonly waitReason?: string | undefined;
 }
 
-/** Asks for a page of the keys that have a state, or that have set-aside messages. */
+/** Asks for a page of the keys that have a state, set-aside messages, or data of another version. */
 export interface KeysQuery {
   readonly type: string;
   readonly after: string | undefined;
-  readonly having: 'state' | 'setAside';
+  readonly prefix?: string | undefined;
+  readonly having: 'state' | 'setAside' | { readonly otherVersionThan: number };
 }
 
 /** `last` is the last key that was examined, or undefined at the end. */
@@ -209,6 +215,8 @@ export interface Description {
   readonly staging?: StagingTarget | undefined;
   /** @internal False if the store takes only the types of definitions. */
   readonly acceptsAnyType?: boolean | undefined;
+  /** @internal Whether the store has had index rows since it was created. */
+  readonly wasAlwaysIndexed?: boolean;
   /** The module and the stored name of each definition. */
   readonly definitions: readonly { readonly url: string; readonly name: string }[];
 }

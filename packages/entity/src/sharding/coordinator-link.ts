@@ -3,7 +3,7 @@
 import type { Context } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import { threshold } from '@troupe/protocol/internal';
-import { pack, peekRecord } from '../data/record.ts';
+import { type EntityRecord, pack, peekRecord } from '../data/record.ts';
 import { notStarted } from '../errors.ts';
 import { type Namespace, register } from '../namespaces.ts';
 import type {
@@ -18,6 +18,7 @@ import type {
   StuckHandler,
 } from '../routing/protocol.ts';
 import type { EntityChange, EntityId, OpenEntityStore } from '../store/entity-store.ts';
+import { keysWithPrefix } from '../store/key-pages.ts';
 import type { PeerProtocol } from './actors.ts';
 
 /** The reply to a load ends after about this many bytes, so that it fits in a message. */
@@ -83,14 +84,17 @@ export class CoordinatorLink {
 
   private describe(): Description | undefined {
     const description = this.coordinator?.describe(this.namespace);
-    const staging = this.coordinator?.store.staging?.target;
-    return description && staging ? { ...description, staging } : description;
+    if (description === undefined) return undefined;
+    const { staging, identity, isCustom } = this.started.store;
+    // Only a store that release 0.2 has used has the empty id. A custom store may have been given `acceptsAnyType` later.
+    const wasAlwaysIndexed = !isCustom && Boolean(identity?.merged?.[this.namespace] ?? identity?.id);
+    return { ...description, wasAlwaysIndexed, ...(staging && { staging: staging.target }) };
   }
 
   /** An erased entity can still have a record, so a record must be read unless its start shows a state. */
-  private async keys({ type, after, having }: KeysQuery): Promise<KeysPage> {
+  private async keys({ type, after, prefix = '', having }: KeysQuery): Promise<KeysPage> {
     const { store } = this.started;
-    const all = await store.keys(type, after, KEYS_PAGE.value);
+    const all = await keysWithPrefix(store, type, prefix, after, KEYS_PAGE.value);
     let ids = all.map((key) => ({ type, key }));
     if (having === 'state' && store.loadStarts !== undefined && ids.length > 0) {
       const starts = await store.loadStarts(ids, HEADER_BYTES);
@@ -100,15 +104,13 @@ export class CoordinatorLink {
     const keys = new Set(all);
     for (const [index, { key }] of ids.entries()) {
       const record = records[index];
-      const extras = record && peekRecord(type, record)?.extras;
-      const matches = having === 'state' ? extras?.expiresAt === undefined : extras?.setAside !== undefined;
-      if (record === undefined || !matches) keys.delete(key);
+      if (record === undefined || !has(peekRecord(type, record), having)) keys.delete(key);
     }
     return { keys: [...keys], last: all.at(-1) };
   }
 
-  private async states({ type, after }: Omit<KeysQuery, 'having'>): Promise<KeysPage> {
-    const all = await this.started.store.keys(type, after, KEYS_PAGE.value);
+  private async states({ type, after, prefix = '' }: Omit<KeysQuery, 'having'>): Promise<KeysPage> {
+    const all = await keysWithPrefix(this.started.store, type, prefix, after, KEYS_PAGE.value);
     const records = all.length === 0 ? [] : await this.load(all.map((key) => ({ type, key })));
     const found = records.flatMap((bytes, index) => {
       const record = bytes && peekRecord(type, bytes);
@@ -125,4 +127,12 @@ export class CoordinatorLink {
       bytes += records[count]?.length ?? 0;
     return records.slice(0, count);
   }
+}
+
+/** A record that cannot be read may have a state, of any version. */
+function has(record: EntityRecord | undefined, what: KeysQuery['having']): boolean {
+  const { expiresAt, setAside, itemVersions } = record?.extras ?? {};
+  if (what === 'setAside') return setAside !== undefined;
+  if (expiresAt !== undefined) return false;
+  return what === 'state' || record?.version !== what.otherVersionThan || itemVersions !== undefined;
 }

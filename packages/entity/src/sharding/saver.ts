@@ -18,6 +18,7 @@ import { type Lease, Outcome } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
 import { RULES } from '../rules.ts';
 import { type EntityChange, itemSize } from '../store/entity-store.ts';
+import { Progress } from '../waiting.ts';
 
 const BATCH_BYTES = threshold('entity.saver.batchBytes', 2 ** 22, [1, 64, 1_024]);
 const BATCH_ENTITIES = threshold('entity.saver.batchEntities', 1_024, [1, 2, 5]);
@@ -52,12 +53,14 @@ export class Saver {
   private readonly writes: Pipeline = { waiting: new Set(), isRunning: false };
   private readonly reads: Pipeline = { waiting: new Set(), isRunning: false };
   private readonly lazy = new Set<Activation>();
+  private readonly progress: Progress;
   private lazyTimer: Timer | undefined = undefined;
 
   constructor(kernel: BareKernel, lose: Saver['lose'], onLostCommit: Saver['onLostCommit']) {
     this.onLostCommit = onLostCommit;
     this.kernel = kernel;
     this.lose = lose;
+    this.progress = kernel.use(Progress);
   }
 
   get isRunning(): boolean {
@@ -204,5 +207,6 @@ export class Saver {
       }
       work.answer(answer);
     }
+    this.progress.notify();
   }
 }

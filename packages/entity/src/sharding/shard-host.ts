@@ -234,6 +234,10 @@ export class ShardHost implements Surroundings, KernelListener {
     if (activation.phase !== 'removed') this.saver.addLater(activation);
   }
 
+  unload(activation: Activation): void {
+    this.remove(activation, 'idle');
+  }
+
   nextSerial(): number {
     return ++this.serial;
   }

@@ -7,7 +7,7 @@
  * caller must not have two saves of one entity in flight.
  */
 
-import type { BackupSource, MemberGroup } from '@troupe/service-kit';
+import type { BackupSource, MemberGroup, RequestOptions } from '@troupe/service-kit';
 import type { Staging } from './postgres-staging.ts';
 
 /** The number of shards. It is part of the stored format. */
@@ -153,10 +153,14 @@ export interface OpenEntityStore extends EntityStore {
   readonly isExclusive: boolean;
   /** @internal Atomically records `proposed` unless the store has an identity, and resolves with the recorded one. */
   identify?(proposed: StoreIdentity): Promise<StoreIdentity>;
+  /** @internal Set for the application's own store. */
+  readonly isCustom?: true;
   /** @internal The checked result of `identify`. It is set before the first claim resolves. */
   identity?: StoreIdentity;
   /** @internal Absent if Troupe cannot back the store up. */
   readonly backup?: BackupSource;
+  /** @internal Replaces the log of every member with a snapshot. */
+  trimLog?(options: RequestOptions): Promise<void>;
   /** @internal The Raft group of a replicated store. */
   readonly group?: MemberGroup;
   /** @internal The messages that applications have written in their own transactions. */

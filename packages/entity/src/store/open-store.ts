@@ -82,6 +82,7 @@ function customStore(store: EntityStore): OpenEntityStore {
     ...wrapped,
     save: (changes) => wrapped.save(changes.map(owned)),
     isExclusive: false,
+    isCustom: true,
     ...(acceptsAnyType !== undefined && { acceptsAnyType }),
     ...(id && { identify: async (proposed) => ({ ...proposed, id }) }),
   };
