@@ -19,7 +19,7 @@ export interface BuiltFile {
 
 const LOADED_BY_URL = /new URL\('(\.[^']+\.ts)', import\.meta\.url\)/g;
 
-/** Returns the bundled modules of a package with their source maps. Modules that are loaded by URL keep their paths. */
+/** Returns the bundled modules of a package. Modules that are loaded by URL keep their paths. */
 export async function joinModules({ id, manifest, sources }: Package, root: string): Promise<BuiltFile[]> {
   const folder = `packages/${id}`;
   const exported = Object.values(manifest.exports ?? {}).filter((source) => source !== null);
@@ -45,13 +45,12 @@ export async function joinModules({ id, manifest, sources }: Package, root: stri
   const { output } = await bundle.generate({
     dir: join(root, folder, 'dist'),
     format: 'esm',
-    sourcemap: true,
     // Error messages contain class names.
     keepNames: true,
     comments: { legal: true, annotation: true, jsdoc: false },
     codeSplitting: {
       groups: [
-        // A worker would import the main entry's code later anyway, when source maps are on and each file costs more.
+        // A worker would import the main entry's code later anyway.
         ...(entries.length > 1 ? [{ name: 'shared', test: (path: string) => path === main }] : []),
         { name: 'shared', minShareCount: 2 },
       ],

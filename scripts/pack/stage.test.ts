@@ -36,7 +36,7 @@ describe('staging', () => {
     write({ ...built('index'), ...built('index.test'), ...built('fixtures/a'), ...built('lost.bug') });
     write({ 'packages/a/dist/older.js': 'left by an older build', 'packages/a/dist/index.d.ts.map': '{}' });
     expect((await stageIt()).sort()).toEqual(
-      ['LICENSE', 'README.md', 'package.json', 'dist/index.js', 'dist/index.d.ts', 'dist/index.js.map'].sort(),
+      ['LICENSE', 'README.md', 'package.json', 'dist/index.js', 'dist/index.d.ts'].sort(),
     );
     expect(readFileSync(join(root, 'out/package.json'), 'utf8')).toContain('"default": "./dist/index.js"');
   });

@@ -3,8 +3,8 @@
  * that ships; those of the runtime are joined. It starts from the sources, so that neither test material nor what an older
  * build left gets in.
  */
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { copyFileSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { copyManual, listManual, relink } from '../manual.ts';
 import { readModuleFacts } from '../module-facts.ts';
@@ -29,25 +29,24 @@ export async function stage(pack: Package, folder: string, root: string = ROOT):
   const manual = new Map(pack.id === 'troupe' ? listManual(root).map((path) => [path, `manual/${path}`]) : []);
   for (const { path, text } of copyManual(manual, root)) write(path, text);
   const manifest = publishManifest(pack.manifest);
-  const files = manual.size === 0 ? manifest.files : [...(manifest.files ?? []), 'manual'];
+  const templates = existsSync(join(source, 'templates')) ? ['templates'] : [];
+  const files = [...(manifest.files ?? []), ...templates, ...(manual.size === 0 ? [] : ['manual'])];
   write('package.json', `${JSON.stringify({ ...manifest, files }, null, 2)}\n`);
   const readme = { path: `packages/${pack.id}/README.md`, text: readFileSync(join(source, 'README.md'), 'utf8') };
   // npm resolves relative links against the repository, if the manifest names one.
   const keepsLinks = manual.size === 0 && 'repository' in pack.manifest;
   write('README.md', keepsLinks ? readme.text : relink(readme, 'README.md', manual));
   copyFileSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
-  // Rules for users' linters ship as they are.
-  const rules = join(source, 'lint');
-  for (const rule of existsSync(rules) ? readdirSync(rules) : []) {
-    write(`lint/${rule}`, readFileSync(join(rules, rule), 'utf8'));
-  }
+  // Rules for users' linters and the templates of `troupe init` ship as they are.
+  for (const path of globSync(['lint/*', 'templates/*/*'], { cwd: source }))
+    write(path.replaceAll(sep, '/'), readFileSync(join(source, path)));
   const isJoined = RUNTIME.has(pack.id);
   const joined = isJoined ? await joinModules(pack, root) : [];
   for (const { path, text } of joined) write(path, finish(path, text));
   for (const { path } of pack.sources.filter((module) => !isTestMaterial(module.path))) {
     // What declares other people's modules to our compiler is built into nothing.
     if (path.endsWith('.d.ts')) continue;
-    for (const extension of isJoined ? ['.d.ts'] : ['.js', '.d.ts', '.js.map']) {
+    for (const extension of isJoined ? ['.d.ts'] : ['.js', '.d.ts']) {
       const built = builtPath(path, extension).slice(`packages/${pack.id}/`.length);
       if (!existsSync(join(source, built)))
         throw new Error(`Expected ${built} of ${path}, got nothing: npm run build.`);
@@ -63,12 +62,12 @@ export async function stage(pack: Package, folder: string, root: string = ROOT):
 }
 
 /**
- * The compiler leaves `.ts` in declarations and in `new URL('./worker.ts', import.meta.url)`: here they become `.js`,
- * letter for letter, so that source maps still hold. Declaration maps lead to sources that don't ship.
+ * The compiler leaves `.ts` in declarations and in `new URL('./worker.ts', import.meta.url)`: here they become `.js`.
+ * Source maps would more than double the size, so they do not ship. Stack traces lead to the compiled modules instead,
+ * which keep their names and comments.
  */
 export function finish(path: string, text: string): string {
-  if (path.endsWith('.map')) return text;
-  let finished = text.replace(/^\/\/# sourceMappingURL=.*\.d\.ts\.map\s*$/m, '');
+  let finished = text.replace(/^\/\/# sourceMappingURL=.*\.map\s*$/m, '');
   for (const { what } of readModuleFacts(path, text).imports) {
     if (!/^\.{1,2}\/.*\.ts$/.test(what)) continue;
     for (const quote of ["'", '"', '`']) {

@@ -5,7 +5,7 @@
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, posix, sep } from 'node:path';
 import type { Manifest, Package } from '../workspace.ts';
-import { builtPath, publishManifest } from './publish-manifest.ts';
+import { builtPath, type PublishedEntry, type PublishedManifest, publishManifest } from './publish-manifest.ts';
 
 export const FACADE = 'troupe';
 
@@ -22,7 +22,8 @@ export function stageStandalone(packages: readonly Package[], staging: string, f
   for (const pack of packages.filter(({ id }) => id !== FACADE)) {
     const [from, to] = [join(staging, pack.id), join(folder, folderOf(pack))];
     mkdirSync(to, { recursive: true });
-    cpSync(join(from, 'dist'), join(to, 'dist'), { recursive: true });
+    for (const name of ['dist', 'templates'].filter((each) => existsSync(join(from, each))))
+      cpSync(join(from, name), join(to, name), { recursive: true });
     if (existsSync(join(from, 'lint'))) cpSync(join(from, 'lint'), join(folder, 'lint'), { recursive: true });
     // The command line reads its version from here, and bundlers and their plugin read the other fields.
     const { name, version, type, sideEffects, peerDependencies } = pack.manifest as Manifest & {
@@ -30,7 +31,8 @@ export function stageStandalone(packages: readonly Package[], staging: string, f
     };
     writeJson(join(to, 'package.json'), { name, version, type, sideEffects, peerDependencies });
   }
-  writeJson(join(folder, 'package.json'), standaloneManifest(packages));
+  const manifest = standaloneManifest(packages);
+  writeJson(join(folder, 'package.json'), manifest);
   const files = globSync('**/*', { cwd: folder, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) =>
@@ -41,11 +43,25 @@ export function stageStandalone(packages: readonly Package[], staging: string, f
     );
   for (const path of files.filter((file) => /\.(js|d\.ts)$/.test(file)))
     writeFileSync(join(folder, path), linkImports(packages, path, readFileSync(join(folder, path), 'utf8')));
-  return files;
+  const used = reachableDeclarations(folder, Object.values(manifest.exports));
+  const unused = new Set(files.filter((path) => path.endsWith('.d.ts') && !used.has(path)));
+  for (const path of unused) rmSync(join(folder, path));
+  return files.filter((path) => !unused.has(path));
+}
+
+/** Returns the paths of the declarations that the entry points import, directly or not. No compiler reads the others. */
+function reachableDeclarations(folder: string, entries: readonly (PublishedEntry | null)[]): ReadonlySet<string> {
+  const reached = new Set(entries.flatMap((entry) => (entry === null ? [] : [posix.normalize(entry.types)])));
+  for (const path of reached)
+    for (const [, name] of readFileSync(join(folder, path), 'utf8').matchAll(RELATIVE_SPECIFIER))
+      if (name !== undefined) reached.add(posix.join(posix.dirname(path), `${name}.d.ts`));
+  return reached;
 }
 
 /** Returns the facade's manifest, with the dependencies and peer dependencies of all packages. */
-export function standaloneManifest(packages: readonly Package[]): object {
+export function standaloneManifest(
+  packages: readonly Package[],
+): Pick<PublishedManifest, 'exports'> & Record<string, unknown> {
   const facade = publishManifest((packages.find(({ id }) => id === FACADE) as Package).manifest);
   return {
     ...facade,
@@ -65,6 +81,8 @@ export function merged(packages: readonly Package[], field: string): Record<stri
 
 /** Matches a module specifier, or a line of a docstring, whose examples must stay as they are. */
 const SPECIFIER = /^\s*\*.*|(?<=\b(?:from|import|module)\s*\(?\s*["'])(@troupe\/[\w-]+)([\w/-]*)(?=["'])/gm;
+
+const RELATIVE_SPECIFIER = /^\s*\*.*|\b(?:from|import|module)\s*\(?\s*["'](\.[^"']+)\.js["']/gm;
 
 /** Replaces the `@troupe/*` specifiers in the file at `path` with relative paths. */
 export function linkImports(packages: readonly Package[], path: string, text: string): string {

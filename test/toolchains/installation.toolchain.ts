@@ -35,6 +35,8 @@ test.skipIf(process.env['TROUPE_LONG'] === 'short')('npm installs from a Git URL
   await project.run(...NPM_INSTALL, `troupe@git+${pathToFileURL(ROOT)}`);
   expect(await project.run('node', 'src/main.ts')).toBe(OUTPUT);
   expect(await project.run('node_modules/.bin/troupe', 'sim', '--list')).toContain('raft');
+  const { troupe } = JSON.parse(await project.run('node_modules/.bin/troupe', 'init', 'app', '--json'));
+  expect(troupe).toContain(`git+${pathToFileURL(ROOT)}`);
 });
 
 test('every entry point but the adapters loads without the optional peer dependencies', async () => {

@@ -1,0 +1,86 @@
+/** `troupe init`: writes a small working project from a template. */
+
+import { lstatSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { type Command, oneOf, parseArguments, UsageError } from './command.ts';
+import { ownDependency } from './own-dependency.ts';
+import { type ProjectFiles, projectFiles, TEMPLATE_NAMES, TEMPLATES } from './project-files.ts';
+
+const NAME = 'init';
+
+const HELP = `Usage: troupe init DIRECTORY [--template NAME] [--troupe SOURCE] [--json]
+
+Writes a project with a program, a test, a simulation and a benchmark. It installs nothing. If one of its files already
+exists, it writes nothing.
+
+  --template NAME  One of the templates below. Default: actors.
+  --troupe SOURCE  Where the project installs Troupe from: a Git URL, a version, or the path of a tarball.
+                   Default: where this copy of Troupe came from.
+  --json           Prints one JSON object.
+
+Templates:
+${TEMPLATE_NAMES.map((name) => `  ${name.padEnd(16)} ${TEMPLATES[name].summary}`).join('\n')}
+
+Exit code 0: done; 1: a file exists or cannot be written; 2: usage error.
+`;
+
+export const init: Command = {
+  name: NAME,
+  summary: 'Writes a new project from a template.',
+  help: HELP,
+  async run(args) {
+    const { values, positionals } = parseArguments(NAME, {
+      args: [...args],
+      allowPositionals: true,
+      options: { template: { type: 'string' }, troupe: { type: 'string' }, json: { type: 'boolean' } },
+    });
+    const [given, ...others] = positionals;
+    if (!given || others.length > 0)
+      throw new UsageError(NAME, `Expected one DIRECTORY, got '${positionals.join(' ')}'.`);
+    const template = oneOf(NAME, '--template', values.template ?? 'actors', TEMPLATE_NAMES);
+    const troupe = ownDependency(values.troupe);
+    if (!troupe)
+      throw new UsageError(
+        NAME,
+        'Cannot tell where to install Troupe from. Pass --troupe with a Git URL or a tarball.',
+      );
+    const directory = resolve(given);
+    const files = projectFiles(template, directory, troupe);
+    try {
+      writeAll(directory, files);
+    } catch (error) {
+      if (values.json) throw error;
+      process.stderr.write(`troupe: ${(error as Error).message}\n`);
+      return 1;
+    }
+    const names = [...files.keys()];
+    process.stdout.write(
+      values.json
+        ? `${JSON.stringify({ ok: true, directory, template, troupe, files: names })}\n`
+        : `Wrote ${names.join(', ')}.\n\nIn ${directory}, with Node.js 24 or later, run:\n\n  npm install\n  npm start\n  npm test\n`,
+    );
+    return 0;
+  },
+};
+
+/** Writes all the files or none, so that the command can be repeated after a failure. */
+function writeAll(directory: string, files: ProjectFiles): void {
+  mkdirSync(directory, { recursive: true });
+  const taken = [...files.keys()].filter((name) => lstatSync(join(directory, name), { throwIfNoEntry: false }));
+  if (taken.length > 0) {
+    const message = `${directory} already has ${taken.join(', ')}. Nothing was written. Choose another directory.`;
+    throw Object.assign(new Error(message), { code: 'EEXIST' });
+  }
+  const written: string[] = [];
+  try {
+    for (const [name, text] of files) {
+      written.push(join(directory, name));
+      writeFileSync(join(directory, name), text, { flag: 'wx' });
+    }
+  } catch (error) {
+    // Another program has just created that file.
+    if ((error as NodeJS.ErrnoException).code === 'EEXIST') written.pop();
+    for (const path of written) rmSync(path, { force: true });
+    throw error;
+  }
+}
