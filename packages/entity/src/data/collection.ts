@@ -54,6 +54,11 @@ export class Collection {
     if (value !== undefined) this.hasItems = true;
   }
 
+  /** Makes reads ask the store, to which others may have added items. */
+  expectItems(): void {
+    this.hasItems = this.isStored = true;
+  }
+
   clear(): void {
     if (!this.hasItems) return;
     this.newest.changes.clear();

@@ -58,6 +58,10 @@ export class Inbox {
     this.setAside = extras.setAside && new SetAside(extras.setAside, activation.optionalCollection());
   }
 
+  get length(): number {
+    return this.messages.length;
+  }
+
   /** Whether the inbox has no message, not even one that was set aside. */
   get isEmpty(): boolean {
     return this.messages.length === 0 && !this.setAside?.count;

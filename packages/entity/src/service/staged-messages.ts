@@ -1,19 +1,21 @@
 /**
  * Messages that take effect when the application's own SQL transaction commits. The transaction inserts a row, and the
- * process that owns the relay entity of the receiving type polls for rows.
+ * process that owns the relay entity of the receiving type polls for rows. The rows of a queue are moved to its intake
+ * instead, once every process has release 0.4.
  *
  * NOTIFY would avoid the polling, but it serializes the commits of the application, and rules out PREPARE TRANSACTION.
  */
 
 import { optionInvalid, plainError } from '@troupe/actors';
-import type { BareKernel, Timer } from '@troupe/actors/host';
-import { Defaults } from '@troupe/actors/internal';
+import type { BareKernel } from '@troupe/actors/host';
+import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import { isPool } from '@troupe/postgres/internal';
-import { nextPause } from '@troupe/protocol/internal';
+import { isTroupeError } from '@troupe/protocol';
 import {
   addCheck,
   type ClientOwner,
   clientHost,
+  createError,
   type Lifetime,
   limitedCall,
   type RequestOptions,
@@ -23,19 +25,18 @@ import { mustBeKey } from '../definition/ref.ts';
 import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import { namespaceOf, namespacesOf, partOf, type ServiceKind } from '../namespaces.ts';
 import { shardOf } from '../routing/placement.ts';
-import { routerFor } from '../routing/router.ts';
-import { type Batch, type Progress, relayOf, STAGED_FORMAT, type StagedMessage } from '../sharding/relay-entity.ts';
+import { relayOf, STAGED_FORMAT, type StagedMessage } from '../sharding/relay-entity.ts';
 import type { EntityId } from '../store/entity-store.ts';
+import { DIRECT, type IntakeNote } from '../store/postgres-intake.ts';
 import { type SqlTransaction, type Staging, StagingLink, stage } from '../store/postgres-staging.ts';
+import { textBytes } from '../store/text-bytes.ts';
+import { callStaging, hasIntake, whileHosted } from './intake.ts';
 import { kernelOf } from './service-handle.ts';
+import { askRelay, StagingPoller } from './staging-poller.ts';
 
-/**
- * The delay between polls, in milliseconds. It doubles from `min` to `max` while nothing is relayed. A process that owns
- * no relay polls only to notice a restart of the server before a call does.
- */
-const POLL = { min: 8, max: 500, withoutRelay: 2_000 } as const;
-const CALL_TIMEOUT = 30_000;
 const BACKLOG_POLL = 100;
+
+type Tell = EntityId & { readonly kind: string; readonly payload: unknown };
 
 /**
  * Sends a reliable tell to an entity of a queue or workflow if, and only if, the client's transaction commits. It
@@ -46,8 +47,10 @@ const BACKLOG_POLL = 100;
 export async function tellInTransaction(
   owner: ClientOwner,
   client: SqlTransaction,
-  { type, key, kind, payload }: EntityId & { readonly kind: string; readonly payload: unknown },
+  tell: Tell,
+  note?: IntakeNote,
 ): Promise<void> {
+  const { type } = tell;
   if (typeof client?.query !== 'function' || isPool(client))
     throw optionInvalid(
       'transaction',
@@ -62,20 +65,59 @@ export async function tellInTransaction(
       'PostgreSQL, with a role that may create or use the tables *_staged and *_staged_format',
       'other storage, or a role without these privileges',
     );
-  mustBeKey(key);
-  const context = kernel.current.interceptor?.capture();
-  const message = encodeValue('payload', [STAGED_FORMAT, key, kind, payload, context] satisfies StagedMessage);
-  if (message.length > MESSAGE_BYTES_MAX) throw tooLarge('a message', MESSAGE_BYTES_MAX);
+  const message = encodeTell(kernel, tell);
+  const isDirect = namespaceOf(type) === 'queue' && hasIntake(kernel) && clusterSupports(kernel, '0.4');
+  const noted = isDirect && note !== undefined ? [textBytes(note.key), Buffer.from(note.head)] : [];
+  const random = [clientHost(owner).randomId(), ...noted.map((part) => part.toString('hex'))].join(' ');
   const defaults = kernel.use(Defaults);
   await stage(
     client,
     link.target,
-    [type, clientHost(owner).randomId(), message],
+    [isDirect ? type + DIRECT : type, random, message],
     defaults.get('requiresOpenTransaction'),
   );
   if ((client as { getTransactionStatus?(): unknown }).getTransactionStatus?.() === 'I')
     defaults.warn('requiresOpenTransaction');
   link.onStaged?.();
+}
+
+/**
+ * Sends an idempotent message with `ask`. On PostgreSQL, it stages the message instead while no host is running.
+ *
+ * @param beforeStaging Can reject the message.
+ * @throws (rejects) the errors of `ask`, and TROUPE_ENTITY_STORE_UNAVAILABLE
+ */
+export async function askOrStage(
+  owner: ClientOwner,
+  tell: Tell,
+  limits: RequestOptions,
+  ask: (limits: RequestOptions) => Promise<unknown>,
+  beforeStaging?: () => Promise<void>,
+): Promise<void> {
+  const [host, kernel, namespace] = [clientHost(owner), kernelOf(owner), namespaceOf(tell.type)];
+  if (partOf(kernel, StagingLink, namespace).target === undefined || kernel.nodes.remote === undefined)
+    return void (await ask(limits));
+  const message = encodeTell(kernel, tell);
+  const asked = await whileHosted(owner, namespace, tell.type, (noHost) =>
+    ask({ ...limits, signal: limits.signal ? AbortSignal.any([limits.signal, noHost]) : noHost }),
+  ).catch(async (error: unknown) => {
+    const isUnknown = isTroupeError(error) && error.kind === 'outcome-unknown' && !limits.signal?.aborted;
+    if (!isUnknown || (await callStaging(kernel, namespace, 'hasHost', tell.type))) throw error;
+  });
+  if (asked !== undefined) return;
+  await limitedCall(host, `'${tell.kind}'`, limits, async () => beforeStaging?.());
+  await callStaging(kernel, namespace, 'insert', [tell.type, host.randomId(), message]).catch((cause: unknown) => {
+    const text = `'${tell.kind}' was sent to PostgreSQL, but not confirmed. Repeat the call with the same id.`;
+    throw createError('TROUPE_ENTITY_OUTCOME_UNKNOWN', text, { type: tell.type, key: tell.key }, cause);
+  });
+}
+
+function encodeTell(kernel: BareKernel, { key, kind, payload }: Tell): Uint8Array {
+  mustBeKey(key);
+  const context = kernel.current.interceptor?.capture();
+  const message = encodeValue('payload', [STAGED_FORMAT, key, kind, payload, context] satisfies StagedMessage);
+  if (message.length > MESSAGE_BYTES_MAX) throw tooLarge('a message', MESSAGE_BYTES_MAX);
+  return message;
 }
 
 /**
@@ -111,11 +153,15 @@ export function relayStaged(
   kind: ServiceKind,
   staging: Staging,
   types: readonly string[],
-  owns: (shard: number) => boolean,
+  owns: (shard: number, type: string) => boolean,
 ): void {
   const kernel = kernelOf(lifetime.host.owner);
   const receivers = types.filter((type) => namespaceOf(type) !== 'entity');
-  const poller = new Poller(kernel, staging, () => receivers.filter((type) => owns(shardOf(relayOf(type), type))));
+  const queues = staging.intake === undefined ? [] : types.filter((type) => namespaceOf(type) === 'queue');
+  const poller = new StagingPoller(kernel, staging, queues, () => ({
+    relayed: receivers.filter((type) => owns(shardOf(relayOf(type), type), relayOf(type))),
+    queues: queues.filter((type) => owns(shardOf(type, ''), type)),
+  }));
   for (const namespace of namespacesOf(kind)) {
     const link = partOf(kernel, StagingLink, namespace);
     link.target = staging.target;
@@ -130,85 +176,8 @@ export function relayStaged(
       kind,
       name: `${lifetime.name}/${type}`,
       state: 'degraded' as const,
-      reason: `Messages from SQL transactions are not being delivered. ${plainError(error).message}`,
+      reason: `Messages from PostgreSQL are not being delivered. ${plainError(error).message}`,
     })),
   }));
   poller.pollSoon();
-}
-
-class Poller {
-  /** The error of each type whose latest attempt has failed. */
-  readonly failures = new Map<string, unknown>();
-  private readonly kernel: BareKernel;
-  private readonly staging: Staging;
-  private readonly types: () => readonly string[];
-  private readonly relaying = new Set<string>();
-  private timer: Timer | undefined = undefined;
-  private delay: number = POLL.max;
-  private isPolling = false;
-  private isStopped = false;
-
-  constructor(kernel: BareKernel, staging: Staging, types: () => readonly string[]) {
-    this.kernel = kernel;
-    this.staging = staging;
-    this.types = types;
-  }
-
-  pollSoon(): void {
-    if (this.delay === POLL.min || (this.timer !== undefined && this.types().length === 0)) return;
-    this.delay = POLL.min;
-    if (!this.isPolling) this.arm();
-  }
-
-  stop(): void {
-    this.isStopped = true;
-    this.kernel.timers.cancel(this.timer);
-  }
-
-  private arm(): void {
-    this.kernel.timers.cancel(this.timer);
-    if (!this.isStopped) this.timer = this.kernel.timers.after(this.delay, () => void this.poll());
-  }
-
-  private async poll(): Promise<void> {
-    const types = this.types();
-    this.isPolling = true;
-    this.delay = types.length === 0 ? POLL.withoutRelay : nextPause(POLL, this.delay);
-    // The store's own health check reports a server that is down.
-    const pending = await this.staging.pending(types).catch((): string[] => []);
-    for (const type of this.failures.keys()) if (!pending.includes(type)) this.failures.delete(type);
-    for (const type of pending) if (!this.relaying.has(type) && !this.isStopped) void this.relay(type);
-    this.isPolling = false;
-    this.arm();
-  }
-
-  /** Forwards batches until none is left, or the relay's outbox is full. */
-  private async relay(type: string): Promise<void> {
-    this.relaying.add(type);
-    try {
-      let progress = await askRelay<Progress>(this.kernel, type, 'progress');
-      for (;;) {
-        const { epoch, batches } = progress;
-        const rows = await this.staging.advance(type, progress);
-        if (rows.length === 0 || this.isStopped) break;
-        progress = await askRelay<Progress>(this.kernel, type, 'forward', { epoch, batches, rows });
-        if (progress.batches === batches) break;
-        this.pollSoon();
-      }
-      this.failures.delete(type);
-    } catch (err) {
-      if (!this.failures.has(type) && !this.isStopped)
-        this.kernel.host.log.warn(
-          { type, err },
-          'messages from SQL transactions were not delivered, and will be retried',
-        );
-      this.failures.set(type, err);
-    }
-    this.relaying.delete(type);
-  }
-}
-
-async function askRelay<T>(kernel: BareKernel, key: string, kind: string, payload?: Batch | string): Promise<T> {
-  const request = { type: relayOf(key), key, kind, payload, requestId: undefined, timeout: CALL_TIMEOUT };
-  return (await routerFor(kernel, key).call(request)).value as T;
 }

@@ -5,9 +5,10 @@ import { type BareKernel, type DeferredReply, deferReply } from '@troupe/actors/
 import { clientHost } from '@troupe/service-kit';
 import { watchMemoryAlarms } from '@troupe/service-kit/internal';
 import { type EntityType, findEntityType } from '../definition/define-entity.ts';
-import { type Namespace, partOf } from '../namespaces.ts';
+import { type Namespace, namespacesOf, partOf } from '../namespaces.ts';
 import type { Member } from '../routing/placement.ts';
 import type { Answer, Call, HostSettings, HostShards, Lease } from '../routing/protocol.ts';
+import { StagingLink } from '../store/postgres-staging.ts';
 import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
 import { withRelays } from './relay-entity.ts';
 import { ShardHost } from './shard-host.ts';
@@ -62,6 +63,7 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
       start: (settings, _none: undefined, ctx) => {
         const [{ kernel }, host] = [ctx.cell, hostOf(settings, ctx)];
         host.context = ctx;
+        for (const each of namespacesOf(settings.kind)) partOf(kernel, StagingLink, each).target = settings.staging;
         host.fullMembers = [];
         if (settings.group !== undefined)
           watchMemoryAlarms(clientHost(ctx), { protocol: 'raft', group: settings.group }, (members) => {

@@ -26,6 +26,12 @@ export type StagedMessage = readonly [
   context: MessageContext | undefined,
 ];
 
+/** Returns the payload of a staged message. @throws TROUPE_ENTITY_STORE_VERSION */
+export function messageOfStaged([format, , , payload]: StagedMessage): unknown {
+  if (format !== STAGED_FORMAT) throw otherFormat('A staged message', format, STAGED_FORMAT);
+  return payload;
+}
+
 interface State {
   batches: number;
   ids: StagedId[];
@@ -57,8 +63,8 @@ function forward(state: State, { epoch, batches, rows }: Batch, ctx: EntityConte
   state.ids = [];
   for (const { id, message } of rows) {
     if (!hasOutboxRoom(ctx)) break;
-    const [format, key, kind, payload, context] = activation.decode(message) as StagedMessage;
-    if (format !== STAGED_FORMAT) throw otherFormat('A staged message', format, STAGED_FORMAT);
+    const staged = activation.decode(message) as StagedMessage;
+    const [[, key, kind, , context], payload] = [staged, messageOfStaged(staged)];
     const tell = (): void => tellReliably(ctx, activation.surroundings.refs(ctx.key, key), kind, payload);
     if (interceptor === undefined || context === undefined) tell();
     else interceptor.resume(context, tell);

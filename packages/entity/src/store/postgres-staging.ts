@@ -1,8 +1,9 @@
 /** The table of messages that applications have written in their own SQL transactions. A relay moves them to entities. */
 
 import { optionInvalid } from '@troupe/actors';
-import { sqlStateOf } from '@troupe/postgres/internal';
+import { DURABLY, sqlStateOf } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
+import { Intake } from './postgres-intake.ts';
 import { SERVER, type ServerWatch } from './postgres-server.ts';
 import { prepareTables, type Query } from './postgres-tables.ts';
 import { textBytes } from './text-bytes.ts';
@@ -31,6 +32,8 @@ export interface StagingTarget {
   readonly table: string;
   /** A random value that only this store has. */
   readonly token: string;
+  /** Whether the store also has the collections that hold the intakes of queues. */
+  hasIntake?: boolean;
 }
 
 /** Positions can repeat after a failover or a copy of the table, so each message also has a random part. */
@@ -40,6 +43,8 @@ export interface StagedRow {
   readonly id: StagedId;
   readonly message: Uint8Array;
 }
+
+export type NewStagedRow = readonly [type: string, random: string, message: Uint8Array];
 
 /** The messages that a relay has saved, with the lease under which it reports them. */
 export interface Forwarded {
@@ -67,6 +72,11 @@ export interface Backlog {
 /** The staged messages of a store. */
 export interface Staging {
   readonly target: StagingTarget;
+  intake?: Intake;
+  /** Called once the tables of collections have been opened. */
+  addIntake(query: Query): void;
+  /** Commits a row on the store's own connection. */
+  insert(row: NewStagedRow): Promise<void>;
   /** Resolves with those of the entity types that have committed messages. */
   pending(types: readonly string[]): Promise<string[]>;
   /** @param upTo Later positions are ignored. */
@@ -82,8 +92,15 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
   const { table } = target;
   // The role may lack the privileges for this table alone.
   await query(`SELECT FROM ${table} LIMIT 0`);
-  return {
+  const staging: Staging = {
     target: { ...target },
+    addIntake(own) {
+      staging.intake = new Intake(own, prefix);
+      staging.target.hasIntake = true;
+    },
+    async insert(row) {
+      await query(`INSERT INTO ${table} (type, random, message) VALUES ($1, $2, $3) RETURNING ${DURABLY}`, ...row);
+    },
     async pending(types) {
       const text = `SELECT type, ${SERVER} AS server FROM (SELECT) AS always LEFT JOIN unnest($1::text[]) AS wanted (type)
         ON (SELECT min(position) FROM ${table} WHERE type = wanted.type) IS NOT NULL`;
@@ -126,13 +143,14 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
       }));
     },
   };
+  return staging;
 }
 
 /** Inserts a message through the application's client. @throws (rejects) TROUPE_OPTION_INVALID, and the errors of `pg` */
 export async function stage(
   client: SqlTransaction,
   { table, token }: StagingTarget,
-  row: readonly [type: string, random: string, message: Uint8Array],
+  row: NewStagedRow,
   mustBeOpen: boolean,
 ): Promise<void> {
   // ORMs report row counts in different ways, so the statement itself must fail in another store's database.

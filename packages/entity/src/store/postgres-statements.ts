@@ -22,6 +22,9 @@ const REPLY_BYTES = threshold('entity.postgres-statements.replyBytes', 2 ** 22, 
  */
 const NOW = '(extract(epoch FROM clock_timestamp()) * 1000)::bigint';
 
+/** An expression for the number of a new collection. */
+export const NEW_COLLECTION = (table: string): string => `(${NOW} << 20) + nextval('${table}_numbers') % (1 << 20)`;
+
 /** Two forms of one statement. */
 export interface SaveStatement {
   /** Is planned for the lengths of its arrays. */
@@ -117,7 +120,7 @@ export function statements(table: string): Statements {
       touched AS MATERIALIZED (
         SELECT position, type, key, collection AS before, CASE
           WHEN collection IS NOT NULL AND position <> ALL($9::bigint[]) THEN collection
-          WHEN position IN (SELECT unnest($10::bigint[])) THEN (${NOW} << 20) + nextval('${table}_numbers') % (1 << 20) END AS after
+          WHEN position IN (SELECT unnest($10::bigint[])) THEN ${NEW_COLLECTION(table)} END AS after
         FROM (SELECT position, type, key, ${collectionOfId} FROM change AS id WHERE is_current OFFSET 0) AS found),
       drop_old AS (
         INSERT INTO ${dropped} SELECT before FROM touched WHERE before IS NOT NULL AND before IS DISTINCT FROM after),
