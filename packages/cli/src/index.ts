@@ -12,6 +12,7 @@ import { type Command, UsageError } from './command.ts';
 module.enableCompileCache?.();
 
 const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
+  init: async () => (await import('./init.ts')).init,
   doctor: async () => (await import('./doctor.ts')).doctor,
   sim: async () => (await import('./sim.ts')).sim,
   explore: async () => (await import('./explore.ts')).explore,
