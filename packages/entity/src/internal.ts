@@ -1,6 +1,7 @@
 export { epochOf, throwIfAborted } from './activation/handler-access.ts';
 export type { EntityType } from './definition/define-entity.ts';
 export { findGarbage } from './data/garbage.ts';
+export { decodeRecord } from './data/record.ts';
 export { isTroupeFailure } from './delivery/blame.ts';
 export { AFTER } from './delivery/request-order.ts';
 export { DEFAULT_NAMES, NAMESPACES, qualified } from './namespaces.ts';
@@ -8,7 +9,17 @@ export { routerFor } from './routing/router.ts';
 export type { StreamReader } from './routing/stream-reader.ts';
 export { RULES } from './rules.ts';
 export { tryEntity } from './service/preflight.ts';
+export { callStaging, expectItems, hasIntake, inboxLength, prepareIntakes, whileHosted } from './service/intake.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
 export { readStates } from './service/saved-states.ts';
-export { tellInTransaction, untilRelayed } from './service/staged-messages.ts';
+export { askOrStage, tellInTransaction, untilRelayed } from './service/staged-messages.ts';
+export type { IntakeProgress } from './service/staging-poller.ts';
 export { entityPart } from './service/start.ts';
+export { messageOfStaged, type StagedMessage } from './sharding/relay-entity.ts';
+export {
+  INTAKE_DIGITS,
+  INTAKE_MARKER,
+  INTAKE_PREFIX,
+  type IntakeBatch,
+  type IntakeNote,
+} from './store/postgres-intake.ts';

@@ -4,7 +4,7 @@ import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityRef } from '@troupe/entity';
 import { decodeOn, EntityServiceHandle, kernelOf } from '@troupe/entity/extension';
-import { tellInTransaction, untilRelayed } from '@troupe/entity/internal';
+import { askOrStage, tellInTransaction, untilRelayed } from '@troupe/entity/internal';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
@@ -66,14 +66,10 @@ export class Workflows extends EntityServiceHandle {
     const { id = this.#lifetime.host.randomId(), transaction } = options;
     const [{ ask }, payload] = [this.#ref(workflow, id), { input: encode('the input of a run', input) }];
     try {
-      if (transaction === undefined) await ask.begin(payload, limits);
-      else
-        await tellInTransaction(this.#lifetime.host.owner, transaction, {
-          type: typeOf(this.#nameOf(workflow)),
-          key: id,
-          kind: 'begin',
-          payload,
-        });
+      const { owner } = this.#lifetime.host;
+      const tell = { type: typeOf(this.#nameOf(workflow)), key: id, kind: 'begin', payload };
+      if (transaction === undefined) await askOrStage(owner, tell, limits, (own) => ask.begin(payload, own));
+      else await tellInTransaction(owner, transaction, tell);
       return id;
     } catch (error) {
       throw isTroupeError(error) && error.kind === 'outcome-unknown' ? withId(error, id) : error;

@@ -20,6 +20,7 @@ import type {
 import type { EntityChange, EntityId, OpenEntityStore } from '../store/entity-store.ts';
 import { keysWithPrefix } from '../store/key-pages.ts';
 import type { PeerProtocol } from './actors.ts';
+import { serveStaging } from './staging-calls.ts';
 
 /** The reply to a load ends after about this many bytes, so that it fits in a message. */
 const LOAD_BYTES = threshold('entity.coordinator-link.loadBytes', 2 ** 22, [1, 64, 1_024]);
@@ -34,6 +35,8 @@ export interface Coordinating extends PeerProtocol {
   /** Receives the context of the actor that is the parent of the hosts. */
   adopt(ctx: Context): void;
   routes(needed: readonly number[]): RouteTable;
+  /** Whether a process that is not stopping can host the entities of a type. It sends no message. */
+  hasHostFor(type: string): boolean;
   /** Checks the process of a host that is slow to answer. @returns whether it is gone */
   suspect(host: HostRef): boolean;
   /** Returns undefined once the entities have stopped. */
@@ -56,6 +59,7 @@ export class CoordinatorLink {
   constructor(kernel: BareKernel, namespace: Namespace) {
     this.namespace = namespace;
     const list = Array.isArray;
+    serveStaging(kernel, namespace, () => this.started);
     register<CoordinatorMessage>(kernel, namespace, {
       'entity-describe': { fields: [], handle: () => this.describe() },
       'entity-status': { fields: [], handle: (_from, { timeout }) => this.started.nodeLoads(timeout) },

@@ -216,6 +216,10 @@ export class Coordinator implements Coordinating, KernelListener {
     return { hosts, failure: this.failure ?? (hasNoHost ? this.local.failure : undefined) };
   }
 
+  hasHostFor(_type: string): boolean {
+    return !this.isClient || this.members.slice(1).some(({ isLeaving }) => !isLeaving);
+  }
+
   suspect(host: HostRef): boolean {
     return this.peers?.suspect(host) ?? false;
   }

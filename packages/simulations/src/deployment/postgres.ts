@@ -39,7 +39,8 @@ function clientOf(process: SimulatedProcess<Run>): typeof pg.Client {
       const result = await super.query(statement);
       const { rows } = await super.query('SELECT pg_current_xact_id_if_assigned() AS id');
       // A replica lags while the server is busy.
-      if (rows[0].id === null || result.rows.length === 0) return await super.query('COMMIT').then(() => result);
+      if (rows[0].id === null || [result].flat().at(-1)?.rows.length === 0)
+        return await super.query('COMMIT').then(() => result);
       run.failovers++;
       world.kill(SERVER);
       void world.start(SERVER);
