@@ -91,5 +91,10 @@ export function idConflict(queue: string, id: string | undefined): TroupeError {
   return queueError('TROUPE_QUEUE_ID_CONFLICT', message, { queue, deduplicationId: id });
 }
 
+export function unconfirmed(queue: string, cause?: unknown): TroupeError {
+  const message = `A message was sent to '${queue}', but not confirmed. Repeat the call with the same deduplicationId.`;
+  return queueError('TROUPE_QUEUE_OUTCOME_UNKNOWN', message, { queue }, cause);
+}
+
 export const closed = (name: string): Error =>
   createError('TROUPE_SERVICE_CLOSED', `The handle of '${name}' is closed. Attach again.`, { name });

@@ -96,6 +96,7 @@ export async function postgresStore(
       log.warn({ err }, message);
       return store;
     }
+    staging?.addIntake(db.query);
     return { ...store, ...itemReads(db), ...itemWrites(db, log) };
   } catch (error) {
     await connections.close();

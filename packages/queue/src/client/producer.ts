@@ -1,4 +1,9 @@
-/** Sends one handle's messages to one queue, in order. One batch is in flight, and later messages share the next. */
+/**
+ * Sends one handle's messages to one queue, in order. One batch is in flight, and later messages share the next.
+ *
+ * On PostgreSQL it appends them to the queue's intake. Only the owner can number messages consecutively, so defaults that
+ * promise this use the intake only while no host is running.
+ */
 
 import { isTroupeError } from '@troupe/protocol';
 import {
@@ -9,15 +14,17 @@ import {
   TIMEOUT_DEFAULT,
 } from '@troupe/service-kit';
 import { CallRecord } from '@troupe/service-kit/internal';
+import type { Settings } from '../data/format.ts';
 import type { NewMessage } from '../data/new-message.ts';
-import { BATCH_BYTES, BATCH_MAX } from '../entity/admission.ts';
+import { type Admitted, BATCH_BYTES, BATCH_MAX } from '../entity/admission.ts';
 import { firstOf, type QueueRef } from '../entity/queue-entity.ts';
-import { closed, idConflict, queueError } from '../errors.ts';
+import { closed, idConflict, queueError, unconfirmed } from '../errors.ts';
 import { nameOfLane } from '../lanes/lane.ts';
+import type { IntakeClient } from './intake-client.ts';
 
 /** The result of `enqueue` and `publish`. */
 export interface Enqueued {
-  /** The id of the message. Ids increase in the order in which a queue or topic stores its messages. */
+  /** The id of the message. Ids increase in the order in which a queue or topic stores the messages of producers. */
   readonly id: number;
   /** Whether an earlier message had the same deduplication id. `id` is then that of the earlier message. */
   readonly isDuplicate: boolean;
@@ -39,14 +46,18 @@ export class Producer {
   private readonly lifetime: Lifetime;
   private readonly name: string;
   private readonly ref: QueueRef;
+  private readonly settings: Settings;
+  private readonly intake: IntakeClient;
   private readonly pending = new Set<Pending>();
   private isSending = false;
   /** Set while the queue is full. Aborting the controller ends the wait. */
   private full: { readonly lane: string; readonly wait: AbortController } | undefined = undefined;
 
-  constructor(lifetime: Lifetime, name: string, ref: QueueRef) {
+  constructor(lifetime: Lifetime, settings: Settings, ref: QueueRef, intake: IntakeClient) {
     this.lifetime = lifetime;
-    this.name = name;
+    this.name = settings.name;
+    this.settings = settings;
+    this.intake = intake;
     this.ref = ref;
     lifetime.onClose(() => {
       for (const each of this.pending) if (!each.call.mayHaveEffect) this.fail(each, closed(lifetime.name));
@@ -96,7 +107,7 @@ export class Producer {
   private async sendBatch(batch: readonly Pending[]): Promise<string | undefined> {
     try {
       const messages = batch.map(({ message }) => message);
-      const { ids, fullLane } = await this.ref.ask.add(messages, { timeout: BATCH_TIMEOUT });
+      const { ids, fullLane } = await this.store(messages);
       for (const [index, id] of ids.entries()) {
         const each = batch[index] as Pending;
         this.pending.delete(each);
@@ -105,21 +116,54 @@ export class Producer {
       }
       return fullLane;
     } catch (error) {
-      const kind = isTroupeError(error) ? error.kind : undefined;
+      const kind = isTroupeError(error) && error.code !== 'TROUPE_QUEUE_OUTCOME_UNKNOWN' ? error.kind : undefined;
       // The batch had no effect, and its callers have their own timeouts.
       if (kind === 'timeout') return undefined;
-      for (const each of batch) this.fail(each, kind === 'outcome-unknown' ? this.unconfirmed(error) : error);
+      for (const each of batch) this.fail(each, kind === 'outcome-unknown' ? unconfirmed(this.name, error) : error);
       return undefined;
     }
   }
 
+  private async store(messages: readonly NewMessage[]): Promise<Admitted> {
+    const { intake, settings, ref } = this;
+    const timeout = BATCH_TIMEOUT;
+    if (!intake.isAvailable) return await ref.ask.add(messages, { timeout });
+    const add = async (signal: AbortSignal): Promise<Admitted> => {
+      const followsOthers = messages.some(({ key, deduplicationId }) => (key ?? deduplicationId) !== undefined);
+      if ((followsOthers || intake.isAhead) && !(await this.catchUp(signal))) return { ids: [], fullLane: undefined };
+      return await ref.ask.add(messages, { timeout, signal });
+    };
+    const appends = this.lifetime.host.defaults.get('messageIdsFromClock');
+    const admitted =
+      (appends ? await intake.append(settings, messages) : undefined) ??
+      (await intake.whileHosted(add))?.value ??
+      (await intake.append(settings, messages));
+    return admitted ?? { ids: [], fullLane: undefined };
+  }
+
+  /** Returns false if it has failed in a way that may pass. That says nothing about the outcome of the next batch. */
+  private async catchUp(signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.intake.catchUp({ timeout: BATCH_TIMEOUT, signal });
+      return true;
+    } catch (error) {
+      if (isTroupeError(error) && error.kind === 'outcome-unknown') return false;
+      throw error;
+    }
+  }
+
   private async untilCapacity(lane: string): Promise<void> {
-    const { host } = this.lifetime;
+    const { intake, lifetime } = this;
+    const { host } = lifetime;
     const { wait } = (this.full = { lane, wait: new AbortController() });
     const cancelTimer = host.after(WATCH_MAX, () => wait.abort());
-    await firstOf(this.ref.stream.capacity(undefined, { signal: wait.signal })).catch(async () => {
-      if (!wait.signal.aborted) await host.sleep(RETRY_DELAY).catch(() => {});
-    });
+    const watch = (signal: AbortSignal): Promise<void> => firstOf(this.ref.stream.capacity(undefined, { signal }));
+    const watchOwner = async (noHost: AbortSignal): Promise<void> => {
+      const signal = AbortSignal.any([noHost, wait.signal]);
+      if (await this.catchUp(signal)) await watch(signal);
+    };
+    const watching = intake.isAvailable ? intake.whileHosted(watchOwner) : watch(wait.signal).then(() => true);
+    if (!(await watching.catch(() => false)) && !wait.signal.aborted) await host.sleep(RETRY_DELAY).catch(() => {});
     cancelTimer();
     this.full = undefined;
   }
@@ -136,7 +180,7 @@ export class Producer {
 
   private errorOf({ mayHaveEffect, timeout }: CallRecord, reason: GiveUpReason): Error {
     const { name, full } = this;
-    if (mayHaveEffect) return this.unconfirmed();
+    if (mayHaveEffect) return unconfirmed(name);
     if (reason === 'cancelled')
       return createError('TROUPE_SERVICE_CANCELLED', `Enqueueing on '${name}' was cancelled, and had no effect.`);
     if (full !== undefined) return this.overloaded(`'${nameOfLane(name, full.lane)}' is at its maxDepth`);
@@ -147,10 +191,5 @@ export class Producer {
   private overloaded(reason: string): Error {
     const message = `Cannot enqueue on '${this.name}': ${reason}. The message was not stored. Add consumers, or retry later.`;
     return queueError('TROUPE_QUEUE_OVERLOADED', message, { queue: this.name });
-  }
-
-  private unconfirmed(cause?: unknown): Error {
-    const message = `A message was sent to '${this.name}', but not confirmed. Repeat the call with the same deduplicationId.`;
-    return queueError('TROUPE_QUEUE_OUTCOME_UNKNOWN', message, { queue: this.name }, cause);
   }
 }

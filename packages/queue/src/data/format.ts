@@ -55,6 +55,8 @@ export interface State {
   /** When the oldest deduplication id expires. */
   purgeAt: number;
   readonly lanes: Map<string, LaneState>;
+  /** The position of the last message that was admitted from the intake, and the key of the intake's marker. */
+  intake?: { readonly position: number; readonly marker: string | undefined };
 }
 
 export interface LaneState {

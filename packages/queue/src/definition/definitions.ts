@@ -55,6 +55,8 @@ export interface Named<T> {
   readonly payloadType?: T;
   /** @internal */
   readonly entity: EntityDefinition<QueueProtocol>;
+  /** @internal */
+  readonly queueSettings: Settings;
 }
 
 /** A queue, or a subscription of a topic: the source of a consumer. */
@@ -104,8 +106,9 @@ export function defineQueue<T = unknown>(
 ): QueueDefinition<T> {
   mustHaveOnly('a queue', options, [...ADMISSION, ...DELIVERY]);
   const settings = laneSettings(options);
-  const entity = defineQueueEntity(meta, settingsOf(name, options, new Map([['', settings]])));
-  return { kind: 'queue', name, entity, lane: '', settings };
+  const queueSettings = settingsOf(name, options, new Map([['', settings]]));
+  const entity = defineQueueEntity(meta, queueSettings);
+  return { kind: 'queue', name, entity, queueSettings, lane: '', settings };
 }
 
 /**
@@ -133,13 +136,14 @@ export function defineDurableTopic<T = unknown>(
     lanes.set(lane, laneSettings(delivery));
   }
   mustBeInteger('the number of subscriptions', lanes.size, 1, SUBSCRIPTIONS_MAX);
-  const entity = defineQueueEntity(meta, settingsOf(name, options, lanes));
+  const queueSettings = settingsOf(name, options, lanes);
+  const entity = defineQueueEntity(meta, queueSettings);
   const subscription = (lane: string): Subscription<T> => {
     const settings = lanes.get(lane);
     if (settings === undefined) throw unknownQueue(`${name}/${String(lane)}`);
-    return { name: nameOfLane(name, lane), entity, lane, settings };
+    return { name: nameOfLane(name, lane), entity, queueSettings, lane, settings };
   };
-  return { kind: 'topic', name, entity, lanes: [...lanes.keys()], subscription };
+  return { kind: 'topic', name, entity, queueSettings, lanes: [...lanes.keys()], subscription };
 }
 
 function settingsOf(name: string, options: AdmissionOptions, lanes: Settings['lanes']): Settings {

@@ -3,6 +3,7 @@
 import { Defaults } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
 import { kernelOf } from '@troupe/entity/extension';
+import { hasIntake } from '@troupe/entity/internal';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import {
   type Chain,
@@ -16,6 +17,7 @@ import {
   type Settings,
   type State,
 } from '../data/format.ts';
+import { noteKey } from '../data/intake.ts';
 import type { NewMessage } from '../data/new-message.ts';
 import { storeError } from '../data/stored-error.ts';
 import { idConflict } from '../errors.ts';
@@ -31,6 +33,18 @@ const OVERHEAD_BYTES = 512;
 const READ_RETRY = 1_000;
 /** Keeps ids safe integers, even if the clock is centuries ahead. */
 const CLOCK_ID_MAX = 2 ** 52;
+/** Higher ids follow a clock. The database issues the odd ones among them, so a queue with an intake takes the even ones. */
+const CLOCK_ID_MIN = 2 ** 40;
+
+/** A message in the intake. */
+export interface AppendedMessage {
+  readonly message: NewMessage;
+  readonly position: number;
+  /** The database's time in microseconds. */
+  readonly id: number;
+  /** Whether its producer has received the id. */
+  readonly isAcknowledged: boolean;
+}
 
 export interface Admitted {
   /** For each of the first messages: its id, the negated id of the message that it repeats, or 0 for a conflict. */
@@ -90,6 +104,30 @@ export async function admitCommitted(
   else if (earlier === 0) admission.storeConflict(message);
 }
 
+/** Stores the first messages of the intake, which cannot be rejected either. @returns their number */
+export async function admitAppended(
+  settings: Settings,
+  state: State,
+  appended: readonly AppendedMessage[],
+  ctx: EntityContext,
+): Promise<number> {
+  // The messages of one admission go to the same subscriptions.
+  const lanes = appended[0]?.message.lanes?.join();
+  const end = appended.findIndex(({ message }) => message.lanes?.join() !== lanes);
+  const page = end < 0 ? appended : appended.slice(0, end);
+  const messages = page.map(({ message }) => message);
+  const admission = new Admission(settings, state, await read(settings, state, messages, ctx), ctx);
+  for (const [index, each] of page.entries()) {
+    const { message } = each;
+    if (admission.bytes >= BATCH_BYTES.value) return index;
+    const earlier = admission.findEarlier(message);
+    if (earlier === undefined) admission.store(message, each);
+    else if (earlier === 0) admission.storeConflict(message, each);
+    if (message.deduplicationId !== undefined) ctx.items.delete(noteKey(message.deduplicationId));
+  }
+  return page.length;
+}
+
 async function read(
   settings: Settings,
   state: State,
@@ -126,6 +164,7 @@ class Admission {
   private readonly nonce: number;
   /** A queue cannot see every restore, such as that of a database dump, so its ids always follow the clock. */
   private readonly idMin: number;
+  private readonly sharesIds: boolean;
 
   constructor(settings: Settings, state: State, { lanes, items, expired, purgeAt }: Known, ctx: EntityContext) {
     this.settings = settings;
@@ -137,6 +176,7 @@ class Admission {
     this.now = queueTime(state, ctx.now());
     const usesClock = kernelOf(ctx).use(Defaults).get('messageIdsFromClock');
     this.idMin = usesClock ? Math.min(Math.floor(ctx.now() * 1_000), CLOCK_ID_MAX) : 0;
+    this.sharesIds = hasIntake(kernelOf(ctx));
     state.purgeAt = purgeAt;
     for (const [key, id] of expired) for (const each of [key, KEYS.id(id)]) ctx.items.delete(each);
   }
@@ -150,9 +190,9 @@ class Admission {
   }
 
   /** Returns the id of the new message. */
-  store(message: NewMessage): number {
+  store(message: NewMessage, appended?: AppendedMessage): number {
     const { deduplicationId, digest, key } = message;
-    const entry = this.entryOf(message);
+    const entry = this.entryOf(message, appended);
     for (const lane of this.lanes)
       if (key === undefined) lane.add(entry, undefined);
       else {
@@ -163,16 +203,24 @@ class Admission {
     return entry.id;
   }
 
-  storeConflict(message: NewMessage): void {
-    const entry = this.entryOf(message);
+  storeConflict(message: NewMessage, appended?: AppendedMessage): void {
+    const entry = this.entryOf(message, appended);
     const err = idConflict(this.settings.name, message.deduplicationId);
-    this.ctx.log.warn({ id: entry.id, err }, 'a message from an entity became a dead letter');
+    this.ctx.log.warn({ id: entry.id, err }, 'a message with a conflicting id became a dead letter');
     for (const lane of this.lanes) lane.bury(entry, storeError(kernelOf(this.ctx), err));
   }
 
-  private entryOf({ payload, key, delay, runAt, priority, context }: NewMessage): Entry {
+  private nextId(appended: AppendedMessage | undefined): number {
+    if (appended !== undefined && (appended.isAcknowledged || this.idMin > 0)) return appended.id;
+    const id = Math.max(this.state.lastId + 1, this.idMin);
+    return this.sharesIds && id > CLOCK_ID_MIN ? id + (id % 2) : id;
+  }
+
+  private entryOf(message: NewMessage, appended: AppendedMessage | undefined): Entry {
+    const { payload, key, delay, runAt, priority, context } = message;
     const { state, lanes, now, nonce, ctx } = this;
-    const id = (state.lastId = Math.max(state.lastId + 1, this.idMin));
+    const id = this.nextId(appended);
+    state.lastId = Math.max(state.lastId, id);
     const size = payload.length + (context?.length ?? 0);
     const isInline = size <= INLINE_BYTES_MAX.value;
     state.time = now;
@@ -182,8 +230,9 @@ class Admission {
       if (context !== undefined) ctx.items.put(KEYS.context(id), context);
       ctx.items.put(KEYS.references(id), lanes.length);
     }
-    const enqueuedAt = now - state.offset;
-    const wait = runAt === undefined ? delay : runAt - enqueuedAt;
+    const wall = now - state.offset;
+    const enqueuedAt = appended?.isAcknowledged ? Math.min(wall, Math.ceil(id / 1_000)) : wall;
+    const wait = (runAt ?? enqueuedAt + delay) - wall;
     const [inline, dueAt] = [isInline ? payload : undefined, wait > 0 ? now + wait : 0];
     const entry = { id, payload: inline, size, key, enqueuedAt, dueAt, attempts: 0, crashes: 0, nonce };
     if (!priority && context === undefined) return entry;

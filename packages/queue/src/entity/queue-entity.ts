@@ -1,7 +1,8 @@
 /** The entity that holds one queue or topic. Its handlers run none of the application's code. */
 
 import type { EntityContext, EntityDefinition, EntityRef } from '@troupe/entity';
-import { defineEntityIn } from '@troupe/entity/extension';
+import { defineEntityIn, kernelOf } from '@troupe/entity/extension';
+import { expectItems, hasIntake, type IntakeProgress } from '@troupe/entity/internal';
 import { threshold } from '@troupe/protocol/internal';
 import {
   activeIn,
@@ -34,6 +35,7 @@ import {
   stampLocators,
 } from '../lanes/lookup.ts';
 import { type Admitted, admit, admitCommitted, findFullLane } from './admission.ts';
+import { hasMovedIntake, takeEarlier, takeIntake, takeMovedIntake } from './intake.ts';
 import { type Declaration, fireSchedule, listSchedules, type ScheduleInfo, schedule, unschedule } from './schedules.ts';
 
 /** The counts of a queue or of a subscription. */
@@ -76,6 +78,8 @@ const LIST_PAGE = threshold('queue.queue-entity.listPage', 128, [1, 2, 5]);
 export interface QueueProtocol {
   add(messages: readonly NewMessage[]): Promise<Admitted>;
   addCommitted(message: NewMessage): Promise<void>;
+  /** Admits a page of the intake, in which this position exists. */
+  intake(upTo: number): Promise<IntakeProgress>;
   join(request: Join): { consumer: number; delay: number };
   exchange(request: Exchange): Promise<Reply>;
   stats(): QueueStats[];
@@ -105,6 +109,7 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
     if (own === undefined) throw unknownQueue(nameOfLane(settings.name, name));
     return new Lane(own, state, name, ctx);
   };
+  const takeMoved = moving((state, _none: undefined, ctx) => takeMovedIntake(settings, state, ctx));
   return defineEntityIn('queue', meta, settings.name, {
     version: FORMAT_VERSION,
     init: newState,
@@ -116,12 +121,26 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         state.lanes.forEach(boundCounts);
         checkLocators(state);
         for (const name of state.lanes.keys()) if (settings.lanes.has(name)) extendLeases(laneOf(state, name, ctx));
+        return expectItems(ctx) && !hasIntake(kernelOf(ctx)) ? takeMoved(state, undefined, ctx) : undefined;
       },
     },
     readOnly: ['stats'],
     on: {
-      add: moving((state, messages: readonly NewMessage[], ctx) => admit(settings, state, messages, ctx)),
-      addCommitted: moving((state, message: NewMessage, ctx) => admitCommitted(settings, state, message, ctx)),
+      add: moving(async (state, messages: readonly NewMessage[], ctx): Promise<Admitted> => {
+        if (!hasMovedIntake(ctx)) return await admit(settings, state, messages, ctx);
+        await takeMovedIntake(settings, state, ctx);
+        return { ids: [], fullLane: undefined };
+      }),
+      addCommitted: moving(async (state, message: NewMessage, ctx) => {
+        await takeEarlier(settings, state, message, ctx);
+        await admitCommitted(settings, state, message, ctx);
+      }),
+      intake: moving(async (state, upTo: number, ctx): Promise<IntakeProgress> => {
+        const isTaken = (state.intake?.position ?? 0) >= upTo;
+        const hasMore = !isTaken && (await takeIntake(settings, state, upTo, ctx));
+        return { position: state.intake?.position ?? 0, hasMore };
+      }),
+      takeMovedIntake: takeMoved,
       join: (state, request: Join, ctx) => join(state, laneOf(state, request.lane, ctx), request),
       exchange: moving((state, request: Exchange, ctx) =>
         exchange(state, laneOf(state, request.lane, ctx), request, ctx),
@@ -188,7 +207,7 @@ async function lookUp(
   return found;
 }
 
-function statsOf({ name: queue, maxDepth }: Settings, { lanes }: State, lane: string): QueueStats {
+export function statsOf({ name: queue, maxDepth }: Settings, { lanes }: State, lane: string): QueueStats {
   const state = lanes.get(lane) ?? newLane();
   const { head, tail, dead, completed, retried, isPaused } = state;
   const ranked = state.ranked.early + state.ranked.late;

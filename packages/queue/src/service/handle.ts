@@ -9,9 +9,11 @@ import {
   type SqlTransaction,
 } from '@troupe/entity/extension';
 import { tellInTransaction } from '@troupe/entity/internal';
+import { isTroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
   type Lifetime,
+  limitedCall,
   mustBeInteger,
   type RequestOptions,
   TIMEOUT_DEFAULT,
@@ -19,9 +21,11 @@ import {
 } from '@troupe/service-kit';
 import { type ConsumeOptions, type Consumer, RunningConsumer } from '../client/consumer.ts';
 import type { DeliveredMessage } from '../client/delivery.ts';
+import { IntakeClient } from '../client/intake-client.ts';
 import { type Enqueued, Producer } from '../client/producer.ts';
 import { type DeadLetter, deadLetterOf, type StoredMessage, storedMessageOf } from '../client/stored-message.ts';
-import { MESSAGE_STATES, type MessageState } from '../data/format.ts';
+import { MESSAGE_STATES, type MessageState, type Settings } from '../data/format.ts';
+import { noteOf } from '../data/intake.ts';
 import type { MessageOptions } from '../data/new-message.ts';
 import {
   type DurableTopic,
@@ -69,6 +73,15 @@ export interface PurgeOptions extends RequestOptions {
 /** Identifies a message by its id, or by a deduplication id that is still remembered. */
 export type MessageSelector = number | { readonly deduplicationId: string };
 
+interface Located {
+  /** The name of the queue or subscription, which consists of the next two. */
+  readonly name: string;
+  readonly queue: string;
+  readonly lane: string;
+  readonly ref: QueueRef;
+  readonly intake: IntakeClient;
+}
+
 const SEND_OPTIONS = [...MESSAGE_OPTIONS, 'transaction'];
 const SCHEDULE_NAME_MAX = 100;
 const PREFIX = 'queue:';
@@ -81,14 +94,18 @@ export class Queues extends EntityServiceHandle {
   readonly #urls: ReadonlyMap<string, string>;
   readonly #refs = new Map<string, QueueRef>();
   readonly #producers = new Map<string, Producer>();
+  readonly #intakes = new Map<string, IntakeClient>();
+  /** The settings of the queues that this thread has seen. Reading their counts without a host needs them. */
+  readonly #settings: Map<string, Settings>;
   readonly #consumers = new Set<Consumer>();
 
   /** @internal */
-  constructor(lifetime: Lifetime, definitions: Description['definitions']) {
+  constructor(lifetime: Lifetime, definitions: Description['definitions'], known: readonly Named<unknown>[] = []) {
     super(lifetime, 'queue');
     this.#lifetime = lifetime;
     this.#kernel = kernelOf(lifetime.host.owner);
     this.#urls = new Map(definitions.map(({ name, url }) => [name, url]));
+    this.#settings = new Map(known.map(({ queueSettings }) => [queueSettings.name, queueSettings]));
     lifetime.defer(() => Promise.all([...this.#consumers].map((each) => each.close())));
   }
 
@@ -141,15 +158,17 @@ export class Queues extends EntityServiceHandle {
   /** Returns the counts of every queue and subscription that the service runs. */
   async list(options: RequestOptions = {}): Promise<QueueStats[]> {
     const limits = this.#limits('queues.list', options);
-    const refs = [...this.#urls.keys()].map((name) => this.#locate(name.slice(PREFIX.length)).ref);
-    return (await Promise.all(refs.map((ref) => ref.ask.stats(undefined, limits)))).flat();
+    return (await Promise.all(this.#urls.keys().map((name) => this.#stats(name.slice(PREFIX.length), limits)))).flat();
   }
 
-  /** Returns the counts of one queue or subscription. Like the calls below, it also takes a name from `list`. */
+  /**
+   * Returns the counts of one queue or subscription. Like the calls below, it also takes a name from `list`. On PostgreSQL
+   * it also works while no host is running, and then counts all new messages as `ready`.
+   */
   async stats(source: Subscription<unknown> | string, options: RequestOptions = {}): Promise<QueueStats> {
     const limits = this.#limits('queues.stats', options);
-    const { ref, name } = this.#locate(source);
-    const stats = (await ref.ask.stats(undefined, limits)).find((each) => each.name === name);
+    const { name } = this.#locate(source);
+    const stats = (await this.#stats(name, limits)).find((each) => each.name === name);
     if (stats === undefined) throw unknownQueue(name);
     return stats;
   }
@@ -225,6 +244,7 @@ export class Queues extends EntityServiceHandle {
     const { state } = options;
     if (state !== undefined && !MESSAGE_STATES.includes(state))
       throw optionInvalid('state', `one of ${MESSAGE_STATES.join(', ')}`, state);
+    await this.#catchUp(name, limits);
     let cursor: Cursor | undefined;
     do {
       const page = await ref.ask.messages({ lane, states: state ? [state] : MESSAGE_STATES, cursor }, limits);
@@ -240,10 +260,11 @@ export class Queues extends EntityServiceHandle {
    * @returns the number of deleted messages
    */
   async purge(source: Subscription<unknown> | string, options: PurgeOptions = {}): Promise<number> {
-    const { ref, lane, limits } = this.#prepare('purge', source, options, ['state']);
+    const { ref, lane, name, limits } = this.#prepare('purge', source, options, ['state']);
     const { state = 'waiting' } = options;
     if (state !== 'waiting' && state !== 'dead') throw optionInvalid('state', "'waiting' or 'dead'", state);
     const states: MessageState[] = state === 'dead' ? [state] : ['ready', 'delayed', 'blocked'];
+    await this.#catchUp(name, limits);
     let progress: PurgeProgress | undefined;
     while (!progress?.isDone) progress = await ref.ask.purge({ lane, states, progress }, limits);
     return progress.count;
@@ -263,7 +284,8 @@ export class Queues extends EntityServiceHandle {
 
   /** Returns the milliseconds for which the messages at the front have been due without a consumer, or 0 if none is due. */
   async oldestAge(source: Subscription<unknown> | string, options: RequestOptions = {}): Promise<number> {
-    const { ref, lane, limits } = this.#prepare('oldestAge', source, options);
+    const { ref, lane, name, limits } = this.#prepare('oldestAge', source, options);
+    await this.#catchUp(name, limits);
     return await ref.ask.oldestAge(lane, limits);
   }
 
@@ -325,14 +347,43 @@ export class Queues extends EntityServiceHandle {
     message: MessageSelector,
     options: RequestOptions,
   ): Promise<Found | undefined> {
-    const { ref, lane, limits } = this.#prepare(method, source, options);
+    const { ref, lane, name, limits } = this.#prepare(method, source, options);
     const byKey = typeof message === 'object' ? storedId(message?.deduplicationId) : undefined;
     if (byKey === undefined) mustBeInteger('id', message as number, 1);
     const lookup = { lane, target: byKey ?? (message as number), cancels: method === 'cancel' };
+    await this.#catchUp(name, limits);
     for (;;) {
       const found = await ref.ask.lookUp(lookup, limits);
       if (found !== 'again') return found;
     }
+  }
+
+  async #stats(name: string, limits: RequestOptions): Promise<QueueStats[]> {
+    const { ref, intake, queue } = this.#locate(name);
+    const settings = this.#settings.get(queue);
+    if (!intake.isAvailable) return await ref.ask.stats(undefined, limits);
+    const ask = async (own: RequestOptions): Promise<QueueStats[]> => {
+      await this.#catchUp(name, own);
+      return await ref.ask.stats(undefined, own);
+    };
+    if (settings === undefined) return await ask(limits);
+    const asked = await intake
+      .whileHosted((noHost) =>
+        ask({ ...limits, signal: limits.signal ? AbortSignal.any([noHost, limits.signal]) : noHost }),
+      )
+      .catch((error: unknown) => {
+        // The host has stopped during the call.
+        if (!isTroupeError(error) || error.kind !== 'outcome-unknown') throw error;
+      });
+    return (
+      asked?.value ?? (await limitedCall(this.#lifetime.host, 'queues.stats', limits, () => intake.stats(settings)))
+    );
+  }
+
+  /** Lets the next call see the messages that are still in the queue's intake. */
+  #catchUp(name: string, limits: RequestOptions): Promise<void> | undefined {
+    const { intake } = this.#locate(name);
+    return intake.isAvailable ? intake.catchUp(limits) : undefined;
   }
 
   /** Validates a call that release 0.2 does not have. */
@@ -341,7 +392,7 @@ export class Queues extends EntityServiceHandle {
     source: Subscription<unknown> | string,
     options: RequestOptions,
     others?: readonly string[],
-  ): { name: string; lane: string; ref: QueueRef; limits: RequestOptions } {
+  ): Located & { limits: RequestOptions } {
     const call = { limits: this.#limits(`queues.${method}`, options, others), ...this.#locate(source) };
     if (clusterSupports(this.#lifetime.host.owner, '0.3')) return call;
     throw unsupported(
@@ -363,10 +414,12 @@ export class Queues extends EntityServiceHandle {
     const { name, entity } = target;
     if (options.transaction !== undefined) {
       const tell = { type: entity.name, key: '', kind: 'addCommitted', payload: message };
-      return await tellInTransaction(this.#lifetime.host.owner, options.transaction, tell);
+      return await tellInTransaction(this.#lifetime.host.owner, options.transaction, tell, noteOf(message));
     }
-    if (!this.#producers.has(name))
-      this.#producers.set(name, new Producer(this.#lifetime, name, this.#locate(name).ref));
+    if (!this.#producers.has(name)) {
+      const { ref, intake } = this.#locate(target as Subscription<unknown>);
+      this.#producers.set(name, new Producer(this.#lifetime, target.queueSettings, ref, intake));
+    }
     return await (this.#producers.get(name) as Producer).send(message, options);
   }
 
@@ -396,14 +449,17 @@ export class Queues extends EntityServiceHandle {
   }
 
   /** All queues have the same handlers, so this thread need not load a definition to call its entity. */
-  #locate(source: Subscription<unknown> | string): { name: string; lane: string; ref: QueueRef } {
+  #locate(source: Subscription<unknown> | string): Located {
     if (typeof source !== 'string') this.#mustRun(source);
     const name = typeof source === 'string' ? source : source.name;
     const [queue = '', ...lane] = name.split('/');
     if (!this.#urls.has(PREFIX + queue)) throw unknownQueue(name);
     const kernel = this.#kernel as never;
     const ref = this.#refs.get(queue) ?? defineQueue({ url: 'troupe:queue' }, queue).entity.refOn(kernel, '');
+    const intake = this.#intakes.get(queue) ?? new IntakeClient(this.#lifetime, queue, ref);
     this.#refs.set(queue, ref);
-    return { name, lane: lane.join('/'), ref };
+    this.#intakes.set(queue, intake);
+    if (typeof source !== 'string') this.#settings.set(queue, source.queueSettings);
+    return { name, queue, lane: lane.join('/'), ref, intake };
   }
 }

@@ -14,6 +14,7 @@ import {
   type ShutdownPhase,
   serviceName,
 } from '@troupe/service-kit';
+import { prepareQueues } from '../client/intake-client.ts';
 import { NodeConsumers } from '../client/node-consumers.ts';
 import type { DurableTopic, QueueDefinition } from '../definition/definitions.ts';
 import { Queues } from './handle.ts';
@@ -66,12 +67,12 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
   if (entities.length > 0 && has('claim') && !has('listItems'))
     throw optionInvalid('storage', 'a store with loadItems and listItems', storage);
   const consumers = system.kernel.use(NodeConsumers);
-  const open = (lifetime: Lifetime): Queues => {
+  const open = async (lifetime: Lifetime): Promise<Queues> => {
     const { host } = lifetime;
     consumers.isStoreShared = has('postgres') || has('claim');
     consumers.isStoreInMemory = storage === 'memory';
     if (queues.length > 0 && has('restore')) host.defaults.warn('messageIdsFromClock');
-    const handle = new Queues(lifetime, entities);
+    const handle = new Queues(lifetime, entities, queues);
     const beforeShutdown = async (phase: ShutdownPhase): Promise<void> => {
       const closing = consumers.closeAll(host);
       // A drain waits for the consumers as it does for actors, within its timeout.
@@ -81,6 +82,9 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
     lifetime.onClose(host.beforeNodeRemoval((node) => consumers.closeAll(host, node)));
     lifetime.defer(() => (host.isEnded ? undefined : consumers.closeAll(host)));
     if (queues.length > 0) monitorQueues(lifetime, queues, handle);
+    const types = entities.map(({ name }) => name);
+    // The first enqueue tries again, and reports the error.
+    if (types.length > 0) await prepareQueues(system.kernel, types).catch(() => {});
     return handle;
   };
   return { entities, open };
@@ -104,7 +108,7 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
     if (!definitions.some((each) => each.url === url && each.name === type))
       throw optionInvalid('queues', `among the definitions that '${name}' runs`, `${url}#${type}`);
   const service = { protocol: 'queue', group: name, variant: definitions };
-  return await attachService(owner, service, async (lifetime) => new Queues(lifetime, definitions));
+  return await attachService(owner, service, async (lifetime) => new Queues(lifetime, definitions, options.queues));
 }
 
 function entitiesOf(queues: QueueDefinitions): QueueDefinitions[number]['entity'][] {

@@ -1,0 +1,242 @@
+/** Appends to the intake of one queue on PostgreSQL, and reads the queue's counts. Neither needs the queue's owner. */
+
+import type { BareKernel } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
+import { decodeOn, encodeValue, kernelOf } from '@troupe/entity/extension';
+import {
+  callStaging,
+  decodeRecord,
+  hasIntake,
+  type IntakeBatch,
+  prepareIntakes,
+  whileHosted,
+} from '@troupe/entity/internal';
+import { type Lifetime, limitedCall, type RequestOptions } from '@troupe/service-kit';
+import {
+  FORMAT_VERSION,
+  KEYS,
+  newLane,
+  newState,
+  queueTime,
+  type RememberedId,
+  type Settings,
+  type State,
+} from '../data/format.ts';
+import { capacityOf, type IntakeValue, noteKey, noteOf, parseNote } from '../data/intake.ts';
+import type { NewMessage } from '../data/new-message.ts';
+import type { Admitted } from '../entity/admission.ts';
+import { type QueueRef, type QueueStats, statsOf } from '../entity/queue-entity.ts';
+import { unconfirmed } from '../errors.ts';
+import { RULES } from '../rules.ts';
+
+/** The age at which a producer reads the queue's depth again, in milliseconds. */
+const REFRESH_AFTER = 1_000;
+/** A producer reads the depth before each batch unless the queue is at most half full, and has this much capacity. */
+const AMPLE_CAPACITY = 1_024;
+/** The owner also polls, so a notification may be lost. */
+const NOTIFY_TIMEOUT = 1_000;
+
+/** The saved state of a queue, and the end of its intake. */
+interface Known {
+  readonly state: State;
+  readonly staged: number;
+  readonly isMissing: boolean;
+  position: number;
+  readAt: number;
+}
+
+/** The results for the deduplication ids that were found, as in `Admitted`, and the items of the ids that have expired. */
+interface Found {
+  readonly results: Map<NewMessage, number>;
+  readonly expired: Uint8Array[];
+}
+
+/** Creates the stored form of queues on PostgreSQL. A process with release 0.3 may have loaded a queue as missing. */
+export async function prepareQueues(kernel: BareKernel, types: readonly string[]): Promise<void> {
+  const initial = { version: FORMAT_VERSION, state: newState() };
+  if (hasIntake(kernel)) await prepareIntakes(kernel, types, clusterSupports(kernel, '0.4') ? initial : undefined);
+}
+
+export class IntakeClient {
+  private readonly lifetime: Lifetime;
+  private readonly kernel: BareKernel;
+  private readonly ref: QueueRef;
+  private readonly name: string;
+  private readonly type: string;
+  private known: Known | undefined = undefined;
+  /** The last position that this client has appended, and the last that the owner is known to have taken. */
+  private appended = 0;
+  private taken = 0;
+  private isNotifying = false;
+
+  constructor(lifetime: Lifetime, name: string, ref: QueueRef) {
+    this.lifetime = lifetime;
+    this.kernel = kernelOf(lifetime.host.owner);
+    this.name = name;
+    this.type = `queue:${name}`;
+    this.ref = ref;
+  }
+
+  get isAvailable(): boolean {
+    return hasIntake(this.kernel) && clusterSupports(this.kernel, '0.4');
+  }
+
+  /** Whether a message of this client may still be in the intake. */
+  get isAhead(): boolean {
+    return this.appended > this.taken;
+  }
+
+  /** See `whileHosted`. */
+  whileHosted<T>(call: (signal: AbortSignal) => Promise<T>): Promise<{ readonly value: T } | undefined> {
+    return whileHosted(this.lifetime.host.owner, 'queue', this.type, call);
+  }
+
+  /** Waits until the queue has admitted all messages that have been committed. The limits apply to each page. */
+  async catchUp(limits: RequestOptions): Promise<void> {
+    const { appended } = this;
+    const collect = (): Promise<number> => callStaging(this.kernel, 'queue', 'collect', this.type);
+    const upTo = await limitedCall(this.lifetime.host, `reading the new messages of '${this.name}'`, limits, collect);
+    for (let hasMore = upTo > 0; hasMore; ) {
+      const progress = await this.ref.ask.intake(upTo, limits);
+      hasMore = progress.hasMore && progress.position < upTo;
+    }
+    this.taken = Math.max(this.taken, appended);
+  }
+
+  /** Returns the saved counts. The messages that no owner has admitted count as ready. */
+  async stats(settings: Settings): Promise<QueueStats[]> {
+    const { state, position, staged } = await this.read();
+    const waiting = position - (state.intake?.position ?? 0) + staged;
+    return Array.from(settings.lanes.keys(), (lane) => {
+      const stats = statsOf(settings, state, lane);
+      return { ...stats, depth: stats.depth + waiting, ready: stats.ready + waiting };
+    });
+  }
+
+  /**
+   * Stores the first messages, as far as they fit.
+   *
+   * @returns undefined if the queue has no record yet, which its owner must create
+   * @throws (rejects) TROUPE_QUEUE_OUTCOME_UNKNOWN, TROUPE_ENTITY_STORE_UNAVAILABLE
+   */
+  async append(settings: Settings, all: readonly NewMessage[]): Promise<Admitted | undefined> {
+    const { kernel, type } = this;
+    const messages = untilRepeatedId(all);
+    const found: Found = { results: new Map(), expired: [] };
+    for (let known = await this.recent(settings); ; ) {
+      if (known.isMissing) {
+        if (await callStaging(kernel, 'queue', 'hasHost', type)) return undefined;
+        await prepareQueues(kernel, [type]);
+      }
+      const { lane, positionMax } = capacityOf(settings, known.state);
+      const fresh = messages.filter((message) => !found.results.has(message));
+      const fitting = fresh.slice(0, Math.max(0, positionMax - known.position));
+      // A full queue still recognizes a duplicate.
+      const batch = fitting.length > 0 || fresh[0]?.deduplicationId === undefined ? fitting : fresh.slice(0, 1);
+      const result =
+        batch.length === 0
+          ? undefined
+          : await callStaging(kernel, 'queue', 'append', type, batchOf(batch, positionMax, found));
+      if (result?.outcome === 'unknown') throw unconfirmed(this.name, result.error);
+      if (result?.outcome === 'found') this.onFound(batch, new Map(result.items), known.state, found);
+      else if (result?.outcome === 'missing' || (result?.outcome === 'full' && fitting.length > 0))
+        known = await this.read();
+      else {
+        if (result?.outcome === 'stored') this.onStored(batch, result, known, found);
+        return admittedOf(messages, found, lane);
+      }
+    }
+  }
+
+  private onStored(
+    batch: readonly NewMessage[],
+    last: { position: number; lastId: number },
+    known: Known,
+    found: Found,
+  ): void {
+    for (const [index, message] of batch.entries())
+      found.results.set(message, last.lastId - 2 * (batch.length - 1 - index));
+    known.position = this.appended = last.position;
+    if (!this.isNotifying) void this.lifetime.host.detached(() => this.notify());
+  }
+
+  private onFound(batch: readonly NewMessage[], items: Map<string, Uint8Array>, state: State, found: Found): void {
+    const { kernel } = this;
+    const now = queueTime(state, Math.floor(this.lifetime.host.wall()));
+    for (const message of batch) {
+      if (message.deduplicationId === undefined) continue;
+      const [item, note] = [items.get(KEYS.id(message.deduplicationId)), items.get(noteKey(message.deduplicationId))];
+      const remembered = item && (decodeOn(kernel, 'queue', item) as RememberedId);
+      const isExpired = remembered !== undefined && !RULES.remembersId(remembered[2], now);
+      if (isExpired) found.expired.push(item as Uint8Array);
+      const earlier =
+        (isExpired ? undefined : remembered) ?? (note && parseNote(decodeOn(kernel, 'queue', note) as string));
+      if (earlier !== undefined) found.results.set(message, earlier[1] === message.digest ? -earlier[0] : 0);
+    }
+  }
+
+  /** The positions bound what all producers add together. Only entities and transactions can add more meanwhile. */
+  private async recent(settings: Settings): Promise<Known> {
+    const { known } = this;
+    if (known === undefined || known.isMissing) return await this.read();
+    const capacity = capacityOf(settings, known.state).positionMax - known.position;
+    if (capacity < Math.max(AMPLE_CAPACITY, settings.maxDepth / 2)) return await this.read();
+    const now = this.lifetime.host.now();
+    if (now - known.readAt > REFRESH_AFTER) {
+      known.readAt = now;
+      this.read().catch(() => {});
+    }
+    return known;
+  }
+
+  private async read(): Promise<Known> {
+    const { kernel, type } = this;
+    const readAt = this.lifetime.host.now();
+    const { record, position, staged } = await callStaging(kernel, 'queue', 'view', type);
+    const bytes = record && decodeRecord(type, record).state;
+    const state = bytes?.length ? (decodeOn(kernel, 'queue', bytes) as State) : newState();
+    // The lanes of release 0.2 lack some fields.
+    for (const [name, lane] of state.lanes) state.lanes.set(name, { ...newLane(), ...lane });
+    return (this.known = { state, position, staged, readAt, isMissing: record === undefined });
+  }
+
+  /** Asks the owner to read the intake. One request is in flight, and covers the batches before it. */
+  private async notify(): Promise<void> {
+    const { kernel, lifetime } = this;
+    this.isNotifying = true;
+    try {
+      while (this.isAhead && !lifetime.isClosed && (await callStaging(kernel, 'queue', 'hasHost', this.type))) {
+        const upTo = this.appended;
+        const { position, hasMore } = await this.ref.ask.intake(upTo, { timeout: NOTIFY_TIMEOUT });
+        this.taken = hasMore ? position : upTo;
+      }
+    } catch (err) {
+      lifetime.host.log.debug({ queue: this.name, err }, 'could not notify a queue of new messages');
+    }
+    this.isNotifying = false;
+  }
+}
+
+function batchOf(messages: readonly NewMessage[], positionMax: number, { expired }: Found): IntakeBatch {
+  return {
+    value: encodeValue('item', { format: 1, messages } satisfies IntakeValue),
+    notes: messages.map(noteOf),
+    positionMax,
+    absent: messages.flatMap(({ deduplicationId: id }) => (id === undefined ? [] : [KEYS.id(id), noteKey(id)])),
+    ignored: expired,
+  };
+}
+
+/** @param lane The lane that is full if a message has no result. */
+function admittedOf(messages: readonly NewMessage[], { results }: Found, lane: string): Admitted {
+  const end = messages.findIndex((message) => !results.has(message));
+  const ids = (end < 0 ? messages : messages.slice(0, end)).map((each) => results.get(each) as number);
+  return { ids, fullLane: end < 0 ? undefined : lane };
+}
+
+/** A message that repeats a deduplication id waits for the next batch, which finds the earlier one. */
+function untilRepeatedId(messages: readonly NewMessage[]): readonly NewMessage[] {
+  const ids = new Set<string>();
+  const end = messages.findIndex(({ deduplicationId: id }) => id !== undefined && ids.size === ids.add(id).size);
+  return end < 0 ? messages : messages.slice(0, end);
+}

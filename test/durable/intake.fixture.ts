@@ -1,0 +1,16 @@
+import { defineEntity } from 'troupe/entity';
+import { defineDurableTopic, defineQueue, enqueue } from 'troupe/queue';
+import { defineWorkflow } from 'troupe/workflow';
+
+export const Jobs = defineQueue<string>(import.meta, 'Jobs');
+export const Small = defineQueue<string>(import.meta, 'Small', { maxDepth: 3, deduplicationWindow: 1 });
+export const News = defineDurableTopic<string>(import.meta, 'News', { subscriptions: { mail: {}, audit: {} } });
+
+export const Sender = defineEntity(import.meta, 'Sender', {
+  init: () => ({}),
+  on: { send: (_state, text: string, ctx) => enqueue(ctx, Jobs, text, { orderingKey: 'k' }) },
+});
+
+export const Double = defineWorkflow(import.meta, 'Double', async (_flow, input: number) => 2 * input);
+
+export const DEFINITIONS = { entities: [Sender], queues: [Jobs, Small, News], workflows: [Double] };

@@ -1,0 +1,123 @@
+/** `enqueue` and `begin` on PostgreSQL need only the database. */
+
+import pg from 'pg';
+import { type ClusterRole, createSystem } from 'troupe';
+import { start } from 'troupe/durable';
+import { postgres } from 'troupe/postgres';
+import type { Queues, Subscription } from 'troupe/queue';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
+import { until } from '../until.ts';
+import { DEFINITIONS, Double, Jobs, News, Sender, Small } from './intake.fixture.ts';
+
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
+
+describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { timeout: 120_000 }, () => {
+  let server: Postgres;
+  let sql: pg.Client;
+  beforeAll(async () => {
+    server = await startPostgres();
+    sql = new pg.Client(server.connectionString).on('error', () => {});
+    await sql.connect();
+  }, 120_000);
+  afterAll(() => server[Symbol.asyncDispose]());
+
+  async function join(name: string, role: ClusterRole, defaults: '0.3' | '0.4' = '0.4') {
+    const { connectionString } = server;
+    const cluster = postgres({ connectionString, name, role, peerTimeout: 60_000 });
+    const system = await createSystem({ logLevel: 'fatal', handleSigterm: false, defaults, cluster });
+    const app = await start(system, {
+      ...DEFINITIONS,
+      storage: { postgres: { connectionString, table: name, query_timeout: 60_000 } },
+    });
+    return { system, queues: app.queues, workflows: app.workflows, [Symbol.asyncDispose]: () => system.drain() };
+  }
+  async function committed(work: (transaction: pg.Client) => Promise<unknown>): Promise<void> {
+    await sql.query('BEGIN');
+    await work(sql);
+    await sql.query('COMMIT');
+  }
+  async function consumed(queues: Queues, source: Subscription<string>, count: number) {
+    const seen: { id: number; payload: string }[] = [];
+    await using _ = queues.consume(source, ({ id, payload }) => void seen.push({ id, payload }), { concurrency: 64 });
+    await until(async () => seen.length >= count && (await queues.stats(source)).depth === 0);
+    return seen;
+  }
+
+  it.each(['0.3', '0.4'] as const)("accepts work and counts it, under the defaults '%s'", async (defaults) => {
+    const name = `accepts_${defaults.at(-1)}`;
+    await using web = await join(name, 'client', defaults);
+    const payloads = range(1_500).map((index) => `${index}`.padEnd(index % 500 === 0 ? 200_000 : 0));
+    const enqueued = await Promise.all(payloads.map((payload) => web.queues.enqueue(Jobs, payload)));
+    await web.queues.publish(News, 'news');
+    const run = await web.workflows.begin(Double, 21);
+    expect((await web.queues.list()).map(({ depth }) => depth)).toEqual([1_500, 0, 1, 1]);
+
+    await using worker = await join(name, 'host', defaults);
+    expect((await web.queues.get(Jobs, enqueued[1_499]?.id as number))?.payload).toBe('1499');
+    enqueued.push(await web.queues.enqueue(Jobs, 'last'));
+    const expected = [...payloads, 'last'].map((payload, index) => ({ id: enqueued[index]?.id, payload }));
+    const seen = await consumed(worker.queues, Jobs, expected.length);
+    expect(seen).toEqual(expected);
+    expect(seen.every(({ id }, index) => id > (seen[index - 1]?.id ?? 0))).toBe(true);
+    expect(await consumed(worker.queues, News.subscription('audit'), 1)).toMatchObject([{ payload: 'news' }]);
+    expect(await web.workflows.result(Double, run)).toBe(42);
+  });
+
+  it('recognizes a deduplication id in every stage of its message', async () => {
+    await using a = await join('ids', 'client');
+    await using b = await join('ids', 'client');
+    const enqueue = ({ queues }: typeof a, id: string, payload = id) =>
+      queues.enqueue(Jobs, payload, { deduplicationId: id });
+    const results = await Promise.all([a, b, a, b].map((each) => enqueue(each, 'x')));
+    expect(results.filter(({ isDuplicate }) => !isDuplicate)).toHaveLength(1);
+    expect(new Set(results.map(({ id }) => id)).size).toBe(1);
+    await committed((transaction) => a.queues.enqueue(Jobs, 'y', { deduplicationId: 'y', transaction }));
+    const y = await enqueue(b, 'y');
+    expect(y.isDuplicate).toBe(true);
+    await expect(enqueue(b, 'x', 'other')).rejects.toMatchObject({ code: 'TROUPE_QUEUE_ID_CONFLICT' });
+    {
+      await using worker = await join('ids', 'host');
+      expect((await consumed(worker.queues, Jobs, 2)).map(({ id }) => id)).toEqual([results[0]?.id, y.id]);
+      await a.queues.enqueue(Small, 'expires', { deduplicationId: 'z' });
+      await consumed(worker.queues, Small, 1);
+    }
+    expect(await enqueue(a, 'y')).toEqual(y);
+    await expect(enqueue(b, 'x', 'other')).rejects.toMatchObject({ code: 'TROUPE_QUEUE_ID_CONFLICT' });
+    await until(async () => !(await b.queues.enqueue(Small, 'expires', { deduplicationId: 'z' })).isDuplicate);
+    expect((await a.queues.list()).map(({ depth }) => depth)).toEqual([0, 1, 0, 0]);
+  });
+
+  it('keeps the depth limit among several producers', async () => {
+    await using a = await join('depth', 'client');
+    await using b = await join('depth', 'client');
+    const sent = Promise.all(range(10).map((n) => (n % 2 ? a : b).queues.enqueue(Small, `${n}`, { timeout: 100_000 })));
+    await until(async () => (await a.queues.stats(Small)).depth >= 3);
+    await expect(a.queues.enqueue(Small, 'rejected', { timeout: 500 })).rejects.toMatchObject({
+      code: 'TROUPE_QUEUE_OVERLOADED',
+    });
+    expect((await a.queues.stats(Small)).depth).toBe(3);
+    await using worker = await join('depth', 'host');
+    expect(await consumed(worker.queues, Small, 10)).toHaveLength(10);
+    await sent;
+  });
+
+  it.each(['0.3', '0.4'] as const)(
+    "lets nothing overtake a committed job, under the defaults '%s'",
+    async (defaults) => {
+      const name = `order_${defaults.at(-1)}`;
+      await using worker = await join(name, 'host', defaults);
+      await using web = await join(name, 'client', defaults);
+      const orderingKey = 'k';
+      for (const round of range(5)) {
+        await committed((transaction) => web.queues.enqueue(Jobs, `${3 * round}`, { orderingKey, transaction }));
+        await web.queues.enqueue(Jobs, `${3 * round + 1}`, { orderingKey });
+        await committed((transaction) => web.queues.enqueue(Jobs, `${3 * round + 2}`, { orderingKey, transaction }));
+      }
+      await web.system.entity(Sender, '').ask.send('15');
+      const seen = await consumed(worker.queues, Jobs, 16);
+      expect(seen.map(({ payload }) => Number(payload))).toEqual(range(16));
+      if (defaults === '0.3') expect(seen.map(({ id }) => id - 1)).toEqual(range(16));
+    },
+  );
+});
