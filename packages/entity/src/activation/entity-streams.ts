@@ -1,7 +1,10 @@
 /** The producing side of the streams of one node's entities. */
 
+import { hash } from 'node:crypto';
 import type { BareKernel, DeferredReply } from '@troupe/actors/host';
+import { encodeValue } from '../data/values.ts';
 import type { Handler } from '../definition/define-entity.ts';
+import { type EntityView, isFeed, type ViewQuery, type ViewUpdate } from '../definition/feeds.ts';
 import { OutputGate } from '../delivery/output-gate.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, moved, nameOf } from '../errors.ts';
@@ -10,6 +13,7 @@ import type { Activation } from './activation.ts';
 import { CallContext } from './call-context.ts';
 import type { StreamListener } from './live-parts.ts';
 import { logPages } from './log-pages.ts';
+import { SharedViews } from './shared-views.ts';
 
 /** A stream that is not read for this many milliseconds is closed, because its reader may be gone. */
 const UNREAD_MAX = 300_000;
@@ -37,6 +41,7 @@ export class EntityStreams {
   private readonly kernel: BareKernel;
   private readonly answer: (reply: DeferredReply, answer: Answer) => void;
   private readonly streams = new Map<number, Stream>();
+  private readonly views = new WeakMap<Activation, SharedViews>();
   private serial = 0;
 
   constructor(kernel: BareKernel, answer: EntityStreams['answer']) {
@@ -52,8 +57,10 @@ export class EntityStreams {
       changes: () => this.changes(id, stream),
       events: () => this.events(id, stream),
       log: (query) => logPages(activation, query, () => this.changed(id, stream)),
+      view: (view, query) => this.view(id, stream, kind, view, query),
     };
     const start = (): AsyncGenerator<unknown> => {
+      if (isFeed(kind)) return handler.run(undefined, ctx.own(payload), ctx) as AsyncGenerator<unknown>;
       const bytes = activation.contents.savedState;
       const state = activation.decode(bytes, gate);
       stream.check = () => {
@@ -115,6 +122,7 @@ export class EntityStreams {
     const { activation, generator, reads } = stream;
     this.streams.delete(id);
     activation.live?.streams.delete(stream);
+    if (!activation.live?.streams.size) this.views.delete(activation);
     stream.gate.abort(reason);
     stream.gate.end();
     stream.check?.();
@@ -153,6 +161,29 @@ export class EntityStreams {
     }
   }
 
+  private async *view(
+    id: number,
+    stream: Stream,
+    kind: string,
+    view: EntityView<never>,
+    { input, seen }: ViewQuery,
+  ): AsyncGenerator<ViewUpdate> {
+    const { activation } = stream;
+    const key = kind + inputKey(id, input);
+    while (this.streams.has(id)) {
+      const [digest, value] = this.viewsOf(activation).resultOf(key, view, input);
+      if (digest !== seen) yield [(seen = digest), activation.decode(value)];
+      else await (stream.changed ??= Promise.withResolvers()).promise;
+    }
+  }
+
+  private viewsOf(activation: Activation): SharedViews {
+    const bytes = activation.contents.savedState;
+    let views = this.views.get(activation);
+    if (views?.bytes !== bytes) this.views.set(activation, (views = new SharedViews(bytes, decoderOf(activation))));
+    return views;
+  }
+
   /** Subscribes immediately, so that no event is missed before the first read. */
   private events(id: number, stream: Stream): AsyncIterable<unknown> {
     const { streams } = this;
@@ -170,6 +201,20 @@ export class EntityStreams {
       }
     }
     return read();
+  }
+}
+
+const decoderOf =
+  (activation: Activation) =>
+  (bytes: Uint8Array): unknown =>
+    activation.decode(bytes);
+
+/** Followers with equal inputs share a result. An input that has no stored form is not shared. */
+function inputKey(streamId: number, input: unknown): string {
+  try {
+    return `\n${hash('sha256', encodeValue('payload', input), 'base64url')}`;
+  } catch {
+    return `\n${streamId}`;
   }
 }
 

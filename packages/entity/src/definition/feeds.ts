@@ -1,8 +1,6 @@
 /** The `eventLog` and `views` of a definition. Each becomes a streaming handler with a reserved name. */
 
-import { hash } from 'node:crypto';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
-import { encodeValue } from '../data/values.ts';
 
 /** Options of `eventLog`. */
 export interface EventLogOptions {
@@ -61,10 +59,12 @@ export interface Feeds {
   changes(): AsyncIterable<unknown>;
   events(): AsyncIterable<unknown>;
   log(query: LogQuery): AsyncIterable<LogPage>;
+  view(view: EntityView<never>, query: ViewQuery): AsyncIterable<ViewUpdate>;
 }
 
 export const LOG_STREAM = '#events';
 export const viewStream = (name: string): string => `#view:${name}`;
+export const isFeed = (kind: string): boolean => kind === LOG_STREAM || kind.startsWith(viewStream(''));
 
 /**
  * Gives the entities of a definition a saved event log. Handlers write it with `ctx.append`, and `followEvents` reads it.
@@ -106,11 +106,5 @@ async function* logHandler(_state: unknown, query: LogQuery, ctx: { readonly fee
 
 const viewHandler = (view: EntityView<never>) =>
   async function* (_state: unknown, query: ViewQuery, ctx: { readonly feeds: Feeds }): AsyncGenerator<ViewUpdate> {
-    let { seen } = query;
-    for await (const state of ctx.feeds.changes()) {
-      const value = view(state as never, query.input);
-      const digest = hash('sha256', encodeValue('view', value), 'base64url');
-      if (digest !== seen) yield [digest, value];
-      seen = digest;
-    }
+    yield* ctx.feeds.view(view, query);
   };

@@ -16,6 +16,7 @@ import { encodeValue } from '../data/values.ts';
 import { guessedTell } from '../delivery/legacy/guessed-tells.ts';
 import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import { callerGate, callerOf, ownerGate } from '../delivery/output-gate.ts';
+import { AFTER, originAfter, type Predecessor } from '../delivery/request-order.ts';
 import { requestOf, tellUnsaved } from '../delivery/tells.ts';
 import { nameOf } from '../errors.ts';
 import type { DurableSend } from '../routing/protocol.ts';
@@ -222,7 +223,10 @@ function requestIdOf({ requestId }: EntityAskOptions = {}): string | undefined {
   return `${requestId.slice(0, 32).toWellFormed()}#${hash('sha256', requestId, 'base64url')}`;
 }
 
-function withCompensation(kernel: BareKernel, options: EntityAskOptions | undefined, request: Request): Request {
+/** Adds what the entity must know about a request id: the call that it follows, or that it is a compensation's. */
+function withOrigin(kernel: BareKernel, options: EntityAskOptions | undefined, request: Request): Request {
+  const after = (options as { readonly [AFTER]?: Predecessor } | undefined)?.[AFTER];
+  if (after !== undefined) return { ...request, origin: originAfter(request.origin, after) };
   if (options?.requestId === undefined || !isCompensationKey(kernel, options.requestId)) return request;
   return { ...request, origin: { chain: undefined, context: undefined, ...request.origin, isCompensation: true } };
 }
@@ -236,7 +240,7 @@ async function ask(
   const gate = callerGate(options?.signal, target.owner);
   const timeout = timeoutOf(target.kernel, options, target.owner);
   const waiter = gate?.isHolding ? gate : undefined;
-  const request = withCompensation(
+  const request = withOrigin(
     target.kernel,
     options,
     requestOf(target, kind, payload, timeout, requestIdOf(options), waiter?.chain),
@@ -265,7 +269,7 @@ async function send(target: EntityAddress, kind: string, value: unknown, options
   const request = { type: definition.name, key, kind: null, payload, requestId: requestIdOf(options), timeout };
   const router = routerFor(kernel, request.type);
   router.mustHaveRoom(request);
-  if ((await router.call(withCompensation(kernel, options, request), options?.signal)).value === 'accepted') return;
+  if ((await router.call(withOrigin(kernel, options, request), options?.signal)).value === 'accepted') return;
   const message = `${nameOf(definition.name, key)} is on a process whose version of Troupe has no durable sends. Finish the upgrade.`;
   throw actorError('TROUPE_UNKNOWN_HANDLER', message);
 }

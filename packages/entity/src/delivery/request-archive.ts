@@ -1,9 +1,13 @@
 /**
  * The request ids of a busy entity that no longer fit in its record. Each page is one attachment. In memory it stays
  * encoded, with the sorted hashes of its ids.
+ *
+ * Every save lists the pages, so their number must stay small. A new page absorbs the latest ones that are no larger,
+ * like a carry in a binary counter.
  */
 
 import { hashKey } from '@troupe/hash-ring';
+import { threshold } from '@troupe/protocol/internal';
 import type { Attachments } from '../data/attachments.ts';
 import { type Extras, pack, type Request, unpack } from '../data/record.ts';
 
@@ -11,6 +15,15 @@ import { type Extras, pack, type Request, unpack } from '../data/record.ts';
 export const RETENTION = 600_000;
 /** Beyond this size, which is about 400,000 UUIDs with small replies, the oldest page is dropped early. */
 const BYTES_MAX = 2 ** 25;
+/** Pages are merged up to this many ids. */
+const MERGED_MAX = threshold('entity.request-archive.mergedMax', 4_096, [1, 4]);
+/** The replies that the record or a page keeps, in bytes. Older ones are discarded. */
+export const REPLY_BYTES_MAX: number = 2 ** 18;
+/** A page keeps every reply up to this size. */
+const SMALL_REPLY_BYTES = 256;
+export const DISCARDED: Uint8Array = new Uint8Array(0);
+
+export const keyOf = (kind: string | undefined, id: string): string => `${kind?.length}:${kind}${id}`;
 
 interface Page {
   /** Undefined until the page is durable. */
@@ -46,10 +59,21 @@ export class RequestArchive {
     }
   }
 
-  /** Resolves when the requests are durable. */
+  /** Resolves when the requests are durable. Only one call may be in progress. */
   async add(requests: readonly Request[]): Promise<void> {
-    const page = this.addPage(requests, pack(requests));
+    const absorbed: Page[] = [];
+    let count = requests.length;
+    for (const older of this.pages) {
+      const { length } = older.hashes;
+      // A page may be somewhat larger, because the record does not pass on the same number of ids each time.
+      if (older.isErased || length >= 2 * count || count + length > MERGED_MAX.value) break;
+      absorbed.unshift(older);
+      count += length;
+    }
+    const rows = merge([...absorbed.flatMap(({ bytes }) => unpack(bytes) as Request[]), ...requests]);
+    const page = this.addPage(rows, pack(rows));
     page.attachment = (await this.attachments?.write(1, () => page.bytes)) ?? '';
+    for (const older of absorbed) this.remove(older);
   }
 
   find(kind: string, id: string): Request | undefined {
@@ -73,9 +97,7 @@ export class RequestArchive {
     for (let page = this.pages.at(-1); page?.attachment !== undefined; page = this.pages.at(-1)) {
       if (page.expiresAt > now && this.bytes <= BYTES_MAX) break;
       isEarly ||= page.expiresAt > now;
-      this.pages.pop();
-      this.bytes -= page.bytes.length;
-      this.attachments?.release(page.attachment);
+      this.remove(page);
     }
     return isEarly;
   }
@@ -90,6 +112,14 @@ export class RequestArchive {
       ]);
   }
 
+  private remove(page: Page): void {
+    const index = this.pages.lastIndexOf(page);
+    if (index < 0) return;
+    this.pages.splice(index, 1);
+    this.bytes -= page.bytes.length;
+    this.attachments?.release(page.attachment as string);
+  }
+
   private addPage(requests: readonly Request[], bytes: Uint8Array): Page {
     const hashes = Uint32Array.from(requests, ([id]) => hashKey(id)).sort();
     const expiresAt = requests.reduce((latest, [, , , at = 0]) => Math.max(latest, at), 0) + RETENTION;
@@ -98,6 +128,20 @@ export class RequestArchive {
     this.bytes += bytes.length;
     return page;
   }
+}
+
+/** Takes rows, oldest first. Keeps the latest of each id, and discards the large replies that do not fit. */
+function merge(rows: readonly Request[]): Request[] {
+  const latest = new Map<string, Request>();
+  let replyBytes = 0;
+  for (const row of rows.toReversed()) {
+    const key = keyOf(row[2], row[0]);
+    if (latest.has(key)) continue;
+    replyBytes += row[1].length;
+    const isKept = replyBytes <= REPLY_BYTES_MAX || row[1].length <= SMALL_REPLY_BYTES;
+    latest.set(key, isKept ? row : (row.with(1, DISCARDED) as unknown as Request));
+  }
+  return [...latest.values()].reverse();
 }
 
 function includes(sorted: Uint32Array, value: number): boolean {

@@ -7,29 +7,28 @@
  * An erase frees the ids for new calls. Only a call that also has the same payload is then a retry.
  */
 
+import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { Extras, Request } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import type { Sender } from './parties.ts';
-import { RETENTION, RequestArchive } from './request-archive.ts';
+import { DISCARDED, keyOf, REPLY_BYTES_MAX, RETENTION, RequestArchive } from './request-archive.ts';
 
 /**
- * The last `always` ids never expire. The last `inRecord` are never archived, because release 0.2 looks for them in the
- * record. Others move at least a `page` at a time. Handlers wait while the record has `max`.
+ * The last `always` ids never expire. The last `inRecord` are never archived, and every save writes them. Others move
+ * at least a `page` at a time. Handlers wait while the record has `max`.
  */
 const KEPT = {
   always: 64,
-  inRecord: threshold('entity.requests.keptInRecord', 1_024, [1, 2]),
-  page: threshold('entity.requests.keptPage', 512, [1, 2]),
+  inRecord: threshold('entity.requests.keptInRecord', 64, [1, 2]),
+  page: threshold('entity.requests.keptPage', 64, [1, 2]),
   max: threshold('entity.requests.keptMax', 16_384, [8]),
 } as const;
 /** The record keeps this many ids if the store cannot hold the archive. */
 const WITHOUT_ATTACHMENTS = 8_192;
-const REPLY_BYTES_MAX = 2 ** 18;
-const DISCARDED = new Uint8Array(0);
-
-const keyOf = (kind: string | undefined, id: string): string => `${kind?.length}:${kind}${id}`;
+/** The record keeps this many ids while the cluster has a process of release 0.2, which reads no archive. */
+const FOR_RELEASE_0_2 = 1_024;
 
 export class Requests {
   /** The number of ids that have been added since `rows` was called. */
@@ -110,9 +109,7 @@ export class Requests {
   /** Starts to move ids to the archive, if the record has too many. */
   archiveOldest(): void {
     const { recent, activation } = this;
-    const inRecord =
-      activation.type.durable && !activation.contents.canAttach ? WITHOUT_ATTACHMENTS : KEPT.inRecord.value;
-    const count = recent.size - Math.max(inRecord, this.unsaved);
+    const count = recent.size - Math.max(this.inRecord, this.unsaved);
     if (this.isArchiving || count < KEPT.page.value || activation.isClosed) return;
     const oldest = new Map(recent.entries().take(count));
     const onDurable = (): void => {
@@ -127,6 +124,12 @@ export class Requests {
     this.openArchive()
       .add([...oldest.values()])
       .then(onDurable, () => {});
+  }
+
+  private get inRecord(): number {
+    const { type, contents, kernel } = this.activation;
+    if (type.durable && !contents.canAttach) return WITHOUT_ATTACHMENTS;
+    return clusterSupports(kernel, '0.3') ? KEPT.inRecord.value : FOR_RELEASE_0_2;
   }
 
   private openArchive(): RequestArchive {

@@ -10,6 +10,8 @@ import { type Request, routerFor } from './router.ts';
 const DONE = { done: true, value: undefined } as const;
 
 export class StreamReader implements AsyncIterableIterator<unknown>, AsyncDisposable {
+  /** Called when a read has been sent. After the first, the handler starts before any later call from this thread. */
+  onRead: (() => void) | undefined = undefined;
   readonly #kernel: BareKernel;
   readonly #request: Request;
   readonly #signal: AbortSignal | undefined;
@@ -73,6 +75,7 @@ export class StreamReader implements AsyncIterableIterator<unknown>, AsyncDispos
     router.readers.add(this.#stop);
     const { host, value: id } = await (this.#opened ??= router.call(this.#request));
     const reading = this.#detached(() => host.ask.next(id as number, { timeout: Number.POSITIVE_INFINITY }));
+    this.onRead?.();
     const [outcome, value] = await reading.catch((error: unknown): Answer => {
       if (isTroupeError(error, 'TROUPE_NODE_DOWN') || isTroupeError(error, 'TROUPE_DEAD_REF')) return [Outcome.Moved];
       throw error;

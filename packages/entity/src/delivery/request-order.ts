@@ -1,0 +1,33 @@
+/**
+ * Keeps the order of calls that are sent without waiting and may be retried. Each names its predecessor, and runs only if
+ * the entity has applied that. Otherwise a call could overtake one that was lost with its node, and is about to be retried.
+ */
+
+import { entityError } from '../errors.ts';
+import type { Origin } from '../routing/protocol.ts';
+import type { Requests } from './requests.ts';
+
+/** The handler and the request id of an earlier call. */
+export type Predecessor = readonly [kind: string, requestId: string];
+
+/** Release 0.3 ignores the field, and runs the call. */
+type OrderedOrigin = Origin & { readonly after?: Predecessor };
+
+/** The key of the `Predecessor` in the options of an ask. */
+export const AFTER: unique symbol = Symbol('after');
+
+export const originAfter = (origin: Origin | undefined, after: Predecessor): OrderedOrigin => ({
+  chain: undefined,
+  context: undefined,
+  ...origin,
+  after,
+});
+
+/** Returns the error for a call whose predecessor has not been applied. */
+export function orderError(requests: Requests | undefined, origin: OrderedOrigin | undefined): Error | undefined {
+  if (origin?.after === undefined || requests?.find(...origin.after) !== undefined) return undefined;
+  return entityError(
+    'TROUPE_ENTITY_OUT_OF_ORDER',
+    'The call was not run, because an earlier one has not been applied.',
+  );
+}
