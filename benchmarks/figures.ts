@@ -4,9 +4,11 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { figuresPage } from './harness/figures-page.ts';
+import { figuresPage, latestRows } from './harness/figures-page.ts';
+import { parseOptions } from './harness/options.ts';
+import { plan } from './harness/plan.ts';
 import { ratioChart } from './harness/ratio-chart.ts';
-import { CHART_PATH, compare, ratiosSection, unmeasured } from './harness/ratios.ts';
+import { CHART_PATH, compare, ratiosSection } from './harness/ratios.ts';
 import type { Document } from './harness/result.ts';
 import { loadSubjects } from './subjects/registry.ts';
 
@@ -18,16 +20,24 @@ if (runs.length === 0 || runs.some(({ machine }) => machine.quick)) {
   console.error('Runs made with --quick end before the code is warm, so they are not accepted.');
   process.exit(2);
 }
-const comparisons = compare(runs);
-if (comparisons.length === 0) {
-  console.error('The runs contain no headline comparison. Add the file of: npm run bench -- --headline --json FILE');
+const { subjects } = await loadSubjects();
+const results = latestRows(runs);
+// A missing workload could be the lowest ratio of its suite.
+const missing = plan(parseOptions(['--headline']), subjects).filter(
+  ({ suite, workload, subject }) =>
+    !results.some(
+      (it) => it.suite === suite && it.workload === workload.results[0]?.name && it.subject === subject.name,
+    ),
+);
+if (missing.length > 0) {
+  console.error('Nothing was written, because the headlines lack measurements. Add the files of:');
+  for (const selection of new Set(missing.map(({ suite, workload }) => `${suite} --workload ${workload.name}`)))
+    console.error(`npm run bench -- ${selection} --headline --json FILE`);
   process.exit(2);
 }
-const { subjects } = await loadSubjects();
+const comparisons = compare(results);
 writeFileSync(join(ROOT, 'docs/figures.md'), figuresPage(runs, subjects));
 writeFileSync(join(ROOT, 'docs', CHART_PATH), ratioChart(comparisons));
 const readme = join(ROOT, 'README.md');
 const section = `<!-- figures -->\n\n${ratiosSection(comparisons, 'docs/')}\n\n<!-- /figures -->`;
 writeFileSync(readme, readFileSync(readme, 'utf8').replace(/<!-- figures -->.*<!-- \/figures -->/s, section));
-for (const selection of unmeasured(runs))
-  console.error(`A headline is missing. Measure it with: npm run bench -- ${selection} --json FILE`);

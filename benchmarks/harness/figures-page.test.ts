@@ -42,12 +42,14 @@ test('shows Troupe, its peers and the limits side by side', () => {
   ]);
 });
 
-test('takes all cells of a row from the same runs', () => {
+test('takes a row and its ratio from the last run that has the row', () => {
   const runs = [
-    { machine: MACHINE, results: [result('counting', 'nact', 6e6), result('counting', 'troupe', 8e6)] },
-    { machine: MACHINE, results: [result('counting', 'troupe', 1e6)] },
+    { machine: MACHINE, results: ['troupe', 'erlang', 'nact'].map((subject) => result('counting', subject, 1e6)) },
+    { machine: MACHINE, results: [result('counting', 'erlang', 2e6), result('counting', 'troupe', 8e6)] },
   ];
-  expect(figuresPage(runs, SUBJECTS)).toContain('| `counting`, messages/s | 8.00M | 6.00M |');
+  const page = figuresPage(runs, [...SUBJECTS, { name: 'erlang', kind: 'peer', note: 'a peer', suites: {} }]);
+  expect(page).toContain('| `counting`, messages/s | 8.00M | 2.00M |\n');
+  expect(page).toContain('| Erlang | **4×** `counting` | the only workload |');
 });
 
 test('marks a ratio that is printed as 1', () => {
@@ -68,19 +70,4 @@ test('rejects a mix of quick and full runs, or of two machines', () => {
 
 test('rejects an empty list of runs', () => {
   expect(() => figuresPage([], SUBJECTS)).toThrow('no results');
-});
-
-test('takes the median of the ratios within each run, not the ratio of the medians', () => {
-  const runs = [
-    [10, 1],
-    [20, 10],
-    [90, 30],
-  ].map(([ours = 0, theirs = 0]) => ({
-    machine: MACHINE,
-    results: [result('ping-pong', 'troupe', ours), result('ping-pong', 'erlang', theirs)],
-  }));
-  const page = figuresPage(runs, SUBJECTS);
-  expect(page).toContain('| Erlang | **3×** (2–10×) synchronous handlers |');
-  expect(page).toContain('Repeated runs differed by up to 30×');
-  expect(page).toContain('| `ping-pong`, messages/s | 20.0 (10.0–90.0) |');
 });

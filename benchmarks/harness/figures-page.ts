@@ -2,10 +2,9 @@ import type { Subject } from '../subjects/subject.ts';
 import { SUITES } from '../workloads/suites.ts';
 import type { SuiteName } from '../workloads/workload.ts';
 import type { Machine } from './machine.ts';
-import { compare, ratiosSection, times } from './ratios.ts';
+import { compare, ratiosSection } from './ratios.ts';
 import { compact } from './report.ts';
 import type { Document, Result } from './result.ts';
-import { acrossRuns, summarize } from './statistics.ts';
 
 const KINDS = ['troupe', 'peer', 'limit'] as const;
 /** The runs on one page must agree in these. */
@@ -13,7 +12,7 @@ const SHARED = ['cpu', 'cores', 'node', 'quick'] as const;
 
 /** Renders docs/figures.md: one table per suite, with a row per result and a column per subject. */
 export function figuresPage(runs: readonly Document[], subjects: readonly Subject[]): string {
-  const results = runs.flatMap((run) => run.results);
+  const results = latestRows(runs);
   const [first] = runs;
   if (first === undefined || results.length === 0) throw new Error('The runs contain no results.');
   const describe = (machine: Machine): string => SHARED.map((key) => machine[key]).join(', ');
@@ -22,47 +21,36 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
     throw new Error(
       `Cannot combine runs from different conditions: ${describe(first.machine)} and ${describe(other.machine)}.`,
     );
-  const ordered = KINDS.flatMap((kind) => subjects.filter((subject) => subject.kind === kind));
+  const ordered = KINDS.flatMap((kind) =>
+    subjects.filter((each) => each.kind === kind && results.some(({ subject }) => subject === each.name)),
+  );
   const suites = (Object.keys(SUITES) as SuiteName[]).filter((name) => results.some((it) => it.suite === name));
-  const comparisons = compare(runs);
-  const comparable = comparableResults(runs);
+  const comparisons = compare(results);
   return `${[
     '# Figures',
     `${conditions(first.machine)} \`node benchmarks/figures.ts\` generates this page.`,
-    `Each subject runs in its own process and is warmed up first. The subjects of a workload take turns. A figure is the median of ${samplesOf(results)} samples. ` +
-      'A row comes from the runs that measured all of its subjects together. If there are several, it shows their median and range, and otherwise the range of the samples. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
-      variationOf(results) +
+    `Each subject runs in its own process and is warmed up first. The subjects of a workload take turns. A figure is the median of ${samplesOf(results)} samples, with their range. ` +
+      'All cells of a row, and its ratios, come from one run. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
       'Compare figures within a row only. Even a ratio can differ severalfold between machines. ' +
       'The [benchmarks README](../benchmarks/README.md) describes the method and the peers.',
     ...(comparisons.length === 0 ? [] : ['## Ratios', '`npm run bench -- --headline`', ratiosSection(comparisons, '')]),
-    ...suites.map((suite) => section(suite, comparable, ordered, first.machine)),
+    ...suites.map((suite) => section(suite, results, ordered, first.machine)),
+    '## Subjects',
+    ordered.map(({ name, note }) => `- **${name}**: ${note}`).join('\n'),
   ].join('\n\n')}\n`;
 }
 
-/** A machine's speed changes between runs, so all cells of a row must come from the same runs. */
-function comparableResults(runs: readonly Document[]): readonly Result[] {
+/** A machine's speed changes between runs, so each row comes entirely from the last run that has it. */
+export function latestRows(runs: readonly Document[]): readonly Result[] {
   const rows = runs.flatMap(({ results }) => [
     ...Map.groupBy(results, ({ suite, workload }) => `${suite} ${workload}`),
   ]);
-  const subjectsOf = (cells: readonly Result[]): string => String(cells.map(({ subject }) => subject).sort());
-  const widest = new Map(rows.toSorted(([, a], [, b]) => a.length - b.length));
-  return rows.flatMap(([name, cells]) => (subjectsOf(cells) === subjectsOf(widest.get(name) ?? []) ? cells : []));
+  return [...new Map(rows).values()].flat();
 }
 
 function samplesOf(results: readonly Result[]): string {
   const samples = results.map((result) => result.samples);
   return [...new Set([Math.min(...samples), Math.max(...samples)])].join(' to ');
-}
-
-/** Reports the largest difference between runs of one measurement, so that readers do not take noise for a result. */
-function variationOf(results: readonly Result[]): string {
-  const groups = Map.groupBy(results, ({ suite, workload, subject }) => `${suite} ${workload} ${subject}`);
-  const factors = [...groups.values()]
-    .map((runs) => summarize(runs.map(({ median }) => median)))
-    .filter(({ min, max }) => min > 0 && max > min)
-    .map(({ min, max }) => max / min);
-  if (factors.length === 0) return '';
-  return `Repeated runs differed by up to ${times(Math.max(...factors))}, so a smaller difference may be noise. `;
 }
 
 function conditions({ cpu, cores, memory, os, node, erl, date }: Machine): string {
@@ -83,9 +71,9 @@ function section(
     .flatMap((workload) => workload.results)
     .map(({ name, unit }) => {
       const cells = columns.map((subject) => {
-        const found = own.filter((result) => result.workload === name && result.subject === subject.name);
-        if (found.length === 0) return '';
-        const { min, median, max } = acrossRuns(found);
+        const found = own.find((result) => result.workload === name && result.subject === subject.name);
+        if (found === undefined) return '';
+        const { min, median, max } = found;
         return min === max ? compact(median) : `${compact(median)} (${compact(min)}–${compact(max)})`;
       });
       return row([`\`${name}\`, ${unit}`, ...cells]);
@@ -96,10 +84,8 @@ function section(
     row(['', ...columns.map(({ name }) => name)]),
     row(['---', ...columns.map(() => '---:')]),
     ...rows,
-    '\nWorkloads:\n',
+    '',
     ...workloads.map(({ name, about }) => `- \`${name}\`: ${about}`),
-    '\nSubjects:\n',
-    ...columns.map(({ name, note }) => `- **${name}**: ${note}`),
   ].join('\n');
 }
 

@@ -22,7 +22,12 @@ function planned(...argv: string[]): readonly string[] {
 
 describe('the plan', () => {
   test('has only the subjects that the headlines compare with --headline', () => {
-    expect(planned('--headline')).toEqual(['ping-pong troupe', 'ping-pong troupe:async', 'counting troupe']);
+    const jobs = plan(parseOptions(['--headline']), [...SUBJECTS, subject('erlang', 'ping-pong', 'big')]);
+    expect(jobs.map((job) => `${job.workload.name} ${job.subject.name}`)).toEqual([
+      'ping-pong troupe',
+      'ping-pong troupe:async',
+      'ping-pong erlang',
+    ]);
     expect(() => planned('codec', '--headline')).toThrow('Expected a suite that has a headline, got codec');
   });
 

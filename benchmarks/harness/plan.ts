@@ -1,5 +1,5 @@
 import type { Subject } from '../subjects/subject.ts';
-import { isHeadline } from '../workloads/headlines.ts';
+import { comparedSubjects } from '../workloads/headlines.ts';
 import { SUITES } from '../workloads/suites.ts';
 import type { SuiteName, Workload } from '../workloads/workload.ts';
 import type { Options } from './options.ts';
@@ -18,12 +18,12 @@ export interface Job {
  */
 export function plan(options: Options, subjects: readonly Subject[]): readonly Job[] {
   const jobs = options.suites.flatMap((suite) =>
-    SUITES[suite].slice(0, options.first ? 1 : undefined).flatMap((workload) =>
-      subjects
-        .filter((subject) => subject.suites[suite]?.[workload.name] !== undefined)
-        .filter((subject) => !options.headline || isHeadline(suite, workload.name, subject.name))
-        .map((subject): Job => ({ suite, workload, subject })),
-    ),
+    SUITES[suite].slice(0, options.first ? 1 : undefined).flatMap((workload) => {
+      const able = subjects.filter((subject) => subject.suites[suite]?.[workload.name] !== undefined);
+      const names = able.map(({ name }) => name);
+      const chosen = options.headline ? comparedSubjects(suite, names) : names;
+      return able.filter(({ name }) => chosen.includes(name)).map((subject): Job => ({ suite, workload, subject }));
+    }),
   );
   if (options.headline && jobs.length === 0)
     throw new Error(`Expected a suite that has a headline, got ${options.suites.join(', ')}`);

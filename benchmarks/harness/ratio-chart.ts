@@ -1,7 +1,7 @@
-/** Draws the headline ratios as an SVG chart, with a row per workload and a logarithmic axis around 1×. */
+/** Draws the headline ratios as an SVG chart, with a row per headline and a logarithmic axis around 1×. */
 import { type Comparison, marked, type Ratio, SOCKETS_MARK, times } from './ratios.ts';
 
-type Kind = 'best' | 'ordinary';
+type Kind = 'highest' | 'lowest';
 /** Maps a ratio to its x coordinate. */
 type Scale = (value: number) => number;
 
@@ -13,21 +13,21 @@ const PLOT = { left: 320, right: 780, top: 62 };
 
 /** The chart paints its own background, because a page's theme may differ from the reader's colour scheme. */
 const STYLE = `
-svg { --ground: #ffffff; --band: #f3f5f7; --ink: #1f2328; --soft: #59636e; --grid: #d9dde2; --best: #1668b0; --ordinary: #b85c00; }
+svg { --ground: #ffffff; --band: #f3f5f7; --ink: #1f2328; --soft: #59636e; --grid: #d9dde2; --highest: #1668b0; --lowest: #b85c00; }
 @media (prefers-color-scheme: dark) {
-  svg { --ground: #0d1117; --band: #171c24; --ink: #e6edf3; --soft: #9aa4b0; --grid: #343b45; --best: #62b0f5; --ordinary: #f5a451; }
+  svg { --ground: #0d1117; --band: #171c24; --ink: #e6edf3; --soft: #9aa4b0; --grid: #343b45; --highest: #62b0f5; --lowest: #f5a451; }
 }
 text { font: 13px system-ui, sans-serif; fill: var(--ink); }
 .soft { font-size: 12px; fill: var(--soft); }
 .ground { fill: var(--ground); } .band { fill: var(--band); }
-.best { fill: var(--best); font-weight: 600; } .ordinary { fill: var(--ordinary); font-weight: 600; }
-text.best, text.ordinary { paint-order: stroke; stroke: var(--ground); stroke-width: 4; stroke-linejoin: round; }
+.highest { fill: var(--highest); font-weight: 600; } .lowest { fill: var(--lowest); font-weight: 600; }
+text.highest, text.lowest { paint-order: stroke; stroke: var(--ground); stroke-width: 4; stroke-linejoin: round; }
 .grid { stroke: var(--grid); } .parity { stroke: var(--ink); } .range { stroke: var(--soft); stroke-width: 2; }
 `;
 
 /** Returns the chart as the text of an SVG file. */
 export function ratioChart(comparisons: readonly Comparison[]): string {
-  const values = comparisons.flatMap(({ best, ordinary }) => [best?.value ?? 1, ordinary?.value ?? 1]);
+  const values = comparisons.flatMap(({ highest, lowest }) => [highest.value, lowest.value]);
   // The axis is symmetric, so that ten times slower looks as large as ten times faster.
   const decades = Math.max(1, ...values.map((value) => Math.abs(Math.log10(value))));
   const x: Scale = (value) =>
@@ -59,13 +59,13 @@ export function ratioChart(comparisons: readonly Comparison[]): string {
 
 function legend(x: Scale): string[] {
   return [
-    marker('best', MARGIN + 6, 24),
-    text(MARGIN + 18, 28, 'Best case', 'best'),
-    marker('ordinary', MARGIN + 116, 24),
-    text(MARGIN + 128, 28, 'Ordinary case', 'ordinary'),
-    text(MARGIN + 240, 28, '(async handlers, a cold start, or one request in flight)', 'soft'),
-    text(x(1) - 10, PLOT.top - 8, '← Troupe is slower', 'soft', 'end'),
-    text(x(1) + 10, PLOT.top - 8, 'Troupe is faster →', 'soft'),
+    marker('highest', MARGIN + 6, 24),
+    text(MARGIN + 18, 28, 'Highest', 'highest'),
+    marker('lowest', MARGIN + 116, 24),
+    text(MARGIN + 128, 28, 'Lowest', 'lowest'),
+    text(MARGIN + 190, 28, '(among all workloads of the suite)', 'soft'),
+    text(x(1) - 10, PLOT.top - 8, '← Troupe is worse', 'soft', 'end'),
+    text(x(1) + 10, PLOT.top - 8, 'Troupe is better →', 'soft'),
   ];
 }
 
@@ -77,12 +77,9 @@ function ticks(decades: number): number[] {
     .filter((value) => Math.abs(Math.log10(value)) <= decades);
 }
 
-function row({ title, peer, best, ordinary }: Comparison, y: number, x: Scale): string[] {
-  const point = (kind: Kind, ratio: Ratio | undefined, other: Ratio | undefined): string[] => {
-    if (ratio === undefined) return [];
-    // A label points away from the other marker, or from 1× if there is none.
-    const opposite = other?.value ?? 1;
-    const isRight = ratio.value === opposite ? kind === 'best' : ratio.value > opposite;
+function row({ title, peer, highest, lowest }: Comparison, y: number, x: Scale): string[] {
+  const point = (kind: Kind, ratio: Ratio): string[] => {
+    const isRight = kind === 'highest';
     const at = x(ratio.value);
     return [
       marker(kind, at, y),
@@ -92,17 +89,17 @@ function row({ title, peer, best, ordinary }: Comparison, y: number, x: Scale): 
   return [
     text(MARGIN, y - 3, title),
     text(MARGIN, y + 13, `compared with ${peer}`, 'soft'),
-    ...(best && ordinary ? [`<path class="range" d="M${x(best.value)} ${y}H${x(ordinary.value)}"/>`] : []),
-    ...point('best', best, ordinary),
-    ...point('ordinary', ordinary, best),
+    `<path class="range" d="M${x(lowest.value)} ${y}H${x(highest.value)}"/>`,
+    ...point('lowest', lowest),
+    ...(highest === lowest ? [] : point('highest', highest)),
   ];
 }
 
 /** The two kinds differ in shape too, for readers who cannot tell the colours apart. */
 function marker(kind: Kind, x: number, y: number): string {
-  return kind === 'best'
-    ? `<circle class="best" cx="${x}" cy="${y}" r="6"/>`
-    : `<path class="ordinary" d="M${x} ${y - 7}l7 7-7 7-7-7z"/>`;
+  return kind === 'highest'
+    ? `<circle class="highest" cx="${x}" cy="${y}" r="6"/>`
+    : `<path class="lowest" d="M${x} ${y - 7}l7 7-7 7-7-7z"/>`;
 }
 
 function text(x: number, y: number, content: string, style = '', anchor = 'start'): string {

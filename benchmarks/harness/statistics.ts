@@ -17,12 +17,6 @@ export function summarize(values: readonly number[]): Summary {
   return { min: sorted[0] as number, median, max: sorted.at(-1) as number, samples: sorted.length };
 }
 
-type Range = Omit<Summary, 'samples'>;
-
-/** Returns the median and the range of the runs' medians. A single run keeps the range of its samples. */
-export const acrossRuns = (runs: readonly Range[]): Range =>
-  runs.length === 1 ? (runs[0] as Range) : summarize(runs.map(({ median }) => median));
-
 /** Returns the smallest value such that at least the fraction `share` of all values, in (0, 1], do not exceed it. */
 export function quantile(values: readonly number[] | Float64Array, share: number): number {
   if (values.length === 0) throw new RangeError('Expected at least one value, got none');
