@@ -228,10 +228,10 @@ const Untidy = defineActor(import.meta, 'Untidy', {
 
 it('a system that is drained twice uses the shorter timeout', async () => {
   const system = await createSystem({ logger: SILENT, handleSigterm: false });
-  for (let n = 0; n < 2; n++) await system.spawn(Untidy, undefined, { shutdown: 5_000 });
-  const start = performance.now();
-  await Promise.all([system.drain(50), system.drain(60_000)]);
-  expect(performance.now() - start).toBeLessThan(4_000);
+  for (let n = 0; n < 2; n++) await system.spawn(Untidy, undefined, { shutdown: 'infinity' });
+  // The longer timeout would outlast the test.
+  const reports = await Promise.all([system.drain(50), system.drain(3_600_000)]);
+  expect(reports.map(({ unfinished }) => unfinished.length)).toEqual([2, 2]);
 });
 
 it.each(['actor', 'system'] as const)(

@@ -387,17 +387,15 @@ describe('restoring fails cleanly and says why', () => {
     const { definitions, channels, suspended } = snapshot;
     // A suspended actor whose interrupted message is missing.
     const broken = { suspended: 'it awaits', serving: { signal: 'resume', payload: undefined } } as const;
-    const shutdown = 60_000;
+    // A failure that waited for this timeout would outlast the test.
+    const shutdown = 3_600_000;
     const actors = snapshot.actors.map((actor) => ({
       ...actor,
       policy: { ...actor.policy, shutdown },
       ...(actor.name === 'broken' && broken),
     }));
     const restore = { ...snapshot, definitions, channels, suspended, actors };
-    const before = performance.now();
     await expect(createSystem({ nodes: 3, restore, logLevel: 'fatal' })).rejects.toThrow();
-    // The failure must not wait for the actors' shutdown timeout.
-    expect(performance.now() - before).toBeLessThan(shutdown);
   });
 
   const one = () =>

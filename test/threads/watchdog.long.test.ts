@@ -82,12 +82,11 @@ describe('the watchdog', () => {
     expect(hasEnded(run)).toBe(false);
   });
 
-  it('is not needed for shutdown: a hung node barely delays it beyond the drain timeout', async () => {
+  it('is not needed for shutdown: the drain timeout ends a hung node', async () => {
     const { system } = await running({ nodes: [{ name: 'n1', hangTimeout: false }] });
-    const victim = await system.spawn(Victim, undefined, { node: 'n1' });
+    // Any longer timeout would outlast the test.
+    const victim = await system.spawn(Victim, undefined, { node: 'n1', shutdown: 'infinity' });
     victim.tell.hang();
-    const start = performance.now();
-    await system.drain(100);
-    expect(performance.now() - start).toBeLessThan(4_000);
+    expect(await system.drain(100)).toMatchObject({ isComplete: false });
   });
 });

@@ -19,14 +19,16 @@ test('primitives are passed through unchanged', () => {
   for (const value of [1, -0, 'a', true, null, undefined, 5n]) expect(copier.copy(value)).toBe(value);
 });
 
-test('a large buffer is not slowed down by a shape cached at its site', () => {
+test('the keys of a buffer are not listed to compare it with a shape cached at its site', () => {
   const [encoder, copier] = [new Encoder({ inspector }), new Copier({ inspector })];
   const rows = Array.from({ length: 100 }, (_, id) => ({ id }));
-  const bytes = new Uint8Array(8_000_000);
-  const start = performance.now();
-  for (const value of [rows, bytes]) expect([encoder.encode(value).length, copier.copy(value)]).toHaveLength(2);
-  // This takes milliseconds. Listing the keys of the buffer would take seconds.
-  expect(performance.now() - start).toBeLessThan(1_000);
+  // V8 throws if code tries to list this many keys. For a smaller buffer, that would take seconds.
+  const bytes = new Uint8Array(2 ** 27 + 1);
+  expect(() => Object.keys(bytes)).toThrow(RangeError);
+  for (const value of [rows, bytes]) {
+    expect(encoder.encode(value).length).toBeGreaterThan(0);
+    expect(copier.copy(value).length).toBe(value.length);
+  }
 });
 
 test('buffers are checked for added properties without calling the slow util.inspect', () => {
