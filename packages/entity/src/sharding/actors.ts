@@ -72,7 +72,7 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
         clientHost(ctx).sharesHandles = true;
         return replyLater(ctx, async () => {
           const types = await Promise.all(settings.definitions.map(({ url, name }) => loadType(kernel, url, name)));
-          host.configure(settings.staging === undefined ? types : withRelays(types), settings);
+          host.configure(withRelays(types), settings);
         });
       },
       active: (settings, _none: undefined, ctx) => hostOf(settings, ctx).activeCount,

@@ -25,6 +25,9 @@ const NOW = '(extract(epoch FROM clock_timestamp()) * 1000)::bigint';
 /** An expression for the number of a new collection. */
 export const NEW_COLLECTION = (table: string): string => `(${NOW} << 20) + nextval('${table}_numbers') % (1 << 20)`;
 
+/** A restore raises epochs to the time in microseconds. They must still follow the clock afterwards. */
+const EPOCH_UNIT = 'CASE WHEN epoch > 1e14 THEN 1000 ELSE 1 END';
+
 /** Two forms of one statement. */
 export interface SaveStatement {
   /** Is planned for the lengths of its arrays. */
@@ -107,7 +110,7 @@ export function statements(table: string): Statements {
           ORDER BY key ${order} LIMIT count) AS page ON bytes_before < bytes) AS pages
       WHERE coalesce(total, 0) < ${REPLY_BYTES.value} ORDER BY position, key ${order}`;
   return {
-    claim: `UPDATE ${shards} SET epoch = greatest(epoch + 1, ${NOW})
+    claim: `UPDATE ${shards} SET epoch = greatest(epoch + 1, ${NOW} * ${EPOCH_UNIT})
       WHERE shard IN (SELECT shard FROM ${shards} WHERE shard = ANY($1) ORDER BY shard FOR UPDATE)
       RETURNING shard, epoch, ${SERVER} AS server, ${DURABLY}`,
     epochs: `SELECT shard, epoch, ${SERVER} AS server FROM ${shards} WHERE shard = ANY($1)`,

@@ -64,6 +64,7 @@ const LAST = Buffer.alloc(2 * ITEM_KEY_LENGTH_MAX + 1, 0xff);
 export async function postgresStore(
   { table = 'troupe_entities', create = true, ...pooling }: PostgresStoreOptions,
   log: Logger,
+  beforeOpen?: (connections: Connections) => Promise<void>,
 ): Promise<OpenEntityStore> {
   mustBeTableName('the table of the PostgreSQL store', table);
   if (typeof create !== 'boolean') throw optionInvalid('create', 'true or false', create);
@@ -74,6 +75,7 @@ export async function postgresStore(
   const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
   const prepared: Query = (text, ...values) => available('PostgreSQL', () => connections.prepared(text, ...values));
   try {
+    await beforeOpen?.(connections);
     const server = await openRecords(query, table, create, log);
     const reads = new ReadQueue(Math.ceil(connections.size / 2));
     const db: Database = {

@@ -90,7 +90,7 @@ export async function takeEarlier(
   throw createError('TROUPE_ENTITY_STORE_UNAVAILABLE', text);
 }
 
-function messagesOf(key: string, value: IntakeValue): AppendedMessage[] {
+export function messagesOf(key: string, value: IntakeValue): AppendedMessage[] {
   const [position, id] = parseIntakeKey(key);
   if (!('messages' in value))
     return [{ message: messageOfStaged(value) as NewMessage, position, id, isAcknowledged: false }];

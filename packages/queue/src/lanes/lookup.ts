@@ -43,7 +43,7 @@ export interface Cursor {
 type Range = readonly [state: MessageState, from: string, before: string];
 
 /** The ranges are in the order in which a message passes them, so a listing does not miss a message that advances. */
-function rangesOf({ name, state }: Lane): Range[] {
+export function rangesOf({ name, state }: Pick<Lane, 'name' | 'state'>): Range[] {
   const all = (folder: string): [string, string] => [`${name}/${folder}/`, `${name}/${folder}0`];
   const rank = (value: number): string => KEYS.timed(name, 'delayed', value);
   const [head, ranked] = [KEYS.ready(name, state.head), KEYS.ready(name, RANKED_POSITIONS)];
