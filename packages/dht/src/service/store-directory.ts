@@ -22,6 +22,7 @@ import {
   type StorageOption,
   writeDurably,
 } from '@troupe/service-kit';
+import { mustHaveOwnDirectory } from '@troupe/service-kit/internal';
 import type { Layout, Ring } from '../index.ts';
 import { groupName } from './actors.ts';
 import { controlPlan, restoreMember, subjectOf } from './backup.ts';
@@ -215,6 +216,7 @@ export class StoreDirectory {
    * @throws (rejects) TROUPE_DHT_FOREIGN_DIRECTORY for a former member's data, which could bring deleted keys back
    */
   async beginJoin(id: string, node: string): Promise<void> {
+    await mustHaveOwnDirectory(this.#disk, this.volumeOf(id).path);
     if ((await this.hasMember(id)) && !(await this.joins.has(id)))
       throw foreign(this.volumeOf(id).path, 'it holds the data of a former member. Delete it, or choose another id');
     await this.joins.add(id, node);

@@ -4,6 +4,7 @@ import type { Volume } from '@troupe/storage';
 import type { ClientHost } from '../client-host.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import { writeOrigin } from '../volumes/origin.ts';
+import { mustHaveOwnDirectory } from '../volumes/own-directory.ts';
 import type { Volumes } from '../volumes/volumes.ts';
 import type { PreparedGroup } from './prepare-group.ts';
 
@@ -23,6 +24,7 @@ export async function replaceStore(
   const { self, path, cluster: name } = location;
   const directory = join(dirname(path), '.replaced');
   const next = { ...location, path: join(directory, `${self}.new`) };
+  await mustHaveOwnDirectory(disk, path);
   await disk.makeDirectory(directory);
   await disk.remove(next.path);
   await volumes.on(disk).createAll([next], undefined, undefined, fill);

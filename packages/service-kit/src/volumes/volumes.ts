@@ -5,6 +5,7 @@ import type { Volume } from '@troupe/storage';
 import { currentDisk } from './current-disk.ts';
 import type { OpenVolume, StoreLocation } from './location.ts';
 import { readOrigin, writeOrigin } from './origin.ts';
+import { mustHaveOwnDirectory } from './own-directory.ts';
 
 /** A protocol's error codes and advice for problems with a store. */
 export interface VolumeErrors {
@@ -63,6 +64,8 @@ export class Volumes {
           `There is no store of ${self} at ${path}. ${errors.missingAdvice} If the store existed before, check the path and the mount: it is never replaced by an empty one.${errors.lostAdvice === undefined ? '' : ` ${errors.lostAdvice}`}`,
           { data: { path, cluster, self }, cause },
         );
+      if (isTroupeError(cause, 'TROUPE_STORAGE_EXISTS') || isTroupeError(cause, 'TROUPE_STORAGE_OWNER'))
+        await mustHaveOwnDirectory(this.disk, path);
       if (isTroupeError(cause, 'TROUPE_STORAGE_EXISTS'))
         throw new TroupeError(
           errors.exists,

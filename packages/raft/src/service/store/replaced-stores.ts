@@ -5,6 +5,7 @@
 import { dirname, join } from 'node:path';
 import type { Disk } from '@troupe/actors';
 import { type ClientHost, removeDurably, type StoreLocation, writeDurably } from '@troupe/service-kit';
+import { mustHaveOwnDirectory } from '@troupe/service-kit/internal';
 
 const directoryOf = ({ path }: StoreLocation): string => join(dirname(path), '.replaced');
 const markerOf = ({ path }: StoreLocation): string => `${path}.replacing`;
@@ -13,6 +14,7 @@ const markerOf = ({ path }: StoreLocation): string => `${path}.replacing`;
 export async function beginReplacement(host: ClientHost, location: StoreLocation): Promise<void> {
   const { disk, log } = host;
   if (!(await disk.exists(location.path))) return;
+  await mustHaveOwnDirectory(disk, location.path);
   const directory = directoryOf(location);
   const to = join(directory, `${location.self}-${Math.floor(host.wall())}`);
   await writeDurably(disk, markerOf(location), '{"version":1}\n');
