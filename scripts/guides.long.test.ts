@@ -46,6 +46,11 @@ it('the protocol in the README keeps its sum between runs', () => {
   expect([run(['replicated.ts']), run(['replicated.ts'])]).toEqual([['5'], ['10']]);
 });
 
+it('the entity in the README keeps its orders between runs', () => {
+  const run = programsOf('README.md');
+  expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['Order 1: tea'], ['Order 2: tea']]);
+});
+
 it('the test in the tutorial passes', () => {
   expect(programsOf('docs/tutorial/testing.md')(['--test-reporter=tap', 'watchdog.test.ts'])).toContain('# pass 1');
 });

@@ -6,6 +6,9 @@ import { readPackageIds, readSources } from './workspace.ts';
 /** On Windows, the `vitest` command can only be started through a shell. */
 const VITEST = [process.execPath, 'node_modules/vitest/vitest.mjs', 'run'] as const;
 
+const given = process.argv.slice(2);
+const QUIET = ['--reporter=minimal', '--reporter=./scripts/test-progress.ts'];
+const reporters = given.some((argument) => argument.startsWith('--reporter')) ? [] : QUIET;
 const shared = SHARED_SUITES.flatMap((suite) => readSources(`test/${suite}`));
-for (const args of planRuns(process.argv.slice(2), readPackageIds(), shared))
-  if (!(await runTool([...VITEST, ...args]))) process.exitCode = 1;
+for (const args of planRuns(given, readPackageIds(), shared))
+  if (!(await runTool([...VITEST, ...args, ...reporters]))) process.exitCode = 1;

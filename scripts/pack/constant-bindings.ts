@@ -5,8 +5,7 @@
  * does the same for a class that the bundler turned into a `var`. That costs about a fifth of a message between two
  * actors. So each file uses its own local names, and exports and imports only copies.
  *
- * A copy is equivalent as long as the name is never reassigned and the files have no import cycle. Line numbers do not
- * change, so source maps stay valid.
+ * A copy is equivalent as long as the name is never reassigned and the files have no import cycle.
  */
 import { parseSync } from 'rolldown/utils';
 
