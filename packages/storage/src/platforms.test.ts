@@ -1,21 +1,25 @@
 /** Simulates other platforms by changing `process.platform` and observing the file system calls. */
 
 import { spawnSync } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { testDirectory } from '@troupe/test/directories';
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { compactVolume } from './lmdb/compact.ts';
 import { isFull } from './lmdb/disk-errors.ts';
+import { Environment } from './lmdb/environment.ts';
 import type { LmdbVolume } from './lmdb/lmdb-volume.ts';
 import { openVolume } from './lmdb/open-volume.ts';
 import { localDisk } from './local-disk.ts';
+import { publishFile } from './publish-file.ts';
 
 const disk = vi.hoisted(() => ({
   flushed: [] as string[],
   failure: null as Error | null,
   busyRenames: 0,
   whileBusy: async () => {},
+  linkError: '',
+  beforeRename: (_to: string) => {},
 }));
 
 vi.mock('node:fs', async (original) => {
@@ -25,7 +29,15 @@ vi.mock('node:fs', async (original) => {
       disk.flushed.push('journal');
       done(error ?? disk.failure);
     });
-  return { ...fs, fdatasync };
+  const linkSync = (from: string, to: string): void => {
+    if (disk.linkError) throw Object.assign(new Error('link'), { code: disk.linkError });
+    fs.linkSync(from, to);
+  };
+  const renameSync = (from: string, to: string): void => {
+    disk.beforeRename(to);
+    fs.renameSync(from, to);
+  };
+  return { ...fs, fdatasync, linkSync, renameSync };
 });
 
 vi.mock('node:fs/promises', async (original) => {
@@ -132,6 +144,62 @@ it.each([
 ])('on %s, the error numbers %j mean a full disk', async (platform, full) => {
   await (await openOn(platform)).volume.close();
   expect([5, 28, 69, 112, 122].filter((code) => isFull({ code }))).toEqual(full);
+});
+
+function withoutLinks(code: string): void {
+  disk.linkError = code;
+  onTestFinished(() => void Object.assign(disk, { linkError: '', beforeRename: () => {} }));
+}
+
+it.each(['EPERM', 'ENOTSUP', 'EISDIR'])('stores data on a file system whose links fail with %s', async (code) => {
+  withoutLinks(code);
+  const { path, volume, append } = await openOn('linux');
+  await append();
+  await volume.close();
+  await compactVolume(path);
+  const reopened = await openVolume({ path, owner: 'n1' });
+  expect(reopened.open('log').lastIndex).toBe(1);
+  await reopened.close();
+  expect(readdirSync(path).sort()).toEqual(['data.mdb', 'lock.mdb']);
+});
+
+it.each([1, 2])('without links, a file that another call publishes before rename %i is kept', (step) => {
+  withoutLinks('EPERM');
+  const folder = testDirectory();
+  const publish = (name: string): void => {
+    writeFileSync(join(folder, name), name);
+    publishFile(join(folder, name), join(folder, 'target'));
+  };
+  let renames = 0;
+  disk.beforeRename = () => {
+    if (++renames === step) publish('winner');
+  };
+  expect(() => publish('loser')).toThrow(expect.objectContaining({ code: 'EEXIST' }));
+  expect(readdirSync(folder)).toEqual(['target']);
+  expect(readFileSync(join(folder, 'target'), 'utf8')).toBe('winner');
+});
+
+it('on macOS, concurrent commits stay within the ten semaphores of a process', async () => {
+  const { path, volume } = await openOn('darwin');
+  await volume.close();
+  const volumes = [];
+  for (let n = 0; n < 12; n++) volumes.push(await openVolume({ path: `${path}-${n}`, owner: 'n1', create: true }));
+  const prototype = Environment.prototype as unknown as { commitNow(...args: unknown[]): Promise<boolean> };
+  const { commitNow } = prototype;
+  let held = 0;
+  const spy = vi.spyOn(prototype, 'commitNow').mockImplementation(async function (this: unknown, ...args) {
+    if (held === 10) throw Object.assign(new Error('Invalid argument'), { code: 22 });
+    held++;
+    return await commitNow.apply(this, args).finally(() => held--);
+  });
+  onTestFinished(() => spy.mockRestore());
+  const stores = volumes.map((each) => each.open('log', { create: true }));
+  for (const [n, store] of stores.entries()) store.write({ append: { from: 1, entries: [Buffer.from([n])] } });
+  await Promise.all(stores.map((store) => store.sync()));
+  for (const each of volumes) await each.close();
+  const reopened = await openVolume({ path: `${path}-11`, owner: 'n1' });
+  expect([...(reopened.open('log').entries(1, 2)[0] ?? [])]).toEqual([11]);
+  await reopened.close();
 });
 
 it.each(['commit', 'append'])('does not acknowledge a write if the flush after the %s fails', async (kind) => {

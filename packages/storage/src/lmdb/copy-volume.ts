@@ -79,7 +79,7 @@ async function settle(directory: string, owner: string): Promise<void> {
 export async function committed(directory: string, change: (put: Operations['put']) => void): Promise<void> {
   const environment = await Environment.open(directory);
   try {
-    environment.transact(change);
+    await environment.transact(change);
   } finally {
     await environment.close();
   }

@@ -5,9 +5,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { lacksSpace } from './disk-errors.ts';
-import type { Operations } from './log-state.ts';
-
-type Write = (out: Operations) => void;
+import { recordWrite, type Write } from './recorded-write.ts';
 
 /** Pages also become free when a reader ends, so LMDB is tried after this time, which then doubles. @units milliseconds */
 const RETRY_MIN = 10_000;
@@ -26,13 +24,7 @@ export class FullDisk {
 
   /** Calls `write` synchronously, and returns a function that repeats its operations. @throws (rejects) ENOSPC */
   async admit(write: Write): Promise<Write> {
-    const operations: (readonly [key: Buffer, record?: Buffer])[] = [];
-    write({
-      put: (key, record) => void operations.push([Buffer.from(key), Buffer.from(record)]),
-      remove: (key) => void operations.push([Buffer.from(key)]),
-    });
-    const bytes = operations.reduce((sum, [, record]) => sum + (record?.length ?? 0), 0);
-    const removals = operations.filter(([, record]) => record === undefined).length;
+    const { bytes, removals, repeat } = recordWrite(write);
     const elapsed = performance.now() - this.#since;
     const mayFit = bytes < this.#bytesMin || removals > this.#removalsMax || elapsed >= this.#retryAfter;
     if (!mayFit && (await lacksSpace(this.#path, PROBE_BYTES)))
@@ -40,11 +32,6 @@ export class FullDisk {
     this.#bytesMin = Math.min(this.#bytesMin, bytes);
     this.#removalsMax = Math.max(this.#removalsMax, removals);
     this.#retryAfter = Math.max(RETRY_MIN, 2 * elapsed);
-    return (out) => {
-      for (const [key, record] of operations) {
-        if (record === undefined) out.remove(key);
-        else out.put(key, record);
-      }
-    };
+    return repeat;
   }
 }

@@ -195,7 +195,7 @@ describe('an LMDB volume', () => {
     const newer = copyOf(source);
     const environment = await Environment.open(newer);
     const record = seal(VOLUME_KEY, bytes(JSON.stringify({ format: FORMAT + 1, owner: OWNER })));
-    environment.transact((put) => put(VOLUME_KEY, record));
+    await environment.transact((put) => put(VOLUME_KEY, record));
     await environment.close();
     const refusal = { code: 'TROUPE_STORAGE_VERSION', data: { path: newer, expected: FORMAT, format: FORMAT + 1 } };
     await expect(openVolume({ path: newer, owner: OWNER })).rejects.toMatchObject(refusal);
@@ -208,7 +208,7 @@ describe('an LMDB volume', () => {
     const path = await written(10);
     const environment = await Environment.open(path);
     const record = seal(VOLUME_KEY, bytes(JSON.stringify({ format: 1, owner: OWNER })));
-    environment.transact((put) => put(VOLUME_KEY, record));
+    await environment.transact((put) => put(VOLUME_KEY, record));
     await environment.close();
     const volume = (await openVolume({ path, owner: OWNER })) as LmdbVolume;
     const store = volume.open('log');

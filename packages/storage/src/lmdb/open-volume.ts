@@ -103,7 +103,7 @@ async function claim(
     const seen = await environment.pinned(() => runIncrementally(readVolume(path, read)));
     environment.takeReaderSlot();
     let claimed: ReadVolume | undefined;
-    environment.transact((put) => {
+    await environment.transact((put) => {
       assertNoOtherProcess(environment, path);
       if (seen.transaction === newestTransaction(path)) claimed = seen;
       else if (reading === VALIDATIONS_MAX) claimed = runSynchronously(readVolume(path, read));

@@ -1,9 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
-import { link, mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
+import { publishFile } from '../publish-file.ts';
 import { renameWithRetry } from '../rename.ts';
 import { isStray } from '../stray-files.ts';
 import { syncDirectory, syncFile } from '../sync-path.ts';
@@ -46,8 +47,7 @@ export async function place(
     await syncFile(dataFile(directory));
     await syncDirectory(directory);
     if (isExisting) {
-      // Unlike a rename, a link never replaces the file of a concurrent call.
-      await link(dataFile(directory), target);
+      publishFile(dataFile(directory), target);
       await rm(directory, { recursive: true, force: true }).catch(() => {});
     } else await renameWithRetry(directory, path);
     // Sync the parent directory, and the parent of every directory that mkdir created.
