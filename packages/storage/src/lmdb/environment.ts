@@ -9,17 +9,20 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { existsSync, linkSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers';
 import type { Key, RootDatabase } from 'lmdb';
+import { publishFile } from '../publish-file.ts';
 import { hasDurableWrites, syncFile } from '../sync-path.ts';
 import { lmdbUnavailable } from '../volume-errors.ts';
 import { FullDisk } from './full-disk.ts';
 import type { Operations } from './log-state.ts';
 import { dataFile } from './read-volume.ts';
+import { recordWrite } from './recorded-write.ts';
 import { guarded, guardedAsync, type ThreadGuard, threadGuard } from './thread-guard.ts';
+import { inWriterSlot, needsWriterSlot } from './writer-slots.ts';
 
 type Database = RootDatabase<Buffer, Buffer & Key>;
 type Method = (...args: unknown[]) => unknown;
@@ -67,7 +70,7 @@ export class Environment {
   private committing: PromiseWithResolvers<boolean> | undefined;
 
   static async open(path: string): Promise<Environment> {
-    if (!existsSync(lockFile(path))) makeLockFile(path);
+    while (!existsSync(lockFile(path))) makeLockFile(path);
     const guard = threadGuard();
     // `import()` reads and compiles modules before it returns. In a handler, that would count as a slow message.
     await (firstOpen ??= new Promise((resolve) => setImmediate(resolve)));
@@ -89,13 +92,11 @@ export class Environment {
       maxDbs: 1,
       ...(hasAmpleAddressSpace() && { mapSize: MAP_BYTES }),
     } as const;
-    return new Environment(
-      path,
-      inodesOf(path),
-      guarded(guard, () => open<Buffer, Buffer & Key>(options)),
-      guard,
-      nativeAddon,
-    );
+    return await inWriterSlot(() => {
+      const inodes = inodesOf(path);
+      const database = guarded(guard, () => open<Buffer, Buffer & Key>(options));
+      return new Environment(path, inodes, database, guard, nativeAddon);
+    });
   }
 
   private constructor(
@@ -132,14 +133,15 @@ export class Environment {
    * durable, or to false if the version differs. Calls must not overlap.
    */
   commitIf(key: Buffer, version: number, write: (out: Operations) => void): Promise<boolean> {
-    if (this.full === undefined) return this.commitNow(key, version, write);
-    return this.full
-      .admit(write)
-      .then((repeat) => this.commitNow(key, version, repeat))
-      .then((isOurs) => {
-        this.full = undefined;
-        return isOurs;
-      });
+    if (this.full === undefined && !needsWriterSlot()) return this.commitNow(key, version, write);
+    return this.commitLater(key, version, write);
+  }
+
+  private async commitLater(key: Buffer, version: number, write: (out: Operations) => void): Promise<boolean> {
+    const repeat = await (this.full?.admit(write) ?? recordWrite(write).repeat);
+    const isOurs = await inWriterSlot(() => this.commitNow(key, version, repeat));
+    this.full = undefined;
+    return isOurs;
   }
 
   private commitNow(key: Buffer, version: number, write: (out: Operations) => void): Promise<boolean> {
@@ -157,13 +159,13 @@ export class Environment {
   }
 
   /**
-   * Runs a synchronous transaction under LMDB's writer lock, which excludes other threads and processes. Durable on
-   * return.
+   * Runs a synchronous transaction under LMDB's writer lock, which excludes other threads and processes. It is durable
+   * when the promise resolves.
    */
-  transact(work: (put: Operations['put']) => void): void {
+  transact(work: (put: Operations['put']) => void): Promise<void> {
     const { database } = this;
     const put = (key: Buffer, record: Buffer) => void database.putSync(key as never, record);
-    guarded(this.guard, () => database.transactionSync(() => work(put)));
+    return inWriterSlot(() => void guarded(this.guard, () => database.transactionSync(() => work(put))));
   }
 
   /** Completes the durability of earlier commits on platforms where LMDB's O_DSYNC write of the meta page is not enough. */
@@ -312,7 +314,7 @@ function makeLockFile(path: string): void {
   const part = join(path, `.${randomUUID()}.part`);
   try {
     writeFileSync(part, Buffer.alloc(LOCK_BYTES), { flush: true });
-    linkSync(part, lockFile(path));
+    publishFile(part, lockFile(path));
   } catch (error) {
     if ((error as { code?: string }).code !== 'EEXIST') throw error;
   } finally {

@@ -92,7 +92,7 @@ async function claim(
   environment.takeReaderSlot();
   let epoch = 0;
   let journal: JournalMark | undefined;
-  environment.transact((put) => {
+  await environment.transact((put) => {
     assertNoOtherProcess(environment, path);
     const stored = readFence(environment.get(FENCE_KEY) ?? Buffer.alloc(0));
     if (stored === undefined) throw corrupt(path, 'no valid epoch');
