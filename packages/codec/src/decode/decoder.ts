@@ -51,7 +51,7 @@ const KEPT_BYTES = 1024 * 1024;
  * rejected, never misread, until the encoder is reset.
  *
  * By default, the decoder generates a function for each frequent object shape. Set `untrusted` to prevent that for
- * frames from the network.
+ * frames from the network. A `RegExp` is compiled again, which is slow for some Unicode property classes.
  *
  * Use `decode` and `reset`. The other members serve the codec's own modules.
  */

@@ -67,6 +67,9 @@ type Site = ShapeSite<ShapeWriter>;
  * referred to by id, so frames must be decoded in the order in which they were encoded. A value that is rejected or
  * does not fit leaves the stream unchanged.
  *
+ * No frame may be lost. After a lost or malformed frame, call `reset` or `announceAnew`. For a self-contained record,
+ * call `reset` on both sides first. Pass the encoder's `transfers` to `decode` with the frame.
+ *
  * @example
  * import util from 'node:util';
  *
