@@ -22,6 +22,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   bench: async () => (await import('./bench.ts')).bench,
   cluster: async () => (await import('./cluster.ts')).cluster,
   backup: async () => (await import('./backup.ts')).backup,
+  data: async () => (await import('./data.ts')).data,
   accept: async () => (await import('./accept.ts')).accept,
   compact: async () => (await import('./compact.ts')).compact,
   compare: async () => (await import('./compare.ts')).compare,

@@ -1,2 +1,3 @@
 export type { DurableApp } from './handle.ts';
-export { type AttachOptions, attach, type StartOptions, start } from './start.ts';
+export { type DataQuery, inspect, type SavedData } from './inspect.ts';
+export { type AttachOptions, attach, type MoveOptions, type StartOptions, start } from './start.ts';

@@ -11,7 +11,6 @@ import {
   type ClientOwner,
   createError,
   type Lifetime,
-  type RestoreOptions,
   type ServiceHandle,
   type StorageOption,
   serviceName,
@@ -27,15 +26,28 @@ export interface AttachOptions {
   readonly name?: string;
 }
 
+/** The options of `storage` that continue with existing data. They can stay in place for later starts. */
+export interface MoveOptions {
+  /**
+   * Creates the store from a backup or a stopped store, of any kind. A list merges the data of separate entities, queues
+   * and workflows. The sources are not changed.
+   */
+  readonly restore?: entity.RestoreSource | readonly entity.RestoreSource[];
+  /**
+   * Adopts a store that the `start` of entities, queues or workflows has created. That function rejects it from then on.
+   *
+   * @default false
+   */
+  readonly takeOver?: boolean;
+}
+
 /** The options of `start`. In a cluster, every process lists the same definitions. */
 export interface StartOptions extends AttachOptions, Omit<entity.RuntimeOptions, 'storage'> {
-  /**
-   * Where the data is stored. The store is created on first use, unless `create` is false. `restore` also accepts a list
-   * with the backups of separate entities, queues and workflows, which it merges.
-   */
+  /** Where the data is stored. The store is created on first use, unless `create` is false. */
   readonly storage:
     | entity.RuntimeOptions['storage']
-    | (Omit<Exclude<StorageOption, 'memory'>, 'restore'> & { readonly restore: readonly (string | RestoreOptions)[] });
+    | (Omit<Exclude<StorageOption, 'memory'>, 'restore'> & MoveOptions)
+    | ({ readonly postgres: entity.PostgresStoreOptions; readonly create?: boolean } & MoveOptions);
   /** The definitions of entities. */
   readonly entities?: readonly entity.AnyEntityDefinition[];
   /** The queues and topics. */

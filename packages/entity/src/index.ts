@@ -35,6 +35,7 @@ export type { Namespace, ServiceKind } from './namespaces.ts';
 export type { NodeLoad, StuckHandler } from './routing/protocol.ts';
 export type { Entities, KeysOptions, SetAsideOptions, StuckOptions } from './service/handle.ts';
 export type { RuntimeOptions } from './service/runtime.ts';
+export type { OnUnreadable, SavedEntity } from './service/saved-entities.ts';
 export {
   type AttachOptions,
   attach,
@@ -59,3 +60,5 @@ export { ENTITY_STORE_ERRORS } from './store/errors.ts';
 export { type EntityStoreOption, openStore as openEntityStore } from './store/open-store.ts';
 export type { PostgresStoreOptions } from './store/postgres-store.ts';
 export type { RaftStoreOptions } from './store/raft-store.ts';
+export type { DataSource, StoreSource } from './store/transfer/open-reader.ts';
+export type { RestoreSource } from './store/transfer/restore-sources.ts';

@@ -1,16 +1,23 @@
 export { epochOf, throwIfAborted } from './activation/handler-access.ts';
-export type { EntityType } from './definition/define-entity.ts';
 export { findGarbage } from './data/garbage.ts';
 export { decodeRecord } from './data/record.ts';
+export type { EntityType } from './definition/define-entity.ts';
 export { isTroupeFailure } from './delivery/blame.ts';
 export { AFTER } from './delivery/request-order.ts';
 export { DEFAULT_NAMES, NAMESPACES, qualified } from './namespaces.ts';
 export { routerFor } from './routing/router.ts';
 export type { StreamReader } from './routing/stream-reader.ts';
 export { RULES } from './rules.ts';
-export { tryEntity } from './service/preflight.ts';
 export { callStaging, expectItems, hasIntake, inboxLength, prepareIntakes, whileHosted } from './service/intake.ts';
+export { tryEntity } from './service/preflight.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
+export {
+  decodeSaved,
+  type SavedQuery,
+  savedDefinitions,
+  savedEntities,
+  stagedMessages,
+} from './service/saved-entities.ts';
 export { readStates } from './service/saved-states.ts';
 export { askOrStage, tellInTransaction, untilRelayed } from './service/staged-messages.ts';
 export type { IntakeProgress } from './service/staging-poller.ts';
@@ -23,3 +30,7 @@ export {
   type IntakeBatch,
   type IntakeNote,
 } from './store/postgres-intake.ts';
+export { backUpReader } from './store/transfer/offline-backup.ts';
+export { type DataSource, openReader } from './store/transfer/open-reader.ts';
+export { stagedRows } from './store/transfer/rows.ts';
+export type { StoreReader } from './store/transfer/store-reader.ts';

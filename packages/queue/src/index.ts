@@ -32,4 +32,5 @@ export type {
   Queues,
   TransactionalEnqueueOptions,
 } from './service/handle.ts';
+export type { SavedJob, SavedJobStatus } from './service/saved-jobs.ts';
 export { type AttachOptions, attach, type QueueDefinitions, type StartOptions, start } from './service/start.ts';

@@ -1,13 +1,14 @@
 export { RESTART, verifyBackup } from './backup/backup-format.ts';
-export { combinedPlan, openBackups } from './backup/backup-set.ts';
+export { combinedPlan } from './backup/backup-set.ts';
+export { openAnyBackup } from './backup/restore.ts';
 export { RestoredCounters } from './backup/restored-counters.ts';
-export { fillTable } from './backup/table-backup.ts';
+export { ROWS } from './backup/table-backup.ts';
 export { bindHandle } from './bound-handles.ts';
 export { Caller } from './caller.ts';
 export { CallRecord, hadNoEffect } from './calls/call-record.ts';
 export { isLoss, isLostTooOften } from './calls/losses.ts';
 export { limitStoreCall } from './calls/store-call.ts';
-export { currentHost } from './current-host.ts';
+export { currentHost, type OfflineHost } from './current-host.ts';
 export { isReport, type RecordReport } from './groups/group-record.ts';
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
 export { askPresences } from './groups/presence.ts';

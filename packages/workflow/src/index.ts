@@ -22,5 +22,6 @@ export type { HistoryEntry, RunError } from './history.ts';
 export type { ListOptions } from './listing.ts';
 export type { ConcurrencyOptions, WorkflowOptions } from './options.ts';
 export type { PendingOperation, RunInfo, RunStatus } from './run-state.ts';
+export type { SavedRun } from './saved-runs.ts';
 export type { Schedule, ScheduleInfo } from './schedules.ts';
 export { type AttachOptions, attach, type StartOptions, start, startWorkflows } from './start.ts';

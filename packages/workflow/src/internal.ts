@@ -1,1 +1,3 @@
+export { STATUSES } from './run-state.ts';
+export { savedRuns } from './saved-runs.ts';
 export { workflowPart } from './start.ts';

@@ -1,7 +1,10 @@
 /** The simulated application. All its effects stay inside its stores, so a restored copy must add up by itself. */
 import type { System } from '@troupe/actors';
 import * as entity from '@troupe/entity';
+import { encodeValue } from '@troupe/entity/extension';
+import { stagedRows } from '@troupe/entity/internal';
 import * as queue from '@troupe/queue';
+import { clientHost } from '@troupe/service-kit';
 import type { SimulatedProcess } from '@troupe/sim';
 import type { DefaultsPlan } from '@troupe/sim/internal';
 import { createSystem } from '@troupe/threads';
@@ -14,9 +17,16 @@ type Effect = (typeof EFFECTS)[number];
 
 /** The settings and the progress of one run of the simulation. */
 export interface Run {
+  /** The data moves through backups, from stopped directories, or by a take-over of the store of entities. */
+  readonly move: 'backup' | 'stopped' | 'take-over';
   /** Whether the application begins with three stores, which the restore merges. */
   readonly isSeparate: boolean;
-  readonly isOnRaft: boolean;
+  readonly isOnRaft: Readonly<Record<Run['stage'], boolean>>;
+  /** The jobs that were waiting in PostgreSQL's staging table. The simulator has no PostgreSQL, so `stage` adds them. */
+  readonly staged: readonly number[];
+  /** The starts that have begun the move. It is complete when one of them has finished. */
+  moveAttempts: number;
+  hasMoved: boolean;
   readonly hasWorker: boolean;
   readonly defaults: DefaultsPlan;
   /** Backs up separate stores under load too. Only an injected bug sets it. */
@@ -37,6 +47,7 @@ export interface Application {
   readonly services: readonly Pick<entity.Entities, 'name' | 'backup'>[];
 }
 
+const SEPARATE = ['queues', 'workflows', 'entities'];
 const retry = { attempts: 1_000, backoff: { min: 200, max: 400 } };
 
 export const Book = entity.defineEntity(import.meta, 'Book', {
@@ -72,7 +83,9 @@ export const Till = entity.defineEntity(import.meta, 'Till', {
   },
 });
 
-const placed = <Storage>({ isOnRaft }: Run, storage: Storage) => ({ ...(isOnRaft && { nodes: ['main'] }), storage });
+function placed<Storage>({ isOnRaft }: Run, storage: Storage, stage: Run['stage'] = 'original') {
+  return { ...(isOnRaft[stage] && { nodes: ['main'] }), storage };
+}
 
 /** Returns the starts of the three separate services. */
 const separateStarts = (system: System, run: Run) => [
@@ -90,14 +103,20 @@ export async function main({ name, observed: run, incarnation }: SimulatedProces
     askTimeout: 2_000,
   });
   const services = [];
+  if (stage === 'original' && run.move === 'take-over')
+    return {
+      system,
+      services: [await entity.start(system, { entities: [Book, Till], ...placed(run, { directory: stage }) })],
+    };
   if (stage === 'original' && run.isSeparate) {
     for (const startService of separateStarts(system, run)) services.push(await startService());
   } else {
-    if (stage === 'restored' && run.backups.length === 0) run.backups = await backUpEachAlone(system, run, incarnation);
-    const storage = stage === 'original' ? { directory: stage } : { directory: stage, restore: run.backups };
-    services.push(
-      await start(system, { entities: [Book, Till], queues: [Jobs], workflows: [Order], ...placed(run, storage) }),
-    );
+    const storage = stage === 'original' ? { directory: stage } : await movedStorage(system, run, incarnation);
+    const definitions = { entities: [Book, Till], queues: [Jobs], workflows: [Order] };
+    const name = run.move === 'take-over' && { name: 'entities' };
+    if (stage === 'restored' && !run.hasMoved) run.moveAttempts++;
+    services.push(await start(system, { ...definitions, ...name, ...placed(run, storage, stage) }));
+    run.hasMoved = stage === 'restored';
   }
   // The request id hides a repeated delivery, but not a job that was stored twice.
   (await queue.attach(system)).consume(Jobs, ({ id, payload }) =>
@@ -106,7 +125,27 @@ export async function main({ name, observed: run, incarnation }: SimulatedProces
   return { system, services };
 }
 
-/** The manual's way to move to one store. No message passes between services that never run together. */
+async function movedStorage(system: System, run: Run, incarnation: number) {
+  if (run.move === 'take-over') return { directory: 'original', takeOver: true };
+  if (run.move === 'backup' && run.backups.length === 0) run.backups = await backUpEachAlone(system, run, incarnation);
+  const sources = run.isSeparate ? SEPARATE : ['original'];
+  if (run.staged.length > 0 && run.moveAttempts === 0) await stage(system, run.staged);
+  const restore = run.move === 'backup' ? run.backups : sources.map((directory) => ({ directory }));
+  return { directory: 'restored', restore };
+}
+
+/** Adds the rows to the stopped store that a backup of PostgreSQL has for waiting jobs. */
+async function stage(system: System, jobs: readonly number[]): Promise<void> {
+  const { disk } = clientHost(system);
+  const table = await disk.openTable({ path: disk.resolve('original'), owner: 'durable 1' });
+  const rows = jobs.flatMap((job) => {
+    const message = [1, '', 'addCommitted', { payload: encodeValue('payload', job), delay: 0 }, undefined];
+    return stagedRows(Jobs.entity.name, [String(job), 'random'], encodeValue('payload', message));
+  });
+  await table.commit(rows).finally(() => table.close());
+}
+
+/** No message passes between services that never run together. */
 async function backUpEachAlone(system: System, run: Run, incarnation: number): Promise<string[]> {
   const files: string[] = [];
   for (const startService of separateStarts(system, run)) {

@@ -8,7 +8,13 @@ const SEEDS_MAX = 50;
 /** Both bugs need three stores in directories. */
 const merging = (original: typeof simulation): typeof simulation => ({
   ...original,
-  observed: (choose) => Object.assign(original.observed?.(choose) as never, { isSeparate: true, isOnRaft: false }),
+  observed: (choose) =>
+    Object.assign(original.observed?.(choose) as never, {
+      move: 'backup',
+      isSeparate: true,
+      isOnRaft: { original: false, restored: false },
+      staged: [],
+    }),
 });
 
 it.each(bugs)('the durable simulation finds $id: $what', { timeout: 120_000 }, async ({ inject }) => {

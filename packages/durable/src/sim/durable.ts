@@ -1,6 +1,6 @@
 /**
- * Simulates entities, queues and workflows on one store, with the code that ships. The application is backed up under
- * load, or moves over from three stores, and continues on the restored copy. Its process, worker and disk fail meanwhile.
+ * Simulates entities, queues and workflows on one store, with the code that ships. Under load, the data moves to another
+ * store, from one store or from three, or is taken over in place. The process, its worker and its disk fail meanwhile.
  */
 import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessSimulation, type ProcessWorld } from '@troupe/sim';
@@ -13,13 +13,16 @@ type World = ProcessWorld<{ a: Application }, Run>;
 const SAFETY_TICKS = 2_000;
 /** The time that the last jobs and runs get. It covers the longest pause of an outbox and of an idle consumer. */
 const SETTLE_TICKS = 90_000;
+/** About as long as a start with a restore takes. */
+const MOVE_TICKS = 150;
 const POLL_TICKS = 1_500;
 const DURING_BACKUP = 'an order is in flight when the backup begins';
 
 async function scenario(world: World): Promise<void> {
   const { observed: run } = world;
   // Otherwise the restored process first backs up its three stores, each alone.
-  const isLive = !run.isSeparate || run.isAlwaysLive === true;
+  const hasBackups = run.move === 'backup';
+  const isLive = !hasBackups || !run.isSeparate || run.isAlwaysLive === true;
   const acknowledged: number[] = [];
   const order = async (number: number): Promise<void> => {
     await call(world, `order ${number}`, ({ system }) => system.entity(Till, '').ask.order(number));
@@ -32,14 +35,20 @@ async function scenario(world: World): Promise<void> {
   if (!isLive) await Promise.all(load);
   run.promised.push(...acknowledged);
   if (acknowledged.length <= load.length) run.reached.add(DURING_BACKUP);
-  if (isLive) run.backups = await backUp(world);
-  await Promise.all(load);
+  if (hasBackups && isLive) run.backups = await backUp(world);
+  if (hasBackups) await Promise.all(load);
 
   world.kill('a');
   run.stage = 'restored';
+  for (let kills = world.choose('kills during the move', 3); kills > 0; kills--) {
+    const isUp = world.start('a');
+    await Promise.race([isUp, world.sleep(world.choose('kill delay', MOVE_TICKS))]);
+    world.kill('a', { powerLoss: world.choose('power loss', 2) === 1 });
+  }
   await world.start('a');
-  await order(5);
-  run.promised.push(5);
+  await Promise.all([...load, order(5)]);
+  // Only a backup may lose the orders that follow it.
+  run.promised.push(...(hasBackups ? [5] : acknowledged));
   await settle(world);
 }
 
@@ -76,20 +85,40 @@ async function call<T>(world: World, label: string, request: (application: Appli
   }
 }
 
-function addsUp({ final }: Run): true | string {
+function addsUp({ final, staged }: Run): true | string {
   if (final === undefined) return 'the books were not read';
   const { orders, effects } = final;
-  const wrong = EFFECTS.find((effect) => effects[effect].toSorted().join() !== orders.toSorted().join());
+  const expected = (effect: string): number[] => [...orders, ...(effect === 'job' ? staged : [])];
+  const wrong = EFFECTS.find((effect) => effects[effect].toSorted().join() !== expected(effect).sort().join());
   return wrong === undefined || `the orders are [${orders}], but the ${wrong}s are [${effects[wrong]}]`;
 }
+
+function chooseMove(
+  choose: (label: string, count: number) => number,
+): Pick<Run, 'move' | 'isSeparate' | 'isOnRaft' | 'staged'> {
+  const move = (['backup', 'backup', 'backup', 'stopped', 'stopped', 'take-over'] as const)[
+    choose('move', 6)
+  ] as Run['move'];
+  const isSeparate = move !== 'take-over' && choose('separate stores', 5) === 4;
+  const original = move !== 'stopped' && choose('from Raft', 8) === 7;
+  const restored = move === 'take-over' ? original : choose('to Raft', 8) === 7;
+  const hasStaged = move === 'stopped' && !isSeparate && choose('staged jobs', 2) === 1;
+  return { move, isSeparate, isOnRaft: { original, restored }, staged: hasStaged ? [101, 102, 103, 104] : [] };
+}
+
+const hasEnded =
+  (condition: (run: Run) => boolean) =>
+  ({ observed }: { readonly observed: Run }): boolean =>
+    observed.final !== undefined && condition(observed);
 
 const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimulation<{ a: Application }, Run>({
   name: 'durable',
   nodeApis: 'reject',
   variesThresholds: true,
   observed: (choose) => ({
-    isSeparate: choose('separate stores', 5) === 4,
-    isOnRaft: choose('Raft', 8) === 7,
+    ...chooseMove(choose),
+    moveAttempts: 0,
+    hasMoved: false,
     hasWorker: choose('worker', 4) === 3,
     defaults: new DefaultsPlan(choose),
     stage: 'original',
@@ -124,8 +153,12 @@ const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimu
   sometimes: {
     [DEFAULTS_CHANGE]: ({ observed }) => observed.defaults.hasChanged,
     [DURING_BACKUP]: ({ observed }) => observed.reached.has(DURING_BACKUP),
-    'three stores are merged': ({ observed }) => observed.isSeparate && observed.final !== undefined,
-    'a Raft store is restored': ({ observed }) => observed.isOnRaft && observed.final !== undefined,
+    'three stores are merged': hasEnded(({ isSeparate }) => isSeparate),
+    'data moves into a Raft store': hasEnded(({ isOnRaft }) => !isOnRaft.original && isOnRaft.restored),
+    'data moves out of a Raft store': hasEnded(({ isOnRaft }) => isOnRaft.original && !isOnRaft.restored),
+    'a stopped store is moved with staged jobs': hasEnded(({ staged }) => staged.length > 0),
+    'a store is taken over': hasEnded(({ move }) => move === 'take-over'),
+    'a move is interrupted and repeated': hasEnded(({ moveAttempts }) => moveAttempts > 1),
     'the process loses power': ({ exits }) => exits.at(-1)?.reason === 'power-loss',
   },
 });

@@ -164,7 +164,7 @@ function keyOf(position: number): string {
 const encodeEntry = ({ value, tag, previousTag }: LogEntry, first: number): Uint8Array =>
   pack(['', '#event', value, FORMAT, tag, previousTag, first] satisfies Row);
 
-function decodeEntry([key, bytes]: Item): LogEntry & { readonly first: number } {
+export function decodeEntry([key, bytes]: Item): LogEntry & { readonly first: number } {
   const [, , value, format, tag, previousTag, first] = unpack(bytes) as Row;
   if (format !== FORMAT)
     throw new Error(`Its event log has format ${format}, but this version reads format ${FORMAT}.`);

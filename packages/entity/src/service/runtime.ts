@@ -7,6 +7,7 @@ import {
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   pickPlacement,
+  type RestoreOptions,
   type StorageOption,
   startService,
 } from '@troupe/service-kit';
@@ -24,6 +25,7 @@ import { impliesAnyType } from '../store/legacy/implied-types.ts';
 import { memoryStore } from '../store/memory-store.ts';
 import { type EntityStoreOption, openStore } from '../store/open-store.ts';
 import type { PostgresStoreOptions } from '../store/postgres-store.ts';
+import { deliverRestored } from './restored-messages.ts';
 import type { EntityServiceHandle } from './service-handle.ts';
 import { relayStaged } from './staged-messages.ts';
 
@@ -32,7 +34,7 @@ export interface RuntimeOptions extends PlacementOptions {
   /** Where the data is stored. The store is created on first use, unless `create` is false. */
   readonly storage:
     | StorageOption
-    | { readonly postgres: PostgresStoreOptions; readonly create?: boolean }
+    | { readonly postgres: PostgresStoreOptions; readonly create?: boolean; readonly restore?: string | RestoreOptions }
     | EntityStore;
   /** The most entities that each node keeps in memory. Beyond it, the least recently used are passivated. @default 100000 */
   readonly activeMax?: number;
@@ -109,6 +111,7 @@ export async function startRuntime<H extends EntityServiceHandle>(
     await run(lifetime, kind, links, coordinator, raft?.processes !== undefined);
     monitorShards(lifetime, coordinator, kind);
     followServer(lifetime, settings, coordinator);
+    await deliverRestored(lifetime, store, entities);
     return await open(lifetime);
   });
 }

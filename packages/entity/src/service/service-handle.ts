@@ -75,7 +75,7 @@ export abstract class EntityServiceHandle extends ReplicatedHandle<ReadonlyMap<s
   protected backupSource(): BackupSource {
     const { backup } = this.#store('back up');
     if (backup !== undefined) return backup;
-    throw unsupported(this.name, 'back up', 'only a directory or a Raft store can be. Use pg_dump for PostgreSQL');
+    throw unsupported(this.name, 'back up', 'its store is in memory, or is a custom one');
   }
 
   /** @internal */

@@ -115,7 +115,7 @@ function collectionKey(entity: Buffer): Buffer {
   return key;
 }
 
-function storedNumber(table: Table, entity: Buffer): number | undefined {
+export function storedNumber(table: Table, entity: Buffer): number | undefined {
   const value = table.get(collectionKey(entity));
   return value && numberOf(value, 0);
 }

@@ -31,9 +31,10 @@ import {
   type StoreIdentity,
 } from './entity-store.ts';
 import { available } from './errors.ts';
-import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
-import { tableRestore } from './restore.ts';
+import { decodeIdentity, encodeIdentity, IDENTITY, identityIn, kindOfOwner, otherOwner, ownerOf } from './identity.ts';
+import { openRestore } from './restore.ts';
 import { textOf } from './text-bytes.ts';
+import { LAYOUTS } from './transfer/backup-file.ts';
 
 /** Sorts after every key that starts with the same bytes, because it is longer than any of them. */
 const LAST = Buffer.alloc(1_026, 0xff);
@@ -64,20 +65,39 @@ export async function embeddedStore(
   storage: Exclude<StorageOption, 'memory'>,
   name = 'entities',
   kind: ServiceKind = 'entity',
+  takesOver = false,
 ): Promise<OpenEntityStore> {
-  const subject = { service: kind, definition: 'local store' };
-  const { table, reopen, unlock } = await lockTable(host, {
-    protocol: kind,
-    group: DEFAULT_NAMES[kind],
-    storage,
-    owner: `${DEFAULT_NAMES[kind]} 1`,
-    restore: await tableRestore({ host, name, storage, subject }),
-    raise: (restored, _margin, raise) =>
-      restored.commit(epochsIn(restored as Table).map((epoch, shard) => [epochKey(shard), withFloat(raise(epoch))])),
+  const subject = { service: kind, definition: LAYOUTS.rows };
+  const restore = await openRestore({ host, kind, name, restore: storage.restore, directory: storage.directory });
+  const fill = async (target: Pick<Table, 'commit'>): Promise<void> => {
+    for await (const page of restore?.rows() ?? []) if (page.length > 0) await target.commit(page);
+  };
+  let creator = kind;
+  const lock = () =>
+    lockTable(host, {
+      protocol: kind,
+      group: DEFAULT_NAMES[kind],
+      storage,
+      owner: ownerOf(creator),
+      restore: restore && { ...restore, fill },
+      raise: (restored, _margin, raise) =>
+        restored.commit(epochsIn(restored as Table).map((epoch, shard) => [epochKey(shard), withFloat(raise(epoch))])),
+    });
+  // A table keeps its header when `durable` takes it over.
+  const { table, reopen, unlock } = await lock().catch((error: unknown) => {
+    if (kind !== 'durable') throw error;
+    creator = kindOfOwner(error);
+    return lock();
   });
   const store = new EmbeddedStore(table as Table, reopen as () => Promise<Table>, unlock, subject);
   try {
     checkCollections(table as Table, storage.directory);
+    if (creator !== kind) {
+      // Release 0.2 recorded no identity.
+      const former = identityIn(table) ?? { id: '', kind: creator, name: DEFAULT_NAMES[creator] };
+      if (former.kind !== kind && !takesOver) throw otherOwner(kind, name, former);
+      await store.identify(former);
+    }
     if (hasDropped(table as Table)) store.sweep();
     return store;
   } catch (error) {

@@ -142,6 +142,8 @@ export interface StoreIdentity {
   readonly name: string;
   /** The ids of the stores that were merged into this one, by namespace. Their senders keep using them. */
   readonly merged?: Readonly<Record<string, string>>;
+  /** Set if a restore has brought messages from PostgreSQL's staging table. */
+  readonly hasStaged?: boolean;
 }
 
 /** A store that `openStore` has opened. */
@@ -155,6 +157,8 @@ export interface OpenEntityStore extends EntityStore {
   identify?(proposed: StoreIdentity): Promise<StoreIdentity>;
   /** @internal Set for the application's own store. */
   readonly isCustom?: true;
+  /** @internal Whether a `durable` service may adopt this store from entities, queues or workflows. */
+  takesOver?: boolean;
   /** @internal The checked result of `identify`. It is set before the first claim resolves. */
   identity?: StoreIdentity;
   /** @internal Absent if Troupe cannot back the store up. */

@@ -3,22 +3,29 @@
 import { hash } from 'node:crypto';
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { isPool } from '@troupe/postgres/internal';
-import { checkStorage, clientHost, PLACEMENT_OPTIONS, type StorageOption } from '@troupe/service-kit';
+import {
+  checkStorage,
+  clientHost,
+  PLACEMENT_OPTIONS,
+  type RestoreOptions,
+  type StorageOption,
+} from '@troupe/service-kit';
 import { DEFAULT_NAMES, type ServiceKind } from '../namespaces.ts';
 import { embeddedStore } from './embedded-store.ts';
 import type { EntityChange, EntityStore, OpenEntityStore } from './entity-store.ts';
 import { available } from './errors.ts';
 import { ID_LENGTH } from './identity.ts';
 import { memoryStore } from './memory-store.ts';
-import { type PostgresStoreOptions, postgresStore } from './postgres-store.ts';
+import type { PostgresStoreOptions } from './postgres-store.ts';
 import { type RaftStoreOptions, raftStore } from './raft-store.ts';
+import { openPostgres } from './transfer/open-postgres.ts';
 
 /** Where entities are stored. The processes of a cluster must share a Raft or PostgreSQL store. */
 export type EntityStoreOption =
   | 'memory'
   | Exclude<StorageOption, 'memory'>
   | { readonly raft: RaftStoreOptions }
-  | { readonly postgres: PostgresStoreOptions; readonly create?: boolean }
+  | { readonly postgres: PostgresStoreOptions; readonly create?: boolean; readonly restore?: string | RestoreOptions }
   | EntityStore;
 
 const METHODS = ['claim', 'epochs', 'load', 'save', 'due', 'keys', 'close'] as const;
@@ -39,17 +46,43 @@ export async function openStore(
   if (option === 'memory') return memoryStore();
   if (typeof option === 'object' && option !== null && 'claim' in option) return customStore(option);
   if (typeof option !== 'object' || option === null) throw optionInvalid('the entity store', EXPECTED, option);
+  const [rest, takesOver] = kind === 'durable' ? withoutTakeOver(option) : [option, false];
+  return Object.assign(await builtInStore(system, rest, name, kind, takesOver), { takesOver });
+}
+
+type BuiltIn = Exclude<EntityStoreOption, 'memory' | EntityStore>;
+
+/** @throws TROUPE_OPTION_INVALID */
+function withoutTakeOver(option: BuiltIn): [BuiltIn, boolean] {
+  const inner = 'raft' in option ? option.raft?.storage : undefined;
+  if (typeof inner === 'object' && inner !== null && 'raft' in option) {
+    const [storage, takeOver] = withoutTakeOver(inner);
+    return [{ ...option, raft: { ...option.raft, storage: storage as StorageOption } }, takeOver];
+  }
+  const { takeOver = false, ...rest } = option as BuiltIn & { readonly takeOver?: unknown };
+  if (typeof takeOver !== 'boolean') throw optionInvalid('storage.takeOver', 'true or false', takeOver);
+  return [rest, takeOver];
+}
+
+async function builtInStore(
+  system: System,
+  option: BuiltIn,
+  name: string,
+  kind: ServiceKind,
+  takesOver: boolean,
+): Promise<OpenEntityStore> {
+  const host = clientHost(system);
   if ('directory' in option) {
     checkStorage(option);
-    return await embeddedStore(clientHost(system), option, name, kind);
+    return await embeddedStore(host, option, name, kind, takesOver);
   }
   if ('postgres' in option) {
-    mustHaveOnly('the PostgreSQL storage', option, ['postgres', 'create']);
-    const { postgres, ...common } = option;
+    mustHaveOnly('the PostgreSQL storage', option, ['postgres', 'create', 'restore']);
+    const { postgres, restore, ...common } = option;
     mustBeObject('the options of the PostgreSQL store', postgres);
     if (isPool(postgres as unknown)) throw optionInvalid('postgres', 'options such as { pool }', 'a pool');
     const { table = `troupe_${DEFAULT_NAMES[kind]}` } = postgres;
-    return await postgresStore({ ...postgres, ...common, table }, clientHost(system).log);
+    return await openPostgres({ host, kind, name, restore }, { ...postgres, ...common, table }, takesOver);
   }
   if (Object.keys(option).length !== 1 || !('raft' in option))
     throw optionInvalid('the entity store', EXPECTED, option);

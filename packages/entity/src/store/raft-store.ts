@@ -30,7 +30,8 @@ import { digestItems, type EntityData, EntityTables } from './entity-tables.ts';
 import { available } from './errors.ts';
 import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
 import { restored, writeSnapshot } from './raft-snapshot.ts';
-import { groupRestore } from './restore.ts';
+import { openRestore } from './restore.ts';
+import { LAYOUTS } from './transfer/backup-file.ts';
 
 /** Options of the Raft store: where its members run, and where they keep their logs. */
 export interface RaftStoreOptions extends PlacementOptions {
@@ -109,15 +110,19 @@ export async function raftStore(
   name: string = options.cluster,
   kind: ServiceKind = 'entity',
 ): Promise<OpenEntityStore> {
-  const subject = { service: kind, definition: 'Raft store' };
+  const subject = { service: kind, definition: LAYOUTS.snapshot };
   const { cluster } = options;
   const storage = createdOnFirstUse(options.storage, true);
-  const plan = await groupRestore({ host: clientHost(system), name, storage, subject }, machine);
+  const target = { host: clientHost(system), kind, name, needsChecksums: options.processes !== undefined };
+  const restore =
+    storage === 'memory'
+      ? undefined
+      : await openRestore({ ...target, restore: storage.restore, directory: storage.directory });
   const group = await start(system, {
     machine: EntityMachine,
     cluster,
     ...pickPlacement(options),
-    storage: restoring(storage, plan),
+    storage: restoring(storage, restore?.groupPlan()),
   });
   const read = <T extends Answer>(query: Query): Promise<T> => available('Raft', () => group.read(query) as Promise<T>);
   const propose = (command: Command): Promise<readonly number[]> => available('Raft', () => group.propose(command));

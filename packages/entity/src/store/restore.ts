@@ -1,134 +1,135 @@
 /**
- * Reads `storage.restore` for a directory or a Raft store. A `durable` store also merges the backups of separate entities,
+ * Reads `storage.restore` as the initial rows of a new store. A `durable` store also merges separate stores of entities,
  * queues and workflows. Their types have different prefixes, so no records collide. Each shard gets the highest of its
  * epochs, so that receivers take no new message for a duplicate.
  */
 
-import type { Table, TableChange } from '@troupe/actors/host';
-import { rewriteSnapshot, STATE } from '@troupe/replication';
-import {
-  type BackupSubject,
-  type ClientHost,
-  type OpenBackup,
-  openBackup,
-  type RestorePlan,
-  type StorageOption,
-} from '@troupe/service-kit';
-import { combinedPlan, fillTable, openBackups, type TableSource } from '@troupe/service-kit/internal';
-import type { StateMachine } from '@troupe/state-machine';
-import { DEFAULT_NAMES } from '../namespaces.ts';
+import { STATE } from '@troupe/replication';
+import { type ClientHost, createError, type RestorePlan } from '@troupe/service-kit';
+import { combinedPlan, type RestoredCounters } from '@troupe/service-kit/internal';
 import { RULES } from '../rules.ts';
-import { checkCollections } from './embedded-collections.ts';
-import { afterNumber, entityKey, FLOAT_BYTES, numbered, numberOf, Tag, withFloat } from './embedded-rows.ts';
-import { type EntityData, EntityTables } from './entity-tables.ts';
+import { afterNumber, entityKey, epochKey, numbered, numberOf, Tag, withFloat } from './embedded-rows.ts';
+import { SHARDS, type StoreIdentity } from './entity-store.ts';
+import { otherFormat } from './errors.ts';
 import { decodeIdentity, encodeIdentity, ID_LENGTH, IDENTITY } from './identity.ts';
+import { snapshotOfRows } from './transfer/raft-rows.ts';
+import { mustBeCombinable, openSources, type RestoreTarget, type Source } from './transfer/restore-sources.ts';
+import {
+  COLLECTIONS_FORMAT,
+  collectionsRow,
+  type Row,
+  type RowPages,
+  recordOf,
+  recordRows,
+  STAGED,
+} from './transfer/rows.ts';
 
-interface Target {
-  readonly host: ClientHost;
-  readonly name: string;
-  readonly storage: StorageOption;
-  readonly subject: BackupSubject;
+/** The time between two reports of a restore's progress, in milliseconds. */
+const REPORT_PERIOD = 5_000;
+const IDENTITY_KEY = entityKey(IDENTITY);
+const STAGED_KEYS = entityKey({ type: STAGED, key: '' });
+
+/** The initial data of a store. Its epochs must still be raised with `counters`. */
+export interface Restore extends Pick<RestorePlan, 'file' | 'id'> {
+  readonly counters: RestoredCounters;
+  rows(): RowPages;
+  /** Returns the same data for a Raft group. It is equal in every process. */
+  groupPlan(): RestorePlan;
 }
 
-/** The backups of separate services, by namespace. */
-type Separate = Map<string, OpenBackup>;
-
-/** Returns the initial rows of a directory. @throws (rejects) the errors of `openBackup` */
-export async function tableRestore(target: Target): Promise<TableSource | undefined> {
-  const backups = await backupsOf(target);
-  if (backups === undefined) return undefined;
-  if (backups instanceof Map) return mergedTable(target, backups);
-  const fill = async (table: Table): Promise<void> => {
-    await fillTable(table, backups);
-    const key = entityKey(IDENTITY);
-    const record = table.get(key)?.subarray(FLOAT_BYTES);
-    if (record !== undefined) await table.commit([[key, withFloat(Number.NaN, renamed(target, record))]]);
-  };
-  return { file: backups.file, id: backups.id, counters: backups.counters, fill };
+/** Returns undefined without the option. @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_BACKUP_…, TROUPE_STORAGE_… */
+export async function openRestore(target: RestoreTarget): Promise<Restore | undefined> {
+  const sources = await openSources(target);
+  if (sources === undefined) return undefined;
+  const load = (): Promise<Uint8Array> => snapshotOfRows(target.host, rows());
+  const backup = sources.length === 1 && sources[0]?.kind === target.kind ? sources[0].backup : undefined;
+  const plan = backup?.plan(backup.has(STATE) ? STATE : load) ?? combinedPlan(sources, load);
+  const rows = (): RowPages => reported(target.host, plan.file, combinedRows(target, sources, plan));
+  return { file: plan.file, id: plan.id, counters: plan.counters, rows, groupPlan: () => plan };
 }
 
-function mergedTable(target: Target, backups: Separate): TableSource {
-  const plan = combinedPlan(backups.values());
-  const key = entityKey(IDENTITY);
-  const fill = async (table: Table): Promise<void> => {
-    const ids: Record<string, string> = {};
-    for (const [namespace, backup] of backups) {
-      const header = table.get(Uint8Array.of(Tag.Collections));
-      const offset = RULES.collectionOffset(header === undefined ? 0 : numberOf(Buffer.from(header)));
-      await fillTable({ commit: (rows) => table.commit(rows.map((row) => mergedRow(table, row, offset))) }, backup);
-      checkCollections(table, backup.file);
-      ids[namespace] = idIn(table.get(key)?.subarray(FLOAT_BYTES));
-      await table.commit([[key, undefined]]);
-    }
-    await table.commit([[key, withFloat(Number.NaN, mergedIdentity(target, plan, ids))]]);
-  };
-  return { file: plan.file, id: plan.id, counters: plan.counters, fill };
-}
-
-/** Returns the initial state of a Raft group, which is the same in every process. @throws (rejects) as `openBackup` */
-export async function groupRestore<Command>(
-  target: Target,
-  machine: StateMachine<EntityData, Command, never, unknown, unknown>,
-): Promise<RestorePlan | undefined> {
-  const backups = await backupsOf(target);
-  if (!(backups instanceof Map)) return backups?.plan(STATE);
-  const plan: RestorePlan = combinedPlan(backups.values(), async () => {
-    const ids: Record<string, string> = {};
-    let merged = new EntityTables().data;
-    let snapshot: Uint8Array | undefined;
-    for (const [namespace, backup] of backups) {
-      const rewritten = await rewriteSnapshot(target.host, machine, await backup.read(STATE), (data) => {
-        ids[namespace] = idIn(data.types.get(IDENTITY.type)?.get(IDENTITY.key)?.record);
-        mergeInto(data, merged);
-        const row = { shard: 0, record: mergedIdentity(target, plan, ids), dueAt: undefined };
-        data.types.set(IDENTITY.type, new Map([[IDENTITY.key, row]]));
-        merged = data;
-      });
-      snapshot = rewritten.data;
-    }
-    return snapshot;
-  });
-  return plan;
-}
-
-async function backupsOf({ host, name, storage, subject }: Target): Promise<OpenBackup | Separate | undefined> {
-  if (subject.service !== 'durable' || storage === 'memory' || storage.restore === undefined)
-    return await openBackup({ host, name }, storage, subject);
-  const { durable: _, ...separate } = DEFAULT_NAMES;
-  const names = [storage.restore].flat().length > 1 ? separate : { ...separate, durable: name };
-  const backups = await openBackups(host.disk, storage.restore, subject.definition, names);
-  return backups.get('durable') ?? backups;
-}
-
-const idIn = (record: Uint8Array | undefined): string => (record === undefined ? '' : decodeIdentity(record).id);
-
-const renamed = ({ name }: Target, record: Uint8Array): Uint8Array =>
-  encodeIdentity({ ...decodeIdentity(record), name });
-
-const mergedIdentity = ({ name }: Target, plan: RestorePlan, merged: Record<string, string>): Uint8Array =>
-  encodeIdentity({ id: plan.id.slice(0, ID_LENGTH), kind: 'durable', name, merged });
-
-/** Every store numbers its collections from 1, so `offset` moves them past those that the table already has. */
-function mergedRow(table: Table, row: TableChange, offset: number): TableChange {
-  const [key, value] = [Buffer.from(row[0]), Buffer.from(row[1] as Uint8Array)];
-  const moved = (bytes: Buffer): Buffer => numbered(bytes[0] as number, numberOf(bytes) + offset, afterNumber(bytes));
-  switch (key[0]) {
-    case Tag.Epoch:
-      return [key, withFloat(Math.max(value.readDoubleBE(), Buffer.from(table.get(key) ?? value).readDoubleBE()))];
-    case Tag.Collections:
-      return [key, moved(value)];
-    case Tag.Collection:
-      return [key, numbered(0, numberOf(value, 0) + offset).subarray(1)];
-    case Tag.Item:
-    case Tag.Dropped:
-      return [moved(key), value];
-    default:
-      return row;
+async function* reported(host: ClientHost, backup: string, pages: RowPages): RowPages {
+  let [rows, bytes, reportedAt] = [0, 0, host.now()];
+  for await (const page of pages) {
+    yield page;
+    rows += page.length;
+    for (const [key, value] of page) bytes += key.length + value.length;
+    if (host.now() - reportedAt < REPORT_PERIOD) continue;
+    reportedAt = host.now();
+    host.log.info({ backup, rows, bytes }, 'a restore is in progress');
   }
 }
 
-function mergeInto({ epochs, types, collections }: EntityData, other: EntityData): void {
-  for (const [shard, epoch] of other.epochs.entries()) epochs[shard] = Math.max(epochs[shard] as number, epoch);
-  for (const [type, rows] of other.types) types.set(type, rows);
-  for (const [entity, items] of other.collections) collections.set(entity, items);
+async function* combinedRows(target: RestoreTarget, sources: readonly Source[], plan: RestorePlan): RowPages {
+  const merger = new Merger(plan.file);
+  const identities = new Map<string, StoreIdentity | undefined>();
+  for (const source of sources) {
+    await using contents = await source.open();
+    mustBeCombinable(target.kind, source.file, contents.kind, [...identities.keys()], sources.length);
+    merger.beginSource();
+    for await (const page of contents.rows()) yield page.flatMap((row) => merger.take(row));
+    identities.set(contents.kind, merger.identity);
+  }
+  const { kind, name } = target;
+  const merged = Object.fromEntries(identities.entries().map(([namespace, each]) => [namespace, each?.id ?? '']));
+  const kept = identities.has(kind) ? identities.get(kind) : { id: plan.id.slice(0, ID_LENGTH), kind, merged };
+  // A store that release 0.2 wrote has no identity, and its messages have the empty id.
+  const identity = { id: '', kind, ...kept, name, ...(merger.hasStaged && { hasStaged: true }) };
+  yield [...merger.lastRows(), ...recordRows(IDENTITY, 0, encodeIdentity(identity), undefined)];
+}
+
+/** Passes the rows of several stores on, and keeps back those that each of them has. */
+class Merger {
+  identity: StoreIdentity | undefined = undefined;
+  hasStaged = false;
+  private readonly file: string;
+  private readonly epochs: number[] = new Array(SHARDS).fill(0);
+  /** Every store numbers its collections from 1, so `offset` moves them past those of the earlier stores. */
+  private offset = 0;
+  private latest = 0;
+
+  constructor(file: string) {
+    this.file = file;
+  }
+
+  beginSource(): void {
+    this.identity = undefined;
+    this.offset = RULES.collectionOffset(this.latest);
+  }
+
+  take(row: Row): Row[] {
+    const [key, value] = row;
+    const { offset, epochs } = this;
+    switch (key[0]) {
+      case Tag.Epoch:
+        epochs[key[1] as number] = Math.max(epochs[key[1] as number] as number, value.readDoubleBE());
+        return [];
+      case Tag.Entity:
+        this.hasStaged ||= STAGED_KEYS.equals(key.subarray(0, STAGED_KEYS.length));
+        if (!IDENTITY_KEY.equals(key)) return [row];
+        this.identity = decodeIdentity(recordOf(row).record);
+        return [];
+      case Tag.Due:
+        return [row];
+      case Tag.Collections:
+        if (value[0] !== COLLECTIONS_FORMAT)
+          throw otherFormat(`The index of collections in ${this.file}`, value[0], COLLECTIONS_FORMAT);
+        this.latest = numberOf(value) + offset;
+        return [];
+      case Tag.Collection:
+        return [[key, numbered(0, numberOf(value, 0) + offset).subarray(1)]];
+      case Tag.Item:
+      case Tag.Dropped:
+        return [offset === 0 ? row : [numbered(key[0], numberOf(key) + offset, afterNumber(key)), value]];
+      default: {
+        const message = `Cannot restore ${this.file}: it has rows of the unknown kind ${key[0]}. Use the version that wrote it.`;
+        throw createError('TROUPE_BACKUP_MISMATCH', message, { file: this.file });
+      }
+    }
+  }
+
+  lastRows(): Row[] {
+    const epochs = this.epochs.map((epoch, shard): Row => [epochKey(shard), withFloat(epoch)]);
+    return this.latest === 0 ? epochs : [...epochs, collectionsRow(this.latest)];
+  }
 }

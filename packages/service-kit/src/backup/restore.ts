@@ -7,7 +7,7 @@ import { type Disk, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { ClientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import type { StorageOption } from '../groups/placement.ts';
-import { type BackupSubject, type Contents, readPage, verifyBackup } from './backup-format.ts';
+import { type BackupSubject, type Contents, type Header, readPage, verifyBackup } from './backup-format.ts';
 import { MARGIN_MIN, RestoredCounters } from './restored-counters.ts';
 
 /** The long form of `storage.restore`. */
@@ -90,6 +90,11 @@ export class OpenBackup implements RestoreId {
     return this.counters.margin;
   }
 
+  /** @internal */
+  get header(): Header {
+    return this.#contents.header;
+  }
+
   /** Whether the backup has a page of this part. */
   has(part: string): boolean {
     return this.#contents.parts.has(part);
@@ -154,6 +159,12 @@ export async function openBackup(
   const contents = await verifyBackup(disk, options.file);
   mustMatchBackup(options, contents.header, expected);
   return new OpenBackup(disk, options, contents);
+}
+
+/** Verifies the backup of any service. @throws (rejects) TROUPE_BACKUP_MISSING, TROUPE_BACKUP_MALFORMED */
+export async function openAnyBackup(disk: Disk, file: string, margin: number = MARGIN.min): Promise<OpenBackup> {
+  const contents = await verifyBackup(disk, file);
+  return new OpenBackup(disk, { file, margin, from: contents.header.name }, contents);
 }
 
 /**

@@ -6,7 +6,8 @@ import type { BackupPage } from './backup-format.ts';
 import { type BackupRun, PAGE_BYTES } from './backup-run.ts';
 import type { OpenBackup } from './restore.ts';
 
-const PART = 'rows';
+/** The part of a backup that holds the rows of a table. */
+export const ROWS = 'rows';
 const FIRST = Uint8Array.of(0);
 /** Tables that are backed up have no key that starts with this byte. */
 const END = Uint8Array.of(0xff);
@@ -70,7 +71,7 @@ export class CopyableTable implements Table {
         if (page.length === 0) return;
         const bytes = pack(page);
         run.copied(bytes.length);
-        yield [PART, bytes];
+        yield [ROWS, bytes];
       }
     } finally {
       this.#copies.delete(copy);
@@ -106,5 +107,5 @@ function nextPage(rows: Iterator<Row, void>, pageBytes: number): Row[] {
 
 /** Commits the rows of a backup to a table. */
 export async function fillTable(table: Pick<Table, 'commit'>, backup: OpenBackup): Promise<void> {
-  for await (const page of backup.pages(PART)) await table.commit(unpack(page) as Row[]);
+  for await (const page of backup.pages(ROWS)) await table.commit(unpack(page) as Row[]);
 }

@@ -1,0 +1,56 @@
+/** Opens a PostgreSQL store with its backups, after the restore that creates it. */
+
+import type { Connections } from '@troupe/postgres/internal';
+import { type BackupSource, createError } from '@troupe/service-kit';
+import { DEFAULT_NAMES, NAMESPACES } from '../../namespaces.ts';
+import type { OpenEntityStore } from '../entity-store.ts';
+import { available } from '../errors.ts';
+import { type PostgresStoreOptions, postgresStore } from '../postgres-store.ts';
+import { findStore, type Query } from '../postgres-tables.ts';
+import { openRestore } from '../restore.ts';
+import { encodeRows } from './backup-file.ts';
+import { PostgresReader } from './postgres-reader.ts';
+import { restorePostgres } from './postgres-restore.ts';
+import type { RestoreTarget } from './restore-sources.ts';
+
+/** @throws (rejects) the errors of `postgresStore` and of a restore */
+export async function openPostgres(
+  target: RestoreTarget,
+  options: PostgresStoreOptions & { readonly table: string },
+  takesOver: boolean,
+): Promise<OpenEntityStore> {
+  const { host, kind } = target;
+  const { table } = options;
+  const restore = await openRestore(target);
+  let backup: BackupSource | undefined;
+  const store = await postgresStore(options, host.log, async (connections) => {
+    backup = async function* (run) {
+      await using reader = await PostgresReader.open(connections, table);
+      return yield* encodeRows(run, kind, reader.rows());
+    };
+    if (restore !== undefined) await restorePostgres(host, connections, table, restore);
+    else if (kind === 'durable') await reportSeparate(target, connections, table, takesOver);
+  });
+  return Object.assign(store, { backup });
+}
+
+/** Reports a new `durable` store beside the tables of separate services, whose data it would not have. */
+async function reportSeparate(
+  { host }: RestoreTarget,
+  connections: Connections,
+  table: string,
+  takesOver: boolean,
+): Promise<void> {
+  const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
+  if ((await findStore(query, table)).isFound) return;
+  const found: string[] = [];
+  for (const separate of NAMESPACES.map((namespace) => `troupe_${DEFAULT_NAMES[namespace]}`))
+    if ((await findStore(query, separate)).isFound) found.push(separate);
+  if (found.length === 0) return;
+  const advice = `To continue with one of them, pass its name as postgres.table, with takeOver: true. To merge them, list them in storage.restore.`;
+  if (takesOver) {
+    const message = `There is no store '${table}' to take over, but the database has ${found.join(', ')}. ${advice}`;
+    throw createError('TROUPE_STORAGE_MISSING', message, { table, found });
+  }
+  host.log.warn({ table, found }, `The store '${table}' starts empty, beside ${found.join(', ')}. ${advice}`);
+}

@@ -1,0 +1,91 @@
+/** Moves between directories and Raft groups, and the take-over of a separate store. */
+import { existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { createSystem, type System } from 'troupe';
+import { start } from 'troupe/durable';
+import * as entity from 'troupe/entity';
+import * as queue from 'troupe/queue';
+import { expect, test } from 'vitest';
+import { testDirectory } from '../directories.ts';
+import { Cart, Emails, Order, SHOP } from './shop.fixture.ts';
+
+const PATIENT = { timeout: 20_000 };
+const HOUR = 3_600_000;
+const RAFT = { nodes: ['main'] };
+const newSystem = (): Promise<System> => createSystem({ defaults: '0.4', logLevel: 'fatal', askTimeout: 20_000 });
+
+test.each([
+  ['a directory', 'a Raft group', {}, RAFT],
+  ['a Raft group', 'a directory', RAFT, {}],
+])('the backup of %s restores into %s', async (_from, _to, from, to) => {
+  const restore = join(testDirectory(), 'backup');
+  await using system = await newSystem();
+  {
+    await using app = await start(system, { ...SHOP, ...from, storage: { directory: testDirectory() } });
+    await system.entity(Cart, 'ann').ask.checkOut(HOUR, { requestId: 'first' });
+    await app.queues.enqueue(Emails, 'delayed', { delay: 500 });
+    await app.backup(restore);
+  }
+  const options = { ...SHOP, ...to, storage: { directory: testDirectory(), restore } };
+  await (await start(system, options)).close();
+  await using app = await start(system, options);
+  expect(await system.entity(Cart, 'ann').ask.checkOut(HOUR, { requestId: 'first' })).toBe('ann-1');
+  expect(await system.entity(Cart, 'ann').ask.checkOut(HOUR)).toBe('ann-2');
+  await expect.poll(() => app.workflows.get(Order, 'ann-1'), PATIENT).toMatchObject({ status: 'waiting' });
+  const received: string[] = [];
+  app.queues.consume(Emails, ({ payload }) => void received.push(payload));
+  await expect.poll(() => received.toSorted(), PATIENT).toEqual(['ann-1', 'ann-2', 'delayed']);
+});
+
+test.each([
+  ['a directory', {}],
+  ['a Raft group', { ...RAFT, name: 'entities' }],
+])('takes over %s of entities when asked', async (_, placement) => {
+  const directory = testDirectory();
+  const separate = { entities: SHOP.entities, ...placement, storage: { directory } };
+  {
+    await using system = await newSystem();
+    await entity.start(system, separate);
+    // Its job and its run wait in the outbox.
+    await system.entity(Cart, 'ann').ask.checkOut(HOUR);
+  }
+  await using system = await newSystem();
+  const open = (more = {}) => start(system, { ...SHOP, ...placement, storage: { directory, ...more } });
+  await expect(open()).rejects.toMatchObject({
+    code: 'TROUPE_STORAGE_OWNER',
+    message: expect.stringContaining('takeOver'),
+  });
+  await expect(open({ takeOver: 'yes' })).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
+  await (await open({ takeOver: true })).close();
+  await expect(entity.start(system, separate)).rejects.toMatchObject({ code: 'TROUPE_STORAGE_OWNER' });
+  await using app = await open();
+  expect(await system.entity(Cart, 'ann').ask.checkOut(HOUR)).toBe('ann-2');
+  await expect.poll(() => app.queues.stats(Emails), PATIENT).toMatchObject({ ready: 2 });
+});
+
+test('merges stopped stores, and needs them only for the first start', async () => {
+  const root = testDirectory();
+  const at = (name: string) => ({ directory: join(root, name) });
+  await using system = await newSystem();
+  const open = (...restore: entity.RestoreSource[]) => start(system, { ...SHOP, storage: { ...at('one'), restore } });
+  const entities = await entity.start(system, { entities: SHOP.entities, storage: at('e') });
+  const queues = await queue.start(system, { queues: [Emails], storage: at('q') });
+  await system.entity(Cart, 'ann').ask.checkOut(HOUR);
+  await queues.enqueue(Emails, 'direct');
+  await queues.close();
+  {
+    await using other = await newSystem();
+    const running = start(other, { ...SHOP, storage: { ...at('one'), restore: at('e') } });
+    await expect(running).rejects.toMatchObject({ code: 'TROUPE_STORAGE_LOCKED' });
+  }
+  await entities.close();
+  await expect(open(at('e'), at('typo'))).rejects.toMatchObject({ code: 'TROUPE_STORAGE_MISSING' });
+  await expect(open(at('e'), at('e'))).rejects.toMatchObject({ code: 'TROUPE_BACKUP_MISMATCH' });
+  expect([existsSync(join(root, 'one')), existsSync(join(root, 'typo'))]).toEqual([false, false]);
+
+  await (await open(at('e'), at('q'))).close();
+  for (const name of ['e', 'q']) rmSync(join(root, name), { recursive: true });
+  await using app = await open(at('q'), at('e'));
+  expect(await system.entity(Cart, 'ann').ask.checkOut(HOUR)).toBe('ann-2');
+  await expect.poll(() => app.queues.stats(Emails), PATIENT).toMatchObject({ ready: 3 });
+});
