@@ -196,7 +196,7 @@ it('backs off the reminders of a definition that is not listed, and fires them w
   const { disk } = first;
   const without = await start([Volatile], { disk });
   await without.system.advance(600_000);
-  expect([disk.saves.length < 12, without.system.logs.length]).toEqual([true, 1]);
+  expect([disk.saves.length < 30, without.system.logs.length]).toEqual([true, 3]);
   await without.stop();
   const { system, ref } = await alarm({ disk, startAt: 600_000 });
   await system.advance(600_000);

@@ -1,4 +1,11 @@
-export { epochOf, throwIfAborted } from './activation/handler-access.ts';
+export {
+  codeWaitsOf,
+  detachBackground,
+  epochOf,
+  isAbandoned,
+  lastingWorkOf,
+  throwIfAborted,
+} from './activation/handler-access.ts';
 export { findGarbage } from './data/garbage.ts';
 export { decodeRecord } from './data/record.ts';
 export type { EntityType } from './definition/define-entity.ts';
@@ -22,6 +29,7 @@ export { readStates } from './service/saved-states.ts';
 export { askOrStage, tellInTransaction, untilRelayed } from './service/staged-messages.ts';
 export type { IntakeProgress } from './service/staging-poller.ts';
 export { entityPart } from './service/start.ts';
+export { classifyStates } from './service/stored-definitions.ts';
 export { messageOfStaged, type StagedMessage } from './sharding/relay-entity.ts';
 export {
   INTAKE_DIGITS,

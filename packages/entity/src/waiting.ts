@@ -24,9 +24,14 @@ export class Progress {
 }
 
 /** Polls until `attempt` returns true or the time is up. */
-export async function until(kernel: BareKernel, timeout: number, attempt: () => boolean): Promise<void> {
+export async function until(
+  kernel: BareKernel,
+  timeout: number,
+  attempt: () => boolean,
+  period: number = POLL,
+): Promise<void> {
   const end = kernel.timers.now() + timeout;
-  while (!attempt() && kernel.timers.now() < end) await within(kernel, POLL, kernel.use(Progress).next());
+  while (!attempt() && kernel.timers.now() < end) await within(kernel, period, kernel.use(Progress).next());
 }
 
 /** Resolves when `work` settles or the time is up. It never rejects. */

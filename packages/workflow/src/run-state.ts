@@ -84,6 +84,8 @@ export interface Pending {
   progress?: { spent: number; crashes: number; isAlone: boolean };
   /** Set while the attempt waits for its turn among the suspects, when a crash cannot be its fault. */
   isHeld?: boolean;
+  /** Set while the attempt runs on a former owner of the shard. If it has not been renewed by then, it has crashed. */
+  leasedUntil?: number;
   hasCheckpoint?: true;
   /** Set for a child that has completed, until its output has been fetched. */
   hasLargeOutput?: true;
@@ -110,6 +112,8 @@ export interface RunState {
   /** The status under which the index has the run. It differs from `status` after release 0.2 has changed the run. */
   indexed?: RunStatus;
   startedAt: number;
+  /** When a host first found its code too old for the history. */
+  awaitsCodeSince?: number;
   /** A random number for the unique keys of its steps. */
   nonce?: number | undefined;
   generation?: number | undefined;
@@ -169,6 +173,12 @@ export interface AttemptReport
   readonly isUncounted?: boolean;
 }
 
+export interface Renewal extends Pick<AttemptReport, 'index' | 'failures' | 'generation'> {
+  readonly starts: number;
+  /** Set if the attempt was aborted, and should start again. */
+  readonly isInterrupted: boolean;
+}
+
 export interface RunProtocol {
   begin(message: {
     readonly input: Uint8Array;
@@ -192,6 +202,8 @@ export interface RunProtocol {
     message: Pick<Outcome, 'value' | 'error' | 'thrown'> & { readonly parent: Parent; readonly hasLargeOutput?: true },
   ): void;
   checkpoint(report: AttemptReport): void;
+  /** Renews the lease of an attempt on a former owner, or ends it. Returns whether the attempt may continue. */
+  renew(renewal: Renewal): boolean;
   wake(): void;
   reindex(): void;
   output(): Uint8Array;
@@ -212,6 +224,7 @@ const KINDS = [
   'admit',
   'childEnded',
   'checkpoint',
+  'renew',
   'wake',
   'reindex',
   'output',

@@ -6,7 +6,7 @@
 
 import { hash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
-import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
+import type { EntityContext, EntityDefinition } from '@troupe/entity';
 import { defineEntityIn, hasOutboxRoom, kernelOf, tellReliably } from '@troupe/entity/extension';
 import { threshold } from '@troupe/protocol/internal';
 import { storeError } from './errors.ts';
@@ -17,7 +17,7 @@ import type { Run } from './run/run.ts';
 import { type HeldSlot, runRef } from './run-state.ts';
 
 /** The waiting runs are the items from `head` up to `tail`. */
-interface State {
+export interface SlotsState {
   limit: number;
   held: number;
   head: number;
@@ -44,32 +44,40 @@ const RETRY = 1_000;
 const itemKey = (position: number): string => String(position).padStart(16, '0');
 
 /** Its key is the workflow's name. For a limit per key, a slash and the hash of that key follow. */
-export const Slots: AnyEntityDefinition = defineEntityIn('workflow', import.meta, 'troupe.slots', {
-  init: (): State => ({ limit: 0, held: 0, head: 0, tail: 0 }),
-  idle: 1_000,
-  on: {
-    acquire(state, { limit, ...waiter }: Waiter & { readonly limit: number }, ctx) {
-      state.limit = limit;
-      if (state.head === state.tail && state.held < limit && hasOutboxRoom(ctx)) return grant(state, waiter, ctx);
-      ctx.items.put(itemKey(state.tail++), waiter);
-      countBlocked(state, waiter, 1);
-      return grantNext(state, ctx);
+export const Slots: EntityDefinition<{ wake(limit: number | undefined): void }> = defineEntityIn(
+  'workflow',
+  import.meta,
+  'troupe.slots',
+  {
+    init: (): SlotsState => ({ limit: 0, held: 0, head: 0, tail: 0 }),
+    idle: 1_000,
+    on: {
+      acquire(state, { limit, ...waiter }: Waiter & { readonly limit: number }, ctx) {
+        state.limit = limit;
+        if (state.head === state.tail && state.held < limit && hasOutboxRoom(ctx)) return grant(state, waiter, ctx);
+        ctx.items.put(itemKey(state.tail++), waiter);
+        countBlocked(state, waiter, 1);
+        return grantNext(state, ctx);
+      },
+      release(state, limit: number, ctx) {
+        state.limit = limit;
+        state.held--;
+        return grantNext(state, ctx);
+      },
+      wake(state, limit: number | undefined, ctx) {
+        state.limit = limit ?? state.limit;
+        return grantNext(state, ctx);
+      },
     },
-    release(state, limit: number, ctx) {
-      state.limit = limit;
-      state.held--;
-      return grantNext(state, ctx);
-    },
-    wake: (state, _none: undefined, ctx) => grantNext(state, ctx),
   },
-});
+);
 
-function grant(state: State, { id, startedAt }: Waiter, ctx: EntityContext): void {
+function grant(state: SlotsState, { id, startedAt }: Waiter, ctx: EntityContext): void {
   state.held++;
   tellReliably(ctx, runRef(kernelOf(ctx), ctx.key.split('/')[0] as string, id), 'grant', { slot: ctx.key, startedAt });
 }
 
-async function grantNext(state: State, ctx: EntityContext): Promise<void> {
+async function grantNext(state: SlotsState, ctx: EntityContext): Promise<void> {
   const due = (): number =>
     Math.min(RULES.freeSlots(state.limit, state.held), state.tail - state.head, GRANTS_MAX.value);
   const range = { from: itemKey(state.head), limit: due() };
@@ -86,7 +94,7 @@ async function grantNext(state: State, ctx: EntityContext): Promise<void> {
   else reportDeadlock(state, ctx);
 }
 
-function countBlocked(state: State, { holders = [] }: Waiter, change: 1 | -1): void {
+function countBlocked(state: SlotsState, { holders = [] }: Waiter, change: 1 | -1): void {
   for (const holder of holders) {
     const blocked = (state.blocked ??= new Map());
     const count = (blocked.get(holder) ?? 0) + change;
@@ -95,7 +103,7 @@ function countBlocked(state: State, { holders = [] }: Waiter, change: 1 | -1): v
   }
 }
 
-function reportDeadlock(state: State, ctx: EntityContext): void {
+function reportDeadlock(state: SlotsState, ctx: EntityContext): void {
   // An earlier release grants slots without counting.
   if (state.head === state.tail) state.blocked?.clear();
   const { blocked, limit, held, isReported } = state;
@@ -156,5 +164,5 @@ export function releaseSlot(ctx: EntityContext, definition: Definition, slot: st
 }
 
 /** Every message carries the limit, so that a deployment can change it. */
-const limitOf = ({ name, limit, limitPerKey }: Definition, slot: string): number =>
+export const limitOf = ({ name, limit, limitPerKey }: Definition, slot: string): number =>
   slot === name ? limit : limitPerKey;

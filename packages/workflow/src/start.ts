@@ -4,15 +4,16 @@ import { optionInvalid, type System } from '@troupe/actors';
 import { DurableWork } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, StartOptions as EntityOptions } from '@troupe/entity';
 import { describeNamespace, kernelOf, startNamespace } from '@troupe/entity/extension';
-import type { Part } from '@troupe/entity/internal';
+import { classifyStates, type Part } from '@troupe/entity/internal';
 import { attachService, type ClientOwner, PLACEMENT_OPTIONS, serviceName } from '@troupe/service-kit';
-import { entityOf, retentionOption } from './define-workflow.ts';
+import { applyLimits } from './changed-limits.ts';
+import { entityOf, optionsOf, retentionOption } from './define-workflow.ts';
 import { workflowError } from './errors.ts';
 import type { AnyWorkflow } from './flow.ts';
 import { Workflows } from './handle.ts';
 import { monitorWorkflows } from './monitor.ts';
 import { checkRetention } from './retention.ts';
-import { typeOf } from './run-state.ts';
+import { type RunState, typeOf } from './run-state.ts';
 import { Schedules } from './schedules.ts';
 import { Slots } from './slots.ts';
 import { StatusIndex } from './status-index.ts';
@@ -68,7 +69,13 @@ export function workflowPart(workflows: readonly AnyWorkflow[]): Part<Workflows>
       const handle = new Workflows(lifetime, names);
       monitorWorkflows(lifetime, handle);
       for (const each of workflows) checkRetention(lifetime, each.name, retentionOption(each));
-      if (names.length > 0) kernelOf(lifetime.host.owner).use(DurableWork).drainOnSigint();
+      applyLimits(
+        lifetime,
+        workflows.flatMap((each) => optionsOf(each) ?? []),
+      );
+      const kernel = kernelOf(lifetime.host.owner);
+      classifyStates(kernel, 'workflow', ({ endedAt }: RunState) => (endedAt === undefined ? 'work' : 'data'));
+      if (names.length > 0) kernel.use(DurableWork).drainOnSigint();
       return handle;
     },
   };

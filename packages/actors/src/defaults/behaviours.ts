@@ -101,6 +101,17 @@ export const BEHAVIOURS = {
     current: 'A system without the `cluster` option cannot start on PostgreSQL tables that another system is using.',
     risk: "Systems that share PostgreSQL tables without the `cluster` option take each other's shards, so running jobs and steps can repeat.",
   },
+  waitsForCode: {
+    values: FROM_0_4,
+    current:
+      'A reliable message whose handler no host has, or a run whose version marker no host has, waits for such a host.',
+    risk: 'A reliable message whose handler no host has is set aside. Outside a cluster, a run with an unknown version marker is parked.',
+  },
+  finishesStepsOnStop: {
+    values: FROM_0_4,
+    current: 'A host of a cluster that stops gives its running workflow steps three quarters of its timeout to finish.',
+    risk: 'A host that stops aborts its running workflow steps, which then start again.',
+  },
   requiresOpenTransaction: {
     values: FROM_0_4,
     current: 'The `transaction` option rejects a client that is not in a transaction.',

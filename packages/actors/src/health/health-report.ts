@@ -41,7 +41,7 @@ export interface GroupHealth {
 /** One part of a process, with its state and the reason for it. */
 export interface HealthPart {
   /** What the part is. */
-  readonly type: 'system' | 'node' | 'broker' | 'handlers' | 'service' | 'group' | 'store' | 'shards';
+  readonly type: 'system' | 'node' | 'broker' | 'handlers' | 'service' | 'group' | 'store' | 'shards' | 'definitions';
   /** The kind of service that the part belongs to, such as `raft`. */
   readonly kind?: string;
   /** The name of the service, node or store. */

@@ -10,7 +10,7 @@ import { assert } from '@troupe/protocol';
 import { Collection } from '../data/collection.ts';
 import { digestOf } from '../data/payload-digest.ts';
 import { decodeValue, encodeState, encodeValue, type RefResolver } from '../data/values.ts';
-import type { EntityType, Handler } from '../definition/define-entity.ts';
+import type { EntityType, Handler, PassivationReason } from '../definition/define-entity.ts';
 import { isTroupeFailure, type ReadHealth } from '../delivery/blame.ts';
 import { Inbox } from '../delivery/inbox.ts';
 import { OutputGate, StateOwner } from '../delivery/output-gate.ts';
@@ -292,10 +292,15 @@ export class Activation implements Sender, Receiver<CallContext> {
   }
 
   /** Runs the `releasing` hook before a graceful close, unless a handler still has the state. Resolves after its save. */
-  release(): Promise<unknown> | undefined {
+  release(reason: PassivationReason): Promise<unknown> | undefined {
     const { releasing } = this.type.hooks;
-    if (releasing === undefined || this.phase !== 'active' || !this.canWrite) return undefined;
-    return new Promise((resolve) => this.write(job(undefined, resolve), { kind: 'releasing', run: releasing }));
+    if (releasing === undefined || this.phase !== 'active' || this.writer !== undefined) return undefined;
+    // The hook would end the attempt that waits, and `close` must still find it.
+    const { attempt } = this;
+    const run: Step<CallContext>['run'] = (state, ctx) => releasing(state, ctx, reason);
+    const saved = new Promise((resolve) => this.write(job(undefined, resolve), { kind: 'releasing', run }));
+    this.attempt = attempt;
+    return saved;
   }
 
   /** Starts no further handler, aborts the running ones, and returns the calls that have not started, in order. */

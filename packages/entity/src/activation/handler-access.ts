@@ -8,6 +8,8 @@ import { post } from '../delivery/tells.ts';
 import { entityError } from '../errors.ts';
 import { nameIn, namespaceOf } from '../namespaces.ts';
 import type { CallContext } from './call-context.ts';
+import type { CodeWaits } from './code-waits.ts';
+import type { LastingWork } from './lasting-work.ts';
 
 const gateOf = (ctx: BackgroundContext): CallContext['caller'] => (ctx as CallContext).caller;
 
@@ -36,6 +38,18 @@ export function serviceOf(ctx: BackgroundContext): {
 export function abandonBackground(ctx: EntityContext, name: string, reason: unknown): void {
   gateOf(ctx).activation.live?.abandonTask(name, reason);
 }
+
+/** In the `releasing` hook, lets running background work outlive the activation. Returns the function that abandons it. */
+export const detachBackground = (ctx: EntityContext, name: string): ((reason?: unknown) => void) =>
+  gateOf(ctx).activation.liveParts.detachTask(name);
+
+/** Returns the work that this node waits for before it stops. */
+export const lastingWorkOf = (ctx: BackgroundContext): LastingWork => gateOf(ctx).activation.surroundings.lasting;
+
+/** Returns the means to report work that this node's code is too old for. */
+export const codeWaitsOf = (ctx: BackgroundContext): CodeWaits => gateOf(ctx).activation.surroundings.codeWaits;
+
+export const isAbandoned = (ctx: BackgroundContext): boolean => gateOf(ctx).isAbandoned;
 
 /** Like `ctx.signal.throwIfAborted()`, but creates the signal only if it has aborted. */
 export function throwIfAborted(ctx: BackgroundContext): void {

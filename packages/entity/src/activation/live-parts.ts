@@ -23,6 +23,8 @@ export class LiveParts {
   readonly tasks = new Map<string, OutputGate>();
   private readonly activation: Activation;
   private readonly unfinished = new Set<OutputGate>();
+  /** The background work that outlives the activation. The resources close after it. */
+  private readonly detached = new Set<OutputGate>();
   private resources: ResourceSet | undefined = undefined;
 
   constructor(activation: Activation) {
@@ -54,6 +56,7 @@ export class LiveParts {
       gate.end();
       if (this.tasks.get(name) === gate) this.tasks.delete(name);
       this.unfinished.delete(gate);
+      this.onEnded(gate);
       if (starter.leftState !== undefined) activation.reportChange(...starter.leftState, 'background work', name);
     };
     const { current } = activation.kernel;
@@ -85,6 +88,18 @@ export class LiveParts {
     gate.abandon(reason);
   }
 
+  /** Lets background work continue after the entity has left. Returns the function that abandons it. */
+  detachTask(name: string): (reason?: unknown) => void {
+    const gate = this.tasks.get(name) as OutputGate;
+    this.tasks.delete(name);
+    this.unfinished.delete(gate);
+    this.detached.add(gate);
+    return (reason = moved(this.activation)) => {
+      gate.abandon(reason);
+      this.onEnded(gate);
+    };
+  }
+
   /** Abandons all background work. */
   abort(): void {
     this.tasks.clear();
@@ -99,6 +114,15 @@ export class LiveParts {
     if (resource.scope === 'node') return kernel.use(Shutdown).resources.get(resource, key, open);
     this.resources ??= new ResourceSet((name, err) => log.error({ resource: name, err }, 'a resource failed to close'));
     return this.resources.get(resource, key, open);
+  }
+
+  private onEnded(gate: OutputGate): void {
+    if (this.detached.delete(gate) && this.detached.size === 0 && this.activation.phase === 'removed')
+      void this.closeResources();
+  }
+
+  private async closeResources(): Promise<void> {
+    await (this.resources ??= new ResourceSet(() => {})).close();
   }
 
   /** Runs the `passivated` hook, and closes the resources after it or when `limit` resolves. Never rejects. */
@@ -127,6 +151,6 @@ export class LiveParts {
       );
       gate.abandon(undefined);
     }
-    await limit((this.resources ??= new ResourceSet(() => {})).close() ?? Promise.resolve());
+    if (this.detached.size === 0) await limit(this.closeResources());
   }
 }

@@ -6,9 +6,11 @@ import type { RefResolver } from '../data/values.ts';
 import type { EntityType } from '../definition/define-entity.ts';
 import type { ServiceKind } from '../namespaces.ts';
 import type { Activation } from './activation.ts';
+import type { CodeWaits } from './code-waits.ts';
 import type { Deadlocks } from './deadlocks.ts';
 import type { EntityStreams } from './entity-streams.ts';
 import type { Invoker } from './invoker.ts';
+import type { LastingWork } from './lasting-work.ts';
 
 /** What an activation needs from its node. */
 export interface Surroundings {
@@ -32,6 +34,8 @@ export interface Surroundings {
   readonly invoker: Invoker;
   readonly streams: EntityStreams;
   readonly deadlocks: Deadlocks;
+  readonly codeWaits: CodeWaits;
+  readonly lasting: LastingWork;
   readonly monitor: { onReminder(definition: string, milliseconds: number): void };
   /** Called when the activation has an output or a change. */
   onOutput(activation: Activation): void;

@@ -65,7 +65,15 @@ export class WakeUps {
       // The clock backs off after `false`. Its thread may be slightly ahead of this one.
       return activation.output(work, [Outcome.Value, nextDue(contents.reminders) > now + 1_000]);
     }
-    const [name, kind, dueAt, , failures, payload] = reminder;
+    const [name, kind, dueAt, , failures, payload, scheduledAt = dueAt] = reminder;
+    if (!activation.type.handlers.has(kind)) {
+      const need = { type: activation.type.name, handler: kind };
+      const delay = activation.surroundings.codeWaits.postpone(need, now - scheduledAt);
+      contents.reminders = postponed(contents.reminders, reminder, now + delay);
+      contents.isDirty = true;
+      this.onFinished();
+      return activation.output(work, HANDLED);
+    }
     activation.surroundings.monitor.onReminder(activation.type.name, now - dueAt);
     const run = (): void =>
       activation.write(work, {

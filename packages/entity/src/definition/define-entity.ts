@@ -32,7 +32,7 @@ export interface EntityHooks<S> {
   /** Runs with a copy of the saved state when the entity leaves memory, but not after a crash. It gets `handoffTimeout` to finish. */
   passivated?(state: S, reason: PassivationReason, ctx: BackgroundContext): unknown;
   /** @internal For services on entities: a synchronous handler that runs before a graceful move or stop aborts the background work. */
-  releasing?(state: S, ctx: EntityContext<S>): void;
+  releasing?(state: S, ctx: EntityContext<S>, reason: PassivationReason): void;
   /** @internal Returns the lowest version that can read this state, so that a rollback blocks as few entities as possible. */
   versionOf?(state: S): number;
   /** @internal Returns the label under which `readStates` finds the entity. */

@@ -47,6 +47,8 @@ export class Inbox {
   /** The number of messages that wait in that queue because the inbox was full. */
   private held = 0;
   private recoverAt = 0;
+  /** When the first message was found to have no handler here. */
+  private waitingSince: number | undefined = undefined;
   private isRetrying = false;
 
   constructor(activation: Receiver, extras: Extras = {}) {
@@ -120,7 +122,8 @@ export class Inbox {
     const [first] = this.messages;
     if (first === undefined) return Number.POSITIVE_INFINITY;
     extras.inbox = this.messages;
-    if (this.recoverAt < now + RECOVERY_DELAY / 2) this.recoverAt = now + RECOVERY_DELAY;
+    if (this.recoverAt < now + RECOVERY_DELAY / 2 && this.waitingSince === undefined)
+      this.recoverAt = now + RECOVERY_DELAY;
     return Math.max(this.recoverAt, first[3]);
   }
 
@@ -174,7 +177,7 @@ export class Inbox {
     const { activation, messages } = this;
     const message = assertDefined(messages[0], 'the message for a turn of the inbox');
     const [from, kind, attempts, notBefore, payload, context] = message;
-    if (notBefore > activation.now()) return void this.turns--;
+    if (notBefore > activation.now() || this.waitsForHandler(kind)) return void this.turns--;
     // Only the application's entities have calls that retry a set-aside message.
     if (attempts >= ATTEMPTS_MAX && namespaceOf(activation.id) === 'entity') {
       const text = `The handler '${kind}' of ${nameOf(activation.type.name, activation.key)} was interrupted by ${attempts} crashes. Check whether it ends its thread.`;
@@ -207,6 +210,19 @@ export class Inbox {
     activation.saveAttempt(run, ({ inbox }, keepsDelay) => inbox?.refund(attempts + 1, retryAt, keepsDelay) ?? false);
   }
 
+  /** Keeps a message first in the inbox, without an attempt, until its entity is on a host that has the handler. */
+  private waitsForHandler(handler: string): boolean {
+    const { activation } = this;
+    const { type, surroundings } = activation;
+    if (type.handlers.has(handler)) return false;
+    const [need, now] = [{ type: type.name, handler }, activation.now()];
+    if (!surroundings.codeWaits.keepsMessage(need)) return false;
+    if (this.waitingSince !== undefined && now < this.recoverAt) return true;
+    this.recoverAt = now + surroundings.codeWaits.postpone(need, now - (this.waitingSince ??= now));
+    activation.save();
+    return true;
+  }
+
   private refund(count: number, retryAt: number, keepsDelay: boolean): boolean {
     const [first] = this.messages;
     if (first?.[2] !== count || first[3] !== retryAt) return false;
@@ -224,6 +240,7 @@ export class Inbox {
 
   private shift(message: InboxRow): void {
     this.messages.shift();
+    this.waitingSince = undefined;
     this.bytes -= sizeOf(message);
     this.turns--;
     assert(this.turns >= 0 && this.turns <= this.messages.length, 'at most one turn for each message of an inbox');

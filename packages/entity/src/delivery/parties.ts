@@ -5,6 +5,7 @@ import type { Attachments } from '../data/attachments.ts';
 import type { Collection } from '../data/collection.ts';
 import type { Reminder } from '../data/record.ts';
 import type { RefResolver } from '../data/values.ts';
+import type { Need } from '../routing/placement.ts';
 import type { Answer } from '../routing/protocol.ts';
 import type { Inbox } from './inbox.ts';
 import type { Outbox } from './outbox.ts';
@@ -48,7 +49,9 @@ export interface Sender extends Party {
 
 /** The owner of an inbox. The inbox passes a handler's `Context` on without using it. */
 export interface Receiver<Context = unknown> extends Party {
+  readonly type: Party['type'] & { readonly handlers: ReadonlyMap<string, unknown> };
   readonly surroundings: {
+    readonly codeWaits: { keepsMessage(need: Need): boolean; postpone(need: Need, waited: number): number };
     readonly name: string;
     readonly fullMembers: readonly string[];
     readonly refs: RefResolver;

@@ -1,5 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { ALL_SHARDS, type Member, processOf, shardOf } from './placement.ts';
+import { Placement } from './catalogue.ts';
+import { ALL_SHARDS, type Member, shardOf } from './placement.ts';
+
+const processOf = (shard: number, owner: string | undefined, members: Member[]) =>
+  new Placement(members).ownerOf(shard, owner);
 
 it('cluster-10: gives keys the same shards in every version', () => {
   const keys = ['', 'ada', 'user:1', 'é\u{1F600}', '\ud800'];

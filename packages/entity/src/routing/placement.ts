@@ -3,14 +3,44 @@
 import { hashKey } from '@troupe/hash-ring';
 import { type EntityId, SHARDS } from '../store/entity-store.ts';
 
+/** What a host can run. It stays the same while the host runs. */
+export interface Catalogue {
+  /** Random, and new for each start. */
+  readonly id: string;
+  /** By the host's wall clock. It orders versions that have no order of their own. */
+  readonly startedAt: number;
+  readonly definitions: readonly (readonly [type: string, version: number, handlers: readonly string[]])[];
+}
+
+/** The code that some work requires: a definition, and at most one of the other three. */
+export interface Need {
+  readonly type: string;
+  readonly handler?: string;
+  /** The least version of the definition. */
+  readonly version?: number;
+  /** A `flow.version` marker in the history of a run. */
+  readonly marker?: string;
+  /** Whether saved work is waiting for it. */
+  readonly isSaved?: boolean;
+}
+
 /** A process that runs entities. */
 export interface Member {
   readonly process: string;
   readonly version: string;
   readonly isLeaving: boolean;
-  /** Set if it has no worker that other processes can reach, or if its workers have crashed permanently. */
+  /** Set if it has lost its store, has no worker that other processes can reach, or its workers have crashed permanently. */
   readonly cannotHost?: boolean;
+  /** Release 0.3 neither sends nor reads these two. */
+  readonly catalogue?: Catalogue;
+  readonly needs?: readonly Need[];
 }
+
+/** Returns the process that should have a shard, given the one that has it now. */
+export type Choice = (shard: number, current: string | undefined) => string | undefined;
+
+/** Matches a version such as `7` or `v1.10.2`, but not a Git hash, not even one of digits. */
+const ORDERED = /^(v?\d{1,6}(\.\d+)*)?$/;
 
 export const ALL_SHARDS: readonly number[] = Array.from({ length: SHARDS }, (_, shard) => shard);
 
@@ -27,6 +57,7 @@ export function splitId(id: string): EntityId {
 
 /** Chooses by rendezvous hashing, so that adding or removing a candidate moves only that candidate's shards. */
 export function winnerOf(shard: number, candidates: readonly string[]): string | undefined {
+  if (candidates.length === 1) return candidates[0];
   let winner: string | undefined;
   let best = -1;
   for (const candidate of candidates) {
@@ -36,22 +67,35 @@ export function winnerOf(shard: number, candidates: readonly string[]): string |
   return winner;
 }
 
-/**
- * Returns the process that should own a shard, given its current owner. Shards move only to processes of the newest
- * version, because during a rolling upgrade the others are about to stop. A process that cannot host gets shards only if
- * no process can.
- */
-export function processOf(shard: number, owner: string | undefined, members: readonly Member[]): string | undefined {
+/** Returns the members that may have shards. A process that cannot host gets them only if no process can. */
+export function usableOf(members: readonly Member[]): readonly Member[] {
   const running = members.filter(({ isLeaving }) => !isLeaving);
   const able = running.filter(({ cannotHost }) => cannotHost !== true);
-  const staying = able.length > 0 ? able : running;
-  const newest = staying.filter((member) =>
-    staying.every((other) => compareVersions(member.version, other.version) >= 0),
+  return able.length > 0 ? able : running;
+}
+
+/**
+ * Shards move only to hosts of the newest version, because during a rolling upgrade the others are about to stop. Unless
+ * all versions are numbers, the newest is the one whose first host started last.
+ *
+ * @param haveCatalogues Whether all hosts know when the others started. Otherwise all versions are compared as text.
+ */
+export function choiceAmong(hosts: readonly Member[], haveCatalogues: boolean): Choice {
+  const since = new Map<string, number>();
+  for (const { version, catalogue } of hosts)
+    since.set(version, Math.min(since.get(version) ?? Infinity, catalogue?.startedAt ?? 0));
+  const usesTime = haveCatalogues && !hosts.every(({ version }) => ORDERED.test(version));
+  const compare = (a: string, b: string): number =>
+    a === b ? 0 : (usesTime && (since.get(a) as number) - (since.get(b) as number)) || compareVersions(a, b);
+  const all = hosts.map(({ process }) => process);
+  const newest = hosts.flatMap(({ process, version }) =>
+    since.keys().every((other) => compare(version, other) >= 0) ? [process] : [],
   );
-  const names = (some: readonly Member[]): string[] => some.map(({ process }) => process);
-  if (!staying.some(({ process }) => process === owner)) return winnerOf(shard, names(newest));
-  const winner = winnerOf(shard, names(staying));
-  return newest.some(({ process }) => process === winner) ? winner : owner;
+  return (shard, current) => {
+    if (current === undefined || !all.includes(current)) return winnerOf(shard, newest);
+    const winner = winnerOf(shard, all) as string;
+    return newest.includes(winner) ? winner : current;
+  };
 }
 
 /** Compares runs of digits as numbers, so that `1.10` is newer than `1.9`. */

@@ -12,6 +12,7 @@ import {
   type StoreIdentity,
 } from '../store/entity-store.ts';
 import type { StagingTarget } from '../store/postgres-staging.ts';
+import type { Need } from './placement.ts';
 
 /** A message for an entity. The host accepts it only while it serves the shard with this epoch. */
 export type Call = readonly [
@@ -84,8 +85,9 @@ export function kindOf({ kind, payload }: { readonly kind: string | null; readon
 }
 
 /** Validates a call, which may come from another process. */
-export function isCall([, , key, kind, payload, requestId, origin]: Call): boolean {
+export function isCall([, type, key, kind, payload, requestId, origin]: Call): boolean {
   return (
+    typeof type === 'string' &&
     typeof key === 'string' &&
     key.length <= KEY_LENGTH_MAX &&
     (kind === null ? payload === undefined || isCommand(payload as Command) : typeof kind === 'string') &&
@@ -144,11 +146,25 @@ export type Lease = readonly [shard: number, epoch: number];
 export interface HostShards {
   readonly host: HostRef;
   readonly leases: readonly Lease[];
+  /** Set if it has only borrowed these types from the shards' owners. */
+  readonly types?: readonly string[];
 }
+
+/** The types that a node serves in a shard, if not all. */
+export interface Terms {
+  /** The types that the owner has lent, each with the id of its borrower's catalogue. */
+  readonly lent?: ReadonlyMap<string, string> | undefined;
+  /** The only types that a borrower serves. */
+  readonly borrowed?: readonly string[] | undefined;
+}
+
+export const isServed = (type: string, { lent, borrowed }: Terms): boolean =>
+  borrowed === undefined ? lent === undefined || !lent.has(type) : borrowed.includes(type);
 
 /** All owners that a coordinator knows. `failure` is set while shards cannot get an owner. */
 export interface RouteTable {
   readonly hosts: readonly HostShards[];
+  readonly borrowed?: readonly HostShards[];
   readonly failure?: unknown;
   /** Why calls have to wait, if the cause is known. */
   readonly waitReason?: string | undefined;
@@ -183,6 +199,8 @@ export type CoordinatorMessage =
   | { readonly op: 'entity-routes'; readonly needed: readonly number[] }
   /** A host of another process is slow to answer. Answered with whether that process is gone. */
   | { readonly op: 'entity-suspect'; readonly host: HostRef }
+  /** The node cannot do some work. Answered with whether it moves to another host. Saved work has `retryIn`. */
+  | { readonly op: 'entity-need'; readonly need: Need; readonly retryIn: number | undefined }
   /** Answered with the records of the first ids, at least one. */
   | { readonly op: 'entity-load'; readonly ids: readonly EntityId[] }
   | { readonly op: 'entity-save'; readonly changes: readonly EntityChange[] }
@@ -192,7 +210,17 @@ export type CoordinatorMessage =
 
 /** From the main node to a node that hosts entities. */
 export type HostMessage =
-  | { readonly op: 'entity-assign'; readonly leases: readonly Lease[]; readonly identity: StoreIdentity | undefined }
+  | {
+      readonly op: 'entity-assign';
+      readonly leases: readonly Lease[];
+      readonly identity: StoreIdentity | undefined;
+      /** In the order of the leases. */
+      readonly terms: readonly Terms[];
+    }
+  /** The node starts no further step. Answered with whether its steps have finished within the timeout. */
+  | { readonly op: 'entity-finish-work'; readonly timeout: number }
+  /** The node interrupts the steps of its former shards after the timeout. */
+  | { readonly op: 'entity-end-work'; readonly timeout: number }
   /** Answered with the leases that the node has released, at least one, when their calls are answered. */
   | { readonly op: 'entity-release'; readonly leases: readonly Lease[]; readonly timeout: number }
   /** Another system has claimed these shards. */
@@ -233,6 +261,7 @@ export interface HostSettings extends Description {
   /** The name of the Raft group of a replicated store. */
   readonly group?: string;
   readonly hasCollections: boolean;
+  readonly isInCluster: boolean;
 }
 
 /** The status of one node's entities. */

@@ -25,6 +25,7 @@ import {
   type RouteTable,
 } from './protocol.ts';
 import { RemoteCalls } from './remote-calls.ts';
+import { isSameRoute, type Route, Routes } from './routes.ts';
 
 /** The most calls that one node may have pending. `room` waits for a quarter of it. */
 const PENDING_MAX = 65_536;
@@ -53,11 +54,6 @@ interface Pending {
   readonly reject: (error: unknown) => void;
 }
 
-interface Route {
-  readonly host: HostRef;
-  readonly epoch: number;
-}
-
 /** A call in flight. */
 interface Sent {
   readonly pipeline: Pipeline;
@@ -65,14 +61,15 @@ interface Sent {
   readonly pending: Pending;
 }
 
-/** The calls for one shard. */
+/** The calls for one type in one shard. */
 interface Pipeline {
+  readonly type: string;
   readonly shard: number;
   queue: Pending[];
   inFlight: number;
   /** The route of the calls in flight. */
   used: Route | undefined;
-  /** The last route that bounced a call. It never serves the shard again, but the coordinator may still list it. */
+  /** The last route that bounced a call. It never serves them again, but the coordinator may still list it. */
   bounced: Route | undefined;
 }
 
@@ -84,8 +81,9 @@ export class Router implements KernelListener {
   readers: Set<() => void> | undefined = new Set();
   /** Whether the service or its system has begun to stop. */
   isStopping = false;
-  private routes = new Map<number, Route>();
-  private readonly pipelines = new Map<number, Pipeline>();
+  private readonly routes = new Routes();
+  /** By type and shard. */
+  private readonly pipelines = new Map<string, Map<number, Pipeline>>();
   /** The pipelines that have calls which could not be sent yet. */
   private readonly waiting = new Set<Pipeline>();
   private readonly remote: RemoteCalls<Sent>;
@@ -107,7 +105,7 @@ export class Router implements KernelListener {
 
   /** @throws TROUPE_MAILBOX_FULL */
   mustHaveRoom({ type, key }: Request): void {
-    if (this.pending < PENDING_MAX || !isCrowded(this.pipelines.get(shardOf(type, key)))) return;
+    if (this.pending < PENDING_MAX || !isCrowded(this.pipelineOf(type, key))) return;
     throw actorError(
       'TROUPE_MAILBOX_FULL',
       `Cannot send to ${nameOf(type, key)}: ${PENDING_MAX} calls to entities are pending on ${this.kernel.name}. Await ref.room() before sending again.`,
@@ -115,7 +113,7 @@ export class Router implements KernelListener {
   }
 
   async room(type: string, key: string): Promise<void> {
-    const pipeline = this.pending < PENDING_MAX / 4 ? undefined : this.pipelines.get(shardOf(type, key));
+    const pipeline = this.pending < PENDING_MAX / 4 ? undefined : this.pipelineOf(type, key);
     if (pipeline === undefined || !isCrowded(pipeline)) return;
     const waiters = this.crowded.get(pipeline) ?? Promise.withResolvers<void>();
     this.crowded.set(pipeline, waiters);
@@ -126,15 +124,7 @@ export class Router implements KernelListener {
   call(request: Request, signal?: AbortSignal): Promise<{ readonly host: HostRef; readonly value: unknown }> {
     if (signal?.aborted === true) return Promise.reject(cancelled(request, signal));
     if (this.kernel.nodes.isClosed) return Promise.reject(stopped());
-    const shard = shardOf(request.type, request.key);
-    const pipeline = this.pipelines.get(shard) ?? {
-      shard,
-      queue: [],
-      inFlight: 0,
-      used: undefined,
-      bounced: undefined,
-    };
-    this.pipelines.set(shard, pipeline);
+    const pipeline = this.pipelineOf(request.type, request.key);
     this.pending++;
     const call = new CallRecord(request.timeout, signal, true).start(this.kernel.timers.now());
     if (signal !== undefined) this.cancelOn(pipeline, call, signal);
@@ -143,6 +133,24 @@ export class Router implements KernelListener {
       // The sends must not belong to the calling actor, because they include other callers' messages.
       this.kernel.current.as(undefined, () => this.pump(pipeline));
     });
+  }
+
+  private pipelineOf(type: string, key: string): Pipeline {
+    const shard = shardOf(type, key);
+    let ofType = this.pipelines.get(type);
+    if (ofType === undefined) this.pipelines.set(type, (ofType = new Map()));
+    let pipeline = ofType.get(shard);
+    if (pipeline === undefined)
+      ofType.set(shard, (pipeline = { type, shard, queue: [], inFlight: 0, used: undefined, bounced: undefined }));
+    return pipeline;
+  }
+
+  private get allPipelines(): IteratorObject<Pipeline> {
+    return this.pipelines.values().flatMap((ofType) => ofType.values());
+  }
+
+  private routeOf({ shard, type, bounced }: Pipeline): Route | undefined {
+    return this.routes.find(shard, type, bounced);
   }
 
   /** Takes a call out of its queue when its signal aborts. The kernel cancels a call that has been sent. */
@@ -160,9 +168,8 @@ export class Router implements KernelListener {
   async reroute(): Promise<void> {
     await this.fetching;
     await this.fetch();
-    const isCurrent = ({ shard, inFlight, used }: Pipeline): boolean =>
-      inFlight === 0 || used === this.routes.get(shard);
-    await until(this.kernel, REROUTE_TIMEOUT, () => this.pipelines.values().every(isCurrent));
+    const isCurrent = (each: Pipeline): boolean => each.inFlight === 0 || isSameRoute(each.used, this.routeOf(each));
+    await until(this.kernel, REROUTE_TIMEOUT, () => this.allPipelines.every(isCurrent));
   }
 
   endStreams(): void {
@@ -177,17 +184,17 @@ export class Router implements KernelListener {
   }
 
   close(): void {
-    for (const pipeline of this.pipelines.values()) this.failQueued(pipeline, stopped);
+    for (const pipeline of this.allPipelines) this.failQueued(pipeline, stopped);
   }
 
   private pump(pipeline: Pipeline): void {
-    const route = this.routes.get(pipeline.shard);
-    if (pipeline.used !== route && pipeline.inFlight === 0) {
+    const route = this.routeOf(pipeline);
+    if (pipeline.inFlight === 0 && !isSameRoute(pipeline.used, route)) {
       pipeline.used = route;
       pipeline.queue.sort((a, b) => a.serial - b.serial);
     }
     let sent = 0;
-    if (route !== undefined && pipeline.used === route)
+    if (route !== undefined && isSameRoute(pipeline.used, route))
       while (sent < pipeline.queue.length && this.canSend(pipeline, route))
         this.send(pipeline, route, pipeline.queue[sent++] as Pending);
     pipeline.queue.splice(0, sent);
@@ -203,7 +210,7 @@ export class Router implements KernelListener {
     const { kernel } = this;
     if (nodeIndex === kernel.index) return true;
     if (kernel.nodes.accepts(nodeIndex)) return kernel.host.transport.hasRoom(nodeIndex);
-    this.invalidate(pipeline, route);
+    this.routes.invalidate(pipeline.shard, route);
     return false;
   }
 
@@ -237,7 +244,7 @@ export class Router implements KernelListener {
 
   /** Ends the calls to a host whose process is gone. If it does run them later, the next owner's epoch fences them. */
   private abandon(host: HostRef, calls: readonly Sent[]): void {
-    for (const [shard, route] of this.routes) if (route.host === host) this.routes.delete(shard);
+    this.routes.invalidateHost(host);
     for (const { pipeline, route, pending } of calls)
       this.onAnswer(pipeline, route, pending, [Outcome.Error, hostDown(pending.request)]);
   }
@@ -253,7 +260,7 @@ export class Router implements KernelListener {
     if (isTroupeError(error, 'TROUPE_ASK_CANCELLED') || isTroupeError(error, 'TROUPE_STOPPED'))
       return [Outcome.Error, uncertain(error)];
     if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) return [Outcome.Error, error];
-    this.invalidate(pipeline, route);
+    this.routes.invalidate(pipeline.shard, route);
     return [Outcome.Error, hostDown(pending.request, error)];
   }
 
@@ -261,7 +268,7 @@ export class Router implements KernelListener {
     pending.call.endAttempt(outcome !== Outcome.Moved);
     pipeline.inFlight--;
     if (outcome === Outcome.Moved) {
-      this.invalidate(pipeline, route);
+      this.routes.invalidate(pipeline.shard, route);
       pipeline.bounced = route;
       pipeline.queue.push(pending);
     } else {
@@ -271,10 +278,6 @@ export class Router implements KernelListener {
     }
     if (this.kernel.nodes.isClosed) this.failQueued(pipeline, stopped);
     else if (pipeline.queue.length > 0) this.pump(pipeline);
-  }
-
-  private invalidate({ shard }: Pipeline, route: Route): void {
-    if (this.routes.get(shard) === route) this.routes.delete(shard);
   }
 
   private settled(pipeline: Pipeline, call: CallRecord): void {
@@ -291,7 +294,7 @@ export class Router implements KernelListener {
     this.isRetrying = true;
     for (let delay = 0; this.waiting.size > 0; delay = nextPause(RETRY, delay)) {
       if (delay > 0) await sleep(this.kernel, delay);
-      const hasNoRoute = ({ shard }: Pipeline): boolean => !this.routes.has(shard);
+      const hasNoRoute = (pipeline: Pipeline): boolean => this.routeOf(pipeline) === undefined;
       const needsRoutes = this.waiting.values().some(hasNoRoute);
       const failure = await (needsRoutes ? this.fetch() : undefined);
       const now = this.kernel.timers.now();
@@ -336,18 +339,10 @@ export class Router implements KernelListener {
       .finally(() => (this.fetching = undefined)));
   }
 
-  private learn({ hosts, failure, waitReason }: RouteTable): unknown {
-    this.waitReason = waitReason;
-    const routes = new Map<number, Route>();
-    for (const { host, leases } of hosts)
-      for (const [shard, epoch] of leases) {
-        const isSame = (route: Route | undefined): route is Route => route?.epoch === epoch && route.host === host;
-        if (epoch <= (routes.get(shard)?.epoch ?? 0) || isSame(this.pipelines.get(shard)?.bounced)) continue;
-        const known = this.routes.get(shard);
-        routes.set(shard, isSame(known) ? known : { host, epoch });
-      }
-    this.routes = routes;
-    return failure;
+  private learn(table: RouteTable): unknown {
+    this.waitReason = table.waitReason;
+    this.routes.replace(table);
+    return table.failure;
   }
 }
 

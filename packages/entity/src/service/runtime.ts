@@ -11,14 +11,16 @@ import {
   type StorageOption,
   startService,
 } from '@troupe/service-kit';
-import type { AnyEntityDefinition } from '../definition/define-entity.ts';
+import { type AnyEntityDefinition, type EntityType, findEntityType } from '../definition/define-entity.ts';
 import { namespacesOf, partOf, type ServiceKind } from '../namespaces.ts';
+import type { Catalogue } from '../routing/placement.ts';
 import type { HostSettings } from '../routing/protocol.ts';
 import { EntityCoordinator, EntityHost } from '../sharding/actors.ts';
 import { Coordinator } from '../sharding/coordinator.ts';
 import { CoordinatorLink } from '../sharding/coordinator-link.ts';
 import { monitorShards, monitorStore } from '../sharding/monitor.ts';
 import { Peers, peerKey } from '../sharding/peers.ts';
+import { withRelays } from '../sharding/relay-entity.ts';
 import type { EntityStore } from '../store/entity-store.ts';
 import { identifyBeforeClaim } from '../store/identity.ts';
 import { impliesAnyType } from '../store/legacy/implied-types.ts';
@@ -28,6 +30,7 @@ import type { PostgresStoreOptions } from '../store/postgres-store.ts';
 import { deliverRestored } from './restored-messages.ts';
 import type { EntityServiceHandle } from './service-handle.ts';
 import { relayStaged } from './staged-messages.ts';
+import { StoredDefinitions } from './stored-definitions.ts';
 
 /** The options of a store and its shards. With `nodes` or `processes`, the store is a Raft group that has a member in each. */
 export interface RuntimeOptions extends PlacementOptions {
@@ -101,19 +104,30 @@ export async function startRuntime<H extends EntityServiceHandle>(
       isExclusive: store.isExclusive && cluster === undefined,
       acceptsAnyType: store.acceptsAnyType ?? impliesAnyType(kernel, option, kind),
       hasCollections: store.listItems !== undefined,
+      isInCluster: cluster !== undefined,
       ...(store.group && { group: store.group.name }),
       ...(store.staging && { staging: store.staging.target }),
     };
     // A timer that never ends would keep a test with a custom store from running out of virtual time.
     const pollsEpochs = cluster === undefined && Object.hasOwn(option as object, 'postgres');
     const peers = cluster && new Peers(system, cluster, kind);
-    const coordinator = new Coordinator(kernel, store, settings, peers, pollsEpochs);
+    const catalogue = catalogueOf(lifetime, settings);
+    const coordinator = new Coordinator(kernel, store, settings, peers, pollsEpochs, catalogue);
     await run(lifetime, kind, links, coordinator, raft?.processes !== undefined);
     monitorShards(lifetime, coordinator, kind);
     followServer(lifetime, settings, coordinator);
     await deliverRestored(lifetime, store, entities);
+    if (store.acceptsAnyType === true && option !== 'memory' && !coordinator.isClient)
+      await new StoredDefinitions(lifetime, settings, coordinator).start(raft?.processes === undefined);
     return await open(lifetime);
   });
+}
+
+function catalogueOf({ host }: Lifetime, settings: HostSettings): Catalogue {
+  const types = settings.definitions.map(({ url, name }) => findEntityType(url, name) as EntityType);
+  const all = settings.staging === undefined ? types : withRelays(types);
+  const definitions = all.map(({ name, version, handlers }) => [name, version, [...handlers.keys()]] as const);
+  return { id: host.randomId(), startedAt: host.wall(), definitions };
 }
 
 /** Follows what happens on a database server without this process: restarts, and the application's own transactions. */
@@ -128,7 +142,7 @@ function followServer(lifetime: Lifetime, { kind, name, definitions }: HostSetti
     coordinator.onLost(leases, false);
   });
   const types = definitions.map((each) => each.name);
-  if (store.staging) relayStaged(lifetime, kind, store.staging, types, (shard) => local.owned.has(shard));
+  if (store.staging) relayStaged(lifetime, kind, store.staging, types, (shard, type) => local.serves(type, shard));
 }
 
 /** Reserves the namespaces of a service until it closes. */

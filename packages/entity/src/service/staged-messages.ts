@@ -159,7 +159,7 @@ export function relayStaged(
   const receivers = types.filter((type) => namespaceOf(type) !== 'entity');
   const queues = staging.intake === undefined ? [] : types.filter((type) => namespaceOf(type) === 'queue');
   const poller = new StagingPoller(kernel, staging, queues, () => ({
-    relayed: receivers.filter((type) => owns(shardOf(relayOf(type), type), relayOf(type))),
+    relayed: receivers.filter((type) => owns(shardOf(relayOf(type), type), type)),
     queues: queues.filter((type) => owns(shardOf(type, ''), type)),
   }));
   for (const namespace of namespacesOf(kind)) {

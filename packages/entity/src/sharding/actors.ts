@@ -92,6 +92,17 @@ export interface PeerStatus extends Member {
   readonly handedOver: readonly { readonly to: string; readonly lease: Lease }[];
   /** Identifies its PostgreSQL store. Release 0.2 neither sends nor reads it. */
   readonly store?: string;
+  /** Set once it has begun to stop. It may keep its shards until its steps have finished. Release 0.3 lacks it and the rest. */
+  readonly isStopping?: boolean;
+  /** The types that it has lent in its shards. `to` is the id of the borrower's catalogue. */
+  readonly lent?: readonly {
+    readonly to: string;
+    readonly types: readonly string[];
+    readonly leases: readonly Lease[];
+  }[];
+  readonly borrowed?: readonly HostShards[];
+  /** The loans that it no longer serves. */
+  readonly returned?: readonly Lease[];
 }
 
 /** The requests between the coordinators of two processes. */
@@ -102,6 +113,10 @@ export interface PeerProtocol {
   release(request: { readonly to: string; readonly shards: readonly number[] }): Promise<readonly number[]>;
   /** Reports that the caller has released shards. Resolves when no node here has a call in flight to their old hosts. */
   changed(): Promise<void>;
+  /** Resolves with whether the store has the caller's proof. Only a peer that has a catalogue has it and `recall`. */
+  sees(proof: string): Promise<boolean>;
+  /** Ends the loans of the caller's shards, and resolves when their changes are saved. */
+  recall(leases: readonly Lease[]): Promise<void>;
 }
 
 export type PeerRef = Ref<PeerProtocol>;
@@ -126,6 +141,8 @@ export const EntityCoordinator: Definition<[Scope], Scope, PeerProtocol> = defin
       release: (scope, request: Parameters<PeerProtocol['release']>[0], ctx) =>
         replyLater(ctx, () => linkOf(scope, ctx).release(request)),
       changed: (scope, _none: undefined, ctx) => replyLater(ctx, () => linkOf(scope, ctx).changed()),
+      sees: (scope, proof: string, ctx) => replyLater(ctx, () => linkOf(scope, ctx).sees(proof)),
+      recall: (scope, leases: readonly Lease[], ctx) => replyLater(ctx, () => linkOf(scope, ctx).recall(leases)),
     },
     rejects: () => true,
   },

@@ -6,6 +6,7 @@ import { threshold } from '@troupe/protocol/internal';
 import { type EntityRecord, pack, peekRecord } from '../data/record.ts';
 import { notStarted } from '../errors.ts';
 import { type Namespace, register } from '../namespaces.ts';
+import type { Need } from '../routing/placement.ts';
 import type {
   CoordinatorMessage,
   Description,
@@ -39,6 +40,8 @@ export interface Coordinating extends PeerProtocol {
   hasHostFor(type: string): boolean;
   /** Checks the process of a host that is slow to answer. @returns whether it is gone */
   suspect(host: HostRef): boolean;
+  /** Notes work that a node cannot do. Resolves with whether it moves to a host that can. */
+  onNeed(need: Need, retryIn: number | undefined): Promise<boolean>;
   /** Returns undefined once the entities have stopped. */
   describe(namespace: Namespace): Description | undefined;
   nodeLoads(timeout: number | undefined): Promise<ReadonlyMap<string, NodeLoad | Error>>;
@@ -70,6 +73,7 @@ export class CoordinatorLink {
       'entity-items': { fields: [], handle: (_from, { range }) => this.started.store.listItems?.(range) },
       'entity-routes': { fields: [], handle: (_from, { needed }) => this.started.routes(needed) },
       'entity-suspect': { fields: [], handle: (_from, { host }) => this.started.suspect(host) },
+      'entity-need': { fields: [], handle: (_from, { need, retryIn }) => this.started.onNeed(need, retryIn) },
       'entity-load': { fields: [['ids', list]], handle: (_from, { ids }) => this.load(ids) },
       'entity-save': { fields: [['changes', list]], handle: (_from, { changes }) => this.started.save(changes) },
       'entity-epochs': { fields: [['shards', list]], handle: (_from, { shards }) => this.started.store.epochs(shards) },

@@ -7,11 +7,10 @@
 
 import { type Context, isRef } from '@troupe/actors';
 import type { BareKernel, KernelListener, Timer } from '@troupe/actors/host';
-import { threshold } from '@troupe/protocol/internal';
-import { createError } from '@troupe/service-kit';
 import { stopped } from '../errors.ts';
 import { DEFAULT_NAMES, type Namespace, namespaceOf } from '../namespaces.ts';
-import { ALL_SHARDS, type Member, processOf } from '../routing/placement.ts';
+import { describeNeed, Placement } from '../routing/catalogue.ts';
+import { ALL_SHARDS, type Catalogue, type Member, type Need } from '../routing/placement.ts';
 import type {
   Description,
   HostRef,
@@ -20,6 +19,7 @@ import type {
   NodeLoad,
   RouteTable,
   StuckHandler,
+  Terms,
 } from '../routing/protocol.ts';
 import { RULES } from '../rules.ts';
 import type { EntityChange, OpenEntityStore } from '../store/entity-store.ts';
@@ -28,28 +28,24 @@ import type { PeerProtocol, PeerRef, PeerStatus } from './actors.ts';
 import { Claims } from './claims.ts';
 import { Contention } from './contention.ts';
 import type { Coordinating } from './coordinator-link.ts';
+import { Departure } from './departure.ts';
+import { GRACE, Handovers, MOVES_MAX, type Wanted } from './handovers.ts';
+import { Lending } from './lending.ts';
 import { LocalShards } from './local-shards.ts';
+import { Needs } from './needs.ts';
 import type { Peers } from './peers.ts';
 import { ReminderClock } from './reminder-clock.ts';
+import { StoreProof } from './store-proof.ts';
+import { StoreWatch } from './store-watch.ts';
 
-/** The most shards that move concurrently to balance the load. */
-const MOVES_MAX = threshold('entity.coordinator.movesMax', 8, [2, 4]);
 /** The delay after a failed round, and between rounds in a cluster, in milliseconds. */
 const RETRY = 200;
 const ROUND_PERIOD = 1_000;
 /** The delay between checks for another system on a shared store, outside a cluster. */
 const POLL_PERIOD = 10_000;
-/** The time that a node or peer gets to answer, beyond its handoff. */
-const GRACE = 1_000;
 /** How long `start` waits for the quorum of a replicated store, and `close` for other processes to take the shards. */
 const QUORUM_WAIT = 2_000;
 const LEAVE_WAIT = 10_000;
-
-/** A shard that this process should own, with the process that owns it now. */
-interface Wanted {
-  readonly shard: number;
-  readonly owner: string | undefined;
-}
 
 export class Coordinator implements Coordinating, KernelListener {
   readonly store: OpenEntityStore;
@@ -60,12 +56,17 @@ export class Coordinator implements Coordinating, KernelListener {
   private readonly kernel: BareKernel;
   private readonly settings: HostSettings;
   private readonly peers: Peers | undefined;
+  private readonly catalogue: Catalogue;
+  private readonly needs: Needs;
+  private readonly handovers: Handovers | undefined;
+  private readonly proof: StoreProof;
+  private readonly storeWatch: StoreWatch | undefined;
+  private readonly departure: Departure;
   private readonly claims: Claims;
   private readonly reminders: ReminderClock;
   private readonly parent = Promise.withResolvers<Context>();
   /** Rounds run one at a time. */
   private last: Promise<unknown> = Promise.resolve();
-  private handedOver: (PeerStatus['handedOver'][number] & { readonly until: number })[] = [];
   /** The shards that calls are waiting for, while this system claims on demand. */
   private readonly needed = new Set<number>();
   private isRoundQueued = false;
@@ -87,7 +88,9 @@ export class Coordinator implements Coordinating, KernelListener {
     settings: HostSettings,
     peers: Peers | undefined,
     pollsEpochs: boolean,
+    catalogue: Catalogue,
   ) {
+    this.catalogue = catalogue;
     this.pollsEpochs = pollsEpochs;
     this.kernel = kernel;
     this.store = store;
@@ -99,6 +102,20 @@ export class Coordinator implements Coordinating, KernelListener {
     const isReachable = (node: number): boolean => peers?.isReachable(node) ?? true;
     this.local = new LocalShards(kernel, settings, isReachable, () => this.queueRound());
     this.reminders = new ReminderClock(kernel, store, () => [...this.local.owned.keys()]);
+    this.needs = new Needs(kernel);
+    this.proof = new StoreProof(kernel, store, settings, catalogue.id);
+    this.departure = new Departure(kernel, this.local, peers, catalogue);
+    if (peers === undefined) return;
+    const lending = new Lending(this.local, store, peers, catalogue.id);
+    this.handovers = new Handovers(kernel, this.local, peers, lending, settings.handoffTimeout);
+    // A Raft store is lost to all hosts together, or with the broker.
+    if (!this.isClient && store.group === undefined)
+      this.storeWatch = new StoreWatch(kernel, store, () => void this.notifyPeers());
+  }
+
+  /** Which host should run what, according to the last statuses. */
+  get placement(): Placement {
+    return new Placement(this.members.slice(this.isClient ? 1 : 0));
   }
 
   adopt(ctx: Context): void {
@@ -172,6 +189,7 @@ export class Coordinator implements Coordinating, KernelListener {
     this.phase = 'stopped';
     this.kernel.timers.cancel(this.timer);
     this.reminders.stop();
+    this.storeWatch?.stop();
     this.peers?.close();
   }
 
@@ -191,7 +209,11 @@ export class Coordinator implements Coordinating, KernelListener {
 
   beforeStop(node: number, timeout: number): Promise<void> {
     if (this.phase === 'stopped' || this.kernel.nodes.isGone(node)) return Promise.resolve();
-    return within(this.kernel, timeout, node === 0 ? (this.leaving ??= this.leave()) : this.vacate(node));
+    return within(
+      this.kernel,
+      timeout,
+      node === 0 ? (this.leaving ??= this.leave(timeout)) : this.vacate(node, timeout),
+    );
   }
 
   routes(needed: readonly number[] = []): RouteTable {
@@ -200,7 +222,9 @@ export class Coordinator implements Coordinating, KernelListener {
     if (this.needed.size > 0) this.queueRound();
     // Answer from what is known, so that an unresponsive peer delays no caller. The caller asks again if necessary.
     void this.peers?.refresh();
-    const hosts = [...this.local.served(), ...(this.peers?.all.flatMap(({ status }) => status.hosts) ?? [])];
+    const statuses = this.peers?.all.map(({ status }) => status) ?? [];
+    const hosts = [...this.local.served(), ...statuses.flatMap((status) => status.hosts)];
+    const borrowed = [...this.local.borrowed(), ...statuses.flatMap((status) => status.borrowed ?? [])];
     const staying = this.members.filter(({ isLeaving }) => !isLeaving);
     if (this.phase === 'stopped' || staying.length === 0) return { hosts, failure: stopped() };
     if (this.isClient && staying.length === 1) {
@@ -213,11 +237,37 @@ export class Coordinator implements Coordinating, KernelListener {
     }
     this.hasReportedNoHost = false;
     const hasNoHost = staying.every(({ cannotHost }) => cannotHost);
-    return { hosts, failure: this.failure ?? (hasNoHost ? this.local.failure : undefined) };
+    if (this.storeWatch?.isLost && !hasNoHost) return { hosts, borrowed };
+    return { hosts, borrowed, failure: this.failure ?? (hasNoHost ? this.local.failure : undefined) };
   }
 
-  hasHostFor(_type: string): boolean {
-    return !this.isClient || this.members.slice(1).some(({ isLeaving }) => !isLeaving);
+  /** Whether a host that is not leaving lists a type. A host of release 0.3 is assumed to. */
+  hasHostFor(type: string): boolean {
+    const lists = ({ isLeaving, catalogue }: Member): boolean =>
+      !isLeaving && (catalogue?.definitions.some(([name]) => name === type) ?? true);
+    return this.members.slice(this.isClient ? 1 : 0).some(lists);
+  }
+
+  async onNeed(need: Need, retryIn: number | undefined): Promise<boolean> {
+    // The work may come from a host that has only just started.
+    await this.peers?.refreshAgain();
+    if (retryIn === undefined && !this.placement.canMeet(need)) return false;
+    const isNew = this.needs.add(need, retryIn);
+    if (!this.placement.moves(need, this.member.process)) {
+      if (isNew) this.kernel.host.log.warn({ ...need }, `saved work waits for a host with ${describeNeed(need)}`);
+      return false;
+    }
+    this.queueRound();
+    void this.notifyPeers();
+    return true;
+  }
+
+  sees(proof: string): Promise<boolean> {
+    return this.proof.sees(proof);
+  }
+
+  async recall(leases: readonly Lease[]): Promise<void> {
+    await this.handovers?.lending.giveBack(leases);
   }
 
   suspect(host: HostRef): boolean {
@@ -242,21 +292,16 @@ export class Coordinator implements Coordinating, KernelListener {
 
   status(client: PeerRef | undefined): PeerStatus {
     if (isRef(client)) this.peers?.onClientRequest(client);
-    const now = this.kernel.timers.now();
-    this.handedOver = this.handedOver.filter(({ until }) => until > now);
+    const { local, handovers, member } = this;
     const store = this.store.staging?.target.token;
-    return { ...this.member, hosts: this.local.served(), handedOver: this.handedOver, ...(store && { store }) };
+    const { lent = [], returned = [] } = handovers?.lending ?? {};
+    const shards = { hosts: local.served(), borrowed: local.borrowed(), handedOver: handovers?.handedOver ?? [] };
+    return { ...member, ...shards, lent, returned, isStopping: this.leaving !== undefined, ...(store && { store }) };
   }
 
   async release({ to, shards }: Parameters<PeerProtocol['release']>[0]): Promise<readonly number[]> {
     await this.peers?.refresh();
-    const { member, members } = this;
-    const theirs = shards.filter((shard) => processOf(shard, member.process, members) === to);
-    const owners = new Map(theirs.map((shard) => [shard, this.local.owned.get(shard)]));
-    const released = await this.local.releaseSome(theirs);
-    const until = this.kernel.timers.now() + GRACE;
-    for (const shard of released) this.handedOver.push({ to, lease: [shard, owners.get(shard)?.epoch ?? 0], until });
-    return released;
+    return (await this.handovers?.grant(to, shards, this.placement)) ?? [];
   }
 
   async changed(): Promise<void> {
@@ -268,7 +313,8 @@ export class Coordinator implements Coordinating, KernelListener {
   private get member(): Member {
     const { process = '', version = '' } = this.peers ?? {};
     const isLeaving = this.phase === 'leaving' || this.phase === 'stopped';
-    return { process, version, isLeaving, cannotHost: this.local.cannotHost };
+    const cannotHost = this.local.cannotHost || this.proof.isInDoubt || this.storeWatch?.isLost === true;
+    return { process, version, isLeaving, cannotHost, catalogue: this.catalogue, needs: this.needs.all };
   }
 
   private get members(): readonly Member[] {
@@ -301,15 +347,10 @@ export class Coordinator implements Coordinating, KernelListener {
       if (this.awaitsQuorum) await this.store.epochs([]);
       this.awaitsQuorum = false;
       await this.peers?.refresh();
-      this.mustShareStore();
+      if (this.peers !== undefined) await this.proof.check(this.peers);
       if (this.checksEpochs || this.pollsEpochs) await this.dropFenced();
-      const wanted = await this.wanted();
-      await this.take(wanted.filter(({ owner }) => owner === undefined).map(({ shard }) => shard));
-      this.failure = undefined;
-      let moved = await this.local.releaseSome(this.local.misplaced().slice(0, MOVES_MAX.value));
-      if (moved.length === 0) moved = await this.requestFromPeer(wanted);
-      await this.take(moved);
-      if (moved.length > 0) this.queueRound();
+      if (!this.isClient && !this.proof.isInDoubt) await this.place();
+      else this.failure = undefined;
     } catch (err) {
       if (this.failure === undefined && this.phase === 'running') {
         if (this.awaitsQuorum) host.log.warn({ err }, 'entities are waiting for the other processes of their store');
@@ -321,15 +362,22 @@ export class Coordinator implements Coordinating, KernelListener {
     if (delay !== undefined && this.phase === 'running') this.timer = timers.after(delay, () => this.queueRound());
   }
 
-  /** With other tables, a host would serve its shards as empty, and no host would read a client's staged messages. */
-  private mustShareStore(): void {
-    const own = this.store.staging?.target.token;
-    if (own === undefined || this.local.owned.size > 0) return;
-    const others = this.peers?.all.map(({ status }) => status).filter(({ store }) => store !== undefined) ?? [];
-    if (others[0] === undefined || others.some(({ store }) => store === own)) return;
-    const [{ kind, name }, { process }] = [this.settings, others[0]];
-    const message = `The ${kind} service '${name}' uses other PostgreSQL tables than in the process '${process}'. Give all processes of a cluster the same database, search_path and table, or give the clusters different names.`;
-    throw createError('TROUPE_STORAGE_OWNER', message, { kind, name, process });
+  private async place(): Promise<void> {
+    const { local, handovers } = this;
+    await handovers?.dropReplaced();
+    const wanted = handovers?.wanted(this.placement) ?? this.wantedAlone();
+    await this.take(wanted.filter(({ owner }) => owner === undefined).map(({ shard }) => shard));
+    if (!this.member.cannotHost && (await handovers?.lending.accept())) this.reminders.expect(RULES.scanAfterClaim());
+    this.failure = undefined;
+    const outdated = handovers?.lending.outdated(this.placement) ?? [];
+    const leaving = outdated.length > 0 ? outdated : local.misplaced().slice(0, MOVES_MAX.value);
+    const own = leaving.filter(local.owns);
+    const released = await (handovers ?? local).releaseSome(leaving);
+    const granted = released.length === 0 ? ((await handovers?.request(wanted, this.placement)) ?? []) : [];
+    await this.take([...released.filter((shard) => own.includes(shard)), ...granted]);
+    // The owner of a borrowed shard must claim it again.
+    if (released.some((shard) => !own.includes(shard))) void this.notifyPeers();
+    if (released.length + granted.length > 0) this.queueRound();
   }
 
   /** Stops serving the shards that another system has claimed, so that they are claimed and loaded again. */
@@ -342,49 +390,28 @@ export class Coordinator implements Coordinating, KernelListener {
     await this.local.revoke(fenced);
   }
 
-  /** Returns the shards that this process should own but does not. */
-  private async wanted(): Promise<Wanted[]> {
-    const { local, peers } = this;
-    const missing = (): number[] => ALL_SHARDS.filter((shard) => !local.owned.has(shard));
-    if (this.isClient) return [];
-    if (peers === undefined) {
-      const shards = missing().filter((shard) => this.needed.has(shard) || !this.contention.claimsOnDemand);
-      this.needed.clear();
-      return shards.map((shard) => ({ shard, owner: undefined }));
-    }
-    const owners = peers.owners();
-    // A peer with a higher epoch has replaced this process.
-    const isReplaced = (shard: number): boolean =>
-      (owners.get(shard)?.epoch ?? 0) > (local.owned.get(shard)?.epoch ?? Number.POSITIVE_INFINITY);
-    while ((await local.releaseSome(ALL_SHARDS.filter(isReplaced))).length > 0);
-    // A peer that has not answered yet may own any shard, and a claim would make its calls fail.
-    if (!peers.haveAnswered) return [];
-    const { members, member } = this;
-    return missing()
-      .map((shard) => ({ shard, owner: owners.get(shard)?.process }))
-      .filter(({ shard, owner }) => processOf(shard, owner, members) === member.process);
-  }
-
-  /** Asks one peer after another for a few shards, and returns the first that are released. */
-  private async requestFromPeer(wanted: readonly Wanted[]): Promise<readonly number[]> {
-    const timeout = 2 * this.settings.handoffTimeout + 2 * GRACE;
-    for (const { ref, status } of this.peers?.all ?? []) {
-      const shards = wanted
-        .flatMap(({ shard, owner }) => (owner === status.process ? [shard] : []))
-        .slice(0, MOVES_MAX.value);
-      if (shards.length === 0) continue;
-      const answer = ref.ask.release({ to: this.member.process, shards }, { timeout });
-      const released = (await this.peers?.unlessGone(ref, answer).catch(() => undefined)) ?? [];
-      if (released.length > 0) return shards.filter((shard) => released.includes(shard));
-    }
-    return [];
+  private wantedAlone(): Wanted[] {
+    const isWanted = (shard: number): boolean => this.needed.has(shard) || !this.contention.claimsOnDemand;
+    const shards = ALL_SHARDS.filter((shard) => !this.local.owned.has(shard) && isWanted(shard));
+    this.needed.clear();
+    return shards.map((shard) => ({ shard, owner: undefined }));
   }
 
   private async take(shards: readonly number[]): Promise<void> {
-    if (shards.length === 0 || this.phase !== 'running' || this.local.awaitsWorker) return;
+    const { local, peers } = this;
+    if (shards.length === 0 || this.phase !== 'running' || local.awaitsWorker) return;
+    // This process may have borrowed types from the former owner.
+    await local.releaseAll(shards);
     const leases = await this.claims.claim(shards);
     if (leases.length === 0) return;
-    if (!(await this.local.assign(leases, this.store.identity))) this.queueRound();
+    const { placement } = this;
+    const termsOf = (shard: number): Terms => {
+      const lent = placement.loansOf(shard, this.member.process);
+      return lent.size === 0 ? {} : { lent };
+    };
+    if (!(await local.assign(leases, this.store.identity, peers === undefined ? () => ({}) : termsOf)))
+      this.queueRound();
+    if (leases.some(([shard]) => local.owned.get(shard)?.lent !== undefined)) void this.notifyPeers();
     this.reminders.expect(RULES.scanAfterClaim());
   }
 
@@ -395,8 +422,9 @@ export class Coordinator implements Coordinating, KernelListener {
   }
 
   /** Moves all shards off a node that is being removed, and waits until no caller sends to it any more. */
-  private async vacate(node: number): Promise<void> {
+  private async vacate(node: number, timeout: number): Promise<void> {
     if (this.isClient) return;
+    const timeLeft = this.departure.budget(timeout);
     this.local.drain(node);
     do await this.inTurn(() => this.round());
     while (this.phase === 'running' && this.failure === undefined && this.local.on(node).length > 0);
@@ -405,22 +433,28 @@ export class Coordinator implements Coordinating, KernelListener {
       this.notifyPeers(),
       this.peers?.notifyClients(),
     ]);
+    await this.local.endWork(node, timeLeft());
   }
 
   /** Hands all shards to the other processes. If there are none, the entities keep running until their hosts stop. */
-  private async leave(): Promise<void> {
-    const { local } = this;
+  private async leave(timeout: number): Promise<void> {
+    const { local, handovers, departure } = this;
+    const timeLeft = departure.budget(timeout);
     this.reminders.stop();
     await Promise.all([local.broadcast({ op: 'entity-end-streams' }), this.peers?.refresh()]);
-    if (this.isClient || this.members.slice(1).every(({ isLeaving }) => isLeaving)) return;
-    // Finish the current round first. Otherwise a peer would claim the shards that this process is claiming.
-    await this.inTurn(() => this.phase === 'running' && (this.phase = 'leaving'));
-    const notified: Promise<void>[] = [];
-    const nodes = new Set(local.owned.values().map(({ node }) => node));
-    const releases = [...nodes].map(async (node) => {
-      while ((await local.releaseSome(local.on(node))).length > 0) notified.push(this.notifyPeers());
-    });
-    await Promise.all(releases);
-    await Promise.all([...notified, this.notifyPeers(), this.peers?.notifyClients()]);
+    if (this.isClient || handovers === undefined) return;
+    await departure.finishInPlace(timeLeft);
+    if (this.members.slice(1).some(({ isLeaving }) => !isLeaving)) {
+      // Finish the current round first. Otherwise a peer would claim the shards that this process is claiming.
+      await this.inTurn(() => this.phase === 'running' && (this.phase = 'leaving'));
+      const notified: Promise<void>[] = [];
+      const nodes = new Set(local.owned.values().map(({ node }) => node));
+      const releases = [...nodes].map(async (node) => {
+        while ((await handovers.releaseSome(local.on(node))).length > 0) notified.push(this.notifyPeers());
+      });
+      await Promise.all(releases);
+      await Promise.all([...notified, this.notifyPeers(), this.peers?.notifyClients()]);
+    }
+    await local.broadcast({ op: 'entity-end-work', timeout: timeLeft() });
   }
 }

@@ -12,7 +12,9 @@ import type {
   Lease,
   NodeLoad,
   StuckHandler,
+  Terms,
 } from '../routing/protocol.ts';
+import { isServed } from '../routing/protocol.ts';
 import type { StoreIdentity } from '../store/entity-store.ts';
 import { EntityHost, type HostProtocol } from './actors.ts';
 import { balance } from './balance.ts';
@@ -21,7 +23,8 @@ import { CrashPauses, mayBlameEntities } from './crash-pauses.ts';
 type Host = HostRef & Ref<Pick<HostProtocol, 'start' | 'active'>>;
 
 export class LocalShards {
-  readonly owned = new Map<number, { readonly node: number; readonly epoch: number }>();
+  /** The shards that this process serves, including those in which it has only borrowed types. */
+  readonly owned = new Map<number, Terms & { readonly node: number; readonly epoch: number }>();
   private readonly kernel: BareKernel;
   private readonly settings: HostSettings;
   private readonly channel: Pick<Channel<HostMessage>, 'call'>;
@@ -137,15 +140,32 @@ export class LocalShards {
     return shards;
   }
 
+  /** Whether this process has claimed a shard, and still serves it. */
+  readonly owns = (shard: number): boolean => this.owned.has(shard) && this.owned.get(shard)?.borrowed === undefined;
+
+  /** Whether the entities of a type in a shard run in this process. */
+  serves(type: string, shard: number): boolean {
+    const terms = this.owned.get(shard);
+    return terms !== undefined && isServed(type, terms);
+  }
+
   served(): HostShards[] {
-    return [...this.hosts].map(([node, host]) => ({ host, leases: this.on(node).map(this.leaseOf) }));
+    return [...this.hosts].map(([node, host]) => ({ host, leases: this.on(node).filter(this.owns).map(this.leaseOf) }));
+  }
+
+  borrowed(): HostShards[] {
+    const loans = [...this.owned].filter(([, { borrowed }]) => borrowed !== undefined);
+    return Array.from(Map.groupBy(loans, ([, { node, borrowed }]) => `${node} ${borrowed}`).values(), (alike) => {
+      const { node, borrowed: types = [] } = (alike[0] as (typeof loans)[number])[1];
+      return { host: this.hosts.get(node) as Host, types, leases: alike.map(([shard]) => this.leaseOf(shard)) };
+    });
   }
 
   /** Returns the number of active entities and of shards on each node. */
   async load(timeout = this.kernel.options.askTimeout): Promise<ReadonlyMap<string, NodeLoad | Error>> {
     const loads = [...this.hosts].map(async ([node, host]) => {
       const load = await host.ask.active(undefined, { timeout }).then(
-        (active) => ({ active, shards: this.on(node).length }),
+        (active) => ({ active, shards: this.on(node).filter(this.owns).length }),
         (error: Error) => error,
       );
       return [this.kernel.nodeName(node), load] as const;
@@ -154,15 +174,21 @@ export class LocalShards {
   }
 
   /** Gives newly claimed shards to their nodes. Resolves with false if a node exited in the meantime. */
-  async assign(all: readonly Lease[], identity: StoreIdentity | undefined): Promise<boolean> {
+  async assign(
+    all: readonly Lease[],
+    identity: StoreIdentity | undefined,
+    termsOf: (shard: number) => Terms,
+  ): Promise<boolean> {
     if (this.awaitsWorker) return false;
     const assignments = [...Map.groupBy(all, ([shard]) => this.nodeOf(shard))].map(async ([node, leases]) => {
       const host = this.hosts.get(node);
-      const isAssigned = await this.channel.call(node, { op: 'entity-assign', leases, identity }).then(
+      const terms = leases.map(([shard]) => termsOf(shard));
+      const isAssigned = await this.channel.call(node, { op: 'entity-assign', leases, identity, terms }).then(
         () => this.hosts.get(node) === host,
         () => false,
       );
-      if (isAssigned) for (const [shard, epoch] of leases) this.owned.set(shard, { node, epoch });
+      if (isAssigned)
+        for (const [index, [shard, epoch]] of leases.entries()) this.owned.set(shard, { ...terms[index], node, epoch });
       return isAssigned;
     });
     return (await Promise.all(assignments)).every(Boolean);
@@ -183,6 +209,31 @@ export class LocalShards {
     this.forget(released);
     // A shard that was lost and claimed again in the meantime is still being served.
     return released.map(([shard]) => shard).filter((shard) => !this.owned.has(shard));
+  }
+
+  /** Releases those of the shards that this process serves, and resolves with them. */
+  async releaseAll(shards: readonly number[]): Promise<readonly number[]> {
+    const released: number[] = [];
+    for (let left = shards; left.some((shard) => this.owned.has(shard)); ) {
+      const some = await this.releaseSome(left);
+      if (some.length === 0) break;
+      released.push(...some);
+      left = left.filter((shard) => !some.includes(shard));
+    }
+    return released;
+  }
+
+  /** Makes the nodes start no further step. Resolves with whether the running ones have finished within `timeout`. */
+  async finishWork(timeout: number): Promise<boolean> {
+    const answers = [...this.hosts.keys()].map((node) =>
+      this.channel.call(node, { op: 'entity-finish-work', timeout }).catch(() => true),
+    );
+    return (await Promise.all(answers)).every(Boolean);
+  }
+
+  /** Gives the steps of a node's former shards `timeout` to finish, and then interrupts them. */
+  async endWork(node: number, timeout: number): Promise<void> {
+    if (this.hosts.has(node)) await this.channel.call(node, { op: 'entity-end-work', timeout }).catch(() => {});
   }
 
   /** Makes the nodes drop shards that another system has claimed. */

@@ -6,6 +6,7 @@ import { addCheck, type Lifetime, seriesOf, watchStoreSize, withinLimits } from 
 import type { Invoker } from '../activation/invoker.ts';
 import { nameOf } from '../errors.ts';
 import type { ServiceKind } from '../namespaces.ts';
+import { describeNeed, type Placement } from '../routing/catalogue.ts';
 import type { RouteTable } from '../routing/protocol.ts';
 import { type EntityStore, SHARDS } from '../store/entity-store.ts';
 import type { EntityStoreOption } from '../store/open-store.ts';
@@ -61,10 +62,10 @@ export function monitorStore(
   });
 }
 
-/** Reports contention, and shards without an owner. Their owner may have been another process, so they only degrade this one. */
+/** Reports contention, shards without an owner, and work without a host. Other processes can be the cause, so they only degrade this one. */
 export function monitorShards(
   lifetime: Lifetime,
-  coordinator: { readonly contention: Contention; routes(): RouteTable },
+  coordinator: { readonly contention: Contention; readonly placement: Placement; routes(): RouteTable },
   kind: ServiceKind,
 ): void {
   const labels = { kind, name: lifetime.name };
@@ -82,6 +83,12 @@ export function monitorShards(
       ],
       samples: [{ metric: 'troupe.entity.shards.unowned', labels, value }],
     };
+  });
+  addCheck(lifetime, kind, () => {
+    const { placement } = coordinator;
+    const unmet = new Set(placement.needs.filter((need) => need.isSaved && !placement.canMeet(need)).map(describeNeed));
+    const reason = `Saved work waits for a host with ${[...unmet].join(', ')}. Start a host with that code.`;
+    return { parts: unmet.size === 0 ? [] : [{ type: 'definitions', ...labels, state: 'degraded', reason }] };
   });
 }
 

@@ -1,41 +1,45 @@
 /** Serves one node's shards: it activates and passivates their entities, and hands shards back to the coordinator. */
 
-import { type Context, plainError } from '@troupe/actors';
+import type { Context } from '@troupe/actors';
 import type { BareKernel, DeferredReply, KernelListener } from '@troupe/actors/host';
 import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import { assert } from '@troupe/protocol';
 import { Caller } from '@troupe/service-kit/internal';
 import { Activation } from '../activation/activation.ts';
 import { ActivationTable } from '../activation/activation-table.ts';
+import { CodeWaits } from '../activation/code-waits.ts';
 import { Deadlocks } from '../activation/deadlocks.ts';
 import { EntityStreams } from '../activation/entity-streams.ts';
 import { Invoker } from '../activation/invoker.ts';
+import { LastingWork } from '../activation/lasting-work.ts';
 import type { Surroundings } from '../activation/surroundings.ts';
 import type { StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
+import { peekRecord } from '../data/record.ts';
 import type { RefResolver } from '../data/values.ts';
 import { type EntityType, type PassivationReason, unlistedType } from '../definition/define-entity.ts';
 import { enableEntityRefs, refByName } from '../definition/ref.ts';
 import type { Refund } from '../delivery/parties.ts';
-import type { Work } from '../delivery/work.ts';
-import { entityError, nameOf, uncertain } from '../errors.ts';
+import { nameOf, uncertain } from '../errors.ts';
 import { type Namespace, namespaceOf, namespacesOf, partOf, register, type ServiceKind } from '../namespaces.ts';
-import { shardOfId } from '../routing/placement.ts';
+import { type Need, shardOfId } from '../routing/placement.ts';
 import {
-  type Answer,
   type Call,
   type Command,
   type HostMessage,
   type HostSettings,
   isCall,
-  kindOf,
+  isServed,
   type Lease,
   Outcome,
+  type Terms,
 } from '../routing/protocol.ts';
 import { Router } from '../routing/router.ts';
 import type { StoreIdentity } from '../store/entity-store.ts';
 import { storeError } from '../store/errors.ts';
 import { until, within } from '../waiting.ts';
+import { answer, notListed, outcomeUnknown } from './answers.ts';
+import { HeldCalls } from './held-calls.ts';
 import { NodeMonitor } from './monitor.ts';
 import { Saver } from './saver.ts';
 import { LOAD_MAX, StoreClient } from './store-client.ts';
@@ -47,7 +51,9 @@ const REFUNDS_MAX = 10_000;
 
 interface Shard {
   readonly epoch: number;
+  readonly terms: Terms;
   isOpen: boolean;
+  held: HeldCalls | undefined;
   readonly activations: Set<Activation>;
 }
 
@@ -60,6 +66,8 @@ export class ShardHost implements Surroundings, KernelListener {
   readonly streams: EntityStreams;
   readonly invoker: Invoker;
   readonly deadlocks: Deadlocks;
+  readonly codeWaits: CodeWaits;
+  readonly lasting: LastingWork;
   readonly monitor: NodeMonitor;
   /** The context of this node's host actor, which owns the handles that entities attach. */
   context: Context | undefined = undefined;
@@ -97,6 +105,8 @@ export class ShardHost implements Surroundings, KernelListener {
     this.streams = new EntityStreams(kernel, answer);
     this.invoker = new Invoker(kernel);
     this.deadlocks = new Deadlocks(kernel);
+    this.codeWaits = new CodeWaits(kernel);
+    this.lasting = new LastingWork(kernel);
     this.store = new StoreClient(kernel);
     this.table = new ActivationTable(kernel, {
       passivateIfIdle: (each) => each.isIdle && !this.saver.isPending(each) && this.remove(each, 'idle'),
@@ -110,8 +120,10 @@ export class ShardHost implements Surroundings, KernelListener {
     register<HostMessage>(kernel, namespace, {
       'entity-assign': {
         fields: [['leases', list]],
-        handle: (_from, { leases, identity }) => this.assign(leases, identity),
+        handle: (_from, { leases, identity, terms }) => this.assign(leases, identity, terms),
       },
+      'entity-finish-work': { fields: [], handle: (_from, { timeout }) => this.lasting.finish(timeout) },
+      'entity-end-work': { fields: [], handle: (_from, { timeout }) => this.lasting.end(timeout) },
       'entity-release': {
         fields: [['leases', list]],
         handle: (_from, { leases, timeout }) => this.releaseSome(leases, timeout),
@@ -139,7 +151,7 @@ export class ShardHost implements Surroundings, KernelListener {
 
   configure(
     types: readonly EntityType[],
-    { kind, name, activeMax, handoffTimeout, isExclusive, hasCollections, acceptsAnyType }: HostSettings,
+    { kind, name, activeMax, handoffTimeout, isExclusive, hasCollections, acceptsAnyType, isInCluster }: HostSettings,
   ): void {
     this.kind = kind;
     this.name = name;
@@ -151,6 +163,8 @@ export class ShardHost implements Surroundings, KernelListener {
     this.monitor.configure(kind, name, [...this.types.keys()]);
     this.saver.isExclusive = isExclusive;
     this.hasCollections = hasCollections;
+    this.codeWaits.isInCluster = isInCluster;
+    this.lasting.isFinishing = false;
     this.acceptsAnyType = acceptsAnyType !== false;
     this.isolatesState = this.kernel.use(Defaults).get('isolatesEntityState');
     for (const router of this.routers) {
@@ -184,16 +198,23 @@ export class ShardHost implements Surroundings, KernelListener {
     return this.saver.isRunning || this.invoker.isHandlingMessage;
   }
 
-  /** Queues a call, which may come from another process. Its handler runs outside the turn of the receiving actor. */
-  receive(call: Call, reply: DeferredReply): void {
+  /**
+   * Queues a call, which may come from another process. Its handler runs outside the turn of the receiving actor.
+   *
+   * @param stays Whether the call must not wait for a host that can run it.
+   */
+  receive(call: Call, reply: DeferredReply, stays: boolean = !this.codeWaits.isInCluster): void {
     const [epoch, name, key, kind, payload, requestId, origin] = call;
     const isWakeUp = kind === null && payload === undefined;
-    if (!isCall(call) || !(isWakeUp || this.types.has(name)))
-      return answer(reply, [Outcome.Error, notListed(name, this.kind)]);
+    if (!isCall(call)) return answer(reply, [Outcome.Error, notListed(name, this.kind)]);
     const id = `${name}/${key}`;
     const number = shardOfId(id);
     const shard = this.shards.get(number);
-    if (shard?.epoch !== epoch || !shard.isOpen) return answer(reply, [Outcome.Moved]);
+    if (shard?.epoch !== epoch || !shard.isOpen || !isServed(name, shard.terms)) return answer(reply, [Outcome.Moved]);
+    const type = this.types.get(name);
+    const isKnown = isWakeUp || (type !== undefined && (kind === null || type.handlers.has(kind)));
+    if (!stays && (!isKnown || shard.held !== undefined) && this.hold(shard, id, isKnown, call, reply)) return;
+    if (type === undefined && !isWakeUp) return answer(reply, [Outcome.Error, notListed(name, this.kind)]);
     const { active } = this.table;
     let activation = active.get(id);
     if (activation !== undefined) active.delete(id);
@@ -219,6 +240,13 @@ export class ShardHost implements Surroundings, KernelListener {
       answer: (result) => answer(reply, result),
     });
     this.schedule(activation);
+  }
+
+  private hold(shard: Shard, id: string, isKnown: boolean, call: Call, reply: DeferredReply): boolean {
+    const [, type, , kind] = call;
+    const need = isKnown ? undefined : { type, ...(this.types.has(type) && { handler: kind as string }) };
+    shard.held ??= new HeldCalls(this.codeWaits, (...again) => this.receive(...again));
+    return this.kernel.current.as(undefined, () => shard.held?.hold(id, need, call, reply) === true);
   }
 
   schedule(activation: Activation): void {
@@ -263,6 +291,7 @@ export class ShardHost implements Surroundings, KernelListener {
     const leases = [...this.shards].map(([number, { epoch }]): Lease => [number, epoch]);
     await until(this.kernel, timeout, () => leases.every((lease) => this.isQuiet(lease)));
     await this.release(leases, timeout, 'stopped');
+    for (const work of this.lasting.running) void work.interrupt();
   }
 
   /** Stops serving the shards that are quiet first, or all of them after `timeout`. Resolves with their leases. */
@@ -287,7 +316,7 @@ export class ShardHost implements Surroundings, KernelListener {
   private async release(leases: readonly Lease[], timeout: number, reason: PassivationReason): Promise<void> {
     const shards = leases.flatMap((lease) => this.held(lease) ?? []);
     const end = this.kernel.timers.now() + timeout;
-    const hooks = shards.flatMap(({ activations }) => [...activations].flatMap((each) => each.release() ?? []));
+    const hooks = shards.flatMap(({ activations }) => [...activations].flatMap((each) => each.release(reason) ?? []));
     for (const shard of shards) this.closeShard(shard);
     this.saver.flush();
     if (hooks.length > 0) await within(this.kernel, timeout, Promise.all(hooks));
@@ -306,11 +335,17 @@ export class ShardHost implements Surroundings, KernelListener {
     return this.types.get(name) ?? unlistedType(name, notListed(name, this.kind));
   }
 
-  private assign(leases: readonly Lease[], identity: StoreIdentity | undefined): void {
+  private assign(leases: readonly Lease[], identity: StoreIdentity | undefined, all: readonly Terms[]): void {
     this.identity = identity;
-    for (const [number, epoch] of leases) {
+    for (const [index, [number, epoch]] of leases.entries()) {
       this.drop([number, this.shards.get(number)?.epoch ?? 0], 'lost');
-      this.shards.set(number, { epoch, isOpen: true, activations: new Set() });
+      this.shards.set(number, {
+        epoch,
+        terms: all[index] as Terms,
+        isOpen: true,
+        held: undefined,
+        activations: new Set(),
+      });
       if (!this.assignedAt.has(number)) this.assignedAt.set(number, this.kernel.host.clock.wall());
     }
   }
@@ -355,23 +390,36 @@ export class ShardHost implements Surroundings, KernelListener {
     activation.refunds = this.refunds.get(activation.id) ?? activation.refunds;
     this.refunds.delete(activation.id);
     const onFailed = (err: unknown): void => {
-      if (!this.orphans.has(name)) activation.log.error({ err }, 'an entity could not be activated');
-      if (!this.types.has(name)) this.orphans.add(name);
-      const wakeUps = activation.arrived.filter(({ kind, payload }) => kind === null && payload === undefined);
-      if (record === undefined || wakeUps.length === 0) return this.fail(activation, err);
-      // The entity stays in the table meanwhile, so that no other activation saves it.
-      const lease: Lease = [activation.shard, activation.epoch];
-      this.store.postpone(activation, record).then(
-        (isAccepted) => {
-          if (!isAccepted) return this.lose(lease, undefined);
-          for (const work of wakeUps) work.answer([Outcome.Value, true]);
-          this.fail(activation, err);
-        },
-        (error: unknown) => this.lose(lease, error),
-      );
+      const version = (record && peekRecord(name, record)?.version) ?? 0;
+      const isListed = this.types.has(name);
+      if (isListed && (activation.phase !== 'loading' || version <= activation.type.version))
+        return this.giveUp(activation, record, err);
+      const need = { type: name, ...(isListed && { version }) };
+      void this.codeWaits
+        .whileMoving(need, () => activation.isClosed)
+        .then(() => activation.isClosed || this.giveUp(activation, record, err, need));
     };
     if (this.types.has(name)) activation.start(record, onFailed);
     else onFailed(notListed(name, this.kind));
+  }
+
+  /** Fails the calls of an entity that cannot be activated, and postpones its saved work. */
+  private giveUp(activation: Activation, record: Uint8Array | undefined, err: unknown, need?: Need): void {
+    const { name } = activation.type;
+    if (!this.orphans.has(name)) activation.log.error({ err }, 'an entity could not be activated');
+    if (!this.types.has(name)) this.orphans.add(name);
+    const wakeUps = activation.arrived.filter(({ kind, payload }) => kind === null && payload === undefined);
+    if (record === undefined || wakeUps.length === 0) return this.fail(activation, err);
+    // The entity stays in the table meanwhile, so that no other activation saves it.
+    const lease: Lease = [activation.shard, activation.epoch];
+    this.store.postpone(activation, record, need).then(
+      (isAccepted) => {
+        if (!isAccepted) return this.lose(lease, undefined);
+        for (const work of wakeUps) work.answer([Outcome.Value, true]);
+        this.fail(activation, err);
+      },
+      (error: unknown) => this.lose(lease, error),
+    );
   }
 
   /** Rejects the calls of an entity that could not be activated. The next call tries again. */
@@ -389,6 +437,7 @@ export class ShardHost implements Surroundings, KernelListener {
   /** Starts no further handler in a shard, aborts the running ones, and bounces the calls that have not started. */
   private closeShard(shard: Shard): void {
     shard.isOpen = false;
+    shard.held?.bounceAll();
     this.streams.closeAll((activation) => shard.activations.has(activation));
     for (const activation of shard.activations) for (const work of activation.close()) work.answer([Outcome.Moved]);
   }
@@ -423,25 +472,5 @@ export class ShardHost implements Surroundings, KernelListener {
       if (this.refunds.size > REFUNDS_MAX) this.refunds.delete(this.refunds.keys().next().value as string);
     }
     return this.shards.delete(lease[0]);
-  }
-}
-
-const notListed = (name: unknown, kind: ServiceKind): Error =>
-  entityError(
-    'TROUPE_ENTITY_NOT_STARTED',
-    `The entity type ${String(name).slice(0, 128)} was not passed to ${kind}.start in the process that owns its shard.`,
-  );
-
-function outcomeUnknown({ type, key }: Activation, work: Work): Error {
-  const message = `The outcome of '${kindOf(work)}' on ${nameOf(type.name, key)} is unknown, because the entity lost its shard during the call. Read the state, or repeat the call with a requestId.`;
-  return entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type: type.name, key });
-}
-
-/** Replies to a call. If the value or error cannot be sent, replies with a plain error instead. */
-function answer(reply: DeferredReply, result: Answer): void {
-  try {
-    reply.reply(result);
-  } catch (refused) {
-    reply.reply([Outcome.Error, plainError(result[0] === Outcome.Error ? result[1] : refused)]);
   }
 }

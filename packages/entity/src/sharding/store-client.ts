@@ -10,7 +10,7 @@ import { ReadHealth } from '../delivery/blame.ts';
 import { nextDue } from '../delivery/reminders.ts';
 import { moved } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
-import { splitId } from '../routing/placement.ts';
+import { type Need, splitId } from '../routing/placement.ts';
 import type { CoordinatorMessage, Lease } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
 import type { EntityId } from '../store/entity-store.ts';
@@ -99,16 +99,19 @@ export class StoreClient {
    * Moves an entity that cannot be activated back in the index of reminders, so that it does not delay others. The record
    * is unchanged. The delay is the time by which the entity is overdue, so it doubles with each attempt.
    *
+   * @param need The code that it waits for. A host with that code may arrive at any time, so the delay grows more slowly.
    * @returns whether the write was accepted
    */
-  async postpone(activation: Activation, loaded: Uint8Array): Promise<boolean> {
+  async postpone(activation: Activation, loaded: Uint8Array, need: Need | undefined): Promise<boolean> {
     const record = activation.contents.earlyRecord ?? loaded;
     const { type, key, shard, epoch } = activation;
     const now = activation.now();
     const { reminders = [], extras } = peekRecord(type.name, record) ?? {};
     const since = Math.min(nextDue(reminders), extras?.outbox?.retryAt ?? Infinity);
-    const dueAt =
-      now + Math.min(Math.max(since === Infinity ? POSTPONE.max / 10 : now - since, POSTPONE.min), POSTPONE.max);
+    const overdue = since === Infinity ? POSTPONE.max / 10 : now - since;
+    const delay = Math.min(Math.max(need === undefined ? overdue : Math.ceil(overdue / 4), POSTPONE.min), POSTPONE.max);
+    if (need !== undefined) void activation.surroundings.codeWaits.report(need, delay);
+    const dueAt = now + delay;
     const changes = [{ type: type.name, key, shard, epoch, record, dueAt, expected: endOf(record) }];
     return (await this.call<readonly number[]>(type.name, { op: 'entity-save', changes })).length === 0;
   }

@@ -177,6 +177,8 @@ export interface OpenEntityStore extends EntityStore {
   loadStarts?(ids: readonly EntityId[], length: number): Promise<readonly (Uint8Array | undefined)[]>;
   /** @internal Sets the listener for a restart or failover of the server. Saves reject until their shards are claimed again. */
   onRestart?(listener: () => void): void;
+  /** @internal Treats shards that another process has claimed as if this one had just claimed them. */
+  onBorrowed?(shards: readonly number[]): void;
 }
 
 /** Takes items until they reach the `limit` or the `bytes` of a range. */

@@ -152,6 +152,9 @@ function recordStore(db: Database): OpenEntityStore {
     acceptsAnyType: true,
     isExclusive: false,
     onRestart: (listener) => void (server.onChange = listener),
+    onBorrowed(shards) {
+      for (const shard of shards) server.onClaimed(shard, server.current);
+    },
     async identify(proposed) {
       await db.query(sql.insert, textBytes(IDENTITY.type), textBytes(IDENTITY.key), encodeIdentity(proposed));
       return decodeIdentity((await load(IDENTITY)) as Uint8Array);

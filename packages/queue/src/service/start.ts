@@ -3,7 +3,7 @@
 import { optionInvalid, type System } from '@troupe/actors';
 import type { StartOptions as EntityOptions } from '@troupe/entity';
 import { describeNamespace, startNamespace } from '@troupe/entity/extension';
-import type { Part } from '@troupe/entity/internal';
+import { classifyStates, type Part } from '@troupe/entity/internal';
 import {
   attachService,
   type ClientOwner,
@@ -16,6 +16,7 @@ import {
 } from '@troupe/service-kit';
 import { prepareQueues } from '../client/intake-client.ts';
 import { NodeConsumers } from '../client/node-consumers.ts';
+import { depthOf, type State } from '../data/format.ts';
 import type { DurableTopic, QueueDefinition } from '../definition/definitions.ts';
 import { Queues } from './handle.ts';
 import { monitorQueues } from './monitor.ts';
@@ -67,6 +68,11 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
   if (entities.length > 0 && has('claim') && !has('listItems'))
     throw optionInvalid('storage', 'a store with loadItems and listItems', storage);
   const consumers = system.kernel.use(NodeConsumers);
+  classifyStates(system.kernel, 'queue', ({ lanes }: State) => {
+    // The lanes of release 0.2 have no tombstones.
+    if (lanes.values().some((lane) => (lane.tombstones ? depthOf(lane) : lane.depth) > 0)) return 'work';
+    return lanes.values().some(({ dead }) => dead > 0) ? 'data' : 'nothing';
+  });
   const open = async (lifetime: Lifetime): Promise<Queues> => {
     const { host } = lifetime;
     consumers.isStoreShared = has('postgres') || has('claim');

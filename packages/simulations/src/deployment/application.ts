@@ -6,7 +6,7 @@ import { nats } from '@troupe/nats';
 import type { ProcessMain, ProcessWorld, SimulatedProcess } from '@troupe/sim';
 import { DEFAULTS_CHANGE } from '@troupe/sim/internal';
 import { type CreateOptions, createSystem } from '@troupe/threads';
-import { compute, type Definitions, definitionsOf, runs } from './definitions.ts';
+import { compute, type Definitions, definitionsOf, incarnations } from './definitions.ts';
 import { duplicateDeliveries } from './late-duplicates.ts';
 import type { Host, Run } from './run.ts';
 
@@ -42,19 +42,26 @@ export const main = mainOn({
 
 async function startOn(backend: Backend, process: SimulatedProcess<Run>): Promise<Application> {
   const { name, observed: run } = process;
-  const { role, workers, version } = run.hosts.get(name) as Host;
-  runs.set(currentProcess()?.launcher as object, run);
+  const host = run.hosts.get(name) as Host;
+  const { role, workers, version, lacks } = host;
+  const defaults = run.defaults.of(process);
+  host.incarnation = { run, finishesSteps: defaults === '0.4', isRetired: false };
+  incarnations.set(currentProcess()?.launcher as object, host.incarnation);
   const member = { name: 'shop', process: name, role, version: `${version}`, ...(!run.isPlanned && SHORT_TIMEOUTS) };
   const system = await createSystem({
-    defaults: run.defaults.of(process),
+    defaults,
     nodes: workers === 0 ? 'inline' : workers,
     ...(run.topology === 'a cluster' && { cluster: backend.cluster(member) }),
   });
   const definitions = definitionsOf(version, run.variation);
   if (run.defaults.hasChanged) run.reached.add(DEFAULTS_CHANGE);
-  const app = await start(system, { ...definitions.all, storage: backend.storage(process) });
+  const app = await start(system, {
+    ...definitions.all,
+    ...(lacks && { [lacks]: [] }),
+    storage: backend.storage(process),
+  });
   if (!run.isPlanned) duplicateDeliveries(system, process);
-  if (role === 'host')
+  if (role === 'host' && lacks !== 'queues')
     app.queues.consume(
       definitions.Jobs,
       async (message) => {

@@ -20,7 +20,7 @@ export async function attempt<T>(
   request: Request<T>,
   health = new HealthWatch(world),
 ): Promise<{ readonly value: T } | undefined> {
-  const { serving, callsInFlight, crashesOnReply, isPlanned, problems } = world.observed;
+  const { serving, callsInFlight, crashesOnReply, isPlanned, problems, variation } = world.observed;
   const up = [...serving].filter((name) => world.status(name) === 'up');
   if (up.length === 0) return undefined;
   const process = world.pick('process', up);
@@ -32,7 +32,9 @@ export async function attempt<T>(
     world.completed();
     return { value };
   } catch (error) {
-    if (!isTroupeError(error) || (error.kind === 'invalid' && !error.code.startsWith('TROUPE_SIM_'))) throw error;
+    // Faults can stop all hosts of a definition.
+    const isExpected = variation.splitsLists ? /^TROUPE_(SIM_|ENTITY_NOT_STARTED)/ : /^TROUPE_SIM_/;
+    if (!isTroupeError(error) || (error.kind === 'invalid' && !isExpected.test(error.code))) throw error;
     const text = `${label} in '${process}': ${error.code}: ${error.message}`;
     if (isPlanned) problems['failed call'] ??= text;
     await health.onFailure(process, text);

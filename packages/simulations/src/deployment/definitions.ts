@@ -3,17 +3,17 @@ import { currentProcess } from '@troupe/actors/host';
 import { defineEntity, eventLog } from '@troupe/entity';
 import { defineQueue, enqueue } from '@troupe/queue';
 import { useCpu } from '@troupe/sim/internal';
-import { beginWorkflow, defineWorkflow, type StepContext } from '@troupe/workflow';
-import type { Run, Variation } from './run.ts';
+import { beginWorkflow, defineWorkflow, type Flow, type StepContext } from '@troupe/workflow';
+import type { Incarnation, Variation } from './run.ts';
 
-/** The run of each simulated process. */
-export const runs = new WeakMap<object, Run>();
-const currentRun = (): Run => runs.get(currentProcess()?.launcher as object) as Run;
+/** By the launcher of each simulated process. */
+export const incarnations = new WeakMap<object, Incarnation>();
+const current = (): Incarnation => incarnations.get(currentProcess()?.launcher as object) as Incarnation;
 
 /** One of this many handlers computes. */
 const HANDLERS_PER_COMPUTATION = 8;
 
-export const compute = (id: number): void => useCpu(id % HANDLERS_PER_COMPUTATION === 0 ? currentRun().cpuTicks : 0);
+export const compute = (id: number): void => useCpu(id % HANDLERS_PER_COMPUTATION === 0 ? current().run.cpuTicks : 0);
 
 /** What an order sends with its change. */
 export type Effect = 'tell' | 'job' | 'run';
@@ -38,20 +38,22 @@ function define(version: 1 | 2, change?: Variation['change']) {
   const Jobs = defineQueue<number>(meta, 'Jobs', { retry, lease: 2_000 * version });
 
   async function step(id: number, { ctx, key }: StepContext): Promise<void> {
-    const { steps, problems, isPlanned, variation } = currentRun();
-    // A shard that moves still restarts its running steps, so only their variation checks this.
-    if (isPlanned && variation.stepTicks !== undefined && steps.has(id))
+    const { steps, problems, isPlanned, variation } = current().run;
+    const earlier = steps.get(id);
+    if (isPlanned && earlier !== undefined && (earlier.finishesSteps || !earlier.isRetired))
       problems['repeated step'] ??= `the step of work ${id} has started twice`;
-    steps.add(id);
+    steps.set(id, current());
     compute(id);
     if (variation.stepTicks !== undefined) await ctx.sleep(Math.floor(ctx.random() * variation.stepTicks));
     await ctx.entity(Book, '').ask.note(id, { requestId: key });
   }
 
-  const defineTask = (name: string) =>
-    defineWorkflow(meta, name, (flow, id: number) => flow.step('note', (context) => step(id, context), { retry }), {
-      concurrency: { limit: 4 * version },
-    });
+  async function task(flow: Flow, id: number): Promise<void> {
+    if (change === 'marker' && flow.version('pause') >= 1) await flow.sleep(300);
+    await flow.step('note', (context) => step(id, context), { retry });
+  }
+
+  const defineTask = (name: string) => defineWorkflow(meta, name, task, { concurrency: { limit: 4 * version } });
   const Task = defineTask('Task');
   const LatestTask = change === 'definition' ? defineTask('NewTask') : Task;
 
@@ -92,6 +94,7 @@ const SECOND = {
   handler: define(2, 'handler'),
   state: define(2, 'state'),
   definition: define(2, 'definition'),
+  marker: define(2, 'marker'),
 };
 
 export const definitionsOf = (version: 1 | 2, { change }: Variation): Definitions =>

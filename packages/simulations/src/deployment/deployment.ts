@@ -5,17 +5,19 @@
  */
 import { DEFAULTS_CHANGE } from '@troupe/sim/internal';
 import { OPERATOR_CONDITIONS } from './operator.ts';
-import { TOPOLOGIES, type Variation } from './run.ts';
+import { LONG_STEP, TOPOLOGIES, type Variation } from './run.ts';
 import { deploymentOf } from './scenario.ts';
 
-const CONDITIONS = [...TOPOLOGIES, ...OPERATOR_CONDITIONS, DEFAULTS_CHANGE, 'a process is only a client'];
+const DRAWN = ['change: handler', `stepTicks: ${LONG_STEP}`, 'losesStore: true', 'splitsLists: true'];
+const CONDITIONS = [...TOPOLOGIES, ...OPERATOR_CONDITIONS, DEFAULTS_CHANGE, 'a process is only a client', ...DRAWN];
 
 const VARIATIONS: Readonly<Record<string, Variation>> = {
-  // Troupe does not handle these yet, so the default seeds do not draw them.
   'new-handler': { isPlanned: true, change: 'handler' },
   'new-state': { isPlanned: true, change: 'state' },
   'new-definition': { isPlanned: true, change: 'definition' },
-  'long-steps': { isPlanned: true, stepTicks: 5_000 },
+  'long-steps': { isPlanned: true, stepTicks: LONG_STEP },
+  'new-marker': { change: 'marker' },
+  'split-lists': { splitsLists: true },
   'lost-store': { isPlanned: false, losesStore: true },
 };
 
@@ -30,6 +32,5 @@ const onPostgres = (variation: Variation) => async (name: string) =>
 /** The variations that need the packages `pg` and `@electric-sql/pglite`, and take seconds to load. */
 export const onDemand = {
   'deployment:postgres': onPostgres({ isPlanned: false }),
-  // This one finds a known fault.
   'deployment:postgres-order': onPostgres({ isPlanned: true, ordersTransactions: true }),
 };

@@ -21,14 +21,15 @@ const DEPLOYED_MAX = 3;
 export async function admit(world: World, process: string): Promise<void> {
   await world.start(process);
   if (world.observed.isPlanned) await whenHealthy(world, [process]);
-  world.observed.serving.add(process);
+  if (world.observed.hosts.get(process)?.lacks === undefined) world.observed.serving.add(process);
 }
 
 /** Stops a process gracefully, after its calls have been answered. */
 export async function retire(world: World, process: string): Promise<void> {
-  const { serving, callsInFlight } = world.observed;
+  const { serving, callsInFlight, hosts } = world.observed;
   serving.delete(process);
   while (callsInFlight.includes(process)) await world.sleep(POLL_TICKS);
+  Object.assign(hosts.get(process)?.incarnation ?? {}, { isRetired: true });
   await world.stop(process);
 }
 
@@ -77,8 +78,11 @@ export async function breakLinks(world: World): Promise<void> {
 
 /** Takes the store from a host that has shards, for the rest of the run. */
 export async function loseStore(world: World): Promise<void> {
-  const { store, serving } = world.observed;
-  const process = await whenHealthy(world, [...serving]);
+  const { store, serving, hosts } = world.observed;
+  const process = await whenHealthy(
+    world,
+    [...serving].filter((name) => hosts.get(name)?.role === 'host'),
+  );
   await world.sleep(OUTAGE_MIN);
   store.cutOff.add(process);
   serving.delete(process);

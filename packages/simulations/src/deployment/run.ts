@@ -4,14 +4,16 @@ import { SharedStore } from './shared-store.ts';
 
 export const PROCESSES: readonly string[] = [...'abcdefghi'];
 
-/** What a named variation adds to all of its seeds. */
+/** What a named variation adds to all of its seeds. The default seeds draw these too. */
 export interface Variation {
   /** Such processes have no worker threads, which would connect to the simulator's model of a broker. */
   readonly isOnPostgres?: boolean;
   /** Whether all seeds have only planned events. */
   readonly isPlanned?: boolean;
   /** A change in version 2 that version 1 cannot follow. */
-  readonly change?: 'handler' | 'state' | 'definition';
+  readonly change?: 'handler' | 'state' | 'definition' | 'marker';
+  /** Whether no host lists all definitions. */
+  readonly splitsLists?: boolean;
   /** The longest step, in ticks. */
   readonly stepTicks?: number;
   /** Whether one host stays without its store after the other faults have ended. */
@@ -20,9 +22,25 @@ export interface Variation {
   readonly ordersTransactions?: boolean;
 }
 
+export interface Incarnation {
+  readonly run: Run;
+  /** Whether its defaults let running steps finish when it stops. */
+  readonly finishesSteps: boolean;
+  isRetired: boolean;
+}
+
+const LISTS = ['entities', 'queues', 'workflows'] as const;
+/** A graceful stop waits for longer than this. */
+export const LONG_STEP = 1_500;
+const CHANGES = [undefined, undefined, 'handler', 'state', 'definition', 'marker'] as const;
+
 export interface Host {
   readonly role: 'host' | 'client';
   readonly workers: number;
+  /** The definitions that it does not list. */
+  readonly lacks: (typeof LISTS)[number] | undefined;
+  /** Its current incarnation. */
+  incarnation?: Incarnation;
   /** The version of the application that its next start runs. */
   version: 1 | 2;
 }
@@ -34,6 +52,8 @@ const CPU_TICKS = [0, 0, 5, 100];
 
 /** The first violation of each kind that clients can notice during the run. */
 type Problem = 'failed call' | 'repeated step' | 'progress';
+
+type Picker = <T>(label: string, values: readonly T[]) => T;
 
 export class Run {
   readonly variation: Variation;
@@ -62,7 +82,8 @@ export class Run {
   readonly placed = new Map<string, number>();
   wrongOrder: string | undefined = undefined;
   failovers = 0;
-  readonly steps = new Set<number>();
+  /** Where the step of each piece of work has last started. */
+  readonly steps = new Map<number, Incarnation>();
   /** The ids that each read of the book has returned. */
   readonly reads: (readonly number[])[] = [];
   /** The ids in the book's event log at the end. */
@@ -71,21 +92,43 @@ export class Run {
   constructor(variation: Variation, choose: (label: string, n: number) => number) {
     const pick = <T>(label: string, values: readonly T[]): T => values[choose(label, values.length)] as T;
     const isDefault = Object.keys(variation).length === 0;
-    this.variation = variation;
     this.topology = isDefault ? pick('deployment', TOPOLOGIES) : 'a cluster';
     const isCluster = this.topology === 'a cluster';
     const usual = this.topology === 'one process with a directory' ? 1 : 2;
-    const size = isCluster && isDefault ? pick('processes', CLUSTER_SIZES) : usual;
-    for (const [index, name] of PROCESSES.slice(0, size).entries()) {
-      const role = index < 2 ? 'host' : pick('role', ['host', 'client'] as const);
-      const workers = variation.isOnPostgres === true ? 0 : pick('workers', [0, 0, 0, 0, 1, 2]);
-      this.hosts.set(name, { role, workers, version: 1 });
-      if (role === 'client') this.reached.add('a process is only a client');
-    }
-    this.isPlanned = variation.isPlanned ?? (isCluster && size > 1 && choose('planned', 3) === 2);
+    const splitsLists = variation.splitsLists ?? (isCluster && isDefault && choose('split lists', 6) === 5);
+    const size = splitsLists ? 1 + LISTS.length : isCluster && isDefault ? pick('processes', CLUSTER_SIZES) : usual;
+    this.drawHosts(size, splitsLists, variation.isOnPostgres === true, pick);
+    const hasPeers = isCluster && size > 1;
+    this.isPlanned = variation.isPlanned ?? (hasPeers && choose('planned', 2) === 1);
+    if (variation.isOnPostgres === true)
+      this.variation = { ordersTransactions: choose('ordered', 2) === 1, ...variation };
+    else this.variation = isDefault && hasPeers ? drawVariation(pick, this.isPlanned, splitsLists) : variation;
+    for (const [name, value] of Object.entries(this.variation)) if (value) this.reached.add(`${name}: ${value}`);
     this.crashesOnReply = choose('crashes on reply', size === 1 ? 1 : 4) === 0;
     this.cpuTicks = pick('CPU time', CPU_TICKS);
     this.defaults = new DefaultsPlan(choose);
     this.reached.add(this.topology);
   }
+
+  private drawHosts(size: number, splitsLists: boolean, isInline: boolean, pick: Picker): void {
+    for (const [index, name] of PROCESSES.slice(0, size).entries()) {
+      // With split lists, the first process is a client, and any two hosts have all definitions.
+      const lacks = splitsLists ? LISTS[index - 1] : undefined;
+      const isHost = splitsLists ? index > 0 : index < 2 || pick('role', [true, false]);
+      const workers = isInline ? 0 : pick('workers', [0, 0, 0, 0, 1, 2]);
+      this.hosts.set(name, { role: isHost ? 'host' : 'client', workers, lacks, version: 1 });
+      if (!isHost) this.reached.add('a process is only a client');
+    }
+  }
+}
+
+/** Under faults, the only new host can be down. Earlier defaults then keep just the runs of a new version waiting. */
+function drawVariation(pick: Picker, isPlanned: boolean, splitsLists: boolean): Variation {
+  const change = splitsLists ? undefined : pick('change', isPlanned ? CHANGES : ([undefined, 'marker'] as const));
+  return {
+    splitsLists,
+    ...(change && { change }),
+    ...(pick('long steps', [false, true]) && { stepTicks: LONG_STEP }),
+    losesStore: !isPlanned && !splitsLists && pick('loses its store', [false, false, true]),
+  };
 }

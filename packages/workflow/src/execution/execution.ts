@@ -57,6 +57,7 @@ export class Execution implements Owner, RejectionOwner {
   private readonly workflow: AnyWorkflow;
   private readonly names = new Set<string>();
   private readonly versions = new Map<string, number>();
+  private readonly recordedVersions = new Map<string, number>();
   /** The errors that operations have rejected with. */
   private readonly failures = new Map<unknown, Outcome>();
   private result: End | undefined = undefined;
@@ -101,6 +102,7 @@ export class Execution implements Owner, RejectionOwner {
     const { turns } = this.surroundings;
     const { commands = [], versions = [], at = turn.at, isVoid } = turn.decisions ?? {};
     if (isVoid) return void this.turns++;
+    for (const [name, version] of versions) this.recordedVersions.set(name, version);
     this.begin(turn, at, true);
     const isFast = turns.whenDrained !== undefined && this.turns % REPLAY_SLICE.value !== 0;
     if (isFast) await new Promise<void>((resolve) => turns.soon(() => turns.whenDrained?.(resolve)));
@@ -114,6 +116,12 @@ export class Execution implements Owner, RejectionOwner {
       await this.untilBlocked();
     this.finish(turn);
     if (this.end !== undefined) this.mismatch(undefined, this.ending);
+  }
+
+  /** Names a marker that the replayed turns have recorded, and that this code has not passed. */
+  get unknownMarker(): string | undefined {
+    const found = this.recordedVersions.entries().find(([name, version]) => version > 0 && !this.versions.has(name));
+    return found && `${JSON.stringify(found[0])} (${found[1]})`;
   }
 
   /** Returns the failure of an operation that an error or one of its causes came from. */

@@ -4,10 +4,11 @@ import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports, Defaults, TimeSlice } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
-import { isTroupeFailure, throwIfAborted } from '@troupe/entity/internal';
+import { isAbandoned, isTroupeFailure, lastingWorkOf, throwIfAborted } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { JITTER_STEPS, pauseAfter, retryDelay } from '@troupe/protocol/internal';
 import {
+  Caller,
   containRejections,
   countsOutage,
   isLostCall,
@@ -21,6 +22,7 @@ import type { StepAttempt } from '../flow.ts';
 import { checkpointKey } from '../items.ts';
 import { BYTES_MAX, encode, encodeThrown } from '../limits.ts';
 import { type AttemptReport, type Pending, type RunState, runRef, typeOf } from '../run-state.ts';
+import { Lease } from './detached.ts';
 import { WorkflowNode } from './workflow-node.ts';
 
 /** An ask of an attempt ends only with its activation. */
@@ -65,6 +67,10 @@ export class Attempt {
   /** The checkpoint that no save has taken yet, and the promise of the last save. */
   private checkpoint: Uint8Array | undefined = undefined;
   private saving: Promise<void> | undefined = undefined;
+  /** Set while a stop should wait for the attempt. */
+  private task: BackgroundContext | undefined = undefined;
+  /** Set once its shard has moved. */
+  private lease: Lease | undefined = undefined;
 
   constructor(kernel: BareKernel, run: Identity, plan: AttemptPlan, pending: Pending) {
     this.kernel = kernel;
@@ -109,7 +115,66 @@ export class Attempt {
     return this.reportOf({ error: storeError(error, name), retryIn, isRejected });
   }
 
+  /** Whether the user's function has begun, and its outcome is still to be reported. */
+  get canDetach(): boolean {
+    return this.task !== undefined && (this.startedAt !== undefined || this.isDone);
+  }
+
+  /** Keeps the attempt running after its shard has moved. @param abandon Aborts its background work. */
+  detach(abandon: (reason?: unknown) => void): void {
+    const { kernel, run } = this;
+    const task = this.task as BackgroundContext;
+    const { index, failures, starts } = this.pending;
+    const { ask } = runRef(kernel, run.workflow, task.key);
+    const stop = (reason?: unknown): void => {
+      this.onEnded();
+      abandon(reason);
+    };
+    const checkTimeout = (): void => {
+      if (this.timeLeft > 0) return;
+      const error = this.timeoutError();
+      stop(error);
+      ask.report(this.failure(error, task.random())).catch(() => {});
+    };
+    // The calls of the lease must not belong to the handler that detaches the attempt.
+    const outside = (work: () => void): void => Caller.outside(() => kernel.current.as(undefined, work));
+    outside(() => {
+      this.lease = new Lease(kernel, {
+        identity: { index, failures, starts, generation: run.generation },
+        renew: (renewal, options) => new Promise((resolve) => outside(() => resolve(ask.renew(renewal, options)))),
+        checkTimeout: () => outside(checkTimeout),
+        abandon: stop,
+      });
+    });
+  }
+
+  /** Whether its run has given it up, or has lost its shard. */
+  get isAbandoned(): boolean {
+    return this.task === undefined || isAbandoned(this.task);
+  }
+
+  async interrupt(): Promise<void> {
+    await this.lease?.interrupt();
+  }
+
+  /** Called when nothing needs to wait for the attempt any more, although the user's function may still be running. */
+  onEnded(): void {
+    if (this.task !== undefined) lastingWorkOf(this.task).running.delete(this);
+    this.task = undefined;
+    this.lease?.end();
+  }
+
   async perform(task: BackgroundContext, shared: Attempts): Promise<void> {
+    this.task = task;
+    lastingWorkOf(task).running.add(this);
+    try {
+      await this.callAndReport(task, shared);
+    } finally {
+      this.onEnded();
+    }
+  }
+
+  private async callAndReport(task: BackgroundContext, shared: Attempts): Promise<void> {
     const { workflow, startedAt, generation } = this.run;
     const { index, failures, progress, isHeld } = this.pending;
     const node = this.kernel.use(WorkflowNode);
@@ -124,10 +189,12 @@ export class Attempt {
       (await (isHeld ? node.runSuspect(progress?.crashes ?? 0, task.signal, asSuspect) : this.call(task)));
     this.isDone = true;
     if (report.error === undefined) node.keepResult(id, report);
-    else if (!report.isRejected && !report.isUnstorable && isStopping(task, 'workflow'))
+    else if (!report.isRejected && !report.isUnstorable && isStopping(task, 'workflow')) {
       // The stop may have caused the failure. The attempt stays in flight, and is repeated after the stop.
+      if (this.lease !== undefined) return await this.lease.interrupt();
+      this.onEnded();
       return await new Promise((resolve) => task.signal.addEventListener('abort', () => resolve()));
-    else await this.saving?.catch(() => {});
+    } else await this.saving?.catch(() => {});
     this.report = report;
     while (shared.asking !== undefined && this.report !== undefined) await shared.asking;
     throwIfAborted(task);

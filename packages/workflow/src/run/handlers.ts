@@ -3,7 +3,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
-import { decodeOn, defineEntityIn, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
+import { decodeOn, defineEntityIn, isStopping, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
+import { lastingWorkOf } from '@troupe/entity/internal';
 import { isSameInput } from '@troupe/service-kit/internal';
 import { AWAITS_OTHER, nameOf, storeError, workflowError } from '../errors.ts';
 import { bytesOf, payloadOf, type Turn } from '../history.ts';
@@ -18,7 +19,7 @@ import { acquireNext, releaseSlot } from '../slots.ts';
 import { sweep } from './continuation.ts';
 import { beginNextRun, retentionOf } from './ending.ts';
 import { Run } from './run.ts';
-import { interruptAttempts, isInFlight, onReports, pendingFor } from './steps.ts';
+import { isInFlight, onRenewal, onReports, pendingFor, releaseAttempts } from './steps.ts';
 
 type Context = EntityContext<RunState>;
 type Payload<Kind extends keyof RunProtocol> = Parameters<RunProtocol[Kind]>[0];
@@ -77,10 +78,11 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
         `${rules?.startsNextRun ? nonce : startedAt}/${(payload as Payload<'event'> | undefined)?.name}`,
       // A message may start a child, without which its parent could not finish.
       addsWork: ({ isNew, isMessage }) => isNew && !isMessage,
-      releasing(state, ctx) {
+      releasing(state, ctx, reason) {
         if (!state.pending.some(isInFlight)) return;
         const run = new Run(definition, state, ctx);
-        interruptAttempts(run);
+        const endsSoon = isStopping(ctx, 'workflow') && !lastingWorkOf(ctx).isFinishing;
+        releaseAttempts(run, reason === 'moved' && !endsSoon && clusterSupports(run.kernel, '0.4'));
         run.wait();
       },
     },
@@ -127,6 +129,10 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
         state.version ??= 2;
         pending.hasCheckpoint = true;
         ctx.items.put(checkpointKey(state.generation, pending.index), report.value);
+      },
+      renew(state, renewal: Payload<'renew'>, ctx: Context) {
+        const result = onRenewal(state, renewal, ctx);
+        return typeof result === 'boolean' ? result : change(state, ctx, result).then(() => false);
       },
       admit(state, { index, isAlone }: Payload<'admit'>) {
         const pending = state.pending.find((each) => each.index === index && each.isHeld);

@@ -5,9 +5,10 @@
  */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
+import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
 import { decodeOn, kernelOf, serviceOf } from '@troupe/entity/extension';
+import { codeWaitsOf } from '@troupe/entity/internal';
 import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { restoreError, storeError, workflowError } from '../errors.ts';
@@ -18,7 +19,7 @@ import { releasedRules } from '../legacy/released-rules.ts';
 import { DELAY_MAX, HISTORY_MAX } from '../limits.ts';
 import type { Definition } from '../options.ts';
 import type { RunRules } from '../run-rules.ts';
-import { isAttempted, type Pending, type RunState, runRef, waitsForSlot } from '../run-state.ts';
+import { isAttempted, type Pending, type RunState, runRef, typeOf, waitsForSlot } from '../run-state.ts';
 import { reportToSchedule } from '../schedules.ts';
 import { releaseSlots, takeSlots } from '../slots.ts';
 import type { Attempts } from './attempt.ts';
@@ -56,6 +57,8 @@ export class Run {
   /** The turns after the saved ones. */
   private readonly added: Turn[] = [];
   private continueAt = Infinity;
+  /** Whether the history needs newer code than this. */
+  private awaitsCode = false;
 
   constructor(definition: Definition, state: RunState, ctx: EntityContext<RunState>) {
     this.definition = definition;
@@ -77,7 +80,7 @@ export class Run {
   }
 
   private get isActive(): boolean {
-    return this.state.endedAt === undefined && this.state.parked === undefined;
+    return this.state.endedAt === undefined && this.state.parked === undefined && !this.awaitsCode;
   }
 
   decode(bytes: Uint8Array): unknown {
@@ -139,14 +142,25 @@ export class Run {
   }
 
   park(error: RunError): void {
+    const { execution } = this.memory;
     this.memory.execution = this.memory.undoable = undefined;
-    if (this.state.parked !== undefined) return;
+    if (this.state.parked !== undefined || this.awaitsCode) return;
+    if (execution?.problem !== undefined && this.waitForMarker(execution.unknownMarker)) return;
     this.state.parked = error;
     this.count('parked');
     this.ctx.log.error(
       { step: error.step, err: restoreError(error) },
       'a run is parked: retry, cancel or terminate it',
     );
+  }
+
+  /** Code that lacks a version marker of the history is too old, and not wrong. Returns whether the run waits for another host. */
+  private waitForMarker(marker: string | undefined): boolean {
+    const waits = codeWaitsOf(this.ctx);
+    if (marker === undefined || !(waits.isInCluster || this.kernel.use(Defaults).get('waitsForCode'))) return false;
+    const waited = this.now - (this.state.awaitsCodeSince ??= this.now);
+    this.continueIn(waits.postpone({ type: typeOf(this.definition.name), marker }, waited));
+    return (this.awaitsCode = true);
   }
 
   /** Stops giving inputs to the function, and ends its children. A failure lets the attempts in flight finish. */
@@ -162,7 +176,9 @@ export class Run {
     const reason = restoreError(error);
     if (status === 'terminated') this.finish(reason);
     else if (status === 'cancelled')
-      for (const each of state.pending.filter(({ kind }) => kind === 'step')) giveUp(this, each, reason);
+      // An attempt on a former owner must stop before its compensation begins.
+      for (const each of state.pending.filter(({ kind, leasedUntil }) => kind === 'step' && leasedUntil === undefined))
+        giveUp(this, each, reason);
   }
 
   /** Does all that can be done now, and writes the changes. Every handler that changes the run ends with it. */
@@ -256,6 +272,7 @@ export class Run {
     const execution = await replay(this, turns);
     if (state.ending === undefined) await runFunction(this, execution, turns);
     state.applied = Math.max(state.applied, applied);
+    if (execution.problem === undefined) delete state.awaitsCodeSince;
     if (state.endedAt !== undefined) return;
     if (state.next !== undefined) return continueAsNew(this, turns);
     if (state.ending !== undefined) compensate(this, turns);

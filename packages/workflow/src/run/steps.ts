@@ -1,14 +1,16 @@
 /** Starts, watches and ends the attempts of one run's steps and compensations, within one of its handlers. */
 
 import { abandonBackground } from '@troupe/entity/extension';
+import { detachBackground, lastingWorkOf } from '@troupe/entity/internal';
 import { assert } from '@troupe/protocol';
 import { afterCrash, FIRST_PROGRESS, isSuspect, RECOVERY_TIMING, threshold } from '@troupe/protocol/internal';
 import { storeError, workflowError } from '../errors.ts';
 import type { RunError } from '../history.ts';
 import { BYTES_MAX } from '../limits.ts';
 import { RULES } from '../rules.ts';
-import { type AttemptReport, isAttempted, type Pending, type RunState } from '../run-state.ts';
+import { type AttemptReport, isAttempted, type Pending, type Renewal, type RunState } from '../run-state.ts';
 import { Attempt, type AttemptPlan } from './attempt.ts';
+import { LEASE, RENEW_BELOW } from './detached.ts';
 import type { Run } from './run.ts';
 
 /** The most attempts of one run that are in flight. Further steps wait for one of them. */
@@ -18,6 +20,8 @@ const WATCHDOG = { min: 2_000, max: 10_000 } as const;
 /** The most bytes of results that one handler takes, and an estimate for an error. */
 const REPORTS_BYTES_MAX = threshold('workflow.steps.reportsBytesMax', 2 ** 19, [1, 64, 1_024]);
 const ERROR_BYTES = 2 ** 14;
+/** The delay of attempts that a stopping host does not start, in milliseconds. */
+const HELD_DELAY = 100;
 /** An attempt is logged after this many milliseconds without a heartbeat. */
 const SLOW_AFTER = 60_000;
 
@@ -32,8 +36,9 @@ function attemptOf({ ctx, attempts }: Run, { index }: Pending): Attempt | undefi
 export function checkAttempts(run: Run): void {
   for (const pending of run.state.pending.filter(isInFlight)) {
     const attempt = attemptOf(run, pending);
-    if (attempt === undefined) onCrash(run, pending);
-    else if (attempt.timeLeft <= 0) {
+    if (attempt === undefined) {
+      if ((pending.leasedUntil ?? 0) <= run.now) onCrash(run, pending);
+    } else if (attempt.timeLeft <= 0) {
       const error = attempt.timeoutError();
       abandon(run, pending, error);
       onReport(run, attempt.failure(error, run.ctx.random()));
@@ -50,7 +55,9 @@ export function checkAttempts(run: Run): void {
 }
 
 function onCrash(run: Run, pending: Pending): void {
+  if (pending.leasedUntil !== undefined && isCancelled(run.state, pending)) return giveUp(run, pending, undefined);
   pending.dueAt = 0;
+  delete pending.leasedUntil;
   if (pending.isHeld) return;
   const progress = afterCrash({ ...FIRST_PROGRESS, ...pending.progress });
   if (progress !== null) pending.progress = { spent: 0, crashes: progress.crashes, isAlone: false };
@@ -60,13 +67,36 @@ function onCrash(run: Run, pending: Pending): void {
   }
 }
 
-/** Makes the attempts in flight due again before a graceful stop, which counts as neither a failure nor a crash. */
-export function interruptAttempts(run: Run): void {
+const isCancelled = ({ ending }: RunState, { kind }: Pending): boolean =>
+  kind === 'step' && ending?.status === 'cancelled';
+
+/** Makes an attempt due again, which counts as neither a failure nor a crash. */
+function interrupt(pending: Pending): void {
+  pending.dueAt = 0;
+  delete pending.leasedUntil;
+  if (pending.progress !== undefined) pending.progress.isAlone = false;
+}
+
+/** Returns whether an attempt on a former owner may continue, or the change to the run if that attempt has stopped. */
+export function onRenewal(state: RunState, renewal: Renewal, ctx: Run['ctx']): boolean | ((run: Run) => void) {
+  const pending = pendingFor(state, renewal);
+  if (pending?.leasedUntil === undefined || pending.starts !== renewal.starts || !isInFlight(pending)) return false;
+  if (renewal.isInterrupted)
+    return (run) => (isCancelled(state, pending) ? giveUp(run, pending, undefined) : interrupt(pending));
+  if (pending.leasedUntil < ctx.now() + RENEW_BELOW) pending.leasedUntil = ctx.now() + LEASE.length;
+  lastingWorkOf(ctx).expect(2 * LEASE.period);
+  return !isCancelled(state, pending);
+}
+
+/** Before a graceful move or stop, lets the attempts in flight finish on this node if `detaches`, or else interrupts them. */
+export function releaseAttempts(run: Run, detaches: boolean): void {
   for (const pending of run.state.pending.filter(isInFlight)) {
     const attempt = attemptOf(run, pending);
     if (attempt === undefined) continue;
-    pending.dueAt = 0;
-    if (pending.progress !== undefined) pending.progress.isAlone = false;
+    if (detaches && attempt.canDetach) {
+      pending.leasedUntil = run.now + LEASE.length;
+      attempt.detach(detachBackground(run.ctx, String(pending.index)));
+    } else interrupt(pending);
   }
 }
 
@@ -77,11 +107,14 @@ export function startAttempts(run: Run, planOf: (pending: Pending) => AttemptPla
   const free = IN_FLIGHT_MAX - state.pending.filter(isInFlight).length;
   assert(free >= 0, 'the attempts in flight to stay within their limit');
   const due = state.pending.filter((each) => isAttempted(each) && each.dueAt !== null && each.dueAt <= now);
+  // The next owner starts them.
+  if (due.length > 0 && lastingWorkOf(ctx).isFinishing) return run.continueIn(HELD_DELAY);
   for (const pending of due.slice(0, free)) {
     const plan = planOf(pending);
     if (plan === undefined) return;
     pending.dueAt = null;
     pending.starts++;
+    delete pending.leasedUntil;
     if (pending.progress !== undefined) pending.isHeld = isSuspect({ ...FIRST_PROGRESS, ...pending.progress });
     const attempt = new Attempt(kernel, { workflow: definition.name, startedAt, nonce, generation }, plan, pending);
     attempts.set(pending.index, attempt);
@@ -101,8 +134,8 @@ export function nextAttemptTime({ state: { pending } }: Run): number {
 export function nextCheckTime(run: Run, scheduled: number | undefined): number {
   const { state, now } = run;
   let next = Infinity;
-  for (const { index } of RULES.setsWatchdog() ? state.pending.filter(isInFlight) : []) {
-    const { elapsed = 0, timeLeft = 0 } = run.attempts.get(index) ?? {};
+  for (const { index, leasedUntil = now } of RULES.setsWatchdog() ? state.pending.filter(isInFlight) : []) {
+    const { elapsed = 0, timeLeft = leasedUntil - now } = run.attempts.get(index) ?? {};
     const watchdog = now + Math.min(Math.max(elapsed, WATCHDOG.min), WATCHDOG.max);
     // Keeping the scheduled time saves a write to the store's index.
     const isKept = scheduled !== undefined && scheduled > now + WATCHDOG.min / 2 && scheduled < watchdog;
@@ -125,7 +158,10 @@ export function giveUp(run: Run, pending: Pending, reason: unknown, error?: RunE
 }
 
 /** Returns the operation of an attempt, unless the attempt has been superseded. */
-export function pendingFor(state: RunState, { index, failures, generation }: AttemptReport): Pending | undefined {
+export function pendingFor(
+  state: RunState,
+  { index, failures, generation }: Omit<Renewal, 'starts' | 'isInterrupted'>,
+): Pending | undefined {
   if (generation !== state.generation) return undefined;
   return state.pending.find((each) => each.index === index && each.failures === failures);
 }
@@ -154,6 +190,7 @@ function onReport(run: Run, report: AttemptReport): void {
   run.count(error === undefined ? 'attempt-succeeded' : isUncounted ? 'attempt-postponed' : 'attempt-failed');
   if (value !== undefined && value.length > BYTES_MAX.input) run.state.version ??= 2;
   if (error === undefined) return run.settle({ type: 'outcome', index, value, attempts });
+  delete pending.leasedUntil;
   if (pending.kind === 'step' && ((retryIn === undefined && !isUncounted) || run.state.ending !== undefined)) {
     const hasNoEffect = !RULES.mayHaveEffect(pending.starts, isRejected);
     return run.settle({ type: 'outcome', index, error, thrown, attempts, hasNoEffect, isRejected, isUnstorable });

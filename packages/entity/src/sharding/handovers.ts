@@ -1,0 +1,100 @@
+/** Finds the shards that this process should get from its peers, asks for them, and answers the same requests. */
+
+import type { BareKernel } from '@troupe/actors/host';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
+import type { Placement } from '../routing/catalogue.ts';
+import { ALL_SHARDS } from '../routing/placement.ts';
+import type { PeerStatus } from './actors.ts';
+import type { Lending } from './lending.ts';
+import type { LocalShards } from './local-shards.ts';
+import type { Peers } from './peers.ts';
+
+/** The most shards that move concurrently to balance the load. */
+export const MOVES_MAX: Threshold = threshold('entity.coordinator.movesMax', 8, [2, 4]);
+/** The time that a node or peer gets to answer, beyond its handoff, in milliseconds. */
+export const GRACE = 1_000;
+
+/** A shard that this process should own, with the process that owns it now. */
+export interface Wanted {
+  readonly shard: number;
+  readonly owner: string | undefined;
+}
+
+export class Handovers {
+  readonly lending: Lending;
+  private readonly kernel: BareKernel;
+  private readonly local: LocalShards;
+  private readonly peers: Peers;
+  /** The time that a peer gets to release shards. */
+  private readonly timeout: number;
+  private recent: (PeerStatus['handedOver'][number] & { readonly until: number })[] = [];
+
+  constructor(kernel: BareKernel, local: LocalShards, peers: Peers, lending: Lending, handoffTimeout: number) {
+    this.kernel = kernel;
+    this.local = local;
+    this.peers = peers;
+    this.lending = lending;
+    this.timeout = 2 * handoffTimeout + 2 * GRACE;
+  }
+
+  get handedOver(): PeerStatus['handedOver'] {
+    const now = this.kernel.timers.now();
+    this.recent = this.recent.filter(({ until }) => until > now);
+    return this.recent;
+  }
+
+  /** Stops serving the shards for which a peer has a higher epoch. */
+  async dropReplaced(): Promise<void> {
+    const { local } = this;
+    const owners = this.peers.owners();
+    const isReplaced = (shard: number): boolean =>
+      (owners.get(shard)?.epoch ?? 0) > (local.owned.get(shard)?.epoch ?? Number.POSITIVE_INFINITY);
+    await local.releaseAll(ALL_SHARDS.filter(isReplaced));
+  }
+
+  /** Returns the shards that this process should own but does not. */
+  wanted(placement: Placement): Wanted[] {
+    const { local, peers } = this;
+    // A peer that has not answered yet may own any shard, and a claim would make its calls fail.
+    if (!peers.haveAnswered) return [];
+    const owners = peers.owners();
+    return ALL_SHARDS.filter((shard) => !local.owns(shard))
+      .map((shard) => ({ shard, owner: owners.get(shard)?.process }))
+      .filter(({ shard, owner }) => placement.ownerOf(shard, owner) === peers.process);
+  }
+
+  /** Asks one peer after another for a few shards, and returns the first that are released. */
+  async request(wanted: readonly Wanted[], placement: Placement): Promise<readonly number[]> {
+    const { peers, timeout } = this;
+    for (const { ref, status } of peers.all) {
+      // Calls are waiting for the shards of a peer that should have none.
+      const shards = wanted
+        .flatMap(({ shard, owner }) => (owner === status.process ? [shard] : []))
+        .slice(0, placement.mayOwn(status.process) ? MOVES_MAX.value : undefined);
+      if (shards.length === 0) continue;
+      const answer = ref.ask.release({ to: peers.process, shards }, { timeout });
+      const released = (await peers.unlessGone(ref, answer).catch(() => undefined)) ?? [];
+      if (released.length > 0) return shards.filter((shard) => released.includes(shard));
+    }
+    return [];
+  }
+
+  /** Releases some of the shards that should belong to the process `to`, and resolves with them. */
+  async grant(to: string, shards: readonly number[], placement: Placement): Promise<readonly number[]> {
+    const { local, peers } = this;
+    const theirs = shards.filter((shard) => local.owns(shard) && placement.ownerOf(shard, peers.process) === to);
+    const leases = new Map(theirs.map(local.leaseOf));
+    const released = await this.releaseSome(theirs);
+    const until = this.kernel.timers.now() + GRACE;
+    for (const shard of released) this.recent.push({ to, lease: [shard, leases.get(shard) ?? 0], until });
+    return released;
+  }
+
+  /** Like that of `LocalShards`, but it first recalls the loans. Their calls then wait, so all these shards are released. */
+  async releaseSome(shards: readonly number[]): Promise<readonly number[]> {
+    const { local } = this;
+    if (!shards.some((shard) => local.owned.get(shard)?.lent !== undefined)) return await local.releaseSome(shards);
+    await this.lending.recall(shards, this.timeout);
+    return await local.releaseAll(shards);
+  }
+}

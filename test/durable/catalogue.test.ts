@@ -1,0 +1,319 @@
+/** Hosts with different code, in simulated processes that share a store. All times are virtual. */
+
+import { memoryStore } from '@troupe/entity/extension';
+import { createSystem } from 'troupe';
+import * as durable from 'troupe/durable';
+import { defineEntity, type EntityStore } from 'troupe/entity';
+import { nats } from 'troupe/nats';
+import { defineQueue } from 'troupe/queue';
+import type { ProcessWorld } from 'troupe/sim';
+import { defineWorkflow, type StepContext } from 'troupe/workflow';
+import { describe, expect, it } from 'vitest';
+import { replicas, simulateProcesses } from '../simulate.ts';
+
+const KEYS = Array.from({ length: 24 }, (_, index) => `k${index}`);
+/** What the steps of the current test have done. */
+let events: string[] = [];
+
+function release(version: 1 | 2) {
+  const meta = { url: `${import.meta.url}?${version}` };
+  const note = (state: { notes: string[] }, text: string) => state.notes.push(text);
+  const Account = defineEntity(meta, 'Account', {
+    init: () => ({ notes: [] as string[] }),
+    on: { note, ...((version === 2 && { credit: note }) as { credit: typeof note }), notes: (state) => state.notes },
+  });
+  const Profile = defineEntity(meta, 'Profile', {
+    init: () => ({ visits: 0 }),
+    version,
+    migrate: (old: { visits: number }) => old,
+    on: { visit: (state) => ++state.visits },
+  });
+  const Payout = defineWorkflow(
+    meta,
+    'Payout',
+    async (flow, ticks: number) => {
+      if (version === 2 && flow.version('fraud') >= 1) await flow.sleep(3_000);
+      const compensate = () => void events.push(`undo ${flow.id}`);
+      await flow.step('pay', (context) => pay(flow.id, ticks, context), {
+        timeout: 30_000,
+        retry: { attempts: 1 },
+        compensate,
+      });
+    },
+    { parkOnError: false },
+  );
+  const Import = defineWorkflow(
+    meta,
+    'Import',
+    (flow) => flow.step('read', () => void events.push(flow.id)).then(() => flow.waitFor('end')),
+    {
+      concurrency: version === 1 ? 1 : 3,
+    },
+  );
+  return { Account, Profile, Payout, Import, all: { entities: [Account, Profile], workflows: [Payout, Import] } };
+}
+
+async function pay(id: string, ticks: number, { ctx, signal }: StepContext): Promise<void> {
+  events.push(`start ${id}`);
+  signal.addEventListener('abort', () => events.push(`abort ${id}`));
+  await ctx.sleep(ticks);
+  await ctx.entity(OLD.Account, id).ask.note('paid');
+}
+
+const [OLD, NEW] = [release(1), release(2)];
+const Emails = defineQueue<string>(import.meta, 'Emails');
+
+type Setup = Partial<durable.StartOptions> & { version?: string; defaults?: '0.3' | '0.4'; role?: 'client' };
+
+async function start(
+  process: string,
+  { version = '', defaults = '0.4', role, ...options }: Setup,
+  storage: EntityStore,
+) {
+  const cluster = nats({ servers: 'nats.invalid', name: 'bank', process, version, role: role ?? 'host' });
+  const system = await createSystem({ defaults, cluster });
+  return { system, app: await durable.start(system, { storage, ...options }) };
+}
+
+type Application = Awaited<ReturnType<typeof start>>;
+type World = ProcessWorld<Record<string, Application>, unknown>;
+
+/** Only the process `web`, a client with the new code, runs at first. */
+function simulate(setups: Record<string, Setup>, run: (world: World) => Promise<void>) {
+  const store = memoryStore();
+  const all: Record<string, Setup> = { web: { ...NEW.all, queues: [Emails], role: 'client' }, ...setups };
+  events = [];
+  const processes = replicas(Object.keys(all), ({ name }: { name: string }) => start(name, all[name] as Setup, store));
+  return simulateProcesses({ processes }, async (world) => {
+    for (const name of Object.keys(setups)) world.kill(name);
+    await world.whenUp('web');
+    await run(world);
+  });
+}
+
+async function join(world: World, ...names: string[]): Promise<void> {
+  for (const name of names) await world.start(name);
+  await world.sleep(2_500);
+}
+
+const each = <T>(world: World, call: (application: Application, key: string) => Promise<T>): Promise<T[]> =>
+  world.call('web', (application) => Promise.all(KEYS.map((key) => call(application, key))), { timeout: 60_000 });
+const notes = (world: World) => each(world, ({ system }, key) => system.entity(NEW.Account, key).ask.notes());
+const begin = (world: World, ticks: number) =>
+  each(world, ({ app }, id) => app.workflows.begin(NEW.Payout, ticks, { id }));
+const statuses = async (world: World) =>
+  new Set(await each(world, async ({ app }, id) => (await app.workflows.get(NEW.Payout, id))?.status));
+const count = (verb: string): number => events.filter((event) => event.startsWith(verb)).length;
+const all = <T>(value: T): T[] => KEYS.map(() => value);
+const shardsOf = (world: World, name: string) =>
+  world.call(name, async ({ app }) => ((await app.entities.status()).get('main') as { shards: number }).shards);
+const problems = async (world: World, name: string): Promise<string> =>
+  (await world.call(name, ({ system }) => system.health())).parts
+    .flatMap(({ type, state, reason }) => (type === 'definitions' ? [`${state}: ${reason}`] : []))
+    .join('\n');
+
+describe('two versions of the code', () => {
+  it('runs the calls to a new handler on the new host, in order with the other calls', () =>
+    simulate({ old: OLD.all, next: NEW.all }, async (world) => {
+      await join(world, 'old', 'next');
+      expect(await shardsOf(world, 'old')).toBeGreaterThan(100);
+      await each(world, ({ system }, key) => {
+        const { ask } = system.entity(NEW.Account, key);
+        return Promise.all([ask.note('a'), ask.credit('b'), ask.note('c')]);
+      });
+      expect(await notes(world)).toEqual(all(['a', 'b', 'c']));
+    }));
+
+  it('rejects an ask promptly, and keeps and reports messages, while no host has their handler', () =>
+    simulate({ old: OLD.all, next: NEW.all }, async (world) => {
+      await join(world, 'old');
+      const before = world.now;
+      const asking = world.call('web', ({ system }) => system.entity(NEW.Account, 'ann').ask.credit('a'));
+      await expect(asking).rejects.toMatchObject({ code: 'TROUPE_UNKNOWN_HANDLER' });
+      expect(world.now - before).toBeLessThan(500);
+      await each(world, async ({ system }, key) => {
+        await system.entity(NEW.Account, key).send.credit('a');
+        await system.entity(NEW.Account, key).send.note('b');
+      });
+      await world.sleep(20_000);
+      expect(await problems(world, 'web')).toMatch(/degraded.*handler 'credit' of Account/);
+      expect(await notes(world)).toEqual(all([]));
+      await join(world, 'next');
+      expect([await notes(world), await problems(world, 'web')]).toEqual([all(['a', 'b']), '']);
+    }));
+
+  it('sets such a message aside under earlier defaults', () =>
+    simulate({ old: { ...OLD.all, defaults: '0.3' } }, async (world) => {
+      await join(world, 'old');
+      await each(world, async ({ system }, key) => {
+        await system.entity(NEW.Account, key).send.credit('a');
+        await system.entity(NEW.Account, key).send.note('b');
+      });
+      await world.sleep(5_000);
+      expect(await notes(world)).toEqual(all(['b']));
+    }));
+
+  it('moves a migrated state away from an old host', () =>
+    simulate({ old: OLD.all, next: NEW.all }, async (world) => {
+      const visit = () => each(world, ({ system }, key) => system.entity(NEW.Profile, key).ask.visit());
+      await join(world, 'next');
+      await visit();
+      await join(world, 'old');
+      expect(await shardsOf(world, 'old')).toBeGreaterThan(100);
+      expect(await visit()).toEqual(all(2));
+    }));
+
+  it('lets a run with a new version marker wait on old hosts, and resumes it on a new one', () =>
+    simulate({ a: OLD.all, b: OLD.all, next: NEW.all }, async (world) => {
+      await join(world, 'next');
+      await begin(world, 0);
+      await world.stop('next');
+      await join(world, 'a', 'b');
+      await world.sleep(10_000);
+      expect([await statuses(world), count('start')]).toEqual([new Set(['waiting']), 0]);
+      expect(await problems(world, 'web')).toMatch(/degraded.*marker "fraud"/);
+      await join(world, 'next');
+      await world.sleep(5_000);
+      expect([await statuses(world), count('start')]).toEqual([new Set(['completed']), KEYS.length]);
+    }));
+
+  it('starts the waiting runs that fit a raised limit, once the last old host has left', () =>
+    simulate({ old: { ...OLD.all, version: '1' }, next: { ...NEW.all, version: '2' } }, async (world) => {
+      await join(world, 'old', 'next');
+      await each(world, ({ app }, id) => app.workflows.begin(NEW.Import, undefined, { id }));
+      await world.stop('old');
+      await world.sleep(5_000);
+      expect(events).toHaveLength(3);
+    }));
+
+  it('gives shards to the version that started last, if versions are hashes', () =>
+    simulate({ old: { ...OLD.all, version: 'f3c9a1e' }, next: { ...NEW.all, version: '0b7d442' } }, async (world) => {
+      await join(world, 'old', 'next');
+      expect(await shardsOf(world, 'next')).toBeGreaterThan(100);
+    }));
+});
+
+describe('hosts with different lists', () => {
+  const LISTS = {
+    accounts: { entities: [OLD.Account] },
+    payouts: { workflows: [OLD.Payout] },
+    spare: { workflows: [OLD.Payout] },
+    mailer: { queues: [Emails] },
+  };
+
+  it('runs each definition on a host that lists it, while one of them stops and another crashes', () =>
+    simulate(LISTS, async (world) => {
+      await join(world, 'accounts', 'payouts', 'mailer');
+      await begin(world, 3_000);
+      await world.sleep(1_000);
+      await world.start('spare');
+      await world.stop('payouts');
+      await each(world, ({ app }, key) => app.queues.enqueue(Emails, key));
+      await world.sleep(3_000);
+      expect([await notes(world), count('start')]).toEqual([all(['paid']), KEYS.length]);
+      expect(await world.call('web', ({ app }) => app.queues.stats(Emails))).toMatchObject({ depth: KEYS.length });
+      world.kill('mailer');
+      await world.sleep(20_000);
+      expect([await notes(world), await statuses(world)]).toEqual([all(['paid']), new Set(['completed'])]);
+      expect(await problems(world, 'accounts')).toMatch(/degraded.*unfinished work of queue:Emails/);
+      await join(world, 'mailer');
+      expect(await problems(world, 'accounts')).toBe('');
+    }));
+});
+
+describe('a running step', () => {
+  const HOSTS = { a: OLD.all, b: OLD.all };
+  async function moveSteps(world: World, ticks: number): Promise<void> {
+    await join(world, 'a');
+    await begin(world, ticks);
+    await join(world, 'b');
+    expect(await shardsOf(world, 'b')).toBeGreaterThan(100);
+  }
+
+  it('finishes where it began, after its shard has moved', () =>
+    simulate(HOSTS, async (world) => {
+      await moveSteps(world, 25_000);
+      await world.sleep(25_000);
+      expect([await statuses(world), count('start'), count('abort')]).toEqual([new Set(['completed']), KEYS.length, 0]);
+    }));
+
+  it('still times out', () =>
+    simulate(HOSTS, async (world) => {
+      await moveSteps(world, 40_000);
+      await world.sleep(40_000);
+      expect([await statuses(world), await notes(world)]).toEqual([new Set(['failed']), all([])]);
+    }));
+
+  it('is aborted by a cancellation, before its compensation', () =>
+    simulate(HOSTS, async (world) => {
+      await moveSteps(world, 20_000);
+      await each(world, ({ app }, id) => app.workflows.cancel(NEW.Payout, id));
+      await world.sleep(2_000);
+      expect(await statuses(world)).toEqual(new Set(['cancelled']));
+      for (const id of KEYS)
+        expect(events.filter((event) => event.endsWith(id))).toEqual([`start ${id}`, `abort ${id}`, `undo ${id}`]);
+    }));
+
+  it('starts again if its former host crashes', () =>
+    simulate(HOSTS, async (world) => {
+      await moveSteps(world, 10_000);
+      world.kill('a');
+      await world.sleep(60_000);
+      expect([await statuses(world), await notes(world)]).toEqual([new Set(['completed']), all(['paid'])]);
+    }));
+
+  it('finishes while all hosts stop together', () =>
+    simulate(HOSTS, async (world) => {
+      await moveSteps(world, 4_500);
+      await Promise.all([world.stop('a'), world.stop('b')]);
+      await join(world, 'a');
+      expect([await statuses(world), count('start')]).toEqual([new Set(['completed']), KEYS.length]);
+    }));
+
+  it('is interrupted in time by a stop, and starts again without waiting for its lease', () =>
+    simulate(HOSTS, async (world) => {
+      await moveSteps(world, 25_000);
+      await world.stop('a');
+      await world.sleep(1_000);
+      expect([count('abort'), count('start')]).toEqual([KEYS.length, 2 * KEYS.length]);
+    }));
+});
+
+describe('the store of a host', () => {
+  it('must not be a copy', async () => {
+    const [live, copy] = [memoryStore(), memoryStore()];
+    const main = ({ name }: { name: string }) =>
+      start(name, OLD.all, name === 'a' ? live : copy).catch((error) => error);
+    await simulateProcesses({ processes: replicas(['a', 'b'], main) }, async (world) => {
+      world.kill('b');
+      await world.whenUp('a');
+      await world.start('b');
+      expect(await world.call('b', ({ code }) => code)).toBe('TROUPE_STORAGE_OWNER');
+      expect([await shardsOf(world, 'a'), await copy.keys('#proof', undefined, 1)]).toEqual([256, []]);
+    });
+  });
+
+  it.each(['fails', 'hangs'])('is given up while it %s, and used again afterwards', async (fault) => {
+    const store = memoryStore();
+    let outage: PromiseWithResolvers<void> | undefined;
+    const flaky = { ...store };
+    for (const name of ['claim', 'epochs', 'load', 'save', 'due'] as const)
+      flaky[name] = (async (...args: unknown[]) => {
+        if (outage !== undefined && fault === 'fails') throw new Error('read ECONNRESET');
+        await outage?.promise;
+        return await Reflect.apply(store[name], store, args);
+      }) as never;
+    const main = ({ name }: { name: string }) => start(name, OLD.all, name === 'sick' ? flaky : store);
+    await simulateProcesses({ processes: replicas(['web', 'sick'], main) }, async (world) => {
+      await world.sleep(3_000);
+      outage = Promise.withResolvers();
+      await notes(world).catch(() => {});
+      await world.sleep(8_000);
+      expect([await notes(world), await shardsOf(world, 'web')]).toEqual([all([]), 256]);
+      await world.call('sick', () => outage?.resolve());
+      outage = undefined;
+      await world.sleep(5_000);
+      expect(await shardsOf(world, 'sick')).toBeGreaterThan(100);
+    });
+  });
+});
