@@ -37,6 +37,10 @@ it('a worker looks a name up once, and notices when it is released or taken agai
     const named = await system.spawn(Reporter, undefined, { node, name: 'reporter' });
     lookups.mockClear();
     for (let round = 0; round < 3; round++) expect(await parent.ask.find('reporter')).toBe(named);
+    // Other names do not invalidate it, and absent ones need no request.
+    await system.stop(await system.spawn(Reporter, undefined, { node, name: 'other' }));
+    expect(await parent.ask.find('reporter')).toBe(named);
+    expect(await parent.ask.find('absent')).toBeUndefined();
     expect(lookups).toHaveBeenCalledOnce();
     await system.stop(named);
     expect(await parent.ask.find('reporter')).toBeUndefined();

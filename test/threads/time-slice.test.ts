@@ -4,9 +4,21 @@ import { CALL_ALLOWANCE } from '@troupe/actors/internal';
 import { createSystem } from 'troupe';
 import { start } from 'troupe/durable';
 import { start as startRaft } from 'troupe/raft';
+import { start as startSaga } from 'troupe/saga';
 import { expect, it, onTestFinished } from 'vitest';
 import { until } from '../until.ts';
-import { Customer, Progress, Render, Reporter, Reports, raise, Splitter, Store, work } from './fixtures/computing.ts';
+import {
+  Customer,
+  Print,
+  Progress,
+  Render,
+  Reporter,
+  Reports,
+  raise,
+  Splitter,
+  Store,
+  work,
+} from './fixtures/computing.ts';
 
 const CALLS = Array.from({ length: 20 }, (_, index) => index + 1);
 
@@ -41,6 +53,11 @@ const bursts: Record<string, (stage: Awaited<ReturnType<typeof setUp>>) => Promi
     queues.consume(Reports, work.run, { concurrency: CALLS.length });
   },
   steps: ({ app }) => app.workflows.run(Render, CALLS.length),
+  'actions of sagas, whose timeouts do not include their wait': async ({ system }) => {
+    await using sagas = await startSaga(system, { saga: Print, node: 'main', storage: 'memory' });
+    const outcomes = await Promise.all(CALLS.map((n) => sagas.run(n)));
+    expect(outcomes.map(({ status }) => status)).toEqual(CALLS.map(() => 'completed'));
+  },
 };
 
 it.each(Object.entries(bursts))('the event loop runs between slow %s', async (_name, burst) => {
@@ -62,6 +79,20 @@ it.each([1, CALLS.length])('a protocol runs ahead of the slow messages of %i act
   await raft.status();
   expect(seen.calls).toBeLessThan(CALLS.length / 2);
 });
+
+it.each(['reportLater', 'reportAfterAsk', 'reportAfterSleep'] as const)(
+  'beside a protocol, the event loop runs between the handlers %s of many actors',
+  async (kind) => {
+    const { system, seen } = await setUp();
+    await using raft = await startRaft(system, { machine: Store, nodes: ['main'], storage: 'memory' });
+    await raft.status();
+    const other = await system.spawn(Reporter);
+    const reporters = await Promise.all(CALLS.map(() => system.spawn(Reporter)));
+    await Promise.all(reporters.map(({ ask }) => (kind === 'reportAfterAsk' ? ask[kind](other) : ask[kind]())));
+    expect(seen.calls).toBe(CALLS.length);
+    expect(seen.mostInOneTurn).toBeLessThanOrEqual(2);
+  },
+);
 
 it.each([
   ['0.3', 0],

@@ -1,6 +1,6 @@
 /**
  * The send path of an ask: identifies the caller and the ask that the caller is handling, sets the deadline, and passes
- * the message to a mailbox or the transport. Hot methods are closures for the same reason as `Dispatcher.call`.
+ * the message to a mailbox or the transport. Hot methods are closures for the same reason as `HandlerCalls.call`.
  */
 
 import { ASK, type Cell } from '../cell/cell.ts';
@@ -32,8 +32,8 @@ export class Asks {
       reject = onError;
     });
     const isSent = this.askFor(ref, kind, payload, options, resolve, reject);
-    const { running, hasCarried, current } = this.kernel;
-    const promise = isSent ? answer : current.pace(answer);
+    const { running, hasCarried, current, dispatcher } = this.kernel;
+    const promise = isSent ? dispatcher.besideProtocols(answer) : current.pace(answer);
     return running === undefined && hasCarried ? (current.leftRunning()?.waitFor(promise) ?? promise) : promise;
   };
 

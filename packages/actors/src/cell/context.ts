@@ -141,8 +141,8 @@ export class Context extends Incarnation {
     if (typeof delay !== 'number' || Number.isNaN(delay))
       return this.rejected(optionInvalid('the delay of a sleep', 'a number of milliseconds', delay));
     const { cell } = this;
-    const { timers } = cell.kernel;
-    return new Promise((resolve, reject) => {
+    const { timers, dispatcher } = cell.kernel;
+    const slept = new Promise<void>((resolve, reject) => {
       const awaken = (): void => {
         this.ended(awaken);
         this.sleeps--;
@@ -160,6 +160,7 @@ export class Context extends Incarnation {
         reject(reason);
       });
     });
+    return dispatcher.besideProtocols(slept);
   }
 
   /**

@@ -42,6 +42,9 @@ const WORK: Fields = [
   ['moved', listOf((value) => [ArrayBuffer, SharedArrayBuffer].some((type) => isBuiltIn<object>(Object(value), type)))],
 ];
 
+/** Up to this many pending tasks leave a worker immediately, so that they run while their handler computes. */
+const UNBATCHED_TASKS = 16;
+
 type ComputeKernel = Pick<Kernel, 'control' | 'host' | 'index' | 'isUp'>;
 
 export class Compute implements KernelListener {
@@ -128,7 +131,9 @@ export class Compute implements KernelListener {
   private submit(id: number, order: WorkOrder, signal: AbortSignal | undefined): Promise<WorkBytes> {
     if (this.kernel.index === MAIN_NODE)
       return this.runHere(order, signal ?? (this.neverAborted ??= new AbortController().signal));
-    return this.channel.call(MAIN_NODE, { op: 'compute', id, ...withMoves(order) }) as Promise<WorkBytes>;
+    const outcome = this.channel.call(MAIN_NODE, { op: 'compute', id, ...withMoves(order) }) as Promise<WorkBytes>;
+    if (this.pending <= UNBATCHED_TASKS) this.kernel.host.transport.flush();
+    return outcome;
   }
 
   private runHere(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {

@@ -6,42 +6,31 @@
  *
  * Turns and timers run in an empty async context, because they do work for many callers.
  *
- * The clock is read once per batch. Batches grow while messages are fast and shrink to one message when they are slow,
- * so the slow-message log is precise when it matters and cheap otherwise. A batch can span async handlers that
- * settle immediately: see `streak.ts`. If a batch's messages become slow, the watchdog's next ping ends it.
+ * A batch can span async handlers that settle immediately: see `streak.ts`. If a batch's messages become slow, the
+ * watchdog's next ping ends it.
  *
  * Protocol cores have timeouts to keep. On their nodes the clock is read after every message of another actor, and
- * they run first after a slow handler.
+ * they run first after a slow handler. Async handlers start one at a time there, and continue in slices after an ask.
  */
 
-import type { AskRequest } from '../ask/ask-request.ts';
-import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin, UNEVENTFUL } from '../cell/cell.ts';
-import type { Context } from '../cell/context.ts';
+import { type Cell, Flag, UNEVENTFUL } from '../cell/cell.ts';
 import { Queue } from '../collections/queue.ts';
-import type { HandlerFunction } from '../definition/actor-type.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { CHECKS_CLOCK, Stat } from '../kernel/stats.ts';
-import type { Held } from '../mailbox/held.ts';
 import { Taken } from '../mailbox/message-queue.ts';
-import { afterHandler, kindName, onThrown, reply } from './handler-outcome.ts';
-import { intercept } from './interceptor.ts';
-import { type Handle, observed } from './observed.ts';
+import { BatchMeter, QUICK_MS } from './batch-meter.ts';
+import { HandlerCalls } from './handler-calls.ts';
+import { kindName } from './handler-outcome.ts';
 import { Streak } from './streak.ts';
 import { type Suspension, SuspensionPool } from './suspension.ts';
-import { SLICE_MS } from './time-slice.ts';
+import { SLICE_MS, TimeSlice } from './time-slice.ts';
 import { TurnClose } from './turn-close.ts';
 
-/** The most messages that an actor handles in a row, and between two clock reads. */
-const BATCH_MAX = 64;
 /** A batch ends early once it has queued this many local messages, so that their receivers can run. */
 const SENT_MAX = 512;
-/** The number of messages after which the dispatcher yields to the event loop. */
-const SLICE_MESSAGES = 8_192;
 /** A slice that took this many milliseconds has delayed the rest of the node. */
 const OVERRUN_MS = 4 * SLICE_MS;
-/** The batch size doubles while a batch takes less than this many milliseconds. */
-const QUICK_MS = 0.1;
 
 export class Dispatcher {
   declare private readonly kernel: Kernel;
@@ -50,31 +39,15 @@ export class Dispatcher {
   /** The actors that run protocol cores. */
   private readonly protocols = new Set<Cell>();
   declare readonly close: TurnClose;
-  /** `call`, wrapped by the host's witness and the trace recorder if they exist. */
-  declare private readonly handle: Handle;
-  /** The kind of the message whose handler is running. Valid until the handler's first `await`. */
-  kind = 0;
+  declare private readonly calls: HandlerCalls;
+  declare private readonly meter: BatchMeter;
   /** Called after an actor has handled a batch of messages. The inspector sets it while it lists actors. */
   onBatch: ((cell: Cell, messages: number) => void) | undefined = undefined;
   private isScheduled = false;
   /** The host is about to call `runNow`, so scheduling an actor needs no microtask. */
   private isExpected = false;
-  /** Messages handled, and milliseconds spent, since the last yield to the event loop. */
-  private sliceMessages = 0;
-  private sliceSpent: Milliseconds = 0;
-  /** The current batch size, and the messages handled since the last clock read. */
-  private batch = 1;
-  private sinceClockRead = 0;
-  private lastClockRead: Milliseconds = 0;
-  /**
-   * How many actors at the head of the queue were promoted by timers, and how much more time promoted actors have had
-   * than the others.
-   */
-  private due = 0;
-  private ahead: Milliseconds = 0;
   /** A recent clock reading to use as the start time of the next turn, or 0. */
   private stamp: Milliseconds = 0;
-  declare private readonly suspensions: SuspensionPool;
   declare private readonly streak: Streak;
   /** The last actor of a batch that continues in the next turn, because its async handler is about to settle. */
   private openBatch: Cell | undefined = undefined;
@@ -84,8 +57,8 @@ export class Dispatcher {
     if (this.delaysProtocols) this.kernel.host.scope.outside(this.serveProtocols);
     const { yielding } = this;
     this.yielding = undefined;
-    this.sliceMessages = 0;
-    this.sliceSpent = 0;
+    this.meter.sliceMessages = 0;
+    this.meter.sliceSpent = 0;
     this.stamp = this.kernel.host.clock.now();
     this.runNow();
     if (yielding !== undefined) for (const resume of yielding) resume();
@@ -94,14 +67,19 @@ export class Dispatcher {
   constructor(kernel: Kernel) {
     this.kernel = kernel;
     this.close = new TurnClose(kernel);
-    this.suspensions = new SuspensionPool(this.fulfil, this.settle);
+    this.calls = new HandlerCalls(kernel, new SuspensionPool(this.fulfil, this.settle));
     this.streak = new Streak(kernel.host.turns, () => this.endBatch());
-    this.handle = observed(kernel, this.call);
+    this.meter = new BatchMeter(kernel, this.streak);
   }
 
   /** Whether a turn is in progress. Outbound messages are flushed when it ends. */
   get isServing(): boolean {
     return this.kernel.stats[Stat.Serving] === 1;
+  }
+
+  /** The kind of the message whose handler is running. Valid until the handler's first `await`. */
+  get kind(): number {
+    return this.meter.kind;
   }
 
   get isIdle(): boolean {
@@ -119,12 +97,12 @@ export class Dispatcher {
 
   /** The start time of the current batch. */
   get batchTime(): Milliseconds {
-    return this.lastClockRead;
+    return this.meter.lastClockRead;
   }
 
   /** An approximate current time, read once per batch of messages or of inbound frames. */
   get recentTime(): Milliseconds {
-    if (this.isServing) return this.lastClockRead;
+    if (this.isServing) return this.meter.lastClockRead;
     if (!this.isExpected) return this.kernel.host.clock.now();
     if (this.stamp === 0) this.stamp = this.kernel.host.clock.now();
     return this.stamp;
@@ -141,7 +119,7 @@ export class Dispatcher {
 
   /** Whether the node runs protocol cores, and a slow handler has made the slice much too long. */
   get delaysProtocols(): boolean {
-    return this.sliceSpent >= OVERRUN_MS && this.protocols.size > 0;
+    return this.meter.sliceSpent >= OVERRUN_MS && this.protocols.size > 0;
   }
 
   /** Gives an actor precedence over slow handlers, until the returned function is called. */
@@ -154,21 +132,29 @@ export class Dispatcher {
     return () => void this.protocols.delete(cell);
   }
 
+  /** Returns the promise that the calling handler should await, so that its next part cannot starve the protocols. */
+  besideProtocols<T>(promise: Promise<T>): Promise<T> {
+    const run = this.protocols.size === 0 ? undefined : this.kernel.current.run();
+    return run === undefined || run.of.cell.type.core !== undefined
+      ? promise
+      : this.kernel.use(TimeSlice).sliced(promise, run);
+  }
+
   /** Runs the protocol cores ahead of their positions in the run queue, for at most one slice each. */
   private readonly serveProtocols = (): void => {
     const { stats, host } = this.kernel;
     this.endBatch();
     stats[Stat.Serving] = 1;
     for (const cell of [...this.protocols]) {
-      this.sliceSpent = this.sliceMessages = 0;
-      this.lastClockRead = host.clock.now();
-      while (cell.depth > 0 && !this.isSliceOver) {
+      this.meter.sliceSpent = this.meter.sliceMessages = 0;
+      this.meter.lastClockRead = host.clock.now();
+      while (cell.depth > 0 && !this.meter.isSliceOver) {
         cell.record();
         if (!cell.isRunnable) break;
         const done = this.runBatch(cell);
         this.onBatch?.(cell, done);
-        this.sinceClockRead = done;
-        this.readClock(cell);
+        this.meter.sinceClockRead = done;
+        this.meter.readClock(cell);
         if (cell.depth === 0) this.closes();
       }
     }
@@ -182,7 +168,7 @@ export class Dispatcher {
     this.queue.push(cell);
     if (this.isScheduled) return;
     this.isScheduled = true;
-    if (this.isSliceOver) return this.yield();
+    if (this.meter.isSliceOver) return this.yield();
     if (this.stamp === 0) this.stamp = this.kernel.host.clock.now();
     if (!this.isExpected) this.kernel.host.turns.soon(this.runNow);
   }
@@ -195,14 +181,14 @@ export class Dispatcher {
     const { queue } = this;
     const waiting = queue.size;
     // No actor was waiting, so none is owed time.
-    if (waiting === 0) this.ahead = 0;
+    if (waiting === 0) this.meter.ahead = 0;
     try {
       this.kernel.host.scope.outside(fire);
     } finally {
-      if (waiting > 0 && queue.size > waiting && this.due === 0 && this.ahead === 0) {
-        this.due = queue.size - waiting;
-        this.batch = 1;
-        queue.promote(this.due);
+      if (waiting > 0 && queue.size > waiting && this.meter.due === 0 && this.meter.ahead === 0) {
+        this.meter.due = queue.size - waiting;
+        this.meter.batch = 1;
+        queue.promote(this.meter.due);
       }
     }
   };
@@ -223,20 +209,21 @@ export class Dispatcher {
     this.kernel.host.scope.outside(this.turn);
   };
 
-  /** This and `runBatch` are closures for the same reason as `call`. */
+  /** This and `runBatch` are closures for the same reason as `HandlerCalls.call`. */
   private readonly turn = (): void => {
     const { kernel, queue } = this;
     const { stats, host } = kernel;
     (stats[Stat.Turns] as number)++;
     let cell = this.openBatch;
     let isOver = false;
+    let next = this.runNow;
     if (cell === undefined) {
       // If several actors are queued, sending or decoding their messages took time that must not be charged to them.
-      this.lastClockRead = queue.size > 1 ? host.clock.now() : this.stamp;
-      this.sinceClockRead = 0;
+      this.meter.lastClockRead = queue.size > 1 ? host.clock.now() : this.stamp;
+      this.meter.sinceClockRead = 0;
     } else {
       this.openBatch = undefined;
-      isOver = this.isSliceOver;
+      isOver = this.meter.isSliceOver;
     }
     this.stamp = 0;
     stats[Stat.Serving] = 1;
@@ -248,23 +235,43 @@ export class Dispatcher {
       if (cell.isRunnable && (cell.depth > 0 || (cell.flags & Flag.Urgent) !== 0)) queue.push(cell);
       else cell.flags &= ~Flag.Scheduled;
       // A promoted actor was stopped or paused before its turn. Do not count the next actor as promoted.
-      if (done === 0 && this.due > 0) this.due--;
+      if (done === 0 && this.meter.due > 0) this.meter.due--;
       if (this.onBatch !== undefined) this.onBatch(cell, done);
-      this.sliceMessages += done;
-      this.sinceClockRead += done;
-      if (this.sinceClockRead >= this.batch) isOver = this.readClock(cell);
+      this.meter.sliceMessages += done;
+      this.meter.sinceClockRead += done;
+      if (this.meter.sinceClockRead >= this.meter.batch) isOver = this.meter.readClock(cell);
+      if (stats[CHECKS_CLOCK] !== 0 && this.mayComputeInMicrotask(cell)) {
+        next = this.afterMicrotask;
+        break;
+      }
     }
     if (isOver) this.closes();
     stats[Stat.Serving] = 0;
     // Flush before reading the clock, because other nodes are waiting.
     host.transport.flush();
     if (this.streak.isEstablished && !isOver && this.hasMailBehindHandler) this.openBatch = cell;
-    else if (this.sinceClockRead > 0) this.readClock(cell as Cell);
+    else if (this.meter.sinceClockRead > 0) this.meter.readClock(cell as Cell);
     this.isScheduled = queue.size > 0;
     if (!this.isScheduled) return;
-    this.stamp = this.lastClockRead;
+    this.stamp = this.meter.lastClockRead;
     if (isOver) this.yield();
-    else host.turns.soon(this.runNow);
+    else host.turns.soon(next);
+  };
+
+  /** Whether an async handler has just started on a node with protocols, and more actors are waiting to run. */
+  private mayComputeInMicrotask({ flags, type }: Cell): boolean {
+    return (flags & Flag.Suspended) !== 0 && this.queue.size > 0 && this.protocols.size > 0 && type.core === undefined;
+  }
+
+  /** Charges the slice with the time since the last turn, and continues. */
+  private readonly afterMicrotask = (): void => {
+    if (!this.isScheduled || this.yielding !== undefined) return;
+    this.endBatch();
+    this.stamp = this.kernel.host.clock.now();
+    this.meter.sliceSpent += this.stamp - this.meter.lastClockRead;
+    this.meter.lastClockRead = this.stamp;
+    if (this.meter.isSliceOver) this.yield();
+    else this.runNow();
   };
 
   /** Handles a batch of one actor's messages, and returns their number. */
@@ -277,14 +284,14 @@ export class Dispatcher {
     let done = 0;
     this.setRunning(cell);
     try {
-      while (done < this.batch && cell.take(taken)) {
+      while (done < this.meter.batch && cell.take(taken)) {
         done++;
-        this.kind = taken.kind;
-        this.handle(cell, taken.kind, taken.payload, taken.origin);
-        if (stats[CHECKS_CLOCK] !== 0 && done < this.batch) this.checkClock(cell);
+        this.meter.kind = taken.kind;
+        this.calls.handle(cell, taken.kind, taken.payload, taken.origin);
+        if (stats[CHECKS_CLOCK] !== 0 && done < this.meter.batch) this.checkClock(cell);
         if ((cell.flags & ~UNEVENTFUL) !== 0) break;
         if ((stats[Stat.Enqueued] as number) > enough) {
-          this.sinceClockRead = this.batch;
+          this.meter.sinceClockRead = this.meter.batch;
           break;
         }
       }
@@ -302,7 +309,7 @@ export class Dispatcher {
   private checkClock(cell: Cell): void {
     const { stats, host } = this.kernel;
     if (this.protocols.size === 0) stats[CHECKS_CLOCK] = 0;
-    if (cell.type.core === undefined && host.clock.now() - this.lastClockRead >= SLICE_MS) this.takesLong();
+    if (cell.type.core === undefined && host.clock.now() - this.meter.lastClockRead >= SLICE_MS) this.takesLong();
   }
 
   private setRunning(cell: Cell | undefined): void {
@@ -312,7 +319,7 @@ export class Dispatcher {
 
   /** Ends the current actor's batch early. Call it when a message is slow and more like it follow. */
   takesLong(): void {
-    this.batch = 1;
+    this.meter.batch = 1;
   }
 
   /** Runs the end-of-turn tasks. @returns whether they scheduled any actors */
@@ -320,8 +327,8 @@ export class Dispatcher {
     if (this.close.isEmpty) return false;
     const took = this.close.run();
     // Charge the time to the slice, but not to any message.
-    this.lastClockRead += took;
-    this.sliceSpent += took;
+    this.meter.lastClockRead += took;
+    this.meter.sliceSpent += took;
     return this.queue.size > 0;
   }
 
@@ -341,32 +348,6 @@ export class Dispatcher {
       : new Promise((resolve) => yielding.push(() => resolve(value)));
   }
 
-  /** Reads the clock, reports slow messages and adjusts the batch size. @returns whether the slice is used up */
-  private readClock(cell: Cell): boolean {
-    const now = this.kernel.host.clock.now();
-    const took = now - this.lastClockRead;
-    for (let last = this.kernel.suspended.last; last !== undefined && last.since < 0; last = last.previous)
-      last.since = now;
-    if (took > this.kernel.options.slowMessage)
-      this.kernel.observers.slow(cell, took, this.sinceClockRead, 'busy', kindName(cell, this.kind));
-    if (this.due > 0) {
-      this.due--;
-      this.ahead += took;
-    } else if (this.ahead > 0) this.ahead = Math.max(0, this.ahead - took);
-    if (took >= QUICK_MS || this.due > 0) {
-      this.batch = 1;
-      this.streak.end();
-    } else if (this.sinceClockRead >= this.batch) this.batch = Math.min(this.batch * 2, BATCH_MAX);
-    this.sliceSpent += took;
-    this.lastClockRead = now;
-    this.sinceClockRead = 0;
-    return this.isSliceOver;
-  }
-
-  private get isSliceOver(): boolean {
-    return this.sliceSpent >= SLICE_MS || this.sliceMessages >= SLICE_MESSAGES;
-  }
-
   /** Whether one of the last two handlers that suspended has a message waiting behind it. */
   private get hasMailBehindHandler(): boolean {
     const { last } = this.kernel.suspended;
@@ -377,85 +358,7 @@ export class Dispatcher {
   private endBatch(): void {
     const cell = this.openBatch;
     this.openBatch = undefined;
-    if (cell !== undefined && this.sinceClockRead > 0) this.readClock(cell);
-  }
-
-  /**
-   * Calls a handler. It is a closure so that V8 can treat the kernel and its parts as constants if the thread has only
-   * one kernel.
-   */
-  private readonly call: Handle = (cell, kind, payload, origin) => {
-    const stats = this.kernel.stats;
-    const ctx = cell.ctx ?? (cell.ctx = new this.kernel.assembly.Context(cell));
-    let askRequest: AskRequest | undefined;
-    if (kind >= ASK) {
-      if (kind >= HELD) return this.handleHeld(cell, ctx, kind, payload, origin as Held);
-      askRequest = origin as AskRequest;
-      // The ask timed out or was cancelled while it was queued.
-      if (askRequest.settled) return cell.passOver(kind);
-    }
-    (stats[Stat.Begun] as number)++;
-    ctx.begin(origin, askRequest);
-    let result: unknown;
-    try {
-      const { interceptor } = this.kernel.current;
-      result =
-        interceptor === undefined
-          ? (cell.handlers[kind & KIND_MASK] as HandlerFunction)(cell.state, payload, ctx)
-          : intercept(interceptor, ctx, kind, payload);
-      if (typeof result === 'object' && result !== null) {
-        if (typeof (result as PromiseLike<unknown>).then === 'function') {
-          this.suspend(cell, ctx, kind, payload, origin, askRequest, result as PromiseLike<unknown>);
-          return;
-        }
-        if (cell.type.streams[kind & KIND_MASK] === true)
-          result = this.kernel.ports.streams.open(cell, ctx, askRequest, result as AsyncGenerator<unknown>);
-      }
-    } catch (error) {
-      (stats[Stat.Ended] as number)++;
-      onThrown(cell, kind, error, askRequest);
-      return;
-    }
-    if (askRequest !== undefined) reply(cell, kind, askRequest, result);
-    (stats[Stat.Ended] as number)++;
-    if ((cell.flags & ~UNEVENTFUL) !== 0) afterHandler(cell, kind, payload, origin);
-  };
-
-  /** Handles a held message, and notifies its `Held` when the handler starts and finishes. */
-  private handleHeld(cell: Cell, ctx: Context, kind: number, payload: unknown, held: Held): void {
-    if (held.isTakenBack) return cell.passOver(kind);
-    held.begin();
-    ctx.held = held;
-    this.handle(cell, kind & ~HELD, payload, held.origin);
-    if ((cell.flags & Flag.Suspended) === 0) ctx.letGo();
-    else held.wait();
-  }
-
-  private suspend(
-    cell: Cell,
-    ctx: Context,
-    kind: number,
-    payload: unknown,
-    origin: Origin,
-    askRequest: AskRequest | undefined,
-    result: PromiseLike<unknown>,
-  ): void {
-    cell.flags |= Flag.Suspended;
-    const { run } = ctx;
-    const isCarried = run !== undefined && run.result === result;
-    const suspension = this.suspensions.take(ctx, kind, payload, origin, askRequest);
-    suspension.isCarried = isCarried;
-    ctx.suspended = suspension;
-    if (isCarried) run.result = undefined;
-    // Work left running by earlier handlers does not belong to this one.
-    else ctx.run = undefined;
-    this.kernel.suspended.add(suspension);
-    if (askRequest !== undefined) askRequest.serving = ctx;
-    // A foreign thenable may throw or settle twice.
-    const promise = result instanceof Promise ? result : Promise.resolve(result);
-    promise.then(suspension.onValue, suspension.onError);
-    // The actor was told to stop before the handler's first `await`, when there was nothing to abort yet.
-    if ((cell.flags & Flag.Stopping) !== 0) ctx.abortToStop();
+    if (cell !== undefined && this.meter.sinceClockRead > 0) this.meter.readClock(cell);
   }
 
   /**
@@ -468,7 +371,7 @@ export class Dispatcher {
     const isRoutine =
       this.openBatch !== undefined &&
       !this.isScheduled &&
-      !this.isSliceOver &&
+      !this.meter.isSliceOver &&
       suspension.since < 0 &&
       suspension.askRequest === undefined &&
       suspension.next?.next === undefined &&
@@ -479,10 +382,7 @@ export class Dispatcher {
       !ctx.revoked;
     if (!isRoutine) return this.settle(suspension, false, value);
     cell.ended(suspension.kind);
-    cell.flags &= ~Flag.Suspended;
-    kernel.suspended.remove(suspension);
-    ctx.suspended = undefined;
-    this.suspensions.release(suspension);
+    this.calls.release(suspension);
     ctx.end();
     this.continueBatch(cell);
   };
@@ -501,8 +401,8 @@ export class Dispatcher {
     stats[Stat.Serving] = 1;
     this.setRunning(cell);
     try {
-      this.kind = taken.kind;
-      this.handle(cell, taken.kind, taken.payload, taken.origin);
+      this.meter.kind = taken.kind;
+      this.calls.handle(cell, taken.kind, taken.payload, taken.origin);
     } catch (error) {
       this.setRunning(undefined);
       kernel.lifecycle.broken(cell, error);
@@ -511,10 +411,10 @@ export class Dispatcher {
     if (cell.more !== undefined) kernel.admission.release(cell);
     cell.flags &= ~Flag.Scheduled;
     if (this.onBatch !== undefined) this.onBatch(cell, 1);
-    this.sliceMessages++;
+    this.meter.sliceMessages++;
     if (stats[CHECKS_CLOCK] !== 0) this.checkClock(cell);
-    const hasReadClock = ++this.sinceClockRead >= this.batch || (stats[Stat.Enqueued] as number) > enough;
-    if (hasReadClock) this.readClock(cell);
+    const hasReadClock = ++this.meter.sinceClockRead >= this.meter.batch || (stats[Stat.Enqueued] as number) > enough;
+    if (hasReadClock) this.meter.readClock(cell);
     if (hasReadClock || cell.isRunnable || this.queue.size > 0 || !this.close.isEmpty || !this.hasMailBehindHandler) {
       cell.wake();
       return this.turn();
@@ -527,7 +427,7 @@ export class Dispatcher {
   /** Finishes the message of a suspended handler whose promise has settled, and lets the actor take its next one. */
   private readonly settle = (suspension: Suspension, hasFailed: boolean, value: unknown): void => {
     const { kernel } = this;
-    const { ctx, cell, kind, payload, origin, askRequest } = suspension;
+    const { ctx, cell, kind, askRequest } = suspension;
     if (ctx.revoked) {
       (kernel.stats[Stat.Revoked] as number)++;
       return;
@@ -537,27 +437,15 @@ export class Dispatcher {
     // The turns of many actors are better shared, and a local caller is about to run code that is not a handler's.
     const isInStreak = cell.depth > 0 && suspension.next?.next === undefined && askRequest?.local === undefined;
     if (!isInStreak) this.endBatch();
-    const now = this.openBatch === undefined ? kernel.host.clock.now() : this.lastClockRead;
+    const now = this.openBatch === undefined ? kernel.host.clock.now() : this.meter.lastClockRead;
     const took = suspension.since < 0 ? 0 : now - suspension.since;
     if (isInStreak && took < QUICK_MS) this.streak.extend();
     else if (cell.depth > 0 || !this.isScheduled) this.streak.end();
     // The handler may have computed after an `await`. If it only waited, the extra yield costs little.
-    if (took >= QUICK_MS && cell.depth > 0 && kernel.host.turns.whenDrained !== undefined) this.sliceSpent += took;
+    if (took >= QUICK_MS && cell.depth > 0 && kernel.host.turns.whenDrained !== undefined)
+      this.meter.sliceSpent += took;
     if (took > kernel.options.slowHandler) kernel.observers.slow(cell, took, 1, 'elapsed', kindName(cell, kind));
-    cell.flags &= ~Flag.Suspended;
-    kernel.suspended.remove(suspension);
-    ctx.suspended = undefined;
-    this.suspensions.release(suspension);
-    if (askRequest !== undefined) askRequest.serving = undefined;
-    try {
-      if (hasFailed) onThrown(cell, kind, value, askRequest);
-      else if (askRequest !== undefined) reply(cell, kind, askRequest, value);
-      ctx.end();
-      if (!hasFailed) afterHandler(cell, kind, payload, origin);
-    } catch (error) {
-      kernel.lifecycle.broken(cell, error);
-    }
-    ctx.letGo();
+    this.calls.finish(suspension, hasFailed, value);
     this.resume(cell, now);
   };
 
@@ -565,7 +453,7 @@ export class Dispatcher {
   private resume(cell: Cell, now: Milliseconds): void {
     const { isEstablished } = this.streak;
     const isWaiting = cell.depth > 0 && cell.isRunnable && (cell.flags & Flag.Scheduled) === 0;
-    if (isEstablished && isWaiting && !this.isScheduled && !this.isSliceOver) {
+    if (isEstablished && isWaiting && !this.isScheduled && !this.meter.isSliceOver) {
       cell.flags |= Flag.Scheduled;
       this.queue.push(cell);
       this.isScheduled = true;
@@ -575,7 +463,7 @@ export class Dispatcher {
     }
     if (!isEstablished || !this.isScheduled) this.endBatch();
     // The turn that this schedules starts now, so it needs no clock reading of its own.
-    this.stampTurn(Math.max(now, this.lastClockRead));
+    this.stampTurn(Math.max(now, this.meter.lastClockRead));
     cell.wake();
     this.unstamp();
   }

@@ -13,26 +13,34 @@ import { Defaults } from '../defaults/defaults.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { KernelListener } from '../kernel/extension.ts';
 import type { Kernel } from '../kernel/kernel.ts';
-import { CALL_ALLOWANCE, Stat } from '../kernel/stats.ts';
+import { CALL_ALLOWANCE, IGNORED_ALLOWANCE, Stat } from '../kernel/stats.ts';
+import type { Run } from '../lifecycle/incarnation.ts';
+import { Allowance } from './allowance.ts';
 
 /** How long user code may run before timers, I/O and protocols get a turn. */
 export const SLICE_MS: Milliseconds = 1.5;
 
-type SliceKernel = Pick<Kernel, 'host' | 'stats' | 'use'>;
+type SliceKernel = Pick<Kernel, 'current' | 'host' | 'stats' | 'use'>;
 
 /** A node's time slice. Get it with `kernel.use(TimeSlice)`. */
 export class TimeSlice implements KernelListener {
+  /** The calls that may block the thread for their timeouts, under any defaults. */
+  readonly allowance: Allowance;
+  /** Identifies the running handler, job or step of a service, also after an `await`. The services set it. */
+  currentCall: (() => object | undefined) | undefined = undefined;
+  /** The calls that have passed their timeouts to `beginCall`. */
+  private readonly declared: Allowance;
   private readonly kernel: SliceKernel;
-  private readonly blocksUntilTimeout: boolean;
   private endsAt: Milliseconds | undefined = undefined;
+  private isResuming = false;
   /** The waiting calls by group. The first group has the next slice. */
   private readonly waiting = new Map<unknown, Queue<() => void>>();
-  /** The number of running calls with each timeout. */
-  private readonly timeouts = new Map<Milliseconds, number>();
 
   constructor(kernel: SliceKernel) {
     this.kernel = kernel;
-    this.blocksUntilTimeout = kernel.use(Defaults).get('blocksUntilTimeout');
+    this.allowance = new Allowance(kernel.stats, CALL_ALLOWANCE);
+    const isHonoured = kernel.use(Defaults).get('blocksUntilTimeout');
+    this.declared = isHonoured ? this.allowance : new Allowance(kernel.stats, IGNORED_ALLOWANCE);
   }
 
   /** Returns whether the next call must wait. Begins a slice if none is in progress. */
@@ -51,36 +59,45 @@ export class TimeSlice implements KernelListener {
    * @param group Groups take turns, so that a backlog of slow calls delays only its own group.
    */
   next(group: unknown): Promise<void> {
+    return new Promise((resolve) => this.queueOf(group).push(resolve));
+  }
+
+  /**
+   * Returns a promise that settles like `promise`, but within a slice. Without this, all handlers whose promises settle
+   * together would continue in one run of microtasks, however long they compute.
+   */
+  sliced<T>(promise: Promise<T>, run: Run): Promise<T> {
+    const inSlice = (settle: () => void): void => {
+      this.queueOf(run.of.cell.type).push(settle);
+      void this.resume();
+    };
+    return new Promise((resolve, reject) => {
+      promise.then(
+        (value) => inSlice(() => resolve(value)),
+        (error) => inSlice(() => this.kernel.current.reject(run.of, error, reject)),
+      );
+    });
+  }
+
+  private queueOf(group: unknown): Queue<() => void> {
     const calls = this.waiting.get(group) ?? new Queue();
     this.waiting.set(group, calls);
-    return new Promise((resolve) => calls.push(resolve));
+    return calls;
   }
 
   /** Lets a call block the thread for its timeout without counting as a hang. `Infinity` means that it declares none. */
   beginCall(timeout: Milliseconds): void {
-    if (timeout !== Number.POSITIVE_INFINITY && this.blocksUntilTimeout) this.allow(timeout, 1);
+    if (timeout !== Number.POSITIVE_INFINITY) this.declared.add(timeout);
   }
 
   /** Undoes `beginCall`, and shows the watchdog that the node makes progress. */
   endCall(timeout: Milliseconds = Number.POSITIVE_INFINITY): void {
     if (this.kernel.host.turns.whenDrained !== undefined) (this.kernel.stats[Stat.Heartbeat] as number)++;
-    if (timeout !== Number.POSITIVE_INFINITY && this.blocksUntilTimeout) this.allow(timeout, -1);
+    if (timeout !== Number.POSITIVE_INFINITY) this.declared.remove(timeout);
   }
 
   isBusy(): boolean {
     return this.waiting.size > 0;
-  }
-
-  /** Adds or removes a call that may block the thread for `timeout`, under any defaults. */
-  allow(timeout: Milliseconds, change: 1 | -1): void {
-    const { timeouts } = this;
-    const { stats } = this.kernel;
-    const calls = (timeouts.get(timeout) ?? 0) + change;
-    if (calls > 0) timeouts.set(timeout, calls);
-    else timeouts.delete(timeout);
-    if (calls > 0) stats[CALL_ALLOWANCE] = Math.max(timeout, stats[CALL_ALLOWANCE] as number);
-    else if (timeout === stats[CALL_ALLOWANCE])
-      stats[CALL_ALLOWANCE] = timeouts.keys().reduce((a, b) => Math.max(a, b), 0);
   }
 
   private readonly renew = (): void => {
@@ -89,9 +106,11 @@ export class TimeSlice implements KernelListener {
   };
 
   private async resume(): Promise<void> {
+    if (this.isResuming) return;
+    this.isResuming = true;
     const { waiting } = this;
     for (const [group, calls] of waiting) {
-      if (this.isUsedUp()) return;
+      if (this.isUsedUp()) break;
       do {
         // The call starts in the microtask before this function continues.
         await calls.shift()();
@@ -99,5 +118,6 @@ export class TimeSlice implements KernelListener {
       waiting.delete(group);
       if (calls.size > 0) waiting.set(group, calls);
     }
+    this.isResuming = false;
   }
 }

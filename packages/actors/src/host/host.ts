@@ -136,8 +136,8 @@ export interface Host {
   readonly disk?: Disk;
   /** @internal Measures the node's memory. If it is absent, memory is unlimited. A simulation may replace it. */
   memory?: MemoryGauge;
-  /** @internal A counter that all nodes share, and advance when a name loses its actor. With it, they cache lookups. */
-  namesVersion?: Int32Array;
+  /** @internal Memory of `NAME_SLOTS_BYTES` that all nodes share. With it, they cache lookups of names. */
+  nameSlots?: Int32Array;
   /** Creates an alarm that calls `ring` when it is due. */
   alarm(ring: () => void): Alarm;
   /** Called just before each message's handler. */

@@ -79,6 +79,8 @@ export const STAT_COUNT = 40;
 export const CALL_ALLOWANCE: number = STAT_COUNT - 2;
 /** The index of a flag that makes the dispatcher read the clock within a batch. The watchdog's thread may set it. */
 export const CHECKS_CLOCK: number = STAT_COUNT - 3;
+/** Takes the place of `CALL_ALLOWANCE` under defaults that ignore the timeouts. It only causes a warning. */
+export const IGNORED_ALLOWANCE: number = STAT_COUNT - 4;
 const NAMES = Object.keys(Stat) as (keyof typeof Stat)[];
 
 /** A node's raw counters, indexed by `Stat`. */

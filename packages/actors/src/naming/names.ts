@@ -64,6 +64,8 @@ export class Names implements NamePort, KernelListener {
   /** Invalidated by the node that gives up a name, and again when the table has changed. */
   private readonly cache: NameCache | undefined;
   private claims = 0;
+  /** The names that this worker is claiming. A lookup of one must follow the claim to the main node. */
+  private readonly claiming = new Set<string>();
   /** The claims of this node's actors. */
   private readonly held = new Map<ActorRef, number>();
   /**
@@ -76,7 +78,7 @@ export class Names implements NamePort, KernelListener {
     this.kernel = kernel;
     this.channel = kernel.control.register(nameMessages(this));
     this.quota = new NodeQuota(kernel, 'names');
-    this.cache = kernel.host.namesVersion && new NameCache(kernel.host.namesVersion);
+    this.cache = kernel.host.nameSlots && new NameCache(kernel.host.nameSlots);
   }
 
   /**
@@ -87,7 +89,12 @@ export class Names implements NamePort, KernelListener {
    */
   async claim(name: string, supervisor: number): Promise<number> {
     if (this.kernel.index === MAIN_NODE) return await this.claimHere(name, MAIN_NODE, supervisor);
-    return (await this.channel.call(MAIN_NODE, { op: 'name-claim', name, supervisor })) as number;
+    this.claiming.add(name);
+    try {
+      return (await this.channel.call(MAIN_NODE, { op: 'name-claim', name, supervisor })) as number;
+    } finally {
+      this.claiming.delete(name);
+    }
   }
 
   /**
@@ -120,7 +127,7 @@ export class Names implements NamePort, KernelListener {
         { name },
       );
     this.quota.take(node);
-    if (this.awaited.has(name)) this.cache?.invalidate();
+    this.cache?.invalidate(name, 1);
     const claim = ++this.claims;
     this.table.set(name, { ref: undefined, node, supervisor, claim });
     return claim;
@@ -144,12 +151,12 @@ export class Names implements NamePort, KernelListener {
     const entry = this.table.get(name);
     // Ignore the request if another actor has claimed the name since.
     if (entry?.node === ref.nodeIndex && entry.claim === claim) entry.ref = ref;
-    if (this.awaited.has(name)) this.cache?.invalidate();
+    if (this.awaited.has(name)) this.cache?.invalidate(name);
   }
 
   /** Releases a claim. */
   release(name: string, claim: number): void {
-    this.cache?.invalidate();
+    this.cache?.invalidate(name);
     if (this.kernel.index === MAIN_NODE) this.releaseFrom(name, MAIN_NODE, claim);
     else if (this.kernel.isUp(MAIN_NODE)) this.channel.send(MAIN_NODE, { op: 'name-release', name, claim });
   }
@@ -209,7 +216,7 @@ export class Names implements NamePort, KernelListener {
   releaseName(ref: ActorRef): void {
     const { departures, index } = this.kernel;
     const { id, name, nodeIndex: node } = ref;
-    if (name !== undefined) this.cache?.invalidate();
+    if (name !== undefined) this.cache?.invalidate(name);
     if (name !== undefined && index === MAIN_NODE) this.releaseNameFor(name, ref, MAIN_NODE);
     else if (name !== undefined) this.channel.send(MAIN_NODE, { op: 'name-forgo', name, ref });
     if (this.kernel.isUp(node)) departures.control(node, { op: 'child-forgo', id });
@@ -225,7 +232,7 @@ export class Names implements NamePort, KernelListener {
   }
 
   private drop(name: string, node: number): void {
-    this.cache?.invalidate();
+    this.cache?.invalidate(name, -1);
     this.table.delete(name);
     this.quota.give(node);
   }
@@ -234,21 +241,26 @@ export class Names implements NamePort, KernelListener {
   setAwaited(ref: ActorRef, isAwaited: boolean): void {
     const { name } = ref;
     if (name === undefined) return;
-    this.cache?.invalidate();
+    this.cache?.invalidate(name);
     if (this.kernel.index === MAIN_NODE) this.setAwaitedFrom(name, ref, isAwaited, MAIN_NODE);
     else this.channel.send(MAIN_NODE, { op: 'name-awaited', name, ref, isAwaited });
   }
 
   setAwaitedFrom(name: string, ref: ActorRef, isAwaited: boolean, supervisor: number): void {
     const known = this.awaited.get(name);
-    if (known !== undefined && (isAwaited || (known.ref === ref && known.supervisor === supervisor))) {
-      this.cache?.invalidate();
+    const isReplaced = known !== undefined && (isAwaited || (known.ref === ref && known.supervisor === supervisor));
+    if (isReplaced) {
       this.awaited.delete(name);
       this.quota.give(known.supervisor);
     }
-    if (!isAwaited) return;
-    this.quota.take(supervisor);
-    this.awaited.set(name, { ref, supervisor });
+    try {
+      if (!isAwaited) return;
+      this.quota.take(supervisor);
+      this.awaited.set(name, { ref, supervisor });
+    } finally {
+      // Count both changes together, so that a name which stays never seems absent.
+      this.cache?.invalidate(name, Number(this.awaited.has(name)) - Number(known !== undefined));
+    }
   }
 
   /**
@@ -261,10 +273,12 @@ export class Names implements NamePort, KernelListener {
     if (this.kernel.index === MAIN_NODE) return this.findHere(name, orAwaited);
     const cache = orAwaited ? this.cache : undefined;
     const known = cache?.get(name);
-    // A loop that waits for the name to be released must let the event loop run.
-    if (known !== undefined) return await this.kernel.current.pace(Promise.resolve(known));
-    const lookup = this.channel.call(MAIN_NODE, { op: 'name-find', name, orAwaited }) as Promise<ActorRef | undefined>;
-    return await (cache?.fill(name, lookup) ?? lookup);
+    // A loop that waits for the name to change must let the event loop run.
+    if (known !== undefined || (cache?.isAbsent(name) && !this.claiming.has(name)))
+      return await this.kernel.current.pace(Promise.resolve(known));
+    const lookup = () =>
+      this.channel.call(MAIN_NODE, { op: 'name-find', name, orAwaited }) as Promise<ActorRef | undefined>;
+    return await (cache?.fill(name, lookup) ?? lookup());
   }
 
   /** The spawner's lookup can overtake the binding from the actor's node, so an unbound name waits for that node. */
@@ -281,13 +295,20 @@ export class Names implements NamePort, KernelListener {
   onNodeDown(node: number): void {
     for (const [name, { ref }] of this.awaited) this.setAwaitedFrom(name, ref, false, node);
     const presumed = new Map<string, AwaitedChild>();
+    const lost: string[] = [];
     for (const [name, { ref, node: of, supervisor }] of this.table) {
       if (of !== node && supervisor !== node) continue;
+      // Until the supervisors have decided about a restart, the name must not seem absent.
+      this.cache?.invalidate(name, 1);
+      lost.push(name);
       this.drop(name, of);
       if (ref !== undefined && supervisor !== node && supervisor !== MAIN_NODE && !this.awaited.has(name))
         presumed.set(name, { ref, supervisor });
     }
-    if (presumed.size > 0) void this.presume(presumed, node);
+    if (lost.length === 0) return;
+    void this.presume(presumed, node).then(() => {
+      for (const name of lost) this.cache?.invalidate(name, -1);
+    });
   }
 
   /**
@@ -298,6 +319,7 @@ export class Names implements NamePort, KernelListener {
     const supervisors = new Set<number>();
     for (const [name, child] of presumed) {
       this.awaited.set(name, child);
+      this.cache?.invalidate(name, 1);
       this.quota.add(child.supervisor);
       supervisors.add(child.supervisor);
     }

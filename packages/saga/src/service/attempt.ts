@@ -1,7 +1,7 @@
 /** Runs one attempt of an action or a compensation. */
 
 import type { Context } from '@troupe/actors';
-import { Defaults } from '@troupe/actors/internal';
+import { Defaults, TimeSlice } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import {
   type Caller,
@@ -38,6 +38,8 @@ export class Attempt {
   readonly #caller: Caller;
   /** Never rejects. */
   readonly outcome: Promise<AttemptOutcome>;
+  /** When the code started, if it had to wait for a time slice. It is `Infinity` during that wait. */
+  delayedStart: number | undefined = undefined;
 
   constructor(step: DefinedStep, invocation: Invocation, surroundings: Surroundings) {
     const caller = (this.#caller = new StepCaller(surroundings.ctx, invocation.key));
@@ -46,9 +48,19 @@ export class Attempt {
         { err, saga: invocation.saga.id, step: step.name },
         'A step left a rejection unhandled.',
       );
-    this.outcome = containRejections({ onUnhandled }, () =>
-      caller.run(() => run(step, invocation, surroundings, caller)),
-    );
+    const start = () =>
+      containRejections({ onUnhandled }, () => caller.run(() => run(step, invocation, surroundings, caller)));
+    this.outcome = surroundings.ctx.cell.kernel.use(TimeSlice).isUsedUp()
+      ? this.#inNextSlice(surroundings.ctx, start)
+      : start();
+  }
+
+  async #inNextSlice({ cell }: Context, start: () => Promise<AttemptOutcome>): Promise<AttemptOutcome> {
+    const { kernel } = cell;
+    this.delayedStart = Infinity;
+    await kernel.use(TimeSlice).next(cell);
+    this.delayedStart = kernel.timers.now();
+    return this.#caller.isAborted ? { kind: 'failed', error: describe(this.#caller.signal.reason) } : await start();
   }
 
   /** Aborts the attempt's signal, blocks its later sends, and ends the renewal of its locks. */
@@ -63,7 +75,17 @@ async function run(
   { epoch, env, ctx }: Surroundings,
   caller: Caller,
 ): Promise<AttemptOutcome> {
+  const policy = policies[phase] ?? policies.action;
+  const slice = ctx.cell.kernel.use(TimeSlice);
   let result: unknown;
+  let isCounted = true;
+  const endCall = (): void => {
+    if (isCounted) slice.endCall(policy.timeout);
+    isCounted = false;
+  };
+  slice.beginCall(policy.timeout);
+  // An abandoned attempt may never end.
+  caller.onAbandoned(endCall);
   try {
     const context: CompensationContext<unknown, unknown, unknown, unknown> & StepAttempt<unknown, unknown, unknown> = {
       id: saga.id,
@@ -91,13 +113,13 @@ async function run(
   } catch (thrown) {
     const error = describe(thrown);
     if (error.code === 'TROUPE_SAGA_STEP_REJECTED' || isStepRejection(thrown)) return { kind: 'rejected', error };
-    const policy = policies[phase] ?? policies.action;
     const isOutage = isServiceOutage(thrown) && !isLostCall(thrown) && !countsOutage(policy, thrown);
     if (!isOutage && !policy.hasOwnAttempts && attempt >= policy.attempts)
       ctx.cell.kernel.use(Defaults).warn('longStepRetries');
     return { kind: 'failed', error, isOutage };
   } finally {
     caller.end();
+    endCall();
   }
   try {
     return { kind: 'succeeded', result: result === undefined ? null : encodeValue(`the result of '${name}'`, result) };

@@ -56,7 +56,7 @@ export class Session {
   readonly #setup: SessionSetup;
   readonly #driver: CoreDriver<Orchestrator>;
   readonly #timers = new Map<number, Cancel>();
-  readonly #attempts = new Map<number, Pick<Attempt, 'abort'>>();
+  readonly #attempts = new Map<number, Pick<Attempt, 'abort' | 'delayedStart'>>();
   /** The tickets of the attempts whose failure waits for `flushMailbox`. They no longer time out. */
   readonly #failing = new Set<number>();
   readonly #replies = new Map<RequestId, (reply: SagaReply) => void>();
@@ -166,11 +166,14 @@ export class Session {
     return Math.floor(this.#setup.host.now() + this.#clockOffset) as Ticks;
   }
 
-  #setTimer(ticket: number, delay: number, lateAt: number): void {
+  #setTimer(ticket: number, delay: number, lateAt: number, length = delay): void {
     const { host } = this.#setup;
     const fire = (): void => {
+      // A timeout does not include the wait for a time slice.
+      const left = Math.min(length, (this.#attempts.get(ticket)?.delayedStart ?? -Infinity) + length - host.now());
+      if (left > 0) return this.#setTimer(ticket, left, host.now() + left + LATE_MILLISECONDS, length);
       if (host.now() > lateAt || this.#failing.has(ticket))
-        return this.#setTimer(ticket, CATCH_UP_MILLISECONDS, Infinity);
+        return this.#setTimer(ticket, CATCH_UP_MILLISECONDS, Infinity, length);
       this.#timers.delete(ticket);
       this.#driver.timeout(this.now(), ticket);
     };
@@ -224,7 +227,7 @@ export class Session {
     const attempt =
       known === undefined
         ? new Attempt(plan.steps[request.step] as DefinedStep, request, surroundings)
-        : { outcome: Promise.resolve(known), abort() {} };
+        : { outcome: Promise.resolve(known), delayedStart: undefined, abort() {} };
     this.#attempts.set(token, attempt);
     void attempt.outcome.then(async (outcome) => {
       if ((outcome.kind === 'failed' || outcome.kind === 'rejected') && this.#attempts.has(token)) {

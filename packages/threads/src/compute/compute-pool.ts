@@ -5,12 +5,14 @@
  * rules as messages.
  */
 
+import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers';
 import {
   actorError,
   type ComputePool,
   type KernelOptions,
   type Logger,
+  type Milliseconds,
   mustHaveOnly,
   optionInvalid,
   plainError,
@@ -50,6 +52,9 @@ const QUEUE_MAX_DEFAULT = 4_096;
 const QUEUE_BYTES_DEFAULT = 256 * 2 ** 20;
 /** How long a thread may be idle before it is stopped, in milliseconds. */
 const IDLE = 10_000;
+/** Without batches, a warning follows this many tasks that kept others waiting and were mostly a round trip. */
+const QUICK_TASKS_MAX = 1_000;
+const QUICK_TASK: Milliseconds = 1;
 
 type PoolOwnerOptions = Partial<KernelOptions> & { readonly compute?: ComputePoolOptions };
 
@@ -69,6 +74,7 @@ export class PiscinaPool implements ComputePool {
   private readonly log: Logger;
   private threads: Promise<Threads> | undefined = undefined;
   private isClosed = false;
+  private quickTasks = 0;
 
   /** @throws TROUPE_OPTION_INVALID */
   constructor(cores: number, system: PoolOwnerOptions, log: Logger) {
@@ -79,11 +85,9 @@ export class PiscinaPool implements ComputePool {
     this.hasQueueMax = options.queueMax !== undefined;
     this.log = safeLogger(log);
     this.defaults = new Defaults({ options: system, host: { log: this.log } });
-    this.scheduler = new TaskScheduler(
-      this.threadsMax,
-      (order, signal) => this.runOnThread(order, signal),
-      this.defaults.get('batchesTasks'),
-    );
+    const isBatching = this.defaults.get('batchesTasks');
+    const run = isBatching ? this.runOnThread : this.runUnbatched;
+    this.scheduler = new TaskScheduler(this.threadsMax, run.bind(this), isBatching);
   }
 
   run(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {
@@ -96,6 +100,14 @@ export class PiscinaPool implements ComputePool {
     if (this.defaults.get('taskQueueByBytes')) return false;
     this.defaults.warn('taskQueueByBytes');
     return true;
+  }
+
+  private async runUnbatched(order: WorkOrder | BatchOrder, signal: AbortSignal): Promise<WorkBytes | undefined> {
+    const startedAt = performance.now();
+    const result = await this.runOnThread(order, signal);
+    const wouldBatch = this.scheduler.waiting > 0 && performance.now() - startedAt < QUICK_TASK;
+    if (wouldBatch && ++this.quickTasks === QUICK_TASKS_MAX) this.defaults.warn('batchesTasks', { task: order.name });
+    return result;
   }
 
   private async runOnThread(order: WorkOrder | BatchOrder, signal: AbortSignal): Promise<WorkBytes | undefined> {

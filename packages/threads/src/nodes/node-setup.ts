@@ -38,12 +38,12 @@ export interface NodeSetup {
   readonly reports: MessagePort;
 }
 
-/** Single words in memory that all nodes of a system share. */
+/** Words in memory that all nodes of a system share. */
 export interface SharedWords {
   /** See `shareLogLevel`. */
   readonly logLevel: Int32Array;
-  /** See `Host.namesVersion`. */
-  readonly namesVersion: Int32Array;
+  /** See `Host.nameSlots`. */
+  readonly nameSlots: Int32Array;
 }
 
 /** A port to one incarnation of another node. */

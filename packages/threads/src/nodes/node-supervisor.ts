@@ -22,6 +22,7 @@ import {
   statsBlock,
 } from '@troupe/actors';
 import { type NodeThreads, REMOVED } from '@troupe/actors/host';
+import { Defaults } from '@troupe/actors/internal';
 import * as Comlink from 'comlink/dist/esm/comlink.mjs';
 import { threadError } from '../errors.ts';
 import { ASLEEP, Doorbell, VACANT } from '../ring/index.ts';
@@ -30,8 +31,9 @@ import type { RingTransport } from '../transport/ring-transport.ts';
 import { CALL_TIMEOUT, type NodeEnd, NodeLife } from './node-life.ts';
 import { type NodePolicy, nodePolicy } from './node-options.ts';
 import type { NodeAdmin, NodePort, SharedWords } from './node-setup.ts';
+import { probe } from './progress-probe.ts';
 import { StartQueue } from './start-queue.ts';
-import { Watchdog } from './watchdog.ts';
+import { Watchdog, type WatchedThread } from './watchdog.ts';
 
 interface NodeSupervisorSetup {
   readonly kernel: Kernel;
@@ -268,7 +270,14 @@ export class NodeSupervisor implements NodeThreads {
     const counters = statsBlock(stats);
     // Producers wake only a node that is marked as asleep, so a wrong mark would otherwise leave its frames unread.
     const hasFrames = (): boolean => doorbell.activity !== ASLEEP || counters[Stat.Waiting] !== 0;
-    const thread = { worker: life.worker, stats, hasFrames, ping: () => life.ping() };
+    const thread: WatchedThread = {
+      worker: life.worker,
+      stats,
+      hasFrames,
+      ping: () => life.ping(),
+      probe: () => probe(life.worker),
+      onIgnoredTimeout: () => this.setup.kernel.use(Defaults).warn('blocksUntilTimeout', { node: policy.name }),
+    };
     this.watchdog.watch(policy.name, thread, policy.hangTimeout);
   }
 

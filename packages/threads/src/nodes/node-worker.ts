@@ -13,6 +13,7 @@ import { importModule } from '../runtime/import-module.ts';
 import { ThreadGate } from '../runtime/thread-gate.ts';
 import { RingTransport } from '../transport/ring-transport.ts';
 import type { NodeAdmin, NodeReport, NodeSetup } from './node-setup.ts';
+import { answerProbes } from './progress-probe.ts';
 
 /** The last value of `Stat.Serving` if an actor's asynchronous code ends the thread between turns. */
 const EXITED_AFTER_AWAIT = 2;
@@ -23,7 +24,7 @@ becomeNodeThread(setup.nodes[setup.index] as string, (reason) => blameActor(reas
 new ThreadGate(setup.gate).guardThisThread();
 process.setSourceMapsEnabled(true);
 const report = (what: NodeReport): void => setup.reports.postMessage(what);
-const { logLevel, namesVersion } = setup.shared;
+const { logLevel, nameSlots } = setup.shared;
 const log = loggerOf((level) => (fields, text) => {
   if (LEVELS[level] >= Atomics.load(logLevel, 0)) report({ log: [level, jsonFields(fields), text] });
 });
@@ -45,7 +46,7 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
   });
   const causality = setup.causality === undefined ? undefined : new Causality(setup.causality);
   const local = causality?.over(transport) ?? transport;
-  const host = { ...nodeHost(network?.over(local) ?? local, log), load, namesVersion };
+  const host = { ...nodeHost(network?.over(local) ?? local, log), load, nameSlots };
   const kernel = new Kernel(host, {
     ...setup,
     causality,
@@ -62,9 +63,12 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
   for (const { node, reason } of setup.gone) kernel.nodeDown(node, reason, true);
   kernel.observers.reportsToMain = true;
 
+  const beat = (): void => void (kernel.stats[Stat.Heartbeat] as number)++;
+  const resetProbes = answerProbes(() => kernel.use(TimeSlice).currentCall?.() ?? kernel.current.run(), beat);
   // Answer the watchdog's pings. A blocked event loop receives none, so the counter stops.
   setup.reports.on('message', () => {
-    (kernel.stats[Stat.Heartbeat] as number)++;
+    beat();
+    resetProbes();
     transport.recheck();
   });
   setup.reports.unref();
@@ -72,10 +76,10 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
   /** Compiling modules can block a slow machine for seconds, which is not a hang. */
   function load(url: string): Promise<unknown> {
     const slice = kernel.use(TimeSlice);
-    slice.allow(LOAD_TIMEOUT, 1);
+    slice.allowance.add(LOAD_TIMEOUT);
     return loadModule(url).finally(() => {
       slice.endCall();
-      slice.allow(LOAD_TIMEOUT, -1);
+      slice.allowance.remove(LOAD_TIMEOUT);
     });
   }
 

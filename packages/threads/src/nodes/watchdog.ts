@@ -9,6 +9,8 @@
  * is using the CPU is terminated. One that is not may be blocked or starved of CPU, so it gets a second period. So does
  * one that does not answer: it is in an uninterruptible native call, which may only be copying a long string.
  *
+ * Calls that run in consecutive microtasks cannot answer, so an unresponsive node is also probed: see `progress-probe.ts`.
+ *
  * If the watchdog's own timer is late, all timeouts start over. The watchdog is disabled while the inspector is open.
  */
 
@@ -17,7 +19,7 @@ import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from 'node:timers';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, Stat, type StatsBlock, statsBlock } from '@troupe/actors';
-import { BLOCKING_ALLOWANCE, CALL_ALLOWANCE, CHECKS_CLOCK } from '@troupe/actors/internal';
+import { BLOCKING_ALLOWANCE, CALL_ALLOWANCE, CHECKS_CLOCK, IGNORED_ALLOWANCE } from '@troupe/actors/internal';
 
 /** The interval between checks while a node has work, in milliseconds. */
 const POLL_MILLISECONDS = 100;
@@ -50,6 +52,10 @@ export interface WatchedThread {
   hasFrames(): boolean;
   /** Asks the node to increment its heartbeat and to check its rings. */
   ping(): void;
+  /** Interrupts the node, which increments its heartbeat if another call is running than at the last probe. */
+  probe?(): Promise<void>;
+  /** Called before the node is terminated within the timeout of a call, which the program's defaults ignore. */
+  onIgnoredTimeout?(): void;
 }
 
 interface Watched {
@@ -64,6 +70,8 @@ interface Watched {
   /** The number of timeouts that have passed without an answer. */
   periods: number;
   isSampling: boolean;
+  /** Whether the node has been probed since the timeout began. */
+  isProbed: boolean;
 }
 
 export class Watchdog {
@@ -94,6 +102,7 @@ export class Watchdog {
       utilization: utilizationOf(thread.worker),
       periods: 0,
       isSampling: false,
+      isProbed: false,
     });
     if (this.timer === undefined || this.dueAt > now + POLL_MILLISECONDS) this.schedule(now, POLL_MILLISECONDS);
   }
@@ -116,6 +125,7 @@ export class Watchdog {
       if (watched.beat !== beatOf(watched)) this.pingIfWorking(watched, now);
       else if (isOff) this.begin(watched, now);
       else if (now - watched.since >= limitOf(watched)) void this.checkUnresponsive(node, watched, now);
+      else if (now - watched.since >= limitOf(watched) / 2) void probeOnce(watched);
       delay = Math.min(delay, watched.beat === undefined ? watched.timeout * IDLE_POLL_SHARE : 0);
     });
     this.schedule(now, Math.max(delay, POLL_MILLISECONDS));
@@ -136,6 +146,7 @@ export class Watchdog {
   private begin(watched: Watched, now: number): void {
     watched.since = now;
     watched.periods = 0;
+    watched.isProbed = false;
     watched.utilization = utilizationOf(watched.thread.worker);
   }
 
@@ -146,7 +157,7 @@ export class Watchdog {
     if (watched.isSampling) return;
     watched.isSampling = true;
     const { beat, periods, since } = watched;
-    const cpu = await cpuShare(worker);
+    const [cpu] = await Promise.all([cpuShare(worker), watched.thread.probe?.()]);
     watched.isSampling = false;
     // Stop if the node has exited, its heartbeat resumed, or this thread stalled during the measurement.
     if (this.watched.get(node) !== watched || watched.since !== since || watched.periods !== periods) return;
@@ -154,19 +165,27 @@ export class Watchdog {
     if ((cpu === undefined || cpu < RUNS) && ++watched.periods < PERIODS_MAX) return;
     this.watched.delete(node);
     const elapsed = Math.round(performance.now() - watched.since);
+    if (declaredIn(watched.stats, IGNORED_ALLOWANCE) > elapsed) watched.thread.onIgnoredTimeout?.();
     const why = `it was unresponsive for ${elapsed} ms, with its event loop ${percent(utilization)} busy, ${describe(cpu)}`;
     this.end(node, why).catch((error) => this.log.error({ node, err: error }, 'failed to terminate a hung node'));
   }
 }
 
+async function probeOnce(watched: Watched): Promise<void> {
+  if (watched.isProbed) return;
+  watched.isProbed = true;
+  await watched.thread.probe?.();
+}
+
 /** Changes when the node answers a ping or finishes a call. */
 const beatOf = ({ stats }: Watched): number => (stats[Stat.Heartbeat] || 0) + (stats[Stat.Ended] || 0);
 
-/** A job may block for its lease, and another call for its timeout. That timeout does not cover an actor's handler. */
-function limitOf({ timeout, periods, stats }: Watched): number {
-  const declared = stats[Stat.Serving] === 1 ? 0 : stats[CALL_ALLOWANCE] || 0;
-  return Math.max(timeout * (periods + 1), stats[BLOCKING_ALLOWANCE] || 0, declared);
-}
+/** A job may block for its lease, and another call for its timeout. */
+const limitOf = ({ timeout, periods, stats }: Watched): number =>
+  Math.max(timeout * (periods + 1), stats[BLOCKING_ALLOWANCE] || 0, declaredIn(stats, CALL_ALLOWANCE));
+
+/** A declared timeout does not cover an actor's handler. */
+const declaredIn = (stats: StatsBlock, index: number): number => (stats[Stat.Serving] === 1 ? 0 : stats[index] || 0);
 
 /** Bun cannot measure a worker's event loop, so there every node counts as busy. */
 function utilizationOf(worker: Worker, since?: Watched['utilization']): Watched['utilization'] {

@@ -18,7 +18,7 @@ import {
   type SystemOptions,
 } from '@troupe/actors';
 import { NODES_MAX } from '@troupe/actors/host';
-import { warningOnce } from '@troupe/actors/internal';
+import { NAME_SLOTS_BYTES, warningOnce } from '@troupe/actors/internal';
 import { type ComputePoolOptions, PiscinaPool } from '../compute/compute-pool.ts';
 import { shareLogLevel } from '../host/log.ts';
 import { nodeHost } from '../host/node-host.ts';
@@ -71,7 +71,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   const doorbells = createDoorbellMemory(1 + NODES_MAX);
   const cores = availableParallelism();
   const ringBytes = options.ringBytes === undefined ? undefined : ringBytesOption(options.ringBytes);
-  const shared = { logLevel: sharedWord(), namesVersion: sharedWord() };
+  const shared = { logLevel: sharedWords(Int32Array.BYTES_PER_ELEMENT), nameSlots: sharedWords(NAME_SLOTS_BYTES) };
   process.setSourceMapsEnabled(true);
   // The main node is never restarted.
   const redelivery = ['none' as const, ...nodes.map(({ redeliver }) => redeliver)];
@@ -80,7 +80,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   const causality = SystemCausality.of(options, names)?.main;
   const local = causality?.over(transport) ?? transport;
   const host = nodeHost(options.network?.over(local) ?? local, warningOnce(log), compute);
-  host.namesVersion = shared.namesVersion;
+  host.nameSlots = shared.nameSlots;
   const kernel = new Kernel(host, { index: 0, nodes: names, options, causality });
   options.network?.attach(kernel);
   transport.start(kernel);
@@ -134,4 +134,4 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   return system;
 }
 
-const sharedWord = (): Int32Array => new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+const sharedWords = (bytes: number): Int32Array => new Int32Array(new SharedArrayBuffer(bytes));

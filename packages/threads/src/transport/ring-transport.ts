@@ -26,16 +26,16 @@ import {
   type Redelivery,
   type Transport,
 } from '@troupe/actors';
-import { Defaults, NEWS } from '@troupe/actors/internal';
+import { NEWS } from '@troupe/actors/internal';
 import { Decoder, share } from '@troupe/codec';
 import { Doorbell, FlushQueue, PortReceiver, Pump, RedeliveringReader, type RingMemory, TAKEN } from '../ring/index.ts';
-import { budgetedRingBytes, RING_BYTES_DEFAULT } from '../ring/memory.ts';
 import { soon } from '../runtime/soon.ts';
 import { CompactRefs } from './compact-refs.ts';
 import { InboundLane } from './inbound-lane.ts';
 import { type LaneSetup, OutboundLane, type RingMade } from './outbound-lane.ts';
 import { checkRingMade } from './ring-made.ts';
 import type { OrphanedRing, RingReports } from './ring-registry.ts';
+import { defaultRingBytes } from './ring-size.ts';
 
 /** The connection to one incarnation of another node. */
 interface Peer {
@@ -349,16 +349,12 @@ export class RingTransport implements Transport {
     const { kernel, pump, flushes } = this;
     const { index, life: own, ringBytes, reports } = this.options;
     const redelivers = lane === DATA && (this.options.redelivery[node] ?? 'none') !== 'none';
-    // The size of a redelivering ring decides which messages survive a crash.
-    const isBudgeted = index !== 0 && node !== 0 && !redelivers && kernel.use(Defaults).get('budgetsRings');
     const setup: LaneSetup = {
       kernel,
       pump,
       flushes,
       doorbell: this.doorbell(node),
-      ringBytes: () =>
-        ringBytes ??
-        (isBudgeted ? budgetedRingBytes(Math.max(1, kernel.nodes.placeable().length - 1)) : RING_BYTES_DEFAULT),
+      ringBytes: () => ringBytes ?? defaultRingBytes(kernel, node, redelivers),
       nextRingId: () => `${index}/${own}/${this.rings++}`,
       reports,
     };

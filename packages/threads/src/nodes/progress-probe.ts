@@ -1,0 +1,65 @@
+/**
+ * Distinguishes many calls that compute from one call that hangs, on a node whose event loop is blocked.
+ *
+ * Handlers that await the same promise continue in one run of microtasks, and the runtime sees none of them end before
+ * the last has run. So the watchdog interrupts the thread through the inspector, which needs no open port. The thread
+ * then compares its async context with those of earlier interruptions, and counts a new one as a heartbeat. There are
+ * only so many calls, so loops that take turns in microtasks are still found.
+ */
+
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
+import type { Worker } from 'node:worker_threads';
+
+const PROBE = 'troupe.progress-probe';
+const REQUEST = JSON.stringify({
+  id: 1,
+  method: 'Runtime.evaluate',
+  params: { expression: `void globalThis[Symbol.for('${PROBE}')]?.()`, silent: true },
+});
+/** A thread in a native call does not answer. An attached thread cannot exit, so this is short. In milliseconds. */
+const ANSWER_TIMEOUT = 500;
+
+/**
+ * Makes the calling thread answer probes.
+ *
+ * @param currentCall Returns an object that identifies the running call, if there is one.
+ * @returns a function to call when the event loop has run
+ */
+export function answerProbes(currentCall: () => object | undefined, onProgress: () => void): () => void {
+  let seen: WeakSet<object> | undefined;
+  Reflect.set(globalThis, Symbol.for(PROBE), () => {
+    const call = currentCall();
+    if (call === undefined || seen?.has(call)) return;
+    // The first call may have been running all the time.
+    if (seen !== undefined) onProgress();
+    (seen ??= new WeakSet()).add(call);
+  });
+  return () => {
+    seen = undefined;
+  };
+}
+
+/** Interrupts a thread, and resolves when it has answered. It does nothing if the runtime has no inspector for workers. */
+export async function probe({ threadId }: Worker): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const timer = setTimeout(resolve, ANSWER_TIMEOUT).unref();
+  let session: import('node:inspector').Session | undefined;
+  try {
+    session = new (process.getBuiltinModule('node:inspector').Session)();
+    session.connect();
+    session.on('NodeWorker.attachedToWorker', ({ params: { sessionId, workerInfo } }) => {
+      if (workerInfo.title.startsWith(`[worker ${threadId}]`))
+        session?.post('NodeWorker.sendMessageToWorker', { sessionId, message: REQUEST });
+      else session?.post('NodeWorker.detach', { sessionId });
+    });
+    // The session must not be closed inside its own callback.
+    session.on('NodeWorker.receivedMessageFromWorker', () => setImmediate(resolve));
+    session.post('NodeWorker.enable', { waitForDebuggerOnStart: false }, (error) => error && setImmediate(resolve));
+    await promise;
+  } catch {
+    // The node is then judged by its heartbeat alone.
+  } finally {
+    clearTimeout(timer);
+    session?.disconnect();
+  }
+}

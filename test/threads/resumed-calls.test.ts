@@ -1,0 +1,53 @@
+/** The watchdog terminates a node only if one call does not end, even if calls run in consecutive microtasks. */
+
+import { startEntities } from 'troupe/entity';
+import { expect, it } from 'vitest';
+import { Blocker, BlockingEntity } from './fixtures/blocking.ts';
+import { running, settled } from './running.ts';
+
+const OPTIONS = { nodes: [{ name: 'n1', hangTimeout: 600 }], askTimeout: 60_000 } as const;
+/** Together they take longer than the two periods that a waiting thread gets. */
+const BURST = { calls: 25, milliseconds: 100 };
+const times = <T>(length: number, make: (index: number) => Promise<T>) =>
+  Promise.all(Array.from({ length }, (_, index) => make(index)));
+
+it.concurrent('spares actors that block one after another', async () => {
+  await using run = await running(OPTIONS);
+  const actors = await times(BURST.calls, () => run.system.spawn(Blocker));
+  expect(new Set(await Promise.all(actors.map((actor) => settled(actor.ask.block(BURST)))))).toEqual(
+    new Set([undefined]),
+  );
+});
+
+it.concurrent('spares entities that block one after another', async () => {
+  await using run = await running(OPTIONS);
+  await startEntities(run.system, { entities: [BlockingEntity], storage: 'memory' });
+  const outcomes = await times(BURST.calls, (n) => settled(run.system.entity(BlockingEntity, `${n}`).ask.block(BURST)));
+  expect(new Set(outcomes)).toEqual(new Set([undefined]));
+});
+
+it.concurrent('terminates loops that take turns', async () => {
+  await using run = await running(OPTIONS);
+  const actors = await times(2, () => run.system.spawn(Blocker));
+  expect(await Promise.all(actors.map((actor) => settled(actor.ask.spin(2))))).toEqual([
+    'TROUPE_NODE_DOWN',
+    'TROUPE_NODE_DOWN',
+  ]);
+});
+
+it.concurrent("warns if it terminates a call within a timeout that the program's defaults ignore", async () => {
+  await using run = await running(OPTIONS);
+  await startEntities(run.system, { entities: [BlockingEntity], storage: 'memory' });
+  const down = run.event('node-down');
+  void settled(run.system.entity(BlockingEntity, 'slow').ask.block({ calls: 1, milliseconds: 60_000 }));
+  await down;
+  expect(run.log.map(({ fields }) => fields['supersededDefault'])).toContain('blocksUntilTimeout');
+});
+
+it.concurrent("spares an entity's synchronous handler within its timeout", async () => {
+  await using run = await running({ ...OPTIONS, defaults: '0.4' });
+  await startEntities(run.system, { entities: [BlockingEntity], storage: 'memory' });
+  const entity = run.system.entity(BlockingEntity, 'slow');
+  // The first call activates the entity, and the second takes the direct path.
+  for (const milliseconds of [0, 2_500]) expect(await settled(entity.ask.blockNow(milliseconds))).toBe('timed-out');
+});
