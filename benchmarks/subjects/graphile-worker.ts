@@ -8,6 +8,8 @@ export const subjects: readonly Subject[] = [
     kind: 'peer',
     note: 'on a PostgreSQL server with default settings; concurrent enqueues share an `addJobs`, and the worker has a local queue and batched completions',
     unavailable: withoutPostgres,
-    suites: { queue: { 'jobs-processes-64': jobsInProcesses } },
+    suites: {
+      queue: { 'jobs-processes-64': () => jobsInProcesses(false), 'enqueue-1-remote': () => jobsInProcesses(true) },
+    },
   },
 ];

@@ -143,7 +143,11 @@ export const subjects: readonly Subject[] = [
     unavailable: withoutPostgres,
     suites: {
       workflow: postgresWorkflow,
-      queue: { 'jobs-processes-64': () => jobsInProcesses('postgres'), 'keyed-jobs-64': () => postgresJobs(true) },
+      queue: {
+        'jobs-processes-64': () => jobsInProcesses('postgres'),
+        'enqueue-1-remote': () => jobsInProcesses('postgres', true),
+        'keyed-jobs-64': () => postgresJobs(true),
+      },
     },
   },
   {

@@ -7,6 +7,9 @@ export const JOBS_IN_FLIGHT = 64;
 /** The number of ordering keys in `keyed-jobs-64`. */
 export const ORDERING_KEYS = 1_000;
 
+/** The round trip to the database in `enqueue-1-remote`, in milliseconds. */
+export const DATABASE_DISTANCE = 2;
+
 export interface Job {
   readonly to: string;
   readonly template: string;
@@ -36,6 +39,13 @@ export const QUEUE: readonly Workload[] = [
     count: 50_000,
     warmsAfter: 80_000,
   },
+  {
+    name: 'enqueue-1-remote',
+    about: `The same two processes, with one enqueue in flight. Both reach PostgreSQL through a proxy that adds ${DATABASE_DISTANCE} ms to each round trip.`,
+    results: [rate('enqueue-1-remote', 'jobs/s')],
+    count: 1_000,
+    warmsAfter: 1_000,
+  },
 ];
 
 /** A queue with a running consumer. */
@@ -45,7 +55,7 @@ export interface JobQueue {
   drained(total: number): Promise<number>;
 }
 
-export function jobsBench({ enqueue, drained }: JobQueue): Pick<Bench, 'run'> {
+export function jobsBench({ enqueue, drained }: JobQueue, producers: number = JOBS_IN_FLIGHT): Pick<Bench, 'run'> {
   let enqueued = 0;
   return {
     run(count) {
@@ -56,7 +66,7 @@ export function jobsBench({ enqueue, drained }: JobQueue): Pick<Bench, 'run'> {
           await enqueue({ to: 'ann@example.com', template: 'welcome', number: enqueued++ });
       };
       const work = async (): Promise<void> => {
-        await Promise.all(Array.from({ length: JOBS_IN_FLIGHT }, producer));
+        await Promise.all(Array.from({ length: producers }, producer));
         handled = await drained(enqueued);
       };
       return timed(count, work, () => handled - before);

@@ -88,6 +88,18 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     expect((await a.queues.list()).map(({ depth }) => depth)).toEqual([0, 1, 0, 0]);
   });
 
+  it('tells a repeated begin from one with another input', async () => {
+    await using web = await join('runs', 'client');
+    {
+      await using worker = await join('runs', 'host');
+      expect(await worker.workflows.run(Double, 1, { id: 'once' })).toBe(2);
+    }
+    expect(await web.workflows.begin(Double, 1, { id: 'once' })).toBe('once');
+    await expect(web.workflows.begin(Double, 2, { id: 'once' })).rejects.toMatchObject({
+      code: 'TROUPE_WORKFLOW_ID_CONFLICT',
+    });
+  });
+
   it('keeps the depth limit among several producers', async () => {
     await using a = await join('depth', 'client');
     await using b = await join('depth', 'client');

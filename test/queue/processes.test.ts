@@ -201,6 +201,19 @@ describe('a queue', { timeout: 120_000 }, () => {
     });
   });
 
+  it('takes back the unordered messages of a killed process before their lease ends', async () => {
+    await simulate(['a', 'b', 'c'], async (world) => {
+      let started = 0;
+      worker.handle = () => (++started <= 24 ? never() : undefined);
+      // Each consumer takes eight messages.
+      await enqueue(world, Array.from({ length: 24 }));
+      await world.sleep(1_000);
+      world.kill('c');
+      await world.sleep(8_000);
+      expect(await statsOf(world, 'b')).toMatchObject({ active: 16, retried: 8 });
+    });
+  });
+
   it('gives the messages of a paused process to another, and aborts its handlers when it returns', {
     tags: 'full',
   }, async () => {

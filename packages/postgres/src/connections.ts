@@ -2,6 +2,7 @@
 
 import { clearTimeout, setTimeout } from 'node:timers';
 import type { Pool } from 'pg';
+import { cancelStatement, isReadTimeout } from './cancel.ts';
 import {
   checkConnectionOptions,
   ignoredOptions,
@@ -9,19 +10,24 @@ import {
   type PostgresClient,
   type PostgresConnectionOptions,
 } from './options.ts';
+import { sqlStateOf } from './sql.ts';
 import { queryOn } from './values.ts';
 
 const TIMEOUT = 5_000;
+const SERIALIZATION_FAILURE = '40001';
+/** The attempts of a statement on a connection whose isolation level Troupe cannot set. */
+const ATTEMPTS_MAX = 32;
 const POOL_DEFAULTS = { max: 4, connectionTimeoutMillis: TIMEOUT, query_timeout: TIMEOUT };
 
 /**
  * A pooler rejects `statement_timeout` as a startup parameter, and would pass a session's setting on to other clients. It
- * reports a process id of its own, so $1 limits the setting to direct connections.
+ * reports a process id of its own, so $1 and $3 limit the settings to direct connections.
  */
 const SET_UP = `SELECT current_setting('fsync') AS fsync, current_setting('synchronous_commit') AS synchronous_commit,
   pg_backend_pid()::text AS pid,
   (SELECT set_config(name, $2, false) FROM pg_settings
-    WHERE name = 'statement_timeout' AND source <> 'client' AND pg_backend_pid() = $1)`;
+    WHERE name = 'statement_timeout' AND source <> 'client' AND pg_backend_pid() = $1) AS timeout,
+  (SELECT set_config('default_transaction_isolation', 'read committed', false) WHERE pg_backend_pid() = $3) AS isolation`;
 
 /**
  * A cached plan would keep scanning a table that was small when the plan was made. A scan that cannot be avoided then
@@ -41,6 +47,8 @@ const ignore = (): void => {};
 export interface ConnectionsOwner {
   /** Receives warnings about options and about the server's settings. */
   readonly log: { warn(fields: Record<string, unknown>, message: string): void };
+  /** Whether Troupe's own direct connections use READ COMMITTED, whatever the database's default is. */
+  readonly readsCommitted?: boolean;
   /** Creates the service's error for a missing `pg` package. */
   clientMissing(message: string, cause: unknown): Error;
 }
@@ -115,11 +123,19 @@ export class Connections {
     try {
       if (!this.ready.has(client)) await this.setUp(client);
       const name = prepares ? await this.nameOn(client, text) : undefined;
-      const rows = await queryOn<Row>(client, text, values, this.timeout, name);
-      release(false);
-      return rows;
-    } finally {
-      release(true);
+      for (let attempt = 1; ; attempt++) {
+        const rows = await queryOn<Row>(client, text, values, this.timeout, name).catch((error: unknown) => {
+          if (sqlStateOf(error) !== SERIALIZATION_FAILURE || attempt === ATTEMPTS_MAX) throw error;
+        });
+        if (rows === undefined) continue;
+        release(false);
+        return rows;
+      }
+    } catch (error) {
+      // The connection keeps its slot until then, so the pool's size also bounds the backends.
+      if (isReadTimeout(error)) void cancelStatement(client, this.settings()['stream']).then(() => release(true));
+      else release(true);
+      throw error;
     }
   }
 
@@ -162,7 +178,8 @@ export class Connections {
 
   private async setUp(client: PostgresClient): Promise<void> {
     const { processID = null } = client as { readonly processID?: number };
-    const values = [this.setsTimeout ? processID : null, this.timeout];
+    const setsIsolation = !this.isBorrowed && this.owner.readsCommitted === true;
+    const values = [this.setsTimeout ? processID : null, this.timeout, setsIsolation ? processID : null];
     const [settings] = await queryOn<Record<string, string>>(client, SET_UP, values, this.timeout);
     for (const [setting, message] of Object.entries(UNSAFE_SETTINGS)) {
       if (settings?.[setting] !== 'off') this.reported.delete(setting);

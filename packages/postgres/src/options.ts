@@ -23,7 +23,7 @@ export interface PostgresConnectionOptions {
   readonly [poolOption: string]: unknown;
 }
 
-const POOL_OPTIONS = new Set(
+export const POOL_OPTIONS: ReadonlySet<string> = new Set(
   `connectionString host port user password database ssl sslnegotiation enableChannelBinding scramMaxIterations options
   client_encoding replication application_name fallback_application_name statement_timeout lock_timeout query_timeout
   idle_in_transaction_session_timeout connectionTimeoutMillis keepAlive keepAliveInitialDelayMillis stream connection

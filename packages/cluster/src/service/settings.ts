@@ -60,6 +60,8 @@ export interface Settings extends Required<ClusterAccessOptions & ClusterProcess
   readonly version: string;
   /** What logs and health reports call the broker, and the part of it that stores the views. */
   readonly broker: { readonly name: string; readonly viewStore: string };
+  /** The worker nodes with a higher index share the connection of the main node. @default Infinity */
+  readonly workerConnectionsMax?: number;
   /** Where the broker stores the views, if it has a choice. */
   readonly streams?: { readonly replicas: number | undefined; readonly domain: string | undefined };
 }

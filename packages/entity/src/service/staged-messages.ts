@@ -20,21 +20,31 @@ import {
   limitedCall,
   type RequestOptions,
 } from '@troupe/service-kit';
+import { RANGE_BYTES } from '../data/collection.ts';
+import { decodeRecord } from '../data/record.ts';
 import { encodeValue, tooLarge } from '../data/values.ts';
 import { mustBeKey } from '../definition/ref.ts';
 import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import { namespaceOf, namespacesOf, partOf, type ServiceKind } from '../namespaces.ts';
 import { shardOf } from '../routing/placement.ts';
+import { routerFor } from '../routing/router.ts';
 import { relayOf, STAGED_FORMAT, type StagedMessage } from '../sharding/relay-entity.ts';
-import type { EntityId } from '../store/entity-store.ts';
+import type { EntityId, Item } from '../store/entity-store.ts';
 import { DIRECT, type IntakeNote } from '../store/postgres-intake.ts';
 import { type SqlTransaction, type Staging, StagingLink, stage } from '../store/postgres-staging.ts';
 import { textBytes } from '../store/text-bytes.ts';
 import { callStaging, hasIntake, whileHosted } from './intake.ts';
-import { kernelOf } from './service-handle.ts';
+import { decodeOn, kernelOf } from './service-handle.ts';
 import { askRelay, StagingPoller } from './staging-poller.ts';
 
 const BACKLOG_POLL = 100;
+
+/** An entity as it is in the store. */
+interface SavedEntity {
+  readonly state: unknown;
+  /** Returns the next page of the items with a prefix. */
+  range(prefix: string, after?: string): Promise<[key: string, value: unknown][]>;
+}
 
 type Tell = EntityId & { readonly kind: string; readonly payload: unknown };
 
@@ -84,7 +94,7 @@ export async function tellInTransaction(
 /**
  * Sends an idempotent message with `ask`. On PostgreSQL, it stages the message instead while no host is running.
  *
- * @param beforeStaging Can reject the message.
+ * @param check Can reject the message before it is staged, if the entity exists.
  * @throws (rejects) the errors of `ask`, and TROUPE_ENTITY_STORE_UNAVAILABLE
  */
 export async function askOrStage(
@@ -92,7 +102,7 @@ export async function askOrStage(
   tell: Tell,
   limits: RequestOptions,
   ask: (limits: RequestOptions) => Promise<unknown>,
-  beforeStaging?: () => Promise<void>,
+  check: (saved: SavedEntity) => Promise<void>,
 ): Promise<void> {
   const [host, kernel, namespace] = [clientHost(owner), kernelOf(owner), namespaceOf(tell.type)];
   if (partOf(kernel, StagingLink, namespace).target === undefined || kernel.nodes.remote === undefined)
@@ -105,11 +115,31 @@ export async function askOrStage(
     if (!isUnknown || (await callStaging(kernel, namespace, 'hasHost', tell.type))) throw error;
   });
   if (asked !== undefined) return;
-  await limitedCall(host, `'${tell.kind}'`, limits, async () => beforeStaging?.());
+  await limitedCall(host, `'${tell.kind}'`, limits, async () => {
+    const saved = await readSaved(kernel, tell);
+    if (saved !== undefined) await check(saved);
+  });
   await callStaging(kernel, namespace, 'insert', [tell.type, host.randomId(), message]).catch((cause: unknown) => {
     const text = `'${tell.kind}' was sent to PostgreSQL, but not confirmed. Repeat the call with the same id.`;
     throw createError('TROUPE_ENTITY_OUTCOME_UNKNOWN', text, { type: tell.type, key: tell.key }, cause);
   });
+}
+
+async function readSaved(kernel: BareKernel, { type, key }: EntityId): Promise<SavedEntity | undefined> {
+  const { coordinator } = routerFor(kernel, type);
+  const decode = (bytes: Uint8Array): unknown => decodeOn(kernel, namespaceOf(type), bytes);
+  const [record] = (await coordinator.call(0, { op: 'entity-load', ids: [{ type, key }] })) as [Uint8Array | undefined];
+  const state = record && decodeRecord(type, record).state;
+  if (!state?.length) return undefined;
+  return {
+    state: decode(state),
+    async range(prefix, after) {
+      const start = after === undefined ? prefix : `${after}\0`;
+      const range = { type, key, start, end: `${prefix}\uffff`, limit: 16, bytes: RANGE_BYTES };
+      const items = (await coordinator.call(0, { op: 'entity-items', range })) as Item[];
+      return items.map(([item, value]) => [item, decode(value)]);
+    },
+  };
 }
 
 function encodeTell(kernel: BareKernel, { key, kind, payload }: Tell): Uint8Array {

@@ -7,17 +7,17 @@
  */
 
 import type { AnyRef, Cluster, System } from '@troupe/actors';
+import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { clientHost } from '@troupe/service-kit';
 import { DEFAULT_NAMES, type ServiceKind } from '../namespaces.ts';
 import type { Lease } from '../routing/protocol.ts';
 import type { PeerProtocol, PeerRef, PeerStatus } from './actors.ts';
+import { PeersActivity } from './peers-activity.ts';
 
 /** Returns the receptionist's key for the coordinators of a namespace. */
 export const peerKey = (namespace: ServiceKind): string => `troupe/${DEFAULT_NAMES[namespace]}`;
 const STATUS_TIMEOUT = 1_000;
-/** How long a client is remembered after its last request, in milliseconds. It sends one every second. */
-const CLIENT_EXPIRY = 10_000;
 
 interface Peer {
   readonly ref: PeerRef;
@@ -38,8 +38,9 @@ export class Peers {
   private readonly key: string;
   private offered: readonly PeerRef[] = [];
   private readonly known = new Map<string, Peer>();
-  /** The time of each client's last request, oldest first. */
-  private readonly clientRequests = new Map<PeerRef, number>();
+  /** The clients that have asked for this process's status since a notification to them failed. */
+  private readonly clients = new Set<PeerRef>();
+  private readonly activity: PeersActivity;
   /** This process's coordinator, if the process is a client. */
   private ownClient: PeerRef | undefined = undefined;
   private readonly asking = new Map<PeerRef, Promise<void>>();
@@ -51,6 +52,7 @@ export class Peers {
     this.key = peerKey(namespace);
     this.system = system;
     this.cluster = cluster;
+    this.activity = new PeersActivity(system.kernel.timers);
   }
 
   get process(): string {
@@ -98,9 +100,14 @@ export class Peers {
     return owners;
   }
 
-  /** Finds the running peers, and calls `onChange` whenever they, or the reachable nodes of this process, may have changed. */
-  async start(self: PeerRef, onChange: () => void): Promise<void> {
+  /** Finds the running peers, and calls `listener` whenever they, or the reachable nodes of this process, may have changed. */
+  async start(self: PeerRef, listener: () => void): Promise<void> {
     const { system, cluster } = this;
+    const onChange = (): void => {
+      this.activity.onChange();
+      for (const client of this.clients) if (this.isGone(client)) this.clients.delete(client);
+      listener();
+    };
     if (cluster.role === 'client') this.ownClient = self;
     this.subscriptions.push(
       system.watch<PeerProtocol>(this.key, (refs) => {
@@ -120,19 +127,27 @@ export class Peers {
   }
 
   onClientRequest(client: PeerRef): void {
-    const now = this.system.kernel.timers.now();
-    this.clientRequests.delete(client);
-    this.clientRequests.set(client, now);
-    for (const [ref, time] of this.clientRequests) {
-      if (time > now - CLIENT_EXPIRY) break;
-      this.clientRequests.delete(ref);
-    }
+    this.clients.add(client);
   }
 
   /** Resolves when the clients have no call in flight to a former owner. An unresponsive client delays it only briefly. */
   async notifyClients(): Promise<void> {
-    const clients = [...this.clientRequests.keys()].filter((ref) => !this.isGone(ref));
-    await Promise.allSettled(clients.map((ref) => ref.ask.changed(undefined, { timeout: STATUS_TIMEOUT })));
+    await Promise.all(this.clients.values().map((ref) => this.notify(ref)));
+  }
+
+  /**
+   * Begins a round of the coordinator. It is like `refresh`, but sends nothing while the cluster is idle.
+   *
+   * @param own The status of this process. The others are notified if it has changed.
+   */
+  async poll(own: PeerStatus, isFailing: boolean): Promise<void> {
+    const { activity, refs } = this;
+    // Release 0.3 always asks, and does not notify.
+    if (!clusterSupports(this.system, '0.4')) return await this.refresh();
+    if (activity.mustNotify(own) && this.ownClient === undefined)
+      for (const ref of [...refs, ...this.clients]) void this.notify(ref);
+    if (isFailing || !this.haveAnswered || !this.areInContact || this.hasGivenUp) activity.onChange();
+    if (activity.mustAsk(refs.length)) await this.refresh();
   }
 
   /** Asks every peer for its status. A request that is already in flight is shared. */
@@ -181,6 +196,16 @@ export class Peers {
     return [...new Map(refs.map((ref) => [this.cluster.processOf(ref), ref])).values()];
   }
 
+  private async notify(ref: PeerRef): Promise<void> {
+    if (this.isGone(ref)) return;
+    await ref.ask.changed(undefined, { timeout: STATUS_TIMEOUT }).catch((error: unknown) => {
+      // A client that returns sees a change in the cluster, and asks again.
+      if (isTroupeError(error, 'TROUPE_DEAD_REF') || this.cluster.detector.stateOf(ref) !== 'present')
+        this.clients.delete(ref);
+      else this.activity.onNotificationFailed();
+    });
+  }
+
   private isGone(ref: AnyRef): boolean {
     return this.cluster.detector.stateOf(ref) === 'gone';
   }
@@ -217,6 +242,7 @@ export class Peers {
     for (const { leases } of status.hosts)
       for (const [shard, epoch] of leases) if (epoch > (this.epochs.get(shard) ?? 0)) this.epochs.set(shard, epoch);
     const incarnation = this.memberOf(status.process)?.incarnation;
+    this.activity.onStatus(this.known.get(status.process)?.status, status);
     this.known.set(status.process, { ref, incarnation, status, isInContact: true, isGivenUp: false });
   }
 

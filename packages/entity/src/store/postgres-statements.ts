@@ -32,20 +32,66 @@ const EPOCH_UNIT = 'CASE WHEN epoch > 1e14 THEN 1000 ELSE 1 END';
 export interface SaveStatement {
   /** Is planned for the lengths of its arrays. */
   readonly many: string;
-  /** Hides its arrays in subqueries. The server would otherwise prefer a new plan for short arrays to its cached plan. */
+  /**
+   * Takes the addresses of the rows as its last parameter. It hides its arrays in subqueries, because the server would
+   * otherwise prefer a new plan for short arrays to its cached plan.
+   */
   readonly few: string;
 }
-
-const inBothForms = (many: string): SaveStatement => ({
-  many,
-  few: many.replaceAll(/\$\d+(::\w+\[\])/g, '(SELECT $&)$1'),
-});
 
 /** Deletes the row that matches each row `id` of `source`. A join on the key could scan the whole index for each one. */
 const deleteEach = (table: string, match: string, source: string): string => `DELETE FROM ${table} AS old
         USING (SELECT (SELECT ctid FROM ${table} WHERE ${match}) AS address FROM ${source} OFFSET 0) AS found
         WHERE old.ctid = address`;
 const SAME_ENTITY = 'type = id.type AND key = id.key';
+
+/**
+ * `expected` is NULL for no check, and empty for no record.
+ *
+ * @param addresses The parameter with the last known `ctid` of each row. While an old snapshot keeps the earlier versions
+ * of a row, its index entries lead through all of them. The statement then also returns the new addresses.
+ */
+function saveText(table: string, more: string, addresses: string | undefined): string {
+  const endOf = (match: string): string => `(
+          SELECT substring(old.record FROM octet_length(old.record) + 1 - greatest(octet_length(expected), 1))
+          FROM "${table}" AS old WHERE ${match})`;
+  const byKey = endOf('old.type = given.type AND old.key = given.key');
+  // A rewrite of the table can put another row at the address.
+  const found = `(SELECT ctid FROM (SELECT ctid, type, key FROM "${table}" WHERE ctid = given.last OFFSET 0) AS old
+          WHERE old.type = given.type AND old.key = given.key)`;
+  const columns = '$1::bytea[], $2::bytea[], $3::integer[], $4::bigint[], $5::bytea[], $6::float8[], $7::bytea[]';
+  const names = 'type, key, shard, epoch, record, due_at, expected';
+  const [end, given] =
+    addresses === undefined
+      ? [byKey, `unnest(${columns}) WITH ORDINALITY AS given (${names}, position)`]
+      : [
+          `CASE WHEN found IS NULL THEN ${byKey} ELSE ${endOf('ctid = found')} END`,
+          `(SELECT *, ${found} AS found FROM unnest(${columns}, ${addresses}::tid[])
+          WITH ORDINALITY AS given (${names}, last, position) OFFSET 0) AS given`,
+        ];
+  const upsert = `INSERT INTO "${table}" SELECT type, key, shard, record, due_at FROM change WHERE is_current AND record IS NOT NULL`;
+  const onConflict = 'ON CONFLICT (type, key) DO UPDATE SET record = excluded.record, due_at = excluded.due_at';
+  const writes =
+    addresses === undefined
+      ? `written AS (${upsert} ${onConflict})`
+      : `updated AS (
+        UPDATE "${table}" AS old SET record = change.record, due_at = change.due_at FROM change
+        WHERE old.ctid = found AND is_current AND change.record IS NOT NULL RETURNING position, old.ctid AS address),
+      written AS (${upsert} AND position NOT IN (SELECT position FROM updated) ${onConflict} RETURNING type, key, ctid AS address)`;
+  const moved = `UNION ALL SELECT position, NULL, address FROM updated
+      UNION ALL SELECT position, NULL, address FROM written JOIN change USING (type, key)`;
+  return `WITH latest AS MATERIALIZED (
+        SELECT shard, epoch, ${DURABLY} FROM ${table}_shards WHERE shard = ANY($3::integer[]) ORDER BY shard FOR SHARE),
+      change AS MATERIALIZED (
+        SELECT given.*, given.epoch = latest.epoch AND (SELECT ${SERVER} = $8)
+          AND (expected IS NULL OR expected = coalesce(${end}, '')) AS is_current
+        FROM ${given} JOIN latest USING (shard)),
+      erased AS (${deleteEach(`"${table}"`, SAME_ENTITY, 'change AS id WHERE is_current AND record IS NULL')}),
+      ${writes}
+      ${more}
+      SELECT position, ${SERVER} AS server, NULL::tid AS address FROM change WHERE NOT is_current
+      ${addresses === undefined ? '' : moved} ORDER BY position`;
+}
 
 export type Statements = Readonly<
   Record<
@@ -69,23 +115,10 @@ export function statements(table: string): Statements {
   const [shards, collections, items, dropped] = ['shards', 'collections', 'items', 'dropped'].map(
     (suffix) => `${table}_${suffix}`,
   ) as [string, string, string, string];
-  // `expected` is NULL for no check, and empty for no record.
-  const save = (more: string): SaveStatement =>
-    inBothForms(`WITH latest AS MATERIALIZED (
-        SELECT shard, epoch, ${DURABLY} FROM ${shards} WHERE shard = ANY($3::integer[]) ORDER BY shard FOR SHARE),
-      change AS MATERIALIZED (
-        SELECT given.*, given.epoch = latest.epoch AND (SELECT ${SERVER} = $8) AND (expected IS NULL OR expected = coalesce((
-          SELECT substring(old.record FROM octet_length(old.record) + 1 - greatest(octet_length(expected), 1))
-          FROM "${table}" AS old WHERE old.type = given.type AND old.key = given.key), '')) AS is_current
-        FROM unnest($1::bytea[], $2::bytea[], $3::integer[], $4::bigint[], $5::bytea[], $6::float8[], $7::bytea[])
-          WITH ORDINALITY AS given (type, key, shard, epoch, record, due_at, expected, position)
-        JOIN latest USING (shard)),
-      erased AS (${deleteEach(`"${table}"`, SAME_ENTITY, 'change AS id WHERE is_current AND record IS NULL')}),
-      written AS (
-        INSERT INTO "${table}" SELECT type, key, shard, record, due_at FROM change WHERE is_current AND record IS NOT NULL
-        ON CONFLICT (type, key) DO UPDATE SET record = excluded.record, due_at = excluded.due_at)
-      ${more}
-      SELECT position, ${SERVER} AS server FROM change WHERE NOT is_current ORDER BY position`);
+  const save = (more: string, addresses: string): SaveStatement => ({
+    many: saveText(table, more, undefined),
+    few: saveText(table, more, addresses).replaceAll(/\$\d+(::\w+\[\])/g, '(SELECT $&)$1'),
+  });
   // `octet_length` does not read a large value, so only the values of the reply are fetched.
   const firstValues = (found: string): string => `SELECT value FROM (
         SELECT position, value, sum(octet_length(value)) OVER (ORDER BY position) AS total FROM (${found} OFFSET 0) AS found
@@ -117,9 +150,10 @@ export function statements(table: string): Statements {
     load: firstValues(records('record')),
     loadStarts: `${records('substring(record FOR $3)')} ORDER BY position`,
     insert: `INSERT INTO "${table}" VALUES ($1, $2, 0, $3) ON CONFLICT DO NOTHING RETURNING ${DURABLY}`,
-    save: save(''),
+    save: save('', '$9'),
     // $9 has the positions of the changes that clear a collection. $10 to $12 are the items, with their changes' positions.
-    saveItems: save(`,
+    saveItems: save(
+      `,
       touched AS MATERIALIZED (
         SELECT position, type, key, collection AS before, CASE
           WHEN collection IS NOT NULL AND position <> ALL($9::bigint[]) THEN collection
@@ -138,7 +172,9 @@ export function statements(table: string): Statements {
         ${deleteEach(items, 'collection = id.collection AND key = id.key', 'item AS id WHERE value IS NULL')}),
       put_items AS (
         INSERT INTO ${items} SELECT collection, key, value FROM item WHERE value IS NOT NULL
-        ON CONFLICT (collection, key) DO UPDATE SET value = excluded.value)`),
+        ON CONFLICT (collection, key) DO UPDATE SET value = excluded.value)`,
+      '$13',
+    ),
     due: `SELECT type, key, due_at FROM "${table}" WHERE shard = ANY($1) AND due_at <= $2 ORDER BY due_at LIMIT $3`,
     keys: `SELECT key FROM "${table}" WHERE type = $1 AND key >= $2 ORDER BY key LIMIT $3`,
     loadItems: firstValues(`SELECT position,

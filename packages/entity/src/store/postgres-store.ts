@@ -41,6 +41,8 @@ interface Database {
   readonly prepared: Query;
   readonly reads: ReadQueue;
   readonly server: ServerWatch;
+  /** The `ctid` of the rows of recent small saves, by `type/key`. */
+  readonly addresses: Map<string, string>;
   close(): Promise<void>;
 }
 
@@ -52,6 +54,7 @@ const BATCH_MAX = {
 } as const;
 /** The most changes in a save with a cached plan, whose joins may take quadratic time. */
 const PREPARED_CHANGES_MAX = threshold('entity.postgres-store.preparedChangesMax', 16, [1]);
+const ADDRESSES_MAX = threshold('entity.postgres-store.addressesMax', 4_096, [1, 2, 5]);
 /** The role lacks a privilege, or the server is read-only. */
 const DENIALS = ['42501', '25006'];
 /** Sorts after every item key. */
@@ -70,6 +73,7 @@ export async function postgresStore(
   if (typeof create !== 'boolean') throw optionInvalid('create', 'true or false', create);
   const connections = await Connections.open(pooling, {
     log,
+    readsCommitted: true,
     clientMissing: (message, cause) => storeError('TROUPE_ENTITY_STORE_CLIENT_MISSING', message, {}, cause),
   });
   const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
@@ -84,6 +88,7 @@ export async function postgresStore(
       prepared: loggingDenials(prepared, log),
       reads,
       server,
+      addresses: new Map(),
       close: () => connections.close(),
     };
     // A role that may only use the tables of an earlier release keeps working, without the later features.
@@ -271,10 +276,12 @@ async function save(
   changes: readonly EntityChange[],
   ...more: unknown[]
 ): Promise<number[]> {
-  const { server } = db;
+  const { server, addresses } = db;
   server.mustBeUnchanged(changes);
-  const [query, text] = changes.length <= PREPARED_CHANGES_MAX.value ? [db.prepared, few] : [db.query, many];
-  const fenced = await query<{ position: string; server: string }>(
+  const ids =
+    changes.length <= PREPARED_CHANGES_MAX.value ? changes.map(({ type, key }) => `${type}/${key}`) : undefined;
+  const [query, text] = ids === undefined ? [db.query, many] : [db.prepared, few];
+  const rows = await query<{ position: string; server: string; address: string | null }>(
     text,
     ...idColumns(changes),
     changes.map(({ shard }) => shard),
@@ -284,7 +291,12 @@ async function save(
     byteaArray(changes.map(({ expected }) => expected)),
     server.current,
     ...more,
+    ...(ids === undefined ? [] : [ids.map((id) => addresses.get(id) ?? null)]),
   );
+  if (addresses.size >= ADDRESSES_MAX.value) addresses.clear();
+  for (const { position, address } of rows)
+    if (address !== null) addresses.set(ids?.[Number(position) - 1] as string, address);
+  const fenced = rows.filter(({ address }) => address === null);
   server.observe(fenced[0]?.server);
   server.mustBeUnchanged(changes);
   return fenced.map(({ position }) => Number(position) - 1);

@@ -7,6 +7,7 @@ import { isTroupeError } from '@troupe/protocol';
 import type { Client } from 'pg';
 import { queryOn } from '../values.ts';
 import { withDeadline } from './deadline.ts';
+import { copyOf } from './options.ts';
 import * as sql from './statements.ts';
 
 export interface Target {
@@ -28,7 +29,8 @@ const PROBE_TIMEOUT = 2_000;
 const [TOO_MANY_CONNECTIONS, STARTING_UP, NO_PRIVILEGE, READ_ONLY] = ['53300', '57P03', '42501', '25006'];
 const TRANSIENT = new Set<unknown>([TOO_MANY_CONNECTIONS, STARTING_UP, 'ECONNRESET', 'EPIPE']);
 const REMEDIES: Readonly<Record<string, string>> = {
-  [TOO_MANY_CONNECTIONS]: 'Each thread needs one connection. Raise max_connections, or lower the nodes option',
+  [TOO_MANY_CONNECTIONS]:
+    'Each of the first nine threads needs one connection. Raise max_connections, or lower the nodes option',
   [NO_PRIVILEGE]: `The role must be able to create tables, or to read ${sql.KEY_TABLE} and write ${sql.VIEWS_TABLE}`,
   [READ_ONLY]: 'Connect to the primary server',
 };
@@ -58,8 +60,7 @@ export async function handshake(
   const temporary = new Set<Client>();
   const newClient = (): Client => {
     try {
-      // `pg` changes its options.
-      const client = new pg.Client(structuredClone(target.client)).on('error', () => {});
+      const client = new pg.Client(copyOf(target.client)).on('error', () => {});
       temporary.add(client);
       return client;
     } catch {

@@ -16,8 +16,7 @@ const join = (connectionString: string) =>
 it.each([
   'postgres://user:hunter2@127.0.0.1/shop',
   { connectionString: 'postgres://user:hunter2@127.0.0.1/shop' },
-  { name: 'shop', password: () => 'hunter2' },
-  { name: 'shop', ssl: { key: 'hunter2', checkServerIdentity() {} } },
+  { name: 'shop', password: ['hunter2'] },
   { name: 'shop', pool: { password: 'hunter2' } },
   { name: 'shop', port: 0 },
 ])('rejects the options %j without showing credentials', async (options) => {

@@ -8,7 +8,7 @@ import { WORKER_MODULE } from './worker-network.ts';
 
 /**
  * Makes a system one process of a cluster that communicates through PostgreSQL. Pass the result to `createSystem` as
- * `cluster`. It needs the `pg` package, and one connection for each thread.
+ * `cluster`. It needs the `pg` package, and one connection for the main thread and each of the first eight workers.
  *
  * @throws TROUPE_OPTION_INVALID
  * @example
@@ -21,8 +21,8 @@ import { WORKER_MODULE } from './worker-network.ts';
  * ```
  */
 export function postgres(options: PostgresClusterOptions): ClusterOption {
-  const settings = settingsOf(options);
-  return clusterOption(settings, postgresBroker(settings), WORKER_MODULE);
+  const { settings, client } = settingsOf(options);
+  return clusterOption(settings, postgresBroker({ client }), WORKER_MODULE);
 }
 
 /**
@@ -32,6 +32,6 @@ export function postgres(options: PostgresClusterOptions): ClusterOption {
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_VERSION
  */
 export async function clusterStatus(options: PostgresClusterAccessOptions): Promise<ClusterStatus> {
-  const settings = settingsOf(options);
-  return await readStatus(settings, postgresBroker({ client: settings.client, mayCreate: false }));
+  const { settings, client } = settingsOf(options);
+  return await readStatus(settings, postgresBroker({ client, mayCreate: false }));
 }

@@ -153,7 +153,7 @@ export class RunningConsumer<T> implements Consumer {
   private async run(): Promise<void> {
     const { host, ref, deadline, source } = this;
     const limits = { timeout: EXCHANGE_TIMEOUT, signal: deadline.signal };
-    const identity = { lane: source.lane, ...(await this.node.add(this)) };
+    const identity = { lane: source.lane, ...(await this.node.add(this, source.entity.name)) };
     let consumer: number | undefined;
     let delay = 0;
     while (!deadline.signal.aborted && (!this.isClosing || this.mayHold)) {

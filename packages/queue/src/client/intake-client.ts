@@ -58,9 +58,11 @@ export async function prepareQueues(kernel: BareKernel, types: readonly string[]
 }
 
 export class IntakeClient {
+  readonly ref: QueueRef;
+  /** Set once this thread has seen the definition. Reading the counts without a host needs it. */
+  settings: Settings | undefined = undefined;
   private readonly lifetime: Lifetime;
   private readonly kernel: BareKernel;
-  private readonly ref: QueueRef;
   private readonly name: string;
   private readonly type: string;
   private known: Known | undefined = undefined;
@@ -93,6 +95,7 @@ export class IntakeClient {
 
   /** Waits until the queue has admitted all messages that have been committed. The limits apply to each page. */
   async catchUp(limits: RequestOptions): Promise<void> {
+    if (!this.isAvailable) return;
     const { appended } = this;
     const collect = (): Promise<number> => callStaging(this.kernel, 'queue', 'collect', this.type);
     const upTo = await limitedCall(this.lifetime.host, `reading the new messages of '${this.name}'`, limits, collect);
@@ -103,8 +106,27 @@ export class IntakeClient {
     this.taken = Math.max(this.taken, appended);
   }
 
-  /** Returns the saved counts. The messages that no owner has admitted count as ready. */
-  async stats(settings: Settings): Promise<QueueStats[]> {
+  /** Returns the counts of the queue's owner, or the saved ones while no host is running. */
+  async stats(limits: RequestOptions): Promise<QueueStats[]> {
+    const { settings, ref } = this;
+    if (!this.isAvailable) return await ref.ask.stats(undefined, limits);
+    const ask = async (own: RequestOptions): Promise<QueueStats[]> => {
+      await this.catchUp(own);
+      return await ref.ask.stats(undefined, own);
+    };
+    if (settings === undefined) return await ask(limits);
+    const asked = await this.whileHosted((noHost) =>
+      ask({ ...limits, signal: limits.signal ? AbortSignal.any([noHost, limits.signal]) : noHost }),
+    ).catch(async (error: unknown) => {
+      if (limits.signal?.aborted || (await callStaging(this.kernel, 'queue', 'hasHost', this.type))) throw error;
+    });
+    return (
+      asked?.value ?? (await limitedCall(this.lifetime.host, 'queues.stats', limits, () => this.savedStats(settings)))
+    );
+  }
+
+  /** The messages that no owner has admitted count as ready. */
+  private async savedStats(settings: Settings): Promise<QueueStats[]> {
     const { state, position, staged } = await this.read();
     const waiting = position - (state.intake?.position ?? 0) + staged;
     return Array.from(settings.lanes.keys(), (lane) => {

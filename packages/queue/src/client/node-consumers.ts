@@ -15,7 +15,7 @@ interface Closable {
 }
 
 type ConsumersMessage =
-  | { readonly op: 'queue-consumer-added'; readonly grace: number }
+  | { readonly op: 'queue-consumer-added'; readonly grace: number; readonly type: string }
   | { readonly op: 'queue-close-consumers'; readonly grace: number };
 
 /** How long a consumer that closes tries to reach the queue after its handlers have ended. */
@@ -28,6 +28,8 @@ export class NodeConsumers implements KernelListener {
   isStoreShared = false;
   /** Set on the main node if no other system can reach the store. */
   isStoreInMemory = false;
+  /** On the main node: receives the type of the queue's entity when any node starts a consumer. */
+  onAdded: ((type: string) => void) | undefined = undefined;
   /** Differs after each restart of the thread. */
   private readonly incarnation: string;
   private readonly kernel: BareKernel;
@@ -42,7 +44,8 @@ export class NodeConsumers implements KernelListener {
     this.channel = kernel.control.register<ConsumersMessage>({
       'queue-consumer-added': {
         fields: [['grace', Number.isSafeInteger]],
-        handle: (from, { grace }) => {
+        handle: (from, { grace, type }) => {
+          this.onAdded?.(type);
           this.nodes.set(from, Math.max(grace, this.nodes.get(from) ?? 0));
           kernel.use(DurableWork).drainOnSigint();
           // Systems that can run side by side need different names, or one would take the other for its crashed predecessor.
@@ -70,10 +73,10 @@ export class NodeConsumers implements KernelListener {
   }
 
   /** Registers a consumer, and returns the identity of this thread. */
-  async add(consumer: Closable): Promise<Pick<Lease, 'thread' | 'incarnation'>> {
+  async add(consumer: Closable, type: string): Promise<Pick<Lease, 'thread' | 'incarnation'>> {
     const { incarnation } = this;
     this.consumers.add(consumer);
-    const added = this.channel.call(0, { op: 'queue-consumer-added', grace: consumer.grace });
+    const added = this.channel.call(0, { op: 'queue-consumer-added', grace: consumer.grace, type });
     return { thread: `${await added.catch(() => incarnation)}/${this.kernel.name}`, incarnation };
   }
 

@@ -23,6 +23,7 @@ import { withPayloads } from '../data/payloads.ts';
 import { unknownQueue } from '../errors.ts';
 import { cancel, type Purge, type PurgeProgress, purge, sweep } from '../lanes/cancellation.ts';
 import { type Exchange, exchange, extendLeases, type Join, join, nextDue, type Reply } from '../lanes/dispatch.ts';
+import { holdersOf, recoverFrom } from '../lanes/holders.ts';
 import { Lane, nameOfLane } from '../lanes/lane.ts';
 import {
   buildLocators,
@@ -82,6 +83,9 @@ export interface QueueProtocol {
   intake(upTo: number): Promise<IntakeProgress>;
   join(request: Join): { consumer: number; delay: number };
   exchange(request: Exchange): Promise<Reply>;
+  holders(): string[];
+  /** Takes back messages from a process that has exited. Replies with whether it may have more. */
+  recover(process: string): Promise<boolean>;
   stats(): QueueStats[];
   deadLetters(page: Page): Promise<DeadEntry[]>;
   resolve(resolution: Resolution): Promise<boolean>;
@@ -124,7 +128,7 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         return expectItems(ctx) && !hasIntake(kernelOf(ctx)) ? takeMoved(state, undefined, ctx) : undefined;
       },
     },
-    readOnly: ['stats'],
+    readOnly: ['stats', 'holders'],
     on: {
       add: moving(async (state, messages: readonly NewMessage[], ctx): Promise<Admitted> => {
         if (!hasMovedIntake(ctx)) return await admit(settings, state, messages, ctx);
@@ -145,6 +149,12 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
       exchange: moving((state, request: Exchange, ctx) =>
         exchange(state, laneOf(state, request.lane, ctx), request, ctx),
       ),
+      holders: holdersOf,
+      recover: moving(async (state, process: string, ctx) => {
+        for (const name of settings.lanes.keys())
+          if (state.lanes.has(name) && (await recoverFrom(laneOf(state, name, ctx), process))) return true;
+        return false;
+      }),
       stats: (state) => [...settings.lanes.keys()].map((lane) => statsOf(settings, state, lane)),
       async deadLetters(state, { lane, after, limit }: Page, ctx) {
         const { name } = laneOf(state, lane, ctx);

@@ -9,11 +9,9 @@ import {
   type SqlTransaction,
 } from '@troupe/entity/extension';
 import { tellInTransaction } from '@troupe/entity/internal';
-import { isTroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
   type Lifetime,
-  limitedCall,
   mustBeInteger,
   type RequestOptions,
   TIMEOUT_DEFAULT,
@@ -24,7 +22,7 @@ import type { DeliveredMessage } from '../client/delivery.ts';
 import { IntakeClient } from '../client/intake-client.ts';
 import { type Enqueued, Producer } from '../client/producer.ts';
 import { type DeadLetter, deadLetterOf, type StoredMessage, storedMessageOf } from '../client/stored-message.ts';
-import { MESSAGE_STATES, type MessageState, type Settings } from '../data/format.ts';
+import { MESSAGE_STATES, type MessageState } from '../data/format.ts';
 import { noteOf } from '../data/intake.ts';
 import type { MessageOptions } from '../data/new-message.ts';
 import {
@@ -74,9 +72,7 @@ export interface PurgeOptions extends RequestOptions {
 export type MessageSelector = number | { readonly deduplicationId: string };
 
 interface Located {
-  /** The name of the queue or subscription, which consists of the next two. */
   readonly name: string;
-  readonly queue: string;
   readonly lane: string;
   readonly ref: QueueRef;
   readonly intake: IntakeClient;
@@ -92,11 +88,8 @@ export class Queues extends EntityServiceHandle {
   readonly #kernel: BareKernel;
   /** The URL of each definition that the service runs, by the name of its entity. */
   readonly #urls: ReadonlyMap<string, string>;
-  readonly #refs = new Map<string, QueueRef>();
   readonly #producers = new Map<string, Producer>();
   readonly #intakes = new Map<string, IntakeClient>();
-  /** The settings of the queues that this thread has seen. Reading their counts without a host needs them. */
-  readonly #settings: Map<string, Settings>;
   readonly #consumers = new Set<Consumer>();
 
   /** @internal */
@@ -105,7 +98,7 @@ export class Queues extends EntityServiceHandle {
     this.#lifetime = lifetime;
     this.#kernel = kernelOf(lifetime.host.owner);
     this.#urls = new Map(definitions.map(({ name, url }) => [name, url]));
-    this.#settings = new Map(known.map(({ queueSettings }) => [queueSettings.name, queueSettings]));
+    for (const definition of known) this.#locate(definition as Subscription<unknown>);
     lifetime.defer(() => Promise.all([...this.#consumers].map((each) => each.close())));
   }
 
@@ -158,7 +151,9 @@ export class Queues extends EntityServiceHandle {
   /** Returns the counts of every queue and subscription that the service runs. */
   async list(options: RequestOptions = {}): Promise<QueueStats[]> {
     const limits = this.#limits('queues.list', options);
-    return (await Promise.all(this.#urls.keys().map((name) => this.#stats(name.slice(PREFIX.length), limits)))).flat();
+    return (
+      await Promise.all(this.#urls.keys().map((name) => this.#locate(name.slice(PREFIX.length)).intake.stats(limits)))
+    ).flat();
   }
 
   /**
@@ -167,8 +162,8 @@ export class Queues extends EntityServiceHandle {
    */
   async stats(source: Subscription<unknown> | string, options: RequestOptions = {}): Promise<QueueStats> {
     const limits = this.#limits('queues.stats', options);
-    const { name } = this.#locate(source);
-    const stats = (await this.#stats(name, limits)).find((each) => each.name === name);
+    const { name, intake } = this.#locate(source);
+    const stats = (await intake.stats(limits)).find((each) => each.name === name);
     if (stats === undefined) throw unknownQueue(name);
     return stats;
   }
@@ -240,11 +235,11 @@ export class Queues extends EntityServiceHandle {
     source: Subscription<T> | string,
     options: MessagesOptions = {},
   ): AsyncIterable<StoredMessage<T>> {
-    const { ref, lane, name, limits } = this.#prepare('messages', source, options, ['state']);
+    const { ref, lane, name, intake, limits } = this.#prepare('messages', source, options, ['state']);
     const { state } = options;
     if (state !== undefined && !MESSAGE_STATES.includes(state))
       throw optionInvalid('state', `one of ${MESSAGE_STATES.join(', ')}`, state);
-    await this.#catchUp(name, limits);
+    await intake.catchUp(limits);
     let cursor: Cursor | undefined;
     do {
       const page = await ref.ask.messages({ lane, states: state ? [state] : MESSAGE_STATES, cursor }, limits);
@@ -260,11 +255,11 @@ export class Queues extends EntityServiceHandle {
    * @returns the number of deleted messages
    */
   async purge(source: Subscription<unknown> | string, options: PurgeOptions = {}): Promise<number> {
-    const { ref, lane, name, limits } = this.#prepare('purge', source, options, ['state']);
+    const { ref, lane, intake, limits } = this.#prepare('purge', source, options, ['state']);
     const { state = 'waiting' } = options;
     if (state !== 'waiting' && state !== 'dead') throw optionInvalid('state', "'waiting' or 'dead'", state);
     const states: MessageState[] = state === 'dead' ? [state] : ['ready', 'delayed', 'blocked'];
-    await this.#catchUp(name, limits);
+    await intake.catchUp(limits);
     let progress: PurgeProgress | undefined;
     while (!progress?.isDone) progress = await ref.ask.purge({ lane, states, progress }, limits);
     return progress.count;
@@ -284,8 +279,8 @@ export class Queues extends EntityServiceHandle {
 
   /** Returns the milliseconds for which the messages at the front have been due without a consumer, or 0 if none is due. */
   async oldestAge(source: Subscription<unknown> | string, options: RequestOptions = {}): Promise<number> {
-    const { ref, lane, name, limits } = this.#prepare('oldestAge', source, options);
-    await this.#catchUp(name, limits);
+    const { ref, lane, intake, limits } = this.#prepare('oldestAge', source, options);
+    await intake.catchUp(limits);
     return await ref.ask.oldestAge(lane, limits);
   }
 
@@ -347,43 +342,15 @@ export class Queues extends EntityServiceHandle {
     message: MessageSelector,
     options: RequestOptions,
   ): Promise<Found | undefined> {
-    const { ref, lane, name, limits } = this.#prepare(method, source, options);
+    const { ref, lane, intake, limits } = this.#prepare(method, source, options);
     const byKey = typeof message === 'object' ? storedId(message?.deduplicationId) : undefined;
     if (byKey === undefined) mustBeInteger('id', message as number, 1);
     const lookup = { lane, target: byKey ?? (message as number), cancels: method === 'cancel' };
-    await this.#catchUp(name, limits);
+    await intake.catchUp(limits);
     for (;;) {
       const found = await ref.ask.lookUp(lookup, limits);
       if (found !== 'again') return found;
     }
-  }
-
-  async #stats(name: string, limits: RequestOptions): Promise<QueueStats[]> {
-    const { ref, intake, queue } = this.#locate(name);
-    const settings = this.#settings.get(queue);
-    if (!intake.isAvailable) return await ref.ask.stats(undefined, limits);
-    const ask = async (own: RequestOptions): Promise<QueueStats[]> => {
-      await this.#catchUp(name, own);
-      return await ref.ask.stats(undefined, own);
-    };
-    if (settings === undefined) return await ask(limits);
-    const asked = await intake
-      .whileHosted((noHost) =>
-        ask({ ...limits, signal: limits.signal ? AbortSignal.any([noHost, limits.signal]) : noHost }),
-      )
-      .catch((error: unknown) => {
-        // The host has stopped during the call.
-        if (!isTroupeError(error) || error.kind !== 'outcome-unknown') throw error;
-      });
-    return (
-      asked?.value ?? (await limitedCall(this.#lifetime.host, 'queues.stats', limits, () => intake.stats(settings)))
-    );
-  }
-
-  /** Lets the next call see the messages that are still in the queue's intake. */
-  #catchUp(name: string, limits: RequestOptions): Promise<void> | undefined {
-    const { intake } = this.#locate(name);
-    return intake.isAvailable ? intake.catchUp(limits) : undefined;
   }
 
   /** Validates a call that release 0.2 does not have. */
@@ -455,11 +422,10 @@ export class Queues extends EntityServiceHandle {
     const [queue = '', ...lane] = name.split('/');
     if (!this.#urls.has(PREFIX + queue)) throw unknownQueue(name);
     const kernel = this.#kernel as never;
-    const ref = this.#refs.get(queue) ?? defineQueue({ url: 'troupe:queue' }, queue).entity.refOn(kernel, '');
-    const intake = this.#intakes.get(queue) ?? new IntakeClient(this.#lifetime, queue, ref);
-    this.#refs.set(queue, ref);
+    const newRef = (): QueueRef => defineQueue({ url: 'troupe:queue' }, queue).entity.refOn(kernel, '');
+    const intake = this.#intakes.get(queue) ?? new IntakeClient(this.#lifetime, queue, newRef());
     this.#intakes.set(queue, intake);
-    if (typeof source !== 'string') this.#settings.set(queue, source.queueSettings);
-    return { name, queue, lane: lane.join('/'), ref, intake };
+    if (typeof source !== 'string') intake.settings = source.queueSettings;
+    return { name, lane: lane.join('/'), ref: intake.ref, intake };
   }
 }

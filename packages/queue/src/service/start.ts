@@ -18,6 +18,7 @@ import { prepareQueues } from '../client/intake-client.ts';
 import { NodeConsumers } from '../client/node-consumers.ts';
 import { depthOf, type State } from '../data/format.ts';
 import type { DurableTopic, QueueDefinition } from '../definition/definitions.ts';
+import { recoverFromExited } from './exited-workers.ts';
 import { Queues } from './handle.ts';
 import { monitorQueues } from './monitor.ts';
 
@@ -88,6 +89,7 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
     lifetime.onClose(host.beforeNodeRemoval((node) => consumers.closeAll(host, node)));
     lifetime.defer(() => (host.isEnded ? undefined : consumers.closeAll(host)));
     if (queues.length > 0) monitorQueues(lifetime, queues, handle);
+    if (queues.length > 0 && system.cluster !== undefined) recoverFromExited(lifetime, system.cluster, queues);
     const types = entities.map(({ name }) => name);
     // The first enqueue tries again, and reports the error.
     if (types.length > 0) await prepareQueues(system.kernel, types).catch(() => {});

@@ -5,15 +5,15 @@ import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
 import { decodeOn, defineEntityIn, isStopping, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
 import { lastingWorkOf } from '@troupe/entity/internal';
-import { isSameInput } from '@troupe/service-kit/internal';
 import { AWAITS_OTHER, nameOf, storeError, workflowError } from '../errors.ts';
-import { bytesOf, payloadOf, type Turn } from '../history.ts';
-import { checkpointKey, INPUT_KEY, OUTPUT_KEY, readValues, turnKey, turnRange } from '../items.ts';
+import { bytesOf } from '../history.ts';
+import { checkpointKey, OUTPUT_KEY, readValues, turnRange } from '../items.ts';
 import { encode } from '../limits.ts';
 import type { Definition } from '../options.ts';
 import { RULES } from '../rules.ts';
 import { rulesForNewRun } from '../run-rules.ts';
 import { hasOutcome, notFound, type Parent, type RunProtocol, type RunState, runRef } from '../run-state.ts';
+import { idConflict, mustHaveInput } from '../same-input.ts';
 import { reportToSchedule } from '../schedules.ts';
 import { acquireNext, releaseSlot } from '../slots.ts';
 import { sweep } from './continuation.ts';
@@ -227,28 +227,14 @@ async function beginAgain(
   { input, parent, schedule }: Payload<'begin'>,
   ctx: Context,
 ): Promise<void> {
-  const conflict = (reason: string): Error =>
-    workflowError('TROUPE_WORKFLOW_ID_CONFLICT', `The run ${nameOf(workflow, ctx.key)} ${reason}. Use another id.`, {
-      workflow,
-      id: ctx.key,
-    });
   // The message of a parent or a schedule arrives once, so the existing run is not the one that it asks for.
   if (schedule !== undefined) return reportToSchedule(ctx, workflow, schedule);
   if (parent !== undefined)
     return answer(ctx, parent, {
-      error: storeError(conflict('was started by another call, and its retention has not ended')),
+      error: storeError(idConflict(workflow, ctx.key, 'was started by another call, and its retention has not ended')),
     });
-  const decode = decoderOf(ctx);
-  const key = turnKey(0, 0);
-  const readStart = async (): Promise<Turn> =>
-    (await ctx.items.get<Turn>(key)) ??
-    ((await readValues((after) => ctx.items.range({ prefix: key, after }), decode))[0]?.[1] as Turn);
-  const first = state.generation ? ((await ctx.items.get(INPUT_KEY)) as Uint8Array) : payloadOf(await readStart());
-  if (
-    Buffer.compare(first, input) !== 0 &&
-    !isSameInput(decode(first), decode(input), (part) => encode('the input', part))
-  )
-    throw conflict('exists with another input');
+  const range = (prefix: string, after?: string) => ctx.items.range({ prefix, after });
+  await mustHaveInput({ workflow, id: ctx.key, input }, { state, range }, decoderOf(ctx));
 }
 
 function unpark(run: Run): void {

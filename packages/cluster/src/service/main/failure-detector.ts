@@ -57,6 +57,10 @@ export class BrokerFailureDetector implements FailureDetector {
     if (incarnation !== undefined) this.processes.suspect(incarnation);
   }
 
+  hasExited(process: string): Promise<boolean> {
+    return this.processes.hasExited(process);
+  }
+
   isReachable(node: number): boolean {
     return this.workers.isReachable(node);
   }

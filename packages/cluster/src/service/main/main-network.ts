@@ -15,6 +15,7 @@ import { ClusterNode, type LocalMessage, type NodeSetup } from '../node/cluster-
 import { ClusterTimers } from '../node/cluster-timers.ts';
 import { LEFT } from '../node/link.ts';
 import { createNodeTableMemory } from '../node/node-table.ts';
+import { shareConnection } from '../node/shared-bus.ts';
 import type { Settings } from '../settings.ts';
 import { groupsOf } from '../status.ts';
 import { HEADER_BYTES_MAX } from '../wire/packet.ts';
@@ -133,6 +134,7 @@ class MainNetwork implements actors.ClusterConnection {
     this.kernel = kernel;
     this.timers = kernel.use(ClusterTimers);
     this.node.attach(kernel);
+    shareConnection(kernel, this.connection, this.node.bus, this.setup);
     if (this.node.snapshots) this.node.snapshots.members = () => this.membership?.state.view.members ?? [];
     this.directory = new Directory(kernel, this.node, this.topics);
     this.detector = new BrokerFailureDetector(kernel, this.node, this.connection, this.setup.settings, (absent) =>

@@ -22,6 +22,9 @@ const CONFIRMATIONS = 5;
 /** How long the broker may take to report that a subject has no subscriber, in milliseconds. */
 const ABSENCE_TIMEOUT = 500;
 
+/** How long `hasExited` watches a name, in milliseconds. A process that is running reconnects sooner. */
+const EXIT_TIME = 2_000;
+
 interface Contact {
   readonly process: string;
   receivedAt: number;
@@ -112,6 +115,19 @@ export class ProcessDetector {
       contact.isProbing = false;
       if (isGone && this.contacts.get(incarnation) === contact) this.remove(incarnation);
     });
+  }
+
+  /** Resolves with whether a name stays without a subscriber. It also works for a process that this one has never met. */
+  async hasExited(process: string): Promise<boolean> {
+    const { topology } = this.connection;
+    const isKnown = (): boolean => this.contacts.values().some((contact) => contact.process === process);
+    if (process === this.settings.process) return false;
+    for (let confirmed = 0; !isKnown() && (await this.isAbsent(process)); confirmed++) {
+      if (topology === undefined || topology !== this.connection.topology) return false;
+      if (confirmed === CONFIRMATIONS) return true;
+      await new Promise<void>((resolve) => this.timers.after(EXIT_TIME / CONFIRMATIONS, resolve));
+    }
+    return false;
   }
 
   /** A missed heartbeat counts only if the server answers, because this process may be the one that is cut off. */

@@ -7,6 +7,7 @@ import type { Settings } from '../settings.ts';
 import { monitorConnection } from './broker-health.ts';
 import { type Bus, type BusState, ClusterNode, type NodeSetup } from './cluster-node.ts';
 import { ClusterTimers } from './cluster-timers.ts';
+import { sharesConnection, useMainConnection } from './shared-bus.ts';
 
 /** The delay before a worker node tries to connect again, in milliseconds. */
 const RETRY = 500;
@@ -22,6 +23,7 @@ export class BrokerBus implements Bus {
   private readonly broker: Broker;
   private readonly subjects: Subjects;
   private connection: BrokerConnection | undefined;
+  private publishOnMain: Bus['publish'] | undefined = undefined;
   private kernel!: Kernel;
 
   /** Without a connection, the bus opens its own, and drops packets until then. */
@@ -34,6 +36,11 @@ export class BrokerBus implements Bus {
 
   listen(kernel: Kernel, id: string, receive: (packet: Uint8Array) => void): void {
     this.kernel = kernel;
+    if (sharesConnection(this.settings, kernel.index)) {
+      this.publishOnMain = useMainConnection(kernel, receive);
+      this.state = 'connected';
+      return;
+    }
     monitorConnection(kernel, this.settings.broker.name, () => this.state === 'connected');
     const subscribe = (connection: BrokerConnection): void => {
       this.connection = connection;
@@ -50,6 +57,7 @@ export class BrokerBus implements Bus {
 
   publish(to: string, packet: Uint8Array): void {
     try {
+      this.publishOnMain?.(to, packet);
       this.connection?.publish(this.subjects.node(to), packet);
     } catch (error) {
       // The server may have a lower max_payload than the one that this process first connected to.

@@ -11,7 +11,7 @@ function addCheck(kernel: Kernel, name: string, assess: () => readonly [HealthSt
   });
 }
 
-/** Each node has a connection of its own. */
+/** For a node that has a connection of its own. */
 export function monitorConnection(kernel: Kernel, broker: string, isConnected: () => boolean): void {
   addCheck(kernel, 'connection', () =>
     isConnected()
