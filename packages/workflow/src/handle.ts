@@ -31,6 +31,7 @@ import {
   runRef,
   typeOf,
 } from './run-state.ts';
+import { mustHaveInput } from './same-input.ts';
 import { OVERLAPS, type Schedule, type ScheduleInfo, type ScheduleProtocol, Schedules } from './schedules.ts';
 
 /** A workflow with this output, and any input. */
@@ -68,7 +69,17 @@ export class Workflows extends EntityServiceHandle {
     try {
       const { owner } = this.#lifetime.host;
       const tell = { type: typeOf(this.#nameOf(workflow)), key: id, kind: 'begin', payload };
-      if (transaction === undefined) await askOrStage(owner, tell, limits, (own) => ask.begin(payload, own));
+      if (transaction === undefined)
+        await askOrStage(
+          owner,
+          tell,
+          limits,
+          (own) => ask.begin(payload, own),
+          (saved) =>
+            mustHaveInput({ workflow: this.#nameOf(workflow), id, ...payload }, saved, (bytes) =>
+              decodeOn(this.#kernel, 'workflow', bytes),
+            ),
+        );
       else await tellInTransaction(owner, transaction, tell);
       return id;
     } catch (error) {

@@ -346,7 +346,7 @@ export class Coordinator implements Coordinating, KernelListener {
       // A claim that waited for the quorum would take the shards of the processes that have just returned.
       if (this.awaitsQuorum) await this.store.epochs([]);
       this.awaitsQuorum = false;
-      await this.peers?.refresh();
+      await this.peers?.poll(this.status(undefined), this.failure !== undefined);
       if (this.peers !== undefined) await this.proof.check(this.peers);
       if (this.checksEpochs || this.pollsEpochs) await this.dropFenced();
       if (!this.isClient && !this.proof.isInDoubt) await this.place();
