@@ -3,6 +3,7 @@ import { defineActor, type System } from 'troupe';
 import { defineEntity, start } from 'troupe/entity';
 import { expect, it } from 'vitest';
 import { simulateActors } from '../simulate.ts';
+import { start as startInKit } from './fixtures/kit.ts';
 
 const Cart = defineEntity(import.meta, 'Cart', {
   idle: 100,
@@ -83,3 +84,21 @@ it.each(['ask', 'send'] as const)(
     });
   },
 );
+
+it.each([70, 200, 400])('discards the replies to %i calls, also while they move to the archive', async (count) => {
+  const { system, disk } = await startInKit([Till], { defaults: '0.4' });
+  const till = system.entity(Till, 'a');
+  const add = (index: number) => till.ask.add({}, { requestId: `r${index}` }).catch(({ code }) => code);
+  const indexes = Array.from({ length: count }, (_, index) => index);
+  await till.send.add({}, { requestId: 'sent' });
+  await Promise.all(indexes.map(add));
+  expect(await till.ask.close(1)).toBe(count + 1);
+  for (const _isLoadedAgain of [false, true]) {
+    expect(new Set(await Promise.all(indexes.map(add)))).toEqual(new Set(['TROUPE_ENTITY_REPLY_DISCARDED']));
+    await till.send.add({}, { requestId: 'sent' });
+    await system.advance(10_000);
+  }
+  expect(await till.ask.close(2)).toBe(0);
+  await system.advance(25 * 3_600_000);
+  expect([await disk.keys('#attachment', undefined, 9), await disk.keys('Till', undefined, 9)]).toEqual([[], []]);
+});

@@ -34,6 +34,11 @@ const define = (version: number, { migrate, migrateItem, hooks }: Spec = {}) =>
     },
   });
 
+interface Ask {
+  code(): Promise<number>;
+  values(): Promise<Record<string, number>>;
+}
+
 async function filled(counts: Record<string, number>, remindIn?: number): Promise<Disk> {
   const First = define(1);
   const { system, disk, stop } = await start([First]);
@@ -49,9 +54,7 @@ async function filled(counts: Record<string, number>, remindIn?: number): Promis
 async function deployed<T>(
   disk: Disk,
   Folder: ReturnType<typeof define>,
-  use: (
-    kit: Awaited<ReturnType<typeof start>> & { ask: (key: string) => ReturnType<typeof Folder.refOn>['ask'] },
-  ) => Promise<T>,
+  use: (kit: Awaited<ReturnType<typeof start>> & { ask: (key: string) => Ask }) => Promise<T>,
   defaults: '0.3' | '0.4' = '0.4',
 ): Promise<T> {
   const kit = await start([Folder], { disk, defaults });

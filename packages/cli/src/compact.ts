@@ -1,6 +1,7 @@
 /** `troupe compact`: returns the free space in stopped stores to the file system. */
 
 import { resolve } from 'node:path';
+import { findGarbage } from '@troupe/entity/internal';
 import { type Compacted, compactVolume, findVolumes } from '@troupe/storage/internal';
 import { type Command, parseArguments, UsageError } from './command.ts';
 
@@ -9,7 +10,8 @@ const NAME = 'compact';
 const HELP = `Usage: troupe compact DIRECTORY [--json]
 
 Shrinks the files of every store in or below DIRECTORY. Stop the process that uses them first. The disk needs space for
-a copy of the largest store's data. An interrupted compaction loses nothing, and can be repeated.
+a copy of the largest store's data. An interrupted compaction loses nothing, and can be repeated. The copy has no
+data of erased entities and deleted runs.
 
   --json           Prints the result as JSON.
 `;
@@ -34,7 +36,9 @@ export const compact: Command = {
     for (const path of storesIn(resolve(directory))) {
       const outcome = {
         path,
-        ...(await compactVolume(path).catch(({ code, message }): Failure => ({ error: { code, message } }))),
+        ...(await compactVolume(path, findGarbage).catch(
+          ({ code, message }): Failure => ({ error: { code, message } }),
+        )),
       };
       stores.push(outcome);
       if (!values.json) process.stdout.write(`${lineOf(outcome)}\n`);

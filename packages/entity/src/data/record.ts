@@ -102,16 +102,6 @@ export interface EntityRecord {
   readonly extras: Extras | undefined;
 }
 
-/** The state in a record has a higher version than its definition. */
-export class NewerRecordError extends Error {
-  readonly version: number;
-
-  constructor(version: number, known: number) {
-    super(`Its state has version ${version}, but the definition has version ${known}.`);
-    this.version = version;
-  }
-}
-
 const FORMATS: readonly unknown[] = [1, 2, 3, 4];
 /** A revision is a MessagePack array of two 64-bit floats. */
 const REVISION = { bytes: 19, array: 0x92, float: 0xcb } as const;

@@ -1,17 +1,16 @@
 /** Converts stored data to the version of its definition. Loading an entity and the check before a deployment share it. */
 
-import { type EntityRecord, type ItemVersions, NewerRecordError } from '../data/record.ts';
+import type { EntityRecord, ItemVersions } from '../data/record.ts';
 import { decodeValue, encodeValue, type RefResolver } from '../data/values.ts';
 import type { Item } from '../store/entity-store.ts';
 import type { EntityType } from './define-entity.ts';
 
 /** @throws Error if the definition cannot read a state of this version */
 export function mustReadVersion({ version, migrate, migrateItem }: EntityType, stored: number): void {
-  if (stored > version) throw new NewerRecordError(stored, version);
-  if (stored < version && migrate === undefined && migrateItem === undefined)
-    throw new Error(
-      `Its state has version ${stored}, but the definition has version ${version} and no migrate function.`,
-    );
+  if (stored === version) return;
+  const versions = `Its state has version ${stored}, but the definition has version ${version}`;
+  if (stored > version) throw new Error(`${versions}.`);
+  if ((migrate ?? migrateItem) === undefined) throw new Error(`${versions} and no migrate function.`);
 }
 
 /** Returns the encoding of a decoded state in the definition's version. @throws the error of `migrate` */

@@ -53,7 +53,7 @@ export class Entities extends EntityServiceHandle {
 
   /**
    * Migrates and saves every entity that has an earlier `version`, with its items, while calls continue. It runs no
-   * handler or hook. Call it once all processes have the new code. When it resolves, the code for earlier versions can be
+   * handler or hook. It rejects until all hosts have the new code. When it resolves, the code for earlier versions can be
    * deleted. It is safe to interrupt and to repeat.
    *
    * @returns the number of entities that it has migrated
@@ -68,10 +68,14 @@ export class Entities extends EntityServiceHandle {
     if (options.onProgress !== undefined) mustBeFunction('onProgress', options.onProgress);
     const [type, { version }, lifetime] = [typeOf(definition), definition as EntityType, this.#lifetime];
     const kernel = kernelOf(lifetime.host.owner);
-    if (!(await this.savedTypes({})).includes(type))
+    const { definitions = [], hostVersions = [] } = (await this.#describe('entities.migrate', {})) ?? {};
+    if (!definitions.some(({ name }) => name === type))
       throw optionInvalid('the definition', `among those that '${this.name}' runs`, type);
-    if (!clusterSupports(kernel, '0.4'))
-      throw unsupported(this.name, 'migrate the entities of', 'the cluster has a process older than Troupe 0.4');
+    // An earlier version could save its own records behind the sweep.
+    if (!clusterSupports(kernel, '0.4') || hostVersions.some((each) => each[0] === type && each[1] !== version)) {
+      const reason = `a host has another version of ${type} than ${version}, or a Troupe older than 0.4. Finish the deployment first`;
+      throw unsupported(this.name, 'migrate the entities of', reason);
+    }
     const having = { otherVersionThan: version };
     const outdated = (after: string | undefined, limits: RequestOptions): Promise<KeysPage> =>
       this.askCoordinator('entities.migrate', limits, () => ({ op: 'entity-keys', type, after, having }));
@@ -80,8 +84,7 @@ export class Entities extends EntityServiceHandle {
 
   /** @internal Returns the names of the definitions, for the inspector. */
   async savedTypes(options: RequestOptions): Promise<string[]> {
-    const message = { op: 'entity-describe' } as const;
-    const running = await this.askCoordinator<Description | undefined>('entities.savedTypes', options, () => message);
+    const running = await this.#describe('entities.savedTypes', options);
     return running?.definitions.map(({ name }) => name) ?? [];
   }
 
@@ -151,6 +154,10 @@ export class Entities extends EntityServiceHandle {
     );
     for (const load of loads.values()) if (load instanceof Error) throw load;
     return loads as Map<string, NodeLoad>;
+  }
+
+  #describe(what: string, options: RequestOptions): Promise<Description | undefined> {
+    return this.askCoordinator(what, options, () => ({ op: 'entity-describe' }));
   }
 
   async *#keys(

@@ -2,7 +2,7 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { RESERVED } from '../data/items.ts';
-import { decodeRecord, type EntityRecord } from '../data/record.ts';
+import type { EntityRecord } from '../data/record.ts';
 import { decodeValue } from '../data/values.ts';
 import { convertItem, convertState, mustReadVersion, outdatedItems } from '../definition/conversions.ts';
 import type { EntityType } from '../definition/define-entity.ts';
@@ -18,15 +18,18 @@ import type { Item } from '../store/entity-store.ts';
 export async function tryEntity(
   kernel: BareKernel,
   type: EntityType,
-  bytes: Uint8Array,
+  record: EntityRecord,
   items: () => AsyncIterable<Item>,
 ): Promise<boolean> {
   const { refs } = partOf(kernel, ShardHost, 'entity');
-  const record = decodeRecord(type.name, bytes);
   mustHaveHandlers(type, record);
   if (record.extras?.expiresAt !== undefined) return false;
   mustReadVersion(type, record.version);
-  convertState(type, decodeValue(record.state, refs), record.version);
+  try {
+    convertState(type, decodeValue(record.state, refs), record.version);
+  } catch (cause) {
+    throw new Error(`Its state cannot be migrated: ${(cause as Error)?.message ?? cause}`, { cause });
+  }
   const ranges = outdatedItems(type, record);
   if (ranges.length > 0)
     for await (const item of items()) if (item[0] < RESERVED) convertItem(type, item, ranges, refs);

@@ -5,6 +5,7 @@ import type { BareKernel } from '@troupe/actors/host';
 import {
   type BackupSource,
   type ClientOwner,
+  checkRequestOptions,
   clientHost,
   type Lifetime,
   limitedCall,
@@ -16,7 +17,7 @@ import {
 import { decodeValue } from '../data/values.ts';
 import { stopped } from '../errors.ts';
 import { type Namespace, partOf } from '../namespaces.ts';
-import type { CoordinatorMessage, Description, KeysPage, NodeLoad } from '../routing/protocol.ts';
+import type { CoordinatorMessage, Description, NodeLoad } from '../routing/protocol.ts';
 import { Router } from '../routing/router.ts';
 import { CoordinatorLink } from '../sharding/coordinator-link.ts';
 import { ShardHost } from '../sharding/shard-host.ts';
@@ -44,20 +45,12 @@ export abstract class EntityServiceHandle extends ReplicatedHandle<ReadonlyMap<s
   }
 
   /**
-   * @internal Lists the saved states of a type by key, without activating or migrating an entity. It leaves out the records
-   * that it cannot read. The timeout applies to each page.
+   * Makes every member of a Raft store replace its log with a snapshot, so that `troupe compact` removes erased data. It
+   * does nothing on other stores. The timeout applies to each member.
    */
-  protected async *states<S>(
-    type: string,
-    options: RequestOptions,
-    first?: string,
-  ): AsyncIterable<readonly [key: string, state: S]> {
-    const kernel = kernelOf(this.#lifetime.host.owner);
-    const next = (after: string | undefined): Promise<KeysPage> =>
-      this.askCoordinator(`${this.name}.list`, options, () => ({ op: 'entity-states', type, after }));
-    for (let page = await next(first); page.last !== undefined; page = await next(page.last))
-      for (const [index, key] of page.keys.entries())
-        yield [key, decodeOn(kernel, this.#namespace, page.states?.[index] as Uint8Array) as S];
+  async trimLog(options: RequestOptions = {}): Promise<void> {
+    checkRequestOptions(`${this.name}.trimLog`, options);
+    await this.#store('trim the log of').trimLog?.(options);
   }
 
   /** @internal */
@@ -85,7 +78,7 @@ export abstract class EntityServiceHandle extends ReplicatedHandle<ReadonlyMap<s
     throw unsupported(this.name, 'change the members of', 'their store does not run on Raft');
   }
 
-  #store(action: string): Pick<OpenEntityStore, 'backup' | 'group'> {
+  #store(action: string): Pick<OpenEntityStore, 'backup' | 'group' | 'trimLog'> {
     const { host, isClosed } = this.#lifetime;
     if (isClosed) throw stopped();
     if (host.node !== 'main')

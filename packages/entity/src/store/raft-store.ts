@@ -136,6 +136,9 @@ export async function raftStore(
     isExclusive: system.cluster === undefined,
     backup: machineBackup(subject, group.copySource),
     group: group.memberGroup,
+    async trimLog(limits) {
+      for (const member of (await group.memberGroup.list(limits)).keys()) await group.takeSnapshot(member, limits);
+    },
     async identify(proposed) {
       for (;;) {
         const [record] = await read<Values>({ kind: 'load', ids: [IDENTITY] });

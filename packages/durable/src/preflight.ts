@@ -1,0 +1,163 @@
+/** The check before a deployment: tries new code on stored data, without any effect. */
+
+import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import type { AnyEntityDefinition, DataSource } from '@troupe/entity';
+import { decodeOn } from '@troupe/entity/extension';
+import {
+  decodeRecord,
+  type EntityType,
+  entityPart,
+  openReader,
+  type StoreReader,
+  tryEntity,
+} from '@troupe/entity/internal';
+import type { AnyWorkflow } from '@troupe/workflow';
+import { type RunState, tryRun, workflowPart } from '@troupe/workflow/internal';
+
+/** The options of `preflight`. */
+export interface PreflightOptions {
+  /** A backup, the directory of a stopped store, or a PostgreSQL store, which may be in use. */
+  readonly source: DataSource;
+  /** The new code's definitions of entities. */
+  readonly entities?: readonly AnyEntityDefinition[];
+  /** The new code's workflows, including their children. */
+  readonly workflows?: readonly AnyWorkflow[];
+  /** The names of definitions whose data is not checked, because they were removed on purpose. */
+  readonly ignore?: readonly string[];
+}
+
+/** An entity or a run that the new code could not continue. */
+export interface PreflightFinding {
+  /** A warning is about a run that is already parked, or that would park only if it had to be undone. */
+  readonly level: 'error' | 'warning';
+  /** Whether it is about an entity or a run. */
+  readonly kind: 'entity' | 'run';
+  /** The name of the entity's definition, or of the workflow. */
+  readonly definition: string;
+  /** The entity's key, or the run's id. */
+  readonly key: string;
+  /** What would happen. */
+  readonly message: string;
+}
+
+/** The result of `preflight`. */
+export interface PreflightReport {
+  /** Whether there was no error. */
+  readonly ok: boolean;
+  /** The numbers of entities, of those among them that need a migration, of unfinished runs, and of findings. */
+  readonly counts: Readonly<Record<'entities' | 'outdated' | 'runs' | 'errors' | 'warnings', number>>;
+  /** The first 100 errors and the first 100 warnings of each definition. */
+  readonly findings: readonly PreflightFinding[];
+}
+
+type Counts = Record<keyof PreflightReport['counts'], number>;
+type Problem = Pick<PreflightFinding, 'level' | 'message'> | undefined;
+
+const FINDINGS_MAX = 100;
+const RUNS = 'workflow:';
+const REMOVED: Problem = { level: 'error', message: 'The new code does not have its definition.' };
+
+/**
+ * Replays every unfinished run and tries every migration with new code. It runs no step, handler or hook, and saves
+ * nothing. `troupe preflight` calls it.
+ *
+ * @throws (rejects) TROUPE_OPTION_INVALID, or an error of the store
+ * @example
+ * ```ts
+ * import { preflight } from 'troupe/durable';
+ *
+ * const { ok, findings } = await preflight(system, { source: { backup: 'last-night.backup' }, workflows: [Order] });
+ * ```
+ */
+export async function preflight(system: System, options: PreflightOptions): Promise<PreflightReport> {
+  mustHaveOnly('preflight', options, ['source', 'entities', 'workflows', 'ignore']);
+  const { source, entities = [], workflows = [], ignore = [] } = options;
+  if (!Array.isArray(ignore) || !ignore.every((name) => typeof name === 'string'))
+    throw optionInvalid('ignore', 'a list of names', ignore);
+  const known = [...entityPart(entities).entities, ...workflowPart(workflows).entities] as EntityType[];
+  await using reader = await openReader(source);
+  const check = new Check(system, reader, workflows);
+  const findings: PreflightFinding[] = [];
+  for (const stored of await reader.types()) {
+    const kind = stored.startsWith(RUNS) ? 'run' : 'entity';
+    const definition = kind === 'run' ? stored.slice(RUNS.length) : stored;
+    // The application has no code in a queue, a schedule or another entity of Troupe's own.
+    if (definition.includes(':') || stored.startsWith(`${RUNS}troupe.`) || ignore.includes(definition)) continue;
+    const type = known.find(({ name }) => name === stored);
+    if (type?.durable === false) continue;
+    const listed = { error: 0, warning: 0 };
+    for await (const [key, record] of reader.records(stored)) {
+      const problem = await check[kind]({ type: stored, key }, record, type);
+      if (problem === undefined) continue;
+      check.counts[`${problem.level}s`]++;
+      if (listed[problem.level]++ < FINDINGS_MAX) findings.push({ ...problem, kind, definition, key });
+    }
+  }
+  return { ok: check.counts.errors === 0, counts: check.counts, findings };
+}
+
+interface Id {
+  readonly type: string;
+  readonly key: string;
+}
+
+class Check {
+  readonly counts: Counts = { entities: 0, outdated: 0, runs: 0, errors: 0, warnings: 0 };
+  private readonly system: System;
+  private readonly reader: StoreReader;
+  private readonly workflows: readonly AnyWorkflow[];
+
+  constructor(system: System, reader: StoreReader, workflows: readonly AnyWorkflow[]) {
+    this.system = system;
+    this.reader = reader;
+    this.workflows = workflows;
+  }
+
+  entity(id: Id, bytes: Uint8Array, type: EntityType | undefined): Promise<Problem> {
+    return this.guarded(id, async (items) => {
+      const record = decodeRecord(id.type, bytes);
+      const { expiresAt, inbox, outbox } = record.extras ?? {};
+      if (expiresAt !== undefined && inbox === undefined && outbox === undefined) return undefined;
+      this.counts.entities++;
+      if (type === undefined) return REMOVED;
+      if (await tryEntity(this.system.kernel, type, record, items)) this.counts.outdated++;
+      return undefined;
+    });
+  }
+
+  run(id: Id, bytes: Uint8Array): Promise<Problem> {
+    const { system, workflows } = this;
+    return this.guarded(id, async (items) => {
+      const record = decodeRecord(id.type, bytes);
+      if (record.extras?.expiresAt !== undefined) return undefined;
+      const state = decodeOn(system.kernel, 'workflow', record.state) as RunState;
+      if (state.endedAt !== undefined && state.next === undefined) return undefined;
+      this.counts.runs++;
+      const workflow = workflows.find(({ name }) => RUNS + name === id.type);
+      return workflow ? await tryRun(system.kernel, workflow, workflows, { id: id.key, state, items }) : REMOVED;
+    });
+  }
+
+  /** Turns an error into a problem, unless it is the store's: the check has then failed, and not the code. */
+  private async guarded(
+    id: Id,
+    check: (items: (prefix?: string) => ReturnType<StoreReader['items']>) => Promise<Problem>,
+  ): Promise<Problem> {
+    const { reader } = this;
+    let hasStoreFailed = false;
+    async function* items(prefix?: string): ReturnType<StoreReader['items']> {
+      try {
+        yield* reader.items(id, prefix);
+      } catch (error) {
+        hasStoreFailed = true;
+        throw error;
+      }
+    }
+    try {
+      return await check(items);
+    } catch (error) {
+      if (hasStoreFailed) throw error;
+      return { level: 'error', message: String((error as Error)?.message ?? error) };
+    }
+  }
+}
