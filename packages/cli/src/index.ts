@@ -25,6 +25,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   data: async () => (await import('./data.ts')).data,
   accept: async () => (await import('./accept.ts')).accept,
   compact: async () => (await import('./compact.ts')).compact,
+  preflight: async () => (await import('./preflight.ts')).preflight,
   compare: async () => (await import('./compare.ts')).compare,
   members: async () => (await import('./members.ts')).members,
 };

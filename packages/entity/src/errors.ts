@@ -24,7 +24,7 @@ export const ENTITY_ERRORS = {
   TROUPE_ENTITY_ITEMS_UNSUPPORTED:
     '`ctx.items` or an event log was used by an entity that is not durable, or with a custom store that has no collections. Implement `loadItems` and `listItems`, or use a built-in store.',
   TROUPE_ENTITY_REPLY_DISCARDED:
-    'A call with this `requestId` has already been applied, but its reply was discarded because the entity keeps only 256 KiB of replies. Do not repeat the call. Read the state instead.',
+    'A call with this `requestId` has already been applied, but its reply was discarded because the entity was erased, or keeps only 256 KiB of replies. Do not repeat the call. Read the state instead.',
   TROUPE_ENTITY_OUT_OF_ORDER:
     'A call from the gateway arrived before an earlier call of the same client had been applied. The gateway sends it again by itself.',
   TROUPE_ENTITY_UNREADABLE:

@@ -508,7 +508,7 @@ export class Activation implements Sender, Receiver<CallContext> {
     if (reply instanceof Error) return this.output(work, [Outcome.Error, reply]);
     if (reply.length > 0) return this.output(work, [Outcome.Value, this.decode(reply)]);
     const { type, key } = this;
-    const message = `${nameOf(type.name, key)} has already applied the request ${JSON.stringify(requestId)}, but its reply was too large to keep. Read the state instead.`;
+    const message = `${nameOf(type.name, key)} has already applied the request ${JSON.stringify(requestId)}, but its reply was erased or too large to keep. Read the state instead.`;
     this.output(work, [
       Outcome.Error,
       entityError('TROUPE_ENTITY_REPLY_DISCARDED', message, { type: type.name, key, requestId }),

@@ -59,8 +59,8 @@ export class RequestArchive {
     }
   }
 
-  /** Resolves when the requests are durable. Only one call may be in progress. */
-  async add(requests: readonly Request[]): Promise<void> {
+  /** Resolves when the requests are durable, or with false if `takeLatest` has dropped them. Only one call may be in progress. */
+  async add(requests: readonly Request[]): Promise<boolean> {
     const absorbed: Page[] = [];
     let count = requests.length;
     for (const older of this.pages) {
@@ -73,7 +73,21 @@ export class RequestArchive {
     const rows = merge([...absorbed.flatMap(({ bytes }) => unpack(bytes) as Request[]), ...requests]);
     const page = this.addPage(rows, pack(rows));
     page.attachment = (await this.attachments?.write(1, () => page.bytes)) ?? '';
-    for (const older of absorbed) this.remove(older);
+    const isKept = this.pages.includes(page);
+    if (isKept) for (const older of absorbed) this.remove(older);
+    else this.attachments?.release(page.attachment);
+    return isKept;
+  }
+
+  /** Removes the latest pages until they have `count` ids, and returns their rows, oldest first. */
+  takeLatest(count: number): Request[] {
+    let rows: Request[] = [];
+    for (let page = this.pages[0]; page !== undefined && rows.length < count; page = this.pages[0]) {
+      // The rows of a page that is being written are still in the record, or in the pages that it absorbs.
+      if (page.attachment !== undefined) rows = (unpack(page.bytes) as Request[]).concat(rows);
+      this.remove(page);
+    }
+    return rows;
   }
 
   find(kind: string, id: string): Request | undefined {
@@ -117,7 +131,7 @@ export class RequestArchive {
     if (index < 0) return;
     this.pages.splice(index, 1);
     this.bytes -= page.bytes.length;
-    this.attachments?.release(page.attachment as string);
+    if (page.attachment !== undefined) this.attachments?.release(page.attachment);
   }
 
   private addPage(requests: readonly Request[], bytes: Uint8Array): Page {

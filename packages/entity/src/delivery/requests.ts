@@ -4,7 +4,8 @@
  * An id is kept for ten minutes, however many follow it. The newest ids are in the record, and older ones move to the
  * archive. An id leaves the record only when its page of the archive is durable.
  *
- * An erase frees the ids for new calls. Only a call that also has the same payload is then a retry.
+ * An erase frees the ids for new calls. Only a call that also has the same payload is then a retry. Under
+ * `erasesReplies`, it also discards their replies.
  */
 
 import { clusterSupports } from '@troupe/actors/internal';
@@ -12,6 +13,8 @@ import { isTroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { Extras, Request } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
+import { namespaceOf } from '../namespaces.ts';
+import { isEnforced } from '../safeguards.ts';
 import type { Sender } from './parties.ts';
 import { DISCARDED, keyOf, REPLY_BYTES_MAX, RETENTION, RequestArchive } from './request-archive.ts';
 
@@ -29,6 +32,8 @@ const KEPT = {
 const WITHOUT_ATTACHMENTS = 8_192;
 /** The record keeps this many ids while the cluster has a process of release 0.2, which reads no archive. */
 const FOR_RELEASE_0_2 = 1_024;
+
+let noReply: Uint8Array | undefined;
 
 export class Requests {
   /** The number of ids that have been added since `rows` was called. */
@@ -56,7 +61,9 @@ export class Requests {
 
   /** Returns the call that has been applied with this id. */
   find(kind: string, id: string): Request | undefined {
-    return this.recent.get(keyOf(kind, id)) ?? this.recent.get(keyOf(undefined, id)) ?? this.archive?.find(kind, id);
+    const recent = this.recent.get(keyOf(kind, id)) ?? this.recent.get(keyOf(undefined, id));
+    const row = recent ?? this.archive?.find(kind, id);
+    return recent === undefined && row?.[5] !== undefined ? this.withoutReply(row) : row;
   }
 
   add(kind: string, id: string, digest: number | undefined, reply: Uint8Array): void {
@@ -75,11 +82,13 @@ export class Requests {
   onErased(byKind: string, byId: string | undefined): void {
     const { recent } = this;
     const eraser = byId === undefined ? undefined : keyOf(byKind, byId);
+    if (this.archive !== undefined && this.erasesReplies) this.unarchive(this.archive);
     this.archive?.onErased();
-    for (const [key, [id, reply, kind, at, digest]] of recent) {
+    for (const [key, row] of recent) {
+      const [id, reply, kind, at, digest] = row;
+      const erased = key === eraser ? 'by-this-call' : 'later';
       if (kind === undefined) recent.delete(key);
-      else if (digest !== undefined)
-        recent.set(key, [id, reply, kind, at, digest, key === eraser ? 'by-this-call' : 'later']);
+      else recent.set(key, this.withoutReply(digest === undefined ? row : [id, reply, kind, at, digest, erased]));
     }
   }
 
@@ -112,9 +121,9 @@ export class Requests {
     const count = recent.size - Math.max(this.inRecord, this.unsaved);
     if (this.isArchiving || count < KEPT.page.value || activation.isClosed) return;
     const oldest = new Map(recent.entries().take(count));
-    const onDurable = (): void => {
+    const onDurable = (isKept: boolean): void => {
       // An id with another digest has been used again after an erase.
-      for (const [key, row] of oldest) if (recent.get(key)?.[4] === row[4]) recent.delete(key);
+      for (const [key, row] of oldest) if (isKept && recent.get(key)?.[4] === row[4]) recent.delete(key);
       this.isArchiving = false;
       activation.saveLater();
       activation.resume();
@@ -124,6 +133,33 @@ export class Requests {
     this.openArchive()
       .add([...oldest.values()])
       .then(onDurable, () => {});
+  }
+
+  /** The replies of a queue or a run are Troupe's own. */
+  private get erasesReplies(): boolean {
+    const { id, kernel } = this.activation;
+    return namespaceOf(id) === 'entity' && isEnforced(kernel, 'erasesReplies');
+  }
+
+  /** Discards the reply to a call from before an erase. A retry still succeeds if the reply was undefined. */
+  private withoutReply(row: Request): Request {
+    const hasData = row[1].length > 0 && Buffer.compare(row[1], (noReply ??= encodeReply(undefined))) !== 0;
+    return hasData && this.erasesReplies ? (row.with(1, DISCARDED) as unknown as Request) : row;
+  }
+
+  /**
+   * Moves archived ids back to the record, so that the save of an erase also drops their pages. Pages beyond the size of
+   * a record stay until they expire, within ten minutes, but give no reply.
+   */
+  private unarchive(archive: RequestArchive): void {
+    const { recent } = this;
+    const rows = [...archive.takeLatest(KEPT.max.value), ...recent.values()];
+    recent.clear();
+    for (const row of rows) {
+      const key = keyOf(row[2], row[0]);
+      recent.delete(key);
+      recent.set(key, row);
+    }
   }
 
   private get inRecord(): number {

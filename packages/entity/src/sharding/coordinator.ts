@@ -172,6 +172,9 @@ export class Coordinator implements Coordinating, KernelListener {
     const { kind, name, definitions, acceptsAnyType } = this.settings;
     return {
       acceptsAnyType,
+      hostVersions: this.members
+        .flatMap(({ catalogue }) => catalogue?.definitions ?? [])
+        .map(([type, at]) => [type, at]),
       ...(kind === namespace ? { name } : { name: DEFAULT_NAMES[namespace], partOf: name }),
       definitions: definitions.filter((each) => namespaceOf(each.name) === namespace),
     };
