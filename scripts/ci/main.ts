@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util';
 import { ROOT } from '../workspace.ts';
 import { describeFailures } from './failure.ts';
 import { type Output, runStep, type Step } from './step.ts';
-import { listPhases, REPORTS } from './steps.ts';
+import { planSteps, REPORTS } from './steps.ts';
 
 const { values } = parseArgs({
   options: {
@@ -25,21 +25,38 @@ const skipped: string[] = [];
 /** CI kills a run after 90 minutes and loses its results, so stop before that. */
 const RUN_SECONDS = 87 * 60 - Number(values.elapsed);
 
-const phases = listPhases();
+const plan = planSteps();
 // Remove the reports of an earlier run, so that they are not counted again.
 rmSync(join(ROOT, REPORTS), { recursive: true, force: true });
 mkdirSync(join(ROOT, REPORTS), { recursive: true });
-for (const sequences of phases) {
-  // The first sequence prints as it runs. The output of the others follows it, so that they do not mix.
-  const held = await Promise.all(
-    sequences.map(async (steps, index) => {
-      const output: string[] = [];
-      for (const step of steps) await run(step, index === 0 ? undefined : (text) => void output.push(text));
-      return output.join('');
-    }),
-  );
-  process.stdout.write(held.join(''));
+/** Only one sequence prints as it runs. The output of the others follows it, so that they do not mix. */
+const held: string[] = [];
+
+async function runLive(steps: Iterable<Step>): Promise<void> {
+  for (const step of steps) await run(step, undefined);
 }
+
+async function runHeld(steps: Iterable<Step>): Promise<void> {
+  for (const step of steps) {
+    const output: string[] = [];
+    await run(step, (text) => void output.push(text));
+    held.push(output.join(''));
+  }
+}
+
+const printHeld = (): void => void process.stdout.write(held.splice(0).join(''));
+
+await runLive(plan.first);
+// Two sequences share this iterator. The second begins when the build has finished.
+const simulations = plan.simulations.values();
+const building = runHeld(plan.build);
+const simulating = Promise.all([runHeld(simulations), building.then(() => runHeld(simulations))]);
+await Promise.all([runLive(plan.tests), building]);
+printHeld();
+await Promise.all(plan.last.map((steps, index) => (index === 0 ? runLive(steps) : runHeld(steps))));
+printHeld();
+await simulating;
+printHeld();
 
 async function run(step: Step, output: Output | undefined): Promise<void> {
   const secondsLeft = Math.max(0, Math.floor(RUN_SECONDS - performance.now() / 1_000));

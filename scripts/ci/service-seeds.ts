@@ -3,7 +3,7 @@
  * All seeds share this thread, because starting and warming up a simulator costs more than a few seeds.
  *
  * No seed is picked in advance. A service's seeds continue until its `sometimes` conditions are reached, and they
- * include the seeds that find its bugs. Arguments such as `stack:cache` select simulations.
+ * include the seeds that find its bugs. Arguments such as `stack` or `stack:cache` select simulations.
  */
 import { guardCores } from '../../packages/sim/src/guards/core-code.ts';
 import { type ProcessRunOutcome, runProcesses } from '../../packages/sim/src/index.ts';
@@ -43,17 +43,30 @@ async function findBug(simulation: ServiceSimulation, bug: ServiceBug, first: nu
   return first;
 }
 
-async function check(simulation: ServiceSimulation, bugs: readonly ServiceBug[], first: number): Promise<void> {
-  const { name, sometimes = {} } = simulation;
+/**
+ * @param required The conditions that the seeds must reach.
+ * @param reached Those that have been reached, also by the seeds of other services.
+ */
+async function check(
+  simulation: ServiceSimulation,
+  bugs: readonly ServiceBug[],
+  required: readonly string[],
+  reached: Set<string>,
+): Promise<void> {
+  const { name } = simulation;
+  const first = name.includes(':') ? seedsOf(name).from : 0;
+  const cpu = process.cpuUsage();
   const seeds = new Set(Array.from({ length: SEEDS_MIN }, (_, index) => first + index));
   for (const bug of bugs) seeds.add(await findBug(simulation, bug, first));
-  const reached = new Set<string>();
-  const missing = (): string[] => Object.keys(sometimes).filter((condition) => !reached.has(condition));
+  const missing = (): string[] => required.filter((condition) => !reached.has(condition));
   const runSeed = async (seed: number): Promise<void> => {
     const { violation, ...outcome } = await run(simulation, seed);
     if (violation !== undefined)
       fail(`npx troupe sim ${name} --seed ${seed} fails '${violation.property}': ${violation.message}`);
     for (const condition of outcome.reached) reached.add(condition);
+    // A repetition costs as much as a seed, so only one is checked.
+    if (!name.includes(':') && seed === first && (await run(simulation, seed)).hash !== outcome.hash)
+      fail(`${name}: seed ${seed} is not deterministic.`);
   };
   for (const seed of seeds) await runSeed(seed);
   for (let seed = first; seed < first + SEEDS_MAX && missing().length > 0; seed++) {
@@ -61,8 +74,11 @@ async function check(simulation: ServiceSimulation, bugs: readonly ServiceBug[],
     seeds.add(seed);
   }
   if (missing().length > 0) fail(`${name}: ${SEEDS_MAX} seeds never reached: ${missing().join('; ')}.`);
-  console.log(`${name}: seeds ${[...seeds].join(', ')}`);
+  console.log(`${name}: seeds ${[...seeds].join(', ')} (${Math.round(process.cpuUsage(cpu).user / 1e6)} CPU seconds)`);
 }
+
+const isSelected = (...names: string[]): boolean =>
+  selected.length === 0 || names.some((name) => selected.includes(name));
 
 // Installing the guards for each run would discard optimized code.
 guardCores();
@@ -72,21 +88,18 @@ for (const [{ default: whole, focused }, bugs] of [
 ] as const) {
   const nameOf = ({ service }: ServiceBug): string => `${whole.name}:${service}`;
   for (const bug of bugs) if (!focused.some(({ name }) => name === nameOf(bug))) fail(`${nameOf(bug)} does not exist.`);
-  for (const [index, simulation] of focused.entries()) {
-    if (selected.length > 0 && !selected.includes(simulation.name)) continue;
-    await check(
-      simulation,
-      bugs.filter((bug) => nameOf(bug) === simulation.name),
-      seedsOf(simulation.name, index).from,
-    );
-  }
-  if (selected.length > 0 && !selected.includes(whole.name)) continue;
-  // These seeds can combine two services. They must reach the conditions that belong to no service.
-  // Each mistake is rare, so mistakes.long.test.ts forces them instead.
+  // The seeds of any service can reach these. Each mistake is rare, so mistakes.long.test.ts forces them instead.
   const general = Object.entries(whole.sometimes ?? {}).filter(
     ([name]) => !MISTAKE_CONDITIONS.includes(name) && !focused.some(({ sometimes }) => sometimes?.[name]),
   );
-  await check({ ...whole, sometimes: Object.fromEntries(general) }, [], 0);
-  const { hash } = await run(whole, 1);
-  if ((await run(whole, 1)).hash !== hash) fail(`${whole.name}: seed 1 is not deterministic.`);
+  const reached = new Set<string>();
+  for (const simulation of focused.filter(({ name }) => isSelected(whole.name, name))) {
+    const { name, sometimes = {} } = simulation;
+    const own = bugs.filter((bug) => nameOf(bug) === name);
+    const watched = { ...simulation, sometimes: { ...sometimes, ...Object.fromEntries(general) } };
+    await check(watched, own, Object.keys(sometimes), reached);
+  }
+  // These seeds can combine two services.
+  const required = general.map(([name]) => name);
+  if (isSelected(whole.name)) await check(whole, [], required, reached);
 }

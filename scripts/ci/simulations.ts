@@ -1,3 +1,5 @@
+import { crc32 } from 'node:zlib';
+
 /**
  * The seeds that CI runs. Each count takes about five seconds of CPU time. A change to the simulated code changes the
  * course of its seeds, so a simulation continues beyond its count until it has reached every `sometimes` condition.
@@ -10,7 +12,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   // About 40 and 30 seconds. These seeds must catch the known mutations in scripts/sim-mutants.
   deployment: 40,
   'deployment:postgres': 3,
-  dht: 80,
+  dht: 160,
   durable: 60,
   'durable:upkeep': 40,
   'durable-causal': 60,
@@ -31,7 +33,8 @@ const SEEDS: Readonly<Record<string, number>> = {
   'three-phase-commit': 1_000,
   transaction: 250,
   'transaction-three-phase': 150,
-  workflow: 50,
+  workflow: 30,
+  'workflow:programs': 40,
   'examples/checkpoint/simulation.ts': 50,
   'examples/conversation/simulation.ts': 20,
   // About 15 seconds, because each seed starts the whole shop.
@@ -44,7 +47,7 @@ const SEEDS: Readonly<Record<string, number>> = {
 const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269 };
 
 /** The named variations that CI runs, which `troupe sim --list` does not have. */
-export const VARIATIONS: readonly string[] = ['deployment:postgres'];
+export const VARIATIONS: readonly string[] = ['deployment:postgres', 'workflow:programs'];
 
 /** `service-seeds.ts` runs these simulations, with seeds for each service. */
 export const BY_SERVICE: readonly string[] = ['stack', 'standalone'];
@@ -58,11 +61,10 @@ const EXAMPLE_SEEDS_DEFAULT = 200;
 /** The seeds of each service in those simulations. */
 export const SERVICE_SEEDS = { count: 2, max: 80 } as const;
 
-/** @param service The index of the service, for a name such as `stack:queue`. */
-export function seedsOf(simulation: string, service = 0): { from: number; count: number; max: number } {
+export function seedsOf(simulation: string): { from: number; count: number; max: number } {
   // Equal seeds would give all services the same settings and faults.
   if (BY_SERVICE.some((name) => simulation.startsWith(`${name}:`)))
-    return { from: service * SERVICE_SEEDS.count, ...SERVICE_SEEDS };
+    return { from: crc32(simulation) % 1_000, ...SERVICE_SEEDS };
   const count =
     SEEDS[simulation] ?? (simulation.startsWith('examples/') ? EXAMPLE_SEEDS_DEFAULT : PACKAGED_SEEDS_DEFAULT);
   return { from: FIRST_SEEDS[simulation] ?? 0, count, max: EXTENSION_MAX * count };

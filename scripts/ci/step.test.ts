@@ -1,7 +1,7 @@
 import { getPriority } from 'node:os';
 import { describe, expect, it } from 'vitest';
 import { runStep, type Step, tallyOf } from './step.ts';
-import { countTests, listedSteps, listPhases } from './steps.ts';
+import { countTests, listedSteps, planSteps } from './steps.ts';
 
 const run = (program: string, step: Partial<Step> = {}) =>
   runStep({ name: 'a step', command: ['node', '-e', program], timeoutSeconds: 60, ...step }, () => {});
@@ -72,7 +72,7 @@ describe('a step of CI', () => {
 
 describe('the steps of CI', () => {
   it('are every check, the tests, the packages, and every benchmark suite', () => {
-    const steps = listPhases(false).flat(2);
+    const steps = Object.values(planSteps(false)).flat(2) as Step[];
     const names = steps.map((step) => step.name);
     // A time limit would make the seeds that run depend on the machine.
     expect(names.filter((name) => name.includes('--seconds'))).toEqual([]);

@@ -17,25 +17,32 @@ const SHORT = { TROUPE_LONG: 'short' };
 
 const NEED_NATS = ['example: cluster', 'example: operations', 'benchmark: cluster'];
 
-/** Sequences of steps that run side by side. */
-export type Phase = readonly (readonly Step[])[];
+/** Steps that run one after another. */
+export type Sequence = readonly Step[];
 
-/**
- * Returns the phases in order. The checks, the packaging and the simulations do not wait in real time, so they run in
- * the background of the tests. The long tests come first, because they leave the most CPU time idle. The examples share
- * a phase with the toolchains and with the benchmarks, whose figures CI ignores.
- */
-export function listPhases(hasNats: boolean = hasNatsServer()): Phase[] {
-  const tests = [testStep('long tests', ['run', 'test:long'], SHORT), testStep('tests', ['test']), MAIN_JOB];
-  const { seeds, explorations } = simulationSteps();
-  const background = [seeds, [...checkSteps(), ...PACKAGING, ...explorations]];
+/** The order of the steps. Only the tests, the examples and the benchmarks wait in real time. */
+export interface Plan {
+  readonly first: Sequence;
+  /** The long tests come first, because they leave the most CPU time idle. */
+  readonly tests: Sequence;
+  /** Runs in the background of the tests. */
+  readonly build: Sequence;
+  /** These run side by side, after the tests and the build. CI ignores the figures of the benchmarks. */
+  readonly last: readonly Sequence[];
+  /** These use the idle CPU time of the whole run. The longest come first, so that none is left to run alone. */
+  readonly simulations: readonly Step[];
+}
+
+export function planSteps(hasNats: boolean = hasNatsServer()): Plan {
   const skip = (step: Step): Step =>
     hasNats || !NEED_NATS.includes(step.name) ? step : { ...step, missing: 'nats-server' };
-  return [
-    [[WARM_CACHE]],
-    [tests, ...background.map((steps) => steps.map(inBackground))],
-    [exampleSteps().map(skip), [toolchainStep(), ...benchmarkSteps().map(skip)]],
-  ];
+  return {
+    first: [WARM_CACHE],
+    tests: [testStep('long tests', ['run', 'test:long'], SHORT), testStep('tests', ['test']), MAIN_JOB],
+    build: [...checkSteps(), ...PACKAGING].map(inBackground),
+    last: [exampleSteps().map(skip), [toolchainStep(), ...benchmarkSteps().map(skip)]],
+    simulations: simulationSteps().map(inBackground),
+  };
 }
 
 const WARM_CACHE: Step = { name: 'compile cache', command: ['node', 'scripts/ci/warm-cache.ts'], timeoutSeconds: 300 };
@@ -115,7 +122,7 @@ function exampleSteps(): Step[] {
 }
 
 /** Runs seeds of every packaged protocol and every example's simulation, and explores the packaged protocols. */
-function simulationSteps(): { seeds: Step[]; explorations: Step[] } {
+function simulationSteps(): Step[] {
   const files = readdirSync(join(ROOT, 'examples'))
     .map((name) => `examples/${name}/simulation.ts`)
     .filter((file) => existsSync(join(ROOT, file)));
@@ -128,21 +135,17 @@ function simulationSteps(): { seeds: Step[]; explorations: Step[] } {
       ...(explorable ? [troupeStep('explore', name)] : []),
     ]);
   });
-  const explorations = packaged.filter(({ command }) => command.includes('explore'));
   const others = [...VARIATIONS, ...files.sort(), 'test/web/simulation.ts'].map((file) =>
     troupeStep('sim', file, ...seedOptions(file)),
   );
-  return {
-    seeds: [SERVICE_SEEDS, ...packaged.filter((step) => !explorations.includes(step)), ...others],
-    explorations,
-  };
+  return [...BY_SERVICE.map(serviceStep), ...others, ...packaged];
 }
 
-const SERVICE_SEEDS: Step = {
-  name: 'troupe sim stack and standalone, by service',
-  command: ['node', 'scripts/ci/service-seeds.ts'],
+const serviceStep = (simulation: string): Step => ({
+  name: `troupe sim ${simulation}, by service`,
+  command: ['node', '--max-semi-space-size=64', 'scripts/ci/service-seeds.ts', simulation],
   timeoutSeconds: 1_200,
-};
+});
 
 /** The tests have priority, and can hold up a simulation for seconds. */
 const BESIDE_THE_TESTS = ['--workers', '1', '--stall', '120'];

@@ -1,77 +1,28 @@
 /** `npm run sim:mutants`: measures which mistakes in the services the seeds of CI catch. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { Worker } from 'node:worker_threads';
-import PQueue from 'p-queue';
 import { RandomChooser } from '../../packages/sim/src/choices/random-chooser.ts';
-import { ROOT, readPackages } from '../workspace.ts';
-import { applyMutation, type Mutation, mutationsOf } from './mutations.ts';
-import { isTarget, simulationsOf } from './targets.ts';
-import type { Job, Progress } from './worker.ts';
+import { COMPILE_CACHE } from '../run-tool.ts';
+import { readPackages } from '../workspace.ts';
+import { type Mutation, mutationsOf } from './mutations.ts';
+import { begin, type Mutant, type Progress, Search } from './search.ts';
+import { isTarget } from './targets.ts';
 
-const USAGE = `Usage: npm run sim:mutants -- [FILTER ...] [--sample N] [--seed S] [--file FILE] [--workers N] [--list] [--json]
+const USAGE = `Usage: npm run sim:mutants -- [FILTER ...] [OPTION ...]
 
 Applies one mutation at a time to the services, and runs the related simulations with the seeds of CI.
 
-  FILTER       keeps the mutations whose id or file contains this text
-  --sample N   the number of random mutations (default: 10)
-  --seed S     selects the sample (default: 0)
-  --file FILE  applies known mutations instead, from a JSON list of { id, file, old, new }
-  --workers N  the mutations that run concurrently (default: one for each CPU core)
-  --list       prints the mutations in the form that --file reads, and runs nothing
-  --json       prints JSON with the lists "caught" and "survived"
+  FILTER          keeps the mutations whose id or file contains this text
+  --sample N      the number of random mutations (default: 10)
+  --seed S        selects the sample (default: 0)
+  --file FILE     applies known mutations instead, from a JSON list of { id, file, old, new }
+  --results FILE  saves the results after each seed, and resumes from them
+  --workers N     the seeds that run concurrently (default: one for each CPU core)
+  --list          prints the mutations in the form that --file reads, and runs nothing
+  --json          prints JSON with the lists "caught" and "survived"
 
-Exits with 1 if a known mutation survives, and with 2 after an error.`;
-
-/** A seed that takes this long is in an endless loop. */
-const STALL_SECONDS = 120;
-const RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 192, maxOldGenerationSizeMb: 2_048 };
-
-/** Resolves with the first seed that fails. */
-function simulate(job: Job): Promise<Progress | undefined> {
-  const worker = new Worker(new URL('./worker.ts', import.meta.url), {
-    workerData: job,
-    resourceLimits: RESOURCE_LIMITS,
-  });
-  let last: Progress | undefined;
-  const fail = (failure: string): void => {
-    last = { simulation: job.simulations[0] as string, seed: 0, ...last, failure };
-    void worker.terminate();
-  };
-  const watchdog = setTimeout(fail, 1_000 * STALL_SECONDS, `the seed did not finish in ${STALL_SECONDS} seconds`);
-  worker.on('error', (error) => fail(String(error)));
-  worker.on('message', (progress: Progress) => {
-    last = { ...last, ...progress };
-    watchdog.refresh();
-  });
-  return new Promise((resolve) =>
-    worker.on('exit', () => {
-      clearTimeout(watchdog);
-      resolve(last?.failure === undefined ? undefined : last);
-    }),
-  );
-}
-
-function jobOf(mutation: Mutation): Job {
-  const simulations = simulationsOf(mutation.file);
-  if (simulations.length === 0) throw new Error(`No simulation is listed for ${mutation.file}. Add one to targets.ts.`);
-  const path = join(ROOT, mutation.file);
-  const source = applyMutation(readFileSync(path, 'utf8'), mutation);
-  return { simulations, mutated: { url: pathToFileURL(path).href, source } };
-}
-
-/** A failure counts only if its seed passes without the mutation. */
-async function test(mutation: Mutation, job: Job): Promise<Mutation & Partial<Progress>> {
-  const found = await simulate(job);
-  const control = found && (await simulate({ simulations: [found.simulation], seed: found.seed }));
-  if (control !== undefined)
-    throw new Error(`Seed ${control.seed} of ${control.simulation} fails without a mutation: ${control.failure}`);
-  console.error(`${found === undefined ? 'survived' : 'caught'}: ${mutation.id}`);
-  return { ...mutation, ...found };
-}
+Exits with 1 if a known mutation survives, and with 2 after an error or if a seed fails without a mutation.`;
 
 function readKnown(path: string): Mutation[] {
   const list: unknown = JSON.parse(readFileSync(path, 'utf8'));
@@ -95,20 +46,32 @@ function integer(name: string, text: string, min: number): number {
   throw new Error(`Expected --${name} to be an integer of at least ${min}, got '${text}'.`);
 }
 
-function describe({ id, old, new: replacement, simulation, seed, failure }: Mutation & Partial<Progress>): string {
+function resume(path: string | undefined, mutations: readonly Mutation[]): Progress {
+  if (path === undefined || !existsSync(path)) return begin(mutations);
+  const saved: Progress = JSON.parse(readFileSync(path, 'utf8'));
+  const keyOf = (list: readonly Mutation[] = []): string => JSON.stringify(list, ['id', 'old', 'new']);
+  if (keyOf(saved.mutants) !== keyOf(mutations))
+    throw new Error(`${path} has the results of other mutations. Delete it, or name another file.`);
+  return saved;
+}
+
+function describe({ id, old, new: replacement, seeds, caught }: Mutant): string {
   const [before, after] = [old, replacement].map((text) => text.replace(/\s+/g, ' '));
-  const cause = failure === undefined ? '' : `\n    ${simulation}, seed ${seed}: ${failure}`;
-  return `  ${id}\n    - ${before}\n    + ${after}${cause}`;
+  const outcome =
+    caught === undefined
+      ? `${seeds.reached} seeds reach it, it changes a value in ${seeds.changed}, and the events in ${seeds.diverged}`
+      : `${caught.simulation}, seed ${caught.seed}: ${caught.failure}`;
+  return `  ${id}\n    - ${before}\n    + ${after}\n    ${outcome}`;
 }
 
 async function main(): Promise<void> {
   const [flag, text] = [{ type: 'boolean' }, { type: 'string' }] as const;
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { sample: text, seed: text, file: text, workers: text, list: flag, json: flag, help: flag },
+    options: { sample: text, seed: text, file: text, results: text, workers: text, list: flag, json: flag, help: flag },
   });
   if (values.help === true) return console.log(USAGE);
-  const { sample = '10', seed = '0', workers = `${availableParallelism()}`, file: known } = values;
+  const { sample = '10', seed = '0', workers = `${availableParallelism()}`, file: known, results } = values;
   const isSelected = ({ id, file }: Mutation): boolean =>
     positionals.length === 0 || positionals.some((filter) => id.includes(filter) || file.includes(filter));
   const mutations =
@@ -117,14 +80,26 @@ async function main(): Promise<void> {
       : readKnown(known).filter(isSelected);
   if (mutations.length === 0) throw new Error(`No mutation matches '${positionals.join(' ')}'.`);
   if (values.list === true) return console.log(JSON.stringify(mutations, null, 2));
-  const tests = mutations.map((mutation) => test.bind(undefined, mutation, jobOf(mutation)));
-  const results = await new PQueue({ concurrency: integer('workers', workers, 1) }).addAll(tests);
-  const { caught = [], survived = [] } = Object.groupBy(results, ({ failure }) => (failure ? 'caught' : 'survived'));
+  const progress = resume(results, mutations);
+  const { mutants, broken } = progress;
+  Object.assign(process.env, COMPILE_CACHE);
+  await new Search(progress).run(integer('workers', workers, 1), ({ simulation, seed }) => {
+    console.error(
+      `${simulation}, seed ${seed}: ${mutants.filter(({ caught }) => caught).length} of ${mutants.length} caught`,
+    );
+    if (results === undefined) return;
+    writeFileSync(`${results}.tmp`, JSON.stringify(progress, null, 2));
+    renameSync(`${results}.tmp`, results);
+  });
+  const { caught = [], survived = [] } = Object.groupBy(mutants, (each) => (each.caught ? 'caught' : 'survived'));
   if (values.json === true) console.log(JSON.stringify({ caught, survived }, null, 2));
   else
     for (const [name, list] of Object.entries({ caught, survived }))
-      console.log([`${name}: ${list.length} of ${results.length}`, ...list.map(describe)].join('\n'));
-  if (known !== undefined && survived.length > 0) process.exitCode = 1;
+      console.log([`${name}: ${list.length} of ${mutants.length}`, ...list.map(describe)].join('\n'));
+  for (const { simulation, seed, failure } of broken)
+    console.error(`Seed ${seed} of ${simulation} fails without a mutation: ${failure}`);
+  if (broken.length > 0) process.exitCode = 2;
+  else if (known !== undefined && survived.length > 0) process.exitCode = 1;
 }
 
 await main().catch((error: Error) => {

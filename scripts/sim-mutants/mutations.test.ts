@@ -2,9 +2,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ROOT } from '../workspace.ts';
-import { applyMutation, type Mutation, mutationsOf } from './mutations.ts';
+import { instrument } from './instrument.ts';
+import { locate, type Mutation, mutationsOf } from './mutations.ts';
+import { Switches } from './switches.ts';
 
-const mutants = (source: string): string[] => mutationsOf('a.ts', source).map((each) => applyMutation(source, each));
+const mutants = (source: string): string[] =>
+  mutationsOf('a.ts', source).map((each) => {
+    const start = locate(source, each);
+    return source.slice(0, start) + each.new + source.slice(start + each.old.length);
+  });
 
 it('mutates conditions, operands, operators and statements', () => {
   expect(mutants('() => { if (a && b < c) save(); }')).toEqual([
@@ -28,7 +34,40 @@ it('leaves constants, assertions, logging and error messages alone', () => {
 });
 
 it('rejects a mutation whose text is gone', () => {
-  expect(() => applyMutation('a', { id: 'm', file: 'a.ts', old: 'b', new: '' })).toThrow('a.ts does not contain "b"');
+  expect(() => locate('a', { id: 'm', file: 'a.ts', old: 'b', new: '' })).toThrow('a.ts does not contain "b"');
+});
+
+/** Returns a function that runs the instrumented source with some mutants switched on. */
+function instrumented(source: string, mutations: readonly Mutation[]) {
+  const switches = new Switches();
+  const run = new Function('$switches', `return ${instrument(source, [...mutations.entries()])}`)(switches);
+  return (active: number[], ...args: number[]) => {
+    switches.reset(active);
+    return { result: run(...args), reached: [...switches.reached], changed: [...switches.changed] };
+  };
+}
+
+it('switches each mutant on without loading the module again, and reports all that differ', () => {
+  const source =
+    '(a, b) => { const saved = []; if (a > 0 && a < b) saved.push(a + b); else saved.push(0); return saved; }';
+  const run = instrumented(source, mutationsOf('a.ts', source));
+  for (const args of [
+    [0, 1],
+    [1, 1],
+    [1, 2],
+  ] as const) {
+    const { result, changed } = run([], ...args);
+    const expected = mutants(source).map((mutant) => new Function(`return ${mutant}`)()(...args));
+    expect(expected.map((_, index) => run([index], ...args).result)).toEqual(expected);
+    expect(changed.toSorted()).toEqual(expected.flatMap((each, index) => (`${each}` === `${result}` ? [] : [index])));
+  }
+});
+
+it('switches a mutation that is only a piece of text', () => {
+  const source = '(a) => { let sum = 0; if (a) for (let at = 1; at < 4; at++) sum += at; return sum; }';
+  const run = instrumented(source, [{ id: 'm', file: 'a.ts', old: '1; at', new: '2; at' }]);
+  expect([run([], 1).result, run([0], 1).result]).toEqual([6, 5]);
+  expect([run([], 0).reached, run([], 1).reached]).toEqual([[], [0]]);
 });
 
 const known: Mutation[] = JSON.parse(readFileSync(new URL('./known.json', import.meta.url), 'utf8'));

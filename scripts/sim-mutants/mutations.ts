@@ -1,4 +1,4 @@
-/** Lists the small mistakes that can be made in a module, and applies one. */
+/** Lists the small mistakes that can be made in a module. */
 import { parseSync } from 'rolldown/utils';
 import { asNode, lineOf, type Node } from '../syntax.ts';
 
@@ -11,6 +11,8 @@ export interface Mutation {
   readonly column?: number;
   readonly old: string;
   readonly new: string;
+  /** Replaces CI's seeds for a known mutation: the number of seeds of each simulation. */
+  readonly searches?: Readonly<Record<string, number>>;
 }
 
 const OPERATORS: Readonly<Record<string, string>> = {
@@ -59,8 +61,8 @@ export function mutationsOf(file: string, source: string): Mutation[] {
   return found;
 }
 
-/** @throws if the source does not contain the mutation's text */
-export function applyMutation(source: string, mutation: Mutation): string {
+/** Returns the offset of the mutation's text. @throws if the source does not contain it */
+export function locate(source: string, mutation: Mutation): number {
   const { id, file, old, line = 1, column = 1 } = mutation;
   const starts: number[] = [];
   for (let at = source.indexOf(old); at !== -1; at = source.indexOf(old, at + 1)) starts.push(at);
@@ -69,5 +71,5 @@ export function applyMutation(source: string, mutation: Mutation): string {
   const [start] = starts.sort((a, b) => distance(a) - distance(b));
   if (start === undefined)
     throw new Error(`${file} does not contain ${JSON.stringify(old)}. Update the mutation ${id}.`);
-  return source.slice(0, start) + mutation.new + source.slice(start + old.length);
+  return start;
 }

@@ -7,7 +7,7 @@ const both = (...services: string[]): string[] => services.flatMap((name) => [`s
 const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
   entity: ['deployment', 'deployment:postgres', 'entity', 'queue', 'workflow', 'durable', ...both('entity')],
   queue: ['queue', 'deployment', 'durable', ...both('queue')],
-  workflow: ['deployment', 'workflow', 'durable', ...both('workflow')],
+  workflow: ['workflow:programs', 'deployment', 'workflow', 'durable', ...both('workflow')],
   dht: ['dht', ...both('dht')],
   replication: ['raft', ...both('raft', 'paxos', 'pbft', 'lock')],
   'service-kit': [...both('raft', 'own-service', 'paxos', 'dht', 'saga'), 'entity', 'durable'],

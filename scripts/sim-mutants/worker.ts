@@ -1,52 +1,67 @@
-/** Runs CI's seeds of some simulations until one fails, with a mutation that is applied as its module loads. */
+/** Loads the instrumented modules, and runs one seed for each request. */
 import { registerHooks } from 'node:module';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { seedsOf } from '../ci/simulations.ts';
+import type { Runnable } from '../../packages/sim/src/index.ts';
+import { switches } from './switches.ts';
 
-export interface Job {
-  readonly simulations: readonly string[];
-  readonly mutated?: { readonly url: string; readonly source: string };
-  /** Replaces CI's seeds. */
-  readonly seed?: number;
+export interface Setup {
+  /** The instrumented sources, by URL. */
+  readonly sources: ReadonlyMap<string, string>;
+  /** The mutants that are active while modules load. */
+  readonly loadsWith: readonly number[];
 }
 
-/** Sent before each seed, and again with `failure` if it fails. */
-export interface Progress {
+export interface Request {
   readonly simulation: string;
   readonly seed: number;
-  readonly failure?: string;
+  readonly active: readonly number[];
 }
 
-const { simulations, mutated, seed: onlySeed } = workerData as Job;
-const report = (progress: Progress): void => (parentPort as MessagePort).postMessage(progress);
+export interface Reply {
+  /** The violated property. */
+  readonly failure: string | undefined;
+  readonly hash: string;
+  /** The `sometimes` conditions that the seed has not reached. */
+  readonly missing: readonly string[];
+  readonly reached: readonly number[];
+  readonly changed: readonly number[];
+  /** The mutants that would have changed something while the modules of a simulation loaded. */
+  readonly changedOnLoad: readonly number[];
+}
+
+const { sources, loadsWith } = workerData as Setup;
+const PREAMBLE = `import { switches as $switches } from '${import.meta.resolve('./switches.ts')}';`;
 
 registerHooks({
-  load: (url, context, next) => ({ ...next(url, context), ...(url === mutated?.url && { source: mutated.source }) }),
+  load: (url, context, next) => ({
+    ...next(url, context),
+    ...(sources.has(url) && { source: PREAMBLE + sources.get(url) }),
+  }),
 });
-report({ simulation: simulations[0] as string, seed: 0 });
+switches.reset(loadsWith);
 const { guardCores } = await import('../../packages/sim/src/guards/core-code.ts');
 const { chooserOf } = await import('../../packages/sim/src/run/strategy.ts');
-const { SIMULATIONS } = await import('../../packages/simulations/src/registry.ts');
 const { load } = await import('../../packages/simulations/src/runnable.ts');
+const changedOnLoad = new Set(switches.changed);
+const runnables = new Map<string, Runnable>();
 
-async function passes(simulation: string): Promise<boolean> {
-  const runnable = await load({ simulation });
-  const variants = (await SIMULATIONS[simulation.split(':')[0] as string]?.())?.focused ?? [];
-  const index = variants.findIndex(({ name }) => name === simulation);
-  const { from, count, max } =
-    onlySeed === undefined ? seedsOf(simulation, index) : { from: onlySeed, count: 1, max: 1 };
-  const missing = new Set(runnable.sometimes);
-  for (let seed = from; seed < from + (missing.size > 0 ? max : count); seed++) {
-    report({ simulation, seed });
-    const { violation, reached } = await runnable.run(chooserOf(seed, 'mixed'));
-    for (const condition of reached) missing.delete(condition);
-    if (violation === undefined) continue;
-    report({ simulation, seed, failure: violation.property });
-    return false;
-  }
-  return true;
+async function run({ simulation, seed, active }: Request): Promise<Reply> {
+  switches.reset(loadsWith);
+  const runnable = runnables.get(simulation) ?? (await load({ simulation }));
+  runnables.set(simulation, runnable);
+  for (const mutant of switches.changed) changedOnLoad.add(mutant);
+  switches.reset(active);
+  const { violation, hash, reached } = await runnable.run(chooserOf(seed, 'mixed'));
+  return {
+    failure: violation?.property,
+    hash,
+    missing: runnable.sometimes.filter((condition) => !reached.includes(condition)),
+    reached: [...switches.reached],
+    changed: [...switches.changed],
+    changedOnLoad: [...changedOnLoad],
+  };
 }
 
 guardCores();
-for (const simulation of simulations) if (!(await passes(simulation))) break;
-process.exit();
+const port = parentPort as MessagePort;
+port.on('message', async (request: Request) => port.postMessage(await run(request)));

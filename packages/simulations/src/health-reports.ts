@@ -5,6 +5,8 @@ import type { ProcessProperties, ProcessWorld } from '@troupe/sim';
 interface Observed {
   /** The first health report that stayed bad without faults, or good while calls failed. */
   wrongHealth: string | undefined;
+  /** Whether no disk has been lost or replaced so far. A report of lost data is then wrong. */
+  readonly hasAllDisks?: boolean;
 }
 
 type World = Pick<
@@ -21,6 +23,8 @@ const POLL_TICKS = 150;
 const RECOVERY_TICKS = 70_000;
 /** For this long, calls may fail in processes that report no problem. */
 const UNREPORTED_TICKS = 25_000;
+
+const DATA_LOSS = /lost every replica|being rebuilt/;
 
 interface Report {
   readonly isHealthy: boolean;
@@ -42,10 +46,13 @@ export async function healthOf(world: World, process: string): Promise<Report> {
 /** Waits for the end of the faults, and returns the first process that then reports no problem. */
 export async function whenHealthy(world: World, processes: readonly string[]): Promise<string> {
   while (!world.isHealed) await world.sleep(POLL_TICKS);
-  for (const since = world.now; ; await world.sleep(POLL_TICKS)) {
+  // A report costs more than a second of idle time, so a long wait is polled less often.
+  for (const since = world.now; ; await world.sleep(Math.max(POLL_TICKS, (world.now - since) >> 3))) {
     const process = world.pick('reporting process', processes);
     const { isHealthy, reasons } = await healthOf(world, process);
     if (isHealthy) return process;
+    if (world.observed.hasAllDisks === true && DATA_LOSS.test(reasons))
+      world.observed.wrongHealth ??= `no disk was lost, but '${process}' reports: ${reasons}`;
     if (world.now - since > RECOVERY_TICKS) world.observed.wrongHealth ??= `'${process}' stays unhealthy: ${reasons}`;
   }
 }

@@ -44,7 +44,10 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   'three-phase-commit': () => import('@troupe/commit/sim/three-phase'),
   transaction: () => import('@troupe/commit/sim/transaction'),
   'transaction-three-phase': () => import('@troupe/commit/sim/transaction-three-phase'),
-  workflow: () => import('@troupe/workflow/sim'),
+  workflow: async () => ({
+    ...(await import('@troupe/workflow/sim')),
+    onDemand: { 'workflow:programs': async () => (await import('./programs/programs.ts')).default },
+  }),
 };
 
 /** The names of the built-in simulations. */

@@ -1,6 +1,7 @@
 /** Sends a client's batches to members, with flow control, and stops sending to members that hang. */
 import type { AskOptions } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
 import { bytesOf } from '../core/messages/call.ts';
 import type { BatchOutcome, BatchRequest, DhtReply, DirectOutcome, DirectRequest } from '../index.ts';
@@ -24,10 +25,11 @@ interface Channel {
 }
 
 /** Further requests wait in the client, where no timeout runs. A burst of any size therefore succeeds. */
-const COST_MAX = 512;
+const WINDOW_COST = 512;
+const COST_MAX = threshold('dht.batch-sender.window', WINDOW_COST, [1, 100]);
 /** The cost of a direct request. The client itself limits their size. */
-const DIRECT_COST = COST_MAX / 16;
-const BATCH_COST_MIN = COST_MAX / 8;
+const DIRECT_COST = WINDOW_COST / 16;
+const BATCH_COST_MIN = WINDOW_COST / 8;
 
 export class BatchSender {
   readonly #host: ClientHost;
@@ -73,7 +75,7 @@ export class BatchSender {
   }
 
   #sendWaiting(member: NodeId, channel: Channel, window: Window): void {
-    while (channel.isHanging || window.cost < COST_MAX) {
+    while (channel.isHanging || window.cost < COST_MAX.value) {
       const [request, done] = window.waiting.shift() ?? [];
       if (request === undefined || done === undefined) return;
       if (channel.isHanging) this.#host.soon(() => done('not-sent'));

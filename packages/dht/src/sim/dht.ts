@@ -7,6 +7,7 @@
 import { fingerprint, type NodeId, ticks } from '@troupe/protocol';
 import { machineOf } from '@troupe/raft';
 import { type DrawOption, defineSimulation, type View } from '@troupe/sim';
+import { WELL_FORMED } from '@troupe/sim/internal';
 import { controlMachine, createRing, dht, placementOf } from '../index.ts';
 import { SAFETY_TICKS, useStore } from './clients.ts';
 import { CHECKS } from './history.ts';
@@ -38,9 +39,12 @@ export default defineSimulation<Node, DhtObserved>({
   livenessTicks: 5_000,
   clients: (world) => useStore(world),
   observer,
-  always: Object.fromEntries(
-    Object.keys(CHECKS).map((name) => [name, ({ observed }: DhtView) => observed.violations.get(name) ?? true]),
-  ),
+  always: {
+    ...WELL_FORMED,
+    ...Object.fromEntries(
+      Object.keys(CHECKS).map((name) => [name, ({ observed }: DhtView) => observed.violations.get(name) ?? true]),
+    ),
+  },
   sometimes: Object.fromEntries(
     SITUATIONS.map((name) => [name, ({ observed }: DhtView) => observed.reached.has(name)]),
   ),

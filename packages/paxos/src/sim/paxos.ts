@@ -7,6 +7,7 @@ import type { NodeId, Ticks } from '@troupe/protocol';
 import { memberMachine } from '@troupe/replication';
 import { catchesUp, isStrictlySerializable } from '@troupe/replication/sim';
 import { type DrawOption, defineSimulation, type View } from '@troupe/sim';
+import { WELL_FORMED } from '@troupe/sim/internal';
 import { machineOf } from '@troupe/state-machine';
 import { type MultiPaxos, multiPaxos, type PaxosOptions, type Slot } from '../index.ts';
 import { appender, type FinalRequest, runClients } from './clients.ts';
@@ -53,6 +54,7 @@ export default defineSimulation<MultiPaxos, PaxosObserved>({
     },
   },
   always: {
+    ...WELL_FORMED,
     agreement: ({ observed }) => observed.disagreement ?? true,
     'the history of clients is linearizable': ({ observed }) => isStrictlySerializable(observed.history),
   },

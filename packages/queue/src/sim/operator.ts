@@ -1,6 +1,6 @@
 /** What an operator does to the first queue or subscription of a run. */
 import type { DeadLetter, Queues, Subscription } from '../index.ts';
-import { type Job, sourcesOf, Ticks } from './application.ts';
+import { type Job, MAX_DEPTH, sourcesOf, Ticks } from './application.ts';
 import { insist, newJob, send, type World } from './clients.ts';
 
 const sourceOf = (world: World): Subscription<Job> => sourcesOf(world.observed)[0] as Subscription<Job>;
@@ -88,6 +88,17 @@ export async function releaseTogether(world: World): Promise<void> {
   await insist(world, 'resume', ({ queues }) => queues.resume(source));
   observed.releasedTogether = jobs;
   observed.reached.add('messages with priorities are ready together');
+}
+
+/** Sends more jobs than the queue holds. Without faults, the producer waits for capacity and none is rejected. */
+export async function overfill(world: World): Promise<void> {
+  const { observed } = world;
+  if (observed.target !== 'queue' || world.choose('overfill', 4) < 3) return;
+  const length = MAX_DEPTH + 2;
+  const jobs = Array.from({ length }, () => newJob(world, { behavior: 'quick', key: undefined, delay: 0 }));
+  await send(world, jobs);
+  observed.rejectedWithoutFaults = jobs.find(({ number }) => observed.rejected.has(number));
+  observed.reached.add('a producer waits for capacity');
 }
 
 export async function allDeadLetters(queues: Queues, source: Subscription<Job>): Promise<DeadLetter<Job>[]> {

@@ -85,5 +85,7 @@ export const PROPERTIES: ProcessProperties<Run> = {
       const isRecent = ({ enqueuedAt }: Delivery): boolean => enqueuedAt > at - RATE_LIMIT.per;
       return earlier.filter(isRecent).length <= RATE_LIMIT.max;
     }),
+  'a producer continues as soon as the queue has capacity': ({ observed: { rejectedWithoutFaults: job } }) =>
+    job === undefined || `job ${job.number} was rejected`,
   'the depth stays within maxDepth': ({ observed }) => observed.depthMax <= MAX_DEPTH || `${observed.depthMax}`,
 };

@@ -7,7 +7,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessProperties, type ProcessSimulation } from '@troupe/sim';
 import { type Application, Jobs, main, sourcesOf } from './application.ts';
 import { insist, newJob, send, submit, type World } from './clients.ts';
-import { allDeadLetters, OPERATIONS, releaseTogether, requeue } from './operator.ts';
+import { allDeadLetters, OPERATIONS, overfill, releaseTogether, requeue } from './operator.ts';
 import { PROPERTIES } from './properties.ts';
 import { Run } from './run.ts';
 
@@ -22,6 +22,7 @@ const CONDITIONS = [
   ...['ready', 'active', 'delayed', 'blocked'].map((state) => `a message is cancelled while it is ${state}`),
   ...['a message is purged', 'a schedule fires', 'a handler postpones its message'],
   ...['a dead letter is requeued behind another message', 'messages with priorities are ready together'],
+  'a producer waits for capacity',
   ...['TROUPE_QUEUE_OVERLOADED', 'TROUPE_QUEUE_OUTCOME_UNKNOWN', 'TROUPE_QUEUE_HANDLER_TIMEOUT'],
   ...['TROUPE_QUEUE_MESSAGE_RELEASED', 'TROUPE_QUEUE_CONSUMER_CRASHED'],
 ];
@@ -97,6 +98,7 @@ async function settle(world: World): Promise<void> {
   await world.sleep(SETTLE_TICKS);
   await releaseTogether(world);
   await requeue(world);
+  await overfill(world);
   await world.sleep(2_000);
   for (const source of sourcesOf(observed)) {
     const [dead, stats] = await insist(world, 'read the final state', ({ queues }) =>

@@ -69,6 +69,7 @@ export class Run {
   readonly removed: Set<number> = new Set();
   /** During a pause, the number of the last job that was sent before it. */
   pausedAfter: number = Infinity;
+  rejectedWithoutFaults: Job | undefined = undefined;
   releasedTogether: readonly Job[] = [];
   /** The times at which a schedule has enqueued. */
   ticks: { readonly overlap: string; readonly seconds: readonly number[] } | undefined = undefined;

@@ -10,6 +10,7 @@ import { memberMachine } from '@troupe/replication';
 import { catchesUp, keepWriting } from '@troupe/replication/sim';
 import { type DrawOption, defineSimulation, type NodeView, type View } from '@troupe/sim';
 import { explained } from '@troupe/sim/history';
+import { WELL_FORMED } from '@troupe/sim/internal';
 import {
   keyValue,
   machineOf,
@@ -84,6 +85,7 @@ export default defineSimulation<Raft, RaftObserved>({
   },
   observer,
   always: {
+    ...WELL_FORMED,
     ...audited(),
     'exactly once': ({ observed }) => observed.broken.get('exactly once') ?? true,
   },

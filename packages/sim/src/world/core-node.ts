@@ -65,6 +65,8 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   /** Totals over all incarnations. */
   lostRecords = 0;
   failedWrites = 0;
+  /** Why the core has ignored its last message, if this incarnation had not given that reason before. */
+  newIgnoreReason: string | undefined;
   /** While set, every write fails. */
   isDiskFull = false;
   /** Called once, when the node next writes a record. */
@@ -232,7 +234,11 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   }
 
   deliver(from: NodeId, message: S['Message']): void {
-    if (this.isUp) this.#driver?.message(this.now, from, message);
+    const driver = this.#driver;
+    if (!this.isUp || driver === undefined) return;
+    const { size } = driver.ignored;
+    driver.message(this.now, from, message);
+    this.newIgnoreReason = driver.ignored.size > size ? [...driver.ignored.keys()].at(-1) : undefined;
   }
 
   timeout(ticket: number): void {

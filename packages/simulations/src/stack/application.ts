@@ -60,13 +60,14 @@ async function startServices({ name, incarnation, observed: run, sleep }: Simula
   const system = await createSystem({ ...systemOptions(run, name), defaults: run.defaults.of({ name, incarnation }) });
   const services = new Map<string, Application['perform']>();
   const start = async (workload: Workload): Promise<void> => {
+    const agent = await system.spawn(Agent, settings, { node: settings.hasWorker ? 'n1' : 'main' });
+    if (settings.attachesEarly) agent.tell.attach(workload.name);
     const isOther = run.mistake?.process === name && run.mistake.kind === 'another machine';
     const handle = await workload[isOther ? 'startOtherMachine' : 'start']?.(
       system,
       run.placementOf(workload, name),
       settings,
     );
-    const agent = await system.spawn(Agent, settings, { node: settings.hasWorker ? 'n1' : 'main' });
     services.set(workload.name, (request) =>
       request.isFromActor
         ? // The ask itself makes no promise about effects.
@@ -93,10 +94,17 @@ function systemOptions({ settings: { hasWorker }, threads, clusterTimeouts }: Ru
   return { nodes: hasWorker ? ['n1'] : 'inline', cluster };
 }
 
+const workloadOf = (service: string): Workload => WORKLOADS.find(({ name }) => name === service) as Workload;
+
 /** Uses a service as an application's actor does. */
 export const Agent = defineActor(import.meta, 'Agent', {
   init: (settings: Settings) => ({ settings }),
   on: {
+    /** It may fail, because the service is still starting. */
+    attach: ({ settings }, service: string, ctx: Context) =>
+      void workloadOf(service)
+        .attach(ctx, settings)
+        .catch(() => {}),
     perform: ({ settings }, request: Request, ctx: Context) =>
       perform(request, (workload) => workload.attach(ctx, settings), {
         owner: ctx,
@@ -117,7 +125,7 @@ async function perform(
   open: (workload: Workload) => unknown,
   surroundings: Omit<Caller<unknown>, 'handle' | 'options'>,
 ): Promise<Result<unknown>> {
-  const workload = WORKLOADS.find((each) => each.name === service) as Workload;
+  const workload = workloadOf(service);
   const operation = Reflect.get(workload.operations, name) as (caller: Caller<unknown>, argument: unknown) => unknown;
   const controller = new AbortController();
   const abort = (): void => controller.abort(ABORTED);

@@ -17,6 +17,7 @@ export async function loseDisk(world: ProcessWorld<Record<string, Application>, 
   const process = world.pick('lost disk', world.processes);
   world.kill(process);
   world.disk(process).wipe();
+  run.hasAllDisks = false;
   run.replaced = process;
   void world.start(process).then(() => run.reached.add(REPLACED));
 }

@@ -15,7 +15,10 @@ export async function loseMemberWhenHealthy(world: World, workload: Workload): P
   const { promise: ended, resolve } = Promise.withResolvers<void>();
   run.memberLoss = { ended, description: `'${reporter}' reported no problem, and then '${lost}' was lost` };
   world.kill(lost);
-  if (workload.refills === true) world.disk(lost).wipe();
+  if (workload.refills === true) {
+    run.hasAllDisks = false;
+    world.disk(lost).wipe();
+  }
   await new Clients(world, workload).operator.until(...workload.probe);
   run.memberLoss = undefined;
   run.reached.add(SURVIVED);

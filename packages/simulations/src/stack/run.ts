@@ -35,6 +35,8 @@ export class Run {
   failedAsPlanned: string | undefined = undefined;
   /** The first health report that stayed bad without faults, or good while calls failed. */
   wrongHealth: string | undefined = undefined;
+  /** Whether no disk has been lost or replaced so far. */
+  hasAllDisks = true;
   readonly clusterTimeouts: Partial<typeof SHORT_TIMEOUTS>;
   /** The `sometimes` conditions that have held. */
   readonly reached = new Set<string>();
@@ -83,6 +85,7 @@ export class Run {
       hasWorker: threads > 0,
       node: threads === 2 ? 'n1' : 'main',
       largeLength: LARGE_LENGTHS[choose('large values', LARGE_LENGTHS.length)] as number,
+      attachesEarly: choose('early attach', 3) === 2,
       authentication: choose('signed', 3) === 2 ? 'signed' : 'mac',
     };
     this.clusterTimeouts = choose('short timeouts', 4) === 0 ? {} : SHORT_TIMEOUTS;

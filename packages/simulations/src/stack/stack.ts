@@ -18,6 +18,7 @@ import type { Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
 
 const SAFETY_TICKS = 6_000;
+const LARGE_SIZE = 5;
 
 /** Returns the simulation for a choice of services. */
 export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
@@ -32,6 +33,9 @@ export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Recor
     safetyTicks: SAFETY_TICKS,
     livenessTicks: 180_000,
     async run(world) {
+      const { length } = world.processes;
+      // The cost of a tick grows with the square of the size. A large group is there for its shape, not for its faults.
+      if (length > LARGE_SIZE) world.after(Math.floor((SAFETY_TICKS * 2) / length), () => world.heal());
       const operating = (await prepareOperator(world))();
       await Promise.all(world.observed.workloads.map((workload) => use(world, workload, operating)));
       // A group of two always reports that it cannot survive a loss.
@@ -54,6 +58,7 @@ async function prepareOperator(world: World): Promise<() => Promise<void>> {
     return () => restartEach(world);
   }
   const mistaken = MistakenOperator.choose(world);
+  if (mistaken !== undefined) run.hasAllDisks = false;
   await mistaken?.prepare();
   return () => operate(world, mistaken);
 }

@@ -72,6 +72,8 @@ export interface Settings {
   readonly node: string;
   /** The length of a large value, or 0 if the run has none. */
   readonly largeLength: number;
+  /** Whether an actor tries to attach to a service before its process has started it. */
+  readonly attachesEarly: boolean;
   readonly authentication: 'signed' | 'mac';
   /** The PBFT keys. The first process that needs them generates them from the run's randomness. */
   keys?: KeySet;

@@ -11,6 +11,9 @@ const STRONG = 'strong/';
 const LEVELS = ['eventual', 'read-your-writes', 'monotonic-reads', 'causal'] as const;
 const SLOPPY_LEVELS: readonly dht.Level[] = ['eventual', 'monotonic-reads'];
 const KEYS_PER_READ = 50;
+const BURST = 6;
+const SCAN_LIMIT = 20;
+const LIST = `${STRONG}list`;
 /** How long a write that only hints hold may take to appear, once the replicas agree. */
 const HINT_TICKS = 20_000;
 
@@ -22,6 +25,10 @@ class DhtHistory extends CallHistory {
   readonly writes = new Map<number, { put: Outcome; delete: Outcome; level: dht.Level; token: number }>();
   readonly reads: { id: number; found: number | null; isFinal: boolean }[] = [];
   listed: readonly string[] = [];
+  scanned: readonly string[] = [];
+  /** The ids that updates have appended to one strong key, and its value at the end. */
+  readonly updates = new Map<number, Outcome>();
+  updated: readonly number[] = [];
 }
 
 const keyOf = (id: number): string => `key/${id}`;
@@ -56,8 +63,17 @@ export const dhtWorkload = defineWorkload({
     },
     get: async ({ handle, options, settings }: DhtCaller, [key, level]: [string, dht.Level]) =>
       idOf(await handle.get(key, { ...options, level }), settings),
-    getAll: ({ handle, options, settings }: DhtCaller, ids: readonly number[]) =>
-      Promise.all(ids.map(async (id) => idOf(await handle.get(keyOf(id), options), settings))),
+    putAll: async ({ handle, options, settings }: DhtCaller, ids: readonly number[]) =>
+      void (await Promise.all(
+        ids.map((id) => handle.put(keyOf(id), valueFor(id, settings), { ...options, level: 'causal' })),
+      )),
+    getAll: async ({ handle, options, settings }: DhtCaller, ids: readonly number[]) =>
+      (await handle.getMany(ids.map(keyOf), options)).map((value) => idOf(value, settings)),
+    append: ({ handle, options }: DhtCaller, id: number) =>
+      handle.update(LIST, (list = '') => `${list} ${id}`, options),
+    list: ({ handle, options }: DhtCaller, _: null) => handle.get(LIST, options),
+    scan: ({ handle, options }: DhtCaller, cursor: string | undefined) =>
+      handle.scan({ ...options, prefix: 'key/', cursor, limit: SCAN_LIMIT }),
     async delete({ handle, options }: DhtCaller, [key, level, token]: [string, dht.Level, number]) {
       handle.resume(token);
       await handle.delete(key, { ...options, level });
@@ -77,6 +93,14 @@ export const dhtWorkload = defineWorkload({
     const id = client.nextId();
     const level = client.pick('level', LEVELS);
     const choice = client.choose('operation', 40);
+    if (choice === 0) {
+      const ids = Array.from({ length: BURST }, () => client.nextId());
+      // The error of one put says nothing about the others.
+      const put = (await client.call('putAll', ids)).type === 'ok' ? 'ok' : 'info';
+      for (const each of ids) history.writes.set(each, { put, delete: 'fail', level: 'causal', token: 0 });
+      return;
+    }
+    if (choice < 3) return history.updates.set(id, (await client.call('append', id)).type);
     if (choice < 16) {
       const result = await client.call('put', [keyOf(id), id, level]);
       // Under faults, a sloppy write may reach only fallbacks. The session token then orders the delete after it.
@@ -118,6 +142,12 @@ export const dhtWorkload = defineWorkload({
     for (const key of history.keys)
       await history.addFinal(client.id, { f: 'get', key }, () => client.until('get', [key, 'strong']));
     history.listed = await client.until('keys', null);
+    for (let cursor: string | undefined, isOver = false; !isOver; isOver = cursor === undefined) {
+      const page: dht.KeyPage = await client.until('scan', cursor);
+      history.scanned = [...history.scanned, ...page.keys];
+      ({ cursor } = page);
+    }
+    history.updated = ((await client.until('list', null)) ?? '').split(' ').slice(1).map(Number);
     client.reach('the replicas converge');
   },
   promises: {
@@ -126,13 +156,22 @@ export const dhtWorkload = defineWorkload({
       const wrong = reads.find(({ id, found }) => found !== null && (found !== id || writes.get(id)?.put === 'fail'));
       return wrong === undefined || `${JSON.stringify(wrong)} after ${JSON.stringify(writes.get(wrong.id))}`;
     },
-    'no acknowledged write is lost': ({ reads, writes, listed }) => {
+    'an update applies once': ({ updates, updated }) => {
+      const allowed = { ok: [1], info: [0, 1], fail: [0] };
+      const wrong = [...updates].find(
+        ([id, type]) => !allowed[type].includes(updated.filter((each) => each === id).length),
+      );
+      return wrong === undefined || `the update ${wrong[0]} was '${wrong[1]}', and the list is [${updated}]`;
+    },
+    'no acknowledged write is lost': ({ reads, writes, listed, scanned }) => {
       for (const { id, found } of reads.filter(({ isFinal }) => isFinal)) {
         const write = writes.get(id);
         if (write?.put !== 'ok') continue;
         if (write.delete === 'fail' && found !== id) return `${keyOf(id)} is missing`;
         const isListed = listed.includes(keyOf(id));
         if (write.delete === 'fail' && !isListed) return `keys() omits ${keyOf(id)}`;
+        const pages = scanned.filter((key) => key === keyOf(id)).length;
+        if (write.delete !== 'info' && pages !== Number(isListed)) return `scan() lists ${keyOf(id)} ${pages} times`;
         if (write.delete !== 'ok') continue;
         if (found !== null) return `${keyOf(id)} has a value after its delete`;
         if (isListed) return `keys() lists ${keyOf(id)}`;

@@ -28,10 +28,12 @@ export const Counter = entity.defineEntity(import.meta, 'Counter', {
   },
 });
 
-/** Keeps in its collection the ids that reminders and tells have delivered to it, in their order of arrival. */
+/** Keeps in its collection and its event log the ids that reminders and tells have delivered to it, in their order of arrival. */
 export const Journal = entity.defineEntity(import.meta, 'Journal', {
   init: () => ({ count: 0, balance: 0 }),
   idle: IDLE,
+  eventLog: entity.eventLog<number>(),
+  views: { count: (state) => state.count },
   on: {
     note: (state, id: number, ctx) => note(state, id, ctx),
     remind: (_state, id: number, ctx) => ctx.remind('note', (id % 10) * 100, { name: `note-${id}`, payload: id }),
@@ -46,7 +48,12 @@ export const Journal = entity.defineEntity(import.meta, 'Journal', {
   },
 });
 
-function note(state: { count: number }, id: number, ctx: entity.EntityContext): void {
+function note(
+  state: { count: number },
+  id: number,
+  ctx: Pick<entity.EntityContext, 'items'> & { append(id: number): void },
+): void {
+  ctx.append(id);
   ctx.items.put(`${state.count++}`.padStart(6, '0'), id);
 }
 

@@ -10,8 +10,10 @@ import { Counter, Journal, Register, Sender, TICKED, Ticker } from './entity-def
 
 const ATTEMPTS = 3;
 const TICK_GAP = 20;
-const JOURNALS = ['x', 'y'];
-const SENDERS = ['s0', 's1', 's2'];
+/** Keys are users' text: with the separators and quotes of stored ids, and with a surrogate that UTF-8 cannot encode. */
+const JOURNALS = ['x', '"y/\udc00'];
+const SENDERS = ['s0', '', 's/\ud800'];
+const EVENTS_PER_CALL = 3;
 
 const NOTE_CALLS = ['remind', 'remind', 'tell', 'tell', 'tell', 'send'] as const;
 
@@ -56,6 +58,28 @@ const operations = {
     owner.entity(Journal, key).send.note(id, options),
   paid: ({ owner, options }: EntityCaller, key: string) => owner.entity(Sender, key).ask.paid(undefined, options),
   journal: ({ owner, options }: EntityCaller, key: string) => owner.entity(Journal, key).ask.read(undefined, options),
+  /** Returns the next few events, or as many as arrive in time. */
+  async follow(
+    { owner, options: { signal } }: EntityCaller,
+    [key, after, live]: [string, string | undefined, boolean],
+  ) {
+    const events: entity.SavedEvent<number>[] = [];
+    try {
+      for await (const event of entity.followEvents(owner.entity(Journal, key), { after, live, signal }))
+        if (events.push(event) === EVENTS_PER_CALL && live) break;
+    } catch (error) {
+      if (error !== signal.reason) throw error;
+    }
+    return events;
+  },
+  async view({ owner, options: { signal } }: EntityCaller, key: string) {
+    try {
+      for await (const count of entity.followView(owner.entity(Journal, key), 'count', { signal })) return count;
+    } catch (error) {
+      if (error !== signal.reason) throw error;
+    }
+    return 0;
+  },
   async keys({ handle, options }: EntityCaller, _: null) {
     const keys: string[] = [];
     for await (const key of handle.keys(Counter, options)) keys.push(key);
@@ -67,6 +91,9 @@ const operations = {
 class EntityHistory extends CallHistory {
   readonly notes: { key: string; id: number; by: (typeof NOTE_CALLS)[number]; type: Result<unknown>['type'] }[] = [];
   readonly streams: { key: string; counts: readonly number[] }[] = [];
+  /** The events of each journal that one reader has followed, in many calls and processes. */
+  readonly followed = JOURNALS.map((): entity.SavedEvent<number>[] => []);
+  readonly viewed = JOURNALS.map(() => 0);
   readonly finalCounts = new Map<string, number>();
   /** The amounts that each sender has paid, in order, and the journals, at the end of the run. */
   readonly paid: (readonly number[])[] = [];
@@ -83,6 +110,14 @@ async function addOnce(client: Client<typeof operations>, key: string, id: numbe
     if (result.type === 'info') unknown = result;
     if (attempt === ATTEMPTS) return unknown ?? result;
   }
+}
+
+/** Continues at the cursor of the last event, and returns the number of events so far. */
+async function follow(client: Client<typeof operations>, history: EntityHistory, journal: number, live: boolean) {
+  const events = history.followed[journal] as entity.SavedEvent<number>[];
+  const result = await client.call('follow', [JOURNALS[journal] as string, events.at(-1)?.cursor, live]);
+  if (result.type === 'ok') events.push(...result.value);
+  return events.length;
 }
 
 /** Random faults rarely hit a receiver while one sender has both saved and unsaved tells in flight to it. */
@@ -130,6 +165,14 @@ export const entityWorkload = defineWorkload({
     const id = client.nextId();
     const key = keyFor(id, client.choose('key', 3));
     const choice = client.choose('operation', 24);
+    if (client.id === 0 && choice < 4) {
+      const journal = choice % JOURNALS.length;
+      if (choice < 3) return await follow(client, history, journal, true);
+      const result = await client.call('view', JOURNALS[journal] as string);
+      return (
+        result.type === 'ok' && (history.viewed[journal] = Math.max(history.viewed[journal] as number, result.value))
+      );
+    }
     if (choice < 9) return history.add(client.id, { f: 'add', key }, () => addOnce(client, key, id));
     if (choice < 15) {
       // An earlier key has probably been passivated.
@@ -166,6 +209,8 @@ export const entityWorkload = defineWorkload({
         due.every((note) => note.key !== key || ids.includes(note.id));
       history.journals.push(await client.until('journal', key, isComplete));
     }
+    for (const [journal, { count }] of history.journals.entries())
+      while ((await follow(client, history, journal, false)) < count) await client.sleep(TICK_GAP);
     if (due.some(({ by }) => by === 'remind')) client.reach('a reminder fires');
     if (paid.length > 0) client.reach('a transfer arrives');
   },
@@ -184,6 +229,14 @@ export const entityWorkload = defineWorkload({
     },
     'a collection commits with its state': ({ journals }) =>
       journals.every(({ count, ids }) => count === ids.length) || JSON.stringify(journals),
+    'an event log and a view show only saved changes, once and in order': ({ journals, followed, viewed }) => {
+      const events = followed.map((list) => list.map(({ event }) => event));
+      // A reminder whose call had an unknown outcome can still fire after the journal was read.
+      const isRight = journals.every(
+        ({ ids }, at) => `${events[at]?.slice(0, ids.length)}` === `${ids}` && (viewed[at] as number) <= ids.length,
+      );
+      return isRight || JSON.stringify({ journals, events, viewed });
+    },
     'a reminder or message applies at most once, and never after an error without effect': ({ notes, journals }) => {
       const finalIds = journals.flatMap(({ ids }) => ids);
       const times = (id: number): number => finalIds.filter((each) => each === id).length;

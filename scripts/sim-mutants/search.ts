@@ -1,0 +1,170 @@
+/**
+ * Runs CI's seeds on all mutants of a sample. Each seed first runs unchanged, which shows the mutants that it can
+ * affect. Only those run, and mutants that have not changed the course of their last run share one. A mutant is caught
+ * only if a seed fails with it alone, and passes without it.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { seedsOf } from '../ci/simulations.ts';
+import { ROOT } from '../workspace.ts';
+import { instrument } from './instrument.ts';
+import type { Mutation } from './mutations.ts';
+import { Simulator } from './simulator.ts';
+import { simulationsOf } from './targets.ts';
+import type { Reply, Request } from './worker.ts';
+
+export interface Mutant extends Mutation {
+  /** The numbers of seeds that executed its code, in which it changed a value, and in which it changed the events. */
+  readonly seeds: { reached: number; changed: number; diverged: number };
+  caught?: Failure;
+}
+
+interface Failure extends Seed {
+  readonly failure: string;
+}
+
+type Seed = Omit<Request, 'active'>;
+
+/** Plain data, from which an interrupted search resumes. */
+export interface Progress {
+  readonly mutants: readonly Mutant[];
+  /** The finished seeds of each simulation, and the `sometimes` conditions that none of them has reached. */
+  readonly simulations: Record<string, { readonly seeds: number[]; missing?: readonly string[] }>;
+  /** The seeds that fail without a mutation. */
+  readonly broken: Failure[];
+}
+
+export const begin = (mutations: readonly Mutation[]): Progress => ({
+  mutants: mutations.map((mutation) => ({ ...mutation, seeds: { reached: 0, changed: 0, diverged: 0 } })),
+  simulations: {},
+  broken: [],
+});
+
+export class Search {
+  readonly #progress: Progress;
+  readonly #sources = new Map<string, string>();
+  /** The mutants that did not change the events of their last run. */
+  readonly #quiet = new Set<number>();
+  /** A mutant that acts while modules load needs a thread of its own. */
+  readonly #ownThreads = new Map<number, Simulator>();
+
+  constructor(progress: Progress) {
+    this.#progress = progress;
+    for (const [file, mutants] of Map.groupBy(progress.mutants.entries(), ([, { file }]) => file)) {
+      if (simulationsOf(file).length === 0 && mutants.some(([, { searches }]) => searches === undefined))
+        throw new Error(`No simulation is listed for ${file}. Add one to targets.ts.`);
+      const path = join(ROOT, file);
+      this.#sources.set(pathToFileURL(path).href, instrument(readFileSync(path, 'utf8'), mutants));
+    }
+  }
+
+  async run(workers: number, onSeed: (seed: Seed) => void): Promise<void> {
+    const seeds = this.#seeds();
+    const work = async (): Promise<void> => {
+      const simulator = new Simulator({ sources: this.#sources, loadsWith: [] });
+      for (let next = seeds.next(); next.done !== true; next = seeds.next()) {
+        await this.#runSeed(simulator, next.value);
+        onSeed(next.value);
+      }
+      await simulator.stop();
+    };
+    await Promise.all(Array.from({ length: workers }, work));
+    await Promise.all(this.#ownThreads.values().map((simulator) => simulator.stop()));
+  }
+
+  /** The simulations advance at the same relative pace. Those with many cheap seeds thus catch a mutant first. */
+  *#seeds(): Generator<Seed> {
+    const { mutants, simulations } = this.#progress;
+    const names = mutants.flatMap(({ file, searches }) => (searches ? Object.keys(searches) : simulationsOf(file)));
+    const turns = [...new Set(names)].flatMap((simulation) => {
+      const { from, count, max } = seedsOf(simulation);
+      const length = Math.max(max, ...mutants.map(({ searches }) => searches?.[simulation] ?? 0));
+      return Array.from({ length }, (_, index) => ({ simulation, seed: from + index, share: (index + 1) / count }));
+    });
+    for (const { simulation, seed } of turns.sort((a, b) => a.share - b.share)) {
+      const { seeds } = (simulations[simulation] ??= { seeds: [] });
+      if (!seeds.includes(seed) && this.#survivorsFor({ simulation, seed }).length > 0) yield { simulation, seed };
+    }
+  }
+
+  #survivorsFor({ simulation, seed }: Seed): number[] {
+    const { from, count, max } = seedsOf(simulation);
+    const countInCi = this.#progress.simulations[simulation]?.missing?.length ? max : count;
+    return this.#progress.mutants.flatMap(({ file, searches, caught }, index) => {
+      const limit = searches ? (searches[simulation] ?? 0) : simulationsOf(file).includes(simulation) ? countInCi : 0;
+      return caught === undefined && seed - from < limit ? [index] : [];
+    });
+  }
+
+  #mutant(index: number): Mutant {
+    return this.#progress.mutants[index] as Mutant;
+  }
+
+  async #runSeed(simulator: Simulator, seed: Seed): Promise<void> {
+    let baseline = await simulator.run({ ...seed, active: [] });
+    if (baseline.failure !== undefined) {
+      // An earlier mutant may have damaged the state of a module.
+      await simulator.stop();
+      baseline = await simulator.run({ ...seed, active: [] });
+    }
+    if (baseline.failure === undefined) await this.#runMutants(simulator, seed, baseline);
+    else this.#progress.broken.push({ ...seed, failure: baseline.failure });
+    const done = this.#progress.simulations[seed.simulation] as Progress['simulations'][string];
+    done.seeds.push(seed.seed);
+    done.missing = baseline.missing.filter((condition) => done.missing?.includes(condition) ?? true);
+  }
+
+  async #runMutants(simulator: Simulator, seed: Seed, baseline: Reply): Promise<void> {
+    const together: number[] = [];
+    for (const index of this.#survivorsFor(seed)) {
+      const { seeds } = this.#mutant(index);
+      const actsOnLoad = baseline.changedOnLoad.includes(index);
+      if (actsOnLoad || baseline.reached.includes(index)) seeds.reached++;
+      if (!actsOnLoad && !baseline.changed.includes(index)) continue;
+      seeds.changed++;
+      if (actsOnLoad) await this.#runInOwnThread(seed, baseline, index);
+      else if (this.#quiet.has(index)) together.push(index);
+      else await this.#runTogether(simulator, seed, baseline, [index]);
+    }
+    if (together.length > 0) await this.#runTogether(simulator, seed, baseline, together);
+  }
+
+  /** Bisects the mutants if they change the run. */
+  async #runTogether(simulator: Simulator, seed: Seed, baseline: Reply, active: readonly number[]): Promise<void> {
+    let reply = await simulator.run({ ...seed, active });
+    if (active.length > 1) {
+      if (reply.failure === undefined && reply.hash === baseline.hash) return;
+      const half = active.length >> 1;
+      for (const part of [active.slice(0, half), active.slice(half)])
+        await this.#runTogether(simulator, seed, baseline, part);
+      return;
+    }
+    if (reply.failure !== undefined && (await simulator.run({ ...seed, active: [] })).hash !== baseline.hash) {
+      await simulator.stop();
+      reply = await simulator.run({ ...seed, active });
+      await simulator.stop();
+    }
+    this.#record(active[0] as number, seed, baseline, reply);
+  }
+
+  async #runInOwnThread(seed: Seed, baseline: Reply, index: number): Promise<void> {
+    // Taken out of the map while it runs, so that two workers do not share it.
+    const simulator = this.#ownThreads.get(index) ?? new Simulator({ sources: this.#sources, loadsWith: [index] });
+    this.#ownThreads.delete(index);
+    const reply = await simulator.run({ ...seed, active: [index] });
+    this.#record(index, seed, baseline, reply);
+    if (reply.failure !== undefined || this.#ownThreads.has(index)) await simulator.stop();
+    else this.#ownThreads.set(index, simulator);
+  }
+
+  #record(index: number, seed: Seed, baseline: Reply, { hash, failure }: Reply): void {
+    const mutant = this.#mutant(index);
+    if (failure !== undefined) mutant.caught ??= { ...seed, failure };
+    if (hash === baseline.hash) this.#quiet.add(index);
+    else {
+      this.#quiet.delete(index);
+      mutant.seeds.diverged++;
+    }
+  }
+}
