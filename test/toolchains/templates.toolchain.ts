@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import { expect, inject, test } from 'vitest';
 import { NPM_INSTALL, Project } from './project.fixture.ts';
 
+const IS_SHORT = process.env['TROUPE_LONG'] === 'short';
+
 /** Each template's simulation suggests its mistake to the reader. */
 const TEMPLATES = [
   {
@@ -36,8 +38,17 @@ test.each(TEMPLATES)(
     await project.run('npm', 'run', 'check');
     expect(await project.run('npm', 'start')).toContain(output);
     expect(await project.run('npm', 'test')).toMatch(/pass 1\b/);
-    await project.run('npm', 'run', 'sim', '--', '--workers', '1');
+    await project.run(
+      'npm',
+      'run',
+      'sim',
+      '--',
+      '--workers',
+      '1',
+      ...(IS_SHORT ? ['--seeds=5', '--max-seeds=50'] : []),
+    );
     await project.run('npm', 'run', 'bench', '--', '--seconds', '0.2');
+    if (IS_SHORT) return;
 
     const [file, correct, wrong, property] = mistake;
     writeFileSync(join(folder, file), read(file).replace(correct, wrong));
