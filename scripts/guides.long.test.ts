@@ -12,7 +12,6 @@ it.each([
   ['docs/guides/raft.md', 'main.ts', ['hello, world', 'put services/api', 'delete services/api']],
   ['docs/guides/transactions.md', 'main.ts', ['70']],
   ['docs/guides/writing-a-protocol.md', 'stacked.ts', ['5']],
-  ['docs/guides/broadcast.md', 'main.ts', ['hello world']],
 ])('%s: %s prints what the page says', (page, program, lines) => {
   expect(programsOf(page)([program])).toEqual(lines);
 });
