@@ -47,7 +47,7 @@ const SEEDS: Readonly<Record<string, number>> = {
 const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269 };
 
 /** The named variations that CI runs, which `troupe sim --list` does not have. */
-export const VARIATIONS: readonly string[] = ['deployment:postgres', 'workflow:programs'];
+export const VARIATIONS: readonly string[] = Object.keys(SEEDS).filter((name) => name.includes(':'));
 
 /** `service-seeds.ts` runs these simulations, with seeds for each service. */
 export const BY_SERVICE: readonly string[] = ['stack', 'standalone'];

@@ -5,9 +5,18 @@ const both = (...services: string[]): string[] => services.flatMap((name) => [`s
 
 /** By package, with the simulation that is most likely to catch a mistake first. */
 const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
-  entity: ['deployment', 'deployment:postgres', 'entity', 'queue', 'workflow', 'durable', ...both('entity')],
+  entity: [
+    'deployment',
+    'deployment:postgres',
+    'entity',
+    'queue',
+    'workflow',
+    'durable',
+    'durable:upkeep',
+    ...both('entity'),
+  ],
   queue: ['queue', 'deployment', 'durable', ...both('queue')],
-  workflow: ['workflow:programs', 'deployment', 'workflow', 'durable', ...both('workflow')],
+  workflow: ['workflow:programs', 'deployment', 'workflow', 'durable', 'durable:upkeep', ...both('workflow')],
   dht: ['dht', ...both('dht')],
   replication: ['raft', ...both('raft', 'paxos', 'pbft', 'lock')],
   'service-kit': [...both('raft', 'own-service', 'paxos', 'dht', 'saga'), 'entity', 'durable'],
