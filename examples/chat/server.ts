@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { createSystem } from 'troupe';
-import { startEntities } from 'troupe/entity';
+import { start } from 'troupe/durable';
 import { createApi } from './api.ts';
 import { Room } from './room.ts';
 
@@ -21,7 +21,7 @@ export async function serve(port: number, directory: string): Promise<void> {
     ['/chat.js', ['javascript', script.outputFiles[0]?.text]],
   ]);
   await using system = await createSystem({ defaults: '0.4', nodes: 2, handleSigterm: false });
-  await startEntities(system, { entities: [Room], storage: { directory } });
+  await start(system, { entities: [Room], storage: { directory } });
   const gateway = createApi(system);
 
   const server = createServer((request, response) => {

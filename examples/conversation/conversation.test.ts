@@ -1,11 +1,11 @@
-import { startEntities } from 'troupe/entity';
+import { start } from 'troupe/durable';
 import { testSystem } from 'troupe/testkit';
 import { expect, it } from 'vitest';
 import { Conversation } from './conversation.ts';
 
 async function open() {
   const system = testSystem({ defaults: '0.4' });
-  await startEntities(system, { entities: [Conversation], storage: 'memory' });
+  await start(system, { entities: [Conversation], storage: 'memory' });
   const conversation = system.entity(Conversation, 'test');
   const texts = async (range = {}) => (await conversation.ask.page({ limit: 9, ...range })).map(({ text }) => text);
   return { system, conversation, texts, [Symbol.asyncDispose]: () => system[Symbol.asyncDispose]() };

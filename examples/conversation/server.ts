@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import Fastify from 'fastify';
 import { createSystem, type System } from 'troupe';
-import { startEntities } from 'troupe/entity';
+import { start } from 'troupe/durable';
 import { createGateway } from 'troupe/web';
 import { z } from 'zod';
 import { Conversation } from './conversation.ts';
@@ -38,7 +38,7 @@ const createApi = (system: System) =>
 /** Runs the service on loopback until SIGTERM or SIGINT. */
 export async function serve(port: number, directory: string): Promise<void> {
   await using system = await createSystem({ defaults: '0.4', nodes: 1, handleSigterm: false });
-  await startEntities(system, { entities: [Conversation], storage: { directory } });
+  await start(system, { entities: [Conversation], storage: { directory } });
   await using app = Fastify();
   using gateway = createApi(system);
   app.addHook('onRequest', (request, reply, next) => gateway.handle(request.raw, reply.raw, next));

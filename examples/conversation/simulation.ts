@@ -3,7 +3,7 @@
  * end, each of their messages must be stored once and be followed by one answer.
  */
 import { createSystem, isTroupeError, type System } from 'troupe';
-import { startEntities } from 'troupe/entity';
+import { start } from 'troupe/durable';
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessWorld } from 'troupe/sim';
 import { Conversation, type StoredMessage } from './conversation.ts';
 import { answerTo } from './model.ts';
@@ -18,7 +18,7 @@ type World = ProcessWorld<{ server: System }, Observed>;
 
 async function main(): Promise<System> {
   const system = await createSystem({ defaults: '0.4', nodes: 1, askTimeout: 1_000 });
-  await startEntities(system, { entities: [Conversation], storage: { directory: './data' } });
+  await start(system, { entities: [Conversation], storage: { directory: './data' } });
   return system;
 }
 

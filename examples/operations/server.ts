@@ -3,7 +3,7 @@
 import { flushCompileCache } from 'node:module';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
-import * as entity from 'troupe/entity';
+import * as durable from 'troupe/durable';
 import * as lock from 'troupe/lock';
 import { nats } from 'troupe/nats';
 import * as saga from 'troupe/saga';
@@ -37,7 +37,7 @@ const placed = (service: string) => ({
   storage: { directory: join(directory, service), ...(backups !== undefined && { restore: join(backups, service) }) },
 });
 const [entities, locks, orders] = await Promise.all([
-  entity.start(system, { entities: [Tally], ...placed('entities') }),
+  durable.start(system, { entities: [Tally], ...placed('entities') }),
   lock.start(system, { ttl: 2_000, ...placed('locks') }),
   saga.start(system, { saga: Order, lease: 2_000, ...placed('orders') }),
 ]);

@@ -5,8 +5,8 @@ import { once } from 'node:events';
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { start } from 'troupe/durable';
 import { testSystem } from 'troupe/testkit';
-import { start } from 'troupe/workflow';
 import { DAY, defineOrder } from './order.ts';
 
 await using directory = await mkdtempDisposable(join(tmpdir(), 'troupe-order-workflow-'));
@@ -37,7 +37,7 @@ assert.deepEqual(performed, {
 const actions: string[] = [];
 const Order = defineOrder(2, async (action) => void actions.push(action));
 await using system = testSystem({ defaults: '0.4' });
-const workflows = await start(system, { workflows: [Order], storage: 'memory' });
+const { workflows } = await start(system, { workflows: [Order], storage: 'memory' });
 await workflows.begin(Order, ['tea', 'milk'], { id: 'forgotten' });
 await system.advance(3 * DAY - 1);
 assert.equal((await workflows.get(Order, 'forgotten'))?.status, 'waiting');

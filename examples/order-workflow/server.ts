@@ -1,7 +1,7 @@
 /** One release of the application. The first is killed in the middle of a step, and the second finishes its orders. */
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
-import { start } from 'troupe/workflow';
+import { start } from 'troupe/durable';
 import { defineOrder } from './order.ts';
 
 const [directory = '', version] = process.argv.slice(2);
@@ -15,7 +15,7 @@ const Order = defineOrder(release, (action, key) => {
 });
 
 await using system = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'warn' });
-await using workflows = await start(system, {
+const { workflows } = await start(system, {
   workflows: [Order],
   storage: { directory: join(directory, 'workflows') },
 });

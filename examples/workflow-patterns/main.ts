@@ -1,7 +1,7 @@
 /** Runs seven common patterns of workflows. Time is virtual, so weeks take a moment. */
 import assert from 'node:assert/strict';
+import { start } from 'troupe/durable';
 import { testSystem } from 'troupe/testkit';
-import { start } from 'troupe/workflow';
 import { Agent, askAgent } from './agent.ts';
 import { Approval, approve } from './approval.ts';
 import { fanOut, Import } from './fan-out.ts';
@@ -12,7 +12,7 @@ import { Subscription, subscribe } from './subscription.ts';
 
 // In production, use `await createSystem({ defaults: '0.4' })` and `storage: { directory }`.
 await using system = testSystem({ defaults: '0.4' });
-const workflows = await start(system, {
+const { workflows } = await start(system, {
   workflows: [Subscription, Approval, Import, Report, Delivery, Migration, Video, Agent],
   storage: 'memory',
 });

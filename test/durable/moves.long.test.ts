@@ -127,6 +127,9 @@ describe.skipIf(!hasPostgres)('moves on PostgreSQL (needs postgres)', { timeout:
       await entity.start(system, { entities: SHOP.entities, storage: on() });
       await (await queue.start(system, { queues: [Emails], storage: on() })).enqueue(Emails, 'direct');
       await system.entity(Cart, 'ann').ask.checkOut(HOUR);
+      await using other = await newSystem();
+      const running = start(other, { ...SHOP, storage: { ...on('troupe_entities'), takeOver: true } });
+      await expect(running).rejects.toMatchObject({ code: 'TROUPE_ENTITY_STORE_IN_USE' });
     }
     const logs: Logged[] = [];
     await using system = await newSystem(logs);

@@ -1,4 +1,4 @@
-import { startEntities } from 'troupe/entity';
+import { start } from 'troupe/durable';
 import { testSystem } from 'troupe/testkit';
 import { expect, it } from 'vitest';
 import { CANCELLED } from './machine.ts';
@@ -10,7 +10,7 @@ const fence = (token: number) => ({ key: 'user:ann', token });
 
 it('rejects a charge or an order that arrives after its compensation', async () => {
   await using system = testSystem({ defaults: '0.4' });
-  await startEntities(system, { entities: [Orders, Payment], storage: 'memory' });
+  await start(system, { entities: [Orders, Payment], storage: 'memory' });
   const [payment, orders] = [system.entity(Payment, '1'), system.entity(Orders, 'ann')];
   await Promise.all([payment.ask.refund(), orders.ask.cancel('1')]);
   expect(await payment.ask.charge(300)).toEqual(CANCELLED);
@@ -20,7 +20,7 @@ it('rejects a charge or an order that arrives after its compensation', async () 
 
 it('accepts only a repeated order from a former holder of the lock', async () => {
   await using system = testSystem({ defaults: '0.4' });
-  await startEntities(system, { entities: [Orders], storage: 'memory' });
+  await start(system, { entities: [Orders], storage: 'memory' });
   const { ask } = system.entity(Orders, 'ann');
   await ask.create({ order: order('1'), fence: fence(1) });
   expect(await ask.open(fence(2))).toEqual({ spent: 300 });

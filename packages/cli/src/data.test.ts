@@ -1,6 +1,7 @@
-import { writeFileSync } from 'node:fs';
+import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inspect, start } from '@troupe/durable';
+import { openTable } from '@troupe/storage';
 import { suiteDirectory } from '@troupe/test/directories';
 import { createSystem } from '@troupe/threads';
 import { beforeAll, expect, test, vi } from 'vitest';
@@ -74,6 +75,19 @@ test('inspect selects by definition and status, and its backup has the same data
   expect(await Array.fromAsync(data.runs({ status: 'waiting' }))).toMatchObject([{ id: 'other/1' }]);
   expect(await Array.fromAsync(data.entities(), ({ key }) => key)).toEqual(['acme/ann', 'other']);
   expect(() => data.runs({ status: 'ready' as never })).toThrow(/status/);
+});
+
+test('a damaged record is reported, and the others are listed', SLOW, async () => {
+  const copy = join(root, 'damaged');
+  cpSync(directory, copy, { recursive: true });
+  const table = await openTable({ path: copy, owner: 'durable 1' });
+  const key = Buffer.concat([Buffer.of(1, 7), Buffer.from('Accountacme/ann', 'utf16le').swap16()]);
+  await table.commit([[key, table.get(key)?.subarray(0, 20)]]).finally(() => table.close());
+  await using data = await inspect({ directory: copy });
+  await expect(Array.fromAsync(data.entities())).rejects.toMatchObject({ code: 'TROUPE_ENTITY_UNREADABLE' });
+  const onUnreadable = vi.fn();
+  expect(await Array.fromAsync(data.entities({ onUnreadable }))).toMatchObject([{ key: 'other' }]);
+  expect(onUnreadable.mock.calls).toMatchObject([[{ definition: 'Account', key: 'acme/ann' }]]);
 });
 
 test('values that JSON lacks are tagged', () => {

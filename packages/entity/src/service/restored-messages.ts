@@ -24,7 +24,8 @@ export async function deliverRestored(
   store: OpenEntityStore,
   types: readonly { readonly name: string }[],
 ): Promise<void> {
-  // A process that has claimed no shard leaves this to the others.
+  // A process of a cluster can start before its first claim.
+  if (store.identity === undefined) store.onIdentified = () => void deliverRestored(lifetime, store, types);
   if (store.identity?.hasStaged !== true || store.staging !== undefined) return;
   const receivers = types.map(({ name }) => name).filter((type) => namespaceOf(type) !== 'entity');
   await Promise.all(

@@ -7,7 +7,7 @@ import { decodeRecord } from '../data/record.ts';
 import { decodeValue } from '../data/values.ts';
 import { type Namespace, namespaceOf, qualified } from '../namespaces.ts';
 import { relayOf, type StagedMessage } from '../sharding/relay-entity.ts';
-import type { EntityId } from '../store/entity-store.ts';
+import type { EntityId, Item } from '../store/entity-store.ts';
 import type { StagedId } from '../store/postgres-staging.ts';
 import { STAGED, stagedKey } from '../store/transfer/rows.ts';
 import type { StoreReader } from '../store/transfer/store-reader.ts';
@@ -69,7 +69,7 @@ export async function* savedEntities(
     for await (const [key, record] of reader.records(type, prefix)) {
       let entity: SavedEntity | undefined;
       try {
-        entity = entityOf(reader, definition, { type, key }, record);
+        entity = entityOf(reader, definition, { type, key }, record, onUnreadable);
       } catch (error) {
         onUnreadable({ definition, key, message: plainError(error).message });
       }
@@ -78,25 +78,40 @@ export async function* savedEntities(
   }
 }
 
-function entityOf(reader: StoreReader, definition: string, id: EntityId, bytes: Uint8Array): SavedEntity | undefined {
+function entityOf(
+  reader: StoreReader,
+  definition: string,
+  id: EntityId,
+  bytes: Uint8Array,
+  onUnreadable: OnUnreadable,
+): SavedEntity | undefined {
   const { version, state, reminders, extras } = decodeRecord(id.type, bytes);
   if (extras?.expiresAt !== undefined) return undefined;
-  const stored = (prefix: string) => (extras?.hasItems ? reader.items(id, prefix) : []);
+  async function* decoded<T>(prefix: string, decode: (item: Item) => T): AsyncIterable<T> {
+    for await (const item of extras?.hasItems ? reader.items(id, prefix) : []) {
+      if (prefix === '' && item[0].startsWith(RESERVED)) return;
+      let value: T;
+      try {
+        value = decode(item);
+      } catch (error) {
+        onUnreadable({
+          definition,
+          key: id.key,
+          message: `The item ${JSON.stringify(item[0])}: ${plainError(error).message}`,
+        });
+        continue;
+      }
+      yield value;
+    }
+  }
   return {
     definition,
     key: id.key,
     version,
     state: decodeSaved(state),
     reminders: reminders.map(([name, , dueAt, , , payload]) => ({ name, dueAt, payload: decodeSaved(payload) })),
-    async *items() {
-      for await (const [key, value] of stored('')) {
-        if (key.startsWith(RESERVED)) return;
-        yield [key, decodeSaved(value)];
-      }
-    },
-    async *events() {
-      for await (const item of stored(EVENT_KEYS.start)) yield decodeSaved(decodeEntry(item).value);
-    },
+    items: () => decoded('', ([key, value]) => [key, decodeSaved(value)] as const),
+    events: () => decoded(EVENT_KEYS.start, (item) => decodeSaved(decodeEntry(item).value)),
   };
 }
 

@@ -159,6 +159,8 @@ export interface OpenEntityStore extends EntityStore {
   readonly isCustom?: true;
   /** @internal Whether a `durable` service may adopt this store from entities, queues or workflows. */
   takesOver?: boolean;
+  /** @internal Called when `identity` has been set. */
+  onIdentified?: () => void;
   /** @internal The checked result of `identify`. It is set before the first claim resolves. */
   identity?: StoreIdentity;
   /** @internal Absent if Troupe cannot back the store up. */

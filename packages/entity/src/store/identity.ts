@@ -64,6 +64,7 @@ export function identifyBeforeClaim(host: ClientHost, store: OpenEntityStore, ki
         host.log.info({ name }, 'took over the store of a separate service');
       }
       store.identity = checked(host, recorded, proposed);
+      store.onIdentified?.();
     }
     return await claim(shards);
   };

@@ -4,7 +4,7 @@ import type { Connections } from '@troupe/postgres/internal';
 import { type BackupSource, createError } from '@troupe/service-kit';
 import { DEFAULT_NAMES, NAMESPACES } from '../../namespaces.ts';
 import type { OpenEntityStore } from '../entity-store.ts';
-import { available } from '../errors.ts';
+import { available, storeError } from '../errors.ts';
 import { type PostgresStoreOptions, postgresStore } from '../postgres-store.ts';
 import { findStore, type Query } from '../postgres-tables.ts';
 import { openRestore } from '../restore.ts';
@@ -12,6 +12,9 @@ import { encodeRows } from './backup-file.ts';
 import { PostgresReader } from './postgres-reader.ts';
 import { restorePostgres } from './postgres-restore.ts';
 import type { RestoreTarget } from './restore-sources.ts';
+
+/** In milliseconds. */
+const TAKE_OVER = { wait: 3_000, poll: 200 } as const;
 
 /** @throws (rejects) the errors of `postgresStore` and of a restore */
 export async function openPostgres(
@@ -29,20 +32,31 @@ export async function openPostgres(
       return yield* encodeRows(run, kind, reader.rows());
     };
     if (restore !== undefined) await restorePostgres(host, connections, table, restore);
-    else if (kind === 'durable') await reportSeparate(target, connections, table, takesOver);
+    else if (kind === 'durable') {
+      const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
+      if (!(await findStore(query, table)).isFound) await reportSeparate(target, query, table, takesOver);
+      else if (takesOver) await mustBeStopped(target, connections, table);
+    }
   });
   return Object.assign(store, { backup });
 }
 
+/** The former service would compete for the shards. Another process that is taking over may appear to be one, briefly. */
+async function mustBeStopped({ host }: RestoreTarget, connections: Connections, table: string): Promise<void> {
+  const isRunning = async (): Promise<boolean> => {
+    await using reader = await PostgresReader.open(connections, table);
+    return reader.kind !== 'durable' && (await reader.isInUse());
+  };
+  for (const end = host.now() + TAKE_OVER.wait; await isRunning(); await host.sleep(TAKE_OVER.poll))
+    if (host.now() >= end)
+      throw storeError(
+        'TROUPE_ENTITY_STORE_IN_USE',
+        `Cannot take over the store '${table}', because its service is running. Stop all of its processes first.`,
+      );
+}
+
 /** Reports a new `durable` store beside the tables of separate services, whose data it would not have. */
-async function reportSeparate(
-  { host }: RestoreTarget,
-  connections: Connections,
-  table: string,
-  takesOver: boolean,
-): Promise<void> {
-  const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
-  if ((await findStore(query, table)).isFound) return;
+async function reportSeparate({ host }: RestoreTarget, query: Query, table: string, takesOver: boolean): Promise<void> {
   const found: string[] = [];
   for (const separate of NAMESPACES.map((namespace) => `troupe_${DEFAULT_NAMES[namespace]}`))
     if ((await findStore(query, separate)).isFound) found.push(separate);

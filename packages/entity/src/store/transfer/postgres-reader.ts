@@ -4,7 +4,7 @@ import type { Connections } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
 import { namespaceOf, type ServiceKind } from '../../namespaces.ts';
-import { epochKey, itemKey, withFloat } from '../embedded-rows.ts';
+import { epochKey, itemKey, nextKey, withFloat } from '../embedded-rows.ts';
 import type { EntityId, Item } from '../entity-store.ts';
 import { otherFormat } from '../errors.ts';
 import { decodeIdentity, IDENTITY } from '../identity.ts';
@@ -117,12 +117,21 @@ export class PostgresReader implements StoreReader {
     return (await this.query<{ record: Buffer }>(text, ...bytesOf(id)))[0]?.record;
   }
 
+  /** Most collections are small. Unlike a cursor, this reads them in one round trip. */
   async *items(id: EntityId, prefix = ''): AsyncIterable<Item> {
     if (!this.has.items) return;
-    const rest = `WHERE ${this.ofEntity} AND key >= $3 AND key < $4 ORDER BY key`;
-    const scan = { table: `${this.table}_items`, value: 'value', columns: 'key', rest };
-    for await (const page of this.scan<Pick<Keyed, 'key'>>(scan, ...bytesOf(id), ...boundsOf(prefix)))
-      for (const { key, value } of page) yield [textOf(key), value];
+    const limit = FETCH_ROWS.value;
+    const text = `SELECT key, value FROM (
+        SELECT *, sum(octet_length(value)) OVER (ORDER BY key) - octet_length(value) AS before FROM (
+          SELECT key, value FROM ${this.table}_items WHERE ${this.ofEntity} AND key >= $3 AND key < $4
+          ORDER BY key LIMIT ${limit}) AS candidate) AS summed
+      WHERE before < ${PAGE_BYTES} ORDER BY key`;
+    for (let start = textBytes(prefix); ; ) {
+      const rows = await this.query<{ key: Buffer; value: Buffer }>(text, ...bytesOf(id), start, boundsOf(prefix)[1]);
+      for (const { key, value } of rows) yield [textOf(key), value];
+      if (rows.length < limit && rows.reduce((sum, { value }) => sum + value.length, 0) < PAGE_BYTES) return;
+      start = nextKey((rows.at(-1) as (typeof rows)[number]).key);
+    }
   }
 
   async item(id: EntityId, key: string): Promise<Uint8Array | undefined> {

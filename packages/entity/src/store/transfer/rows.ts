@@ -18,6 +18,7 @@ export const COLLECTIONS_FORMAT = 1;
 const PAGE_BYTES = threshold('entity.transfer.pageBytes', 2 ** 19, [1, 64, 1_024]);
 /** The digits of the largest `bigint`. */
 const POSITION_DIGITS = 19;
+/** It is longer than any key. */
 const LAST = Buffer.alloc(1_800, 0xff);
 
 /** Views bytes as a buffer, without a copy. */
@@ -73,8 +74,13 @@ export function stagedOf(key: string): { readonly type: string; readonly id: Sta
   return { type, id: [String(BigInt(position)), random.join('/')] };
 }
 
-/** Returns a key that sorts after all keys with this prefix, because it is longer than any of them. */
-export const afterPrefix = (prefix: Buffer): Buffer => Buffer.concat([prefix, LAST], LAST.length);
+/** Returns a key that sorts after all keys with this prefix, and before all greater ones. */
+export function afterPrefix(prefix: Buffer): Buffer {
+  const end = Buffer.from(prefix.subarray(0, prefix.findLastIndex((byte) => byte < 0xff) + 1));
+  if (end.length === 0) return LAST;
+  (end[end.length - 1] as number)++;
+  return end;
+}
 
 /** Groups rows into pages of a bounded size. */
 export function* inPages(rows: Iterable<Row>): Generator<Row[], void> {
