@@ -1,5 +1,5 @@
 import { defineActor } from 'troupe';
-import { defineEntity, type EntityDefinition } from 'troupe/entity';
+import { defineEntity, type EntityDefinition, eventLog } from 'troupe/entity';
 
 export const Counter = defineEntity(import.meta, 'Counter', {
   init: () => ({ count: 0 }),
@@ -37,6 +37,19 @@ export const Conversation = defineEntity(import.meta, 'Conversation', {
       for (let time = 0; time < times; time++) ctx.items.put(String(state.count++).padStart(10, '0'), text);
       return state.count;
     },
+  },
+});
+
+export const Board = defineEntity(import.meta, 'Board', {
+  init: () => ({ changes: 0, cards: [] as { id: number; text: string; by: string; at: Date }[] }),
+  eventLog: eventLog<{ change: number; text: string }>({ keep: 1_000 }),
+  views: { summary: ({ changes, cards }) => ({ change: changes, cards: cards.length }) },
+  on: {
+    fill(state, count: number) {
+      for (let id = 0; id < count; id++)
+        state.cards.push({ id, text: `Write the summary of the quarter, part ${id}`, by: 'ann', at: new Date(id) });
+    },
+    change: (state, text: string, ctx) => void ctx.append({ change: ++state.changes, text }),
   },
 });
 

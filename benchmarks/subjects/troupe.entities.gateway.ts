@@ -1,4 +1,5 @@
 /** The counters of the suite `entities` behind `troupe/web`. */
+import { randomUUID } from 'node:crypto';
 import { createServer } from 'node:http';
 import { createSystem } from 'troupe';
 import { startEntities } from 'troupe/entity';
@@ -18,5 +19,6 @@ const gateway = createGateway(system, {
 createServer((request, response) => {
   // The load generator sends `POST /KEY` to every subject.
   request.url = `/api/counter${request.url}/increment`;
+  request.headers['idempotency-key'] = randomUUID();
   gateway.handle(request, response);
 }).listen(Number(port), '127.0.0.1');

@@ -9,6 +9,7 @@ import { ACTIVE_MAX, appends, cycle, httpWorkloads, KEYS } from '../workloads/en
 import { scratch } from '../workloads/storage.ts';
 import type { Prepare } from './subject.ts';
 import { Account, Counter, Incrementer } from './troupe.entities.definitions.ts';
+import { boardFollowers } from './troupe.entities.followers.ts';
 
 const SERVER = join(import.meta.dirname, 'troupe.entities.server.ts');
 const GATEWAY = join(import.meta.dirname, 'troupe.entities.gateway.ts');
@@ -31,15 +32,14 @@ export const entities: Readonly<Record<string, Prepare>> = {
   'memory-1m-keys': () => memory('1m-keys', 1_000_000),
 };
 
-export const webEntities: Readonly<Record<string, Prepare>> = httpWorkloads((port, folder) => [
-  process.execPath,
-  ...process.execArgv,
-  GATEWAY,
-  String(port),
-  folder,
-]);
+export const webEntities: Readonly<Record<string, Prepare>> = {
+  ...httpWorkloads((port, folder) => [process.execPath, ...process.execArgv, GATEWAY, String(port), folder]),
+  'fan-out-1000': () => boardFollowers('fan-out-1000', 0),
+  'view-1000': () => boardFollowers('view-1000', 1_000),
+};
 export const emptyEntities: Readonly<Record<string, Prepare>> = {
   'http-append-64': () => appends(serve('conversations'), 0),
+  'view-1000': () => boardFollowers('view-1000', 0),
 };
 export const noTellEntities: Readonly<Record<string, Prepare>> = { 'transfer-256': () => transfers(false) };
 

@@ -48,6 +48,22 @@ export const ENTITIES: readonly Workload[] = [
     warmsAfter: 3_000,
   },
   {
+    name: 'fan-out-1000',
+    about:
+      "The server's CPU time for each delivery of a 100-byte event to 1,000 followers of one log, each on its own HTTP connection. The next event is appended when all have the last one.",
+    results: [cost('fan-out-1000', 'µs')],
+    count: 100,
+    warmsAfter: 30,
+  },
+  {
+    name: 'view-1000',
+    about:
+      "The server's CPU time for each delivery of a view with two numbers to 1,000 followers, when the entity's state has 1,000 cards. The next change is made when all have the last one.",
+    results: [cost('view-1000', 'µs')],
+    count: 100,
+    warmsAfter: 30,
+  },
+  {
     name: 'active-bytes',
     about:
       "The growth of a warmed-up server's resident anonymous memory, divided by the keys that it has activated. It starts with 1,000 keys and gets new ones for the length of each sample, so a faster server ends with more. No garbage collection is forced.",

@@ -70,5 +70,5 @@ export async function check(count: number): Promise<void> {
   assert.equal(next, 0);
   console.log(`Paged back through all ${count + turns.length} messages, and each was correct.`);
   assert.equal(await second.kill('SIGTERM'), 0);
-  await Promise.all([tokens.return?.(), messages.return?.()]);
+  await Promise.all([tokens.return(), messages.return()]);
 }

@@ -2,6 +2,7 @@
  * One entity for each conversation. The messages are in its collection, so a turn costs the same however long the
  * history is. The model runs as background work, so `cancel` and `page` do not wait for it.
  */
+import { defineResource } from 'troupe';
 import {
   type BackgroundContext,
   defineEntity,
@@ -35,6 +36,9 @@ const CONTEXT_MESSAGES = 20;
 /** How often an unfinished turn is checked, and started again if a crash or an error has ended it. */
 const RESUME_PERIOD = 1_000;
 
+/** The tokens of the answer in progress, for a reader that joins late. They are kept only in memory. */
+const Draft = defineResource('draft', { scope: 'actor', open: (): Token[] => [] });
+
 export interface ConversationProtocol {
   /** Starts a turn, and replies with the index of the message. Replies with null while another turn is running. */
   say(text: string): number | null;
@@ -44,7 +48,7 @@ export interface ConversationProtocol {
   import(messages: readonly Message[]): number | null;
   /** Replies with the latest messages before an index, oldest first. */
   page(range: { readonly before?: number; readonly limit: number }): Promise<StoredMessage[]>;
-  /** Yields null once it has subscribed, and then the live tokens, which are not saved. */
+  /** Yields null once it has subscribed, and then the tokens of the current answer and of later ones. */
   tokens(): AsyncGenerator<Token | null>;
   finish(answer: { readonly turn: number; readonly text: string }): void;
   resume(): void;
@@ -80,7 +84,9 @@ export const Conversation: Definition = defineEntity(import.meta, 'Conversation'
       latest(ctx, before, limit),
     async *tokens(_state, _none: undefined, ctx) {
       const tokens = ctx.events<Token>();
+      const earlier = [...ctx.resource(Draft)];
       yield null;
+      yield* earlier;
       yield* tokens;
     },
     finish(state, { turn, text }: { turn: number; text: string }, ctx) {
@@ -95,17 +101,22 @@ export const Conversation: Definition = defineEntity(import.meta, 'Conversation'
 
 /** Runs the model beside the handlers. It changes the state only through `finish`. */
 function answer(turn: number, ctx: EntityContext): void {
+  const draft = ctx.resource(Draft);
+  draft.length = 0;
   ctx.background('answer', async (task) => {
-    const tokens: string[] = [];
-    for await (const text of generate(await latest(task, turn + 1, CONTEXT_MESSAGES), task))
-      task.emit({ turn, position: tokens.push(text) - 1, text } satisfies Token);
-    await task.entity(Conversation, task.key).ask.finish({ turn, text: tokens.join('') });
+    for await (const text of generate(await latest(task, turn + 1, CONTEXT_MESSAGES), task)) {
+      const token: Token = { turn, position: draft.length, text };
+      draft.push(token);
+      task.emit(token);
+    }
+    await task.entity(Conversation, task.key).ask.finish({ turn, text: draft.map(({ text }) => text).join('') });
   });
 }
 
 function endTurn(state: State, message: Omit<StoredMessage, 'index'>, ctx: EntityContext): void {
   ctx.append({ index: store(state, message, ctx), ...message });
   state.turn = null;
+  ctx.resource(Draft).length = 0;
   ctx.cancelReminder('resume');
 }
 

@@ -1,11 +1,12 @@
-/** A page that was loaded before a deployment keeps its client, which must work with the gateway of this checkout. */
+/** During a deployment, an old page meets the gateway of this checkout, and a new page meets the old gateway. */
 import { once } from 'node:events';
+import { symlinkSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { createSystem } from 'troupe';
-import type * as Client from 'troupe/client';
+import * as current from 'troupe/client';
 import * as durable from 'troupe/durable';
 import { createGateway } from 'troupe/web';
 import { describe, expect, it } from 'vitest';
@@ -15,7 +16,7 @@ import { RICH_VALUE } from './fixtures/services.ts';
 import { Approval, Mail } from './fixtures/stores/definitions.ts';
 import { Room } from './fixtures/stores/durable-definitions.ts';
 
-async function serve(owner: AsyncDisposableStack, defaults: '0.3' | '0.4') {
+async function serve(owner: AsyncDisposableStack, defaults: '0.3' | '0.4', create: typeof createGateway) {
   const system = owner.use(await createSystem({ defaults, nodes: 'inline', logLevel: 'fatal' }));
   const app = await durable.start(system, {
     entities: [Room],
@@ -23,7 +24,7 @@ async function serve(owner: AsyncDisposableStack, defaults: '0.3' | '0.4') {
     workflows: [Approval],
     storage: 'memory',
   });
-  const gateway = createGateway(system, {
+  const gateway = create(system, {
     authenticate: ({ headers }) => (headers.authorization === 'ann' ? { id: 'ann' } : undefined),
     routes(expose) {
       const room = expose.entity(Room, ({ key }) => key === 'lobby');
@@ -48,16 +49,31 @@ async function serve(owner: AsyncDisposableStack, defaults: '0.3' | '0.4') {
   return { gateway, server, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/api` };
 }
 
-describe.each(releasesFrom('4a16bb55'))('the web client of release %s (needs the Git history)', (commit) => {
-  it.skipIf(!hasCommit(commit)).each(['0.3', '0.4'] as const)('works under the defaults of %s', async (defaults) => {
+const PAIRS = [
+  ['client', '0.3'],
+  ['client', '0.4'],
+  ['gateway', '0.3'],
+] as const;
+
+describe.each(releasesFrom('4a16bb55'))('the web package of release %s (needs the Git history)', (commit) => {
+  it.skipIf(!hasCommit(commit)).each(PAIRS)('has a %s that works under the defaults of %s', async (side, defaults) => {
     using release = checkOut(commit, 'packages/web');
-    const released: typeof Client = await import(
-      pathToFileURL(join(release.path, 'packages/web/src/client/index.ts')).href
+    // The released gateway runs on the services of this checkout.
+    symlinkSync(
+      join(import.meta.dirname, '../../node_modules'),
+      join(release.path, 'packages/web/node_modules'),
+      'junction',
     );
+    const load = (path: string) => import(pathToFileURL(join(release.path, 'packages/web/src', path)).href);
+    const { createClient, GatewayError }: typeof current = side === 'client' ? await load('client/index.ts') : current;
     await using owned = new AsyncDisposableStack();
-    const served = await serve(owned, defaults);
+    const served = await serve(
+      owned,
+      defaults,
+      side === 'client' ? createGateway : (await load('index.ts')).createGateway,
+    );
     const clientOf = (authorization: string) =>
-      released.createClient<typeof served.gateway>({ url: served.url, headers: { authorization } });
+      createClient<typeof served.gateway>({ url: served.url, headers: { authorization } });
     const client = clientOf('ann');
     const reading = new AbortController();
     owned.defer(() => reading.abort());
@@ -90,7 +106,7 @@ describe.each(releasesFrom('4a16bb55'))('the web client of release %s (needs the
       client.room('vault').ask.post({}),
       lobby.ask.post(1 as never),
     ];
-    const codes = calls.map((call) => call.catch((error) => error instanceof released.GatewayError && error.code));
+    const codes = calls.map((call) => call.catch((error) => error instanceof GatewayError && error.code));
     expect(await Promise.all(codes)).toEqual([
       'TROUPE_WEB_UNAUTHENTICATED',
       'TROUPE_WEB_FORBIDDEN',

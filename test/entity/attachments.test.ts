@@ -133,6 +133,17 @@ describe('a request id', () => {
     expect([await partsIn(disk), await add(writer, 0)]).toEqual([0, 51]);
   });
 
+  it('does not make later saves larger, because the pages of old ids are merged', async () => {
+    const { disk, writer } = await setUp();
+    for (let from = 0; from < 3_000; from += 20)
+      await Promise.all(Array.from({ length: 20 }, (_, at) => add(writer, from + at)));
+    expect(await Promise.all([0, 1_700, 2_999].map((id) => add(writer, id)))).toEqual([1, 1_701, 3_000]);
+    disk.saves.length = 0;
+    await add(writer, 3_000);
+    expect(disk.saves.flat().at(-1)?.record?.length).toBeLessThan(8_000);
+    expect(await partsIn(disk)).toBeLessThan(8);
+  });
+
   it.each([2, 3, 4])('survives a crash after %i saves, while it moves out of the record', async (saves) => {
     const first = await crashingAfter(saves);
     watch(addMany(first.writer, 0));

@@ -150,13 +150,54 @@ it('keeps threads and namespaces with any names apart', async () => {
     expect(() => new TroupeSaver(storage as never)).toThrow(code('OPTION_INVALID'));
 });
 
-it('opens a directory once another saver has finished its writes and released it', async () => {
+it('shares a directory among savers, until the last has finished its writes and released it', async () => {
   const directory = testDirectory();
   await using first = new TroupeSaver(directory);
-  await using second = new TroupeSaver(directory);
-  await put(first, 0, 'a');
-  await expect(latest(second)).rejects.toEqual(code('STORAGE_LOCKED'));
-  await Promise.all([put(first, 1, 'b'), first.close()]);
+  await using second = new TroupeSaver(`${directory}/.`);
+  await Promise.all([put(first, 0, 'a'), latest(second)]);
+  expect(await latest(second)).toBe('a');
+  await Promise.all([put(first, 1, 'b'), first.close(), first.close()]);
   await expect(latest(first)).rejects.toEqual(code('STOPPED'));
-  expect(await latest(second)).toBe('b');
+  await Promise.all([put(second, 2, 'c'), second.close()]);
+  await using third = new TroupeSaver(directory);
+  expect(await latest(third)).toBe('c');
+});
+
+it('prunes old checkpoints, their writes and the chunks that only they used', async () => {
+  const { saver, disk } = await open();
+  const [shared, inner] = [LARGE.slice(0, 100_000), { configurable: { thread_id: 'thread', checkpoint_ns: 'inner' } }];
+  await put(saver, 0, shared, inner);
+  let config: Awaited<ReturnType<typeof put>> = THREAD;
+  for (let step = 0; step < 8; step++) {
+    config = await put(saver, step, step === 0 ? shared : `${step}${shared}`, config);
+    await saver.putWrites(config, [['value', `write ${step}${shared}`]], 'task');
+  }
+  await saver.prune('thread', { keep: 2 });
+  const left = await Array.fromAsync(saver.list(THREAD), ({ checkpoint, pendingWrites }) => [
+    checkpoint.id,
+    pendingWrites?.length,
+  ]);
+  expect(left).toEqual([
+    ['0007', 1],
+    ['0006', 1],
+    ['0000', 0],
+  ]);
+  expect([await latest(saver), await latest(saver, inner)]).toEqual([`7${shared}`, shared]);
+  const stored = new Map(
+    disk.saves.flat().flatMap(({ items = [] }) => items.map(([key, value]) => [key, value?.length ?? 0])),
+  );
+  expect(stored.values().reduce((sum, bytes) => sum + bytes)).toBeLessThan(5.2 * shared.length);
+  await expect(saver.prune('thread', { keep: 0 })).rejects.toEqual(code('OPTION_INVALID'));
+});
+
+it('does not prune the checkpoints from which a delta channel is rebuilt', async () => {
+  const { saver } = await open();
+  let config: Awaited<ReturnType<typeof put>> = THREAD;
+  for (let step = 0; step < 5; step++) {
+    const checkpoint = { ...emptyCheckpoint(), id: `${step}`, channel_values: step === 2 ? { value: 'snapshot' } : {} };
+    const metadata = { source: 'loop', step, parents: {}, counters_since_delta_snapshot: { value: [1, 1] } };
+    config = await saver.put(config, checkpoint, metadata as never, {});
+  }
+  await saver.prune('thread');
+  expect(await Array.fromAsync(saver.list(THREAD), ({ checkpoint }) => checkpoint.id)).toEqual(['4', '3', '2']);
 });

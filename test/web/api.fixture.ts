@@ -17,45 +17,52 @@ export async function startApi(
   /** The errors that the next calls of each function throw. */
   const faults = { authenticate: [] as object[], authorize: [] as object[] };
   const authorize = ({ user, key }: Access<GatewayUser>): boolean => {
+    checks.push(key);
     if (faults.authorize.length > 0) throw faults.authorize.shift();
     return !banned.has(user.id) && (!key.includes(':') || key.startsWith(`${user.id}:`));
   };
-  const gateway = createGateway(system, {
-    limits,
-    origins: ['https://app.test'],
-    authenticate({ headers }) {
-      if (faults.authenticate.length > 0) throw faults.authenticate.shift();
-      const [id, expiry = Infinity] = headers.authorization?.split(' ') ?? [];
-      return id === undefined ? undefined : { id, expiresAt: Number(expiry) };
-    },
-    routes(expose) {
-      const room = expose.entity(Room, authorize);
-      const counter = expose.actor(Counter, authorize);
-      const job = expose.queue(queues, Jobs, authorize);
-      const sum = expose.workflow(workflows, Sum, authorize);
-      return {
-        room: {
-          post: room.ask('post', z.string().max(20), (text, { user }) => `${user.id}: ${text}`),
-          echo: room.ask('echo', z.any()),
-          fail: room.ask('fail', z.boolean()),
-          events: room.events(),
-          count: room.view('count'),
-          greeting: room.view('greeting', undefined, (_none, { user }) => user.id),
-          numbers: room.stream('numbers', z.int()),
-          live: room.follow('numbers', z.int()),
-          flood: room.stream('flood'),
-        },
-        counter: { add: counter.ask('add'), letters: counter.stream('letters') },
-        job: { add: job.enqueue(z.string()), get: job.get(), cancel: job.cancel() },
-        sum: {
-          begin: sum.begin(z.int()),
-          add: sum.send('number', z.int()),
-          get: sum.get(),
-          cancel: sum.cancel(),
-          progress: sum.progress(),
-        },
-      };
-    },
-  });
-  return { system, gateway, queues, banned, faults };
+  const checks: string[] = [];
+  const createReplica = () =>
+    createGateway(system, {
+      limits,
+      origins: ['https://app.test'],
+      authenticate({ headers }) {
+        if (faults.authenticate.length > 0) throw faults.authenticate.shift();
+        const [id, expiry = Infinity] = headers.authorization?.split(' ') ?? [];
+        return id === undefined ? undefined : { id, expiresAt: Number(expiry) };
+      },
+      routes(expose) {
+        const room = expose.entity(Room, authorize);
+        const counter = expose.actor(Counter, authorize);
+        const job = expose.queue(queues, Jobs, authorize);
+        const sum = expose.workflow(workflows, Sum, authorize);
+        return {
+          room: {
+            post: room.ask('post', z.string().max(20), (text, { user }) => `${user.id}: ${text}`),
+            say: room.ask('say', z.string()),
+            slow: room.ask('slow', z.int()),
+            tokens: room.follow('tokens'),
+            answer: room.stream('tokens'),
+            echo: room.ask('echo', z.any()),
+            fail: room.ask('fail', z.boolean()),
+            events: room.events(),
+            count: room.view('count'),
+            greeting: room.view('greeting', undefined, (_none, { user }) => user.id),
+            numbers: room.stream('numbers', z.int()),
+            live: room.follow('numbers', z.int()),
+            flood: room.stream('flood'),
+          },
+          counter: { add: counter.ask('add'), letters: counter.stream('letters') },
+          job: { add: job.enqueue(z.string()), get: job.get(), cancel: job.cancel() },
+          sum: {
+            begin: sum.begin(z.int()),
+            add: sum.send('number', z.int()),
+            get: sum.get(),
+            cancel: sum.cancel(),
+            progress: sum.progress(),
+          },
+        };
+      },
+    });
+  return { system, gateway: createReplica(), createReplica, queues, banned, faults, checks };
 }

@@ -1,4 +1,4 @@
-import { createClient, GatewayError } from 'troupe/client';
+import { type ClientOptions, createClient, GatewayError } from 'troupe/client';
 import { createGateway, type Expose, type GatewayUser } from 'troupe/web';
 import { expect, expectTypeOf, it } from 'vitest';
 import { z } from 'zod';
@@ -10,6 +10,7 @@ function lossy(): typeof fetch {
   let count = 0;
   return async (request, init) => {
     const response = await fetch(request, init);
+    await response.clone().text();
     if (count++ % 2 === 0) throw new TypeError('fetch failed');
     return response;
   };
@@ -47,12 +48,18 @@ it('does not repeat a call to a plain actor, and reaches only actors of the expo
   await system.spawn(Counter, undefined, { name: 'c' });
   await system.spawn(Vault, undefined, { name: 'vault' });
   const resending = (request: Request) => fetch(request.clone()).then(() => fetch(request));
-  for (const send of [lossy(), resending])
-    await expect(clientOf('ann', { fetch: send }).counter('c').ask.add()).rejects.toMatchObject({
-      code: 'TROUPE_WEB_OUTCOME_UNKNOWN',
-      kind: 'outcome-unknown',
-    });
-  expect(await ann.counter('c').ask.add()).toBe(3);
+  const add = (send: NonNullable<ClientOptions['fetch']>) => clientOf('ann', { fetch: send }).counter('c').ask.add();
+  expect([await add(lossy()), await add(resending)]).toEqual([1, 2]);
+  const [lose, sessions] = [lossy(), ['first', 'second']];
+  const toNewSession = async (request: Request) => {
+    const body = JSON.stringify({ ...((await request.json()) as object), session: sessions.shift() });
+    return await lose(request.url, { method: 'POST', headers: request.headers, body });
+  };
+  await expect(add(toNewSession)).rejects.toMatchObject({
+    code: 'TROUPE_WEB_OUTCOME_UNKNOWN',
+    kind: 'outcome-unknown',
+  });
+  expect(await ann.counter('c').ask.add()).toBe(4);
   expect(await Array.fromAsync(ann.counter('c').stream.letters())).toEqual(['a', 'b', 'c']);
   for (const name of ['vault', 'none'])
     await expect(ann.counter(name).ask.add()).rejects.toMatchObject({ code: 'TROUPE_WEB_NOT_FOUND' });
@@ -100,7 +107,15 @@ it('passes on a Refusal, and only logs any other error', async () => {
 
 it('carries values beyond JSON, as they were when the call was made', async () => {
   const { ann } = await serve();
-  const make = () => [new Date(5), 7n, new Map([[1, new Set('a')]]), Uint8Array.of(0, 255), -Infinity, undefined];
+  const make = () => [
+    new Date(5),
+    7n,
+    new Map([[1, new Set('a')]]),
+    Uint8Array.of(0, 255),
+    -Infinity,
+    undefined,
+    Uint8Array.of(1).buffer,
+  ];
   const value = make();
   const reply = ann.room('a/b ü').ask.echo(value);
   value.length = 0;

@@ -22,6 +22,19 @@ export const Room = defineEntity(import.meta, 'Room', {
     fail(_state, isRefusal: boolean) {
       throw isRefusal ? new Refusal('The room is full.', { max: 2 }) : new Error('password=hunter2');
     },
+    /** Emits a live token, which is its own position in the log. */
+    say(state, text: string, ctx) {
+      ctx.append(text);
+      ctx.emit(++state.count);
+      return state.count;
+    },
+    async slow(state, delay: number, ctx) {
+      await ctx.sleep(delay);
+      return ++state.count;
+    },
+    async *tokens(_state, _none: undefined, ctx) {
+      yield* ctx.events<number>();
+    },
     reset(state) {
       state.count = 0;
     },
@@ -39,6 +52,9 @@ export const Counter = defineActor(import.meta, 'Counter', {
   init: () => ({ count: 0 }),
   on: {
     add: (state) => ++state.count,
+    async *ticks(_state, _none: undefined, ctx) {
+      for (let tick = 0; ; await ctx.sleep(1_000)) yield tick++;
+    },
     async *letters() {
       yield* 'abc';
     },

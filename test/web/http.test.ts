@@ -20,6 +20,11 @@ const MOUNTS: Record<string, Parameters<typeof serve>[1]> = {
     express().use(express.text({ type: '*/*' }), gateway.handle, (_request, response) => response.end('own')),
   async Fastify(gateway) {
     const app = Fastify().get('/own', () => 'own');
+    await app.register(gateway.fastify).ready();
+    return app.routing;
+  },
+  async 'Fastify, in a hook'(gateway) {
+    const app = Fastify().get('/own', () => 'own');
     await app.addHook('onRequest', (request, reply, next) => gateway.handle(request.raw, reply.raw, next)).ready();
     return app.routing;
   },
@@ -67,6 +72,18 @@ it('has plain routes, with Idempotency-Key, Last-Event-ID and an OpenAPI documen
   });
 });
 
+const CALL = '"id":1,"verb":"ask","group":"room","name":"echo","key":"a"';
+const frameWith = (operation: string): string =>
+  `{"session":"s","serial":1,"received":0,"closed":[],"paused":[],"operations":[${operation}]}`;
+
+it("leaves the application's own routes below the prefix alone", async () => {
+  const { url } = await serve({}, (gateway) =>
+    express().use(gateway.handle, (_request, response) => response.end('own')),
+  );
+  for (const path of ['/login', '/room/a/own']) expect(await (await fetch(url + path)).text()).toBe('own');
+  expect((await fetch(`${url}/room/a/count`)).status).toBe(401);
+});
+
 it('answers bad requests with their status, and logs none', async () => {
   const { curl, url, errors } = await serve();
   const nested = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth);
@@ -82,6 +99,9 @@ it('answers bad requests with their status, and logs none', async () => {
     [400, '/rpc/v1/ask/room/post', 'null'],
     [400, '/rpc/v1/ask/room/post', '{}'],
     [400, '/rpc/v1/subscribe', '{"json":[null]}'],
+    [400, '/rpc/v1/session', '{}'],
+    [400, '/rpc/v1/session', frameWith('null')],
+    [413, '/rpc/v1/session', frameWith(`{${CALL},"input":${nested(100_000)}}`)],
     [403, '/room/bob:a/events'],
     [404, '/room/a/post'],
     [404, '/rpc/v1/ask/room/post'],

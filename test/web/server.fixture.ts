@@ -10,7 +10,11 @@ import { type Api, startApi } from './api.fixture.ts';
 type Mount = (gateway: Api) => RequestListener | Promise<RequestListener>;
 
 /** Serves the API on loopback until the test ends. */
-export async function serve(limits: GatewayLimits = {}, mount: Mount = (gateway) => gateway.handle) {
+export async function serve(
+  limits: GatewayLimits = {},
+  mount: Mount = (gateway) => gateway.handle,
+  defaults: '0.3' | '0.4' = '0.3',
+) {
   const errors: unknown[] = [];
   const ignore = (): void => {};
   const logger = {
@@ -21,7 +25,11 @@ export async function serve(limits: GatewayLimits = {}, mount: Mount = (gateway)
     warn: ignore,
     error: (fields: unknown) => void errors.push(fields),
   };
-  const api = await startApi(await createSystem({ nodes: 'inline', logger, askTimeout: 60_000 }), 'memory', limits);
+  const api = await startApi(
+    await createSystem({ defaults, nodes: 'inline', logger, askTimeout: 60_000 }),
+    'memory',
+    limits,
+  );
   const server = createServer(await mount(api.gateway));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/api`;

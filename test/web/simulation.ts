@@ -1,24 +1,32 @@
 /**
- * Two users call and follow through the gateway with short-lived tokens, while connections are reset and stall, and the
- * server is killed, stopped and loses power, and its thread crashes. Run it with `npx troupe sim test/web/simulation.ts`.
+ * Two users call and follow through two gateways with short-lived tokens, over HTTP and WebSockets. Connections are reset
+ * and stall, and the server is killed, stopped and loses power, and its thread crashes. Each request goes to either
+ * gateway. Run it with `npx troupe sim test/web/simulation.ts`.
  */
 import { createServer } from 'node:http';
 import { createSystem } from 'troupe';
 import { type Client, createClient, GatewayError } from 'troupe/client';
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessWorld } from 'troupe/sim';
+import { WebSocketServer } from 'ws';
 import { type Api, startApi } from './api.fixture.ts';
 import { Jobs } from './definitions.fixture.ts';
 
 const USERS = ['ann', 'bob'];
-const POSTS = 6;
+const POSTS = 8;
 const TOTAL = USERS.length * POSTS;
 const TOKEN_LIFETIME = 6_000;
+const PORTS = [3000, 3001];
+const GAP = 'TROUPE_WEB_STREAM_GAP';
 
 const observed = () => ({
   /** The acknowledged posts, at the positions that their replies name. */
   posted: [] as string[],
   logs: USERS.map((): string[] => []),
   counts: USERS.map((): number[] => []),
+  /** The live tokens of each follow. A token is the position of a post. */
+  tokens: [] as number[][],
+  /** The posts whose tokens were missed by a follow that was made before them. */
+  missed: [] as number[],
   sums: [] as unknown[],
   jobs: [] as string[],
   /** The code that ended a stream whose token was not renewed. */
@@ -26,6 +34,9 @@ const observed = () => ({
   repeats: 0,
   resumes: 0,
   renewals: 0,
+  gaps: 0,
+  continuations: 0,
+  socketFrames: 0,
 });
 
 type World = ProcessWorld<{ server: Awaited<ReturnType<typeof main>> }, ReturnType<typeof observed>>;
@@ -34,16 +45,26 @@ type World = ProcessWorld<{ server: Awaited<ReturnType<typeof main>> }, ReturnTy
 type Rewrite = (body: string, headers: Headers) => string;
 
 async function main() {
-  const system = await createSystem({ nodes: 1 });
-  const api = await startApi(system, { directory: './data' }, { callTimeout: 2_000 });
-  const server = createServer(api.gateway.handle).listen(3000);
-  void system.whenEnded.then(({ kind }) => (kind === 'error' ? process.exit(1) : server.close()));
+  const system = await createSystem({ defaults: '0.4', nodes: 1 });
+  const api = await startApi(system, { directory: './data' }, { callTimeout: 2_000, callsPerSecond: 8 });
+  const servers = [api.gateway, api.createReplica()].map((gateway, index) => {
+    const server = createServer(gateway.handle).listen(PORTS[index]);
+    gateway.acceptUpgrades(server, WebSocketServer);
+    return server;
+  });
+  void system.whenEnded.then(({ kind }) => (kind === 'error' ? process.exit(1) : servers.map((each) => each.close())));
   return api;
 }
+
+const isIncreasing = (numbers: readonly number[]): boolean =>
+  numbers.every((each, at) => each > (numbers[at - 1] ?? -1));
 
 const equals = (actual: unknown, expected: unknown): true | string =>
   JSON.stringify(actual) === JSON.stringify(expected) ||
   `expected ${JSON.stringify(expected)}, got ${JSON.stringify(actual)}`;
+
+const postsOf = (user: string, log: readonly string[]): number[] =>
+  log.flatMap((post) => (post.startsWith(user) ? [Number(post.slice(user.length))] : []));
 
 const simulation = defineProcessSimulation({
   name: 'web',
@@ -55,8 +76,14 @@ const simulation = defineProcessSimulation({
   run: (world) => run(world, (body) => body),
   always: {
     'no event arrives twice': ({ observed }) => observed.logs.every((log) => new Set(log).size === log.length),
-    'a view only moves forward': ({ observed }) =>
-      observed.counts.every((counts) => counts.every((count, index) => count > (counts[index - 1] ?? -1))),
+    'a view only moves forward': ({ observed }) => observed.counts.every(isIncreasing),
+    "a user's calls apply in the order in which they were made": ({ observed: { logs } }) =>
+      logs.every((log) => USERS.every((user) => isIncreasing(postsOf(user, log)))) ||
+      `the logs are ${logs.join(' and ')}`,
+    'live tokens have no gap without an error': ({ observed }) =>
+      observed.tokens.every((tokens) => tokens.every((token, at) => token - at === tokens[0])) ||
+      `the tokens are ${observed.tokens.join(' and ')}`,
+    'a follow sees what a later call causes': ({ observed }) => equals(observed.missed, []),
   },
   finally: {
     'each user has every post, in order': ({ observed: { logs, posted } }) => equals(logs, [posted, posted]),
@@ -67,6 +94,9 @@ const simulation = defineProcessSimulation({
   sometimes: {
     'a call is repeated after an unknown outcome': ({ observed }) => observed.repeats > 0,
     'a stream resumes from a cursor': ({ observed }) => observed.resumes > 0,
+    'live tokens continue after a lost connection': ({ observed }) => observed.continuations > 0,
+    'a gap is reported': ({ observed }) => observed.gaps > 0,
+    'a frame is sent on a socket': ({ observed }) => observed.socketFrames > 0,
     'a token is renewed': ({ observed }) => observed.renewals > 0,
     'the server loses power': ({ exits }) => exits.some(({ reason }) => reason === 'power-loss'),
     'the server stops gracefully': ({ exits }) => exits.some(({ reason }) => reason === 'stopped'),
@@ -82,7 +112,16 @@ const bug = (id: string, what: string, rewrite: Rewrite) => ({
 });
 
 export const bugs = [
-  bug('no-request-id', 'a retry has no request id', (body) => body.replace('"requestId"', '"ignored"')),
+  bug('no-request-id', 'a retry has a new request id', (body) => body.replaceAll('"requestId":"', `$&${Date.now()}`)),
+  bug('no-gap', 'a new session is not told that a stream had begun', (body) =>
+    body.replaceAll('"isRepeat":true', '"isRepeat":false'),
+  ),
+  bug('reordered', 'the operations of a frame are reversed', (body) => {
+    const frame: { operations: { id: number; verb: string }[] } = JSON.parse(body);
+    const operations = frame.operations.toReversed().map((each, at) => ({ ...each, id: frame.operations[at]?.id }));
+    const isSafe = operations.every(({ verb }) => verb === 'ask');
+    return isSafe ? JSON.stringify({ ...frame, operations }) : body;
+  }),
   bug('no-cursor', 'a stream reconnects without its cursor', (body) => body.replaceAll('"cursor"', '"ignored"')),
   bug('no-expiry', 'the server does not learn when a token expires', (body, headers) => {
     headers.set('authorization', headers.get('authorization')?.split(' ')[0] as string);
@@ -99,7 +138,8 @@ async function run(world: World, rewrite: Rewrite): Promise<void> {
     }),
     ...USERS.flatMap((user, index) => {
       const client = clientOf(world, user, rewrite, true);
-      return [post(world, client, user), work(world, client, user), ...follow(world, client, index)];
+      const posting = post(world, client, user);
+      return [posting, browse(world, client, posting), work(world, client, user), ...follow(world, client, index)];
     }),
   ]);
   while (observed.jobs.length === 0) {
@@ -114,7 +154,8 @@ function clientOf(world: World, user: string, rewrite: Rewrite, renews: boolean)
   let authorization = `${user} ${Date.now() + world.choose('first token', TOKEN_LIFETIME)}`;
   return createClient<Api>({
     url: 'http://server:3000/api',
-    timeout: 20_000,
+    timeout: 300_000,
+    ...(world.choose('transport', 2) === 1 && { WebSocket: socketClass(world) }),
     headers({ isRejected }) {
       if (isRejected && renews) {
         observed.renewals++;
@@ -128,40 +169,100 @@ function clientOf(world: World, user: string, rewrite: Rewrite, renews: boolean)
       const body = rewrite(await request.text(), headers);
       if (body.includes('"isRepeat":true')) observed.repeats++;
       if (renews && body.includes('"cursor"')) observed.resumes++;
-      return await fetch(request.url, { ...init, method: 'POST', headers, body });
+      return await fetch(anyReplica(world, request.url), { ...init, method: 'POST', headers, body });
     },
   });
 }
 
-/** Repeats a call that has used up its timeout, as the guide advises. */
-async function repeat<T>(world: World, call: (options: { requestId?: string }) => Promise<T>): Promise<T> {
-  for (let options = {}; ; )
-    try {
-      const reply = await call(options);
-      world.completed();
-      return reply;
-    } catch (error) {
-      if (!(error instanceof GatewayError) || error.kind === 'failed' || error.kind === 'invalid') throw error;
-      options = { ...options, ...error.data };
+const anyReplica = (world: World, url: string): string => url.replace('3000', `${world.pick('replica', PORTS)}`);
+
+const socketClass = (world: World) =>
+  class extends WebSocket {
+    constructor(url: string, protocols: string[]) {
+      super(anyReplica(world, url), protocols);
     }
+
+    override send(frame: string): void {
+      world.observed.socketFrames++;
+      super.send(frame);
+    }
+  };
+
+/** Posts without waiting for the answers. Some posts come right after a new follow, or after a call that is refused. */
+async function post(world: World, client: Client<Api>, user: string): Promise<void> {
+  const room = client.room('lobby');
+  const pending: Promise<unknown>[] = [];
+  for (let index = 0; index < POSTS; index++) {
+    if (world.choose('burst', 2) === 1) await world.sleep(world.choose('pause', 1_500));
+    const before = world.pick('before a post', ['nothing', 'follow', 'refusal']);
+    const reply = Promise.withResolvers<number>();
+    if (before === 'follow') pending.push(readTokens(world, room, reply.promise));
+    if (before === 'refusal') pending.push(room.ask.fail(true).catch(expecting('TROUPE_REFUSED')));
+    reply.resolve(room.ask.say(`${user}${index}`));
+    pending.push(
+      reply.promise.then((count) => {
+        world.observed.posted[count - 1] = `${user}${index}`;
+        world.completed();
+      }),
+    );
+  }
+  await Promise.all(pending);
 }
 
-async function post(world: World, client: Client<Api>, user: string): Promise<void> {
-  for (let index = 0; index < POSTS; index++) {
-    await world.sleep(world.choose('pause', 800));
-    const count = await repeat(world, (options) => client.room('lobby').ask.post(`${index}`, options));
-    world.observed.posted[count - 1] = `${user}: ${index}`;
+const expecting =
+  (code: string) =>
+  (error: unknown): void => {
+    if (!(error instanceof GatewayError && error.code === code)) throw error;
+  };
+
+/** Reads live tokens until it has that of a later post, and then for a while longer. */
+async function readTokens(world: World, room: ReturnType<Client<Api>['room']>, reply: Promise<number>): Promise<void> {
+  const { observed } = world;
+  const tokens: number[] = [];
+  let wasCut = false;
+  const live = room.follow.tokens(undefined, {
+    onStatus: (status) => (wasCut ||= status === 'reconnecting' && tokens.length > 0),
+  });
+  const arrived = Promise.withResolvers<void>();
+  let [position, hasGap] = [Infinity, false];
+  observed.tokens.push(tokens);
+  async function read(): Promise<void> {
+    for await (const token of live) {
+      if (tokens.push(token) && wasCut) observed.continuations++;
+      if (token >= position) arrived.resolve();
+    }
+  }
+  const reading = read().catch((error: unknown) => {
+    expecting(GAP)(error);
+    hasGap = true;
+    observed.gaps++;
+  });
+  position = await reply;
+  if (!tokens.some((token) => token >= position)) await Promise.race([arrived.promise, reading]);
+  await Promise.race([world.sleep(world.choose('reading time', 4_000)), reading]);
+  await live.return();
+  await reading;
+  if (!hasGap && !tokens.includes(position)) observed.missed.push(position);
+}
+
+/** Opens and closes other follows, as a page does whose components come and go. */
+async function browse(world: World, client: Client<Api>, posting: Promise<void>): Promise<void> {
+  for (let step = 0; step < 4; step++) {
+    const { follow } = client.room(world.pick('room', ['lobby', 'other']));
+    const values = world.choose('feed', 2) === 0 ? follow.count() : follow.events({ last: 1 });
+    const reading = Array.fromAsync<unknown>(values);
+    await Promise.race([world.sleep(world.choose('visit', 1_500)), posting, reading]);
+    await values.return();
+    await reading;
   }
 }
 
 async function work(world: World, client: Client<Api>, user: string): Promise<void> {
   await world.sleep(world.choose('pause', 3_000));
-  await repeat(world, (options) => client.job('job').ask.add(user, options));
   const { ask, follow } = client.sum(`${user}:run`);
-  await repeat(world, (options) => ask.begin(2, options));
-  const progress = Array.fromAsync(follow.progress());
-  for (const number of [1, 10]) await repeat(world, (options) => ask.add(number, options));
-  world.observed.sums.push((await progress).at(-1)?.output);
+  const calls = [client.job('job').ask.add(user), ask.begin(2), ask.add(1), ask.add(10)];
+  const [progress] = await Promise.all([Array.fromAsync(follow.progress()), ...calls]);
+  world.observed.sums.push(progress.at(-1)?.output);
 }
 
 function follow({ observed: { logs, counts } }: World, client: Client<Api>, index: number): Promise<void>[] {

@@ -68,23 +68,34 @@ it('fails one stream without the others', async () => {
 it('pauses a stream that is not read, and resumes it without a gap', async () => {
   const { system, server, ann, signal } = await serve();
   for (const count of [600, 600]) await system.entity(Room, 'a').ask.fill(count);
-  const paused = once(server, 'request').then(([, response]) => once(response, 'close'));
+  let requests = 0;
+  server.on('request', () => requests++);
   const log = ann.room('a').follow.events({}, { signal });
   const first = await take(log, 1);
-  await paused;
-  const events = [...first, ...(await take(log, 1_199))].map(({ event }) => event);
-  expect(events).toEqual(Array.from({ length: 1_200 }, (_, index) => String(index)));
+  await until(() => requests > 1, 'the frame that pauses the stream');
+  await system.entity(Room, 'a').ask.fill(600);
+  expect(await ann.room('a').ask.post('x')).toBe(1_801);
+  const events = [...first, ...(await take(log, 1_799))].map(({ event }) => event);
+  expect(events).toEqual(Array.from({ length: 1_800 }, (_, index) => String(index)));
 });
 
-it('ends a `stream` at a cut, and starts a `follow` again', async () => {
-  const { server, ann, signal } = await serve();
-  const { stream, follow } = ann.room('a');
-  expect(await Array.fromAsync(stream.numbers(3))).toEqual([0, 1, 2]);
-  const [single, live] = [stream.numbers(1), follow.live(1, { signal })];
-  await Promise.all([single.next(), live.next()]);
-  server.closeAllConnections();
-  await expect(single.next()).rejects.toMatchObject({ code: 'TROUPE_WEB_UNAVAILABLE' });
-  expect(await take(live, 1)).toEqual([0]);
+it('gives all followers of a log its events, wherever they start', async () => {
+  const { system, ann, signal } = await serve();
+  const { ask } = system.entity(Room, 'a');
+  await ask.fill(300);
+  const lasts = [0, 0, 1, 70, 300];
+  const leaving = ann.room('a').follow.events({ last: 0 });
+  await ann.room('a').ask.echo('');
+  const reads = lasts.map((last) => take(ann.room('a').follow.events({ last }, { signal }), last + 200));
+  await ann.room('a').ask.echo('');
+  await leaving.return();
+  await ask.fill(200);
+  for (const [index, read] of reads.entries()) {
+    const first = 300 - (lasts[index] as number);
+    expect((await read).map(({ event }) => event)).toEqual(
+      Array.from({ length: 500 - first }, (_, at) => `${first + at}`),
+    );
+  }
 });
 
 it('checks a disconnected user again', async () => {
@@ -141,7 +152,7 @@ it('does not wait for a stalled reader once it has closed', async () => {
 it("resumes after a proxy's own pages and an authorize that throws, but reports a URL that never worked", async () => {
   const statuses = [404];
   const { ann, server, faults, errors, signal } = await serve({}, (gateway) => (request, response) => {
-    const status = request.url?.endsWith('subscribe') ? statuses.shift() : undefined;
+    const status = request.url?.endsWith('session') ? statuses.shift() : undefined;
     if (status === undefined) gateway.handle(request, response);
     else response.writeHead(status, { 'content-type': 'text/html' }).end('Back soon');
   });

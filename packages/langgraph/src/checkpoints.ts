@@ -26,18 +26,27 @@ interface Commit {
   readonly chunks: Chunks;
 }
 
+interface Removal {
+  readonly keys: readonly string[];
+  readonly revision?: number;
+}
+
 export interface ThreadProtocol {
   upload(chunks: Chunks): void;
   /** Stores a document if all of its chunks are stored. Returns the hashes of the missing ones. */
   commit(commit: Commit): string[];
   get(keys: readonly string[]): unknown[];
   range(options: RangeOptions): [string, unknown][];
+  /** Returns a number that every commit increases. */
+  revision(): number;
+  /** Deletes items. With a revision, it does so only if there has been no commit since. Returns whether it has. */
+  remove(removal: Removal): boolean;
   erase(): void;
 }
 
 export const chunkKey = (hash: string): string => `chunk/${hash}`;
 /** A small item, so that checking for a chunk does not read it. */
-const markerKey = (hash: string): string => `has/${hash}`;
+export const markerKey = (hash: string): string => `has/${hash}`;
 
 /**
  * The entity definition in which a `TroupeSaver` stores threads. To use the application's own store, list it in the
@@ -47,7 +56,7 @@ export const Checkpoints: AnyEntityDefinition = defineEntity(import.meta, 'troup
   // The version also covers the format of the items.
   version: 1,
   init: () => ({ serial: 0 }),
-  readOnly: ['get', 'range'],
+  readOnly: ['get', 'range', 'revision'],
   on: {
     upload: (_state, chunks: Chunks, { items }) => putChunks(items, chunks),
     async commit(state, { to, manifest, chunks }: Commit, { items }) {
@@ -57,11 +66,18 @@ export const Checkpoints: AnyEntityDefinition = defineEntity(import.meta, 'troup
       const missing = hashes.filter((_, index) => markers[index] === undefined);
       if (missing.length > 0) return missing;
       if ('key' in to) await indexCheckpoint(items, to);
-      items.put('key' in to ? to.key : to.prefix + `${++state.serial}`.padStart(16, '0'), manifest);
+      state.serial++;
+      items.put('key' in to ? to.key : to.prefix + `${state.serial}`.padStart(16, '0'), manifest);
       return [];
     },
     get: (_state, keys: readonly string[], { items }) => getAll(items, keys),
     range: (_state, options: RangeOptions, { items }) => items.range(options),
+    revision: (state) => state.serial,
+    remove(state, { keys, revision = state.serial }: Removal, { items }) {
+      if (revision !== state.serial) return false;
+      for (const key of keys) items.delete(key);
+      return true;
+    },
     erase: (_state, _none: undefined, ctx) => ctx.erase(),
   },
 });

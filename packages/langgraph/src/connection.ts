@@ -1,19 +1,17 @@
 /** A saver's access to its entities, in the application's system or in one of its own. */
 
 import { actorError, type System } from '@troupe/actors';
-import { start } from '@troupe/entity';
 import { isTransient, nextPause } from '@troupe/protocol/internal';
 import { clientHost } from '@troupe/service-kit';
-import { createSystem } from '@troupe/threads';
-import { Checkpoints } from './checkpoints.ts';
+import { type Directory, openDirectory } from './directory.ts';
 
 /** The pauses between the attempts of a call, and the time after which none starts, in milliseconds. */
 const RETRY = { min: 20, max: 1_000, timeout: 30_000 } as const;
 
 export class Connection {
   private readonly source: System | string;
-  private opening: Promise<System> | undefined = undefined;
-  private calls = 0;
+  private opening: Promise<Directory> | undefined = undefined;
+  private closing: Promise<void> | undefined = undefined;
   private isClosed = false;
 
   /** @param source The application's system, or a directory. */
@@ -25,34 +23,21 @@ export class Connection {
   async call<T>(request: (system: System) => Promise<T>): Promise<T> {
     if (this.isClosed) throw actorError('TROUPE_STOPPED', 'This TroupeSaver has been closed. Create another one.');
     if (typeof this.source !== 'string') return await withRetries(this.source, request);
-    const system = await (this.opening ??= this.open(this.source));
-    // An idle saver must not keep the process alive.
-    if (this.calls++ === 0) system.ref();
-    try {
-      return await withRetries(system, request);
-    } finally {
-      if (--this.calls === 0 && !this.isClosed) system.unref();
-    }
+    this.opening ??= openDirectory(this.source).catch((error: unknown) => {
+      this.opening = undefined;
+      throw error;
+    });
+    return await (await this.opening).use((system) => withRetries(system, request));
   }
 
   async close(): Promise<void> {
+    const { opening } = this;
     this.isClosed = true;
-    const system = await this.opening?.catch(() => undefined);
-    system?.ref();
-    await system?.[Symbol.asyncDispose]();
-  }
-
-  private async open(directory: string): Promise<System> {
-    // The application may still be finishing a graph after SIGTERM.
-    const system = await createSystem({ handleSigterm: false });
-    try {
-      await start(system, { entities: [Checkpoints], storage: { directory } });
-      return system;
-    } catch (error) {
-      await system[Symbol.asyncDispose]();
-      this.opening = undefined;
-      throw error;
-    }
+    this.closing ??= opening?.then(
+      (directory) => directory.release(),
+      () => {},
+    );
+    await this.closing;
   }
 }
 

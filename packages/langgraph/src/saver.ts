@@ -17,8 +17,10 @@ import {
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint';
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { mustBeInteger } from '@troupe/service-kit';
 import { Connection } from './connection.ts';
 import { type Document, type Serialized, type SplitDocument, splitDocument } from './document.ts';
+import { prune } from './pruning.ts';
 import { ID_LENGTH_MAX, Thread } from './thread.ts';
 import { WriteOrder } from './write-order.ts';
 
@@ -148,7 +150,27 @@ export class TroupeSaver extends BaseCheckpointSaver implements AsyncDisposable 
     await this.#order.run(thread.key, undefined, undefined, () => thread.erase());
   }
 
-  /** Waits for the writes in flight, and releases the directory. A system that was passed in keeps running. */
+  /**
+   * Deletes a thread's old checkpoints with their writes, and frees their space. It also keeps the ancestors from which a
+   * kept checkpoint rebuilds a `DeltaChannel`.
+   *
+   * @param options `keep` is how many of the latest checkpoints stay in each namespace. It is 1 by default.
+   * @throws (rejects) TROUPE_OPTION_INVALID
+   */
+  async prune(threadId: string, options: { readonly keep?: number } = {}): Promise<void> {
+    mustBeObject('the options of prune', options);
+    mustHaveOnly('prune', options, ['keep']);
+    const [thread, { keep = 1 }] = [this.#thread(threadId), options];
+    mustBeInteger('keep', keep, 1);
+    await this.#order.run(thread.key, undefined, undefined, () =>
+      prune(thread, keep, async ({ values }) => {
+        const [metadata, rest] = await Promise.all(values.slice(0, 2).map((value) => this.serde.loadsTyped(...value)));
+        return { deltas: Object.keys(metadata?.counters_since_delta_snapshot ?? {}), needsParent: rest.v < 4 };
+      }),
+    );
+  }
+
+  /** Waits for the writes in flight, and releases the directory unless another saver shares it. A system that was passed in keeps running. */
   async close(): Promise<void> {
     await this.#order.settled();
     await this.#connection.close();

@@ -10,7 +10,8 @@ import { type Document, digest, joinDocument, type Manifest, type SplitDocument 
 export const ID_LENGTH_MAX = 400;
 /** The most documents in a page. */
 const PAGE_MAX = 64;
-const INDEX = 'order/';
+export const PREFIXES = { index: 'order/', checkpoint: 'checkpoint/', latest: 'latest/', writes: 'writes/' } as const;
+const INDEX = PREFIXES.index;
 
 /** Selects checkpoints. An absent field selects all. */
 export interface Selection {
@@ -21,9 +22,9 @@ export interface Selection {
 
 /** JSON keeps strings with different lone surrogates apart. */
 const digestOf = (...parts: string[]): string => digest(JSON.stringify(parts));
-const checkpointPrefix = (namespace: string): string => `checkpoint/${digestOf(namespace)}/`;
-const latestKey = (namespace: string): string => `latest/${digestOf(namespace)}`;
-const writesPrefix = (namespace: string, id: string): string => `writes/${digestOf(namespace, id)}/`;
+export const checkpointPrefix = (namespace: string): string => `${PREFIXES.checkpoint}${digestOf(namespace)}/`;
+const latestKey = (namespace: string): string => `${PREFIXES.latest}${digestOf(namespace)}`;
+export const writesPrefix = (namespace: string, id: string): string => `${PREFIXES.writes}${digestOf(namespace, id)}/`;
 
 export class Thread {
   readonly key: string;
@@ -74,7 +75,7 @@ export class Thread {
     const prefix = namespace === undefined ? INDEX : checkpointPrefix(namespace);
     const [end] = [before, id && `${id}\u0001`].sort();
     const range = { prefix, from: id && prefix + id, before: end && prefix + end, reverse: true };
-    for await (const value of this.values(range, 1)) {
+    for await (const [, value] of this.entries(range, 1)) {
       const document = await this.load<Header>(value);
       if (document !== undefined) yield document;
     }
@@ -82,7 +83,7 @@ export class Thread {
 
   /** Yields the writes to a checkpoint, oldest first. A call that was retried may occur twice. */
   async *writes<Header>(namespace: string, id: string): AsyncGenerator<Document<Header>> {
-    for await (const manifest of this.values({ prefix: writesPrefix(namespace, id) }, PAGE_MAX)) {
+    for await (const [, manifest] of this.entries({ prefix: writesPrefix(namespace, id) })) {
       const document = await this.load<Header>(manifest);
       if (document !== undefined) yield document;
     }
@@ -107,7 +108,7 @@ export class Thread {
   }
 
   /** Takes a manifest, or the key of an item that leads to one. The thread may have been deleted in the meantime. */
-  private async load<Header>(item: unknown): Promise<Document<Header> | undefined> {
+  async load<Header>(item: unknown): Promise<Document<Header> | undefined> {
     if (item === undefined) return undefined;
     if (typeof item === 'string') return await this.load((await this.ask((ask) => ask.get([item])))[0]);
     const { start, hashes } = item as Manifest;
@@ -118,18 +119,18 @@ export class Thread {
   }
 
   /** Pages grow from `firstLimit`, because many readers of a history want only its latest checkpoints. */
-  private async *values(bounds: RangeOptions, firstLimit: number): AsyncGenerator<unknown> {
+  async *entries(bounds: RangeOptions, firstLimit: number = PAGE_MAX): AsyncGenerator<[string, unknown]> {
     let range = { ...bounds, limit: firstLimit };
     for (;;) {
       const page = await this.ask((ask) => ask.range(range));
       const last = page.at(-1)?.[0];
       if (last === undefined) return;
-      for (const [, value] of page) yield value;
+      yield* page;
       range = { ...range, [range.reverse ? 'before' : 'after']: last, limit: Math.min(4 * range.limit, PAGE_MAX) };
     }
   }
 
-  private ask<T>(request: (ask: EntityAsk<ThreadProtocol>) => Promise<T>): Promise<T> {
+  ask<T>(request: (ask: EntityAsk<ThreadProtocol>) => Promise<T>): Promise<T> {
     const definition = Checkpoints as EntityDefinition<ThreadProtocol>;
     return this.connection.call((system) => request(system.entity(definition, this.key).ask));
   }

@@ -1,4 +1,4 @@
-/** The inputs and outputs of the gateway's oRPC procedures. This is the only module that both sides import. */
+/** What a gateway and its client send to each other. This is the only module that both sides import. */
 
 import type { ErrorKind } from '@troupe/protocol';
 
@@ -21,7 +21,93 @@ export const RPC_PATH = '/rpc/v1';
 /** An idle connection gets an empty list of updates this often, in milliseconds. */
 export const HEARTBEAT = 15_000;
 
-/** The input of the procedure `ask.GROUP.NAME`. Its output is `[reply]`, which no page of a proxy can be mistaken for. */
+/** A value in oRPC's JSON form. It is wrapped in an array, which keeps undefined apart from no value. */
+export type Encoded = readonly [json: unknown, meta: never[]];
+
+/** A call, or the start of a stream. */
+export interface Operation<Input = Encoded> {
+  /** Increases within a session, which ignores an id that is not above those it has. */
+  readonly id: number;
+  readonly verb: 'ask' | 'follow' | 'stream';
+  readonly group: string;
+  readonly name: string;
+  readonly key: string;
+  readonly input: Input;
+  /** Whether another session may have run the call, or may have lost values of the stream. */
+  readonly isRepeat: boolean;
+  readonly cursor?: string | undefined;
+  readonly requestId?: string | undefined;
+  /** How long the gateway may go on retrying the call, in milliseconds. */
+  readonly timeout?: number | undefined;
+  /** The `user` of a receipt. The call fails if the frame is from another. */
+  readonly user?: string | undefined;
+}
+
+/**
+ * The input of the procedure `session`, which yields messages. Each frame takes the session's updates over from the one
+ * before. Release 0.3 has no such procedure.
+ */
+export interface Frame<Input = Encoded> {
+  readonly session: string;
+  /** The gateway that has the session. Without it, the frame creates the session. */
+  readonly home: string | undefined;
+  /** Increases with each frame, so that a late one is ignored. */
+  readonly serial: number;
+  /** The serial of the last update that the client has. */
+  readonly received: number;
+  /** Whether the client has lost its connection since the last receipt. */
+  readonly isResumed: boolean;
+  /** Ends the response after this many milliseconds, so that other tabs can use its connection. */
+  readonly hold: number | undefined;
+  /** The oldest operations that have not been accepted. */
+  readonly operations: readonly Operation<Input>[];
+  readonly closed: readonly number[];
+  /** All streams whose readers are full. */
+  readonly paused: readonly number[];
+}
+
+/** The answer to a frame. */
+export interface Receipt {
+  readonly home: string;
+  /** A digest of the user's id. */
+  readonly user: string;
+  /** The id of the last operation that the session has. */
+  readonly accepted: number;
+  /** Set if a limit has kept operations out: when to send them again, in milliseconds. */
+  readonly retryAfter: number | undefined;
+  readonly canUpgrade: boolean;
+}
+
+/** An item of a stream, or the answer to a call. With `isError`, the value is a `Failure`. */
+export type SessionUpdate = readonly [
+  serial: number,
+  id: number,
+  value: Encoded | null,
+  flags: Omit<Item, 'value' | 'error'> & { readonly isError?: true },
+];
+
+/** The first message has a receipt or `isLost`. An empty one is a heartbeat. */
+export interface Message {
+  readonly receipt?: Receipt;
+  /** The session no longer exists. */
+  readonly isLost?: true;
+  readonly updates?: readonly SessionUpdate[];
+  /** The response ends here, because it was replaced or has nothing left to wait for. */
+  readonly isLast?: true;
+  /** The response ends here, and the client must connect again. */
+  readonly error?: Failure;
+}
+
+export const FRAME_OPERATIONS_MAX = 500;
+/** A session's streams wait while the client has not confirmed this many characters of updates. */
+export const WINDOW: number = 2 ** 19;
+
+/** The subprotocol of the WebSocket. A second one may follow: this name, a dot and the Authorization header in hexadecimal. */
+export const SOCKET_PROTOCOL = 'troupe.v1';
+/** A client sends frames on a socket for this many milliseconds. The next upgrade passes the application's guards again. */
+export const SOCKET_AGE_MAX = 60_000;
+
+/** The input of the procedure `ask.GROUP.NAME`, which release 0.3 uses. Its output is `[reply]`, which no page of a proxy can be mistaken for. */
 export interface CallRequest {
   readonly key: string;
   readonly input: unknown;
@@ -30,7 +116,7 @@ export interface CallRequest {
   readonly isRepeat: boolean;
 }
 
-/** The procedure `subscribe` takes a list of these, and yields lists of updates. */
+/** The procedure `subscribe`, which release 0.3 uses, takes a list of these, and yields lists of updates. */
 export interface StreamRequest {
   readonly verb: 'follow' | 'stream';
   readonly group: string;
@@ -64,18 +150,27 @@ export interface Failure {
   readonly isRetryable?: boolean;
 }
 
+const toBase64 = (bytes: Uint8Array): string => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
+const fromBase64 = (text: string): Uint8Array => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
+
 /** Values that oRPC would otherwise change. It reserves the lower type numbers. */
 export const SERIALIZERS = [
   {
     type: 21,
     condition: (value: unknown): boolean => value instanceof Uint8Array,
-    serialize: (bytes: Uint8Array): string => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')),
-    deserialize: (text: string): Uint8Array => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0)),
+    serialize: toBase64,
+    deserialize: fromBase64,
   },
   {
     type: 22,
     condition: (value: unknown): boolean => value === Infinity || value === -Infinity,
     serialize: String,
     deserialize: Number,
+  },
+  {
+    type: 23,
+    condition: (value: unknown): boolean => value instanceof ArrayBuffer,
+    serialize: (buffer: ArrayBuffer): string => toBase64(new Uint8Array(buffer)),
+    deserialize: (text: string): ArrayBufferLike => fromBase64(text).buffer,
   },
 ];

@@ -10,7 +10,12 @@ export const WEB_ERRORS = {
   TROUPE_WEB_REQUEST_INVALID:
     "The request is malformed, or its input does not match the route's schema. Correct the problems in `data.issues`.",
   TROUPE_WEB_TOO_LARGE: "The request exceeds the gateway's `limits.bodyBytes` or `limits.depth`. Send less.",
-  TROUPE_WEB_OVERLOADED: "The gateway's `limits.streams` or `limits.streamsPerUser` is reached. Close some streams.",
+  TROUPE_WEB_OVERLOADED:
+    "One of the gateway's `limits` on streams, waiting calls or the rate of calls is reached. Close some streams, or send less.",
+  TROUPE_WEB_STREAM_GAP:
+    'Values of a streaming handler may have been lost, because its session or its source ended. Open it again, and read the state to catch up.',
+  TROUPE_WEB_USER_CHANGED:
+    "Another user signed in while a call was being retried, so it was not sent in their name. Repeat it with the first user's credentials.",
   TROUPE_WEB_UNAVAILABLE:
     'The gateway could not be reached or is stopping, or a stream lost its connection. Try again later.',
   TROUPE_WEB_OUTCOME_UNKNOWN:
@@ -31,3 +36,6 @@ export const unauthenticated = (): Error =>
   webError('TROUPE_WEB_UNAUTHENTICATED', 'The credentials are missing, wrong or expired. Sign in again.');
 
 export const stopping = (): Error => webError('TROUPE_WEB_UNAVAILABLE', 'The gateway is stopping. Try again.');
+
+export const gap = (): Error =>
+  webError('TROUPE_WEB_STREAM_GAP', 'Values of this stream may have been lost. Open it again.');

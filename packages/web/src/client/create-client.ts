@@ -1,9 +1,8 @@
 import type { Route, Routes } from '../contract.ts';
-import { call } from './call.ts';
-import { Connection } from './connection.ts';
+import { Dispatcher } from './dispatcher.ts';
 import { type CallOptions, type ClientOptions, checkedTimeout, type FollowOptions, optionInvalid } from './options.ts';
-import { Reader } from './reader.ts';
-import { copyOf, createTransport } from './transport.ts';
+import { PendingCall } from './pending-call.ts';
+import { encode } from './transport.ts';
 
 /** @internal */
 type Arguments<Input, Options> = undefined extends Input
@@ -25,11 +24,11 @@ type Methods<Group, Verb extends 'ask' | 'follow' | 'stream'> = {
 
 /** The routes of one group, for one key. Their errors are `GatewayError`s. */
 export interface ClientRef<Group> {
-  /** Makes a call, and retries it until its timeout. Concurrent calls can be applied in any order. */
+  /** Makes a call, and retries it until its timeout. Calls and streams reach a key in the order in which they were made. */
   readonly ask: Methods<Group, 'ask'>;
-  /** Follows events, a view or progress. These streams open at the first read, share a connection, and reconnect. */
+  /** Follows events, a view or progress. A stream opens at its first read, or before the next call to its key. */
   readonly follow: Methods<Group, 'follow'>;
-  /** Reads a streaming handler on its own connection. It fails with TROUPE_WEB_UNAVAILABLE if that is cut. */
+  /** Reads a streaming handler, which is never started again. It continues after a reconnect within the client's `timeout`. */
   readonly stream: Methods<Group, 'stream'>;
 }
 
@@ -40,24 +39,26 @@ export type Client<G extends { readonly routes: Routes }> = {
 
 /**
  * Creates a client. Pass the type of the server's gateway as the type argument. A client holds a connection only while
- * it has streams, so it need not be closed.
+ * it has calls or streams, so it need not be closed.
  *
  * @throws TROUPE_OPTION_INVALID
  */
 export function createClient<G extends { readonly routes: Routes }>(options: ClientOptions): Client<G> {
-  const transport = createTransport(options ?? {});
-  const timeout = checkedTimeout(options.timeout);
-  const shared = new Connection(transport);
+  const timeout = checkedTimeout(options?.timeout);
+  const dispatcher = new Dispatcher(options ?? {}, timeout);
   return byName((group) => (key: string) => {
     if (typeof key !== 'string') throw optionInvalid(`Expected the key of '${group}' to be a string, got ${key}.`);
     const readers = (verb: 'follow' | 'stream'): object =>
-      byName((name) => (input: unknown, given: FollowOptions = {}) => {
-        const connection = verb === 'follow' ? shared : new Connection(transport);
-        return new Reader(connection, { verb, group, name, key, input: copyOf(input), cursor: undefined }, given);
-      });
+      byName(
+        (name) =>
+          (input: unknown, given: FollowOptions = {}) =>
+            dispatcher.read({ verb, group, name, key, input: encode(input), cursor: undefined }, given),
+      );
     const ask = byName((name) => async (input: unknown, given?: CallOptions) => {
       const limits = { ...given, timeout: given?.timeout ?? timeout };
-      return await call(transport, ['ask', group, name], { key, input: copyOf(input) }, limits);
+      const call = new PendingCall({ group, name, key, input: encode(input) }, limits);
+      dispatcher.call(call);
+      return await call.result;
     });
     return { ask, follow: readers('follow'), stream: readers('stream') };
   }) as Client<G>;

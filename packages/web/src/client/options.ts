@@ -5,7 +5,7 @@ export interface ClientOptions {
   /** The gateway's URL, with its prefix. In a browser it can be relative, such as `/api`. */
   readonly url: string | URL;
   /**
-   * The headers with the credentials. A function runs again for every attempt and every reconnect. `isRejected` means
+   * The headers with the credentials. A function runs again for every request. `isRejected` means
    * that the last credentials were rejected or have expired, so a cached token must be renewed.
    */
   readonly headers?:
@@ -15,6 +15,11 @@ export interface ClientOptions {
   readonly timeout?: number;
   /** Replaces the global `fetch`, for example to send cookies to another origin. Pass `init` on. */
   readonly fetch?: (request: Request, init: RequestInit) => Promise<Response>;
+  /** Replaces the global `WebSocket`. A client that replaces `fetch` uses no socket without it. */
+  readonly WebSocket?: new (
+    url: string,
+    protocols: string[],
+  ) => object;
 }
 
 /** The options of a call. They follow the input, so pass undefined first if the route takes none. */

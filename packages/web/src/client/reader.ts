@@ -3,28 +3,33 @@
 import type { Failure, Item, StreamRequest } from '../contract.ts';
 import { GatewayError } from './gateway-error.ts';
 import type { FollowOptions } from './options.ts';
+import type { Target } from './pending-call.ts';
 
 /** With this many unread values, a reader takes no more until it has read them. */
 const BUFFER_MAX = 1_000;
 
-interface Source {
+export interface Source {
   add(reader: Reader): void;
   remove(reader: Reader): void;
 }
 
 export class Reader implements AsyncIterableIterator<unknown> {
-  request: StreamRequest;
+  request: StreamRequest & Target;
+  source: Source;
+  /** Whether values may have been lost, if the stream is opened again. */
+  isRepeat = false;
+  /** The attempts to open it since its last value. */
+  failures = 0;
   status: 'connected' | 'reconnecting' | undefined = undefined;
   hasConnected = false;
-  readonly #source: Source;
   readonly #options: FollowOptions;
   readonly #abort = (): void => void this.return();
   readonly #waiters: (() => void)[] = [];
   #values: unknown[] = [];
   #end: { readonly failure?: Failure | undefined } | undefined = undefined;
 
-  constructor(source: Source, request: StreamRequest, options: FollowOptions) {
-    this.#source = source;
+  constructor(source: Source, request: Reader['request'], options: FollowOptions) {
+    this.source = source;
     this.request = request;
     this.#options = options;
     if (options.signal?.aborted) this.#end = {};
@@ -37,7 +42,7 @@ export class Reader implements AsyncIterableIterator<unknown> {
 
   async next(): Promise<IteratorResult<unknown>> {
     while (this.#values.length === 0 && this.#end === undefined) {
-      this.#source.add(this);
+      this.source.add(this);
       await new Promise<void>((resolve) => this.#waiters.push(resolve));
     }
     if (this.#values.length > 0) return { done: false, value: this.#values.shift() };
@@ -50,7 +55,7 @@ export class Reader implements AsyncIterableIterator<unknown> {
   async return(): Promise<IteratorResult<unknown>> {
     this.#options.signal?.removeEventListener('abort', this.#abort);
     this.#values = [];
-    this.#source.remove(this);
+    this.source.remove(this);
     this.end();
     return { done: true, value: undefined };
   }
@@ -64,6 +69,7 @@ export class Reader implements AsyncIterableIterator<unknown> {
     this.report('connected');
     if (cursor !== undefined) this.request = { ...this.request, cursor };
     if (value === undefined) return;
+    this.failures = 0;
     if (replaces) this.#values = [];
     this.#values.push(value[0]);
     this.#wake();

@@ -1,71 +1,119 @@
-/** Makes one attempt at a procedure, and finds out whether a failed attempt can have reached the server. */
+/** Sends one request to the gateway, and finds out whether a failed one can have reached it. */
 
-import { RPCLink } from '@orpc/client/fetch';
 import { StandardRPCJsonSerializer } from '@orpc/client/standard';
-import { type Failure, RPC_PATH, SERIALIZERS } from '../contract.ts';
+import { type Encoded, type Failure, RPC_PATH, SERIALIZERS } from '../contract.ts';
 import { GatewayError } from './gateway-error.ts';
 import { type ClientOptions, optionInvalid } from './options.ts';
 
-export type Attempt = { readonly output: object; readonly failure?: undefined } | { readonly failure: Failure };
-
-export type Transport = (path: string[], input: unknown, signal: AbortSignal, isRejected: boolean) => Promise<Attempt>;
-
-interface Exchange {
-  headers?: Record<string, string>;
-  isSent?: true;
-  status?: number;
+export interface RequestFailure extends Failure {
+  readonly cause?: unknown;
+  /** The `Retry-After` header, in milliseconds. */
+  readonly retryAfter?: number;
+  /** Whether the gateway itself sent it. */
+  readonly isOwn?: true;
 }
 
+/** A JSON body, or the data of server-sent events. */
+export type Result =
+  | { readonly body?: unknown; readonly events?: AsyncIterable<string>; readonly failure?: undefined }
+  | { readonly failure: RequestFailure };
+
 export const UNAUTHENTICATED = 'TROUPE_WEB_UNAUTHENTICATED';
+export const NOT_FOUND = 'TROUPE_WEB_NOT_FOUND';
 
 /** Only Node.js reports that a connection was never made. */
 const NOT_CONNECTED = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT'];
 
-export function createTransport({ url, headers = {}, fetch: send }: ClientOptions): Transport {
-  const link = new RPCLink<Exchange>({
-    url: procedureUrl(url),
-    customJsonSerializers: SERIALIZERS,
-    headers: ({ context }) => context.headers ?? {},
-    async fetch(request, init, { context, signal = null }) {
-      context.isSent = true;
+export const serializer: StandardRPCJsonSerializer = new StandardRPCJsonSerializer({
+  customJsonSerializers: SERIALIZERS,
+});
+
+export class Transport {
+  readonly #url: URL;
+  readonly #options: ClientOptions;
+
+  constructor(options: ClientOptions) {
+    this.#url = procedureUrl(options.url);
+    this.#options = options;
+  }
+
+  urlOf(path: string): URL {
+    const url = new URL(this.#url);
+    url.pathname += `/${path}`;
+    return url;
+  }
+
+  /** @throws (rejects) a `RequestFailure` */
+  async headers(isRejected: boolean): Promise<Headers> {
+    const { headers } = this.#options;
+    let given: Record<string, string> | undefined;
+    try {
+      given = typeof headers === 'function' ? await headers({ isRejected }) : headers;
+    } catch (cause) {
+      throw noCredentials(cause);
+    }
+    try {
+      return new Headers(Object.entries(given ?? {}).filter(([, value]) => value !== undefined));
+    } catch (cause) {
+      throw unsendable('request', cause);
+    }
+  }
+
+  /** Never rejects. */
+  async post(path: string, body: string, given: Headers, signal: AbortSignal): Promise<Result> {
+    const { fetch: send = fetch } = this.#options;
+    const headers = new Headers(given);
+    headers.set('content-type', 'application/json');
+    try {
+      const request = new Request(this.urlOf(path), { method: 'POST', headers, body, signal });
       // In Node.js, the request's own signal stops working when the request is garbage collected.
-      const response = await (send ?? fetch)(request, { ...init, signal });
-      context.status = response.status;
-      return response;
-    },
-  });
-  return (path, input, signal, isRejected) =>
-    new Promise((resolve) => {
-      const context: Exchange = {};
-      const fail = (error: unknown): void => resolve({ failure: failureOf(error, context) });
-      const abort = (): void => fail(signal.reason);
-      async function attempt(): Promise<void> {
-        const current = typeof headers === 'function' ? await headers({ isRejected }) : headers;
-        signal.throwIfAborted();
-        context.headers = { ...current };
-        const output = await link.call(path, input, { context, signal });
-        resolve(typeof output === 'object' && output !== null ? { output } : { failure: foreign(404, context) });
-      }
-      signal.addEventListener('abort', abort);
-      void attempt()
-        .catch(fail)
-        .finally(() => signal.removeEventListener('abort', abort));
-    });
+      const response = await send(request, { redirect: 'manual', signal });
+      if (response.ok && response.body && response.headers.get('content-type')?.startsWith('text/event-stream'))
+        return { events: eventsOf(response.body) };
+      const parsed = bodyOf(await response.text());
+      return response.ok && Array.isArray(parsed) ? { body: parsed } : { failure: failureOf(response, parsed) };
+    } catch (error) {
+      const isUnsent = NOT_CONNECTED.includes((error as { cause?: { code: string } })?.cause?.code as string);
+      return { failure: isUnsent ? unreachable(error) : unanswered(error) };
+    }
+  }
 }
 
-/** Copies an input, so that every attempt sends the same one, whatever the caller then does with its object. */
-export function copyOf(input: unknown): unknown {
-  const serializer = new StandardRPCJsonSerializer({ customJsonSerializers: SERIALIZERS });
+async function* eventsOf(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
+  const [reader, decoder] = [body.getReader(), new TextDecoder()];
+  let rest = '';
+  for (let read = await reader.read(); !read.done; read = await reader.read()) {
+    const lines = decoder.decode(read.value, { stream: true }).split('\n');
+    lines[0] = rest + lines[0];
+    rest = lines.pop() as string;
+    for (const line of lines) if (line.startsWith('data: ')) yield line.slice(6);
+  }
+}
+
+/** Decodes the `{ json, meta }` of oRPC. Returns undefined for any other text. */
+export function bodyOf(text: string): unknown {
+  try {
+    const { json, meta = [] } = JSON.parse(text);
+    return serializer.deserialize(json, meta);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the JSON of an `Encoded`, so that every attempt sends the same input, whatever the caller then does with it. */
+export function encode(input: unknown): string {
   try {
     const [json, meta, , blobs] = serializer.serialize([input]);
     if (blobs.length > 0) throw new TypeError('A Blob is not supported. Send a Uint8Array.');
-    return (serializer.deserialize(JSON.parse(JSON.stringify(json)), meta) as [unknown])[0];
+    return JSON.stringify([json, meta]);
   } catch (cause) {
     throw new GatewayError(unsendable('input', cause));
   }
 }
 
-const unsendable = (what: string, cause: unknown): Failure & { readonly cause: unknown } => ({
+export const decode = (encoded: Encoded): [unknown] => serializer.deserialize(...encoded) as [unknown];
+
+export const unsendable = (what: string, cause: unknown): RequestFailure => ({
   code: 'TROUPE_WEB_REQUEST_INVALID',
   kind: 'invalid',
   message: `The ${what} cannot be sent: ${cause}`,
@@ -81,7 +129,7 @@ function procedureUrl(url: string | URL): URL {
   throw optionInvalid(`Expected url to be the HTTP URL of a gateway, got ${url}.`);
 }
 
-export const unavailable = (message: string, cause?: unknown): Failure & { readonly cause: unknown } => ({
+const unavailable = (message: string, cause?: unknown): RequestFailure => ({
   code: 'TROUPE_WEB_UNAVAILABLE',
   kind: 'unavailable',
   message,
@@ -89,31 +137,49 @@ export const unavailable = (message: string, cause?: unknown): Failure & { reado
   cause,
 });
 
-function failureOf(error: unknown, exchange: Exchange): Failure & { readonly cause?: unknown } {
-  const { headers, isSent, status = 200 } = exchange;
-  const { data, cause } = (error ?? {}) as { data?: Failure; cause?: { code?: string } };
-  if (headers === undefined) return unavailable('The headers function returned no credentials.', error);
-  if (!isSent) return unsendable('request', error);
-  if (data?.kind !== undefined) return data;
-  if (status === 408 || status === 429 || NOT_CONNECTED.includes(cause?.code as string))
-    return unavailable('The gateway could not be reached. Try again later.', error);
-  if (status !== 200 && status < 500) return foreign(status, exchange);
-  const message = 'The call got no response from the gateway, and may have taken effect.';
-  return { ...unavailable(message, error), code: 'TROUPE_WEB_OUTCOME_UNKNOWN', kind: 'outcome-unknown' };
-}
+export const noCredentials = (cause?: unknown): RequestFailure =>
+  unavailable('The headers function returned no credentials.', cause);
+
+export const unreachable = (cause?: unknown): RequestFailure =>
+  unavailable('The gateway could not be reached. Try again later.', cause);
+
+export const lost = (cause?: unknown): RequestFailure =>
+  unavailable('The stream lost its connection. Open it again.', cause);
+
+export const unanswered = (cause?: unknown): RequestFailure => ({
+  ...unavailable('The call got no response from the gateway, and may have taken effect.', cause),
+  code: 'TROUPE_WEB_OUTCOME_UNKNOWN',
+  kind: 'outcome-unknown',
+});
 
 const FOREIGN: Readonly<Record<number, Pick<Failure, 'code' | 'kind'>>> = {
+  200: { code: NOT_FOUND, kind: 'failed' },
   401: { code: UNAUTHENTICATED, kind: 'failed' },
   403: { code: 'TROUPE_WEB_FORBIDDEN', kind: 'failed' },
-  404: { code: 'TROUPE_WEB_NOT_FOUND', kind: 'failed' },
+  404: { code: NOT_FOUND, kind: 'failed' },
   413: { code: 'TROUPE_WEB_TOO_LARGE', kind: 'invalid' },
 };
 
-/** Describes a response from a proxy, a middleware or another application. */
-const foreign = (meaning: number, { status }: Exchange): Failure => ({
-  ...(FOREIGN[meaning] ?? { code: 'TROUPE_WEB_REQUEST_INVALID', kind: 'invalid' }),
-  message: `The response, with status ${status}, is not from a gateway. Check the URL, and any proxy or middleware.`,
-});
+function failureOf({ status, headers }: Response, body: unknown): RequestFailure {
+  const header = headers.get('retry-after') ?? '';
+  const retryAfter = Number(header) * 1_000 || Date.parse(header) - Date.now() || 0;
+  const data = (body as { data?: Failure } | undefined)?.data;
+  if (data?.kind !== undefined) return { ...data, retryAfter, isOwn: true };
+  if (status === 408 || status === 429) return { ...unreachable(), retryAfter };
+  if (status >= 500) return { ...unanswered(), retryAfter };
+  return {
+    ...(FOREIGN[status] ?? { code: 'TROUPE_WEB_REQUEST_INVALID', kind: 'invalid' }),
+    message: `The response, with status ${status}, is not from a gateway. Check the URL, and any proxy or middleware.`,
+  };
+}
+
+/** A longer `Retry-After` is cut to this many milliseconds. */
+const RETRY_AFTER_MAX = 3_600_000;
 
 /** Returns the delay after this many consecutive failures, in milliseconds. The jitter spreads clients after a restart. */
-export const backoff = (failures: number): number => Math.min(100 * 2 ** failures, 3_000) * (0.5 + Math.random() / 2);
+export const backoff = (failures: number, { retryAfter = 0 }: Partial<RequestFailure> = {}): number =>
+  Math.min(Math.max(retryAfter, 0), RETRY_AFTER_MAX) + Math.min(100 * 2 ** failures, 3_000) * (0.5 + Math.random() / 2);
+
+/** Pages without HTTPS have no `crypto.randomUUID`. */
+export const randomId = (): string =>
+  Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(36)).join('-');

@@ -4,7 +4,7 @@ import type { ActorRef } from '@troupe/actors/host';
 import { clientHost } from '@troupe/service-kit';
 import type { Route } from '../contract.ts';
 import { webError } from '../errors.ts';
-import { callRoute, guardOf, itemsOf, type RouteInput, streamRoute } from './route.ts';
+import { callRoute, guardOf, liveItems, type RouteInput, streamRoute } from './route.ts';
 
 /** @internal */
 export type PayloadOf<Handler> = Handler extends (...args: infer A) => unknown ? A[0] : never;
@@ -20,14 +20,14 @@ export interface HandlerRoutes<User, P> {
     handler: K,
     ...input: RouteInput<User, Input, Parsed, PayloadOf<P[K]>>
   ): Route<'ask', NoInfer<Input>, ReplyOf<P[K]>>;
-  /** Exposes a streaming handler. Each reader has its own connection, and gets an error if that is cut. */
+  /** Exposes a streaming handler. It is never started again: a reader gets an error if its values cannot be continued. */
   stream<K extends keyof Streams<P> & keyof P, Input = undefined, Parsed = undefined>(
     handler: K,
     ...input: RouteInput<User, Input, Parsed, PayloadOf<P[K]>>
   ): Route<'stream', NoInfer<Input>, YieldOf<P[K]>>;
   /**
-   * Exposes a streaming handler that is safe to start again, such as one for live events. It uses the client's shared
-   * connection, and restarts whenever that reconnects. Values in between are missed.
+   * Exposes a streaming handler that is safe to start again, such as one for live events. It continues after a reconnect.
+   * If values may have been lost, it fails with TROUPE_WEB_STREAM_GAP, or restarts under the defaults of 0.3.
    */
   follow<K extends keyof Streams<P> & keyof P, Input = undefined, Parsed = undefined>(
     handler: K,
@@ -38,7 +38,7 @@ export interface HandlerRoutes<User, P> {
 /** A ref whose handler names are known only at run time. */
 export interface UntypedRef {
   readonly ask: Record<Handler, (payload: unknown, options: object) => Promise<unknown>>;
-  readonly stream: Record<Handler, (payload: unknown, options: object) => AsyncIterable<unknown>>;
+  readonly stream: Record<Handler, (payload: unknown, options: object) => AsyncIterableIterator<unknown>>;
 }
 
 /** Represents any handler's name. */
@@ -46,6 +46,7 @@ export type Handler = 'handler';
 
 export function actorRoutes(system: System, definition: AnyDefinition, authorize: unknown): object {
   if (typeof definition?.key !== 'string') throw optionInvalid('the definition', 'one made by defineActor', definition);
+  const target = `actor/${definition.key}`;
   function isExposed(ref: Ref<unknown>): boolean {
     const { key, name } = (ref as unknown as ActorRef).interface;
     // The key contains a module's URL, which can differ in another process.
@@ -59,15 +60,21 @@ export function actorRoutes(system: System, definition: AnyDefinition, authorize
   }
   const streaming =
     (verb: 'follow' | 'stream') =>
-    (handler: Handler, ...input: unknown[]) =>
-      streamRoute(verb, guardOf(authorize, input), async function* ({ key, payload }, signal) {
-        yield* itemsOf((await find(key)).stream[handler](payload, { signal }));
-      });
+    (handler: Handler, ...input: unknown[]) => ({
+      isLive: true,
+      ...streamRoute(verb, guardOf(target, authorize, input), async function* ({ key, payload }, signal) {
+        yield* liveItems((await find(key)).stream[handler](payload, { signal }));
+      }),
+    });
   return {
     ask: (handler: Handler, ...input: unknown[]) =>
       callRoute(
-        guardOf(authorize, input),
-        async ({ key, payload }, { timeout }) => (await find(key)).ask[handler](payload, { timeout }),
+        guardOf(target, authorize, input),
+        async ({ key, payload }, { timeout, onSent }) => {
+          const reply = (await find(key)).ask[handler](payload, { timeout });
+          onSent?.();
+          return await reply;
+        },
         false,
       ),
     stream: streaming('stream'),

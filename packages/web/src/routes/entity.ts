@@ -8,10 +8,12 @@ import {
   type ViewInput,
   type ViewValue,
 } from '@troupe/entity';
+import { AFTER, type EntityType, type StreamReader } from '@troupe/entity/internal';
 import type { Route } from '../contract.ts';
 import type { Handler, HandlerRoutes, UntypedRef } from './actor.ts';
-import { callRoute, guardOf, itemsOf, type RouteInput, streamRoute } from './route.ts';
+import { callRoute, guardOf, liveItems, type RouteInput, streamRoute } from './route.ts';
 import type { Schema } from './schema.ts';
+import { SharedLogs } from './shared-logs.ts';
 
 /** Where a client begins to follow an event log. By default, that is the oldest event that is kept. */
 export interface EventsStart {
@@ -55,6 +57,7 @@ export function entityRoutes(
   definition: EntityDefinition<unknown, unknown, Record<Handler, (state: never, input: unknown) => unknown>>,
   authorize: unknown,
 ): object {
+  const target = `entity/${definition?.name}`;
   const refOf = (key: string) => system.entity(definition, key);
   const untyped = (key: string): UntypedRef => refOf(key) as never;
   function mustHave(verb: keyof UntypedRef, handler: Handler): void {
@@ -65,38 +68,51 @@ export function entityRoutes(
     (verb: 'follow' | 'stream') =>
     (handler: Handler, ...input: unknown[]) => {
       mustHave('stream', handler);
-      return streamRoute(verb, guardOf(authorize, input), ({ key, payload }, signal) =>
-        itemsOf(untyped(key).stream[handler](payload, { signal })),
-      );
+      const route = streamRoute(verb, guardOf(target, authorize, input), ({ key, payload }, signal) => {
+        const reader = untyped(key).stream[handler](payload, { signal }) as StreamReader;
+        const subscribed = Promise.withResolvers<void>();
+        reader.onRead = subscribed.resolve;
+        return liveItems(reader, subscribed.promise);
+      });
+      return { ...route, isLive: true };
     };
   return {
     ask(handler: Handler, ...input: unknown[]) {
       mustHave('ask', handler);
-      return callRoute(guardOf(authorize, input), ({ key, payload }, options) =>
-        untyped(key).ask[handler](payload, options),
-      );
+      const route = callRoute(guardOf(target, authorize, input), ({ key, payload }, settings) => {
+        const { timeout, requestId, after, onSent } = settings;
+        const reply = untyped(key).ask[handler](payload, { timeout, requestId, [AFTER]: after });
+        onSent?.();
+        return reply;
+      });
+      const isWriter = (definition as unknown as EntityType).handlers.get(handler)?.mode === 'write';
+      return { ...route, writer: isWriter ? handler : undefined };
     },
     stream: streaming('stream'),
     follow: streaming('follow'),
     events() {
       // This throws if the definition has no log, and opens nothing.
       followEvents(refOf(''));
-      const guard = guardOf(authorize, [EVENTS_START]);
+      const logs = new SharedLogs((key, after) => followEvents(refOf(key), { after }));
+      const guard = guardOf(target, authorize, [EVENTS_START]);
       return streamRoute('follow', guard, async function* ({ key, payload }, signal, cursor) {
         const start = payload as EventsStart;
         let after = cursor ?? start.after;
         if (start.last !== undefined) after ??= await eventCursor(refOf(key), { back: start.last, signal });
-        const events = followEvents(refOf(key), { after, signal });
+        // This throws if the cursor is malformed.
+        followEvents(refOf(key), { after });
         // A client that is cut off before the first event must resume here, and not count `last` again.
         yield { cursor: after };
-        for await (const saved of events) yield { value: [saved], cursor: saved.cursor };
+        yield* logs.follow(key, after, signal);
       });
     },
     view(name: Handler, ...input: unknown[]) {
       followView(refOf(''), name, { input: undefined });
-      return streamRoute('follow', guardOf(authorize, input), ({ key, payload }, signal) =>
-        itemsOf(followView(refOf(key), name, { input: payload, signal }), { replaces: true }),
-      );
+      return streamRoute('follow', guardOf(target, authorize, input), async function* ({ key, payload }, signal) {
+        const values = followView(refOf(key), name, { input: payload, signal });
+        yield {};
+        for await (const value of values) yield { value: [value], replaces: true };
+      });
     },
   };
 }

@@ -33,7 +33,7 @@ export const exposeOn = <User>(system: System): Expose<User> =>
     entity: entityRoutes.bind(undefined, system),
     actor: actorRoutes.bind(undefined, system),
     queue: queueRoutes,
-    workflow: workflowRoutes,
+    workflow: workflowRoutes.bind(undefined, system),
   }) as never;
 
 /** The client's proxies must not look like promises, and `rpc` is part of a path. */

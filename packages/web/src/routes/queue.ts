@@ -18,19 +18,20 @@ export interface QueueRoutes<User, T> {
 export function queueRoutes(queues: Queues, queue: QueueDefinition<unknown>, authorize: unknown): object {
   if (typeof queues?.enqueue !== 'function') throw optionInvalid('queues', 'the handle of started queues', queues);
   if (queue?.kind !== 'queue') throw optionInvalid('the queue', 'one made by defineQueue', queue);
+  const target = `queue/${queue.name}`;
   const idOf = ({ user, key }: Admitted) => ({ deduplicationId: scopedId(user, key) });
   return {
     enqueue: (...input: unknown[]) =>
-      callRoute(guardOf(authorize, input), async (request, { timeout }) => {
+      callRoute(guardOf(target, authorize, input), async (request, { timeout }) => {
         await queues.enqueue(queue, request.payload, { ...idOf(request), timeout });
       }),
     get: () =>
       callRoute(
-        guardOf(authorize),
+        guardOf(target, authorize),
         async (request, { timeout }) => (await queues.get(queue, idOf(request), { timeout }))?.state ?? null,
       ),
     cancel: () =>
-      callRoute(guardOf(authorize), async (request, { timeout }) => {
+      callRoute(guardOf(target, authorize), async (request, { timeout }) => {
         await queues.cancel(queue, idOf(request), { timeout });
       }),
   };

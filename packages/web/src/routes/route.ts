@@ -40,6 +40,8 @@ export type RouteInput<User, Input, Parsed, Payload> =
   | (undefined extends Payload ? [] : never);
 
 export interface Guard {
+  /** Names the definition. A session keeps the order of its operations on one key of one target. */
+  readonly target: string;
   readonly authorize: Authorize<GatewayUser>;
   readonly schema: Schema | undefined;
   readonly toPayload: ((input: unknown, access: Access<GatewayUser>) => unknown) | undefined;
@@ -50,14 +52,28 @@ export interface Admitted extends Access<GatewayUser> {
   readonly payload: unknown;
 }
 
+export interface CallSettings {
+  readonly timeout: number;
+  readonly requestId?: string;
+  /** The `writer` and the request id of a call that must have been applied first. */
+  readonly after?: readonly [string, string] | undefined;
+  /** Called once later calls cannot overtake this one. If a route never calls it, they wait for the answer. */
+  readonly onSent?: () => void;
+}
+
 export interface CallRoute extends Guard {
   readonly verb: 'ask';
   readonly isIdempotent: boolean;
-  call(request: Admitted, options: { readonly timeout: number; readonly requestId?: string }): Promise<unknown>;
+  /** The name of the handler, if it is an entity's and can change the state. */
+  readonly writer?: string | undefined;
+  call(request: Admitted, settings: CallSettings): Promise<unknown>;
 }
 
 export interface StreamRoute extends Guard {
   readonly verb: 'follow' | 'stream';
+  /** Whether the values come from a handler, so that they are lost unless they are read. */
+  readonly isLive?: true;
+  /** The first item has no value, and reports that later calls cannot overtake the stream. */
   open(request: Admitted, signal: AbortSignal, cursor: string | undefined): AsyncIterable<Item>;
 }
 
@@ -65,13 +81,13 @@ export type RouteTable = ReadonlyMap<string, ReadonlyMap<string, CallRoute | Str
 
 const KEY_LENGTH_MAX = 256;
 
-export function guardOf(authorize: unknown, [schema, toPayload]: readonly unknown[] = []): Guard {
+export function guardOf(target: string, authorize: unknown, [schema, toPayload]: readonly unknown[] = []): Guard {
   if (typeof authorize !== 'function') throw optionInvalid('authorize', 'a function', authorize);
   if (schema !== undefined && typeof (schema as Partial<Schema> | null)?.['~standard']?.validate !== 'function')
     throw optionInvalid('the schema of a route', 'a Standard Schema, such as one from Zod', schema);
   if (toPayload !== undefined && typeof toPayload !== 'function')
     throw optionInvalid('toPayload', 'a function', toPayload);
-  return { authorize, schema, toPayload } as Guard;
+  return { target, authorize, schema, toPayload } as Guard;
 }
 
 export const callRoute = (guard: Guard, call: CallRoute['call'], isIdempotent = true): CallRoute => ({
@@ -87,10 +103,16 @@ export const streamRoute = <Verb extends StreamRoute['verb']>(
   open: StreamRoute['open'],
 ): StreamRoute & { readonly verb: Verb } => ({ ...guard, verb, open });
 
-/** The first item reports that the stream is open. */
-export async function* itemsOf(values: AsyncIterable<unknown>, flags?: Pick<Item, 'replaces'>): AsyncIterable<Item> {
-  yield {};
-  for await (const value of values) yield { value: [value], ...flags };
+/** Reads a streaming handler. `subscribed` resolves when the handler is certain to start before any later call. */
+export async function* liveItems(values: AsyncIterator<unknown>, subscribed?: Promise<void>): AsyncIterable<Item> {
+  const first = values.next();
+  try {
+    await Promise.race([first, subscribed]);
+    yield {};
+    for (let read = await first; !read.done; read = await values.next()) yield { value: [read.value] };
+  } finally {
+    await values.return?.();
+  }
 }
 
 export async function admit(

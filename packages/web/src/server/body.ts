@@ -1,16 +1,21 @@
 /** Reads a request's body. Unlike oRPC's adapters, it accepts only JSON: no forms, files or event streams. */
 
+import { isTroupeError } from '@troupe/protocol';
 import { invalid, webError } from '../errors.ts';
 import type { GatewayRequest } from './options.ts';
 
+/** @param reserve Is told the size of the body so far, and throws if the gateway cannot hold that. */
 export async function readBody(
   headers: GatewayRequest['headers'],
   read: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   bytesMax: number,
+  reserve: (bytes: number) => void,
 ): Promise<unknown> {
   const tooLarge = (): Error => webError('TROUPE_WEB_TOO_LARGE', `The body exceeds ${bytesMax} bytes. Send less.`);
-  if (headers['content-length'] === '0') return undefined;
-  if (Number(headers['content-length']) > bytesMax) throw tooLarge();
+  const length = Number(headers['content-length']);
+  if (length > bytesMax) throw tooLarge();
+  reserve(length || 0);
+  if (length === 0) return undefined;
   const source = read();
   const chunks: Uint8Array[] = [];
   let bytes = 0;
@@ -18,9 +23,11 @@ export async function readBody(
     for await (const chunk of source) {
       bytes += chunk.length;
       if (bytes > bytesMax) break;
+      reserve(bytes);
       chunks.push(chunk);
     }
-  } catch {
+  } catch (error) {
+    if (isTroupeError(error)) throw error;
     throw webError('TROUPE_WEB_UNAVAILABLE', 'The body was cut off. Send the request again.');
   }
   if (bytes > bytesMax) throw tooLarge();

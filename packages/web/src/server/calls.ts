@@ -1,6 +1,6 @@
 import type { CallRequest } from '../contract.ts';
 import { invalid, webError } from '../errors.ts';
-import { admit, type CallRoute, type GatewayUser, scopedId } from '../routes/route.ts';
+import { type Admitted, admit, type CallRoute, type GatewayUser, scopedId } from '../routes/route.ts';
 import type { Limits } from './options.ts';
 
 const REQUEST_ID_MAX = 256;
@@ -18,15 +18,25 @@ export class Calls {
   }
 
   async run(route: CallRoute, group: string, name: string, user: GatewayUser, request: CallRequest): Promise<unknown> {
-    const { key, input, requestId: given, isRepeat } = request;
+    const { key, input } = request;
     const { depth, callTimeout: timeout } = this.#limits;
-    if (given !== undefined && (typeof given !== 'string' || given === '' || given.length > REQUEST_ID_MAX))
-      throw invalid(`The request id must be a string of 1 to ${REQUEST_ID_MAX} characters.`);
     const admitted = await admit(route, { user, key, name }, input, depth);
-    if (given === undefined) return await route.call(admitted, { timeout });
+    if (request.requestId === undefined) return await route.call(admitted, { timeout });
+    return await route.call(admitted, { timeout, requestId: this.idOf(route, group, admitted, request) });
+  }
+
+  /** Returns the id that the service stores. @throws TROUPE_WEB_OUTCOME_UNKNOWN if the call must not be repeated */
+  idOf(
+    route: CallRoute,
+    group: string,
+    { user, name, key }: Admitted,
+    { requestId: given, isRepeat }: { readonly requestId?: string | undefined; readonly isRepeat: boolean },
+  ): string {
+    if (typeof given !== 'string' || given === '' || given.length > REQUEST_ID_MAX)
+      throw invalid(`The request id must be a string of 1 to ${REQUEST_ID_MAX} characters.`);
     const requestId = scopedId(user, group, name, key, given);
     if (!route.isIdempotent) this.#mustBeFirst(requestId, isRepeat);
-    return await route.call(admitted, { timeout, requestId });
+    return requestId;
   }
 
   #mustBeFirst(requestId: string, isRepeat: boolean): void {

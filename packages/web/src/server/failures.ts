@@ -29,6 +29,8 @@ const BY_CODE: Readonly<Record<string, Description>> = {
   TROUPE_WEB_OVERLOADED: [429],
   TROUPE_WEB_UNAVAILABLE: [503],
   TROUPE_WEB_OUTCOME_UNKNOWN: [409],
+  TROUPE_WEB_STREAM_GAP: [410],
+  TROUPE_WEB_USER_CHANGED: [403],
   TROUPE_ENTITY_CURSOR_INVALID: [400, 'The cursor is malformed. Pass the cursor of an event.'],
   TROUPE_ENTITY_CURSOR_EXPIRED: [410, 'The events after this cursor are gone. Start again without a cursor.'],
   TROUPE_ENTITY_REPLY_DISCARDED: [409, 'The call has been applied, but its reply is gone. Do not repeat it.'],
@@ -48,14 +50,26 @@ export function isTokenError(error: unknown): boolean {
   return name === 'TokenExpiredError' || /^ERR_JW[ST]_/.test(String(code));
 }
 
+export const mayRetry = (error: unknown): boolean =>
+  isTroupeError(error) &&
+  error.kind in BY_KIND &&
+  error.kind !== 'invalid' &&
+  error.kind !== 'failed' &&
+  error.code !== 'TROUPE_ENTITY_HANDLER_TIMEOUT';
+
+export function logFailure(error: unknown, log: Logger, route: string): void {
+  const known = isTroupeError(error) && error.kind in BY_KIND ? error : undefined;
+  // Services report their own outages, but one that was never started cannot.
+  const level = mayRetry(error) && known?.kind !== 'not-running' ? 'debug' : 'error';
+  if (known === undefined || !(known.code in BY_CODE)) log[level]({ route, err: error }, 'a gateway request failed');
+}
+
 /** Returns the public form of an error, and logs what that hides. */
 export function failureOf(error: unknown, log: Logger, route: string): Failure {
   const known = isTroupeError(error) && error.kind in BY_KIND ? error : undefined;
   const { code, kind } = known ?? ({ code: 'TROUPE_WEB_INTERNAL', kind: 'failed' } as const);
-  const isRetryable = kind !== 'invalid' && kind !== 'failed' && code !== 'TROUPE_ENTITY_HANDLER_TIMEOUT';
-  // Services report their own outages, but one that was never started cannot.
-  const level = isRetryable && kind !== 'not-running' ? 'debug' : 'error';
-  if (!(code in BY_CODE)) log[level]({ route, err: error }, 'a gateway request failed');
+  const isRetryable = mayRetry(error);
+  logFailure(error, log, route);
   const [, message] = BY_CODE[code] ?? BY_KIND[kind];
   if (message !== undefined) return { code, kind, message, isRetryable };
   return { code, kind, message: known?.message as string, data: known?.data ?? {}, isRetryable };

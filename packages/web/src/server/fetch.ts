@@ -16,7 +16,7 @@ export async function handleFetch(responder: Responder, request: Request): Promi
     },
   });
   // A client's retries would keep its connection busy, and `server.close` would never finish.
-  if (responder.streams.isClosed) headers['connection'] = 'close';
+  if (responder.isClosed) headers['connection'] = 'close';
   return new Response(typeof body === 'string' ? body : streamOf(body, request.signal), { status, headers });
 }
 

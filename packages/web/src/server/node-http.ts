@@ -1,13 +1,11 @@
 /** Connects a responder to `node:http`, and to the frameworks on it. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import { alreadyRead } from './body.ts';
-import type { Inbound, Responder } from './responder.ts';
+import type { Inbound, Outbound, Responder } from './responder.ts';
 
 /** Express adds these fields. */
-type NodeRequest = IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown };
+export type NodeRequest = IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown };
 
 const BASE = 'http://gateway';
 
@@ -17,37 +15,68 @@ export function handleNode(
   response: ServerResponse,
   next?: () => void,
 ): void {
-  const url = URL.parse(BASE + (request.originalUrl ?? request.url)) ?? new URL(BASE);
-  if (next !== undefined && !responder.isBelowPrefix(url)) next();
-  else answer(responder, request, response, url).catch(() => response.destroy());
+  const inbound = inboundOf(request, request);
+  if (next !== undefined && !responder.hasRoute(inbound.url)) next();
+  else void responder.respond(inbound).then((outbound) => send(responder, request, response, outbound));
 }
 
-async function answer(responder: Responder, request: NodeRequest, response: ServerResponse, url: URL): Promise<void> {
-  const { status, headers, body } = await responder.respond({
-    method: request.method ?? 'GET',
-    url,
-    headers: request.headers as Inbound['headers'],
-    raw: request,
-    read: () => chunksOf(request),
-  });
+export const urlOf = (request: NodeRequest): URL =>
+  URL.parse(BASE + (request.originalUrl ?? request.url)) ?? new URL(BASE);
+
+export const inboundOf = (request: NodeRequest, raw: unknown): Inbound => ({
+  method: request.method ?? 'GET',
+  url: urlOf(request),
+  headers: request.headers as Inbound['headers'],
+  raw,
+  read: () => chunksOf(request),
+});
+
+/** Returns the headers of a response, and readies the connection for it. */
+export function prepare(responder: Responder, request: NodeRequest, { headers }: Outbound): Record<string, string> {
   // The rest of a rejected body is discarded. Closing the socket would keep the client from reading the response.
   request.resume();
   // A connection that stays open would delay `server.close`, and bring the client's retry back to this server.
-  if (request.httpVersionMajor === 1 && (responder.streams.isClosed || typeof body !== 'string'))
-    headers['connection'] = 'close';
-  if (typeof body === 'string') {
-    headers['content-length'] = String(Buffer.byteLength(body));
-    response.writeHead(status, headers).end(body);
-    return;
-  }
-  const { feed, chunks } = body;
-  feed.onStall = () => response.destroy();
-  response.once('close', () => feed.close());
+  if (request.httpVersionMajor === 1 && responder.isClosed) headers['connection'] = 'close';
+  return headers;
+}
+
+/** Never rejects. */
+export async function send(
+  responder: Responder,
+  request: NodeRequest,
+  response: ServerResponse,
+  outbound: Outbound,
+): Promise<void> {
+  const { status, body } = outbound;
+  const headers = prepare(responder, request, outbound);
   try {
+    if (typeof body === 'string') {
+      headers['content-length'] = String(Buffer.byteLength(body));
+      response.writeHead(status, headers).end(body);
+      return;
+    }
+    const { socket } = request;
+    let resume = (): void => {};
+    body.feed.onStall = () => response.destroy();
+    response.on('drain', () => resume());
+    response.once('close', () => {
+      body.feed.close();
+      resume();
+    });
     if (response.destroyed) return;
-    await pipeline(Readable.from(chunks, { objectMode: false, highWaterMark: 0 }), response.writeHead(status, headers));
+    response.writeHead(status, headers);
+    for await (const chunk of body.chunks) {
+      if (response.destroyed) return;
+      if (!response.write(chunk))
+        await new Promise<void>((resolve) => {
+          resume = resolve;
+        });
+    }
+    response.end(() => request.httpVersionMajor === 1 && responder.isClosed && socket.destroySoon());
+  } catch {
+    response.destroy();
   } finally {
-    feed.close();
+    if (typeof body !== 'string') body.feed.close();
   }
 }
 

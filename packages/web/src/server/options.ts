@@ -1,5 +1,5 @@
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
-import { mustBeInteger } from '@troupe/service-kit';
+import { type ClientHost, mustBeInteger } from '@troupe/service-kit';
 import type { Routes } from '../contract.ts';
 import type { Expose } from '../routes/expose.ts';
 import type { GatewayUser } from '../routes/route.ts';
@@ -12,7 +12,7 @@ export interface GatewayRequest {
   >;
   /** The path and the query. Its host is not meaningful. */
   readonly url: URL;
-  /** The object that was passed to `handle` or `fetch`, with whatever your middleware has added. */
+  /** The request of Fastify, or the one that was passed to `handle` or `fetch`, with whatever your middleware has added. */
   readonly raw: unknown;
 }
 
@@ -26,6 +26,15 @@ export interface GatewayLimits {
   readonly streams?: number;
   /** The open streams of one user. @default 500 */
   readonly streamsPerUser?: number;
+  /** The bytes of the calls that wait for an answer. Each counts as its body and 2 KiB. @default 67108864 */
+  readonly waitingBytes?: number;
+  /** The bytes of one user's calls that wait for an answer. @default 16777216 */
+  readonly waitingBytesPerUser?: number;
+  /**
+   * The calls and new streams that one user's sessions may start in a second. The client sends the others later.
+   * @default 200, and no limit under the defaults of 0.3
+   */
+  readonly callsPerSecond?: number;
   /** How long a connection's buffer may stay full before the gateway closes it, in milliseconds. @default 30000 */
   readonly stallTimeout?: number;
   /** How long the gateway waits for a service to answer a call, in milliseconds. @default 20000 */
@@ -56,16 +65,23 @@ export interface Settings extends Required<Omit<GatewayOptions<GatewayUser, Rout
   readonly limits: Limits;
 }
 
+const CALLS_PER_SECOND = 200;
 const LIMITS: Limits = {
   bodyBytes: 2 ** 20,
   depth: 32,
   streams: 10_000,
   streamsPerUser: 500,
+  waitingBytes: 2 ** 26,
+  waitingBytesPerUser: 2 ** 24,
+  callsPerSecond: Infinity,
   stallTimeout: 30_000,
   callTimeout: 20_000,
 };
 
-export function settingsOf<User extends GatewayUser>(options: GatewayOptions<User, Routes>): Settings {
+export function settingsOf<User extends GatewayUser>(
+  host: ClientHost,
+  options: GatewayOptions<User, Routes>,
+): Settings {
   mustBeObject('the options of createGateway', options);
   mustHaveOnly('createGateway', options, ['authenticate', 'routes', 'prefix', 'origins', 'limits']);
   const { authenticate, prefix = '/api', origins = [], limits = {} } = options;
@@ -82,6 +98,10 @@ export function settingsOf<User extends GatewayUser>(options: GatewayOptions<Use
     authenticate,
     prefix: prefix.replace(/\/$/, ''),
     origins,
-    limits: { ...LIMITS, ...Object.fromEntries(given) },
+    limits: {
+      ...LIMITS,
+      ...(host.defaults.get('gatewayLimitsCallRate') && { callsPerSecond: CALLS_PER_SECOND }),
+      ...Object.fromEntries(given),
+    },
   };
 }

@@ -14,6 +14,7 @@ export function checkOrigin(
       'access-control-allow-origin': origin,
       'access-control-allow-credentials': 'true',
       ...(requested !== undefined && { 'access-control-allow-headers': requested, 'access-control-max-age': '600' }),
+      'access-control-expose-headers': 'retry-after',
       vary: 'origin',
     };
   // The browser's own verdict holds behind a proxy that changes Host. It is sent only to HTTPS and loopback servers.

@@ -10,6 +10,8 @@ import type { ClientHost } from '@troupe/service-kit';
 import { RPC_PATH, SERIALIZERS, type Update } from '../contract.ts';
 import { notFound, stopping, unauthenticated, webError } from '../errors.ts';
 import type { GatewayUser, RouteTable } from '../routes/route.ts';
+import { Exchanges, isSmallFrame } from '../session/exchanges.ts';
+import { Sockets } from '../session/sockets.ts';
 import { readBody } from './body.ts';
 import { Calls } from './calls.ts';
 import { failureOf, isTokenError, statusOf } from './failures.ts';
@@ -17,6 +19,7 @@ import type { Feed } from './feed.ts';
 import type { GatewayRequest, Settings } from './options.ts';
 import { checkOrigin } from './origins.ts';
 import { type RequestContext, routersOf, toOrpcError } from './procedures.ts';
+import { Quotas } from './quotas.ts';
 import { Streams } from './streams.ts';
 
 export interface Inbound extends GatewayRequest {
@@ -25,7 +28,7 @@ export interface Inbound extends GatewayRequest {
 }
 
 export interface EventStream {
-  readonly feed: Feed;
+  readonly feed: Pick<Feed, 'onStall' | 'close'>;
   readonly chunks: AsyncGenerator<string>;
 }
 
@@ -39,7 +42,11 @@ const CODEC = { customJsonSerializers: SERIALIZERS };
 const serializer = new StandardRPCSerializer(new StandardRPCJsonSerializer(CODEC));
 
 export class Responder {
-  readonly streams: Streams;
+  readonly sockets: Sockets;
+  readonly #streams: Streams;
+  readonly #exchanges: Exchanges;
+  readonly #quotas: Quotas;
+  readonly #table: RouteTable;
   readonly #host: ClientHost;
   readonly #settings: Settings;
   readonly #router: AnyRouter;
@@ -47,17 +54,55 @@ export class Responder {
   readonly #plain: StandardOpenAPIHandler<RequestContext>;
 
   constructor(host: ClientHost, settings: Settings, table: RouteTable) {
-    this.streams = new Streams(host, table, settings.limits);
+    const { limits } = settings;
+    const [calls, quotas] = [new Calls(limits), new Quotas(host, limits)];
+    this.#quotas = quotas;
+    this.#table = table;
+    this.#streams = new Streams(host, table, limits, quotas.streams);
+    this.#exchanges = new Exchanges({ host, table, limits, calls, quotas });
+    this.sockets = new Sockets(host, limits, this.#exchanges, (request) => this.#authenticate(request));
     this.#host = host;
     this.#settings = settings;
-    const { rpc, plain } = routersOf(table, new Calls(settings.limits), this.streams, host.log);
+    const { rpc, plain } = routersOf(table, calls, this.#streams, host.log);
     this.#router = plain;
     this.#rpc = new StandardRPCHandler(rpc, { ...CODEC });
     this.#plain = new StandardOpenAPIHandler(plain, { ...CODEC, customErrorResponseBodyEncoder: ({ data }) => data });
   }
 
-  isBelowPrefix({ pathname }: URL): boolean {
-    return pathname.startsWith(`${this.#settings.prefix}/`);
+  get isClosed(): boolean {
+    return this.#streams.isClosed;
+  }
+
+  /** The paths that the gateway answers. A star stands for any ending. */
+  get paths(): string[] {
+    const below = ['/openapi.json', `${RPC_PATH}/*`, ...this.#table.keys().map((group) => `/${group}/*`)];
+    return below.map((path) => this.#settings.prefix + path);
+  }
+
+  get sessionPath(): string {
+    return `${this.#settings.prefix}${RPC_PATH}/session`;
+  }
+
+  /** Whether the path is the gateway's. The application may have its own routes below the same prefix. */
+  hasRoute({ pathname }: URL): boolean {
+    const { prefix } = this.#settings;
+    if (!pathname.startsWith(`${prefix}/`)) return false;
+    const path = pathname.slice(prefix.length);
+    if (path === '/openapi.json' || path.startsWith(`${RPC_PATH}/`)) return true;
+    const [, group = '', , name = '', ...rest] = path.replace(/\/$/, '').split('/');
+    return rest.length === 0 && this.#table.get(group)?.has(name) === true;
+  }
+
+  disconnect(userId: string): void {
+    this.#streams.disconnect(userId);
+    this.#exchanges.sessions.disconnect(userId);
+    this.sockets.disconnect(userId);
+  }
+
+  close(): void {
+    this.#streams.close();
+    this.#exchanges.close();
+    this.sockets.close();
   }
 
   openapi(): Promise<object> {
@@ -72,13 +117,14 @@ export class Responder {
     let cors: Record<string, string> | undefined;
     let response: Outbound;
     try {
-      if (!this.isBelowPrefix(request.url)) throw notFound();
+      if (!pathname.startsWith(`${this.#settings.prefix}/`)) throw notFound();
       cors = checkOrigin(request.headers, this.#settings.origins);
       response = request.method === 'OPTIONS' ? json(200, null) : await this.#dispatch(request, isRpc);
     } catch (error) {
       const failure = failureOf(error, this.#host.log, pathname);
       response = json(statusOf(failure), isRpc ? serializer.serialize(toOrpcError(failure).toJSON()) : failure);
     }
+    if (response.status === 429) response.headers['retry-after'] = '1';
     Object.assign(response.headers, cors);
     return response;
   }
@@ -86,12 +132,31 @@ export class Responder {
   async #dispatch(request: Inbound, isRpc: boolean): Promise<Outbound> {
     const { method, url, headers } = request;
     const { prefix, limits } = this.#settings;
-    if (this.streams.isClosed) throw stopping();
+    if (this.isClosed) throw stopping();
     const user = await this.#authenticate(request);
+    const isSession = url.pathname === this.sessionPath;
     if (method === 'GET' && url.pathname === `${prefix}/openapi.json`) return json(200, await this.openapi());
+    if (method === 'GET' && isSession && this.sockets.accept(request, user)) return json(200, null);
     // oRPC would accept a GET, which a link can trigger.
     if (isRpc && method !== 'POST') throw notFound();
-    const body = method === 'POST' ? await readBody(headers, request.read, limits.bodyBytes) : undefined;
+    if (method !== 'POST') return await this.#callProcedure(request, user, undefined, isRpc);
+    const reservation = this.#quotas.waiting.reserve(user.id);
+    try {
+      const reserve = (bytes: number): unknown => (isSession && isSmallFrame(bytes)) || reservation.growTo(bytes);
+      const body = await readBody(headers, request.read, limits.bodyBytes, reserve);
+      if (!isSession) return await this.#callProcedure(request, user, body, isRpc);
+      // The session counts the calls of a frame by itself.
+      reservation.release();
+      const link = await this.#exchanges.open(user, body, this.sockets.isAvailable);
+      return eventStream(link, link.messages('data: ', '\n\n'));
+    } finally {
+      reservation.release();
+    }
+  }
+
+  async #callProcedure(request: Inbound, user: GatewayUser, body: unknown, isRpc: boolean): Promise<Outbound> {
+    const { method, url, headers } = request;
+    const { prefix } = this.#settings;
     const context: RequestContext = { request, user, feed: undefined };
     const { response } = await (isRpc ? this.#rpc : this.#plain).handle(
       { method, url, headers, body: async () => body, signal: undefined },
@@ -99,19 +164,10 @@ export class Responder {
     );
     if (response === undefined) throw notFound();
     if (context.feed === undefined) return json(response.status, response.body);
-    return {
-      status: 200,
-      // These keep compression middleware and nginx from holding events back.
-      headers: {
-        'content-type': 'text/event-stream',
-        'cache-control': 'no-store, no-transform',
-        'x-accel-buffering': 'no',
-      },
-      body: { feed: context.feed, chunks: serverSentEvents(response.body as AsyncIterable<never>, isRpc) },
-    };
+    return eventStream(context.feed, serverSentEvents(response.body as AsyncIterable<never>, isRpc));
   }
 
-  async #authenticate({ headers, url, raw }: Inbound): Promise<GatewayUser> {
+  async #authenticate({ headers, url, raw }: GatewayRequest): Promise<GatewayUser> {
     let user: GatewayUser | undefined | null;
     try {
       user = await this.#settings.authenticate({ headers, url, raw });
@@ -133,6 +189,17 @@ const json = (status: number, value: unknown): Outbound => ({
   status,
   headers: { 'content-type': 'application/json', 'cache-control': 'no-store' },
   body: JSON.stringify(value ?? null),
+});
+
+const eventStream = (feed: EventStream['feed'], chunks: EventStream['chunks']): Outbound => ({
+  status: 200,
+  // These keep compression middleware and nginx from holding events back.
+  headers: {
+    'content-type': 'text/event-stream',
+    'cache-control': 'no-store, no-transform',
+    'x-accel-buffering': 'no',
+  },
+  body: { feed, chunks },
 });
 
 async function* serverSentEvents(batches: AsyncIterable<readonly Update[]>, isRpc: boolean): AsyncGenerator<string> {

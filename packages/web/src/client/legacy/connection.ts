@@ -1,13 +1,13 @@
 /**
- * Carries streams on one HTTP request, because a browser opens only six connections to a host. When the set of streams
+ * Carries streams from a gateway of release 0.3 on one HTTP request, because a browser opens only six connections to a host. When the set of streams
  * changes, or the request fails, a new request resumes each from its cursor.
  *
  * A route with the verb `stream` cannot resume, so it has a connection to itself.
  */
 
-import { type Failure, HEARTBEAT, type Update } from '../contract.ts';
-import type { Reader } from './reader.ts';
-import { backoff, type Transport, UNAUTHENTICATED, unavailable } from './transport.ts';
+import { type Failure, HEARTBEAT, type Update } from '../../contract.ts';
+import type { Reader } from '../reader.ts';
+import { backoff, bodyOf, decode, lost, type Result, UNAUTHENTICATED } from '../transport.ts';
 
 /** How long changes to the set of streams are gathered, in milliseconds. */
 const GATHER = 10;
@@ -18,7 +18,7 @@ const STABLE = 1_000;
 /** A connection that delivers nothing for this long is dead, even if the socket does not notice. */
 const IDLE_MAX = 2.5 * HEARTBEAT;
 
-const lost = (cause?: unknown): Failure => unavailable('The stream lost its connection. Open it again.', cause);
+type Transport = (streams: unknown, signal: AbortSignal, isRejected: boolean) => Promise<Result>;
 
 export class Connection {
   readonly #transport: Transport;
@@ -104,15 +104,17 @@ export class Connection {
     const watch = () => setTimeout(() => request.abort(), IDLE_MAX);
     let idle = watch();
     request.signal.addEventListener('abort', () => clearTimeout(idle));
-    const streams = this.#served.map((reader) => reader?.request);
-    const attempt = await this.#transport(['subscribe'], streams, request.signal, this.#isRejected);
+    const streams = this.#served.map(
+      (reader) => reader && { ...reader.request, input: decode(JSON.parse(reader.request.input))[0] },
+    );
+    const attempt = await this.#transport(streams, request.signal, this.#isRejected);
     if (attempt.failure !== undefined) return attempt.failure.kind === 'outcome-unknown' ? lost() : attempt.failure;
-    for await (const updates of attempt.output as AsyncIterable<readonly Update[]>) {
+    for await (const text of attempt.events ?? []) {
       if (request.signal.aborted) break;
       clearTimeout(idle);
       if (this.#isOpening) this.#isRejected = false;
       this.#onOpened();
-      for (const update of updates) this.#deliver(update);
+      for (const update of bodyOf(text) as readonly Update[]) this.#deliver(update);
       // Only a reader with its own connection is still served when it is full.
       if (this.#served[0]?.isFull)
         await new Promise<void>((resolve) => {
@@ -146,7 +148,7 @@ export class Connection {
     if (isRejected ? mayRenew : failure.isRetryable && reader.request.verb === 'follow' && !isOverLimit) {
       reader.report('reconnecting');
       if (performance.now() - this.#openedAt > STABLE) this.#failures = 0;
-      this.#timer ??= setTimeout(() => this.#connect(), backoff(this.#failures++));
+      this.#timer ??= setTimeout(() => this.#connect(), backoff(this.#failures++, failure));
     } else this.#end(reader, failure);
   }
 

@@ -1,0 +1,165 @@
+/** A client's calls and streams in the order in which they were made, and what its session knows of each. */
+
+import { type Failure, FRAME_OPERATIONS_MAX, type Operation, type SessionUpdate } from '../contract.ts';
+import { PendingCall } from './pending-call.ts';
+import type { Reader } from './reader.ts';
+import { backoff, decode, lost, type RequestFailure } from './transport.ts';
+import type { Credentials } from './users.ts';
+
+export interface Entry {
+  readonly id: number;
+  readonly task: PendingCall | Reader;
+  isAccepted: boolean;
+  /** Whether a frame of this session may have delivered it. */
+  mayBeAccepted: boolean;
+  /** Whether the last frame listed the stream as paused. */
+  isPaused: boolean;
+  /** The credentials of a call's first attempt, and their user if that is known. */
+  credentials: Credentials | undefined;
+  user: string | undefined;
+}
+
+export class Operations {
+  readonly entries: Map<number, Entry> = new Map();
+  /** The ids that the session has yet to learn have been given up. */
+  readonly closed: Set<number> = new Set();
+  /** The entry of each stream, or the timer that opens it again. */
+  readonly #readers = new Map<Reader, Entry | (() => void)>();
+  readonly #onChange: (isUrgent: boolean) => void;
+  #lastId = 0;
+
+  /** @param onChange Is told whether the session must be sent a frame. */
+  constructor(onChange: (isUrgent: boolean) => void) {
+    this.#onChange = onChange;
+  }
+
+  get readers(): Reader[] {
+    return [...this.entries.values()].flatMap(({ task }) => (task instanceof PendingCall ? [] : [task]));
+  }
+
+  get calls(): PendingCall[] {
+    return [...this.entries.values()].flatMap(({ task }) => (task instanceof PendingCall ? [task] : []));
+  }
+
+  get unaccepted(): Entry[] {
+    return [...this.entries.values()].filter(({ isAccepted }) => !isAccepted);
+  }
+
+  /** Also called whenever a reader has run out of values. */
+  add(task: PendingCall | Reader): void {
+    const known = this.#readers.get(task as Reader) as Partial<Entry> | undefined;
+    if (known !== undefined) {
+      if (known.isPaused) this.#onChange(true);
+      return;
+    }
+    const id = ++this.#lastId;
+    const flags = { isAccepted: false, mayBeAccepted: false, isPaused: false };
+    const entry: Entry = { id, task, ...flags, credentials: undefined, user: undefined };
+    this.entries.set(id, entry);
+    if (task instanceof PendingCall) task.onSettled = () => this.#drop(entry);
+    else this.#readers.set(task, entry);
+    this.#onChange(true);
+  }
+
+  remove(reader: Reader): void {
+    const known = this.#readers.get(reader);
+    this.#readers.delete(reader);
+    if (typeof known === 'function') known();
+    else if (known !== undefined) this.#drop(known);
+  }
+
+  /** Returns the oldest entries that are not accepted, as many as fit in a frame. */
+  batch(charactersMax: number): Entry[] {
+    for (const call of this.calls) if (call.timeLeft <= 0) call.expire();
+    let characters = 0;
+    const fits = ({ task: { request } }: Entry, index: number): boolean =>
+      (characters += request.input.length + request.key.length + 200) <= charactersMax || index === 0;
+    return this.unaccepted.slice(0, FRAME_OPERATIONS_MAX).filter(fits);
+  }
+
+  /** Returns the ids of the streams whose readers are full. */
+  pause(): number[] {
+    const ids: number[] = [];
+    for (const entry of this.entries.values())
+      if ((entry.isPaused = (entry.task as Reader).isFull === true)) ids.push(entry.id);
+    return ids;
+  }
+
+  deliver([, id, encoded, { isError, ...item }]: SessionUpdate): void {
+    const entry = this.entries.get(id);
+    if (entry === undefined) return;
+    const { task } = entry;
+    const value = encoded === null ? undefined : decode(encoded);
+    if (isError || item.isDone) entry.mayBeAccepted = false;
+    if (isError) this.#onError(entry, value?.[0] as Failure);
+    else if (task instanceof PendingCall) task.resolve(value?.[0]);
+    else if (item.isDone) this.end(entry);
+    else {
+      // Values that follow could be lost with the session.
+      task.isRepeat = true;
+      task.receive({ ...item, ...(value && { value }) });
+      if (task.isFull && !entry.isPaused) this.#onChange(true);
+    }
+  }
+
+  end({ task }: Entry, failure?: RequestFailure): void {
+    if (task instanceof PendingCall) return task.reject(failure as RequestFailure);
+    this.remove(task);
+    task.end(failure?.kind === 'outcome-unknown' ? lost(failure.cause) : failure);
+  }
+
+  /** Forgets what the session has accepted, because it is gone. */
+  restart(): void {
+    const called = new Set<string>();
+    this.closed.clear();
+    for (const entry of [...this.entries.values()].reverse()) {
+      const { task, mayBeAccepted } = entry;
+      const { verb, key } = task.request;
+      // A follow that has delivered nothing has missed nothing, unless a later call has made its handler send.
+      if (mayBeAccepted && (verb !== 'follow' || called.has(key))) task.isRepeat = true;
+      if (task instanceof PendingCall) {
+        if (mayBeAccepted) called.add(key);
+        task.isSent = false;
+      }
+      entry.isAccepted = entry.mayBeAccepted = false;
+    }
+  }
+
+  /** Gives up all entries, and returns their tasks. */
+  takeAll(): (PendingCall | Reader)[] {
+    this.restart();
+    const tasks = Array.from(this.entries.values(), ({ task }) => task);
+    this.entries.clear();
+    for (const task of tasks) this.#readers.delete(task as Reader);
+    return tasks;
+  }
+
+  #onError(entry: Entry, failure: Failure): void {
+    const { task } = entry;
+    if (task instanceof PendingCall) {
+      task.isSent = false;
+      return task.reject(failure);
+    }
+    // The server may still count a stream's last session, so only a new stream fails at the limit.
+    const isOverLimit = failure.code === 'TROUPE_WEB_OVERLOADED' && !task.hasConnected;
+    if (!failure.isRetryable || task.request.verb !== 'follow' || isOverLimit) return this.end(entry, failure);
+    this.remove(task);
+    task.report('reconnecting');
+    const timer = setTimeout(() => this.#readers.delete(task) && this.add(task), backoff(task.failures++));
+    this.#readers.set(task, () => clearTimeout(timer));
+  }
+
+  #drop({ id, mayBeAccepted }: Entry): void {
+    if (!this.entries.delete(id)) return;
+    if (mayBeAccepted) this.closed.add(id);
+    this.#onChange(mayBeAccepted);
+  }
+}
+
+/** Returns an `Operation` as JSON. */
+export function operationOf({ id, task }: Entry, user: string | undefined): string {
+  const { input, ...request } = task.request;
+  const timeout = task instanceof PendingCall ? Math.max(task.timeLeft, 0) : undefined;
+  const fields: Omit<Operation, 'input'> = { id, ...request, isRepeat: task.isRepeat, timeout, user };
+  return `${JSON.stringify(fields).slice(0, -1)},"input":${input}}`;
+}

@@ -1,0 +1,113 @@
+/**
+ * Reads the event logs of one route for all of their followers. Followers at the same cursor share a read and its item,
+ * so an event is decoded and serialized once. A follower that is far behind reads alone until it has caught up.
+ */
+
+import type { SavedEvent } from '@troupe/entity';
+import { threshold } from '@troupe/protocol/internal';
+import type { Item } from '../contract.ts';
+
+/** The latest events that are kept for the slower followers of a log. */
+const RECENT_MAX = threshold('web.shared-logs.recentMax', 64, [1, 2]);
+
+type Events = AsyncIterableIterator<SavedEvent<unknown>>;
+
+interface Reader {
+  readonly events: Events;
+  /** The cursor of its last event. */
+  cursor: string | undefined;
+  /** It is closed when the last follower has left it. */
+  followers: number;
+}
+
+interface Read {
+  readonly reader: Reader;
+  item: Item | undefined;
+  error: unknown;
+  readonly waiters: Set<() => void>;
+}
+
+interface Log {
+  followers: number;
+  /** Reads by the cursor that they follow. */
+  readonly pending: Map<string | undefined, Read>;
+  readonly recent: Map<string | undefined, Read>;
+}
+
+export class SharedLogs {
+  readonly #open: (key: string, after: string | undefined) => Events;
+  readonly #logs = new Map<string, Log>();
+
+  constructor(open: (key: string, after: string | undefined) => Events) {
+    this.#open = open;
+  }
+
+  async *follow(key: string, start: string | undefined, signal: AbortSignal): AsyncGenerator<Item> {
+    const log: Log = this.#logs.get(key) ?? { followers: 0, pending: new Map(), recent: new Map() };
+    this.#logs.set(key, log);
+    log.followers++;
+    let held: Reader | undefined;
+    let wake = (): void => {};
+    const abort = (): void => wake();
+    signal.addEventListener('abort', abort);
+    try {
+      for (let after = start; !signal.aborted; ) {
+        const read: Read = log.recent.get(after) ?? log.pending.get(after) ?? this.#read(key, log, after, held);
+        // The reader of a recent event may have been closed.
+        if (read.reader !== held && (read.item === undefined || read.reader.followers > 0)) {
+          read.reader.followers++;
+          leave(log, held);
+          held = read.reader;
+        }
+        if (read.item === undefined) {
+          await new Promise<void>((resolve) => read.waiters.add((wake = resolve)));
+          read.waiters.delete(wake);
+        }
+        if (signal.aborted) return;
+        if (read.item === undefined) throw read.error;
+        after = read.item.cursor;
+        yield read.item;
+      }
+    } finally {
+      signal.removeEventListener('abort', abort);
+      leave(log, held);
+      if (--log.followers === 0) this.#logs.delete(key);
+    }
+  }
+
+  #read(key: string, log: Log, after: string | undefined, held: Reader | undefined): Read {
+    const reader =
+      held !== undefined && held.cursor === after
+        ? held
+        : { events: this.#open(key, after), cursor: after, followers: 0 };
+    const read: Read = { reader, item: undefined, error: undefined, waiters: new Set() };
+    const settle = (): void => {
+      if (log.pending.get(after) === read) log.pending.delete(after);
+      for (const wake of read.waiters) wake();
+    };
+    log.pending.set(after, read);
+    reader.events.next().then(
+      ({ done, value }) => {
+        if (done) return;
+        read.item = { value: [value], cursor: (reader.cursor = value.cursor) };
+        // Which event is the oldest can change, so a read without a cursor is not kept.
+        if (after !== undefined && log.followers > 1) log.recent.set(after, read);
+        if (log.recent.size > RECENT_MAX.value) log.recent.delete(log.recent.keys().next().value);
+        settle();
+      },
+      (error: unknown) => {
+        read.error = error;
+        // The log may have been erased.
+        log.recent.clear();
+        settle();
+      },
+    );
+    return read;
+  }
+}
+
+function leave(log: Log, reader: Reader | undefined): void {
+  if (reader === undefined || --reader.followers > 0) return;
+  if (log.pending.get(reader.cursor)?.reader === reader) log.pending.delete(reader.cursor);
+  void reader.events.return?.();
+}

@@ -1,0 +1,177 @@
+/** Takes a client's frame to its session, wherever that is, and checks the operations with the request's user. */
+
+import { isTroupeError } from '@troupe/protocol';
+import { nextPause } from '@troupe/protocol/internal';
+import { type Encoded, FRAME_OPERATIONS_MAX, type Frame, type Operation } from '../contract.ts';
+import { invalid, notFound, stopping, webError } from '../errors.ts';
+import { type Admitted, admit, type GatewayUser, scopedId } from '../routes/route.ts';
+import { failureOf } from '../server/failures.ts';
+import { admitStream, RETRY, serializer } from '../server/source.ts';
+import { Homes } from './homes.ts';
+import { Link } from './link.ts';
+import type { Admission, Surroundings } from './session.ts';
+import { type Address, type Home, Sessions } from './sessions.ts';
+
+/** The longest `timeout` of a call, and of a frame's `hold`, in milliseconds. */
+const TIMEOUT_MAX = 300_000;
+
+/** Such a frame is read even if its user has too many waiting calls, because it may confirm or close something. */
+export const isSmallFrame = (bytes: number): boolean => bytes <= 4_096;
+
+export class Exchanges {
+  readonly sessions: Sessions;
+  readonly #surroundings: Surroundings;
+  readonly #homes: Homes;
+  /** The open links, and whether each is to a session of this gateway. */
+  readonly #links = new Map<Link, boolean>();
+  #isClosed = false;
+
+  constructor(surroundings: Surroundings) {
+    this.#surroundings = surroundings;
+    this.sessions = new Sessions(surroundings);
+    this.#homes = new Homes(surroundings.host, this.sessions);
+  }
+
+  /** @throws (rejects) TROUPE_WEB_REQUEST_INVALID, TROUPE_WEB_TOO_LARGE, TROUPE_WEB_UNAVAILABLE */
+  async open(user: GatewayUser, body: unknown, canUpgrade: boolean): Promise<Link> {
+    const { host, limits } = this.#surroundings;
+    const frame = frameOf(body);
+    const { home: homeId = this.#homes.id } = frame;
+    const home = await this.#homes.find(homeId);
+    if (this.#isClosed) throw stopping();
+    const attached = await home?.attach(user.id, frame);
+    if (home === undefined || attached === undefined)
+      return new Link(host, { first: { isLost: true }, read: () => undefined, close() {} }, limits.stallTimeout);
+    const { accepted, retryAfter, unchecked } = attached;
+    const address = { userId: user.id, session: frame.session, link: attached.link };
+    const own = home === this.sessions ? this.sessions.sessionOf(address) : undefined;
+    const link: Link = new Link(
+      host,
+      {
+        first: { receipt: { home: homeId, user: scopedId(user), accepted, retryAfter, canUpgrade } },
+        read: () => (own === undefined ? home.read(address) : own.read(address.link)),
+        close: () => {
+          this.#links.delete(link);
+          home.detach(address);
+        },
+      },
+      limits.stallTimeout,
+    );
+    this.#links.set(link, own !== undefined);
+    if (this.#isClosed) link.fail(failureOf(stopping(), host.log, 'session'));
+    for (const operation of unchecked)
+      this.#check(home, address, user, operation).catch((error: unknown) =>
+        link.fail({ ...failureOf(error, host.log, 'session'), isRetryable: true }),
+      );
+    return link;
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#homes.close();
+    this.sessions.close();
+    for (const [link, isOwn] of this.#links) {
+      if (!isOwn) link.fail(failureOf(stopping(), this.#surroundings.host.log, 'session'));
+      link.shortenStallTimeout();
+    }
+  }
+
+  async #check(home: Home, address: Address, user: GatewayUser, operation: Operation<string>): Promise<void> {
+    const admission = await this.#admissionOf(user, operation);
+    try {
+      await home.admit(address, operation.id, admission);
+    } catch (error) {
+      // The payload cannot be sent to another process.
+      if (!isTroupeError(error) || error.kind !== 'invalid') throw error;
+      await home.admit(address, operation.id, { failure: failureOf(error, this.#surroundings.host.log, 'session') });
+    }
+  }
+
+  /** Repeats a check that fails for a while, so that the operation keeps its place in the order. */
+  async #admissionOf(user: GatewayUser, operation: Operation<string>): Promise<Admission> {
+    const { host, limits } = this.#surroundings;
+    const deadline = host.now() + Math.min(limits.callTimeout, operation.timeout ?? Infinity);
+    for (let delay: number = RETRY.min; ; delay = nextPause(RETRY, delay)) {
+      try {
+        return { payload: (await this.#admit(user, operation)).payload, expiresAt: user.expiresAt ?? Infinity };
+      } catch (error) {
+        const failure = failureOf(error, host.log, `${operation.group}.${operation.name}`);
+        if (!failure.isRetryable || host.now() + delay > deadline) return { failure };
+      }
+      if (this.#isClosed) throw stopping();
+      await host.sleep(delay);
+    }
+  }
+
+  #admit(user: GatewayUser, operation: Operation<string>): Promise<Admitted> {
+    const { host, table, limits } = this.#surroundings;
+    const { verb, group, name, key } = operation;
+    const route = table.get(group)?.get(name);
+    if (route === undefined || route.verb !== verb) throw notFound();
+    if (operation.user !== undefined && operation.user !== scopedId(user))
+      throw webError('TROUPE_WEB_USER_CHANGED', 'The call was made by another user, and was not retried as this one.');
+    const input = inputOf(operation);
+    if (route.verb === 'ask') return admit(route, { user, key, name }, input, limits.depth);
+    return admitStream(host.log, route, user, { group, name, key, input }, limits.depth);
+  }
+}
+
+function inputOf({ input }: Operation<string>): unknown {
+  try {
+    return (serializer.deserialize(...(JSON.parse(input) as Encoded)) as [unknown])[0];
+  } catch {
+    throw invalid('The input is malformed.');
+  }
+}
+
+const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
+const isDuration = (value: unknown = 0): boolean => isCount(value) && (value as number) <= TIMEOUT_MAX;
+const isName = (value: unknown): boolean => typeof value === 'string' && value.length <= 64;
+const areIds = (ids: unknown): boolean => Array.isArray(ids) && ids.every(isCount);
+
+/** Returns the known fields of a frame. Inputs become text, which has a size and can go to another process. */
+function frameOf(body: unknown): Frame<string> {
+  const { session, home, serial, received, isResumed, hold, operations, closed, paused } = (body ?? {}) as Frame;
+  const isValid =
+    isName(session) &&
+    (home === undefined || isName(home)) &&
+    isCount(serial) &&
+    isCount(received) &&
+    isDuration(hold) &&
+    areIds(closed) &&
+    areIds(paused) &&
+    Array.isArray(operations) &&
+    operations.length <= FRAME_OPERATIONS_MAX;
+  if (!isValid) throw invalid('Expected a frame of a session.');
+  const rest = { operations: operations.map(operationOf), closed, paused };
+  return { session, home, serial, received, isResumed: isResumed === true, hold, ...rest };
+}
+
+function operationOf(given: Operation | null): Operation<string> {
+  const { id, verb, group, name, key, input, isRepeat, cursor, requestId, timeout, user } = given ?? ({} as Operation);
+  const isValid =
+    isCount(id) &&
+    isDuration(timeout) &&
+    Array.isArray(input) &&
+    [verb, group, name, key].every((field) => typeof field === 'string') &&
+    [cursor, requestId, user].every((field) => field === undefined || typeof field === 'string');
+  if (!isValid) throw invalid('Expected a call or a stream.');
+  try {
+    return {
+      id,
+      verb,
+      group,
+      name,
+      key,
+      input: JSON.stringify(input),
+      isRepeat: isRepeat === true,
+      cursor,
+      requestId,
+      timeout,
+      user,
+    };
+  } catch {
+    throw webError('TROUPE_WEB_TOO_LARGE', 'The input is nested too deeply. Flatten it.');
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * Passes one session's operations on one key to their service, in order, and retries its calls.
+ *
+ * An operation starts when the one before it has been sent, without waiting for an answer. A call that is lost must then
+ * not be overtaken before its retry. So each call that can change an entity names the one before it, and the entity
+ * bounces it unless that has been applied. A bounced call is sent again when the earlier ones have their answers.
+ */
+
+import { isTroupeError } from '@troupe/protocol';
+import { nextPause } from '@troupe/protocol/internal';
+import type { ClientHost } from '@troupe/service-kit';
+import type { Failure, Item } from '../contract.ts';
+import type { Admitted, CallRoute } from '../routes/route.ts';
+import { failureOf } from '../server/failures.ts';
+import { pause, RETRY } from '../server/source.ts';
+
+/** Retries stop this many milliseconds before the client's timeout, so that it learns the cause. */
+const DEADLINE_MARGIN = 250;
+
+export interface Call {
+  readonly route: CallRoute;
+  readonly label: string;
+  readonly admitted: Admitted;
+  readonly requestId: string;
+  /** The timeout of one attempt, in milliseconds. */
+  readonly timeout: number;
+  readonly deadline: number;
+  /** Prevents further attempts. */
+  readonly signal: AbortSignal;
+  readonly onSent: () => void;
+}
+
+interface Write {
+  readonly id: readonly [handler: string, requestId: string];
+  /** Resolves when this call and all earlier ones will not be sent again. */
+  readonly finished: Promise<void>;
+  isRetrying: boolean;
+}
+
+export class Lane {
+  /** The operations that have not finished. */
+  size = 0;
+  readonly #host: ClientHost;
+  #lastSent: Promise<void> | undefined = undefined;
+  /** The last call that can change the entity, until it has finished. */
+  #lastWrite: Write | undefined = undefined;
+
+  constructor(host: ClientHost) {
+    this.#host = host;
+  }
+
+  /** Runs `work` when the earlier operations have been sent. Later ones wait until it calls `onSent` or ends. */
+  async run<T>(work: (onSent: () => void) => Promise<T>): Promise<T> {
+    const earlier = this.#lastSent;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#lastSent = promise;
+    await earlier;
+    if (this.#lastWrite?.isRetrying) await this.#lastWrite.finished;
+    try {
+      return await work(resolve);
+    } finally {
+      resolve();
+    }
+  }
+
+  /** Call it within `run`. Resolves with the answer, or with undefined if the signal has aborted before there was one. */
+  async call(call: Call): Promise<Item | undefined> {
+    const earlier = this.#lastWrite;
+    const { writer } = call.route;
+    if (writer === undefined) return await this.#retry(call, earlier, undefined);
+    const { promise: finished, resolve } = Promise.withResolvers<void>();
+    const write: Write = (this.#lastWrite = { id: [writer, call.requestId], finished, isRetrying: false });
+    const finish = (): void => {
+      if (this.#lastWrite === write) this.#lastWrite = undefined;
+      resolve();
+    };
+    const answer = await this.#retry(call, earlier, write);
+    if (earlier === undefined) finish();
+    else void earlier.finished.then(finish);
+    return answer;
+  }
+
+  async #retry(call: Call, earlier: Write | undefined, write: Write | undefined): Promise<Item | undefined> {
+    const { route, admitted, requestId, timeout, signal, onSent } = call;
+    const host = this.#host;
+    let mayHaveEffect = false;
+    for (let delay = 0; !signal.aborted; earlier = undefined) {
+      let failure: Failure | undefined;
+      try {
+        const reply = await route.call(admitted, { timeout, requestId, after: write && earlier?.id, onSent });
+        // A read that has overtaken a write is repeated.
+        if (write !== undefined || !earlier?.isRetrying) return { value: [reply], isDone: true };
+      } catch (error) {
+        if (!isTroupeError(error, 'TROUPE_ENTITY_OUT_OF_ORDER')) failure = failureOf(error, host.log, call.label);
+      }
+      if (failure !== undefined) {
+        mayHaveEffect ||= failure.kind === 'outcome-unknown';
+        delay = nextPause(RETRY, delay);
+        if (!failure.isRetryable || !route.isIdempotent || host.now() + delay + DEADLINE_MARGIN > call.deadline)
+          return { error: mayHaveEffect ? { ...failure, kind: 'outcome-unknown' } : failure };
+      }
+      if (write !== undefined) write.isRetrying = true;
+      await Promise.all([earlier?.finished, failure && pause(host, delay, signal)]);
+    }
+    return undefined;
+  }
+}

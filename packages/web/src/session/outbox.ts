@@ -1,0 +1,84 @@
+/** The updates of a session that its client has not confirmed, and the one link that may read them. */
+
+import { type Failure, WINDOW } from '../contract.ts';
+
+/** A message as JSON, and whether it is the link's last. */
+export type Batch = readonly [text: string, isLast: boolean];
+
+const REPLACED: Batch = ['{"isLast":true}', true];
+
+export class Outbox {
+  /** The characters of all updates. */
+  size = 0;
+  /** Counts the links. Only the last may read. */
+  link = 0;
+  readonly #isIdle: () => boolean;
+  #updates: string[] = [];
+  /** The serial of the last update that was dropped, and of the last that the link has read. */
+  #confirmed = 0;
+  #read = 0;
+  /** The fields that end the link, as JSON. */
+  #ending: string | undefined = undefined;
+  #wake: (() => void) | undefined = undefined;
+
+  /** @param isIdle Returns whether the session has nothing left to send. */
+  constructor(isIdle: () => boolean) {
+    this.#isIdle = isIdle;
+  }
+
+  get isFull(): boolean {
+    return this.size >= WINDOW;
+  }
+
+  /** Whether the link was ended on purpose, and not cut. */
+  get hasEnded(): boolean {
+    return this.#ending !== undefined;
+  }
+
+  /** Whether a client that has the updates up to this serial can continue without a gap. */
+  canContinue(received: number): boolean {
+    return received >= this.#confirmed && received <= this.#confirmed + this.#updates.length;
+  }
+
+  push(id: number, text: string): void {
+    const update = `[${this.#confirmed + this.#updates.length + 1},${id},${text}]`;
+    this.#updates.push(update);
+    this.size += update.length;
+    this.wake();
+  }
+
+  /** Drops what the client has, and gives the rest to a new link. */
+  attach(received: number): void {
+    for (const { length } of this.#updates.splice(0, received - this.#confirmed)) this.size -= length;
+    this.#confirmed = this.#read = received;
+    this.link++;
+    this.#ending = undefined;
+    this.wake();
+  }
+
+  /** Ends the link after the updates so far. */
+  end(error?: Failure): void {
+    this.#ending ??= error === undefined ? '"isLast":true' : `"error":${JSON.stringify(error)}`;
+    this.wake();
+  }
+
+  /** Makes a waiting `read` return, if need be with a heartbeat. */
+  wake(): void {
+    this.#wake?.();
+    this.#wake = undefined;
+  }
+
+  async read(link: number): Promise<Batch> {
+    const isWaiting = this.#read === this.#confirmed + this.#updates.length && !this.hasEnded && !this.#isIdle();
+    if (link === this.link && isWaiting)
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    if (link !== this.link) return REPLACED;
+    if (this.#isIdle()) this.end();
+    const updates = this.#updates.slice(this.#read - this.#confirmed);
+    this.#read += updates.length;
+    const ending = this.#ending === undefined ? '' : `,${this.#ending}`;
+    return [`{"updates":[${updates.join()}]${ending}}`, this.hasEnded];
+  }
+}

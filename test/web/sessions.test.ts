@@ -1,0 +1,119 @@
+import { createClient } from 'troupe/client';
+import { expect, it } from 'vitest';
+import { until } from '../until.ts';
+import type { Api } from './api.fixture.ts';
+import { Room } from './definitions.fixture.ts';
+import { serve, take } from './server.fixture.ts';
+
+const range = (count: number, first = 0): number[] => Array.from({ length: count }, (_, index) => first + index);
+const codeOf = (promise: Promise<unknown>) => promise.then(String, ({ code }) => code);
+
+it('keeps the order of calls through lost frames, lost responses and refusals', async () => {
+  const { clientOf } = await serve();
+  let count = 0;
+  const { ask } = clientOf('ann', {
+    async fetch(request, init) {
+      if (++count % 3 === 1) throw new TypeError('offline');
+      const response = await fetch(request, init);
+      if (count % 3 === 2) throw new TypeError('reset');
+      return response;
+    },
+  }).room('a');
+  const calls = range(200).map((index) => codeOf(index % 50 === 7 ? ask.fail(true) : ask.post('x')));
+  const replies = (await Promise.all(calls)).filter((reply) => reply !== 'TROUPE_REFUSED');
+  expect(replies).toEqual(range(196, 1).map(String));
+});
+
+it('does not wait for the answer to a call before it sends the next', async () => {
+  const { ann } = await serve();
+  const stop = new AbortController();
+  const slow = codeOf(ann.room('a').ask.slow(20_000, { signal: stop.signal }));
+  expect([await ann.room('a').ask.echo('read'), await ann.room('b').ask.post('x')]).toEqual(['read', 1]);
+  stop.abort();
+  expect(await slow).toBe('TROUPE_WEB_CANCELLED');
+});
+
+it('subscribes a follow before a later call, even if it has not been read, and authorizes each follow once', async () => {
+  const { ann, checks, signal } = await serve();
+  for (const key of ['a', 'b', 'c']) {
+    const tokens = ann.room(key).follow.tokens(undefined, { signal });
+    await ann.room(key).ask.say('x');
+    expect(await take(tokens, 1)).toEqual([1]);
+  }
+  expect(checks).toEqual(['a', 'a', 'b', 'b', 'c', 'c']);
+});
+
+it('continues live values after a cut and a renewal, through any replica', async () => {
+  const replicas: Api[] = [];
+  let requests = 0;
+  const served = await serve(
+    {},
+    () => (request, response) => replicas[requests++ % 2]?.handle(request, response),
+    '0.4',
+  );
+  const { system, server, ann, signal } = served;
+  replicas.push(served.gateway, served.createReplica());
+  const { follow, stream, ask } = ann.room('a');
+  const [tokens, answer] = [follow.tokens(undefined, { signal }), stream.answer(undefined, { signal })];
+  await ask.say('first');
+  const interruptions = [() => server.closeAllConnections(), () => replicas.map((each) => each.disconnect('ann'))];
+  for (const interrupt of [...interruptions, ...interruptions]) {
+    interrupt();
+    await system.entity(Room, 'a').ask.say('meanwhile');
+    await ask.say('afterwards');
+  }
+  expect([await take(tokens, 9), await take(answer, 9)]).toEqual([range(9, 1), range(9, 1)]);
+});
+
+it.each([
+  ['0.3', '0', 'TROUPE_WEB_UNAVAILABLE'],
+  ['0.4', 'TROUPE_WEB_STREAM_GAP', 'TROUPE_WEB_STREAM_GAP'],
+] as const)('handles a lost session under the defaults of %s', async (defaults, followed, streamed) => {
+  let current: Api;
+  const served = await serve({}, () => (request, response) => current.handle(request, response), defaults);
+  const { ann, signal } = served;
+  current = served.gateway;
+  const { follow, stream, ask } = ann.room('a');
+  const [live, single, log] = [follow.live(1, { signal }), stream.numbers(1), follow.events({}, { signal })];
+  await Promise.all([live.next(), single.next(), ask.post('before'), log.next()]);
+  current.close();
+  current = served.createReplica();
+  expect(await Promise.all([live, single].map((each) => codeOf(take(each, 1))))).toEqual([followed, streamed]);
+  await ask.post('after');
+  expect((await log.next()).value.event).toBe('ann: after');
+});
+
+it.each(['authorization', 'cookie'])('never retries a call as another user, with %s', async (header) => {
+  let user = 'ann';
+  const { system, url } = await serve();
+  const { ask } = createClient<Api>({
+    url,
+    headers: () => ({ [header]: user }),
+    async fetch(request, init) {
+      const [body, headers] = [await request.text(), new Headers(request.headers)];
+      headers.set('authorization', headers.get(header) as string);
+      const response = await fetch(request.url, { ...init, method: 'POST', headers, body });
+      if (user !== 'ann' || !body.includes('"post"')) return response;
+      await response.text();
+      user = 'bob';
+      throw new TypeError('reset');
+    },
+  }).room('a');
+  await expect(ask.post('x')).rejects.toMatchObject({ code: 'TROUPE_WEB_USER_CHANGED', kind: 'outcome-unknown' });
+  expect([await ask.post('y'), await system.entity(Room, 'a').ask.post('z')]).toEqual([2, 3]);
+});
+
+it('rejects calls beyond the budget of a user and of the gateway, and takes them later', async () => {
+  const { curl, clientOf, checks } = await serve({ waitingBytes: 5_000, waitingBytesPerUser: 3_000 });
+  const slow = (authorization: string) => curl(`/room/${authorization}/slow`, '1500', { authorization });
+  const waiting = [slow('ann')];
+  await until(() => checks.length === 1);
+  const rejected = await slow('ann');
+  expect([rejected.status, rejected.headers.get('retry-after')]).toEqual([429, '1']);
+  waiting.push(slow('bob'));
+  await until(() => checks.length === 2);
+  expect((await slow('eve')).status).toBe(429);
+  const { ask } = clientOf('ann').room('b');
+  expect(await Promise.all([ask.post('x'), ask.post('y')])).toEqual([1, 2]);
+  await Promise.all(waiting);
+});
