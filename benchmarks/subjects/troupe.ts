@@ -171,9 +171,14 @@ export const subjects: readonly Subject[] = [
   {
     name: 'troupe:web',
     ...installed,
-    note: 'through a plain JSON route of the gateway, without request ids',
+    note: 'through the gateway: calls on a plain JSON route with request ids, and followers in sessions over HTTP',
     suites: { entities: webEntities },
   },
-  { name: 'troupe:empty', ...installed, note: 'the conversations start empty', suites: { entities: emptyEntities } },
+  {
+    name: 'troupe:empty',
+    ...installed,
+    note: 'the conversations start empty, and the board has no cards',
+    suites: { entities: emptyEntities },
+  },
   { name: 'troupe:no-tell', ...installed, note: 'the debit without its tell', suites: { entities: noTellEntities } },
 ];
