@@ -139,6 +139,12 @@ export const BEHAVIOURS = {
     current: "The id of a queue's message is at least the time in microseconds, so it does not repeat after a restore.",
     risk: 'A queue numbers its messages consecutively. After a restore, an earlier id can name a new message.',
   },
+  prefetchesJobs: {
+    values: FROM_0_4,
+    current:
+      'On PostgreSQL, a consumer with very quick handlers and a `concurrency` of 8 or more fetches up to four times as many messages. Those that cannot start within 100 ms return to the end of the queue.',
+    risk: 'A consumer fetches no more messages than its `concurrency`, which is slower for very quick handlers.',
+  },
   workflowEvents: {
     values: { '0.2': 'kept', '0.3': 'lent', '0.4': 'ordered' },
     current:
