@@ -60,6 +60,7 @@ async function startServices({ name, incarnation, observed: run, sleep }: Simula
   const system = await createSystem({ ...systemOptions(run, name), defaults: run.defaults.of({ name, incarnation }) });
   const services = new Map<string, Application['perform']>();
   const start = async (workload: Workload): Promise<void> => {
+    workload.prepare?.(settings);
     const agent = await system.spawn(Agent, settings, { node: settings.hasWorker ? 'n1' : 'main' });
     if (settings.attachesEarly) agent.tell.attach(workload.name);
     const isOther = run.mistake?.process === name && run.mistake.kind === 'another machine';

@@ -21,6 +21,8 @@ export interface Workload<Handle = unknown, Operations = AnyOperations, History 
   readonly canBeLocal?: boolean;
   /** Whether the service changes a resource that its backup does not include. */
   readonly hasResource?: boolean;
+  /** Completes the settings, before a process gives a copy of them to its actor. */
+  prepare?(settings: Settings): void;
   /** The start-up code, which every listed process runs. */
   start(system: System, placement: Placement, settings: Settings): Promise<Handle>;
   /** Starts the service with another version of its state machine. */

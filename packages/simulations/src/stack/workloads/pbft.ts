@@ -16,11 +16,11 @@ export const pbftWorkload = defineWorkload({
   processes: REPLICAS,
   repairsOlderCopy: true,
   probe: ['put', ['probe', 0]],
-  async start(system, placement, settings) {
+  prepare(settings) {
     settings.keys ??= pbft.generateKeys({ nodes: REPLICAS });
-    const { keys, authentication } = settings;
-    return open(await pbft.start(system, { machine: PbftStore, ...placement, keys, authentication }));
   },
+  start: async (system, placement, { keys, authentication }) =>
+    open(await pbft.start(system, { machine: PbftStore, ...placement, keys: keys as pbft.KeySet, authentication })),
   startOtherMachine: async (system, placement, { keys, authentication }) =>
     open(
       await pbft.start(system, { machine: other.PbftStore, ...placement, keys: keys as pbft.KeySet, authentication }),
