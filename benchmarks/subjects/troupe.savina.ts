@@ -28,7 +28,7 @@ export const savina: Readonly<Record<string, Prepare>> = {
 type Run = Bench['run'];
 
 async function onTwoThreads(prepare: (system: System) => Run | Promise<Run>): Promise<Bench> {
-  const system = await createSystem({ nodes: 2, logLevel: 'error' });
+  const system = await createSystem({ nodes: 2, logLevel: 'error', askTimeout: 120_000 });
   return { run: await prepare(system), close: () => system[Symbol.asyncDispose]() };
 }
 

@@ -80,6 +80,25 @@ onEveryHost('deadlocks', {}, (stage) => {
     await stage.until(() => stage.events.some((event) => event.type === 'deadlock'));
   });
 
+  it('of asks alone are reported when a scan finds too many new asks to probe', async () => {
+    // So many restarts would stop the system.
+    const temporary = (node: string): Promise<KnotRef> =>
+      stage.system.spawn(Knot, undefined, { node, restart: 'temporary' });
+    const pairs = await Promise.all(
+      Array.from({ length: 150 }, () => Promise.all([temporary(stage.here), temporary(stage.there)])),
+    );
+    const codes = pairs.map(async ([a, b]) => {
+      const asks = [
+        a.ask.askAfter({ of: b, milliseconds: 1_000 }, PATIENT),
+        b.ask.askAfter({ of: a, milliseconds: 1_000 }, PATIENT),
+      ];
+      return (await Promise.allSettled(asks)).map((result) =>
+        result.status === 'rejected' ? result.reason.code : 'answered',
+      );
+    });
+    for (const pair of await Promise.all(codes)) expect(pair).toContain('TROUPE_ASK_DEADLOCK');
+  });
+
   it('are not reported for an unawaited ask that leads back to its caller', async () => {
     for (const [one, other] of [
       [stage.here, stage.there],

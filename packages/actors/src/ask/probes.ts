@@ -65,6 +65,8 @@ class RoomWait extends Block {
 const AGE: Milliseconds = 200;
 /** The minimum length of `fresh` at which settled asks are removed from it. */
 const COMPACT_MIN = 1_024;
+/** With more new asks than this, a scan leaves them to the next one, by which time most have been answered. */
+const NEW_ASKS_MAX = 128;
 const NO_ASKS: readonly PendingAsk[] = [];
 /** Longer cycles are not detected and are left to the ask deadlines. */
 const HOPS_MAX = 256;
@@ -82,6 +84,8 @@ export class Probes {
   /** The subset of `waits` that probes follow, as of the last scan. */
   private readonly followed = new Map<Cell, ReadonlySet<PendingAsk>>();
   private fresh: PendingAsk[] = [];
+  /** The asks that the last scan left to the next one. They are older than those in `fresh`. */
+  private postponed: PendingAsk[] = [];
   private compactAt = COMPACT_MIN;
   private readonly blocks = new Map<Cell, Block>();
   private readonly roomWaits = new SetsByKey<Cell, RoomWait>();
@@ -121,7 +125,7 @@ export class Probes {
 
   /** Returns the actor's pending asks. */
   openAsks(caller: Cell): readonly PendingAsk[] {
-    if (this.fresh.length > 0) this.sortFresh();
+    if (this.fresh.length + this.postponed.length > 0) this.sortFresh();
     const asks = this.waits.of(caller);
     return asks.size === 0 ? NO_ASKS : [...asks].filter(({ settled }) => !settled);
   }
@@ -206,7 +210,10 @@ export class Probes {
     this.scans++;
     this.passed.clear();
     this.followed.clear();
+    const pending = this.fresh.splice(0).filter(({ settled }) => !settled);
     this.sortFresh();
+    this.postponed = pending;
+    if (pending.length <= NEW_ASKS_MAX) this.sortFresh();
     for (const cell of this.waits.keys()) {
       for (const ask of this.waits.of(cell)) if (ask.settled) this.waits.delete(cell, ask);
       this.followed.set(cell, firstAndLast(this.waits.of(cell)));
@@ -217,7 +224,7 @@ export class Probes {
     }
     for (const block of this.blocks.values()) this.number(block);
     for (const cell of this.roomWaits.keys()) for (const wait of this.roomWaits.of(cell)) this.number(wait);
-    if (this.waits.size > 0 || this.blocks.size > 0 || this.roomWaits.size > 0) this.arm();
+    if (this.waits.size + this.postponed.length + this.blocks.size + this.roomWaits.size > 0) this.arm();
   }
 
   private number(block: Block): void {
@@ -226,9 +233,9 @@ export class Probes {
     this.bySerial.set(block.serial, block);
   }
 
-  /** Moves the pending asks from `fresh` to `waits`. */
+  /** Moves the pending asks from `postponed` and `fresh` to `waits`. */
   private sortFresh(): void {
-    for (const ask of this.fresh.splice(0)) {
+    for (const ask of this.postponed.splice(0).concat(this.fresh.splice(0))) {
       if (ask.settled) continue;
       this.waits.add(ask.caller as Cell, ask);
       this.bySerial.set(++this.serial, ask);

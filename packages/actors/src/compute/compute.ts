@@ -25,6 +25,8 @@ export interface ComputePool {
    * @throws (rejects) TROUPE_COMPUTE_FULL or TROUPE_COMPUTE_LOST. It also rejects when the signal aborts.
    */
   run(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes>;
+  /** @internal Like `run`, without the cost of a signal and a promise. Returns a function that cancels the task. */
+  start?(order: WorkOrder, resolve: (result: WorkBytes) => void, reject: (error: unknown) => void): () => void;
 }
 
 /** A host that may have a compute pool. */
@@ -55,8 +57,8 @@ export class Compute implements KernelListener {
   private neverAborted: AbortSignal | undefined = undefined;
   /** The number of tasks that this node has submitted and still waits for. */
   private pending = 0;
-  /** On the main node: the tasks in progress for other nodes, by node and task number. */
-  private readonly orders = new Map<string, AbortController>();
+  /** On the main node: the tasks in progress for other nodes, by node and task number. Each has its canceller. */
+  private readonly orders = new Map<number, Map<number, () => void>>();
 
   constructor(kernel: ComputeKernel) {
     this.kernel = kernel;
@@ -68,7 +70,7 @@ export class Compute implements KernelListener {
       },
       'compute-cancel': {
         fields: [['id', isCount]],
-        handle: (from, { id }) => this.orders.get(`${from}/${id}`)?.abort(),
+        handle: (from, { id }) => this.orders.get(from)?.get(id)?.(),
       },
     });
   }
@@ -102,24 +104,32 @@ export class Compute implements KernelListener {
   }
 
   /** On the main node: runs a task for another node. */
-  private async orderFrom(node: number, id: number, order: WorkOrder): Promise<WorkBytes> {
-    const key = `${node}/${id}`;
-    const controller = new AbortController();
-    this.orders.set(key, controller);
-    try {
-      return withMoves(await this.runHere(order, controller.signal));
-    } finally {
-      this.orders.delete(key);
-    }
+  private orderFrom(node: number, id: number, order: WorkOrder): Promise<WorkBytes> {
+    const orders = this.orders.get(node) ?? new Map();
+    this.orders.set(node, orders);
+    return new Promise((resolve, reject) => {
+      const onResult = (result: WorkBytes): void => {
+        orders.delete(id);
+        resolve(withMoves(result));
+      };
+      const onError = (error: unknown): void => {
+        orders.delete(id);
+        reject(error);
+      };
+      orders.set(id, this.startHere(order, onResult, onError));
+    });
   }
 
   /** On the main node, this covers the tasks of all nodes. */
   isBusy(): boolean {
-    return this.pending > 0 || this.orders.size > 0;
+    return this.pending > 0 || this.orders.values().some(({ size }) => size > 0);
   }
 
   onNodeDown(node: number): void {
-    for (const [key, controller] of this.orders) if (key.startsWith(`${node}/`)) controller.abort();
+    const orders = this.orders.get(node);
+    // The node's next incarnation uses the same task numbers.
+    this.orders.delete(node);
+    for (const cancel of orders?.values() ?? []) cancel();
   }
 
   private cancel(id: number): void {
@@ -136,6 +146,19 @@ export class Compute implements KernelListener {
     return outcome;
   }
 
+  /** @throws TROUPE_COMPUTE_FULL */
+  private startHere(
+    order: WorkOrder,
+    resolve: (result: WorkBytes) => void,
+    reject: (error: unknown) => void,
+  ): () => void {
+    const { compute }: ComputeHost = this.kernel.host;
+    if (compute?.start !== undefined) return compute.start(order, resolve, reject);
+    const controller = new AbortController();
+    this.runHere(order, controller.signal).then(resolve, reject);
+    return () => controller.abort();
+  }
+
   private runHere(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {
     const { compute, inspector, turns }: ComputeHost = this.kernel.host;
     if (compute !== undefined) return compute.run(order, signal);
@@ -144,10 +167,10 @@ export class Compute implements KernelListener {
 }
 
 /** Marks the moved buffers again, so that they are also transferred between a worker node and the main node. */
-const withMoves = <Work extends WorkBytes>(work: Work): Work => ({
-  ...work,
-  moved: work.moved.map((buffer) => (isBuiltIn(buffer, ArrayBuffer) ? move(buffer) : buffer)),
-});
+function withMoves<Work extends WorkBytes>(work: Work): Work {
+  if (work.moved.length === 0) return work;
+  return { ...work, moved: work.moved.map((buffer) => (isBuiltIn(buffer, ArrayBuffer) ? move(buffer) : buffer)) };
+}
 
 function cancelled(task: string, signal: AbortSignal): Error {
   return actorError(

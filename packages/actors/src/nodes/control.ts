@@ -179,15 +179,15 @@ export class Control {
       const { nodes } = this.kernel;
       const life = nodes.life(from);
       this.open[from] = open + 1;
-      Promise.resolve(result)
-        .finally(() => {
-          (this.open[from] as number)--;
-        })
-        // Do not reply to a node that has restarted, because it reuses request numbers.
-        .then(
-          (value) => life === nodes.life(from) && this.answer(from, { op: 'answer', request, value }),
-          (error) => life === nodes.life(from) && this.fail(from, request, error),
-        );
+      // Do not reply to a node that has restarted, because it reuses request numbers.
+      const isWaiting = (): boolean => {
+        (this.open[from] as number)--;
+        return life === nodes.life(from);
+      };
+      Promise.resolve(result).then(
+        (value) => isWaiting() && this.answer(from, { op: 'answer', request, value }),
+        (error) => isWaiting() && this.fail(from, request, error),
+      );
     } else if (typeof (result as PromiseLike<unknown> | undefined)?.then === 'function') {
       // Nothing awaits this promise, and its rejection must not crash the node.
       (result as PromiseLike<unknown>).then(undefined, (error) => this.failed(from, envelope, error));

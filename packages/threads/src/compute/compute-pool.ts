@@ -94,6 +94,12 @@ export class PiscinaPool implements ComputePool {
     return this.isFull() ? Promise.reject(this.full(order.name)) : this.scheduler.add(order, signal);
   }
 
+  /** @throws TROUPE_COMPUTE_FULL */
+  start(order: WorkOrder, resolve: (result: WorkBytes) => void, reject: (error: unknown) => void): () => void {
+    if (this.isFull()) throw this.full(order.name);
+    return this.scheduler.start(order, resolve, reject);
+  }
+
   private isFull(): boolean {
     if (this.scheduler.waiting < this.queueMax) return false;
     if (this.hasQueueMax || this.scheduler.bytes >= QUEUE_BYTES_DEFAULT) return true;
@@ -114,7 +120,7 @@ export class PiscinaPool implements ComputePool {
     if (this.isClosed) throw stopped();
     let threads: Threads | undefined;
     try {
-      threads = await (this.threads ??= this.start());
+      threads = await (this.threads ??= this.startThreads());
       if (this.isClosed) throw stopped();
       return await threads.pool.run(order, {
         signal,
@@ -140,7 +146,7 @@ export class PiscinaPool implements ComputePool {
     await threads?.pool.destroy();
   }
 
-  private async start(): Promise<Threads> {
+  private async startThreads(): Promise<Threads> {
     try {
       // Leave the handler that submitted the first task, or the imports would count as a slow message.
       await new Promise((resolve) => setImmediate(resolve));

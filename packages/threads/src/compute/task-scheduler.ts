@@ -27,7 +27,7 @@ interface Task {
   readonly bytes: number;
   readonly resolve: (result: WorkBytes) => void;
   readonly reject: (error: unknown) => void;
-  readonly stopListening: () => void;
+  stopListening: (() => void) | undefined;
   /** Undefined while the task is waiting. */
   batch: Batch | undefined;
 }
@@ -69,14 +69,33 @@ export class TaskScheduler {
   add(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
-      const bytes = order.moved.reduce((sum, { byteLength }) => sum + byteLength, TASK_BYTES + order.bytes.length);
-      const stopListening = onAbort(signal, () => this.cancel(task, signal.reason));
-      const task: Task = { serial: this.serial++, order, bytes, resolve, reject, stopListening, batch: undefined };
-      this.unsettled++;
-      this.bytes += bytes;
-      this.queue.push(task);
-      this.dispatchSoon();
+      const task = this.enqueue(order, resolve, reject);
+      task.stopListening = onAbort(signal, () => this.cancel(task, signal.reason));
     });
+  }
+
+  /** Like `add`, with callbacks. Returns a function that cancels the task. */
+  start(order: WorkOrder, resolve: Task['resolve'], reject: Task['reject']): () => void {
+    const task = this.enqueue(order, resolve, reject);
+    return () => this.cancel(task, AbortSignal.abort().reason);
+  }
+
+  private enqueue(order: WorkOrder, resolve: Task['resolve'], reject: Task['reject']): Task {
+    const bytes = order.moved.reduce((sum, { byteLength }) => sum + byteLength, TASK_BYTES + order.bytes.length);
+    const task: Task = {
+      serial: this.serial++,
+      order,
+      bytes,
+      resolve,
+      reject,
+      stopListening: undefined,
+      batch: undefined,
+    };
+    this.unsettled++;
+    this.bytes += bytes;
+    this.queue.push(task);
+    this.dispatchSoon();
+    return task;
   }
 
   /** Waits for a microtask, so that the tasks of one loop can share a batch. */
@@ -184,6 +203,7 @@ export class TaskScheduler {
   }
 
   private cancel(task: Task, reason: unknown): void {
+    if (task.order === undefined) return;
     if (task.batch !== undefined) this.recall(task.batch);
     if (!this.settle(task)) return;
     task.reject(reason);
@@ -198,7 +218,7 @@ export class TaskScheduler {
   private settle(task: Task): boolean {
     if (task.order === undefined) return false;
     task.order = undefined;
-    task.stopListening();
+    task.stopListening?.();
     this.unsettled--;
     this.bytes -= task.bytes;
     return true;
