@@ -51,7 +51,9 @@ export function stageStandalone(packages: readonly Package[], staging: string, f
 
 /** Returns the paths of the declarations that the entry points import, directly or not. No compiler reads the others. */
 function reachableDeclarations(folder: string, entries: readonly (PublishedEntry | null)[]): ReadonlySet<string> {
-  const reached = new Set(entries.flatMap((entry) => (entry === null ? [] : [posix.normalize(entry.types)])));
+  const roots = entries.flatMap((entry) => (entry === null ? [] : [posix.normalize(entry.types)]));
+  // The benchmarks stage the package without declarations.
+  const reached = new Set(roots.filter((path) => existsSync(join(folder, path))));
   for (const path of reached)
     for (const [, name] of readFileSync(join(folder, path), 'utf8').matchAll(RELATIVE_SPECIFIER))
       if (name !== undefined) reached.add(posix.join(posix.dirname(path), `${name}.d.ts`));
