@@ -1,5 +1,6 @@
 /** Deletes a thread's old checkpoints, and then the chunks that nothing uses. The next call finishes an interrupted one. */
 
+import type { RangeOptions } from '@troupe/entity';
 import { chunkKey, markerKey } from './checkpoints.ts';
 import type { Document, Manifest } from './document.ts';
 import { checkpointPrefix, PREFIXES, type Thread, writesPrefix } from './thread.ts';
@@ -19,14 +20,11 @@ export interface Header {
 export type NeedsOf = (document: Document<Header>) => Promise<{ deltas: readonly string[]; needsParent: boolean }>;
 
 export async function prune(thread: Thread, keep: number, needsOf: NeedsOf): Promise<void> {
-  const listed = await Array.fromAsync(thread.entries({ prefix: PREFIXES.index, reverse: true }));
-  const latest = await Array.fromAsync(thread.entries({ prefix: PREFIXES.latest }), ([, key]) => key as string);
-  const byNamespace = Map.groupBy(listed as [string, string][], ([index]) => index.slice(index.lastIndexOf('\0')));
-  const writes = Map.groupBy(
-    await Array.fromAsync(thread.entries({ prefix: PREFIXES.writes }), ([key]) => key),
-    (key) => key.slice(0, key.lastIndexOf('/') + 1),
-  );
-  const current = new Set(latest);
+  const listed = await list(thread, { prefix: PREFIXES.index, reverse: true }, (entry) => entry as [string, string]);
+  const current = new Set(await list(thread, { prefix: PREFIXES.latest }, ([, key]) => key));
+  const byNamespace = Map.groupBy(listed, ([index]) => index.slice(index.lastIndexOf('\0')));
+  const writeKeys = await list(thread, { prefix: PREFIXES.writes }, ([key]) => key);
+  const writes = Map.groupBy(writeKeys, (key) => key.slice(0, key.lastIndexOf('/') + 1));
   for (const checkpoints of byNamespace.values()) {
     if (checkpoints.length <= keep) continue;
     const roots = checkpoints.flatMap(([, key], at) => (at < keep || current.has(key) ? [key] : []));
@@ -78,9 +76,15 @@ async function sweepChunks(thread: Thread): Promise<boolean> {
     for await (const [, manifest] of thread.entries({ prefix }))
       for (const hash of (manifest as Manifest).hashes) used.add(hash);
   const prefix = markerKey('');
-  const stored = await Array.fromAsync(thread.entries({ prefix }, BATCH_KEYS), ([key]) => key.slice(prefix.length));
+  const stored = await list(thread, { prefix }, ([key]) => key.slice(prefix.length));
   const keys = stored.flatMap((hash) => (used.has(hash) ? [] : [markerKey(hash), chunkKey(hash)]));
   return await remove(thread, keys, { revision });
+}
+
+async function list<T>(thread: Thread, range: RangeOptions, pick: (entry: [string, unknown]) => T): Promise<T[]> {
+  const picked: T[] = [];
+  for await (const entry of thread.entries(range)) picked.push(pick(entry));
+  return picked;
 }
 
 async function remove(
