@@ -45,6 +45,8 @@ interface Exchange {
   readonly session: string;
   timer?: ReturnType<typeof setTimeout>;
   credentials?: Credentials;
+  /** Whether the credentials were asked for after a rejection. */
+  isRenewed?: boolean;
   /** The entries in the frame, those that are tried for the first time, and the ids that it closes. */
   entries: Entry[];
   fresh: Entry[];
@@ -154,7 +156,8 @@ export class Session {
   async #send(exchange: Exchange): Promise<AsyncIterable<string>> {
     const { operations } = this;
     const { signal } = exchange.controller;
-    const headers = await this.#transport.headers(this.#isRejected);
+    exchange.isRenewed = this.#isRejected;
+    const headers = await this.#transport.headers(exchange.isRenewed);
     signal.throwIfAborted();
     const credentials = (exchange.credentials = this.#users.credentialsOf(headers));
     exchange.fresh = operations.unaccepted.filter((each) => each.task instanceof PendingCall && !each.credentials);
@@ -283,13 +286,12 @@ export class Session {
       else if (this.#home === undefined) this.operations.restart();
     }
     if (exchange.isOnSocket && this.#attempt === undefined) this.#socket.close();
-    const mayRenew = !this.#isRejected;
     if (failure.code === UNAUTHENTICATED) {
       this.#isRejected = true;
       (exchange.credentials as Credentials).isRejected = true;
     }
     if (isLink || exchange.isOnSocket || failure.isRetryable) this.#retry(failure);
-    else if (failure.code === UNAUTHENTICATED && mayRenew) this.#noteCut();
+    else if (failure.code === UNAUTHENTICATED && !exchange.isRenewed) this.#noteCut();
     else if (failure.code === NOT_FOUND && failure.isOwn) this.#onMiss();
     else if (failure.code === 'TROUPE_WEB_TOO_LARGE' && exchange.entries.length > 1) this.#frameMax /= 4;
     else this.#giveUp(exchange, failure);
