@@ -16,7 +16,7 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/commit': ['Commits a transaction at all of your participants or at none.', 'guides/commit', ['defineParticipant', 'start', 'attach', 'postgresHooks']],
   'troupe/compose': ['Builds your own protocol from handlers and quorum calls.', 'guides/writing-a-protocol', ['replicated', 'defineReplicated', 'protocol', 'defineProtocol']],
   'troupe/dht': ['A partitioned, replicated key-value store with tunable consistency.', 'guides/dht', ['start', 'attach']],
-  'troupe/durable': ['Starts entities, queues and workflows on one store.', 'guides/durable', ['start', 'attach']],
+  'troupe/durable': ['Starts entities, queues and workflows on one store.', 'guides/durable', ['start', 'attach', 'inspect']],
   'troupe/entity': ['Actors that are identified by a key, and whose state is stored.', 'guides/entities', ['defineEntity', 'startEntities', 'attach']],
   'troupe/queue': ['Durable queues and topics, with retries and dead letters.', 'guides/queues', ['defineQueue', 'defineDurableTopic', 'start', 'Queues']],
   'troupe/hash-ring': ['Assigns keys to nodes by consistent hashing.', 'guides/hash-ring', ['HashRing', 'Rendezvous', 'jumpHash']],
