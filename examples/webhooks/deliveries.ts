@@ -31,20 +31,21 @@ interface DeliverOptions {
   readonly signal: AbortSignal;
 }
 
+export async function post({ url, secret, event }: Delivery, key: string, signal: AbortSignal): Promise<void> {
+  const body = JSON.stringify(event);
+  const response = await fetch(url, {
+    method: 'POST',
+    headers: { 'idempotency-key': key, signature: signature(secret, body) },
+    body,
+    signal: AbortSignal.any([signal, AbortSignal.timeout(2_000)]),
+  });
+  await response.body?.cancel();
+  if (!response.ok) throw new Error(`The receiver answered ${response.status}.`);
+}
+
 /** Retries brief failures. After a longer outage it rejects, and the queue tries again later. */
 export async function deliver(delivery: Delivery, { keyOf, log, signal }: DeliverOptions): Promise<void> {
-  const body = JSON.stringify(delivery.event);
-  const post = async (): Promise<void> => {
-    const response = await fetch(delivery.url, {
-      method: 'POST',
-      headers: { 'idempotency-key': keyOf(delivery), signature: signature(delivery.secret, body) },
-      body,
-      signal: AbortSignal.any([signal, AbortSignal.timeout(2_000)]),
-    });
-    await response.body?.cancel();
-    if (!response.ok) throw new Error(`The receiver answered ${response.status}.`);
-  };
-  await pRetry(post, {
+  await pRetry(() => post(delivery, keyOf(delivery), signal), {
     retries: 2,
     minTimeout: 100,
     randomize: true,

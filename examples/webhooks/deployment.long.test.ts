@@ -21,19 +21,24 @@ class Deployment extends AsyncDisposableStack {
   /** The replicas that the load balancer uses. */
   readonly urls = new Set<string>();
   readonly logs: string[] = [];
+  /** The requests of the load. Pings go only to replicas of the second version. */
+  routes: readonly ('events' | 'pings' | 'deliveries')[] = ['events'];
+  /** The key of every request that a step has sent. */
+  readonly pings: string[] = [];
+  private readonly newUrls = new Set<string>();
   private readonly env: NodeJS.ProcessEnv;
   private isReceiverDown = false;
-  private inFlight: Promise<unknown> = Promise.resolve();
+  inFlight: Promise<unknown> = Promise.resolve();
 
-  constructor(connectionString: string) {
+  constructor(connectionString: string, env: NodeJS.ProcessEnv = {}) {
     super();
-    this.env = { ...process.env, DATABASE_URL: connectionString, HOST: '127.0.0.1', PORT: '0' };
+    this.env = { ...process.env, ...env, DATABASE_URL: connectionString, HOST: '127.0.0.1', PORT: '0' };
     onTestFailed(() => console.log([...this.failures, ...this.logs].join('\n')));
   }
 
   /** Resolves with a function that stops the process. */
-  async start(ROLE: 'web' | 'worker') {
-    const child = spawn(process.execPath, ['main.ts', '--serve'], {
+  async start(ROLE: 'web' | 'worker', version: 1 | 2 = 1) {
+    const child = spawn(process.execPath, [`start-v${version}.ts`], {
       cwd: import.meta.dirname,
       env: { ...this.env, ROLE },
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -47,6 +52,7 @@ class Deployment extends AsyncDisposableStack {
       void exited.then(() => reject(new Error(`The ${ROLE} process exited while it started.`)));
     });
     if (ROLE === 'web') this.urls.add(url);
+    if (version === 2) this.newUrls.add(url);
     return async (signal: 'SIGTERM' | 'SIGKILL'): Promise<void> => {
       if (this.urls.delete(url) && signal === 'SIGTERM') await this.inFlight;
       child.kill(signal);
@@ -71,6 +77,9 @@ class Deployment extends AsyncDisposableStack {
         headers: incoming.headers,
         body: (await text(incoming).catch(() => '')) || null,
       };
+      const key = String(incoming.headers['idempotency-key']);
+      // Steps are always in flight when their shards move.
+      if (key.startsWith('workflow:Ping') && this.pings.push(key)) await sleep(600);
       const response = await this.receiver.answer(new Request('http://127.0.0.1', init as RequestInit));
       outgoing.writeHead(response.status).end(await response.text());
     });
@@ -84,10 +93,13 @@ class Deployment extends AsyncDisposableStack {
     let count = 0;
     const publish = async (url: string): Promise<void> => {
       const id = `event-${++count}`;
-      const request = fetch(
-        `${url}/subscriptions/${names[count % names.length]}/events`,
-        json('POST', { id, type: 'paid' }),
-      );
+      const event = { id, type: 'paid' };
+      const wanted = this.routes[Math.floor(count / 2) % this.routes.length];
+      const route = wanted === 'pings' && !this.newUrls.has(url) ? 'events' : wanted;
+      const request =
+        route === 'deliveries'
+          ? fetch(`${url}/deliveries`, json('POST', { ...target, event }))
+          : fetch(`${url}/subscriptions/${names[count % names.length]}/${route}`, json('POST', event));
       const outcome = await request
         .then(async (response) => `${response.status}${await response.text()}`)
         .catch(String);
@@ -108,7 +120,7 @@ class Deployment extends AsyncDisposableStack {
     this.isReceiverDown = false;
   }
 
-  private async moreAcknowledged(): Promise<void> {
+  async moreAcknowledged(): Promise<void> {
     const before = this.acknowledged.length;
     await eventually(() => expect(this.acknowledged.length).toBeGreaterThan(before + 10));
   }
@@ -138,6 +150,42 @@ describe.skipIf(!hasPostgres)(
       expect(await deployment.runScript()).toMatchObject({ depth: expect.any(Number) });
       await deployment.expectNoLoss();
       expect([deployment.failures, await epochs()]).toEqual([[], before]);
+    });
+
+    it('fails no request and repeats no step in a second version, and with two, five and no workers', {
+      tags: 'full',
+    }, async () => {
+      await using database = await startPostgres();
+      await using deployment = new Deployment(database.connectionString, { THREADS: '1' });
+      const startAll = (count: number, role: 'web' | 'worker', version: 1 | 2) =>
+        Promise.all(Array.from({ length: count }, () => deployment.start(role, version)));
+      const [oldWorkers, oldWebs] = await Promise.all([startAll(2, 'worker', 1), startAll(2, 'web', 1)]);
+      const all = ['events', 'pings', 'deliveries'] as const;
+      deployment.routes = all;
+      await deployment.startLoad();
+
+      const workers = [];
+      for (const [index, stopWorker] of oldWorkers.entries()) {
+        workers.push(await deployment.start('worker', 2));
+        await deployment.start('web', 2);
+        await deployment.moreAcknowledged();
+        await Promise.all([stopWorker('SIGTERM'), oldWebs[index]?.('SIGTERM')]);
+      }
+      workers.push(...(await startAll(3, 'worker', 2)));
+      await deployment.expectNoLoss();
+
+      deployment.routes = ['deliveries'];
+      await deployment.inFlight;
+      await Promise.all(workers.map((stop) => stop('SIGTERM')));
+      await deployment.moreAcknowledged();
+      await startAll(2, 'worker', 2);
+      deployment.routes = all;
+      await deployment.expectNoLoss();
+
+      const { failures, pings, receiver } = deployment;
+      const repeated = [pings, receiver.handled].map((keys) => keys.length - new Set(keys).size);
+      expect([failures, repeated]).toEqual([[], [0, 0]]);
+      expect(pings.length).toBeGreaterThan(10);
     });
 
     it('loses no acknowledged event in a rolling deployment, a SIGKILL and a crash of the database', {

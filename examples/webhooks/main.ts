@@ -14,10 +14,8 @@ import { startService } from './service.ts';
 const EVENTS = Array.from({ length: 20 }, (_, index) => `event-${index}`);
 const POLL = { retries: 600, minTimeout: 100, factor: 1 };
 
-if (process.argv.includes('--serve')) {
-  const { url } = await startService();
-  console.log(url === undefined ? 'working' : `listening on ${url}`);
-} else await demonstrate();
+if (process.argv.includes('--serve')) console.log((await startService()).status);
+else await demonstrate();
 
 async function demonstrate(): Promise<void> {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'troupe-webhooks-'));

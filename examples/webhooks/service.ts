@@ -1,11 +1,11 @@
 /** The start-up code, for production and for the simulation. It reads HOST, PORT, ROLE and LOG_LEVEL. */
-import Fastify from 'fastify';
+import Fastify, { type FastifyBaseLogger, type FastifyInstance } from 'fastify';
 import pLimit from 'p-limit';
 import { pino } from 'pino';
-import { isTroupeError } from 'troupe';
+import { isTroupeError, type System } from 'troupe';
 import { z } from 'zod';
 import { Deliveries, deliver, idempotencyKey } from './deliveries.ts';
-import { openStore } from './store.ts';
+import { openStore, type Release } from './store.ts';
 import { Subscription } from './subscription.ts';
 
 const Settings = z.object({
@@ -15,17 +15,21 @@ const Settings = z.object({
   LOG_LEVEL: z.string().default('warn'),
 });
 const Name = z.string().regex(/^[\w-]{1,64}$/);
-const Params = z.object({ name: Name });
+export const Params = z.object({ name: Name });
 const Target = z.object({ url: z.url({ protocol: /^https?$/ }), secret: z.string().min(8) });
-const Event = z.object({ id: Name, type: z.string() });
+export const Event = z.object({ id: Name, type: z.string() });
 
-/** @param keyOf The simulation replaces it to plant a bug. */
-export async function startService(
-  keyOf = idempotencyKey,
-): Promise<{ url: string | undefined; stop(): Promise<void> }> {
+interface Options {
+  readonly release?: Release;
+  readonly addRoutes?: (app: FastifyInstance, system: System) => void;
+  /** The simulation replaces it to plant a bug. */
+  readonly keyOf?: typeof idempotencyKey;
+}
+
+export async function startService({ release, addRoutes, keyOf = idempotencyKey }: Options = {}) {
   const settings = Settings.parse(process.env);
   const log = pino({ level: settings.LOG_LEVEL });
-  const { system, queues } = await openStore(settings.ROLE === 'web' ? 'client' : 'host', log);
+  const { system, queues } = await openStore(settings.ROLE === 'web' ? 'client' : 'host', log, release);
 
   const limit = pLimit(4);
   if (settings.ROLE !== 'web')
@@ -33,7 +37,7 @@ export async function startService(
       concurrency: 16,
     });
 
-  const app = Fastify({ loggerInstance: log });
+  const app = Fastify({ loggerInstance: log as FastifyBaseLogger });
   const subscription = (params: unknown) => system.entity(Subscription, Params.parse(params).name);
   app.put('/subscriptions/:name', async ({ params, body }, reply) => {
     const status = await subscription(params).ask.configure(Target.parse(body));
@@ -43,6 +47,13 @@ export async function startService(
     const isAccepted = await subscription(params).ask.publish(Event.parse(body));
     return isAccepted ? reply.code(202).send() : reply.code(409).send({ error: 'The subscription is not active.' });
   });
+  // On PostgreSQL, this needs no worker.
+  app.post('/deliveries', async ({ body }, reply) => {
+    const delivery = { ...Target.extend({ event: Event }).parse(body), subscription: '' };
+    await queues.enqueue(Deliveries, delivery, { deduplicationId: idempotencyKey(delivery) });
+    return reply.code(202).send();
+  });
+  addRoutes?.(app, system);
   app.setErrorHandler((error, _request, reply) => {
     if (error instanceof z.ZodError) return reply.code(400).send({ error: z.prettifyError(error) });
     if (isTroupeError(error)) return reply.code(503).send({ error: error.code });
@@ -53,8 +64,8 @@ export async function startService(
   async function stop(): Promise<void> {
     process.off('SIGTERM', stop);
     await app.close();
-    await system.drain(2_500);
+    await system.drain(4_000);
   }
   process.on('SIGTERM', stop);
-  return { url, stop };
+  return { url, status: url === undefined ? 'working' : `listening on ${url}`, stop };
 }

@@ -53,7 +53,10 @@ export const bugs = [
   {
     id: 'double-delivery',
     what: 'every attempt has a new idempotency key',
-    inject: (): typeof simulation => ({ ...simulation, processes: { api: () => startService(() => randomUUID()) } }),
+    inject: (): typeof simulation => ({
+      ...simulation,
+      processes: { api: () => startService({ keyOf: () => randomUUID() }) },
+    }),
   },
 ];
 

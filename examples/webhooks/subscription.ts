@@ -1,22 +1,19 @@
 /** A customer's subscription, and the workflow that verifies its URL before any event is sent there. */
 import { randomUUID } from 'node:crypto';
-import { defineEntity } from 'troupe/entity';
+import { defineEntity, type EntityContext } from 'troupe/entity';
 import * as queue from 'troupe/queue';
 import { beginWorkflow, defineWorkflow } from 'troupe/workflow';
 import { Deliveries, type Delivery } from './deliveries.ts';
 
-type Status = 'unknown' | 'verifying' | 'active';
-type Target = Pick<Delivery, 'url' | 'secret'>;
+export type Status = 'unknown' | 'verifying' | 'active';
+export type Target = Pick<Delivery, 'url' | 'secret'>;
 
 export const Subscription = defineEntity(import.meta, 'Subscription', {
   init: () => ({ status: 'unknown' as Status, url: '', secret: '' }),
   on: {
     /** A new URL starts a verification. Repeating the call returns the current status. */
     configure(state, { url, secret }: Target, ctx): Status {
-      if (url !== state.url) {
-        state.status = 'verifying';
-        beginWorkflow(ctx, Verification, { subscription: ctx.key, url }, { id: randomUUID() });
-      }
+      if (url !== state.url) state.status = verify(ctx, url);
       Object.assign(state, { url, secret });
       return state.status;
     },
@@ -32,6 +29,11 @@ export const Subscription = defineEntity(import.meta, 'Subscription', {
     },
   },
 });
+
+export function verify(ctx: EntityContext, url: string): Status {
+  beginWorkflow(ctx, Verification, { subscription: ctx.key, url }, { id: randomUUID() });
+  return 'verifying';
+}
 
 type Request = { readonly subscription: string; readonly url: string };
 

@@ -219,6 +219,17 @@ describe('hosts with different lists', () => {
       await join(world, 'mailer');
       expect(await problems(world, 'accounts')).toBe('');
     }));
+
+  it('fires the schedule of a workflow that another host runs', () =>
+    simulate({ ...LISTS, imports: { workflows: [OLD.Import] } }, async (world) => {
+      await join(world, 'imports', 'payouts', 'accounts');
+      await world.call('web', async ({ app }) => {
+        await app.workflows.schedule(NEW.Payout, 'often', { cron: '* * * * * *', input: 0 });
+        await app.workflows.schedule(NEW.Import, 'often', { cron: '* * * * * *' });
+      });
+      await world.sleep(2_000);
+      expect([count('start') > 0, count('often')]).toEqual([true, 1]);
+    }));
 });
 
 describe('a running step', () => {

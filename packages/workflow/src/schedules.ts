@@ -2,6 +2,7 @@
 
 import type { CronSchedule, EntityContext, EntityDefinition } from '@troupe/entity';
 import { defineEntityIn, kernelOf, serviceOf, tellReliably } from '@troupe/entity/extension';
+import { codeWaitsOf } from '@troupe/entity/internal';
 import { workflowError } from './errors.ts';
 import { WorkflowNode } from './run/workflow-node.ts';
 import { runRef, typeOf } from './run-state.ts';
@@ -74,17 +75,14 @@ export const Schedules: EntityDefinition<ScheduleProtocol> = defineEntityIn(
         const times = new Map(ctx.reminders().map(({ name, scheduledAt }) => [name, scheduledAt]));
         return Array.from(all.values(), ({ declared }) => ({ ...declared, nextAt: times.get(declared.name) }));
       },
-      fire({ all }, name: string, ctx): void {
-        const schedule = all.get(name) as Stored;
-        const { running, queuedAt, declared } = schedule;
-        const at = ctx.reminder?.scheduledAt as number;
-        if (!serviceOf(ctx).types.has(typeOf(ctx.key)))
-          return ctx.log.warn({ schedule: name }, 'a schedule is due, but its workflow is not listed');
-        if (running === undefined || declared.overlap === 'allow') return begin(schedule, at, ctx);
-        if (declared.overlap === 'skip' || queuedAt !== undefined)
-          kernelOf(ctx).use(WorkflowNode).count(serviceOf(ctx).name, ctx.key, 'schedule-skipped');
-        if (declared.overlap !== 'skip') schedule.queuedAt = at;
-        if (declared.overlap === 'replace') tellReliably(ctx, runRef(kernelOf(ctx), ctx.key, running), 'replace', name);
+      fire({ all }, name: string, ctx): void | Promise<void> {
+        const [schedule, type] = [all.get(name) as Stored, typeOf(ctx.key)];
+        if (serviceOf(ctx).types.has(type)) return fire(schedule, ctx);
+        const onAnswer = (hasOtherHost: boolean): void =>
+          hasOtherHost
+            ? fire(schedule, ctx)
+            : ctx.log.warn({ schedule: name }, 'a schedule is due, but its workflow is not listed');
+        return codeWaitsOf(ctx).report({ type }).then(onAnswer);
       },
       ended({ all }, { name, id }: Parameters<ScheduleProtocol['ended']>[0], ctx): void {
         const schedule = all.get(name);
@@ -95,6 +93,17 @@ export const Schedules: EntityDefinition<ScheduleProtocol> = defineEntityIn(
     },
   },
 );
+
+function fire(schedule: Stored, ctx: EntityContext): void {
+  const { running, queuedAt, declared } = schedule;
+  const at = ctx.reminder?.scheduledAt as number;
+  if (running === undefined || declared.overlap === 'allow') return begin(schedule, at, ctx);
+  if (declared.overlap === 'skip' || queuedAt !== undefined)
+    kernelOf(ctx).use(WorkflowNode).count(serviceOf(ctx).name, ctx.key, 'schedule-skipped');
+  if (declared.overlap !== 'skip') schedule.queuedAt = at;
+  if (declared.overlap === 'replace')
+    tellReliably(ctx, runRef(kernelOf(ctx), ctx.key, running), 'replace', declared.name);
+}
 
 function begin(schedule: Stored, at: number, ctx: EntityContext): void {
   const { name, input } = schedule.declared;

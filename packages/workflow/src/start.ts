@@ -28,7 +28,7 @@ export interface AttachOptions {
 
 /** The options of `start`. The storage and placement are those of entities. */
 export interface StartOptions extends Omit<EntityOptions, 'entities' | 'name' | 'activeMax'>, AttachOptions {
-  /** The workflows that this process runs, including their children. In a cluster, every process lists the same ones. */
+  /** The workflows that this process runs, including their children. */
   readonly workflows: readonly AnyWorkflow[];
 }
 

@@ -19,7 +19,7 @@ export interface AttachOptions {
 }
 
 interface CommonOptions extends AttachOptions {
-  /** The definitions whose entities this process may host. In a cluster, every process lists the same ones. */
+  /** The definitions whose entities this process may host. */
   readonly entities: readonly AnyEntityDefinition[];
 }
 

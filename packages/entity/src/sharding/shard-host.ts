@@ -15,14 +15,13 @@ import { LastingWork } from '../activation/lasting-work.ts';
 import type { Surroundings } from '../activation/surroundings.ts';
 import type { StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
-import { peekRecord } from '../data/record.ts';
 import type { RefResolver } from '../data/values.ts';
 import { type EntityType, type PassivationReason, unlistedType } from '../definition/define-entity.ts';
 import { enableEntityRefs, refByName } from '../definition/ref.ts';
 import type { Refund } from '../delivery/parties.ts';
 import { nameOf, uncertain } from '../errors.ts';
 import { type Namespace, namespaceOf, namespacesOf, partOf, register, type ServiceKind } from '../namespaces.ts';
-import { type Need, shardOfId } from '../routing/placement.ts';
+import { shardOfId } from '../routing/placement.ts';
 import {
   type Call,
   type Command,
@@ -39,6 +38,7 @@ import type { StoreIdentity } from '../store/entity-store.ts';
 import { storeError } from '../store/errors.ts';
 import { until, within } from '../waiting.ts';
 import { answer, notListed, outcomeUnknown } from './answers.ts';
+import { FailedActivations } from './failed-activations.ts';
 import { HeldCalls } from './held-calls.ts';
 import { NodeMonitor } from './monitor.ts';
 import { Saver } from './saver.ts';
@@ -78,8 +78,6 @@ export class ShardHost implements Surroundings, KernelListener {
   };
   name = '';
   types: ReadonlyMap<string, EntityType> = new Map();
-  /** The types that have been due although they are not listed. */
-  private readonly orphans = new Set<string>();
   acceptsAnyType = true;
   isolatesState = false;
   private hasCollections = false;
@@ -89,6 +87,7 @@ export class ShardHost implements Surroundings, KernelListener {
   private readonly table: ActivationTable;
   private readonly saver: Saver;
   private readonly store: StoreClient;
+  private readonly failures: FailedActivations;
   /** The entities that have calls to start, or a record to load. */
   private readonly runnable = new Set<Activation>();
   private loading: Activation[] = [];
@@ -108,6 +107,7 @@ export class ShardHost implements Surroundings, KernelListener {
     this.codeWaits = new CodeWaits(kernel);
     this.lasting = new LastingWork(kernel);
     this.store = new StoreClient(kernel);
+    this.failures = new FailedActivations(this.store, this.fail.bind(this), this.lose.bind(this));
     this.table = new ActivationTable(kernel, {
       passivateIfIdle: (each) => each.isIdle && !this.saver.isPending(each) && this.remove(each, 'idle'),
       onSweep: (now) => this.streams.sweep(now),
@@ -389,37 +389,9 @@ export class ShardHost implements Surroundings, KernelListener {
       return void slice.next(activation.type).then(() => this.activate(activation, record));
     activation.refunds = this.refunds.get(activation.id) ?? activation.refunds;
     this.refunds.delete(activation.id);
-    const onFailed = (err: unknown): void => {
-      const version = (record && peekRecord(name, record)?.version) ?? 0;
-      const isListed = this.types.has(name);
-      if (isListed && (activation.phase !== 'loading' || version <= activation.type.version))
-        return this.giveUp(activation, record, err);
-      const need = { type: name, ...(isListed && { version }) };
-      void this.codeWaits
-        .whileMoving(need, () => activation.isClosed)
-        .then(() => activation.isClosed || this.giveUp(activation, record, err, need));
-    };
+    const onFailed = (error: unknown): void => this.failures.onFailed(activation, record, error);
     if (this.types.has(name)) activation.start(record, onFailed);
     else onFailed(notListed(name, this.kind));
-  }
-
-  /** Fails the calls of an entity that cannot be activated, and postpones its saved work. */
-  private giveUp(activation: Activation, record: Uint8Array | undefined, err: unknown, need?: Need): void {
-    const { name } = activation.type;
-    if (!this.orphans.has(name)) activation.log.error({ err }, 'an entity could not be activated');
-    if (!this.types.has(name)) this.orphans.add(name);
-    const wakeUps = activation.arrived.filter(({ kind, payload }) => kind === null && payload === undefined);
-    if (record === undefined || wakeUps.length === 0) return this.fail(activation, err);
-    // The entity stays in the table meanwhile, so that no other activation saves it.
-    const lease: Lease = [activation.shard, activation.epoch];
-    this.store.postpone(activation, record, need).then(
-      (isAccepted) => {
-        if (!isAccepted) return this.lose(lease, undefined);
-        for (const work of wakeUps) work.answer([Outcome.Value, true]);
-        this.fail(activation, err);
-      },
-      (error: unknown) => this.lose(lease, error),
-    );
   }
 
   /** Rejects the calls of an entity that could not be activated. The next call tries again. */
