@@ -41,7 +41,7 @@ export interface MoveOptions {
   readonly takeOver?: boolean;
 }
 
-/** The options of `start`. In a cluster, every process lists the same definitions. */
+/** The options of `start`. */
 export interface StartOptions extends AttachOptions, Omit<entity.RuntimeOptions, 'storage'> {
   /** Where the data is stored. The store is created on first use, unless `create` is false. */
   readonly storage:

@@ -35,7 +35,7 @@ export interface AttachOptions {
 
 /** The options of `start`. With `nodes` or `processes`, the store is a Raft group that has a member in each. */
 export interface StartOptions extends AttachOptions, PlacementOptions, Pick<EntityOptions, 'storage'> {
-  /** The queues and topics. In a cluster, every process lists the same ones. */
+  /** The queues and topics. */
   readonly queues: QueueDefinitions;
 }
 
