@@ -1,3 +1,4 @@
+import { attach } from 'troupe/durable';
 import { defineEntity } from 'troupe/entity';
 import { defineDurableTopic, defineQueue, enqueue } from 'troupe/queue';
 import { defineWorkflow } from 'troupe/workflow';
@@ -13,4 +14,8 @@ export const Sender = defineEntity(import.meta, 'Sender', {
 
 export const Double = defineWorkflow(import.meta, 'Double', async (_flow, input: number) => 2 * input);
 
-export const DEFINITIONS = { entities: [Sender], queues: [Jobs, Small, News], workflows: [Double] };
+export const Notify = defineWorkflow(import.meta, 'Notify', (flow, text: string) =>
+  flow.step('enqueue', async ({ ctx }) => (await attach(ctx)).queues.enqueue(Jobs, text, { deduplicationId: text })),
+);
+
+export const DEFINITIONS = { entities: [Sender], queues: [Jobs, Small, News], workflows: [Double, Notify] };

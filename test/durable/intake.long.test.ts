@@ -6,9 +6,10 @@ import { start } from 'troupe/durable';
 import { postgres } from 'troupe/postgres';
 import type { Queues, Subscription } from 'troupe/queue';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { testDirectory } from '../directories.ts';
 import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { until } from '../until.ts';
-import { DEFINITIONS, Double, Jobs, News, Sender, Small } from './intake.fixture.ts';
+import { DEFINITIONS, Double, Jobs, News, Notify, Sender, Small } from './intake.fixture.ts';
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
@@ -98,6 +99,45 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     await expect(web.workflows.begin(Double, 2, { id: 'once' })).rejects.toMatchObject({
       code: 'TROUPE_WORKFLOW_ID_CONFLICT',
     });
+  });
+
+  it('stays within its concurrency when quick handlers become slow, and returns the other messages', async () => {
+    await using worker = await join('prefetch', 'host');
+    const { queues } = worker;
+    await Promise.all(range(400).map((n) => queues.enqueue(Jobs, `${n}`)));
+    const [seen, gate] = [[] as number[], Promise.withResolvers<void>()];
+    const handle = ({ payload }: { payload: string }) => (seen.push(Number(payload)) > 190 ? gate.promise : undefined);
+    queues.consume(Jobs, handle, { concurrency: 8 });
+    await until(async () => {
+      const { completed, active } = await queues.stats(Jobs);
+      return completed === 190 && active === 8;
+    });
+    expect(seen).toHaveLength(198);
+    gate.resolve();
+    await until(async () => (await queues.stats(Jobs)).depth === 0);
+    expect(seen.toSorted((a, b) => a - b)).toEqual(range(400));
+  });
+
+  it('keeps the unread jobs, in order, when the data moves to a directory', async () => {
+    const payloads = range(3_000).map(String);
+    {
+      await using web = await join('moved', 'client');
+      await Promise.all(payloads.map((payload) => web.queues.enqueue(Jobs, payload)));
+    }
+    await using system = await createSystem({ logLevel: 'fatal', handleSigterm: false, defaults: '0.4' });
+    const restore = { postgres: { connectionString: server.connectionString, table: 'moved' } };
+    await using app = await start(system, { ...DEFINITIONS, storage: { directory: testDirectory(), restore } });
+    await app.queues.enqueue(Jobs, 'last', { timeout: 60_000 });
+    expect((await consumed(app.queues, Jobs, 3_001)).map(({ payload }) => payload)).toEqual([...payloads, 'last']);
+  });
+
+  it('appends from a worker thread', async () => {
+    await using system = await createSystem({ logLevel: 'fatal', handleSigterm: false, defaults: '0.4', nodes: 1 });
+    const storage = { postgres: { connectionString: server.connectionString, table: 'threads' } };
+    await using app = await start(system, { ...DEFINITIONS, storage });
+    const { id } = await app.workflows.run(Notify, 'once');
+    expect(await app.workflows.run(Notify, 'once')).toEqual({ id, isDuplicate: true });
+    expect([id % 2, await consumed(app.queues, Jobs, 1)]).toEqual([1, [{ id, payload: 'once' }]]);
   });
 
   it('keeps the depth limit among several producers', async () => {

@@ -38,6 +38,8 @@ import { decodeOn, kernelOf } from './service-handle.ts';
 import { askRelay, StagingPoller } from './staging-poller.ts';
 
 const BACKLOG_POLL = 100;
+const OLD_OWNER =
+  'They were enqueued while no process ran Troupe 0.3, and wait for a host with 0.4. Finish the upgrade.';
 
 /** An entity as it is in the store. */
 interface SavedEntity {
@@ -201,13 +203,15 @@ export function relayStaged(
   }
   lifetime.onClose(() => poller.stop());
   addCheck(lifetime, kind, () => ({
-    parts: Array.from(poller.failures, ([type, error]) => ({
-      type: 'store' as const,
-      kind,
-      name: `${lifetime.name}/${type}`,
-      state: 'degraded' as const,
-      reason: `Messages from PostgreSQL are not being delivered. ${plainError(error).message}`,
-    })),
+    parts: [...poller.failures, ...poller.unread.map((type) => [type, new Error(OLD_OWNER)] as const)].map(
+      ([type, error]) => ({
+        type: 'store' as const,
+        kind,
+        name: `${lifetime.name}/${type}`,
+        state: 'degraded' as const,
+        reason: `Messages from PostgreSQL are not being delivered. ${plainError(error).message}`,
+      }),
+    ),
   }));
   poller.pollSoon();
 }

@@ -30,6 +30,8 @@ export interface IntakeProgress {
 export class StagingPoller {
   /** The error of each type whose latest attempt has failed. */
   readonly failures = new Map<string, unknown>();
+  /** The queues whose intake has messages while the owner may have release 0.3, which cannot read them. */
+  unread: readonly string[] = [];
   private readonly kernel: BareKernel;
   private readonly staging: Staging;
   private readonly queues: readonly string[];
@@ -73,7 +75,10 @@ export class StagingPoller {
     this.delay = isEmpty(served) ? POLL.withoutWork : nextPause(POLL, this.delay);
     // The store's own health check reports a server that is down.
     const none = (): never[] => [];
-    if (queues.length > 0 && !clusterSupports(kernel, '0.4')) await intake.redirect(queues).catch(none);
+    const isMixed = queues.length > 0 && !clusterSupports(kernel, '0.4');
+    if (isMixed) await intake.redirect(queues).catch(none);
+    const others = isMixed ? queues.filter((type) => !served.queues.includes(type)) : [];
+    this.unread = others.length === 0 ? [] : (await intake.waiting(others).catch(none)).map(({ type }) => type);
     const pending: string[] = await staging.pending(served.relayed).catch(none);
     const heads = served.queues.length === 0 || this.isStopped ? [] : await intake.waiting(served.queues).catch(none);
     const waiting = heads.map(({ type }) => type);

@@ -4,6 +4,7 @@ import { type Handling, mustHaveOnly } from '@troupe/actors';
 import { type BareKernel, mustBeFunction } from '@troupe/actors/host';
 import { TimeSlice } from '@troupe/actors/internal';
 import { decodeOn, isStopping, kernelOf, Revocable } from '@troupe/entity/extension';
+import { hasIntake } from '@troupe/entity/internal';
 import { nextPause } from '@troupe/protocol/internal';
 import { type Cancel, type ClientHost, mustBeInteger } from '@troupe/service-kit';
 import { type Entry, INLINE_BYTES_MAX } from '../data/format.ts';
@@ -19,6 +20,7 @@ import { type DeliveredMessage, Delivery } from './delivery.ts';
 import { describeFailure, failureOf } from './failure.ts';
 import { LeaseWatchdog } from './lease-watchdog.ts';
 import { NodeConsumers, SETTLE_TIME } from './node-consumers.ts';
+import { PREFETCH_WAIT, Prefetch } from './prefetch.ts';
 import { WATCH_MAX } from './producer.ts';
 
 /** The options of `consume`. */
@@ -68,6 +70,7 @@ export class RunningConsumer<T> implements Consumer {
   private readonly ref: QueueRef;
   private readonly node: NodeConsumers;
   private readonly watchdog: LeaseWatchdog;
+  private readonly prefetch: Prefetch | undefined;
   private readonly running = new Map<number, Attempt>();
   /** The results that the queue has not confirmed. They are sent again until it does. */
   private readonly completed: number[] = [];
@@ -108,6 +111,9 @@ export class RunningConsumer<T> implements Consumer {
     this.grace = grace;
     this.ref = source.entity.refOn(this.kernel as never, '');
     this.node = this.kernel.use(NodeConsumers);
+    const prefetches =
+      hasIntake(this.kernel) && host.defaults.get('prefetchesJobs') && source.settings.rateLimit === undefined;
+    this.prefetch = prefetches ? new Prefetch(concurrency) : undefined;
     // The queue may give such a message to another consumer, and then start the next one with its key.
     this.watchdog = new LeaseWatchdog(host, source.settings.lease, () => {
       for (const [position, { isOrdered }] of this.running)
@@ -193,7 +199,8 @@ export class RunningConsumer<T> implements Consumer {
       .slice(0, MOVES_MAX.value)
       .filter(({ error }) => (bytes += error?.fields?.length ?? 0) <= ERROR_BYTES_MAX);
     const kept = [...this.running.keys(), ...this.outcomes.slice(outcomes.length).map(({ position }) => position)];
-    const wanted = Math.max(0, this.capacity - kept.length);
+    const free = Math.max(0, this.capacity - kept.length);
+    const wanted = free === this.concurrency ? (this.prefetch?.wanted(this.host.now()) ?? free) : free;
     const wantsSuspect = wanted > 0 && this.expectsSuspect && !this.node.hasSuspect;
     const { lease } = this.source.settings;
     const request = { ...identity, consumer, completed, outcomes, kept, wanted, wantsSuspect, lease };
@@ -214,14 +221,32 @@ export class RunningConsumer<T> implements Consumer {
     }
     if (this.suspect !== undefined && !kept.includes(this.suspect.position)) this.suspect = undefined;
     this.onReply(reply);
+    await this.start(reply, sentAt);
+    return reply;
+  }
+
+  private async start(reply: Reply, sentAt: number): Promise<void> {
     const slice = this.kernel.use(TimeSlice);
+    const repliedAt = this.host.now();
+    this.prefetch?.onReply(reply.entries.length, sentAt, repliedAt);
     for (const [index, entry] of reply.entries.entries()) {
+      if (this.running.size >= this.concurrency && !(await this.untilFree(repliedAt + PREFETCH_WAIT))) break;
       if (slice.isUsedUp()) await slice.next(this);
       // After a pause, or handlers that block, the lease may be over. The next exchange returns the remaining messages.
       if (this.isClosing || this.host.now() - sentAt > this.watchdog.limit) break;
       void this.attempt(reply.positions[index] as number, entry);
     }
-    return reply;
+  }
+
+  /** Resolves with whether another handler can start before the deadline. */
+  private async untilFree(deadline: number): Promise<boolean> {
+    const { host } = this;
+    while (this.running.size >= this.concurrency) {
+      if (this.isClosing || host.isEnded || host.now() >= deadline) return false;
+      this.isNotified = false;
+      await this.pause(deadline - host.now());
+    }
+    return true;
   }
 
   private onReply({ held, lost, cancelled = [], positions, entries, hasSuspects }: Reply): void {

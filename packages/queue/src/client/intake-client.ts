@@ -35,6 +35,8 @@ const REFRESH_AFTER = 1_000;
 const AMPLE_CAPACITY = 1_024;
 /** The owner also polls, so a notification may be lost. */
 const NOTIFY_TIMEOUT = 1_000;
+/** While messages keep coming, the owner admits those of this many milliseconds with one read and one save. */
+const NOTIFY_PAUSE = 10;
 
 /** The saved state of a queue, and the end of its intake. */
 interface Known {
@@ -231,6 +233,7 @@ export class IntakeClient {
         const upTo = this.appended;
         const { position, hasMore } = await this.ref.ask.intake(upTo, { timeout: NOTIFY_TIMEOUT });
         this.taken = hasMore ? position : upTo;
+        if (this.isAhead && !hasMore) await lifetime.host.sleep(NOTIFY_PAUSE);
       }
     } catch (err) {
       lifetime.host.log.debug({ queue: this.name, err }, 'could not notify a queue of new messages');
