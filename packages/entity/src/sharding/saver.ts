@@ -22,6 +22,8 @@ import { Progress } from '../waiting.ts';
 
 const BATCH_BYTES = threshold('entity.saver.batchBytes', 2 ** 22, [1, 64, 1_024]);
 const BATCH_ENTITIES = threshold('entity.saver.batchEntities', 1_024, [1, 2, 5]);
+/** After a batch of this size, a worker waits for one turn of its event loop before it starts the next. */
+const BUSY_ENTITIES = threshold('entity.saver.busyEntities', 8, [1, 2]);
 /**
  * How long a change that nothing waits for may wait for another one, in milliseconds. An outbox that has been
  * delivered is thus saved before it is due to be resent, and a busy sender rarely needs a save for that alone.
@@ -128,6 +130,9 @@ export class Saver {
         if (activation.outputs.length > 0 || activation.contents.isDirty) this.add(activation);
         activation.resume();
       }
+      // Let the callers that were just answered join the next batch. Each batch costs time on the shared main thread.
+      if (entries.length >= BUSY_ENTITIES.value && this.kernel.index !== 0)
+        await new Promise<void>((resolve) => this.kernel.host.turns.later(resolve));
     }
     pipeline.isRunning = false;
   }
