@@ -36,7 +36,7 @@ export const BEHAVIOURS = {
   },
   blocksUntilTimeout: {
     values: FROM_0_4,
-    current: "A workflow's step or an entity's handler may block a worker node for its `timeout`.",
+    current: "A step of a workflow or saga, or an entity's handler, may block a worker node for its `timeout`.",
     risk: "A step or an entity's handler that blocks for `hangTimeout` has its node terminated, even within its own `timeout`.",
   },
   budgetsRings: {
