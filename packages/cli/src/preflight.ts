@@ -43,7 +43,7 @@ export const preflight: Command = {
     try {
       const definitions = await definitionsIn(modules);
       await using system = await createSystem({ nodes: 'inline', defaults: '0.4' });
-      const report = await runCheck(system, { source, ...definitions, ignore: values.ignore ?? [] });
+      const report = await runCheck(system, { source, ...definitions, ignore: values.ignore ?? [], onProgress });
       await new Promise((done) => print(values.json ? `${JSON.stringify(report)}\n` : textOf(report), done));
       return report.ok ? 0 : 1;
     } catch (error) {
@@ -57,6 +57,10 @@ export const preflight: Command = {
     }
   },
 };
+
+function onProgress({ entities, runs, errors }: PreflightReport['counts']): void {
+  process.stderr.write(`So far: ${entities} entities, ${runs} unfinished runs, ${errors} errors.\n`);
+}
 
 /** Collects the exported definitions, also from exported arrays. */
 async function definitionsIn(modules: readonly string[]): Promise<Definitions> {

@@ -1,6 +1,7 @@
 /** The check before a deployment: tries new code on stored data, without any effect. */
 
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { mustBeFunction } from '@troupe/actors/host';
 import type { AnyEntityDefinition, DataSource } from '@troupe/entity';
 import { decodeOn } from '@troupe/entity/extension';
 import {
@@ -24,6 +25,8 @@ export interface PreflightOptions {
   readonly workflows?: readonly AnyWorkflow[];
   /** The names of definitions whose data is not checked, because they were removed on purpose. */
   readonly ignore?: readonly string[];
+  /** Called with the counts so far, after every 10,000 records. */
+  readonly onProgress?: (counts: PreflightReport['counts']) => void;
 }
 
 /** An entity or a run that the new code could not continue. */
@@ -54,6 +57,7 @@ type Counts = Record<keyof PreflightReport['counts'], number>;
 type Problem = Pick<PreflightFinding, 'level' | 'message'> | undefined;
 
 const FINDINGS_MAX = 100;
+const PROGRESS_RECORDS = 10_000;
 const RUNS = 'workflow:';
 const REMOVED: Problem = { level: 'error', message: 'The new code does not have its definition.' };
 
@@ -70,14 +74,16 @@ const REMOVED: Problem = { level: 'error', message: 'The new code does not have 
  * ```
  */
 export async function preflight(system: System, options: PreflightOptions): Promise<PreflightReport> {
-  mustHaveOnly('preflight', options, ['source', 'entities', 'workflows', 'ignore']);
-  const { source, entities = [], workflows = [], ignore = [] } = options;
+  mustHaveOnly('preflight', options, ['source', 'entities', 'workflows', 'ignore', 'onProgress']);
+  const { source, entities = [], workflows = [], ignore = [], onProgress = () => {} } = options;
+  mustBeFunction('onProgress', onProgress);
   if (!Array.isArray(ignore) || !ignore.every((name) => typeof name === 'string'))
     throw optionInvalid('ignore', 'a list of names', ignore);
   const known = [...entityPart(entities).entities, ...workflowPart(workflows).entities] as EntityType[];
   await using reader = await openReader(source);
   const check = new Check(system, reader, workflows);
   const findings: PreflightFinding[] = [];
+  let records = 0;
   for (const stored of await reader.types()) {
     const kind = stored.startsWith(RUNS) ? 'run' : 'entity';
     const definition = kind === 'run' ? stored.slice(RUNS.length) : stored;
@@ -88,6 +94,7 @@ export async function preflight(system: System, options: PreflightOptions): Prom
     const listed = { error: 0, warning: 0 };
     for await (const [key, record] of reader.records(stored)) {
       const problem = await check[kind]({ type: stored, key }, record, type);
+      if (++records % PROGRESS_RECORDS === 0) onProgress({ ...check.counts });
       if (problem === undefined) continue;
       check.counts[`${problem.level}s`]++;
       if (listed[problem.level]++ < FINDINGS_MAX) findings.push({ ...problem, kind, definition, key });

@@ -33,7 +33,7 @@ async function scenario(world: World): Promise<void> {
   const work = Promise.all([
     readSome(),
     erase(world),
-    world.sleep(world.choose('sweep delay', 40)).then(() => sweep(world)),
+    world.sleep(world.choose('sweep delay', 160)).then(() => sweep(world)),
   ]);
   await world.sleep(world.choose('deployment delay', 150));
   await deploy(world, 2);
