@@ -1,0 +1,70 @@
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { clusterSupports } from '@troupe/actors/internal';
+import pg from 'pg';
+import { type ClusterRole, createSystem } from 'troupe';
+import { postgres } from 'troupe/postgres';
+import { defineQueue, start } from 'troupe/queue';
+import { expect, it, onTestFinished } from 'vitest';
+import { hasPostgres, startPostgres } from '../entity/postgres.fixture.ts';
+import { until } from '../until.ts';
+import { checkOut, hasCommit } from './fixtures/releases.ts';
+
+const RELEASE = '4a16bb55';
+const Jobs = defineQueue<number>(import.meta, 'Jobs');
+
+it.skipIf(!hasPostgres || !hasCommit(RELEASE))(
+  'queue: runs each job once while a cluster on PostgreSQL is upgraded',
+  { timeout: 300_000, tags: 'full' },
+  async () => {
+    await using server = await startPostgres();
+    const { connectionString } = server;
+    using release = checkOut(RELEASE, 'packages');
+    const old = fork(join(release.path, 'test/compatibility/fixtures/postgres-queue-worker.ts'), [connectionString], {
+      execArgv: [],
+    });
+    onTestFinished(() => void old.kill('SIGKILL'));
+    await once(old, 'message');
+    const seen: unknown[] = [];
+    old.on('message', (payload) => seen.push(payload));
+    async function open(role: ClusterRole) {
+      const cluster = postgres({
+        connectionString,
+        name: 'shop',
+        role,
+        process: role,
+        peerTimeout: 60_000,
+        evictAfter: 60_000,
+      });
+      const system = await createSystem({ logLevel: 'fatal', handleSigterm: false, defaults: '0.4', cluster });
+      const queues = await start(system, { queues: [Jobs], storage: { postgres: { connectionString } } });
+      return { system, queues, [Symbol.asyncDispose]: () => system.drain() };
+    }
+    await using web = await open('client');
+    const transaction = new pg.Client(connectionString).on('error', () => {});
+    await transaction.connect();
+    let sent = 0;
+    async function send(): Promise<void> {
+      await web.queues.enqueue(Jobs, sent++, { timeout: 60_000 });
+      await transaction.query('BEGIN');
+      await web.queues.enqueue(Jobs, sent++, { transaction });
+      await transaction.query('COMMIT');
+    }
+    await send();
+    await until(async () => seen.length >= sent && (await web.queues.stats(Jobs)).depth === 0);
+    old.send('stop');
+    await once(old, 'exit');
+    // The earlier release counts until its name returns. From then on, an enqueue needs no host.
+    {
+      await using _upgraded = await open('host');
+      await send();
+      await until(() => clusterSupports(web.system, '0.4'));
+    }
+    await send();
+    await using worker = await open('host');
+    worker.queues.consume(Jobs, ({ payload }) => void seen.push(payload));
+    await until(async () => seen.length >= sent && (await web.queues.stats(Jobs)).depth === 0);
+    expect(seen.toSorted()).toEqual([0, 1, 2, 3, 4, 5]);
+  },
+);
