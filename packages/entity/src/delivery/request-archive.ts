@@ -17,10 +17,9 @@ export const RETENTION = 600_000;
 const BYTES_MAX = 2 ** 25;
 /** Pages are merged up to this many ids. */
 const MERGED_MAX = threshold('entity.request-archive.mergedMax', 4_096, [1, 4]);
-/** The replies that the record or a page keeps, in bytes. Older ones are discarded. */
+/** A reply is discarded when it and the later ones exceed this many bytes, within a window of this many ids. */
 export const REPLY_BYTES_MAX: number = 2 ** 18;
-/** A page keeps every reply up to this size. */
-const SMALL_REPLY_BYTES = 256;
+const REPLY_WINDOW = 1_024;
 export const DISCARDED: Uint8Array = new Uint8Array(0);
 
 export const keyOf = (kind: string | undefined, id: string): string => `${kind?.length}:${kind}${id}`;
@@ -30,6 +29,8 @@ interface Page {
   attachment: string | undefined;
   readonly bytes: Uint8Array;
   readonly hashes: Uint32Array;
+  /** The sizes of the replies before any was discarded here. */
+  readonly sizes: readonly number[];
   readonly expiresAt: number;
   /** Whether the entity has been erased since the page was written. */
   isErased: boolean;
@@ -70,8 +71,11 @@ export class RequestArchive {
       absorbed.unshift(older);
       count += length;
     }
-    const rows = merge([...absorbed.flatMap(({ bytes }) => unpack(bytes) as Request[]), ...requests]);
-    const page = this.addPage(rows, pack(rows));
+    const { rows, sizes } = merge(
+      [...absorbed.flatMap(({ bytes }) => unpack(bytes) as Request[]), ...requests],
+      [...absorbed.flatMap((older) => older.sizes), ...sizesOf(requests)],
+    );
+    const page = this.addPage(rows, pack(rows), sizes);
     page.attachment = (await this.attachments?.write(1, () => page.bytes)) ?? '';
     const isKept = this.pages.includes(page);
     if (isKept) for (const older of absorbed) this.remove(older);
@@ -134,29 +138,34 @@ export class RequestArchive {
     if (page.attachment !== undefined) this.attachments?.release(page.attachment);
   }
 
-  private addPage(requests: readonly Request[], bytes: Uint8Array): Page {
+  private addPage(requests: readonly Request[], bytes: Uint8Array, sizes = sizesOf(requests)): Page {
     const hashes = Uint32Array.from(requests, ([id]) => hashKey(id)).sort();
     const expiresAt = requests.reduce((latest, [, , , at = 0]) => Math.max(latest, at), 0) + RETENTION;
-    const page = { attachment: undefined, bytes, hashes, expiresAt, isErased: false };
+    const page = { attachment: undefined, bytes, hashes, sizes, expiresAt, isErased: false };
     this.pages.unshift(page);
     this.bytes += bytes.length;
     return page;
   }
 }
 
-/** Takes rows, oldest first. Keeps the latest of each id, and discards the large replies that do not fit. */
-function merge(rows: readonly Request[]): Request[] {
-  const latest = new Map<string, Request>();
+/** Takes rows, oldest first. Keeps the latest of each id, and discards the replies that later ones have pushed out. */
+function merge(rows: readonly Request[], sizes: readonly number[]): { rows: Request[]; sizes: number[] } {
+  const seen = new Set<string>();
+  const merged = { rows: [] as Request[], sizes: [] as number[] };
   let replyBytes = 0;
-  for (const row of rows.toReversed()) {
+  for (let at = rows.length - 1; at >= 0; at--) {
+    const [row, size] = [rows[at] as Request, sizes[at] as number];
     const key = keyOf(row[2], row[0]);
-    if (latest.has(key)) continue;
-    replyBytes += row[1].length;
-    const isKept = replyBytes <= REPLY_BYTES_MAX || row[1].length <= SMALL_REPLY_BYTES;
-    latest.set(key, isKept ? row : (row.with(1, DISCARDED) as unknown as Request));
+    if (seen.has(key)) continue;
+    seen.add(key);
+    replyBytes += size - (merged.sizes.at(-REPLY_WINDOW) ?? 0);
+    merged.rows.push(replyBytes <= REPLY_BYTES_MAX ? row : (row.with(1, DISCARDED) as unknown as Request));
+    merged.sizes.push(size);
   }
-  return [...latest.values()].reverse();
+  return { rows: merged.rows.reverse(), sizes: merged.sizes.reverse() };
 }
+
+const sizesOf = (rows: readonly Request[]): number[] => rows.map((row) => row[1].length);
 
 function includes(sorted: Uint32Array, value: number): boolean {
   let [low, high] = [0, sorted.length];

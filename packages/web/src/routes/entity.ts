@@ -95,16 +95,16 @@ export function entityRoutes(
       followEvents(refOf(''));
       const logs = new SharedLogs((key, after) => followEvents(refOf(key), { after }));
       const guard = guardOf(target, authorize, [EVENTS_START]);
-      return streamRoute('follow', guard, async function* ({ key, payload }, signal, cursor) {
-        const start = payload as EventsStart;
-        let after = cursor ?? start.after;
-        if (start.last !== undefined) after ??= await eventCursor(refOf(key), { back: start.last, signal });
-        // This throws if the cursor is malformed.
-        followEvents(refOf(key), { after });
-        // A client that is cut off before the first event must resume here, and not count `last` again.
-        yield { cursor: after };
-        yield* logs.follow(key, after, signal);
-      });
+      return streamRoute('follow', guard, ({ key, payload }, signal, cursor) =>
+        logs.follow(key, signal, async () => {
+          const start = payload as EventsStart;
+          let after = cursor ?? start.after;
+          if (start.last !== undefined) after ??= await eventCursor(refOf(key), { back: start.last, signal });
+          // This throws if the cursor is malformed.
+          followEvents(refOf(key), { after });
+          return after;
+        }),
+      );
     },
     view(name: Handler, ...input: unknown[]) {
       followView(refOf(''), name, { input: undefined });

@@ -42,7 +42,11 @@ export class SharedLogs {
     this.#open = open;
   }
 
-  async *follow(key: string, start: string | undefined, signal: AbortSignal): AsyncGenerator<Item> {
+  /** @param findStart Resolves with the cursor after which to begin. */
+  async *follow(key: string, signal: AbortSignal, findStart: () => Promise<string | undefined>): AsyncGenerator<Item> {
+    const start = await findStart();
+    // A client that is cut off before the first event must resume here, and not look for its start again.
+    yield { cursor: start };
     const log: Log = this.#logs.get(key) ?? { followers: 0, pending: new Map(), recent: new Map() };
     this.#logs.set(key, log);
     log.followers++;

@@ -26,9 +26,9 @@ export interface GatewayLimits {
   readonly streams?: number;
   /** The open streams of one user. @default 500 */
   readonly streamsPerUser?: number;
-  /** The bytes of the calls that wait for an answer. Each counts as its body and 2 KiB. @default 67108864 */
+  /** The bytes of the calls that wait for an answer. Each counts as its body and 2 KiB. @default 64 MiB, and no limit under the defaults of 0.3 */
   readonly waitingBytes?: number;
-  /** The bytes of one user's calls that wait for an answer. @default 16777216 */
+  /** The bytes of one user's calls that wait for an answer. @default 16 MiB, and no limit under the defaults of 0.3 */
   readonly waitingBytesPerUser?: number;
   /**
    * The calls and new streams that one user's sessions may start in a second. The client sends the others later.
@@ -65,14 +65,15 @@ export interface Settings extends Required<Omit<GatewayOptions<GatewayUser, Rout
   readonly limits: Limits;
 }
 
-const CALLS_PER_SECOND = 200;
+/** The defaults of 0.3 have none of these. */
+const CALL_LIMITS = { waitingBytes: 2 ** 26, waitingBytesPerUser: 2 ** 24, callsPerSecond: 200 } as const;
 const LIMITS: Limits = {
   bodyBytes: 2 ** 20,
   depth: 32,
   streams: 10_000,
   streamsPerUser: 500,
-  waitingBytes: 2 ** 26,
-  waitingBytesPerUser: 2 ** 24,
+  waitingBytes: Infinity,
+  waitingBytesPerUser: Infinity,
   callsPerSecond: Infinity,
   stallTimeout: 30_000,
   callTimeout: 20_000,
@@ -100,7 +101,7 @@ export function settingsOf<User extends GatewayUser>(
     origins,
     limits: {
       ...LIMITS,
-      ...(host.defaults.get('gatewayLimitsCallRate') && { callsPerSecond: CALLS_PER_SECOND }),
+      ...(host.defaults.get('gatewayLimitsCallRate') && CALL_LIMITS),
       ...Object.fromEntries(given),
     },
   };

@@ -41,7 +41,11 @@ export class Exchanges {
     if (this.#isClosed) throw stopping();
     const attached = await home?.attach(user.id, frame);
     if (home === undefined || attached === undefined)
-      return new Link(host, { first: { isLost: true }, read: () => undefined, close() {} }, limits.stallTimeout);
+      return new Link(
+        host,
+        { first: { isLost: true }, read: (deliver) => deliver(undefined), close() {} },
+        limits.stallTimeout,
+      );
     const { accepted, retryAfter, unchecked } = attached;
     const address = { userId: user.id, session: frame.session, link: attached.link };
     const own = home === this.sessions ? this.sessions.sessionOf(address) : undefined;
@@ -49,7 +53,8 @@ export class Exchanges {
       host,
       {
         first: { receipt: { home: homeId, user: scopedId(user), accepted, retryAfter, canUpgrade } },
-        read: () => (own === undefined ? home.read(address) : own.read(address.link)),
+        read: (deliver) =>
+          own === undefined ? void Promise.resolve(home.read(address)).then(deliver) : own.read(address.link, deliver),
         close: () => {
           this.#links.delete(link);
           home.detach(address);

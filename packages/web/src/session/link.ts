@@ -9,8 +9,8 @@ const CLOSING_STALL = 1_000;
 
 export interface LinkSource {
   readonly first: Message;
-  /** Resolves with undefined if the session cannot be reached. */
-  read(): Promise<Batch | undefined> | undefined;
+  /** Delivers undefined if the session cannot be reached. */
+  read(deliver: (batch: Batch | undefined) => void): void;
   close(): void;
 }
 
@@ -47,7 +47,7 @@ export class Link {
         this.#last ??
         (await new Promise<Batch | undefined>((resolve) => {
           this.#interrupt = resolve;
-          void Promise.resolve(this.#source.read()).then(resolve);
+          this.#source.read(resolve);
         }));
     }
   }

@@ -5,6 +5,7 @@ import { type Failure, WINDOW } from '../contract.ts';
 /** A message as JSON, and whether it is the link's last. */
 export type Batch = readonly [text: string, isLast: boolean];
 
+const RESOLVED = Promise.resolve();
 const REPLACED: Batch = ['{"isLast":true}', true];
 
 export class Outbox {
@@ -68,12 +69,14 @@ export class Outbox {
     this.#wake = undefined;
   }
 
-  async read(link: number): Promise<Batch> {
+  /** Calls `deliver` once, as soon as the link has something to send. Updates of one turn go out together. */
+  read(link: number, deliver: (batch: Batch) => void): void {
     const isWaiting = this.#read === this.#confirmed + this.#updates.length && !this.hasEnded && !this.#isIdle();
-    if (link === this.link && isWaiting)
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+    if (link === this.link && isWaiting) this.#wake = () => void RESOLVED.then(() => deliver(this.#take(link)));
+    else deliver(this.#take(link));
+  }
+
+  #take(link: number): Batch {
     if (link !== this.link) return REPLACED;
     if (this.#isIdle()) this.end();
     const updates = this.#updates.slice(this.#read - this.#confirmed);

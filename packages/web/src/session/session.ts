@@ -127,9 +127,9 @@ export class Session {
     this.#wakeStreams();
   }
 
-  read(link: number): Promise<Batch> {
+  read(link: number, deliver: (batch: Batch) => void): void {
     this.#usedAt = this.#surroundings.host.now();
-    return this.outbox.read(link);
+    this.outbox.read(link, deliver);
   }
 
   /** Holds the streams until the client has come back with credentials that allow them. */

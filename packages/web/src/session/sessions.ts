@@ -59,7 +59,8 @@ export class Sessions implements Home {
   }
 
   read(address: Address): Promise<Batch> | undefined {
-    return this.#find(address)?.read(address.link);
+    const session = this.#find(address);
+    return session && new Promise((resolve) => session.read(address.link, resolve));
   }
 
   /** Returns the session itself, which answers the calls in flight even after it has been closed. */
