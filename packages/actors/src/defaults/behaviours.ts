@@ -224,8 +224,8 @@ export const BEHAVIOURS = {
   gatewayLimitsCallRate: {
     values: FROM_0_4,
     current:
-      "A gateway accepts 200 calls and follows a second from each user's sessions, unless `limits` sets another rate.",
-    risk: 'Calls within a session have no rate limit unless `limits` sets one. A limiter in front counts only requests.',
+      "A gateway accepts 200 calls a second from each user's sessions. Calls may wait with 16 MiB for each user, and 64 MiB in all.",
+    risk: 'Unless `limits` says so, a gateway limits neither the rate of calls in a session nor the bytes of waiting calls, which can exhaust the heap.',
   },
 
   // --- protocol cores
