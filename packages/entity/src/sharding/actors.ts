@@ -105,18 +105,24 @@ export interface PeerStatus extends Member {
   readonly returned?: readonly Lease[];
 }
 
+/** Only a peer that has a catalogue takes these. */
+export type PeerRequest =
+  /** Answered with whether the store has the caller's proof. */
+  | { readonly op: 'sees'; readonly proof: string }
+  /** Ends the loans of the caller's shards. Answered when their changes are saved. */
+  | { readonly op: 'recall'; readonly leases: readonly Lease[] };
+
 /** The requests between the coordinators of two processes. */
 export interface PeerProtocol {
   /** @param client The caller, if it is a client. It is then notified before a node or the process stops. */
   status(client: PeerRef | undefined): PeerStatus;
   /** Releases the shards that should belong to the process `to`, and resolves with them. */
   release(request: { readonly to: string; readonly shards: readonly number[] }): Promise<readonly number[]>;
-  /** Reports that the caller has released shards. Resolves when no node here has a call in flight to their old hosts. */
-  changed(): Promise<void>;
-  /** Resolves with whether the store has the caller's proof. Only a peer that has a catalogue has it and `recall`. */
-  sees(proof: string): Promise<boolean>;
-  /** Ends the loans of the caller's shards, and resolves when their changes are saved. */
-  recall(leases: readonly Lease[]): Promise<void>;
+  /**
+   * Without a request, reports that the caller has released shards. It then resolves when no node here has a call in
+   * flight to their old hosts. Requests have no handlers of their own, because released system snapshots pin the list.
+   */
+  changed(request: PeerRequest | undefined): Promise<unknown>;
 }
 
 export type PeerRef = Ref<PeerProtocol>;
@@ -140,9 +146,8 @@ export const EntityCoordinator: Definition<[Scope], Scope, PeerProtocol> = defin
       status: (scope, client: PeerRef | undefined, ctx) => replyLater(ctx, () => linkOf(scope, ctx).status(client)),
       release: (scope, request: Parameters<PeerProtocol['release']>[0], ctx) =>
         replyLater(ctx, () => linkOf(scope, ctx).release(request)),
-      changed: (scope, _none: undefined, ctx) => replyLater(ctx, () => linkOf(scope, ctx).changed()),
-      sees: (scope, proof: string, ctx) => replyLater(ctx, () => linkOf(scope, ctx).sees(proof)),
-      recall: (scope, leases: readonly Lease[], ctx) => replyLater(ctx, () => linkOf(scope, ctx).recall(leases)),
+      changed: (scope, request: PeerRequest | undefined, ctx) =>
+        replyLater(ctx, () => linkOf(scope, ctx).changed(request)),
     },
     rejects: () => true,
   },

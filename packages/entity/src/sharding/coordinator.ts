@@ -24,7 +24,7 @@ import type {
 import { RULES } from '../rules.ts';
 import type { EntityChange, OpenEntityStore } from '../store/entity-store.ts';
 import { within } from '../waiting.ts';
-import type { PeerProtocol, PeerRef, PeerStatus } from './actors.ts';
+import type { PeerProtocol, PeerRef, PeerRequest, PeerStatus } from './actors.ts';
 import { Claims } from './claims.ts';
 import { Contention } from './contention.ts';
 import type { Coordinating } from './coordinator-link.ts';
@@ -265,14 +265,6 @@ export class Coordinator implements Coordinating, KernelListener {
     return true;
   }
 
-  sees(proof: string): Promise<boolean> {
-    return this.proof.sees(proof);
-  }
-
-  async recall(leases: readonly Lease[]): Promise<void> {
-    await this.handovers?.lending.giveBack(leases);
-  }
-
   suspect(host: HostRef): boolean {
     return this.peers?.suspect(host) ?? false;
   }
@@ -307,10 +299,12 @@ export class Coordinator implements Coordinating, KernelListener {
     return (await this.handovers?.grant(to, shards, this.placement)) ?? [];
   }
 
-  async changed(): Promise<void> {
+  async changed(request?: PeerRequest): Promise<unknown> {
+    if (request?.op === 'sees') return await this.proof.sees(request.proof);
+    if (request?.op === 'recall') return await this.handovers?.lending.giveBack(request.leases);
     await this.peers?.refreshAgain();
     this.queueRound();
-    await this.local.broadcast({ op: 'entity-reroute' });
+    return await this.local.broadcast({ op: 'entity-reroute' });
   }
 
   private get member(): Member {

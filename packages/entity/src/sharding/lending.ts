@@ -102,7 +102,7 @@ export class Lending {
       const isLent = (shard: number): boolean =>
         (local.owned.get(shard)?.lent?.values() ?? []).some((to) => to === catalogue?.id);
       const leases = isInContact ? shards.filter(isLent).map(local.leaseOf) : [];
-      return leases.length === 0 ? [] : [peers.unlessGone(ref, ref.ask.recall(leases, { timeout }))];
+      return leases.length === 0 ? [] : [peers.unlessGone(ref, ref.ask.changed({ op: 'recall', leases }, { timeout }))];
     });
     await Promise.allSettled(recalls);
   }

@@ -55,19 +55,21 @@ export class StoreProof {
     const asking = this.askAll(peers, witnesses);
     // A client's role may be unable to write.
     const answers = await (isClient ? asking.catch(() => [true]) : asking);
-    const isConfirmed = owners.length > 0 ? answers.includes(true) : answers.every(Boolean);
+    const isConfirmed = owners.length > 0 ? answers.includes(true) : answers.every((answer) => answer === true);
     this.isInDoubt = !isConfirmed;
     this.isDone = isConfirmed && peers.haveAnswered;
     const other = isConfirmed ? undefined : witnesses[answers.indexOf(false)];
     if (other !== undefined) throw this.otherStore(other.status, 'another store', 'the same store, and not a copy');
   }
 
-  private async askAll(peers: Peers, witnesses: Peers['all']): Promise<(boolean | undefined)[]> {
+  private async askAll(peers: Peers, witnesses: Peers['all']): Promise<unknown[]> {
     if (witnesses.length === 0) return [];
     const { store, id } = this;
     await saveOwnRecords(store, [{ ...this.recordOf(id), record: FORMAT }]);
     const answers = await Promise.all(
-      witnesses.map(({ ref }) => peers.unlessGone(ref, ref.ask.sees(id, { timeout: TIMEOUT })).catch(() => undefined)),
+      witnesses.map(({ ref }) =>
+        peers.unlessGone(ref, ref.ask.changed({ op: 'sees', proof: id }, { timeout: TIMEOUT })).catch(() => undefined),
+      ),
     );
     await saveOwnRecords(store, [{ ...this.recordOf(id), record: undefined }]).catch((err: unknown) =>
       this.kernel.host.log.debug({ err }, 'could not erase the record that identifies the store to peers'),
