@@ -1,5 +1,6 @@
 /** The synchronous forms of the native functions beneath `node:fs`, for paths and descriptors on a simulated disk. */
-import { constants, lstatSync } from 'node:fs';
+import { constants, lstatSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { DirectoryNode, systemError, type TreeNode } from '../disk/file-tree.ts';
 import { type FileSystem, type Path, textOf } from './file-system.ts';
 import type { OpenFile, Position } from './open-file.ts';
@@ -46,6 +47,22 @@ export const READS: Readonly<Record<string, SystemCall>> = {
     const entries = files.list(path);
     const names = entries.map(([name]) => encoded(name, encoding));
     return withTypes ? [names, entries.map(([, child]) => typeAt(files, child))] : names;
+  },
+  /** Since Node.js 26. With types, it returns the names grouped by directory, and the size of each group. */
+  readdirRecursive(files, root: Path, encoding: Encoding, withTypes: boolean) {
+    const [directories, names, types, counts]: [string[], Path[], number[], number[]] = [[''], [], [], []];
+    for (const directory of directories) {
+      const parent = join(textOf(root), directory);
+      const real = files.realPathOf(parent);
+      const entries = real === undefined ? files.list(parent).map(([name]) => name) : readdirSync(textOf(real));
+      counts.push(entries.length);
+      for (const name of entries) {
+        names.push(encoded(withTypes ? name : join(directory, name), encoding));
+        types.push(typeAt(files, join(parent, name)));
+        if (types.at(-1) === DIRECTORY) directories.push(join(directory, name));
+      }
+    }
+    return withTypes ? [names, types, counts, directories.map((path) => encoded(path, encoding))] : names;
   },
   open: (files, path: Path, flags: number, mode: number) => files.register(files.open(path, flags, mode)),
   close: (files, fd: number) => files.close(fd),

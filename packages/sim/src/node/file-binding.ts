@@ -20,6 +20,8 @@ interface Binding {
   readonly FSReqCallback: new () => { oncomplete: AnyFunction };
   readonly open: AnyFunction;
   readonly close: AnyFunction;
+  readonly openFileHandle: AnyFunction;
+  readonly writeBuffer: AnyFunction;
 }
 
 /** Functions of the binding that change no file. Any other without a simulated version fails the run. */
@@ -50,9 +52,25 @@ export function canReplaceBinding(): boolean {
 
 export function bindingPatches(): Patch[] {
   if (!canReplaceBinding()) return [];
-  return Object.keys(binding)
+  const patches = Object.keys(binding)
     .filter((name) => typeof Reflect.get(binding, name) === 'function' && !HARMLESS.test(name))
-    .map((name) => [binding, name, (call, ...args) => dispatch(call, name, args)]);
+    .map((name): Patch => [binding, name, (call, ...args) => dispatch(call, name, args)]);
+  return 'WriteFileJob' in binding ? [...patches, [binding, 'WriteFileJob', writeFileJob]] : patches;
+}
+
+/** Node.js 26 opens, writes and closes a small file in one native job, which would change the real file. */
+function writeFileJob(_call: Call, path: Path, flags: number, mode: number, data: ArrayBufferView): object {
+  const { kUsePromises } = binding;
+  const write = async (): Promise<void> => {
+    const { fd } = (await binding.openFileHandle(path, flags, mode, kUsePromises)) as { fd: number };
+    try {
+      await binding.writeBuffer(fd, data, 0, data.byteLength, null, kUsePromises);
+    } finally {
+      await binding.close(fd, kUsePromises);
+    }
+  };
+  const job = { ondone(_error?: unknown) {}, run: () => void write().then(job.ondone, job.ondone) };
+  return job;
 }
 
 /** Closes a real descriptor when its thread ends. */

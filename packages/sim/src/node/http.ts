@@ -62,13 +62,19 @@ function storeHeader({ self, original }: Call<{ sendDate: boolean; _header: stri
 export function separateFetchPools(node: VirtualNode): void {
   // This loads undici, which sets the globals.
   void Response.name;
+  const newest: object = DISPATCHERS.map((key) => Reflect.get(globalThis, key)).findLast(Boolean);
   for (const key of DISPATCHERS) {
     const real: object | undefined = Reflect.get(globalThis, key);
     if (real === undefined) continue;
     const pools = new Map<SimThread | undefined, object>([[undefined, real]]);
+    // In Node.js 26, the older global wraps the newer one.
+    const create = (): object =>
+      real.constructor.name === 'Dispatcher1Wrapper'
+        ? Reflect.construct(real.constructor, [newFetchPool(node, newest)])
+        : newFetchPool(node, real);
     const get = (_real: object, name: string | symbol): unknown => {
       const thread = node.running;
-      const pool = pools.get(thread) ?? newFetchPool(node, real);
+      const pool = pools.get(thread) ?? create();
       pools.set(thread, pool);
       const member = Reflect.get(pool, name);
       return typeof member === 'function' ? member.bind(pool) : member;

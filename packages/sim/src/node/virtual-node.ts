@@ -167,5 +167,9 @@ function applyPatch([holder, name, standIn]: Patch): () => void {
     const substitute = installed?.bind(standIn);
     return substitute === undefined ? real.apply(self, args) : substitute(real.bind(self), self, args);
   };
-  return replaceProperty(holder, name, new Proxy(Reflect.get(holder, name), { apply }));
+  // The jobs of the `fs` binding are classes.
+  const construct = (real: AnyFunction, args: unknown[]): object =>
+    apply((...given) => Reflect.construct(real, given), undefined, args) as object;
+  const traps = name.endsWith('Job') ? { construct } : { apply };
+  return replaceProperty(holder, name, new Proxy(Reflect.get(holder, name), traps));
 }
