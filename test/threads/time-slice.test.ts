@@ -55,7 +55,7 @@ const bursts: Record<string, (stage: Awaited<ReturnType<typeof setUp>>) => Promi
   steps: ({ app }) => app.workflows.run(Render, CALLS.length),
   'actions of sagas, whose timeouts do not include their wait': async ({ system }) => {
     await using sagas = await startSaga(system, { saga: Print, node: 'main', storage: 'memory' });
-    const outcomes = await Promise.all(CALLS.map((n) => sagas.run(n)));
+    const outcomes = await Promise.all(CALLS.map(() => sagas.run()));
     expect(outcomes.map(({ status }) => status)).toEqual(CALLS.map(() => 'completed'));
   },
 };
