@@ -1,5 +1,5 @@
 /** An operator's calls, which several workloads list among their operations. */
-import type { MemberChanges } from '@troupe/service-kit';
+import type { MemberChanges, ReplicaComparison } from '@troupe/service-kit';
 import type { Caller } from './workload.ts';
 
 /** The member that `changeMembers` takes out of its group. */
@@ -17,4 +17,14 @@ export async function backup({ handle, options }: Caller<Durable>, file: string)
 /** Replaces one member. A workload whose service changes members in another way has its own operation of this name. */
 export function changeMembers({ handle, options }: Caller<MemberChanges>, _: null): Promise<void> {
   return handle.replaceMember(CHANGED_MEMBER, options);
+}
+
+interface Comparable {
+  compareReplicas?(options: Caller<unknown>['options']): Promise<ReplicaComparison[]>;
+  readonly group?: Comparable;
+}
+
+/** Every workload has this operation. It returns null if the service has no replicas to compare. */
+export async function compareReplicas({ handle, options }: Caller<Comparable>): Promise<ReplicaComparison[] | null> {
+  return (await (handle.group ?? handle).compareReplicas?.(options)) ?? null;
 }

@@ -4,6 +4,7 @@ import { nats } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import type { SimulatedProcess } from '@troupe/sim';
 import { type CreateOptions, createSystem } from '@troupe/threads';
+import { compareReplicas } from './administration.ts';
 import type { Run } from './run.ts';
 import type { Caller, Result, Settings, Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
@@ -127,7 +128,10 @@ async function perform(
   surroundings: Omit<Caller<unknown>, 'handle' | 'options'>,
 ): Promise<Result<unknown>> {
   const workload = workloadOf(service);
-  const operation = Reflect.get(workload.operations, name) as (caller: Caller<unknown>, argument: unknown) => unknown;
+  const operation = Reflect.get({ compareReplicas, ...workload.operations }, name) as (
+    caller: Caller<unknown>,
+    argument: unknown,
+  ) => unknown;
   const controller = new AbortController();
   const abort = (): void => controller.abort(ABORTED);
   try {

@@ -1,5 +1,6 @@
 /** The clients of one service. They send operations to random processes until the faults end, and then demand progress. */
 import { isTroupeError } from '@troupe/protocol';
+import type { ReplicaComparison } from '@troupe/service-kit';
 import type { ProcessWorld } from '@troupe/sim';
 import { callAndCrash } from '@troupe/sim/internal';
 import { HealthWatch } from '../health-reports.ts';
@@ -9,6 +10,8 @@ import type { Run } from './run.ts';
 import type { AnyOperations, Client, Result, Workload } from './workload.ts';
 
 export type World = ProcessWorld<Record<string, Application>, Run>;
+
+export const COMPARED = 'replicas are compared';
 
 const CLIENTS = 4;
 /** The longest pause between two operations of a client, in ticks. */
@@ -71,6 +74,18 @@ export class Clients {
     await Promise.all([this.operate(), operating]);
     await Promise.all(observed.processesOf(this.#workload).map(whenUp));
     await this.#workload.finish(this.#all[0] as StackClient, observed.historyOf(this.#workload));
+    if (this.#workload.probe !== undefined && !observed.isLocal) await this.#compareReplicas();
+  }
+
+  /** Clients read from the leader, so they would not notice a follower whose state differs. */
+  async #compareReplicas(): Promise<void> {
+    const { observed } = this.#world;
+    const result = await (this.#all[0] as StackClient).call('compareReplicas', null);
+    if (result.type !== 'ok' || result.value === null) return;
+    const groups = result.value as ReplicaComparison[];
+    if (groups.length === 0 || groups.some(({ differing }) => differing.length > 0))
+      observed.differingReplicas ??= `${this.#workload.name}: ${JSON.stringify(groups)}`;
+    if (groups.some(({ matching }) => matching.length > 1)) observed.reached.add(COMPARED);
   }
 }
 

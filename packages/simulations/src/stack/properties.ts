@@ -3,6 +3,7 @@ import { isTroupeError } from '@troupe/protocol';
 import type { ProcessExit, ProcessProperties } from '@troupe/sim';
 import { DEFAULTS_CHANGE } from '@troupe/sim/internal';
 import { HEALTH_PROPERTIES } from '../health-reports.ts';
+import { COMPARED } from './clients.ts';
 import type { Run } from './run.ts';
 import type { Workload } from './workload.ts';
 
@@ -29,6 +30,7 @@ export function propertiesOf(
       'a member with the wrong disk or machine is rejected': ({ observed }) => observed.admitted ?? true,
       'a group that is reported as healthy survives the loss of one member': ({ observed: { stalled, memberLoss } }) =>
         stalled === undefined || memberLoss === undefined || `${memberLoss.description}: ${stalled}`,
+      'the replicas of a group have the same state': ({ observed }) => observed.differingReplicas ?? true,
       'no call fails during planned events': ({ observed }) => observed.failedAsPlanned ?? true,
       ...HEALTH_PROPERTIES,
       'every service makes progress after the faults end': ({ observed }) => observed.stalled ?? true,
@@ -37,7 +39,7 @@ export function propertiesOf(
     sometimes: {
       // These are asked after every event, so they skip the lookup until the end.
       ...Object.fromEntries(
-        [...CONDITIONS, ...more, ...conditions].map((name) => [
+        [...CONDITIONS, COMPARED, ...more, ...conditions].map((name) => [
           name,
           ({ observed }) => observed.isFinished && observed.reached.has(name),
         ]),

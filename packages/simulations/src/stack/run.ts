@@ -46,6 +46,8 @@ export class Run {
   stalled: string | undefined = undefined;
   /** The first restored backup that did not show one moment. */
   tornBackup: string | undefined = undefined;
+  /** The first comparison that found replicas with different states. */
+  differingReplicas: string | undefined = undefined;
   /** The errors with which a start has failed. */
   readonly startErrors = new WeakSet<object>();
   /** The errors that have rejected a mistake. */
