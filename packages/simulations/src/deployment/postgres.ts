@@ -60,6 +60,15 @@ const BACKEND: Backend = {
   storage: (process) => ({ postgres: { ...CONNECTION, Client: clientOf(process) } }),
 };
 
+/** Stages jobs as a process of release 0.3 does, so that they pass through the relay. */
+const throughRelay = (client: pg.Client) => ({
+  query: (text: string, values: unknown[]) =>
+    client.query(
+      text,
+      values.map((value) => (typeof value === 'string' ? value.replace(/ direct$/, '') : value)),
+    ),
+});
+
 /** Enqueues jobs in consecutive transactions of the application. They are not idempotent, so they are not repeated. */
 async function enqueueInTransactions(world: World, client: string): Promise<void> {
   const { work, variation, reached } = world.observed;
@@ -72,11 +81,12 @@ async function enqueueInTransactions(world: World, client: string): Promise<void
     for (const id of end === 'ROLLBACK' ? ids : []) (work[id] as Run['work'][number]).outcome = 'rolled back';
   await attempt(world, `transactions ${JSON.stringify(transactions)}`, async ({ app, Jobs }) => {
     const transaction = new pg.Client(CONNECTION).on('error', () => {});
+    const staging = variation.ordersTransactions === true ? transaction : throughRelay(transaction);
     try {
       await transaction.connect();
       for (const { ids, end } of transactions) {
         await transaction.query('BEGIN');
-        for (const id of ids) await app.queues.enqueue(Jobs, id, { ...options, transaction });
+        for (const id of ids) await app.queues.enqueue(Jobs, id, { ...options, transaction: staging });
         await transaction.query(end);
         if (end === 'ROLLBACK') continue;
         for (const id of ids) acknowledge(world, id, options.orderingKey);
