@@ -17,6 +17,7 @@ export type RunStatus =
   | 'cancelled'
   | 'terminated';
 
+/** The statuses that a run can have. */
 export const STATUSES: readonly RunStatus[] = [
   'running',
   'waiting',
@@ -103,6 +104,7 @@ export interface Parent {
 
 export type HeldSlot = readonly [slot: string, holder: string];
 
+/** The state of a run's entity. */
 export interface RunState {
   /** 2 once the run uses a feature that release 0.2 lacks, and 3 for one that release 0.3 lacks. */
   version?: 2 | 3;

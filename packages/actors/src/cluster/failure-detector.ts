@@ -22,7 +22,7 @@ export interface FailureDetector {
   /** Asks the broker about the process of a remote actor now, instead of after a missed heartbeat. */
   suspect(ref: AnyRef): void;
   /** @internal Resolves with whether the process with this name has been without a connection for about two seconds. */
-  hasExited(process: string): Promise<boolean>;
+  hasExited(name: string): Promise<boolean>;
   /** Returns false if a worker node of this process cannot connect to the broker, although the main node can. */
   isReachable(node: number): boolean;
   /** Calls a listener whenever a result of `stateOf` or `isReachable` changes. @returns a function that ends the calls */

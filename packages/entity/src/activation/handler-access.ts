@@ -49,6 +49,7 @@ export const lastingWorkOf = (ctx: BackgroundContext): LastingWork => gateOf(ctx
 /** Returns the means to report work that this node's code is too old for. */
 export const codeWaitsOf = (ctx: BackgroundContext): CodeWaits => gateOf(ctx).activation.surroundings.codeWaits;
 
+/** Whether the work of a context has been given up, so that nothing waits for its result. */
 export const isAbandoned = (ctx: BackgroundContext): boolean => gateOf(ctx).isAbandoned;
 
 /** Like `ctx.signal.throwIfAborted()`, but creates the signal only if it has aborted. */

@@ -9,6 +9,7 @@ import { type Request, routerFor } from './router.ts';
 
 const DONE = { done: true, value: undefined } as const;
 
+/** Reads the values of an entity's streaming handler. */
 export class StreamReader implements AsyncIterableIterator<unknown>, AsyncDisposable {
   /** Called when a read has been sent. After the first, the handler starts before any later call from this thread. */
   onRead: (() => void) | undefined = undefined;

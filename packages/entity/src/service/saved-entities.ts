@@ -44,6 +44,7 @@ export interface SavedQuery {
   readonly onUnreadable: OnUnreadable;
 }
 
+/** Decodes a stored value without a system. The ref of an entity becomes `{ definition, key }`. */
 export const decodeSaved = (bytes: Uint8Array): unknown =>
   decodeValue(bytes, (definition, key) => ({ definition, key }));
 

@@ -30,6 +30,7 @@ export interface IntakeNote {
   readonly head: Uint8Array;
 }
 
+/** The messages that a producer appends as one item. */
 export interface IntakeBatch {
   readonly value: Uint8Array;
   /** One element for each message. */

@@ -24,6 +24,7 @@ import { rangesOf } from '../lanes/lookup.ts';
 /** The state of a stored message. An `incoming` one is in PostgreSQL, and its queue has not taken it yet. */
 export type SavedJobStatus = MessageState | 'incoming';
 
+/** The statuses that a stored job can have. */
 export const JOB_STATUSES: readonly SavedJobStatus[] = [...MESSAGE_STATES, 'incoming'];
 
 /** A message as it is stored. Times are in milliseconds since the Unix epoch. */

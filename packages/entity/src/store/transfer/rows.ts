@@ -65,6 +65,7 @@ export const collectionsRow = (latest: number): Row => [
 export const stagedKey = (type: string, [position, random]: StagedId): string =>
   `${type}/${position.padStart(POSITION_DIGITS, '0')}/${random}`;
 
+/** Returns the rows that carry a staged message in a backup. */
 export const stagedRows = (type: string, id: StagedId, message: Uint8Array): Row[] =>
   recordRows({ type: STAGED, key: stagedKey(type, id) }, 0, message, undefined);
 
