@@ -147,6 +147,8 @@ describe.skipIf(!hasPostgres)('moves on PostgreSQL (needs postgres)', { timeout:
     const storage = on('troupe_entities');
     await expect(start(system, { ...SHOP, storage })).rejects.toMatchObject({ code: 'TROUPE_STORAGE_OWNER' });
     await (await start(system, { ...SHOP, storage: { ...storage, takeOver: true } })).close();
+    const stale = { ...on('merged'), restore: [on('troupe_entities'), on('troupe_queues')] };
+    await expect(start(system, { ...SHOP, storage: stale })).rejects.toThrow(/has been used since/);
     await using app = await start(system, { ...SHOP, storage });
     expect(await system.entity(Cart, 'ann').ask.checkOut(HOUR)).toBe('ann-2');
     await expect.poll(() => app.workflows.list(), PATIENT).toHaveLength(2);

@@ -2,7 +2,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSystem, type System } from 'troupe';
-import { start } from 'troupe/durable';
+import { type StartOptions, start } from 'troupe/durable';
 import * as entity from 'troupe/entity';
 import * as queue from 'troupe/queue';
 import { expect, test } from 'vitest';
@@ -61,6 +61,24 @@ test.each([
   await using app = await open();
   expect(await system.entity(Cart, 'ann').ask.checkOut(HOUR)).toBe('ann-2');
   await expect.poll(() => app.queues.stats(Emails), PATIENT).toMatchObject({ ready: 2 });
+});
+
+test.each([
+  ['a directory', {}],
+  ['a Raft group', RAFT],
+])('does not open the earlier copy in %s after its source was used again', async (_, placement) => {
+  const [source, directory] = [{ directory: testDirectory() }, testDirectory()];
+  await using system = await newSystem();
+  const checkOut = async (options: Pick<StartOptions, 'storage'>): Promise<string> => {
+    await using _app = await start(system, { ...SHOP, ...options });
+    return await system.entity(Cart, 'ann').ask.checkOut(HOUR);
+  };
+  const moved = { ...placement, storage: { directory, restore: source } };
+  await checkOut({ storage: source });
+  expect([await checkOut(moved), await checkOut(moved)]).toEqual(['ann-2', 'ann-3']);
+  await checkOut({ storage: source });
+  await expect(checkOut(moved)).rejects.toMatchObject({ code: 'TROUPE_RESTORE_MISMATCH' });
+  expect(await checkOut({ ...placement, storage: { directory } })).toBe('ann-4');
 });
 
 test('merges stopped stores, and needs them only for the first start', async () => {

@@ -100,11 +100,11 @@ export async function embeddedStore(
       await store.identify(former);
     }
     if (hasDropped(table as Table)) store.sweep();
-    return store;
   } catch (error) {
     await store.close();
     throw error;
   }
+  return (await restore?.checked(store)) ?? store;
 }
 
 class EmbeddedStore implements OpenEntityStore {

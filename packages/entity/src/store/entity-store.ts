@@ -144,6 +144,8 @@ export interface StoreIdentity {
   readonly merged?: Readonly<Record<string, string>>;
   /** Set if a restore has brought messages from PostgreSQL's staging table. */
   readonly hasStaged?: boolean;
+  /** The stamps that the stopped stores had when this one was restored from them. */
+  readonly sources?: readonly string[];
 }
 
 /** A store that `openStore` has opened. */

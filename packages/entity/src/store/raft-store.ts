@@ -131,7 +131,7 @@ export async function raftStore(
     while (values.length < ids.length) values = values.concat(await read<Values>(queryOf(ids.slice(values.length))));
     return values;
   }
-  return {
+  const store: OpenEntityStore = {
     acceptsAnyType: true,
     isExclusive: system.cluster === undefined,
     backup: machineBackup(subject, group.copySource),
@@ -170,6 +170,7 @@ export async function raftStore(
     keys: (type, after, limit) => read<readonly string[]>({ kind: 'keys', type, after, limit }),
     close: () => group.close(),
   };
+  return (await restore?.checked(store)) ?? store;
 }
 
 function sizeOfChange({ record, items = [] }: EntityChange): number {

@@ -9,7 +9,7 @@ import { type ClientHost, createError, type RestorePlan } from '@troupe/service-
 import { combinedPlan, type RestoredCounters } from '@troupe/service-kit/internal';
 import { RULES } from '../rules.ts';
 import { afterNumber, entityKey, epochKey, numbered, numberOf, Tag, withFloat } from './embedded-rows.ts';
-import { SHARDS, type StoreIdentity } from './entity-store.ts';
+import { type OpenEntityStore, SHARDS, type StoreIdentity } from './entity-store.ts';
 import { otherFormat } from './errors.ts';
 import { decodeIdentity, encodeIdentity, ID_LENGTH, IDENTITY } from './identity.ts';
 import { snapshotOfRows } from './transfer/raft-rows.ts';
@@ -23,6 +23,7 @@ import {
   recordRows,
   STAGED,
 } from './transfer/rows.ts';
+import { mustHaveCurrentSources, stampOf } from './transfer/source-stamps.ts';
 
 /** The time between two reports of a restore's progress, in milliseconds. */
 const REPORT_PERIOD = 5_000;
@@ -35,6 +36,8 @@ export interface Restore extends Pick<RestorePlan, 'file' | 'id'> {
   rows(): RowPages;
   /** Returns the same data for a Raft group. It is equal in every process. */
   groupPlan(): RestorePlan;
+  /** Resolves with the open store, or closes it if a source has been used since an earlier start restored it. */
+  checked(store: OpenEntityStore): Promise<OpenEntityStore>;
 }
 
 /** Returns undefined without the option. @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_BACKUP_…, TROUPE_STORAGE_… */
@@ -45,7 +48,16 @@ export async function openRestore(target: RestoreTarget): Promise<Restore | unde
   const backup = sources.length === 1 && sources[0]?.kind === target.kind ? sources[0].backup : undefined;
   const plan = backup?.plan(backup.has(STATE) ? STATE : load) ?? combinedPlan(sources, load);
   const rows = (): RowPages => reported(target.host, plan.file, combinedRows(target, sources, plan));
-  return { file: plan.file, id: plan.id, counters: plan.counters, rows, groupPlan: () => plan };
+  async function checked(store: OpenEntityStore): Promise<OpenEntityStore> {
+    try {
+      await mustHaveCurrentSources(target.host, store, sources as Source[]);
+      return store;
+    } catch (error) {
+      await store.close();
+      throw error;
+    }
+  }
+  return { file: plan.file, id: plan.id, counters: plan.counters, rows, groupPlan: () => plan, checked };
 }
 
 async function* reported(host: ClientHost, backup: string, pages: RowPages): RowPages {
@@ -63,9 +75,11 @@ async function* reported(host: ClientHost, backup: string, pages: RowPages): Row
 async function* combinedRows(target: RestoreTarget, sources: readonly Source[], plan: RestorePlan): RowPages {
   const merger = new Merger(plan.file);
   const identities = new Map<string, StoreIdentity | undefined>();
+  const stamps: string[] = [];
   for (const source of sources) {
     await using contents = await source.open();
     mustBeCombinable(target.kind, source.file, contents.kind, [...identities.keys()], sources.length);
+    if ('epochs' in contents) stamps.push(await stampOf(contents));
     merger.beginSource();
     for await (const page of contents.rows()) yield page.flatMap((row) => merger.take(row));
     identities.set(contents.kind, merger.identity);
@@ -74,7 +88,14 @@ async function* combinedRows(target: RestoreTarget, sources: readonly Source[], 
   const merged = Object.fromEntries(identities.entries().map(([namespace, each]) => [namespace, each?.id ?? '']));
   const kept = identities.has(kind) ? identities.get(kind) : { id: plan.id.slice(0, ID_LENGTH), kind, merged };
   // A store that release 0.2 wrote has no identity, and its messages have the empty id.
-  const identity = { id: '', kind, ...kept, name, ...(merger.hasStaged && { hasStaged: true }) };
+  const identity = {
+    id: '',
+    kind,
+    ...kept,
+    name,
+    ...(merger.hasStaged && { hasStaged: true }),
+    ...(stamps.length > 0 && { sources: stamps }),
+  };
   yield [...merger.lastRows(), ...recordRows(IDENTITY, 0, encodeIdentity(identity), undefined)];
 }
 

@@ -38,6 +38,7 @@ export async function openPostgres(
       else if (takesOver) await mustBeStopped(target, connections, table);
     }
   });
+  await restore?.checked(store);
   return Object.assign(store, { backup });
 }
 

@@ -10,7 +10,7 @@ import type { PostgresConnectionOptions } from '@troupe/postgres';
 import { Connections, mustBeTableName } from '@troupe/postgres/internal';
 import { createError } from '@troupe/service-kit';
 import { currentHost, openAnyBackup } from '@troupe/service-kit/internal';
-import { openTable, type Table } from '@troupe/storage';
+import { openTable, type Table, type TableOptions } from '@troupe/storage';
 import { DEFAULT_NAMES, type ServiceKind } from '../../namespaces.ts';
 import { checkCollections } from '../embedded-collections.ts';
 import { storeError } from '../errors.ts';
@@ -54,10 +54,14 @@ export const openReader = (source: DataSource): Promise<StoreReader> =>
   readSource({ ...currentHost(), nextTurn: () => setImmediate() }, source);
 
 /** Like `openReader`, on a system's host. */
-export async function readSource(host: TransferHost, source: DataSource): Promise<StoreReader> {
+export async function readSource(
+  host: TransferHost,
+  source: DataSource,
+  validate?: TableOptions['validate'],
+): Promise<StoreReader> {
   checkSource('the source', source, ['directory', 'postgres', 'backup']);
   if ('backup' in source) return await readBackup(host, source.backup);
-  if ('directory' in source) return await readDirectory(host, source.directory);
+  if ('directory' in source) return await readDirectory(host, source.directory, validate);
   const { table = TABLE_DEFAULT, ...pooling } = source.postgres;
   const connections = await Connections.open(pooling, {
     log: host.log,

@@ -140,10 +140,14 @@ export class PostgresReader implements StoreReader {
     return (await this.query<{ value: Buffer }>(text, ...bytesOf(id), textBytes(key)))[0]?.value;
   }
 
+  async epochs(): Promise<number[]> {
+    const shards = await this.query<{ epoch: string }>(`SELECT epoch FROM ${this.table}_shards ORDER BY shard`);
+    return shards.map(({ epoch }) => Number(epoch));
+  }
+
   async *rows(): RowPages {
     const { table } = this;
-    const shards = await this.query<{ shard: number; epoch: string }>(`SELECT * FROM ${table}_shards ORDER BY shard`);
-    yield shards.map(({ shard, epoch }) => [epochKey(shard), withFloat(Number(epoch))]);
+    yield (await this.epochs()).map((epoch, shard) => [epochKey(shard), withFloat(epoch)]);
     const columns = 'type, key, shard, due_at';
     const records = { table: `"${table}"`, value: 'record', columns, rest: 'ORDER BY type, key' };
     for await (const page of this.scan<Keyed & { shard: number; due_at: number | null }>(records))

@@ -36,7 +36,9 @@ export interface Source extends Pick<OpenBackup, 'file' | 'id' | 'margin' | 'cou
   /** These are absent for a store, which is opened only if the restore has not been done. */
   readonly kind?: ServiceKind;
   readonly backup?: OpenBackup;
-  open(): Promise<Pick<StoreReader, 'kind' | 'rows'> & AsyncDisposable>;
+  /** This is absent for a backup. */
+  readonly store?: StoreSource;
+  open(): Promise<StoreReader | (Pick<StoreReader, 'kind' | 'rows'> & AsyncDisposable)>;
 }
 
 const isStore = (source: unknown): source is StoreSource =>
@@ -128,5 +130,5 @@ function storeSource({ host, needsChecksums }: RestoreTarget, source: StoreSourc
       throw error;
     }
   }
-  return { file, id: hash('sha256', file), margin: counters.margin, counters, open };
+  return { file, id: hash('sha256', file), margin: counters.margin, counters, store: source, open };
 }

@@ -18,6 +18,8 @@ export interface StoreReader extends AsyncDisposable {
   record(id: EntityId): Promise<Uint8Array | undefined>;
   items(id: EntityId, prefix?: string): AsyncIterable<Item>;
   item(id: EntityId, key: string): Promise<Uint8Array | undefined>;
+  /** Resolves with the epoch of each shard. */
+  epochs(): Promise<number[]>;
   /** Yields all data, for a backup or another store. */
   rows(): RowPages;
 }

@@ -3,11 +3,11 @@
 import { isTroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { type ClientHost, createError, lockTable } from '@troupe/service-kit';
-import type { Table } from '@troupe/storage';
+import type { Table, TableOptions } from '@troupe/storage';
 import type { ServiceKind } from '../../namespaces.ts';
 import { checkCollections, loadItem, storedNumber } from '../embedded-collections.ts';
-import { afterNumber, entityKey, FLOAT_BYTES, itemKey, nextKey, Tag } from '../embedded-rows.ts';
-import type { EntityId, Item } from '../entity-store.ts';
+import { afterNumber, entityKey, epochKey, FLOAT_BYTES, itemKey, nextKey, numberOf, Tag } from '../embedded-rows.ts';
+import { type EntityId, type Item, SHARDS } from '../entity-store.ts';
 import { identityIn, kindOfOwner, ownerOf } from '../identity.ts';
 import { textOf } from '../text-bytes.ts';
 import { afterPrefix, idOf, inPages, type Row, type RowPages } from './rows.ts';
@@ -20,11 +20,15 @@ const SCAN_ROWS = threshold('entity.table-reader.scanRows', 256, [1, 2, 5]);
  *
  * @throws (rejects) TROUPE_STORAGE_MISSING, TROUPE_STORAGE_LOCKED, TROUPE_SERVICE_UNSUPPORTED for a Raft store
  */
-export async function readDirectory(host: TransferHost, directory: string): Promise<StoreReader> {
+export async function readDirectory(
+  host: TransferHost,
+  directory: string,
+  validate?: TableOptions['validate'],
+): Promise<StoreReader> {
   const open = async (kind: ServiceKind): Promise<StoreReader> => {
     const plan = { protocol: kind, group: kind, storage: { directory, create: false }, owner: ownerOf(kind) };
     // Only the creation of a table needs more of the host.
-    const { table, unlock } = await lockTable(host as ClientHost, plan);
+    const { table, unlock } = await lockTable(host as ClientHost, { ...plan, validate });
     const close = (): Promise<void> => table.close().finally(unlock);
     try {
       checkCollections(table, directory);
@@ -104,8 +108,20 @@ export class TableReader implements StoreReader {
     return loadItem(this.table, { ...id, item });
   }
 
-  rows(): RowPages {
-    return this.scan(Buffer.of(0), Buffer.of(0xff));
+  async epochs(): Promise<number[]> {
+    return Array.from({ length: SHARDS }, (_, shard) => this.table.get(epochKey(shard))?.readDoubleBE() ?? 0);
+  }
+
+  /** Leaves out the items of erased entities, which the store deletes in the background. */
+  async *rows(): RowPages {
+    const dropped = new Set<number>();
+    for await (const page of this.scan(Buffer.of(Tag.Dropped))) for (const [key] of page) dropped.add(numberOf(key));
+    const isKept = ([key]: Row): boolean =>
+      key[0] !== Tag.Dropped && !(key[0] === Tag.Item && dropped.has(numberOf(key)));
+    for await (const page of this.scan(Buffer.of(0), Buffer.of(0xff))) {
+      const kept = page.filter(isKept);
+      if (kept.length > 0) yield kept;
+    }
   }
 
   /** By default, it yields the rows whose keys begin with `start`. */
