@@ -22,6 +22,7 @@ interface Binding {
   readonly close: AnyFunction;
   readonly openFileHandle: AnyFunction;
   readonly writeBuffer: AnyFunction;
+  readonly WriteFileJob?: { readonly prototype: object };
 }
 
 /** Functions of the binding that change no file. Any other without a simulated version fails the run. */
@@ -55,7 +56,17 @@ export function bindingPatches(): Patch[] {
   const patches = Object.keys(binding)
     .filter((name) => typeof Reflect.get(binding, name) === 'function' && !HARMLESS.test(name))
     .map((name): Patch => [binding, name, (call, ...args) => dispatch(call, name, args)]);
-  return 'WriteFileJob' in binding ? [...patches, [binding, 'WriteFileJob', writeFileJob]] : patches;
+  const { WriteFileJob } = binding;
+  if (WriteFileJob === undefined) return patches;
+  return [...patches, [binding, 'WriteFileJob', writeFileJob], [WriteFileJob.prototype, 'run', rejectRealJob]];
+}
+
+/** Whether the form of `fs.writeFile` with a callback uses a native job that cannot be replaced, as in Node.js 26. */
+export const hasWriteFileJob = (): boolean => canReplaceBinding() && binding.WriteFileJob !== undefined;
+
+function rejectRealJob({ node }: Call): never {
+  const message = 'Cannot call an fs.writeFile that was saved before the simulated run. Import its module with load.';
+  return node.fail(simError('TROUPE_SIM_ESCAPE', message));
 }
 
 /** Node.js 26 opens, writes and closes a small file in one native job, which would change the real file. */

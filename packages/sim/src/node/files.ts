@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { simError } from '../errors.ts';
 import { FILE_CHANGES, opensForWriting } from '../guards/guarded-apis.ts';
 import type { AnyFunction } from '../guards/guards.ts';
-import { bindingPatches, canReplaceBinding, closeWithThread } from './file-binding.ts';
+import { bindingPatches, canReplaceBinding, closeWithThread, hasWriteFileJob } from './file-binding.ts';
 import type { Call, Patch, StandIn, StandIns } from './stand-in.ts';
 import { completeJob } from './thread-pool.ts';
 
@@ -33,6 +33,20 @@ function throughBinding({ node, original }: Call, ...args: unknown[]): unknown {
   );
 }
 
+/** Opens the file first, because Node.js 26 uses its native job only for a path. */
+function writeFile(call: Call, ...args: unknown[]): unknown {
+  const [path, data] = args;
+  const callback = args.at(-1) as AnyFunction;
+  if (!hasWriteFileJob() || typeof path === 'number' || typeof callback !== 'function')
+    return throughBinding(call, ...args);
+  const options = args.length > 3 ? args[2] : undefined;
+  const { flag, mode } = Object(options) as { flag?: string; mode?: number };
+  return fs.open(path as string, flag || 'w', mode ?? 0o666, (error, fd) => {
+    if (error) return void callback(error);
+    call.original(fd, data, options, (failure: unknown) => fs.close(fd, (closing) => callback(failure ?? closing)));
+  });
+}
+
 const THROUGH_BINDING = [
   ...CHANGES.flatMap((name) => [`fs.${name}`, `fs.${name}Sync`, `fs/promises.${name}`]),
   ...['fs.createWriteStream', 'fs.openSync', 'fs/promises.glob', 'fs/promises.open'],
@@ -41,6 +55,7 @@ const THROUGH_BINDING = [
 export const FILES: StandIns = {
   ...READS,
   ...Object.fromEntries(THROUGH_BINDING.map((name) => [name, throughBinding])),
+  'fs.writeFile': writeFile,
   'fs.open': (call, ...args) => (opensForWriting(args) ? throughBinding : withCallback(open))(call, ...args),
   'fs/promises.readFile': (call, ...args) =>
     'fd' in Object(args[0]) ? call.original(...args) : withPromise(synchronous('readFile'))(call, ...args),
