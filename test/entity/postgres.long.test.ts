@@ -69,6 +69,16 @@ describe.skipIf(!hasPostgres)('the PostgreSQL store (needs postgres)', () => {
     await store.close();
   });
 
+  it('finishes deleting the items of an erased collection when it closes', async () => {
+    const store = await open({ table: 'closing' });
+    const change = await writer(store, 'closing', 0);
+    const items = Array.from({ length: 9_000 }, (_, index) => put(`${index}`, ''));
+    await store.save([{ ...change('erased', ''), items }]);
+    await store.save([change('erased', undefined)]);
+    await store.close();
+    expect(await sql('SELECT FROM closing_items')).toHaveLength(0);
+  });
+
   it('works without collections for a role that may only use the tables of records', async () => {
     await (await open({ table: 'limited' })).close();
     await sql(`DROP TABLE limited_item_version, limited_collections, limited_items, limited_dropped;
