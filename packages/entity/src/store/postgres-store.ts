@@ -55,6 +55,8 @@ const BATCH_MAX = {
 /** The most changes in a save with a cached plan, whose joins may take quadratic time. */
 const PREPARED_CHANGES_MAX = threshold('entity.postgres-store.preparedChangesMax', 16, [1]);
 const ADDRESSES_MAX = threshold('entity.postgres-store.addressesMax', 4_096, [1, 2, 5]);
+/** A script may erase entities and exit, so closing waits for this many statements that delete their items. */
+const CLOSING_SWEEPS_MAX = 250;
 /** The role lacks a privilege, or the server is read-only. */
 const DENIALS = ['42501', '25006'];
 /** Sorts after every item key. */
@@ -229,10 +231,11 @@ function itemWrites(db: Database, log: Logger): Pick<EntityStore, 'save' | 'clos
   const { sql } = db;
   let needsSweep = true;
   let isClosing = false;
+  let sweepsLeft = CLOSING_SWEEPS_MAX;
   /** Deletes the items of dropped collections. After a failure, the next save starts it again. */
   async function sweep(): Promise<void> {
     try {
-      while (needsSweep && !isClosing) {
+      while (needsSweep && !(isClosing && sweepsLeft-- <= 0)) {
         needsSweep = false;
         if ((await db.query(sql.sweep)).length > 0) needsSweep = true;
       }
@@ -265,6 +268,7 @@ function itemWrites(db: Database, log: Logger): Pick<EntityStore, 'save' | 'clos
     async close() {
       isClosing = true;
       await sweeping;
+      if (sweepsLeft < 0) log.warn({}, 'some items of erased entities remain, and the next start deletes them');
       await db.close();
     },
   };
