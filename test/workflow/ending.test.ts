@@ -58,11 +58,13 @@ describe('an unread event that was sent with begin', () => {
   it.each([
     ['0.3', 'completed'],
     ['0.4', 'cancelled'],
+    ['0.4', 'terminated'],
   ] as const)('is only reported under %s if the run is %s', async (defaults, status) => {
     const { kit, send } = await setUpDigest(defaults);
     for (const note of ['one', 'two']) await send(note);
     await kit.restart();
     if (status === 'cancelled') await kit.workflows.cancel('W', 'r');
+    if (status === 'terminated') await kit.workflows.terminate('W', 'r');
     await kit.system.advance(9 * HOUR);
     expect(await kit.get()).toMatchObject({ status, unreadEvents: 1 });
   });

@@ -1,8 +1,11 @@
 /** What follows the end of a run: the log of its failure, its unread events, the next run, and its deletion. */
 
 import { Defaults } from '@troupe/actors/internal';
+import type { EntityContext } from '@troupe/entity';
+import { decodeOn, kernelOf } from '@troupe/entity/extension';
 import { restoreError, storeError } from '../errors.ts';
-import type { EventInput } from '../history.ts';
+import { type EventInput, entriesOf } from '../history.ts';
+import { readTurns, turnRange } from '../items.ts';
 import { encodeThrown } from '../limits.ts';
 import { type Definition, isUnexpected } from '../options.ts';
 import { RULES } from '../rules.ts';
@@ -41,10 +44,32 @@ export function settleUnreadEvents(run: Run): void {
   if (input !== undefined && state.status !== 'cancelled' && !awaitsFetch(state) && RULES.startsNextRun())
     state.next = { input, events: unread.splice(first), copied: 0, isNewRun: true };
   if (unread.length === 0) return;
-  state.unreadEvents = unread.length;
-  const names = [...new Set(events.slice(0, unread.length).map(({ name }) => name))].slice(0, NAMES_MAX);
-  ctx.log.warn({ count: unread.length, events: names }, 'a run has ended without reading some events: see its history');
+  reportUnread(
+    state,
+    ctx,
+    events.slice(0, unread.length).map(({ name }) => name),
+  );
   if (!run.rules.startsNextRun) kernel.use(Defaults).warn('unreadEventStartsRun');
+}
+
+/** Terminating runs none of the function's code, so the history alone shows which events no wait has received. */
+export async function reportUnreadOfTerminated(state: RunState, ctx: EntityContext): Promise<void> {
+  const turns = await readTurns(
+    (after) => ctx.items.range(turnRange(state.generation, after)),
+    (bytes) => decodeOn(kernelOf(ctx), 'workflow', bytes),
+  ).catch((err: unknown) => void ctx.log.warn({ err }, 'the history of a terminated run could not be read'));
+  const counts = new Map<string, number>();
+  for (const { kind, name, status } of entriesOf(turns ?? []))
+    if (kind === 'event' || (kind === 'wait' && status === 'completed'))
+      counts.set(name, (counts.get(name) ?? 0) + (kind === 'event' ? 1 : -1));
+  const names = [...counts].flatMap(([name, count]) => new Array<string>(Math.max(0, count)).fill(name));
+  if (names.length > 0) reportUnread(state, ctx, names);
+}
+
+function reportUnread(state: RunState, ctx: EntityContext, names: readonly string[]): void {
+  state.unreadEvents = names.length;
+  const events = [...new Set(names)].slice(0, NAMES_MAX);
+  ctx.log.warn({ count: names.length, events }, 'a run has ended without reading some events: see its history');
 }
 
 /** Turns a run whose end has been saved into the next one. `continueAsNew` then gives it a new history. */
