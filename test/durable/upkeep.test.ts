@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { createSystem, type System } from 'troupe';
-import { type DurableApp, start } from 'troupe/durable';
+import { type DurableApp, inspect, start } from 'troupe/durable';
 import { expect, it, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { Legacy, Order, Profile } from './fixtures/first.ts';
@@ -32,13 +32,14 @@ it('troupe preflight names what new code would park or fail', { timeout: 60_000 
     for (const id of ['bug', 'gift', 'plain', 'undo']) await workflows.begin(Order, id, { id });
     await workflows.send(Order, 'ended', 'paid', undefined, { begin: { input: 'gift' } });
     await workflows.begin(Legacy, undefined, { id: 'old' });
+    await workflows.schedule(Legacy, 'yearly', { cron: '0 0 29 2 *' });
     await vi.waitFor(async () => expect(await workflows.list({ status: 'running' })).toEqual([]), 20_000);
   });
   const { status, stdout } = troupe('preflight', directory, pathOf('./fixtures/second.ts'), '--json');
   const found = (level: string, key: string, part: string) => ({ level, key, message: expect.stringContaining(part) });
   expect(JSON.parse(stdout)).toMatchObject({
     ok: false,
-    counts: { entities: 4, outdated: 1, runs: 5, errors: 5, warnings: 2 },
+    counts: { entities: 4, outdated: 1, runs: 5, errors: 6, warnings: 2 },
     findings: [
       found('error', 'item', 'Its item "0" cannot be migrated'),
       found('error', 'reminder', "a reminder for the handler 'nudge'"),
@@ -47,6 +48,7 @@ it('troupe preflight names what new code would park or fail', { timeout: 60_000 
       found('warning', 'bug', 'is parked, and would park: a bug'),
       found('error', 'gift', "would park at 'wrap'"),
       found('warning', 'undo', 'no longer has its compensation'),
+      found('error', 'yearly', 'This is a schedule'),
     ],
   });
   expect(status).toBe(1);
@@ -79,6 +81,11 @@ it.each([
     await app.trimLog();
   };
   await running(directory, use, placement);
+  if (!('nodes' in placement)) {
+    // A later backup of the stopped store is among the files that are searched.
+    await using data = await inspect({ directory });
+    await data.backup(join(directory, 'later.backup'));
+  }
   expect(troupe('compact', directory).status).toBe(0);
   const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((each) => each.isFile());
   const bytes = Buffer.concat(files.map(({ parentPath, name }) => readFileSync(join(parentPath, name))));

@@ -23,6 +23,11 @@ export function endingSignal(): AbortSignal {
   return ending.signal;
 }
 
+/** Makes SIGINT and SIGTERM run the listeners of the `exit` event. */
+export function exitOnSignal(): void {
+  for (const [name, code] of Object.entries(EXIT_CODES)) process.on(name, () => process.exit(code));
+}
+
 /** Returns the name of the signal that interrupted the command, if any. */
 export function endedBy({ aborted, reason }: AbortSignal): Name | undefined {
   return aborted ? (reason as Name) : undefined;

@@ -7,6 +7,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { createSystem } from '@troupe/threads';
 import { type Command, parseArguments, UsageError } from './command.ts';
 import { SOURCE_FLAGS, SOURCE_HELP, sourceOf } from './data-source.ts';
+import { exitOnSignal } from './ending-signal.ts';
 
 const NAME = 'preflight';
 
@@ -36,6 +37,8 @@ export const preflight: Command = {
     const [first, ...modules] = positionals;
     const source = sourceOf(NAME, first, values);
     if (modules.length === 0) throw new UsageError(NAME, 'Expected a MODULE with the new definitions.');
+    // Unlike a signal's default action, an exit removes the temporary copy of a backup.
+    if ('backup' in source) exitOnSignal();
     const { stdout, stderr } = process;
     const print = stdout.write.bind(stdout);
     // The application's own output must not mix with the result.

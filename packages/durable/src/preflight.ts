@@ -10,6 +10,9 @@ import {
   entityPart,
   openReader,
   type StoreReader,
+  savedDefinitions,
+  savedEntities,
+  stagedMessages,
   tryEntity,
 } from '@troupe/entity/internal';
 import type { AnyWorkflow } from '@troupe/workflow';
@@ -100,7 +103,32 @@ export async function preflight(system: System, options: PreflightOptions): Prom
       if (listed[problem.level]++ < FINDINGS_MAX) findings.push({ ...problem, kind, definition, key });
     }
   }
+  const isRemoved = (name: string): boolean => !ignore.includes(name) && !workflows.some((each) => each.name === name);
+  for await (const finding of futureRuns(reader, isRemoved)) {
+    check.counts.errors++;
+    findings.push({ level: 'error', kind: 'run', ...finding });
+  }
   return { ok: check.counts.errors === 0, counts: check.counts, findings };
+}
+
+/** Yields the schedules of removed workflows, and for each the first message that a SQL transaction has left for it. */
+async function* futureRuns(
+  reader: StoreReader,
+  isRemoved: (workflow: string) => boolean,
+): AsyncIterable<Pick<PreflightFinding, 'definition' | 'key' | 'message'>> {
+  const query = { definition: 'troupe.schedules', onUnreadable() {} };
+  for await (const { key: definition, state } of savedEntities(reader, 'workflow', query))
+    for (const key of isRemoved(definition) ? (state as { all: Map<string, unknown> }).all.keys() : [])
+      yield { definition, key, message: 'This is a schedule, and the new code does not have its workflow.' };
+  for (const definition of (await savedDefinitions(reader, 'workflow')).filter(isRemoved))
+    for await (const [, key] of stagedMessages(reader, RUNS + definition)) {
+      yield {
+        definition,
+        key,
+        message: 'It has a message from a transaction, and the new code does not have its workflow.',
+      };
+      break;
+    }
 }
 
 interface Id {
