@@ -9,7 +9,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { lstatSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers';
@@ -70,7 +70,8 @@ export class Environment {
   private committing: PromiseWithResolvers<boolean> | undefined;
 
   static async open(path: string): Promise<Environment> {
-    while (!existsSync(lockFile(path))) makeLockFile(path);
+    // A link whose target is missing counts as a file. It can never be replaced, and LMDB creates its target.
+    while (lstatSync(lockFile(path), { throwIfNoEntry: false }) === undefined) makeLockFile(path);
     const guard = threadGuard();
     // `import()` reads and compiles modules before it returns. In a handler, that would count as a slow message.
     await (firstOpen ??= new Promise((resolve) => setImmediate(resolve)));

@@ -1,4 +1,4 @@
-import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suiteDirectory } from '@troupe/test/directories';
 import { expect, it } from 'vitest';
@@ -16,6 +16,16 @@ async function filled(name: string) {
   await table.close();
   return options;
 }
+
+it.skipIf(process.platform === 'win32')('opens a table whose lock file links to a missing file', async () => {
+  const options = await filled('linked');
+  rmSync(join(options.path, 'lock.mdb'));
+  symlinkSync(join(root, 'lock'), join(options.path, 'lock.mdb'));
+  // The first attempt creates the file, and reports that it has changed.
+  const table = await openTable(options).catch(() => openTable(options));
+  expect(table.get(bytes('a'))).toEqual(bytes('value of a'));
+  await table.close();
+});
 
 it('rejects damaged files', async () => {
   const options = await filled('damaged');
