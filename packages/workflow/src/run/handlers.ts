@@ -17,7 +17,7 @@ import { idConflict, mustHaveInput } from '../same-input.ts';
 import { reportToSchedule } from '../schedules.ts';
 import { acquireNext, releaseSlot } from '../slots.ts';
 import { sweep } from './continuation.ts';
-import { beginNextRun, retentionOf } from './ending.ts';
+import { beginNextRun, reportUnreadOfTerminated, retentionOf } from './ending.ts';
 import { Run } from './run.ts';
 import { isInFlight, onRenewal, onReports, pendingFor, releaseAttempts } from './steps.ts';
 
@@ -52,7 +52,9 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       throw finished(state, ctx, status === 'cancelled' ? 'cancel' : 'terminate');
     if (hasEnded(state)) return;
     const code = status === 'cancelled' ? 'TROUPE_WORKFLOW_CANCELLED' : 'TROUPE_WORKFLOW_TERMINATED';
-    return change(state, ctx, (run) => run.unwind(status, storeError(workflowError(code, `The run was ${status}.`))));
+    const error = storeError(workflowError(code, `The run was ${status}.`));
+    const changed = change(state, ctx, (run) => run.unwind(status, error));
+    return status === 'terminated' ? changed.then(() => reportUnreadOfTerminated(state, ctx)) : changed;
   };
 
   return defineEntityIn('workflow', meta, name, {
