@@ -6,7 +6,7 @@ import { DEFAULT_NAMES, type Namespace } from './namespaces.ts';
 /** The error codes of entities, with their meanings and remedies. */
 export const ENTITY_ERRORS = {
   TROUPE_ENTITY_NOT_STARTED:
-    'Entities have not been started in this system, or this definition was not listed. Pass it to `entity.start` in every process.',
+    'Entities have not been started in this system, or this definition was not listed. Pass it to `durable.start` or `entity.start` in every process.',
   TROUPE_ENTITY_OUTCOME_UNKNOWN:
     "The entity's node or process went down during the call, or the entity lost its shard. The change may or may not be saved. Read the state, or repeat the call with the same `requestId`.",
   TROUPE_ENTITY_TOO_LARGE:

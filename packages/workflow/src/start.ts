@@ -96,7 +96,7 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
   if (running?.name !== name)
     throw workflowError(
       'TROUPE_WORKFLOW_NOT_STARTED',
-      `No workflow service is named '${name}'. Call workflow.start first.`,
+      `No workflow service is named '${name}'. Call durable.start or workflow.start first.`,
     );
   for (const { url, name: type } of expected)
     if (!running.definitions.some((each) => each.url === url && each.name === type))

@@ -108,7 +108,7 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
   const expected = options.queues === undefined ? [] : entitiesOf(options.queues);
   const running = await describeNamespace(owner, 'queue');
   if (running?.name !== name) {
-    const message = `Queues named '${name}' have not been started in this process. Call queue.start first.`;
+    const message = `Queues named '${name}' have not been started in this process. Call durable.start or queue.start first.`;
     throw createError('TROUPE_SERVICE_NOT_RUNNING', message, { name, runtime: 'entity' });
   }
   const { definitions } = running;
