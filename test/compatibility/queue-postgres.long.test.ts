@@ -15,19 +15,22 @@ const RELEASE = '4a16bb55';
 const Jobs = defineQueue<number>(import.meta, 'Jobs');
 
 it.skipIf(!hasPostgres || !hasCommit(RELEASE))(
-  'queue: runs each job once while a cluster on PostgreSQL is upgraded',
+  'queue: runs each job once while a cluster on PostgreSQL is upgraded, rolled back and upgraded again',
   { timeout: 300_000, tags: 'full' },
   async () => {
     await using server = await startPostgres();
     const { connectionString } = server;
     using release = checkOut(RELEASE, 'packages');
-    const old = fork(join(release.path, 'test/compatibility/fixtures/postgres-queue-worker.ts'), [connectionString], {
-      execArgv: [],
-    });
-    onTestFinished(() => void old.kill('SIGKILL'));
-    await once(old, 'message');
     const seen: unknown[] = [];
-    old.on('message', (payload) => seen.push(payload));
+    async function startOld(): Promise<AsyncDisposable> {
+      const program = join(release.path, 'test/compatibility/fixtures/postgres-queue-worker.ts');
+      const old = fork(program, [connectionString], { execArgv: [] });
+      onTestFinished(() => void old.kill('SIGKILL'));
+      old.on('message', (payload) => payload === 'ready' || seen.push(payload));
+      await once(old, 'message');
+      return { [Symbol.asyncDispose]: async () => void (old.send('stop') && (await once(old, 'exit'))) };
+    }
+    const old = await startOld();
     async function open(role: ClusterRole) {
       const cluster = postgres({
         connectionString,
@@ -53,8 +56,7 @@ it.skipIf(!hasPostgres || !hasCommit(RELEASE))(
     }
     await send();
     await until(async () => seen.length >= sent && (await web.queues.stats(Jobs)).depth === 0);
-    old.send('stop');
-    await once(old, 'exit');
+    await old[Symbol.asyncDispose]();
     // The earlier release counts until its name returns. From then on, an enqueue needs no host.
     {
       await using _upgraded = await open('host');
@@ -62,6 +64,12 @@ it.skipIf(!hasPostgres || !hasCommit(RELEASE))(
       await until(() => clusterSupports(web.system, '0.4'));
     }
     await send();
+    // After a rollback, the job that the earlier release cannot read is reported until the next upgrade.
+    {
+      await using _old = await startOld();
+      await until(() => seen.length >= sent - 1);
+      await until(async () => JSON.stringify(await web.system.health()).includes('Finish the upgrade'));
+    }
     await using worker = await open('host');
     worker.queues.consume(Jobs, ({ payload }) => void seen.push(payload));
     await until(async () => seen.length >= sent && (await web.queues.stats(Jobs)).depth === 0);

@@ -45,16 +45,15 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     return seen;
   }
 
-  it.each(['0.3', '0.4'] as const)("accepts work and counts it, under the defaults '%s'", async (defaults) => {
-    const name = `accepts_${defaults.at(-1)}`;
-    await using web = await join(name, 'client', defaults);
+  it('accepts work and counts it', async () => {
+    await using web = await join('accepts', 'client');
     const payloads = range(1_500).map((index) => `${index}`.padEnd(index % 500 === 0 ? 200_000 : 0));
     const enqueued = await Promise.all(payloads.map((payload) => web.queues.enqueue(Jobs, payload)));
     await web.queues.publish(News, 'news');
     const run = await web.workflows.begin(Double, 21);
     expect((await web.queues.list()).map(({ depth }) => depth)).toEqual([1_500, 0, 1, 1]);
 
-    await using worker = await join(name, 'host', defaults);
+    await using worker = await join('accepts', 'host');
     expect((await web.queues.get(Jobs, enqueued[1_499]?.id as number))?.payload).toBe('1499');
     enqueued.push(await web.queues.enqueue(Jobs, 'last'));
     const expected = [...payloads, 'last'].map((payload, index) => ({ id: enqueued[index]?.id, payload }));
@@ -99,6 +98,13 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     await expect(web.workflows.begin(Double, 2, { id: 'once' })).rejects.toMatchObject({
       code: 'TROUPE_WORKFLOW_ID_CONFLICT',
     });
+    const inputs = [1, 2, 1, 2];
+    const outcomes = await Promise.all(
+      inputs.map((input) => web.workflows.begin(Double, input, { id: 'waiting' }).catch(({ code }) => code)),
+    );
+    await using _worker = await join('runs', 'host');
+    const output = await web.workflows.result(Double, 'waiting', { timeout: 60_000 });
+    expect(outcomes).toEqual(inputs.map((input) => (2 * input === output ? 'waiting' : 'TROUPE_WORKFLOW_ID_CONFLICT')));
   });
 
   it('stays within its concurrency when quick handlers become slow, and returns the other messages', async () => {
@@ -116,6 +122,17 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     gate.resolve();
     await until(async () => (await queues.stats(Jobs)).depth === 0);
     expect(seen.toSorted((a, b) => a - b)).toEqual(range(400));
+  });
+
+  it('keeps the order of prefetched messages after its thread was blocked', async () => {
+    await using worker = await join('blocked', 'host');
+    const { queues } = worker;
+    await Promise.all(range(400).map((n) => queues.enqueue(Jobs, `${n}`)));
+    const seen: number[] = [];
+    const block = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 150);
+    queues.consume(Jobs, ({ payload }) => (seen.push(Number(payload)) % 100 ? undefined : block()), { concurrency: 8 });
+    await until(async () => (await queues.stats(Jobs)).depth === 0);
+    expect(seen).toEqual(range(400));
   });
 
   it('keeps the unread jobs, in order, when the data moves to a directory', async () => {

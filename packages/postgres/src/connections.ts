@@ -9,6 +9,7 @@ import {
   isPool,
   type PostgresClient,
   type PostgresConnectionOptions,
+  withPasswordFunction,
 } from './options.ts';
 import { sqlStateOf } from './sql.ts';
 import { queryOn } from './values.ts';
@@ -87,7 +88,8 @@ export class Connections {
     const pg = await import('pg').catch((cause: unknown) => {
       throw owner.clientMissing('Cannot load the pg package. Run npm install pg.', cause);
     });
-    return new Connections(new pg.default.Pool({ ...POOL_DEFAULTS, ...options }), options, owner);
+    const settings = withPasswordFunction(pg.default.Client, { ...POOL_DEFAULTS, ...options });
+    return new Connections(new pg.default.Pool(settings), options, owner);
   }
 
   private constructor(pool: Pool, options: PostgresConnectionOptions, owner: ConnectionsOwner) {

@@ -1,4 +1,5 @@
 import { mustBeObject, optionInvalid } from '@troupe/actors';
+import type { Client } from 'pg';
 
 /** The part of a `pg` client that a transaction uses. */
 export interface PostgresClient {
@@ -46,6 +47,14 @@ export function checkConnectionOptions(options: PostgresConnectionOptions): void
     throw optionInvalid('connectionString', 'a string', typeof connectionString);
   if (!isPool(pool) && typeof (pool as Partial<PostgresClient> | undefined)?.query === 'function')
     throw optionInvalid('pool', 'a pg.Pool', 'a single client');
+}
+
+/** `pg` ignores a `password` beside a connection string. For a function, this replaces a string without one by its parts. */
+export function withPasswordFunction<O extends object>(Parser: typeof Client, options: O): O {
+  const { connectionString, password } = options as PostgresConnectionOptions;
+  if (!connectionString || typeof password !== 'function') return options;
+  const parts = Reflect.get(new Parser(options), 'connectionParameters') as { readonly password: unknown };
+  return parts.password ? options : { ...options, ...parts, connectionString: undefined, password };
 }
 
 /** Returns the names of the options that have no effect. */

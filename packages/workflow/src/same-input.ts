@@ -1,5 +1,6 @@
 /** Tells a repeated `begin` from one that reuses the id of another run. */
 
+import type { askOrStage } from '@troupe/entity/internal';
 import { isSameInput } from '@troupe/service-kit/internal';
 import { nameOf, workflowError } from './errors.ts';
 import { payloadOf, type Turn } from './history.ts';
@@ -14,6 +15,20 @@ interface SavedRun {
   range(prefix: string, after?: string): Promise<[key: string, value: unknown][]>;
 }
 
+interface Start {
+  readonly workflow: string;
+  readonly id: string;
+  readonly input: Uint8Array;
+}
+
+type Decode = (bytes: Uint8Array) => unknown;
+
+/** Returns the checks of a `begin` for which no host is running. */
+export const repeatChecks = (start: Start, decode: Decode): Parameters<typeof askOrStage>[4] => ({
+  saved: (run) => mustHaveInput(start, run, decode),
+  staged: (earlier) => mustBeSameInput(start, (earlier as Pick<Start, 'input'>).input, decode),
+});
+
 export const idConflict = (workflow: string, id: string, reason: string): Error =>
   workflowError('TROUPE_WORKFLOW_ID_CONFLICT', `The run ${nameOf(workflow, id)} ${reason}. Use another id.`, {
     workflow,
@@ -21,16 +36,16 @@ export const idConflict = (workflow: string, id: string, reason: string): Error 
   });
 
 /** @throws (rejects) TROUPE_WORKFLOW_ID_CONFLICT if the run has begun with another input */
-export async function mustHaveInput(
-  { workflow, id, input }: { readonly workflow: string; readonly id: string; readonly input: Uint8Array },
-  run: SavedRun,
-  decode: (bytes: Uint8Array) => unknown,
-): Promise<void> {
+export async function mustHaveInput({ workflow, id, input }: Start, run: SavedRun, decode: Decode): Promise<void> {
   const { turns, generation } = run.state as RunState;
   if (turns === 0) return;
   const prefix = generation ? INPUT_KEY : turnKey(0, 0);
   const stored = (await readValues((after) => run.range(prefix, after), decode))[0]?.[1];
   const first = generation ? (stored as Uint8Array) : payloadOf(stored as Turn);
+  mustBeSameInput({ workflow, id, input }, first, decode);
+}
+
+function mustBeSameInput({ workflow, id, input }: Start, first: Uint8Array, decode: Decode): void {
   if (
     Buffer.compare(first, input) === 0 ||
     isSameInput(decode(first), decode(input), (part) => encode('the input', part))

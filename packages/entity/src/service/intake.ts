@@ -1,6 +1,7 @@
 /** Lets any node of a process use the intakes of queues and the staging table, through the store on its main node. */
 
 import type { BareKernel } from '@troupe/actors/host';
+import { Defaults } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { type ClientOwner, clientHost } from '@troupe/service-kit';
 import type { Activation } from '../activation/activation.ts';
@@ -55,6 +56,17 @@ export function expectItems(ctx: EntityContext): boolean {
 /** Returns the number of reliable messages that an entity has received but not handled, including the running one. */
 export const inboxLength = (ctx: EntityContext): number =>
   (activationOf(ctx) as Activation).contents.inbox?.length ?? 0;
+
+/** Whether new work must go to a host, as in release 0.3. It then logs a warning if there is none. */
+export function waitsForHost(kernel: BareKernel, namespace: Namespace, type: string): boolean {
+  const defaults = kernel.use(Defaults);
+  if (defaults.get('acceptsWorkWithoutHost')) return false;
+  callStaging(kernel, namespace, 'hasHost', type).then(
+    (hasHost) => hasHost || defaults.warn('acceptsWorkWithoutHost'),
+    () => {},
+  );
+  return true;
+}
 
 /**
  * Calls an entity on PostgreSQL while a process can host it. Otherwise it resolves with undefined, and the call had no effect.

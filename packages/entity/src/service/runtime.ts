@@ -117,7 +117,7 @@ export async function startRuntime<H extends EntityServiceHandle>(
     monitorShards(lifetime, coordinator, kind);
     followServer(lifetime, settings, coordinator);
     await deliverRestored(lifetime, store, entities);
-    if (store.acceptsAnyType === true && option !== 'memory' && !coordinator.isClient)
+    if (store.acceptsAnyType === true && option !== 'memory')
       await new StoredDefinitions(lifetime, settings, coordinator).start(raft?.processes === undefined);
     return await open(lifetime);
   });

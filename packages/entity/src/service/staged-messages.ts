@@ -28,12 +28,12 @@ import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import { namespaceOf, namespacesOf, partOf, type ServiceKind } from '../namespaces.ts';
 import { shardOf } from '../routing/placement.ts';
 import { routerFor } from '../routing/router.ts';
-import { relayOf, STAGED_FORMAT, type StagedMessage } from '../sharding/relay-entity.ts';
+import { messageOfStaged, relayOf, STAGED_FORMAT, type StagedMessage } from '../sharding/relay-entity.ts';
 import type { EntityId, Item } from '../store/entity-store.ts';
 import { DIRECT, type IntakeNote } from '../store/postgres-intake.ts';
-import { type SqlTransaction, type Staging, StagingLink, stage } from '../store/postgres-staging.ts';
+import { type Backlog, type SqlTransaction, type Staging, StagingLink, stage } from '../store/postgres-staging.ts';
 import { textBytes } from '../store/text-bytes.ts';
-import { callStaging, hasIntake, whileHosted } from './intake.ts';
+import { callStaging, hasIntake, waitsForHost, whileHosted } from './intake.ts';
 import { decodeOn, kernelOf } from './service-handle.ts';
 import { askRelay, StagingPoller } from './staging-poller.ts';
 
@@ -46,6 +46,13 @@ interface SavedEntity {
   readonly state: unknown;
   /** Returns the next page of the items with a prefix. */
   range(prefix: string, after?: string): Promise<[key: string, value: unknown][]>;
+}
+
+/** Checks that can reject a message because of an earlier one for its entity. */
+interface RepeatChecks {
+  saved(entity: SavedEntity): Promise<void>;
+  /** @param payload That of a message which is still waiting for a host. */
+  staged(payload: unknown): void;
 }
 
 type Tell = EntityId & { readonly kind: string; readonly payload: unknown };
@@ -96,7 +103,7 @@ export async function tellInTransaction(
 /**
  * Sends an idempotent message with `ask`. On PostgreSQL, it stages the message instead while no host is running.
  *
- * @param check Can reject the message before it is staged, if the entity exists.
+ * @param checks Undefined if the entity's key is new.
  * @throws (rejects) the errors of `ask`, and TROUPE_ENTITY_STORE_UNAVAILABLE
  */
 export async function askOrStage(
@@ -104,11 +111,11 @@ export async function askOrStage(
   tell: Tell,
   limits: RequestOptions,
   ask: (limits: RequestOptions) => Promise<unknown>,
-  check: (saved: SavedEntity) => Promise<void>,
+  checks: RepeatChecks | undefined,
 ): Promise<void> {
   const [host, kernel, namespace] = [clientHost(owner), kernelOf(owner), namespaceOf(tell.type)];
-  if (partOf(kernel, StagingLink, namespace).target === undefined || kernel.nodes.remote === undefined)
-    return void (await ask(limits));
+  const canStage = partOf(kernel, StagingLink, namespace).target !== undefined && kernel.nodes.remote !== undefined;
+  if (!canStage || waitsForHost(kernel, namespace, tell.type)) return void (await ask(limits));
   const message = encodeTell(kernel, tell);
   const asked = await whileHosted(owner, namespace, tell.type, (noHost) =>
     ask({ ...limits, signal: limits.signal ? AbortSignal.any([limits.signal, noHost]) : noHost }),
@@ -118,13 +125,18 @@ export async function askOrStage(
   });
   if (asked !== undefined) return;
   await limitedCall(host, `'${tell.kind}'`, limits, async () => {
-    const saved = await readSaved(kernel, tell);
-    if (saved !== undefined) await check(saved);
+    const saved = checks && (await readSaved(kernel, tell));
+    if (saved !== undefined) await checks?.saved(saved);
   });
-  await callStaging(kernel, namespace, 'insert', [tell.type, host.randomId(), message]).catch((cause: unknown) => {
+  const inserting =
+    checks === undefined
+      ? callStaging(kernel, namespace, 'insert', [tell.type, host.randomId(), message])
+      : callStaging(kernel, namespace, 'insertFirst', tell.type, tell.key, message);
+  const earlier = await inserting.catch((cause: unknown) => {
     const text = `'${tell.kind}' was sent to PostgreSQL, but not confirmed. Repeat the call with the same id.`;
     throw createError('TROUPE_ENTITY_OUTCOME_UNKNOWN', text, { type: tell.type, key: tell.key }, cause);
   });
+  if (earlier) checks?.staged(messageOfStaged(decodeOn(kernel, namespace, earlier) as StagedMessage));
 }
 
 async function readSaved(kernel: BareKernel, { type, key }: EntityId): Promise<SavedEntity | undefined> {
@@ -155,7 +167,7 @@ function encodeTell(kernel: BareKernel, { key, kind, payload }: Tell): Uint8Arra
 /**
  * Waits until an entity has received the messages of the transactions that have committed so far.
  *
- * @returns false if this node has no access to staged messages
+ * @returns false if the store has no staged messages
  * @throws (rejects) TROUPE_SERVICE_TIMEOUT, TROUPE_SERVICE_CANCELLED, and the errors of the store
  */
 export async function untilRelayed(
@@ -164,14 +176,15 @@ export async function untilRelayed(
   limits: RequestOptions,
 ): Promise<boolean> {
   const kernel = kernelOf(host.owner);
-  const { staging } = partOf(kernel, StagingLink, namespaceOf(type));
-  if (staging === undefined) return false;
+  if (partOf(kernel, StagingLink, namespaceOf(type)).target === undefined) return false;
+  const backlogUpTo = (position: string | null): Promise<Backlog> =>
+    callStaging(kernel, namespaceOf(type), 'backlog', type, relayOf(type), position);
   let isWaiting = true;
   await limitedCall(host, 'the wait for messages from SQL transactions', limits, async () => {
-    let backlog = await staging.backlog(type, relayOf(type), null);
+    let backlog = await backlogUpTo(null);
     while (isWaiting && backlog.last !== null) {
       await host.sleep(BACKLOG_POLL);
-      backlog = await staging.backlog(type, relayOf(type), backlog.last);
+      backlog = await backlogUpTo(backlog.last);
     }
     while (isWaiting && backlog.isSending && (await askRelay<boolean>(kernel, type, 'isSendingTo', key)))
       await host.sleep(BACKLOG_POLL);
@@ -197,9 +210,8 @@ export function relayStaged(
   for (const namespace of namespacesOf(kind)) {
     const link = partOf(kernel, StagingLink, namespace);
     link.target = staging.target;
-    link.staging = staging;
     link.onStaged = () => poller.pollSoon();
-    lifetime.defer(() => void (link.target = link.staging = link.onStaged = undefined));
+    lifetime.defer(() => void (link.target = link.onStaged = undefined));
   }
   lifetime.onClose(() => poller.stop());
   addCheck(lifetime, kind, () => ({

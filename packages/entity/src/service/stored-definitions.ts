@@ -1,4 +1,4 @@
-/** Records the names of a host's definitions in its store, and reports the stored data of those that no host lists any more. */
+/** Records the names of a process's definitions in its store, and reports the stored data of those that no host lists. */
 
 import type { BareKernel, Findings } from '@troupe/actors/host';
 import { Defaults } from '@troupe/actors/internal';
@@ -7,7 +7,7 @@ import { type Namespace, namespaceOf, namespacesOf, partOf, qualified } from '..
 import type { HostSettings } from '../routing/protocol.ts';
 import type { Coordinator } from '../sharding/coordinator.ts';
 import { saveOwnRecords } from '../store/own-records.ts';
-import { INTAKE_MARKER, INTAKE_PREFIX } from '../store/postgres-intake.ts';
+import { DIRECT, INTAKE_MARKER, INTAKE_PREFIX } from '../store/postgres-intake.ts';
 import { within } from '../waiting.ts';
 import { readStates } from './saved-states.ts';
 import { kernelOf } from './service-handle.ts';
@@ -60,8 +60,11 @@ export class StoredDefinitions {
 
   /** Never rejects. @param waits Whether the store can answer before other processes have started. */
   async start(waits: boolean): Promise<void> {
-    const { lifetime } = this;
+    const { lifetime, coordinator } = this;
+    // Only on PostgreSQL can a client store work that no host has seen.
+    if (coordinator.isClient && coordinator.store.staging === undefined) return;
     if (waits) await within(this.kernel, DELAY.start, this.record());
+    if (coordinator.isClient) return;
     this.checkIn(DELAY.first, RETRIES_MAX);
     lifetime.onClose(() => this.cancel?.());
     addCheck(lifetime, this.settings.kind, ({ timeout }) => this.findings(timeout));
@@ -129,7 +132,8 @@ export class StoredDefinitions {
   }
 
   private async holdingOf(type: string): Promise<Holding> {
-    if (await this.hasIntake(type)) return 'work';
+    const staged = await this.coordinator.store.staging?.pending([type, type + DIRECT]);
+    if (staged?.length || (await this.hasIntake(type))) return 'work';
     const { classify } = partOf(this.kernel, Classifier, namespaceOf(type));
     let holding: Holding = 'nothing';
     let after: string | undefined;

@@ -1,4 +1,4 @@
-/** The main node's side of the calls that write to a PostgreSQL store without the owner of an entity. */
+/** The main node's side of the calls that use a PostgreSQL store without the owner of an entity. */
 
 import type { BareKernel } from '@troupe/actors/host';
 import { stopped } from '../errors.ts';
@@ -7,7 +7,11 @@ import type { OpenEntityStore } from '../store/entity-store.ts';
 import type { Intake } from '../store/postgres-intake.ts';
 import type { Staging } from '../store/postgres-staging.ts';
 
-export interface StagingCalls extends Pick<Intake, 'prepare' | 'view' | 'collect' | 'append'>, Pick<Staging, 'insert'> {
+const OF_STAGING = ['insert', 'insertFirst', 'backlog'] as const;
+
+export interface StagingCalls
+  extends Pick<Intake, 'prepare' | 'view' | 'collect' | 'append'>,
+    Pick<Staging, (typeof OF_STAGING)[number]> {
   /** Whether a process that is not stopping can host the entities of a type. */
   hasHost(type: string): boolean;
 }
@@ -27,7 +31,7 @@ export function serveStaging(
     const coordinator = started();
     if (method === 'hasHost') return coordinator.hasHostFor(args[0] as string);
     const { staging } = coordinator.store;
-    const target = (method === 'insert' ? staging : staging?.intake) as StagingCalls | undefined;
+    const target = (OF_STAGING.includes(method as never) ? staging : staging?.intake) as StagingCalls | undefined;
     if (target === undefined) throw stopped();
     return Reflect.apply(target[method], target, args);
   };

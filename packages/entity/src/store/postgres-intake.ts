@@ -47,7 +47,7 @@ export type Appended =
   | { readonly outcome: 'stored'; readonly position: number; readonly lastId: number }
   | { readonly outcome: 'found'; readonly items: readonly (readonly [key: string, value: Uint8Array])[] }
   | { readonly outcome: 'unknown'; readonly error: unknown }
-  | { readonly outcome: 'full' | 'missing' };
+  | { readonly outcome: 'full' };
 
 /** A queue at one moment. */
 export interface IntakeView {
@@ -66,7 +66,7 @@ interface Head {
   readonly hasStaged: boolean;
 }
 
-const bytes = (value: Uint8Array): string =>
+export const bytes = (value: Uint8Array): string =>
   `E'\\\\x${Buffer.from(value.buffer, value.byteOffset, value.length).toString('hex')}'::bytea`;
 const text = (value: string): string => bytes(textBytes(value));
 const digits = (number: string): string => `lpad((${number})::text, ${INTAKE_DIGITS}, '0')`;
@@ -132,10 +132,12 @@ export class Intake {
 
   /** Appends a batch after the messages of all transactions that have committed. It rejects only if nothing was stored. */
   async append(type: string, batch: IntakeBatch): Promise<Appended> {
-    const first = await this.insert(type, batch, this.hasStaged(quoted(type), text(type)));
-    if (first !== undefined) return first;
-    await this.moveStaged(type);
-    return (await this.insert(type, batch, 'false')) as Appended;
+    let appended = await this.insert(type, batch, this.hasStaged(quoted(type), text(type)));
+    while (appended === undefined) {
+      await this.moveStaged(type);
+      appended = await this.insert(type, batch, 'false');
+    }
+    return appended;
   }
 
   /** Gives the direct rows of these queues to their relays, because an owner with release 0.3 would not collect them. */
@@ -147,7 +149,7 @@ export class Intake {
     );
   }
 
-  /** Returns undefined if `isBehind` holds. */
+  /** Returns undefined if `isBehind` holds, or the queue has no collection. */
   private async insert(type: string, batch: IntakeBatch, isBehind: string): Promise<Appended | undefined> {
     const { value, notes, positionMax, absent, ignored } = batch;
     const items = `${this.table}_items`;
@@ -179,8 +181,7 @@ export class Intake {
       if (hadNoEffect(error)) throw error;
       return { outcome: 'unknown', error };
     }
-    if (row === undefined) return { outcome: 'missing' };
-    if (row.isBehind) return undefined;
+    if (row === undefined || row.isBehind) return undefined;
     if (row.found !== null) {
       const pairs = row.found.split(' ').map((pair) => pair.split(':').map((hex) => Buffer.from(hex, 'hex')));
       return {
@@ -192,7 +193,7 @@ export class Intake {
     return { outcome: 'stored', position: row.position + count, lastId: row.id + 2 * count };
   }
 
-  /** Moves the committed direct rows to the intake, each as one item. Returns the last position. */
+  /** Moves the committed direct rows to the intake, each as one item, and creates a missing collection. Returns the last position. */
   private async moveStaged(type: string): Promise<number> {
     const [staged, items] = [`${this.table}_staged`, `${this.table}_items`];
     const direct = quoted(type + DIRECT);
@@ -216,8 +217,9 @@ export class Intake {
         SELECT (position + count)::float8 AS position, count::integer, ${upTo}::bigint AS "upTo"
         FROM tail, (SELECT count(*) FROM numbered) AS total`,
       );
-      if (row === undefined || row.count < limit) return row?.position ?? 0;
-      upTo = `${row.upTo}`;
+      if (row === undefined) await this.prepare([{ type, shard: 0, record: undefined }]);
+      else if (row.count < limit) return row.position;
+      else upTo = `${row.upTo}`;
     }
   }
 

@@ -1,9 +1,9 @@
 /** The table of messages that applications have written in their own SQL transactions. A relay moves them to entities. */
 
 import { optionInvalid } from '@troupe/actors';
-import { DURABLY, sqlStateOf } from '@troupe/postgres/internal';
+import { DURABLY, quoted, sqlStateOf } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
-import { Intake } from './postgres-intake.ts';
+import { bytes, Intake } from './postgres-intake.ts';
 import { SERVER, type ServerWatch } from './postgres-server.ts';
 import { prepareTables, type Query } from './postgres-tables.ts';
 import { textBytes } from './text-bytes.ts';
@@ -56,8 +56,7 @@ export interface Forwarded {
 /** What one node knows about the staged messages of a namespace. */
 export class StagingLink {
   target: StagingTarget | undefined = undefined;
-  /** These are set on the node that polls. */
-  staging: Staging | undefined = undefined;
+  /** Set on the node that polls. */
   onStaged: (() => void) | undefined = undefined;
 }
 
@@ -77,6 +76,8 @@ export interface Staging {
   addIntake(query: Query): void;
   /** Commits a row on the store's own connection. */
   insert(row: NewStagedRow): Promise<void>;
+  /** Like `insert`, unless this method has staged a message for the same entity. It then resolves with that message. */
+  insertFirst(type: string, key: string, message: Uint8Array): Promise<Uint8Array | undefined>;
   /** Resolves with those of the entity types that have committed messages. */
   pending(types: readonly string[]): Promise<string[]>;
   /** @param upTo Later positions are ignored. */
@@ -100,6 +101,17 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
     },
     async insert(row) {
       await query(`INSERT INTO ${table} (type, random, message) VALUES ($1, $2, $3) RETURNING ${DURABLY}`, ...row);
+    },
+    async insertFirst(type, key, message) {
+      const digest = `encode(sha256(${bytes(textBytes(key))}), 'hex')`;
+      // The query is a separate statement, so that its snapshot is taken after the wait for the lock.
+      const [earlier] = await query<{ message: Buffer }>(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+        SELECT pg_advisory_xact_lock(hashtext(${quoted(table + type)}), hashtext(${digest})), ${DURABLY};
+        WITH earlier AS (SELECT message FROM ${table} WHERE type = ${quoted(type)} AND random = ${digest} LIMIT 1),
+          added AS (INSERT INTO ${table} (type, random, message)
+            SELECT ${quoted(type)}, ${digest}, ${bytes(message)} WHERE NOT EXISTS (TABLE earlier))
+        TABLE earlier`);
+      return earlier && new Uint8Array(earlier.message);
     },
     async pending(types) {
       const text = `SELECT type, ${SERVER} AS server FROM (SELECT) AS always LEFT JOIN unnest($1::text[]) AS wanted (type)

@@ -5,6 +5,7 @@ import { actorError, plainError } from '@troupe/actors';
 import { clusterError, invalidSecret } from '@troupe/cluster/internal';
 import { isTroupeError } from '@troupe/protocol';
 import type { Client } from 'pg';
+import { withPasswordFunction } from '../options.ts';
 import { queryOn } from '../values.ts';
 import { withDeadline } from './deadline.ts';
 import { copyOf } from './options.ts';
@@ -60,7 +61,7 @@ export async function handshake(
   const temporary = new Set<Client>();
   const newClient = (): Client => {
     try {
-      const client = new pg.Client(copyOf(target.client)).on('error', () => {});
+      const client = new pg.Client(withPasswordFunction(pg.Client, copyOf(target.client))).on('error', () => {});
       temporary.add(client);
       return client;
     } catch {

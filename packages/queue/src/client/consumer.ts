@@ -242,7 +242,9 @@ export class RunningConsumer<T> implements Consumer {
   private async untilFree(deadline: number): Promise<boolean> {
     const { host } = this;
     while (this.running.size >= this.concurrency) {
-      if (this.isClosing || host.isEnded || host.now() >= deadline) return false;
+      if (this.isClosing || host.isEnded) return false;
+      // If the thread was blocked, handlers that have finished may not have been counted yet.
+      if (host.now() >= deadline) return await host.nextTurn().then(() => this.running.size < this.concurrency);
       this.isNotified = false;
       await this.pause(deadline - host.now());
     }

@@ -9,6 +9,7 @@ import {
   hasIntake,
   type IntakeBatch,
   prepareIntakes,
+  waitsForHost,
   whileHosted,
 } from '@troupe/entity/internal';
 import { type Lifetime, limitedCall, type RequestOptions } from '@troupe/service-kit';
@@ -51,6 +52,8 @@ interface Known {
 interface Found {
   readonly results: Map<NewMessage, number>;
   readonly expired: Uint8Array[];
+  /** The id of the earlier message, for each message whose deduplication id has expired. */
+  readonly expiredIds: Map<NewMessage, number>;
 }
 
 /** Creates the stored form of queues on PostgreSQL. A process with release 0.3 may have loaded a queue as missing. */
@@ -88,6 +91,11 @@ export class IntakeClient {
   /** Whether a message of this client may still be in the intake. */
   get isAhead(): boolean {
     return this.appended > this.taken;
+  }
+
+  /** See `waitsForHost`. */
+  waitsForHost(): boolean {
+    return waitsForHost(this.kernel, 'queue', this.type);
   }
 
   /** See `whileHosted`. */
@@ -146,7 +154,7 @@ export class IntakeClient {
   async append(settings: Settings, all: readonly NewMessage[]): Promise<Admitted | undefined> {
     const { kernel, type } = this;
     const messages = untilRepeatedId(all);
-    const found: Found = { results: new Map(), expired: [] };
+    const found: Found = { results: new Map(), expired: [], expiredIds: new Map() };
     for (let known = await this.recent(settings); ; ) {
       if (known.isMissing) {
         if (await callStaging(kernel, 'queue', 'hasHost', type)) return undefined;
@@ -163,8 +171,7 @@ export class IntakeClient {
           : await callStaging(kernel, 'queue', 'append', type, batchOf(batch, positionMax, found));
       if (result?.outcome === 'unknown') throw unconfirmed(this.name, result.error);
       if (result?.outcome === 'found') this.onFound(batch, new Map(result.items), known.state, found);
-      else if (result?.outcome === 'missing' || (result?.outcome === 'full' && fitting.length > 0))
-        known = await this.read();
+      else if (result?.outcome === 'full' && fitting.length > 0) known = await this.read();
       else {
         if (result?.outcome === 'stored') this.onStored(batch, result, known, found);
         return admittedOf(messages, found, lane);
@@ -192,7 +199,10 @@ export class IntakeClient {
       const [item, note] = [items.get(KEYS.id(message.deduplicationId)), items.get(noteKey(message.deduplicationId))];
       const remembered = item && (decodeOn(kernel, 'queue', item) as RememberedId);
       const isExpired = remembered !== undefined && !RULES.remembersId(remembered[2], now);
-      if (isExpired) found.expired.push(item as Uint8Array);
+      if (isExpired) {
+        found.expired.push(item as Uint8Array);
+        found.expiredIds.set(message, remembered[0]);
+      }
       const earlier =
         (isExpired ? undefined : remembered) ?? (note && parseNote(decodeOn(kernel, 'queue', note) as string));
       if (earlier !== undefined) found.results.set(message, earlier[1] === message.digest ? -earlier[0] : 0);
@@ -242,7 +252,8 @@ export class IntakeClient {
   }
 }
 
-function batchOf(messages: readonly NewMessage[], positionMax: number, { expired }: Found): IntakeBatch {
+function batchOf(batch: readonly NewMessage[], positionMax: number, { expired, expiredIds }: Found): IntakeBatch {
+  const messages = batch.map((each) => (expiredIds.has(each) ? { ...each, expiredId: expiredIds.get(each) } : each));
   return {
     value: encodeValue('item', { format: 1, messages } satisfies IntakeValue),
     notes: messages.map(noteOf),

@@ -2,7 +2,7 @@
  * Sends one handle's messages to one queue, in order. One batch is in flight, and later messages share the next.
  *
  * On PostgreSQL it appends them to the queue's intake. Only the owner can number messages consecutively, so defaults that
- * promise this use the intake only while no host is running.
+ * promise this wait for the owner.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -128,23 +128,23 @@ export class Producer {
     const { intake, settings, ref } = this;
     const timeout = BATCH_TIMEOUT;
     if (!intake.isAvailable) return await ref.ask.add(messages, { timeout });
-    const add = async (signal: AbortSignal): Promise<Admitted> => {
+    const add = async (signal?: AbortSignal): Promise<Admitted> => {
       const followsOthers = messages.some(({ key, deduplicationId }) => (key ?? deduplicationId) !== undefined);
       if ((followsOthers || intake.isAhead) && !(await this.catchUp(signal))) return { ids: [], fullLane: undefined };
-      return await ref.ask.add(messages, { timeout, signal });
+      return await ref.ask.add(messages, { timeout, ...(signal && { signal }) });
     };
-    const appends = this.lifetime.host.defaults.get('messageIdsFromClock');
+    if (intake.waitsForHost()) return await add();
     const admitted =
-      (appends ? await intake.append(settings, messages) : undefined) ??
+      (await intake.append(settings, messages)) ??
       (await intake.whileHosted(add))?.value ??
       (await intake.append(settings, messages));
     return admitted ?? { ids: [], fullLane: undefined };
   }
 
   /** Returns false if it has failed in a way that may pass. That says nothing about the outcome of the next batch. */
-  private async catchUp(signal: AbortSignal): Promise<boolean> {
+  private async catchUp(signal: AbortSignal | undefined): Promise<boolean> {
     try {
-      await this.intake.catchUp({ timeout: BATCH_TIMEOUT, signal });
+      await this.intake.catchUp({ timeout: BATCH_TIMEOUT, ...(signal && { signal }) });
       return true;
     } catch (error) {
       if (isTroupeError(error) && error.kind === 'outcome-unknown') return false;

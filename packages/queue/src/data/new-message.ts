@@ -35,6 +35,8 @@ export interface NewMessage {
   readonly deduplicationId: string | undefined;
   /** Identifies the payload and the ordering key, if there is a deduplication id. */
   readonly digest: string | undefined;
+  /** The earlier message with the deduplication id, if the producer has found its window ended and acknowledged this one. */
+  readonly expiredId?: number | undefined;
   /** The subscriptions in the publisher's definition of a topic. They are the same for all messages of a batch. */
   readonly lanes: readonly string[] | undefined;
 }

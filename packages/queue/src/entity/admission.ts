@@ -182,10 +182,10 @@ class Admission {
   }
 
   /** Returns the negated id of the message that this one repeats, or 0 if its deduplication id is in conflict. */
-  findEarlier({ deduplicationId, digest }: NewMessage): number | undefined {
+  findEarlier({ deduplicationId, digest, expiredId }: NewMessage): number | undefined {
     if (deduplicationId === undefined) return undefined;
     const earlier = this.known.get(KEYS.id(deduplicationId)) as RememberedId | undefined;
-    if (earlier === undefined || !RULES.remembersId(earlier[2], this.now)) return undefined;
+    if (earlier === undefined || earlier[0] === expiredId || !RULES.remembersId(earlier[2], this.now)) return undefined;
     return earlier[1] === digest ? -earlier[0] : 0;
   }
 

@@ -89,9 +89,10 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
     lifetime.onClose(host.beforeNodeRemoval((node) => consumers.closeAll(host, node)));
     lifetime.defer(() => (host.isEnded ? undefined : consumers.closeAll(host)));
     if (queues.length > 0) monitorQueues(lifetime, queues, handle);
-    if (queues.length > 0 && system.cluster !== undefined) recoverFromExited(lifetime, system.cluster, queues);
+    if (queues.length > 0 && system.cluster !== undefined && host.defaults.get('recoversJobsEarly'))
+      recoverFromExited(lifetime, system.cluster, queues);
     const types = entities.map(({ name }) => name);
-    // The first enqueue tries again, and reports the error.
+    // The first message tries again, and reports the error.
     if (types.length > 0) await prepareQueues(system.kernel, types).catch(() => {});
     return handle;
   };
