@@ -15,7 +15,15 @@ export { DEFAULT_NAMES, NAMESPACES, qualified } from './namespaces.ts';
 export { routerFor } from './routing/router.ts';
 export type { StreamReader } from './routing/stream-reader.ts';
 export { RULES } from './rules.ts';
-export { callStaging, expectItems, hasIntake, inboxLength, prepareIntakes, whileHosted } from './service/intake.ts';
+export {
+  callStaging,
+  expectItems,
+  hasIntake,
+  inboxLength,
+  prepareIntakes,
+  waitsForHost,
+  whileHosted,
+} from './service/intake.ts';
 export { tryEntity } from './service/preflight.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
 export {

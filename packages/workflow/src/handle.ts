@@ -31,7 +31,7 @@ import {
   runRef,
   typeOf,
 } from './run-state.ts';
-import { mustHaveInput } from './same-input.ts';
+import { repeatChecks } from './same-input.ts';
 import { OVERLAPS, type Schedule, type ScheduleInfo, type ScheduleProtocol, Schedules } from './schedules.ts';
 
 /** A workflow with this output, and any input. */
@@ -75,10 +75,9 @@ export class Workflows extends EntityServiceHandle {
           tell,
           limits,
           (own) => ask.begin(payload, own),
-          (saved) =>
-            mustHaveInput({ workflow: this.#nameOf(workflow), id, ...payload }, saved, (bytes) =>
-              decodeOn(this.#kernel, 'workflow', bytes),
-            ),
+          options.id === undefined
+            ? undefined
+            : repeatChecks({ workflow: this.#nameOf(workflow), id, ...payload }, (bytes) => this.#decode(bytes)),
         );
       else await tellInTransaction(owner, transaction, tell);
       return id;

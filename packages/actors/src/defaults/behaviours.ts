@@ -139,6 +139,17 @@ export const BEHAVIOURS = {
     current: "The id of a queue's message is at least the time in microseconds, so it does not repeat after a restore.",
     risk: 'A queue numbers its messages consecutively. After a restore, an earlier id can name a new message.',
   },
+  acceptsWorkWithoutHost: {
+    values: FROM_0_4,
+    current: "On PostgreSQL, `enqueue`, `publish` and a workflow's `begin` succeed while no host is running.",
+    risk: "While no host is running, `enqueue`, `publish` and a workflow's `begin` wait for one until their timeout.",
+  },
+  recoversJobsEarly: {
+    values: FROM_0_4,
+    current:
+      'The jobs of a process that has left the broker for a few seconds are delivered again, unless they have an ordering key. It may still be running them.',
+    risk: 'The jobs of a killed process wait until their `lease` ends.',
+  },
   prefetchesJobs: {
     values: FROM_0_4,
     current:
