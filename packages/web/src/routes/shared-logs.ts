@@ -16,6 +16,8 @@ interface Reader {
   readonly events: Events;
   /** The cursor of its last event. */
   cursor: string | undefined;
+  /** A reader reports its error only once. */
+  hasFailed?: true;
   /** It is closed when the last follower has left it. */
   followers: number;
 }
@@ -81,7 +83,7 @@ export class SharedLogs {
 
   #read(key: string, log: Log, after: string | undefined, held: Reader | undefined): Read {
     const reader =
-      held !== undefined && held.cursor === after
+      held !== undefined && held.cursor === after && !held.hasFailed
         ? held
         : { events: this.#open(key, after), cursor: after, followers: 0 };
     const read: Read = { reader, item: undefined, error: undefined, waiters: new Set() };
@@ -101,6 +103,7 @@ export class SharedLogs {
       },
       (error: unknown) => {
         read.error = error;
+        reader.hasFailed = true;
         // The log may have been erased.
         log.recent.clear();
         settle();
