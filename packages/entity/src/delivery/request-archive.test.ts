@@ -18,3 +18,22 @@ it('keeps a large reply that no 1,024 consecutive ids push out', async () => {
 it('keeps only the latest 256 KiB of replies that are all large', async () => {
   expect(await kept(() => 2_048)).toEqual([3_968]);
 });
+
+it('does not drop ids early for the sake of replies', async () => {
+  const archive = new RequestArchive(undefined);
+  const reply = new Uint8Array(2 ** 18);
+  for (let id = 0; id < 160; id++) {
+    await archive.add([[`${id}`, reply, 'add', 0]]);
+    // This keeps the pages apart, so that few ids fill 40 MiB.
+    archive.onErased();
+  }
+  expect([archive.trim(1), archive.find('add', '0')?.[0]]).toEqual([false, '0']);
+});
+
+it('decodes a page once for a burst of retries', async () => {
+  const archive = new RequestArchive(undefined);
+  await archive.add([['a', new Uint8Array(1), 'add', 0]]);
+  const row = archive.find('add', 'a');
+  expect(row?.[0]).toBe('a');
+  expect(archive.find('add', 'a')).toBe(row);
+});

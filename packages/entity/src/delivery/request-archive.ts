@@ -13,8 +13,8 @@ import { type Extras, pack, type Request, unpack } from '../data/record.ts';
 
 /** How long a request id is kept, in milliseconds. */
 export const RETENTION = 600_000;
-/** Beyond this size, which is about 400,000 UUIDs with small replies, the oldest page is dropped early. */
-const BYTES_MAX = 2 ** 25;
+/** The oldest page is dropped early beyond this size without the replies, which is over 400,000 UUIDs, or with them. */
+const BYTES_MAX = { ids: 2 ** 25, all: 2 ** 28 } as const;
 /** Pages are merged up to this many ids. */
 const MERGED_MAX = threshold('entity.request-archive.mergedMax', 4_096, [1, 4]);
 /** A reply is discarded when it and the later ones exceed this many bytes, within a window of this many ids. */
@@ -31,6 +31,9 @@ interface Page {
   readonly hashes: Uint32Array;
   /** The sizes of the replies before any was discarded here. */
   readonly sizes: readonly number[];
+  readonly replyBytes: number;
+  /** The decoded rows, because retries come in bursts. */
+  decoded: WeakRef<ReadonlyMap<string, Request>> | undefined;
   readonly expiresAt: number;
   /** Whether the entity has been erased since the page was written. */
   isErased: boolean;
@@ -42,6 +45,7 @@ export class RequestArchive {
   /** Newest first. */
   private readonly pages: Page[] = [];
   private bytes = 0;
+  private replyBytes = 0;
 
   constructor(attachments: Attachments | undefined) {
     this.attachments = attachments;
@@ -96,9 +100,10 @@ export class RequestArchive {
 
   find(kind: string, id: string): Request | undefined {
     const hash = hashKey(id) >>> 0;
-    for (const { hashes, bytes, isErased } of this.pages) {
+    for (const page of this.pages) {
+      const { hashes, isErased } = page;
       if (!includes(hashes, hash)) continue;
-      const row = (unpack(bytes) as Request[]).find((each) => each[0] === id && each[2] === kind);
+      const row = rowsOf(page).get(keyOf(kind, id));
       if (row !== undefined)
         return isErased && row[4] !== undefined ? [id, row[1], kind, row[3], row[4], 'later'] : row;
     }
@@ -113,7 +118,7 @@ export class RequestArchive {
   trim(now: number): boolean {
     let isEarly = false;
     for (let page = this.pages.at(-1); page?.attachment !== undefined; page = this.pages.at(-1)) {
-      if (page.expiresAt > now && this.bytes <= BYTES_MAX) break;
+      if (page.expiresAt > now && this.bytes - this.replyBytes <= BYTES_MAX.ids && this.bytes <= BYTES_MAX.all) break;
       isEarly ||= page.expiresAt > now;
       this.remove(page);
     }
@@ -135,17 +140,37 @@ export class RequestArchive {
     if (index < 0) return;
     this.pages.splice(index, 1);
     this.bytes -= page.bytes.length;
+    this.replyBytes -= page.replyBytes;
     if (page.attachment !== undefined) this.attachments?.release(page.attachment);
   }
 
   private addPage(requests: readonly Request[], bytes: Uint8Array, sizes = sizesOf(requests)): Page {
     const hashes = Uint32Array.from(requests, ([id]) => hashKey(id)).sort();
     const expiresAt = requests.reduce((latest, [, , , at = 0]) => Math.max(latest, at), 0) + RETENTION;
-    const page = { attachment: undefined, bytes, hashes, sizes, expiresAt, isErased: false };
+    const replyBytes = requests.reduce((sum, [, reply]) => sum + reply.length, 0);
+    const page = {
+      attachment: undefined,
+      bytes,
+      hashes,
+      sizes,
+      replyBytes,
+      decoded: undefined,
+      expiresAt,
+      isErased: false,
+    };
     this.pages.unshift(page);
     this.bytes += bytes.length;
+    this.replyBytes += replyBytes;
     return page;
   }
+}
+
+function rowsOf(page: Page): ReadonlyMap<string, Request> {
+  const known = page.decoded?.deref();
+  if (known !== undefined) return known;
+  const rows = new Map((unpack(page.bytes) as Request[]).map((row) => [keyOf(row[2], row[0]), row]));
+  page.decoded = new WeakRef(rows);
+  return rows;
 }
 
 /** Takes rows, oldest first. Keeps the latest of each id, and discards the replies that later ones have pushed out. */
