@@ -117,3 +117,40 @@ it('rejects calls beyond the budget of a user and of the gateway, and takes them
   expect(await Promise.all([ask.post('x'), ask.post('y')])).toEqual([1, 2]);
   await Promise.all(waiting);
 });
+
+it('answers reads while a write runs for longer than one attempt', async () => {
+  const { ann } = await serve({ callTimeout: 300 });
+  const stop = new AbortController();
+  const slow = codeOf(ann.room('a').ask.slow(25_000, { signal: stop.signal }));
+  await ann.room('b').ask.slow(600);
+  expect(await ann.room('a').ask.echo('read', { timeout: 4_000 })).toBe('read');
+  stop.abort();
+  expect(await slow).toBe('TROUPE_WEB_CANCELLED');
+});
+
+it('gives the streams of a user who was signed out to the next request', async () => {
+  const { gateway, clientOf, curl } = await serve({ streamsPerUser: 1 });
+  const client = clientOf('', { headers: ({ isRejected }) => (isRejected ? {} : { authorization: 'ann' }) });
+  const counts = client.room('a').follow.count();
+  await counts.next();
+  gateway.disconnect('ann');
+  expect(await codeOf(counts.next())).toBe('TROUPE_WEB_UNAUTHENTICATED');
+  const response = await curl('/room/a/count');
+  expect(response.status).toBe(200);
+  await response.body?.cancel();
+});
+
+it('keeps a stream through replicas that are not in one cluster', async () => {
+  const replicas = [await serve(), await serve()];
+  let requests = 0;
+  const client = createClient<Api>({
+    url: 'http://balancer/api',
+    headers: { authorization: 'ann' },
+    fetch: (request) => replicas[requests++ % 2]?.gateway.fetch(request) as Promise<Response>,
+  });
+  const answer = client.room('a').stream.answer();
+  await client.room('a').ask.say('first');
+  for (const text of ['second', 'third']) await client.room('a').ask.say(text);
+  expect(await take(answer, 3)).toEqual([1, 2, 3]);
+  await answer.return();
+});

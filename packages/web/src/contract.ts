@@ -91,6 +91,8 @@ export interface Message {
   readonly receipt?: Receipt;
   /** The session no longer exists. */
   readonly isLost?: true;
+  /** With `isLost`: the session's gateway has stopped, or is a replica outside this gateway's cluster. */
+  readonly isHomeUnknown?: true;
   readonly updates?: readonly SessionUpdate[];
   /** The response ends here, because it was replaced or has nothing left to wait for. */
   readonly isLast?: true;

@@ -14,6 +14,8 @@ export interface Entry {
   mayBeAccepted: boolean;
   /** Whether the last frame listed the stream as paused. */
   isPaused: boolean;
+  /** The credentials when the call was made, if they come from a function. */
+  readonly madeWith: Credentials | undefined;
   /** The credentials of a call's first attempt, and their user if that is known. */
   credentials: Credentials | undefined;
   user: string | undefined;
@@ -33,6 +35,11 @@ export class Operations {
     this.#onChange = onChange;
   }
 
+  /** Whether there is no operation, and none that waits to be closed or opened again. */
+  get isEmpty(): boolean {
+    return this.entries.size + this.#readers.size + this.closed.size === 0;
+  }
+
   get readers(): Reader[] {
     return [...this.entries.values()].flatMap(({ task }) => (task instanceof PendingCall ? [] : [task]));
   }
@@ -46,7 +53,7 @@ export class Operations {
   }
 
   /** Also called whenever a reader has run out of values. */
-  add(task: PendingCall | Reader): void {
+  add(task: PendingCall | Reader, madeWith?: Credentials): void {
     const known = this.#readers.get(task as Reader) as Partial<Entry> | undefined;
     if (known !== undefined) {
       if (known.isPaused) this.#onChange(true);
@@ -54,7 +61,7 @@ export class Operations {
     }
     const id = ++this.#lastId;
     const flags = { isAccepted: false, mayBeAccepted: false, isPaused: false };
-    const entry: Entry = { id, task, ...flags, credentials: undefined, user: undefined };
+    const entry: Entry = { id, task, ...flags, madeWith, credentials: undefined, user: undefined };
     this.entries.set(id, entry);
     if (task instanceof PendingCall) task.onSettled = () => this.#drop(entry);
     else this.#readers.set(task, entry);
@@ -66,6 +73,18 @@ export class Operations {
     this.#readers.delete(reader);
     if (typeof known === 'function') known();
     else if (known !== undefined) this.#drop(known);
+  }
+
+  /** Returns the calls that are tried for the first time. One that was made with other credentials counts as a retry. */
+  takeFresh(current: Credentials): Entry[] {
+    const untried = this.unaccepted.filter(({ task, credentials }) => task instanceof PendingCall && !credentials);
+    for (const entry of untried) {
+      const { madeWith = current } = entry;
+      const isSame = madeWith.headers.get('authorization') === current.headers.get('authorization');
+      entry.credentials = isSame ? current : madeWith;
+      entry.user = entry.credentials.user;
+    }
+    return untried.filter(({ credentials }) => credentials === current);
   }
 
   /** Returns the oldest entries that are not accepted, as many as fit in a frame. */
@@ -162,4 +181,17 @@ export function operationOf({ id, task }: Entry, user: string | undefined): stri
   const timeout = task instanceof PendingCall ? Math.max(task.timeLeft, 0) : undefined;
   const fields: Omit<Operation, 'input'> = { id, ...request, isRepeat: task.isRepeat, timeout, user };
   return `${JSON.stringify(fields).slice(0, -1)},"input":${input}}`;
+}
+
+/** Marks entries as possibly delivered. Returns the function that takes this back. */
+export function markSent(entries: readonly Entry[]): () => void {
+  const unsent = entries.filter(({ mayBeAccepted }) => !mayBeAccepted);
+  const mark = (isSent: boolean): void => {
+    for (const entry of unsent) {
+      entry.mayBeAccepted = isSent;
+      if (entry.task instanceof PendingCall) entry.task.isSent = isSent;
+    }
+  };
+  mark(true);
+  return () => mark(false);
 }

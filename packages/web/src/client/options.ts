@@ -5,7 +5,7 @@ export interface ClientOptions {
   /** The gateway's URL, with its prefix. In a browser it can be relative, such as `/api`. */
   readonly url: string | URL;
   /**
-   * The headers with the credentials. A function runs again for every request. `isRejected` means
+   * The headers with the credentials. A function runs again for every call and request. `isRejected` means
    * that the last credentials were rejected or have expired, so a cached token must be renewed.
    */
   readonly headers?:

@@ -7,7 +7,7 @@
  */
 
 import { type Frame, HEARTBEAT, type Message, type Receipt, WINDOW } from '../contract.ts';
-import { type Entry, Operations, operationOf } from './operations.ts';
+import { type Entry, markSent, Operations, operationOf } from './operations.ts';
 import type { ClientOptions } from './options.ts';
 import { Page } from './page.ts';
 import { PendingCall } from './pending-call.ts';
@@ -36,7 +36,7 @@ const IDLE_MAX = 2.5 * HEARTBEAT;
 const STABLE = 1_000;
 /** A tab without a slot keeps a response open for `hold` if it expects something, and otherwise polls. */
 const POLL = { hold: 200, busy: 100, quiet: 1_000 } as const;
-/** Replicas of release 0.3 answer a frame with 404. This many in a row mean that there is no other replica. */
+/** Replicas of release 0.3 or of another cluster cannot take a frame. This many in a row mean that no replica can. */
 const MISSES_MAX = { withSession: 12, without: 3 } as const;
 
 /** One frame and its response. */
@@ -86,6 +86,8 @@ export class Session {
   #failures = 0;
   #misses = 0;
   #frameMax = FRAME_MAX;
+  #firstHeaders: Headers | undefined = undefined;
+  #isExpecting = false;
 
   /** @param onUnsupported Takes over all operations, because the gateway is of release 0.3. */
   constructor(
@@ -103,6 +105,22 @@ export class Session {
     this.#onUnsupported = onUnsupported;
   }
 
+  get isIdle(): boolean {
+    return this.operations.isEmpty && this.#attempt === undefined;
+  }
+
+  /** @param headers The result of the headers function when the operation was made. */
+  add(task: PendingCall | Reader, headers: Headers | undefined): void {
+    if (this.isIdle) this.#firstHeaders = headers;
+    this.operations.add(task, headers && task instanceof PendingCall ? this.#users.credentialsOf(headers) : undefined);
+  }
+
+  /** Keeps the session for operations that wait for their headers, so that they stay behind a call that was given up. */
+  expect(isExpecting: boolean): void {
+    this.#isExpecting = isExpecting;
+    if (!isExpecting) this.#onChange(false);
+  }
+
   #onChange(isUrgent: boolean): void {
     this.#isDirty ||= isUrgent;
     if (isUrgent && !this.#mustWait) this.#wait(undefined);
@@ -111,7 +129,8 @@ export class Session {
     queueMicrotask(() => {
       this.#isScheduled = false;
       const { entries, closed } = this.operations;
-      if (entries.size === 0 && (closed.size === 0 || this.#link === undefined)) return this.#reset();
+      if (entries.size === 0 && (closed.size === 0 || this.#link === undefined))
+        return this.#isExpecting ? undefined : this.#reset();
       const isDue = this.#isDirty || this.#link === undefined;
       if (isDue && this.#attempt === undefined && this.#timer === undefined && !this.#page.isAway)
         void this.#exchange();
@@ -157,20 +176,23 @@ export class Session {
     const { operations } = this;
     const { signal } = exchange.controller;
     exchange.isRenewed = this.#isRejected;
-    const headers = await this.#transport.headers(exchange.isRenewed);
+    const known = exchange.isRenewed ? undefined : this.#firstHeaders;
+    this.#firstHeaders = undefined;
+    const headers = known ?? (await this.#transport.headers(exchange.isRenewed));
     signal.throwIfAborted();
     const credentials = (exchange.credentials = this.#users.credentialsOf(headers));
-    exchange.fresh = operations.unaccepted.filter((each) => each.task instanceof PendingCall && !each.credentials);
-    for (const entry of exchange.fresh) Object.assign(entry, { credentials, user: credentials.user });
+    exchange.fresh = operations.takeFresh(credentials);
     const fresh = new Set(exchange.fresh);
     const batch = operations.batch(this.#frameMax);
     for (const entry of batch)
       if (entry.credentials && !fresh.has(entry)) entry.user ??= await this.#users.userOf(entry.credentials, signal);
-    const isSmall = (batch[0]?.task.request.input.length ?? 0) <= FRAME_MAX;
+    // A socket keeps the cookies of its upgrade, and another user may have signed in since.
+    const fitsSocket =
+      batch[0] === undefined || (headers.has('authorization') && batch[0].task.request.input.length <= FRAME_MAX);
     exchange.isBrief =
-      !(isSmall && this.#socket.canSend(headers)) && operations.readers.length > 0 && !(await this.#page.takeSlot());
+      !(fitsSocket && this.#socket.canSend(headers)) && operations.readers.length > 0 && !(await this.#page.takeSlot());
     signal.throwIfAborted();
-    exchange.isOnSocket = isSmall && this.#socket.canSend(headers);
+    exchange.isOnSocket = fitsSocket && this.#socket.canSend(headers);
     exchange.entries = this.#mustGreet(batch, credentials) ? [] : batch.filter(({ id }) => operations.entries.has(id));
     exchange.closed = [...operations.closed];
     const frame: Omit<Frame, 'operations'> = {
@@ -208,9 +230,10 @@ export class Session {
     return !this.#wasLost && (has('stream') || (has('follow') && has('ask')));
   }
 
-  #onMessage(exchange: Exchange, { receipt, isLost, updates = [], isLast, error }: Message, size: number): void {
+  #onMessage(exchange: Exchange, message: Message, size: number): void {
+    const { receipt, isLost, isHomeUnknown, updates = [], isLast, error } = message;
     if (receipt !== undefined) this.#onReceipt(exchange, receipt);
-    if (isLost) return this.#onLost(exchange);
+    if (isLost) return this.#onLost(exchange, isHomeUnknown === true);
     if (exchange !== this.#link) return error && this.#onFailure(exchange, error);
     this.#watch(exchange, IDLE_MAX, lost);
     for (const update of updates) {
@@ -260,8 +283,16 @@ export class Session {
     this.#onChange(operations.unaccepted.length > 0);
   }
 
-  #onLost(exchange: Exchange): void {
+  #onLost(exchange: Exchange, isHomeUnknown: boolean): void {
     exchange.unsend?.();
+    // An open response shows that the session still exists, so another request may reach its replica.
+    const isMiss = isHomeUnknown && this.#link !== undefined && ++this.#misses < MISSES_MAX.withSession;
+    if (exchange.isOnSocket || !isMiss) this.#socket.close();
+    if (isMiss) {
+      stop(exchange);
+      this.#attempt = undefined;
+      return this.#onChange(true);
+    }
     // The frame may have come from another user than the session's, whose calls have not been tried yet.
     for (const entry of exchange.fresh) entry.credentials = entry.user = undefined;
     this.operations.restart();
@@ -365,7 +396,7 @@ export class Session {
     this.#socket.close();
     this.#page.releaseSlot();
     this.#page.listen(false);
-    this.#cutAt = undefined;
+    this.#cutAt = this.#firstHeaders = undefined;
     this.#isDirty = this.#isRejected = this.#wasLost = false;
     this.#failures = 0;
   }
@@ -380,17 +411,4 @@ const OVERLOADED: RequestFailure = {
 function stop({ controller, timer }: Exchange): void {
   clearTimeout(timer);
   controller.abort();
-}
-
-/** Marks entries as possibly delivered. Returns the function that takes this back. */
-function markSent(entries: readonly Entry[]): () => void {
-  const unsent = entries.filter(({ mayBeAccepted }) => !mayBeAccepted);
-  const mark = (isSent: boolean): void => {
-    for (const entry of unsent) {
-      entry.mayBeAccepted = isSent;
-      if (entry.task instanceof PendingCall) entry.task.isSent = isSent;
-    }
-  };
-  mark(true);
-  return () => mark(false);
 }

@@ -6,7 +6,7 @@ import type { Routes } from '../contract.ts';
 import { actorRoutes, type HandlerRoutes } from './actor.ts';
 import { type EntityRoutes, entityRoutes } from './entity.ts';
 import { type QueueRoutes, queueRoutes } from './queue.ts';
-import type { Authorize, CallRoute, RouteTable, StreamRoute } from './route.ts';
+import type { Authorize, CallRoute, Guard, RouteTable, StreamRoute } from './route.ts';
 import { type WorkflowRoutes, workflowRoutes } from './workflow.ts';
 
 /** The argument of `routes`. Its methods expose nothing until `routes` returns the routes that were made with them. */
@@ -30,11 +30,25 @@ export interface Expose<User> {
 
 export const exposeOn = <User>(system: System): Expose<User> =>
   ({
-    entity: entityRoutes.bind(undefined, system),
-    actor: actorRoutes.bind(undefined, system),
-    queue: queueRoutes,
-    workflow: workflowRoutes.bind(undefined, system),
+    entity: withActions(entityRoutes.bind(undefined, system)),
+    actor: withActions(actorRoutes.bind(undefined, system)),
+    queue: withActions(queueRoutes),
+    workflow: withActions(workflowRoutes.bind(undefined, system)),
   }) as never;
+
+/** Adds the `action` to each route. A method's first argument is the name of a handler, view or event, if it takes one. */
+const withActions =
+  (expose: (...args: never[]) => object) =>
+  (...args: never[]): object =>
+    Object.fromEntries(
+      Object.entries(expose(...args)).map(([method, make]) => [
+        method,
+        (...input: unknown[]): Guard => {
+          const route: Guard = make(...input);
+          return { ...route, action: JSON.stringify([route.target, method, typeof input[0] === 'string' && input[0]]) };
+        },
+      ]),
+    );
 
 /** The client's proxies must not look like promises, and `rpc` is part of a path. */
 const NAME = /^(?!(?:then|toJSON|rpc)$)[a-zA-Z][\w-]*$/;

@@ -42,6 +42,8 @@ export type RouteInput<User, Input, Parsed, Payload> =
 export interface Guard {
   /** Names the definition. A session keeps the order of its operations on one key of one target. */
   readonly target: string;
+  /** Names the target and what the route does with it. Another gateway may use the route's name for something else. */
+  readonly action?: string;
   readonly authorize: Authorize<GatewayUser>;
   readonly schema: Schema | undefined;
   readonly toPayload: ((input: unknown, access: Access<GatewayUser>) => unknown) | undefined;

@@ -2,7 +2,7 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
-import { type Encoded, FRAME_OPERATIONS_MAX, type Frame, type Operation } from '../contract.ts';
+import { type Encoded, FRAME_OPERATIONS_MAX, type Frame, type Message, type Operation } from '../contract.ts';
 import { invalid, notFound, stopping, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, scopedId } from '../routes/route.ts';
 import { failureOf } from '../server/failures.ts';
@@ -40,12 +40,10 @@ export class Exchanges {
     const home = await this.#homes.find(homeId);
     if (this.#isClosed) throw stopping();
     const attached = await home?.attach(user.id, frame);
-    if (home === undefined || attached === undefined)
-      return new Link(
-        host,
-        { first: { isLost: true }, read: (deliver) => deliver(undefined), close() {} },
-        limits.stallTimeout,
-      );
+    if (home === undefined || attached === undefined) {
+      const first: Message = home === undefined ? { isLost: true, isHomeUnknown: true } : { isLost: true };
+      return new Link(host, { first, read: (deliver) => deliver(undefined), close() {} }, limits.stallTimeout);
+    }
     const { accepted, retryAfter, unchecked } = attached;
     const address = { userId: user.id, session: frame.session, link: attached.link };
     const own = home === this.sessions ? this.sessions.sessionOf(address) : undefined;
@@ -95,11 +93,13 @@ export class Exchanges {
 
   /** Repeats a check that fails for a while, so that the operation keeps its place in the order. */
   async #admissionOf(user: GatewayUser, operation: Operation<string>): Promise<Admission> {
-    const { host, limits } = this.#surroundings;
+    const { host, limits, table } = this.#surroundings;
     const deadline = host.now() + Math.min(limits.callTimeout, operation.timeout ?? Infinity);
     for (let delay: number = RETRY.min; ; delay = nextPause(RETRY, delay)) {
       try {
-        return { payload: (await this.#admit(user, operation)).payload, expiresAt: user.expiresAt ?? Infinity };
+        const { payload } = await this.#admit(user, operation);
+        const action = table.get(operation.group)?.get(operation.name)?.action;
+        return { action, payload, expiresAt: user.expiresAt ?? Infinity };
       } catch (error) {
         const failure = failureOf(error, host.log, `${operation.group}.${operation.name}`);
         if (!failure.isRetryable || host.now() + delay > deadline) return { failure };

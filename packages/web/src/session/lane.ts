@@ -86,11 +86,13 @@ export class Lane {
     let mayHaveEffect = false;
     for (let delay = 0; !signal.aborted; earlier = undefined) {
       let failure: Failure | undefined;
+      let isSlow = false;
       try {
         const reply = await route.call(admitted, { timeout, requestId, after: write && earlier?.id, onSent });
         // A read that has overtaken a write is repeated.
         if (write !== undefined || !earlier?.isRetrying) return { value: [reply], isDone: true };
       } catch (error) {
+        isSlow = isTroupeError(error, 'TROUPE_ASK_TIMEOUT');
         if (!isTroupeError(error, 'TROUPE_ENTITY_OUT_OF_ORDER')) failure = failureOf(error, host.log, call.label);
       }
       if (failure !== undefined) {
@@ -99,7 +101,8 @@ export class Lane {
         if (!failure.isRetryable || !route.isIdempotent || host.now() + delay + DEADLINE_MARGIN > call.deadline)
           return { error: mayHaveEffect ? { ...failure, kind: 'outcome-unknown' } : failure };
       }
-      if (write !== undefined) write.isRetrying = true;
+      // A write that has timed out may still be running, and reads do not wait for a running handler.
+      if (write !== undefined && !isSlow) write.isRetrying = true;
       await Promise.all([earlier?.finished, failure && pause(host, delay, signal)]);
     }
     return undefined;

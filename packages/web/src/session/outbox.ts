@@ -6,7 +6,8 @@ import { type Failure, WINDOW } from '../contract.ts';
 export type Batch = readonly [text: string, isLast: boolean];
 
 const RESOLVED = Promise.resolve();
-const REPLACED: Batch = ['{"isLast":true}', true];
+const LAST = '"isLast":true';
+const REPLACED: Batch = [`{${LAST}}`, true];
 
 export class Outbox {
   /** The characters of all updates. */
@@ -36,6 +37,11 @@ export class Outbox {
     return this.#ending !== undefined;
   }
 
+  /** Whether the link has ended with an error, after which the client may give up. */
+  get hasFailed(): boolean {
+    return this.hasEnded && this.#ending !== LAST;
+  }
+
   /** Whether a client that has the updates up to this serial can continue without a gap. */
   canContinue(received: number): boolean {
     return received >= this.#confirmed && received <= this.#confirmed + this.#updates.length;
@@ -59,7 +65,7 @@ export class Outbox {
 
   /** Ends the link after the updates so far. */
   end(error?: Failure): void {
-    this.#ending ??= error === undefined ? '"isLast":true' : `"error":${JSON.stringify(error)}`;
+    this.#ending ??= error === undefined ? LAST : `"error":${JSON.stringify(error)}`;
     this.wake();
   }
 

@@ -32,7 +32,12 @@ export interface Surroundings {
 
 /** The result of an operation's checks. */
 export type Admission =
-  | { readonly payload: unknown; readonly expiresAt: number; readonly failure?: undefined }
+  | {
+      readonly action: string | undefined;
+      readonly payload: unknown;
+      readonly expiresAt: number;
+      readonly failure?: undefined;
+    }
   | { readonly failure: Failure };
 
 export interface Attached {
@@ -113,13 +118,16 @@ export class Session {
 
   admit(id: number, admission: Admission): void {
     const entry = this.#entries.get(id);
-    if (entry?.uncheckedSince === undefined) return;
+    // A check that began before the stream was revoked does not count.
+    if (entry?.uncheckedSince === undefined || entry.uncheckedSince === -Infinity) return;
     if (admission.failure !== undefined) return this.#finish(entry, { error: admission.failure });
-    const { payload, expiresAt } = admission;
+    const { action, payload, expiresAt } = admission;
+    const { host, table } = this.#surroundings;
+    if (action !== table.get(entry.operation.group)?.get(entry.operation.name)?.action)
+      return this.#finish(entry, { error: this.#failure(notFound()) });
     // The payload can depend on the user's credentials. The client opens the stream again with the new one.
     if (entry.payload !== undefined && !isDeepStrictEqual(entry.payload[0], payload))
       return this.#finish(entry, { error: this.#failure(lost()) });
-    const { host } = this.#surroundings;
     entry.uncheckedSince = undefined;
     entry.admitted.resolve((entry.payload = [payload]));
     if (entry.operation.verb !== 'ask' && expiresAt !== Infinity)

@@ -8,6 +8,8 @@ import { type Admission, type Attached, Session, type Surroundings } from './ses
 /** The idle sessions that are kept in case their last answers were lost, in bytes. The oldest is ended first. */
 const IDLE_BYTES_MAX = threshold('web.sessions.idleBytesMax', 2 ** 24, [2 ** 16]);
 const SESSION_OVERHEAD = 4_096;
+/** A tab that polls counts as closed when it has sent no frame for this many milliseconds. */
+const POLL_GAP_MAX = 5_000;
 
 /** Names a link: the response to one frame. */
 export interface Address {
@@ -28,8 +30,8 @@ export interface Home {
 export class Sessions implements Home {
   readonly #surroundings: Surroundings;
   readonly #byUser = new Map<string, Map<string, Session>>();
-  /** The sessions without a link, oldest first: those whose link was cut, and the sizes of those that are idle. */
-  readonly #cut = new Set<Session>();
+  /** The sessions without a link, oldest first: when each busy one may be reclaimed, and the size of each idle one. */
+  readonly #unlinked = new Map<Session, number>();
   readonly #idle = new Map<Session, number>();
   #idleBytes = 0;
 
@@ -37,7 +39,9 @@ export class Sessions implements Home {
     this.#surroundings = surroundings;
     // A page that has been closed or reloaded must not keep its successor from opening streams.
     surroundings.quotas.streams.reclaim = (userId) => {
-      const session = this.#cut.values().find((each) => each.userId === (userId ?? each.userId));
+      const now = surroundings.host.now();
+      const [session] =
+        this.#unlinked.entries().find(([each, at]) => at <= now && each.userId === (userId ?? each.userId)) ?? [];
       session?.close();
       return session !== undefined;
     };
@@ -77,7 +81,10 @@ export class Sessions implements Home {
       const bytes = SESSION_OVERHEAD + outbox.size;
       this.#idle.set(session, bytes);
       this.#idleBytes += bytes;
-    } else if (!outbox.hasEnded) this.#cut.add(session);
+    } else {
+      const isPolling = outbox.hasEnded && !outbox.hasFailed;
+      this.#unlinked.set(session, this.#surroundings.host.now() + (isPolling ? POLL_GAP_MAX : 0));
+    }
     outbox.end();
     for (const oldest of this.#idle.keys()) {
       if (this.#idleBytes <= IDLE_BYTES_MAX.value) break;
@@ -109,7 +116,7 @@ export class Sessions implements Home {
   }
 
   #unlist(session: Session): void {
-    this.#cut.delete(session);
+    this.#unlinked.delete(session);
     this.#idleBytes -= this.#idle.get(session) ?? 0;
     this.#idle.delete(session);
   }
