@@ -2,6 +2,7 @@
 
 import { hash } from 'node:crypto';
 import type { BareKernel, DeferredReply } from '@troupe/actors/host';
+import { Defaults } from '@troupe/actors/internal';
 import { encodeValue } from '../data/values.ts';
 import type { Handler } from '../definition/define-entity.ts';
 import { type EntityView, isFeed, type ViewQuery, type ViewUpdate } from '../definition/feeds.ts';
@@ -13,7 +14,7 @@ import type { Activation } from './activation.ts';
 import { CallContext } from './call-context.ts';
 import type { StreamListener } from './live-parts.ts';
 import { logPages } from './log-pages.ts';
-import { SharedViews } from './shared-views.ts';
+import { resultOnCopy, SharedViews } from './shared-views.ts';
 
 /** A stream that is not read for this many milliseconds is closed, because its reader may be gone. */
 const UNREAD_MAX = 300_000;
@@ -155,8 +156,7 @@ export class EntityStreams {
     let seen: Uint8Array | undefined;
     while (this.streams.has(id)) {
       const state = stream.activation.contents.savedState;
-      if (seen === undefined || (state !== seen && Buffer.compare(state, seen) !== 0))
-        yield stream.activation.decode((seen = state));
+      if (isChange(state, seen)) yield stream.activation.decode((seen = state));
       else await (stream.changed ??= Promise.withResolvers()).promise;
     }
   }
@@ -170,10 +170,19 @@ export class EntityStreams {
   ): AsyncGenerator<ViewUpdate> {
     const { activation } = stream;
     const key = kind + inputKey(id, input);
+    const isShared = this.kernel.use(Defaults).get('sharesViews');
+    let viewed: Uint8Array | undefined;
     while (this.streams.has(id)) {
-      const [digest, value] = this.viewsOf(activation).resultOf(key, view, input);
+      const state = activation.contents.savedState;
+      if (isShared ? state === viewed : !isChange(state, viewed)) {
+        await (stream.changed ??= Promise.withResolvers()).promise;
+        continue;
+      }
+      viewed = state;
+      const [digest, value] = isShared
+        ? this.viewsOf(activation).resultOf(key, view, input)
+        : resultOnCopy(state, decoderOf(activation), view, input);
       if (digest !== seen) yield [(seen = digest), activation.decode(value)];
-      else await (stream.changed ??= Promise.withResolvers()).promise;
     }
   }
 
@@ -203,6 +212,9 @@ export class EntityStreams {
     return read();
   }
 }
+
+const isChange = (state: Uint8Array, seen: Uint8Array | undefined): boolean =>
+  seen === undefined || (state !== seen && Buffer.compare(state, seen) !== 0);
 
 const decoderOf =
   (activation: Activation) =>

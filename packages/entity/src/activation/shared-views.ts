@@ -39,14 +39,13 @@ export class SharedViews {
   resultOf(key: string, view: EntityView<never>, input: unknown): ViewResult {
     const known = this.results.get(key);
     if (known !== undefined) return known;
-    const value = encodeValue('view', this.run(view, input));
-    const result = [hash('sha256', value, 'base64url'), value] as const;
+    const result = encodeResult(this.run(view, input));
     if (this.resultBytes > RESULT_BYTES_MAX.value) {
       this.results.clear();
       this.resultBytes = 0;
     }
     this.results.set(key, result);
-    this.resultBytes += value.length + RESULT_OVERHEAD;
+    this.resultBytes += result[1].length + RESULT_OVERHEAD;
     return result;
   }
 
@@ -62,6 +61,19 @@ export class SharedViews {
       if (!checks.every((isUnchanged) => isUnchanged())) this.frozen = undefined;
     }
   }
+}
+
+/** Runs a view on a state of its own. */
+export const resultOnCopy = (
+  bytes: Uint8Array,
+  decode: (bytes: Uint8Array) => unknown,
+  view: EntityView<never>,
+  input: unknown,
+): ViewResult => encodeResult(view(decode(bytes) as never, input));
+
+function encodeResult(result: unknown): ViewResult {
+  const value = encodeValue('view', result);
+  return [hash('sha256', value, 'base64url'), value];
 }
 
 function freeze(state: unknown): Frozen {

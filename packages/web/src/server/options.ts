@@ -101,7 +101,7 @@ export function settingsOf<User extends GatewayUser>(
     origins,
     limits: {
       ...LIMITS,
-      ...(host.defaults.get('gatewayLimitsCallRate') && CALL_LIMITS),
+      ...(host.defaults.get('gatewayLimitsCalls') && CALL_LIMITS),
       ...Object.fromEntries(given),
     },
   };
