@@ -90,6 +90,12 @@ export const BEHAVIOURS = {
       '`ctx.erase()` also erases remembered replies. A retry that needs one rejects with `TROUPE_ENTITY_REPLY_DISCARDED`.',
     risk: 'The replies to calls with a `requestId` stay in the store for up to a day after `ctx.erase()`.',
   },
+  sharesViews: {
+    values: FROM_0_4,
+    current:
+      'A view runs once for each saved state and input, on a frozen state that all views share. It must be a pure function.',
+    risk: 'A view runs for each of its readers, on a copy of the whole state. Many readers of a large state slow the entity down.',
+  },
   validatesPagesOnUse: {
     values: FROM_0_4,
     current:
@@ -232,7 +238,7 @@ export const BEHAVIOURS = {
       'A handler that a client reads with `follow` fails with TROUPE_WEB_STREAM_GAP if values may have been lost.',
     risk: 'A handler that a client reads with `follow` starts again after a restart or a move. Values in between are missed.',
   },
-  gatewayLimitsCallRate: {
+  gatewayLimitsCalls: {
     values: FROM_0_4,
     current:
       "A gateway accepts 200 calls a second from each user's sessions. Calls may wait with 16 MiB for each user, and 64 MiB in all.",
