@@ -121,6 +121,16 @@ describe.skipIf(!hasPostgres)('moves on PostgreSQL (needs postgres)', { timeout:
     await expect.poll(() => app.workflows.list({ limit: 1_000 }), PATIENT).toHaveLength(orders);
   });
 
+  it('does not create a store that it should take over', async () => {
+    await using system = await newSystem();
+    const starting = start(system, { ...SHOP, storage: { ...on('mistyped'), takeOver: true } });
+    await expect(starting).rejects.toMatchObject({
+      code: 'TROUPE_STORAGE_MISSING',
+      message: expect.stringContaining('to take over'),
+    });
+    expect((await pool.query(`SELECT 1 FROM pg_class WHERE relname LIKE 'mistyped%'`)).rows).toEqual([]);
+  });
+
   it('warns beside separate tables, and merges or takes them over when asked', async () => {
     {
       await using system = await newSystem();

@@ -1,5 +1,5 @@
 /** Moves between directories and Raft groups, and the take-over of a separate store. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSystem, type System } from 'troupe';
 import { type StartOptions, start } from 'troupe/durable';
@@ -106,4 +106,17 @@ test('merges stopped stores, and needs them only for the first start', async () 
   await using app = await open(at('q'), at('e'));
   expect(await system.entity(Cart, 'ann').ask.checkOut(HOUR)).toBe('ann-2');
   await expect.poll(() => app.queues.stats(Emails), PATIENT).toMatchObject({ ready: 3 });
+});
+
+test.each([
+  ['a directory', {}, 'TROUPE_STORAGE_MISSING'],
+  ['a Raft group', RAFT, 'TROUPE_RAFT_STORE_MISSING'],
+])('does not create %s that it should take over', async (_, placement, code) => {
+  const parent = testDirectory();
+  await using system = await newSystem();
+  for (const directory of [join(parent, 'mistyped'), parent]) {
+    const starting = start(system, { ...SHOP, ...placement, storage: { directory, takeOver: true } });
+    await expect(starting).rejects.toMatchObject({ code });
+    expect(readdirSync(parent)).toEqual([]);
+  }
 });

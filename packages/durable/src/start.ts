@@ -35,6 +35,7 @@ export interface MoveOptions {
   readonly restore?: entity.RestoreSource | readonly entity.RestoreSource[];
   /**
    * Adopts a store that the `start` of entities, queues or workflows has created. That function rejects it from then on.
+   * The store must exist, whatever `create` is.
    *
    * @default false
    */

@@ -3,9 +3,11 @@
 import { hash } from 'node:crypto';
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { isPool } from '@troupe/postgres/internal';
+import { isTroupeError } from '@troupe/protocol';
 import {
   checkStorage,
   clientHost,
+  createError,
   PLACEMENT_OPTIONS,
   type RestoreOptions,
   type StorageOption,
@@ -47,12 +49,20 @@ export async function openStore(
   if (typeof option === 'object' && option !== null && 'claim' in option) return customStore(option);
   if (typeof option !== 'object' || option === null) throw optionInvalid('the entity store', EXPECTED, option);
   const [rest, takesOver] = kind === 'durable' ? withoutTakeOver(option) : [option, false];
-  return Object.assign(await builtInStore(system, rest, name, kind, takesOver), { takesOver });
+  try {
+    return Object.assign(await builtInStore(system, rest, name, kind, takesOver), { takesOver });
+  } catch (error) {
+    // The usual advice, to allow creating the store, does not apply.
+    const isMissing = takesOver && isTroupeError(error, 'TROUPE_STORAGE_MISSING') && 'directory' in rest;
+    if (!isMissing || rest.restore !== undefined) throw error;
+    const message = `There is no store to take over in ${error.data['path'] ?? rest.directory}. Check the path and the mount. To create a new store, remove takeOver.`;
+    throw createError('TROUPE_STORAGE_MISSING', message, error.data);
+  }
 }
 
 type BuiltIn = Exclude<EntityStoreOption, 'memory' | EntityStore>;
 
-/** @throws TROUPE_OPTION_INVALID */
+/** A store that is taken over must exist, so it is never created. @throws TROUPE_OPTION_INVALID */
 function withoutTakeOver(option: BuiltIn): [BuiltIn, boolean] {
   const inner = 'raft' in option ? option.raft?.storage : undefined;
   if (typeof inner === 'object' && inner !== null && 'raft' in option) {
@@ -61,7 +71,7 @@ function withoutTakeOver(option: BuiltIn): [BuiltIn, boolean] {
   }
   const { takeOver = false, ...rest } = option as BuiltIn & { readonly takeOver?: unknown };
   if (typeof takeOver !== 'boolean') throw optionInvalid('storage.takeOver', 'true or false', takeOver);
-  return [rest, takeOver];
+  return [takeOver && !('raft' in rest) ? { ...rest, create: false } : rest, takeOver];
 }
 
 async function builtInStore(

@@ -61,6 +61,10 @@ async function reportSeparate({ host }: RestoreTarget, query: Query, table: stri
   const found: string[] = [];
   for (const separate of NAMESPACES.map((namespace) => `troupe_${DEFAULT_NAMES[namespace]}`))
     if ((await findStore(query, separate)).isFound) found.push(separate);
+  if (found.length === 0 && takesOver) {
+    const message = `There is no store '${table}' to take over. Check the connection, the table and the search_path. To create a new store, remove takeOver.`;
+    throw createError('TROUPE_STORAGE_MISSING', message, { table, found });
+  }
   if (found.length === 0) return;
   const advice = `To continue with one of them, pass its name as postgres.table, with takeOver: true. To merge them, list them in storage.restore.`;
   if (takesOver) {
