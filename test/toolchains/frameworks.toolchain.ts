@@ -32,7 +32,7 @@ async function install(name: string, files: Files, packages: readonly string[]):
   return project;
 }
 
-/** Starts the server, and follows and calls the counter, which must have this value. Then it stops the server. */
+/** Starts the server, and follows and calls the counter, which must have this value. Then it stops the server, with the follow still open. */
 async function useServer({ folder }: Project, args: readonly string[], count: number): Promise<void> {
   const probe = createServer().listen(0, '127.0.0.1');
   await once(probe, 'listening');
@@ -48,9 +48,9 @@ async function useServer({ folder }: Project, args: readonly string[], count: nu
   expect(await ask.add()).toBe(count + 1);
   expect((await counts.next()).value).toBe(count + 1);
   expect((await fetch(`${url}/counter/ann/add`, { method: 'POST' })).status).toBe(401);
-  await counts.return();
   server.kill('SIGTERM');
   await once(server, 'exit');
+  await counts.return();
 }
 
 slow('the recipe for Next.js runs entities on a thread, after a default build', async () => {
