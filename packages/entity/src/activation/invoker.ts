@@ -19,6 +19,8 @@ export interface Invocation {
   readonly kind: string;
   readonly isMessage: boolean;
   run(): unknown;
+  /** Returns a promise if something must be stored before `commit`. */
+  prepare?(): Promise<void> | undefined;
   /** Applies the handler's changes and returns the reply. If it throws, the handler has failed. */
   commit(value: unknown): unknown;
   readonly finish: ((answer: Answer) => Answer) | undefined;
@@ -97,11 +99,12 @@ export class Invoker {
   /** Commits a handler that has returned. Tells that are too large for the record are stored first. */
   private succeed(invocation: Invocation, value: unknown, end: Running['end']): void {
     const { gate } = invocation;
-    if (!gate.needsAttachment || !gate.isHolding) return this.settle(invocation, false, value, end);
+    const preparing = gate.isHolding ? invocation.prepare?.() : undefined;
+    if (!(gate.needsAttachment || preparing) || !gate.isHolding) return this.settle(invocation, false, value, end);
     gate.isHolding = false;
     this.await(
       invocation,
-      gate.activation.contents.attachTells(gate).then(() => value),
+      Promise.all([preparing, gate.needsAttachment && gate.activation.contents.attachTells(gate)]).then(() => value),
       end,
     );
   }
