@@ -427,7 +427,9 @@ export class Activation implements Sender, Receiver<CallContext> {
       this.writer = this.attempt = this.stateOwner.gate = undefined;
       return step.finish?.(answer, gate.hasFailed && this.isBlameless(gate, answer[1], failedReads)) ?? answer;
     };
-    this.surroundings.invoker.invoke({ work, gate, kind, isMessage, run: () => step.run(state, ctx), commit, finish });
+    const prepare = () => (ctx.isErased ? contents.requests?.prepareErase() : undefined);
+    const run = () => step.run(state, ctx);
+    this.surroundings.invoker.invoke({ work, gate, kind, isMessage, run, prepare, commit, finish });
   }
 
   /** @param failedReads The number of reads that had failed when the handler started. */

@@ -27,11 +27,11 @@ export const keyOf = (kind: string | undefined, id: string): string => `${kind?.
 interface Page {
   /** Undefined until the page is durable. */
   attachment: string | undefined;
-  readonly bytes: Uint8Array;
+  bytes: Uint8Array;
   readonly hashes: Uint32Array;
   /** The sizes of the replies before any was discarded here. */
   readonly sizes: readonly number[];
-  readonly replyBytes: number;
+  replyBytes: number;
   /** The decoded rows, because retries come in bursts. */
   decoded: WeakRef<ReadonlyMap<string, Request>> | undefined;
   readonly expiresAt: number;
@@ -54,6 +54,11 @@ export class RequestArchive {
   /** When the last page can be deleted. */
   get expiresAt(): number {
     return this.pages[0]?.expiresAt ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** The number of ids in all pages. */
+  get size(): number {
+    return this.pages.reduce((sum, { hashes }) => sum + hashes.length, 0);
   }
 
   async load(rows: NonNullable<Extras['archive']>, now: number): Promise<void> {
@@ -96,6 +101,28 @@ export class RequestArchive {
       this.remove(page);
     }
     return rows;
+  }
+
+  /** Stores each durable page again, with the replies that `convert` leaves. The next save drops the earlier copies. */
+  async rewrite(convert: (row: Request) => Request): Promise<void> {
+    const { attachments, pages } = this;
+    const done = new Set<Page>();
+    // Pages may be added, absorbed or dropped during a write.
+    const next = (): Page | undefined => pages.findLast((page) => page.attachment !== undefined && !done.has(page));
+    for (let page = next(); page !== undefined && attachments !== undefined; page = next()) {
+      done.add(page);
+      const rows = (unpack(page.bytes) as Request[]).map(convert);
+      const replyBytes = rows.reduce((sum, [, reply]) => sum + reply.length, 0);
+      if (replyBytes === page.replyBytes) continue;
+      const bytes = pack(rows);
+      const attachment = await attachments.write(1, () => bytes);
+      const isKept = pages.includes(page);
+      attachments.release(isKept ? (page.attachment as string) : attachment);
+      if (!isKept) continue;
+      this.bytes += bytes.length - page.bytes.length;
+      this.replyBytes += replyBytes - page.replyBytes;
+      Object.assign(page, { attachment, bytes, replyBytes, decoded: undefined });
+    }
   }
 
   find(kind: string, id: string): Request | undefined {

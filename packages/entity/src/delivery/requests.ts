@@ -78,6 +78,13 @@ export class Requests {
     this.archiveOldest();
   }
 
+  /** Returns a promise if the archive is too large for `unarchive`, and must lose its replies before an erase commits. */
+  prepareErase(): Promise<void> | undefined {
+    const { archive, activation } = this;
+    if (archive === undefined || archive.size <= KEPT.max.value || !this.erasesReplies) return undefined;
+    return archive.rewrite((row) => this.withoutReply(row)).then(() => activation.saveLater());
+  }
+
   /** Frees the ids for calls with other payloads. An id without a digest is treated as the release that stored it did. */
   onErased(byKind: string, byId: string | undefined): void {
     const { recent } = this;
@@ -149,7 +156,7 @@ export class Requests {
 
   /**
    * Moves archived ids back to the record, so that the save of an erase also drops their pages. Pages beyond the size of
-   * a record stay until they expire, within ten minutes, but give no reply.
+   * a record stay until they expire, without the replies that `prepareErase` has removed.
    */
   private unarchive(archive: RequestArchive): void {
     const { recent } = this;
