@@ -32,7 +32,8 @@ export const WORKFLOW_ERRORS = {
   TROUPE_WORKFLOW_PARKED: 'The run waits for an operator, for the reason in `cause`. Retry, cancel or terminate it.',
   TROUPE_WORKFLOW_FEATURE_UNAVAILABLE:
     'The call needs a later release of Troupe in every process of the cluster. Finish the upgrade, and repeat it.',
-  TROUPE_WORKFLOW_NOT_FINISHED: 'Only a run that has ended can be deleted. Cancel or terminate it first.',
+  TROUPE_WORKFLOW_NOT_FINISHED:
+    'Only a run that has ended can be deleted, and a child only after its parent has fetched its output. Cancel or terminate the run, or its parent, first.',
   TROUPE_WORKFLOW_FINISHED: 'The run has ended or is compensating, so the call had no effect. Read its status.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 

@@ -14,6 +14,7 @@ import {
   TIMEOUT_DEFAULT,
 } from '@troupe/service-kit';
 import { type BeginOptions, limitsOf, type SendOptions } from './call-options.ts';
+import { deleteRun } from './deletion.ts';
 import { nameOf, unknownWorkflow, workflowError } from './errors.ts';
 import type { AnyWorkflow, Workflow } from './flow.ts';
 import { entriesOf, type HistoryEntry } from './history.ts';
@@ -287,14 +288,17 @@ export class Workflows extends EntityServiceHandle {
 
   /**
    * Deletes a run that has ended, with its history, so that its id can be used again. Its children are runs of their own.
+   * For a child with a large output, it waits up to `timeout` until the parent has fetched that output.
    *
    * @returns whether the run existed
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FINISHED
    */
   async delete(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<boolean> {
-    const [{ ask }, limits] = [this.#ref(workflow, id), limitsOf('workflows.delete', options)];
+    this.#mustBeOpen();
+    mustBeId(id);
+    const [name, limits] = [this.#nameOf(workflow), limitsOf('workflows.delete', options)];
     this.#mustBeUpgraded('delete a run', '0.4');
-    return await ask.delete(undefined, limits);
+    return await deleteRun(this.#lifetime.host, this.#kernel, { workflow: name, id }, limits);
   }
 
   /**

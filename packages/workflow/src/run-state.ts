@@ -195,7 +195,8 @@ export interface RunProtocol {
   cancel(parent: Parent | undefined): void;
   terminate(parent: Parent | undefined): void;
   retry(): boolean;
-  delete(): boolean;
+  /** Returns the parent, and deletes nothing, if it may need the output and is not the given one, which does not. */
+  delete(done: Parent | undefined): boolean | Parent;
   /** Applies the workflow's retention to a run that has ended, and returns that retention. */
   applyRetention(): number;
   report(report: AttemptReport): void;

@@ -18,7 +18,8 @@ const FETCH_RETENTION = 7 * 24 * 3_600_000;
 /** The most names of unread events in a log record. */
 const NAMES_MAX = 10;
 
-const awaitsFetch = ({ hasLargeOutput, parent }: RunState): boolean => hasLargeOutput === true && parent !== undefined;
+export const awaitsFetch = ({ hasLargeOutput, parent }: RunState): boolean =>
+  hasLargeOutput === true && parent !== undefined;
 
 export const retentionOf = ({ retention }: Definition, state: RunState): number =>
   Math.max(retention, awaitsFetch(state) ? FETCH_RETENTION : 0);
