@@ -134,3 +134,13 @@ it('rejects the request id of an event with another payload', async () => {
     { code: expect.stringContaining('CONFLICT') },
   ]);
 });
+
+it('keeps the start of the id of a parent in the ids of children that would be too long', async () => {
+  const Tree: ReturnType<typeof define> = define(async (flow, depth: number) => {
+    if (depth > 0) await Promise.all(['left', 'right'].map((name) => flow.child(name, Tree, depth - 1)));
+  });
+  const kit = await setUpUnder('0.4', Tree);
+  const prefix = `customer-81/${'€'.repeat(160)}`;
+  await kit.settle(kit.workflows.run('W', 2, { id: `${prefix}${'€'.repeat(6)}` }), 1_000);
+  expect(await kit.workflows.list({ prefix, status: 'completed' })).toHaveLength(7);
+});

@@ -112,12 +112,15 @@ function child(
   return execution.schedule({ kind: 'child', name, child: { workflow: workflow.name, id }, ...flags }, action);
 }
 
-/** An id that would be too long leaves out that of the parent, so children can nest to any depth. */
+/** An id that would be too long keeps its start, so children can nest to any depth and are still found by a prefix. */
 function childId(execution: Execution, name: string): string {
   const { id, identity, rules } = execution.surroundings;
   if (!rules.uniqueChildIds) return sharedChildId(execution, name);
-  const own = `${name}~${hash('sha256', identity, 'base64url').slice(0, 16)}`;
-  return Buffer.byteLength(`${id}/${own}`) <= BYTES_MAX.id ? `${id}/${own}` : own;
+  const suffixOf = (unique: string): string => `~${hash('sha256', unique, 'base64url').slice(0, 16)}`;
+  const [path, suffix] = [`${id}/${name}`, suffixOf(identity)];
+  if (Buffer.byteLength(path + suffix) <= BYTES_MAX.id) return path + suffix;
+  const { read } = new TextEncoder().encodeInto(path, new Uint8Array(BYTES_MAX.id - suffix.length));
+  return path.slice(0, read) + suffixOf(JSON.stringify([identity, name]));
 }
 
 function race(execution: Execution, members: readonly unknown[]): Promise<never> {
