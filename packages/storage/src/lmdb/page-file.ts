@@ -111,7 +111,7 @@ export class PageFile {
 
   /**
    * Visits the records of the leaf for a key, and of further leaves until it has read `bytes`. It also checks the
-   * neighbouring leaves, which LMDB uses to end a range and to rebalance.
+   * neighbouring pages of every level, which LMDB uses to end a range and to rebalance.
    *
    * @param isBelow Selects the leaf for the keys just below `key`, and continues downwards.
    * @returns the keys that the visited leaves cover
@@ -120,24 +120,46 @@ export class PageFile {
   visitAround(key: Buffer, isBelow: boolean, bytes: number, visit: (key: Buffer, value: Buffer) => void): KeyRange {
     const { root, depth } = this.meta.main;
     if (depth < 1 || depth > DEPTH_MAX) throw new PageDamage('corrupt', `a main tree of depth ${depth}`);
-    let siblings: readonly Child[] = [{ page: root, low: undefined, high: undefined }];
-    let at = 0;
+    // The pages of one level around the key. Those from `start` to `end` have the same parent as the key's page.
+    let row: readonly Child[] = [{ page: root, low: undefined, high: undefined }];
+    let [at, start, end] = [0, 0, 1];
     for (let level = depth; level > 1; level--) {
-      siblings = this.childrenOf(siblings[at] as Child, level);
-      at = siblings.findLastIndex(({ low }) => low === undefined || low.compare(key) < (isBelow ? 0 : 1));
+      const childrenAt = (index: number): Child[] => (row[index] ? this.childrenOf(row[index], level) : []);
+      const [left, own, right] = [childrenAt(at - 1), childrenAt(at), childrenAt(at + 1)];
+      // LMDB reads the lowest key under a branch page that it rebalances with.
+      if (right[0] !== undefined) this.checkLowest(right[0], level - 1);
+      row = [...left, ...own, ...right];
+      [start, end] = [left.length, left.length + own.length];
+      at = start + own.findLastIndex(({ low }) => low === undefined || low.compare(key) < (isBelow ? 0 : 1));
     }
     const step = isBelow ? -1 : 1;
     let next = at;
-    for (let read = 0; read < bytes && siblings[next] !== undefined; next += step) {
+    for (let read = 0; read < bytes && next >= start && next < end; next += step) {
       read += this.meta.pageBytes;
-      for (const node of this.nodesIn(siblings[next] as Child, 1)) {
+      for (const node of this.nodesIn(row[next] as Child, 1)) {
         if (node.flags !== 0) read += node.size;
         visit(node.key, this.value(node, 'main tree'));
       }
     }
-    for (const neighbour of [siblings[at - step], siblings[next]]) if (neighbour) this.nodesIn(neighbour, 1);
+    this.checkMargin(row, at - step, -step);
+    this.checkMargin(row, next, step);
     const [first, last] = isBelow ? [next + 1, at] : [at, next - 1];
-    return { low: siblings[first]?.low, high: siblings[last]?.high };
+    return { low: row[first]?.low, high: row[last]?.high };
+  }
+
+  /**
+   * Checks leaves until their records would fill two pages. One transaction can merge a leaf with several others in turn,
+   * but only while it is less than a quarter full, so it reaches no further.
+   */
+  private checkMargin(leaves: readonly Child[], from: number, step: number): void {
+    for (let [at, filled] = [from, 0]; leaves[at] !== undefined && filled < 2 * this.meta.pageBytes; at += step)
+      for (const { key, size, flags } of this.nodesIn(leaves[at] as Child, 1))
+        filled += NODE_HEAD + key.length + (flags === NODE_IS_BIG ? ID_BYTES : size);
+  }
+
+  private checkLowest(child: Child, depth: number): void {
+    if (depth === 1) this.nodesIn(child, 1);
+    else this.checkLowest(this.childrenOf(child, depth)[0] as Child, depth - 1);
   }
 
   private childrenOf(parent: Child, depth: number): Child[] {

@@ -61,3 +61,33 @@ it.each<[string, number, (file: Buffer, at: number) => unknown]>([
   await table.close();
   await expect(openTable({ ...options, validate: 'on-open' })).rejects.toThrow(CORRUPT);
 });
+
+/** Each selects a page to damage, given the indexes of its keys, and returns a key whose deletion could reach it. */
+it.each<[string, (isBranch: boolean, found: number[]) => number | undefined]>([
+  ['a leaf beyond the next one', (isBranch, found) => (!isBranch && found.includes(6_001) ? 6_019 : undefined)],
+  [
+    'the next branch page',
+    (isBranch, found) =>
+      isBranch && found.length > 50 && found.some((each) => each > 6_000 && each < 6_020)
+        ? Math.min(...found) - 400
+        : undefined,
+  ],
+])('rejects a deletion that could rebalance with damage in %s', async (_, select) => {
+  const options = await largeTable();
+  const path = join(options.path, 'data.mdb');
+  const file = readFileSync(path);
+  const pageBytes = file.readUInt32LE(48);
+  let deleted: number | undefined;
+  for (let at = 0; deleted === undefined && at < file.length; at += pageBytes) {
+    const page = file.subarray(at, at + pageBytes);
+    const found = Array.from(page.toString('latin1').matchAll(/key-(\d{6})/g), ([, index]) => Number(index));
+    deleted = select(page.readUInt16LE(18) === 1, found);
+    if (deleted !== undefined) page.fill(0);
+  }
+  expect(deleted).toBeDefined();
+  writeFileSync(path, file);
+  const table = await openTable(options);
+  await expect(table.commit([[keyOf(deleted as number), undefined]])).rejects.toThrow(CORRUPT);
+  await table.commit([[keyOf(1), undefined]]);
+  await table.close();
+});
