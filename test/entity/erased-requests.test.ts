@@ -102,3 +102,41 @@ it.each([70, 200, 400])('discards the replies to %i calls, also while they move 
   await system.advance(25 * 3_600_000);
   expect([await disk.keys('#attachment', undefined, 9), await disk.keys('Till', undefined, 9)]).toEqual([[], []]);
 });
+
+const Vault = defineEntity(import.meta, 'Vault', {
+  init: () => ({ reads: 0 }),
+  on: {
+    read(state) {
+      state.reads++;
+      return 'secret';
+    },
+    reads: ({ reads }) => reads,
+    erase: (_state, _none: undefined, ctx) => ctx.erase(),
+  },
+});
+
+it('has discarded more replies than a record holds when the erase resolves', {
+  tags: 'full',
+  timeout: 60_000,
+}, async () => {
+  const { system, disk, stop } = await startInKit([Vault], { defaults: '0.4' });
+  const { ask } = system.entity(Vault, 'a');
+  for (let batch = 0; batch < 26; batch++)
+    await Promise.all(Array.from({ length: 1_000 }, (_, at) => ask.read(undefined, { requestId: `${batch}.${at}` })));
+  const hasSecret = async (): Promise<boolean> => {
+    const keys = await disk.keys('#attachment', undefined, 1_000);
+    const records = await disk.load([
+      { type: 'Vault', key: 'a' },
+      ...keys.map((key) => ({ type: '#attachment', key })),
+    ]);
+    return records.some((record) => record !== undefined && Buffer.from(record).includes('secret'));
+  };
+  expect(await hasSecret()).toBe(true);
+  await ask.erase();
+  await stop();
+  expect(await hasSecret()).toBe(false);
+  const later = (await startInKit([Vault], { defaults: '0.4', disk })).system.entity(Vault, 'a').ask;
+  for (const requestId of ['0.0', '5.500', '25.999'])
+    await expect(later.read(undefined, { requestId })).rejects.toMatchObject({ code: 'TROUPE_ENTITY_REPLY_DISCARDED' });
+  expect(await later.reads()).toBe(0);
+});
