@@ -157,6 +157,9 @@ describe.skipIf(!hasPostgres)('moves on PostgreSQL (needs postgres)', { timeout:
     const storage = on('troupe_entities');
     await expect(start(system, { ...SHOP, storage })).rejects.toMatchObject({ code: 'TROUPE_STORAGE_OWNER' });
     await (await start(system, { ...SHOP, storage: { ...storage, takeOver: true } })).close();
+    expect(logs.filter(({ text }) => text.includes('does not include'))).toMatchObject([
+      { level: 'warn', fields: { table: 'troupe_entities', found: ['troupe_queues'] } },
+    ]);
     const stale = { ...on('merged'), restore: [on('troupe_entities'), on('troupe_queues')] };
     await expect(start(system, { ...SHOP, storage: stale })).rejects.toThrow(/has been used since/);
     await using app = await start(system, { ...SHOP, storage });

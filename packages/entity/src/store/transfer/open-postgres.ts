@@ -35,7 +35,10 @@ export async function openPostgres(
     else if (kind === 'durable') {
       const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
       if (!(await findStore(query, table)).isFound) await reportSeparate(target, query, table, takesOver);
-      else if (takesOver) await mustBeStopped(target, connections, table);
+      else if (takesOver) {
+        await mustBeStopped(target, connections, table);
+        await reportOthers(target, query, table);
+      }
     }
   });
   await restore?.checked(store);
@@ -58,9 +61,7 @@ async function mustBeStopped({ host }: RestoreTarget, connections: Connections, 
 
 /** Reports a new `durable` store beside the tables of separate services, whose data it would not have. */
 async function reportSeparate({ host }: RestoreTarget, query: Query, table: string, takesOver: boolean): Promise<void> {
-  const found: string[] = [];
-  for (const separate of NAMESPACES.map((namespace) => `troupe_${DEFAULT_NAMES[namespace]}`))
-    if ((await findStore(query, separate)).isFound) found.push(separate);
+  const found = await separateBeside(query, table);
   if (found.length === 0 && takesOver) {
     const message = `There is no store '${table}' to take over. Check the connection, the table and the search_path. To create a new store, remove takeOver.`;
     throw createError('TROUPE_STORAGE_MISSING', message, { table, found });
@@ -72,4 +73,20 @@ async function reportSeparate({ host }: RestoreTarget, query: Query, table: stri
     throw createError('TROUPE_STORAGE_MISSING', message, { table, found });
   }
   host.log.warn({ table, found }, `The store '${table}' starts empty, beside ${found.join(', ')}. ${advice}`);
+}
+
+/** Reports the tables of the separate services that a take-over leaves behind. */
+async function reportOthers({ host }: RestoreTarget, query: Query, table: string): Promise<void> {
+  const found = await separateBeside(query, table);
+  if (found.length === 0) return;
+  const text = `Taking over '${table}' does not include the data in ${found.join(', ')}. To merge them, list all of them in storage.restore of a new store.`;
+  host.log.warn({ table, found }, text);
+}
+
+/** Resolves with the other stores that have the default name of a separate service. */
+async function separateBeside(query: Query, table: string): Promise<string[]> {
+  const found: string[] = [];
+  for (const separate of NAMESPACES.map((namespace) => `troupe_${DEFAULT_NAMES[namespace]}`))
+    if (separate !== table && (await findStore(query, separate)).isFound) found.push(separate);
+  return found;
 }
