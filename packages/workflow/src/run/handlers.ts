@@ -17,7 +17,7 @@ import { idConflict, mustHaveInput } from '../same-input.ts';
 import { reportToSchedule } from '../schedules.ts';
 import { acquireNext, releaseSlot } from '../slots.ts';
 import { sweep } from './continuation.ts';
-import { beginNextRun, reportUnreadOfTerminated, retentionOf } from './ending.ts';
+import { awaitsFetch, beginNextRun, reportUnreadOfTerminated, retentionOf } from './ending.ts';
 import { Run } from './run.ts';
 import { isInFlight, onRenewal, onReports, pendingFor, releaseAttempts } from './steps.ts';
 
@@ -165,12 +165,13 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       wake: (state, _none: undefined, ctx: Context) => (state.turns === 0 ? undefined : change(state, ctx)),
       sweep,
       expire: (_state, _none: undefined, ctx: Context) => ctx.erase(),
-      delete(state, _none: undefined, ctx: Context) {
+      delete(state, done: Parent | undefined, ctx: Context) {
         if (state.turns === 0) return false;
         if (!hasEnded(state)) {
           const message = `Cannot delete ${nameOf(name, ctx.key)}: it has not ended. Cancel or terminate it first.`;
           throw workflowError('TROUPE_WORKFLOW_NOT_FINISHED', message, { workflow: name, id: ctx.key });
         }
+        if (awaitsFetch(state) && !isDeepStrictEqual(done, state.parent)) return state.parent;
         ctx.erase();
         return true;
       },
