@@ -107,3 +107,21 @@ it.each([
   await kit.system.advance(HOUR);
   expect(kit.logged('every slot')).toHaveLength(count);
 });
+
+it('deletes a child only when its parent has fetched its large output', async () => {
+  const Child = define((flow) => flow.sleep(HOUR).then(() => 'x'.repeat(300_000)), 'Child');
+  const parent = (name: string) => define(async (flow) => `${await flow.child(name, Child, 0, { id: 'c' })}`.length);
+  const kit = await setUp(parent('child'), Child);
+  const remove = () => kit.settle(kit.workflows.delete('Child', 'c', { timeout: 500 }), 1_000);
+  await kit.begin();
+  // The changed code parks the parent, which then fetches nothing.
+  await kit.restart(parent('renamed'), Child);
+  await kit.settle(kit.workflows.send('W', 'r', 'wake'));
+  await kit.system.advance(HOUR);
+  expect([(await kit.get())?.status, (await kit.workflows.get('Child', 'c'))?.status]).toEqual(['parked', 'completed']);
+  expect(await remove()).toMatchObject({ code: 'TROUPE_WORKFLOW_NOT_FINISHED' });
+  await kit.restart(parent('child'), Child);
+  const removing = remove();
+  await kit.workflows.retry('W', 'r');
+  expect([await removing, await kit.result()]).toEqual([true, 300_000]);
+});
