@@ -49,21 +49,27 @@ export interface SavedJob {
   readonly error?: { readonly name: string; readonly message: string; readonly code: string | undefined };
 }
 
-type Query = SavedQuery & { readonly status?: SavedJobStatus | undefined };
+type Query = SavedQuery & {
+  readonly status?: SavedJobStatus | undefined;
+  /** Leaves out a queue or a `topic/subscription`. */
+  readonly skips?: (definition: string) => boolean;
+};
 
 /** Yields messages by queue. The prefix applies to the ordering key. */
 export async function* savedJobs(reader: StoreReader, query: Query): AsyncIterable<SavedJob> {
   const [queue, subscription] = query.definition?.split('/') ?? [];
   for (const definition of queue === undefined ? await savedDefinitions(reader, 'queue') : [queue]) {
+    const isWanted = (lane: string): boolean =>
+      lane === (subscription ?? lane) && !query.skips?.(nameOfLane(definition, lane));
     let state: State | undefined;
     for await (const saved of savedEntities(reader, 'queue', { definition, onUnreadable: query.onUnreadable }))
       state = saved.state as State;
     for (const lane of state?.lanes.keys() ?? [])
-      if (lane === (subscription ?? lane)) yield* jobsOfLane(reader, definition, state as State, lane, query);
+      if (isWanted(lane)) yield* jobsOfLane(reader, definition, state as State, lane, query);
     if ((query.status ?? 'incoming') !== 'incoming') continue;
     for await (const { payload, key, lanes = [''] } of incoming(reader, qualified('queue', definition), state))
       for (const lane of lanes)
-        if (lane === (subscription ?? lane) && matches(key, query)) {
+        if (isWanted(lane) && matches(key, query)) {
           const name = nameOfLane(definition, lane);
           yield { definition: name, status: 'incoming', payload: decodeSaved(payload), orderingKey: key, attempts: 0 };
         }
