@@ -24,7 +24,7 @@ export {
   waitsForHost,
   whileHosted,
 } from './service/intake.ts';
-export { tryEntity } from './service/preflight.ts';
+export { tryEntity, unsentMessages } from './service/preflight.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
 export {
   decodeSaved,
