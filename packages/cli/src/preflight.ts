@@ -14,15 +14,16 @@ const NAME = 'preflight';
 const HELP = `Usage: troupe preflight SOURCE MODULE … [--ignore NAME] [--json]
 
 Replays every unfinished run and tries every migration with new code. It runs no step or handler, and saves nothing.
-It exits with code 1 if a run would park or fail, or an entity would not load.
+It exits with code 1 if a run would park or fail, an entity would not load, or a job or message
+would not be delivered.
 
-${SOURCE_HELP}  MODULE           A module that exports definitions of entities or workflows. It is imported, so it must not
-                   start the application.
+${SOURCE_HELP}  MODULE           A module that exports definitions of entities, queues or workflows. It is imported, so it
+                   must not start the application.
   --ignore NAME    Skips the data of a definition that was removed on purpose. It can be repeated.
   --json           Prints the result as JSON.
 `;
 
-type Definitions = Required<Pick<PreflightOptions, 'entities' | 'workflows'>>;
+type Definitions = Required<Pick<PreflightOptions, 'entities' | 'queues' | 'workflows'>>;
 
 export const preflight: Command = {
   name: NAME,
@@ -82,9 +83,12 @@ async function definitionsIn(modules: readonly string[]): Promise<Definitions> {
       const { name, url, [method]: member } = Object(value) as Record<string, unknown>;
       return typeof name === 'string' && !name.includes(':') && typeof url === 'string' && typeof member === 'function';
     }) as never[];
-  const definitions = { entities: having('refOn'), workflows: having('run') };
-  if (definitions.entities.length + definitions.workflows.length > 0) return definitions;
-  throw new UsageError(NAME, `Expected ${modules.join(' or ')} to export an entity or a workflow.`);
+  const queues = [...exported].filter(
+    (value) => 'queueSettings' in Object(value) && 'kind' in Object(value),
+  ) as never[];
+  const definitions = { entities: having('refOn'), queues, workflows: having('run') };
+  if (Object.values(definitions).flat().length > 0) return definitions;
+  throw new UsageError(NAME, `Expected ${modules.join(' or ')} to export an entity, a queue or a workflow.`);
 }
 
 function textOf({ ok, counts, findings }: PreflightReport): string {

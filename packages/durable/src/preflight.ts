@@ -14,7 +14,10 @@ import {
   savedEntities,
   stagedMessages,
   tryEntity,
+  unsentMessages,
 } from '@troupe/entity/internal';
+import type { QueueDefinitions } from '@troupe/queue';
+import { entitiesOf, savedJobs } from '@troupe/queue/internal';
 import type { AnyWorkflow } from '@troupe/workflow';
 import { type RunState, tryRun, workflowPart } from '@troupe/workflow/internal';
 
@@ -24,6 +27,8 @@ export interface PreflightOptions {
   readonly source: DataSource;
   /** The new code's definitions of entities. */
   readonly entities?: readonly AnyEntityDefinition[];
+  /** The new code's queues and topics. */
+  readonly queues?: QueueDefinitions;
   /** The new code's workflows, including their children. */
   readonly workflows?: readonly AnyWorkflow[];
   /** The names of definitions whose data is not checked, because they were removed on purpose. */
@@ -32,15 +37,15 @@ export interface PreflightOptions {
   readonly onProgress?: (counts: PreflightReport['counts']) => void;
 }
 
-/** An entity or a run that the new code could not continue. */
+/** An entity, a run or a queue's jobs that the new code could not continue. */
 export interface PreflightFinding {
   /** A warning is about a run that is already parked, or that would park only if it had to be undone. */
   readonly level: 'error' | 'warning';
-  /** Whether it is about an entity or a run. */
-  readonly kind: 'entity' | 'run';
-  /** The name of the entity's definition, or of the workflow. */
+  /** Whether it is about an entity, a run or the jobs of a queue. */
+  readonly kind: 'entity' | 'run' | 'job';
+  /** The name of the entity's definition, the workflow, the queue, or `topic/subscription`. */
   readonly definition: string;
-  /** The entity's key, or the run's id. */
+  /** The entity's key, or the run's id. It is empty for jobs. */
   readonly key: string;
   /** What would happen. */
   readonly message: string;
@@ -77,14 +82,15 @@ const REMOVED: Problem = { level: 'error', message: 'The new code does not have 
  * ```
  */
 export async function preflight(system: System, options: PreflightOptions): Promise<PreflightReport> {
-  mustHaveOnly('preflight', options, ['source', 'entities', 'workflows', 'ignore', 'onProgress']);
-  const { source, entities = [], workflows = [], ignore = [], onProgress = () => {} } = options;
+  mustHaveOnly('preflight', options, ['source', 'entities', 'queues', 'workflows', 'ignore', 'onProgress']);
+  const { source, entities = [], queues = [], workflows = [], ignore = [], onProgress = () => {} } = options;
   mustBeFunction('onProgress', onProgress);
   if (!Array.isArray(ignore) || !ignore.every((name) => typeof name === 'string'))
     throw optionInvalid('ignore', 'a list of names', ignore);
-  const known = [...entityPart(entities).entities, ...workflowPart(workflows).entities] as EntityType[];
+  const queueTypes = queues?.length === 0 ? [] : entitiesOf(queues);
+  const known = [...entityPart(entities).entities, ...queueTypes, ...workflowPart(workflows).entities] as EntityType[];
   await using reader = await openReader(source);
-  const check = new Check(system, reader, workflows);
+  const check = new Check(system, reader, workflows, (type, kind) => undeliverable(reader, known, ignore, type, kind));
   const findings: PreflightFinding[] = [];
   let records = 0;
   for (const stored of await reader.types()) {
@@ -107,6 +113,10 @@ export async function preflight(system: System, options: PreflightOptions): Prom
   for await (const finding of futureRuns(reader, isRemoved)) {
     check.counts.errors++;
     findings.push({ level: 'error', kind: 'run', ...finding });
+  }
+  for await (const finding of abandonedJobs(reader, queues, ignore)) {
+    check.counts[`${finding.level}s`]++;
+    findings.push(finding);
   }
   return { ok: check.counts.errors === 0, counts: check.counts, findings };
 }
@@ -131,6 +141,50 @@ async function* futureRuns(
     }
 }
 
+/** Yields one finding for each removed queue or subscription that has jobs. Dead letters alone are a warning. */
+async function* abandonedJobs(
+  reader: StoreReader,
+  queues: QueueDefinitions,
+  ignore: readonly string[],
+): AsyncIterable<PreflightFinding> {
+  for (const name of await savedDefinitions(reader, 'queue')) {
+    if (ignore.includes(name)) continue;
+    const queue = queues.find((each) => each.name === name);
+    const kept = queue?.kind === 'topic' ? queue.lanes.map((lane) => `${name}/${lane}`) : queue ? [name] : [];
+    const isKept = (definition: string): boolean => kept.includes(definition) || ignore.includes(definition);
+    const levels = new Map<string, PreflightFinding['level']>();
+    const query = { definition: name, skips: isKept, onUnreadable: () => {} };
+    for await (const { definition, status } of savedJobs(reader, query))
+      levels.set(definition, status === 'dead' ? (levels.get(definition) ?? 'warning') : 'error');
+    for (const [definition, level] of levels) {
+      const message = `It has ${level === 'error' ? 'unfinished jobs' : 'dead letters'}, and the new code does not have its definition.`;
+      yield { level, kind: 'job', definition, key: '', message };
+    }
+  }
+}
+
+/** Returns the problem of a message in an outbox, if the new code could not receive it. */
+function undeliverable(
+  reader: StoreReader,
+  known: readonly EntityType[],
+  ignore: readonly string[],
+  type: string,
+  kind: string,
+): Problem {
+  const definition = type.slice(type.indexOf(':') + 1);
+  const isService = definition !== type;
+  const receiver = known.find(({ name }) => name === type);
+  if (receiver === undefined) {
+    // The receiver may be Troupe's own, or belong to a separate service.
+    const isElsewhere = reader.kind !== 'durable' && reader.kind !== (isService ? type.split(':')[0] : 'entity');
+    if (isElsewhere || ignore.includes(definition) || (isService && definition.startsWith('troupe.'))) return undefined;
+    return { level: 'error', message: `It has an unsent message for ${definition}, which the new code does not have.` };
+  }
+  if (isService || (receiver.handlers.get(kind)?.mode ?? 'stream') !== 'stream') return undefined;
+  const message = `It has an unsent message for the handler '${kind}', which ${definition} does not have.`;
+  return { level: 'error', message };
+}
+
 interface Id {
   readonly type: string;
   readonly key: string;
@@ -141,8 +195,15 @@ class Check {
   private readonly system: System;
   private readonly reader: StoreReader;
   private readonly workflows: readonly AnyWorkflow[];
+  private readonly checkMessage: (type: string, kind: string) => Problem;
 
-  constructor(system: System, reader: StoreReader, workflows: readonly AnyWorkflow[]) {
+  constructor(
+    system: System,
+    reader: StoreReader,
+    workflows: readonly AnyWorkflow[],
+    checkMessage: Check['checkMessage'],
+  ) {
+    this.checkMessage = checkMessage;
     this.system = system;
     this.reader = reader;
     this.workflows = workflows;
@@ -156,7 +217,7 @@ class Check {
       this.counts.entities++;
       if (type === undefined) return REMOVED;
       if (await tryEntity(this.system.kernel, type, record, items)) this.counts.outdated++;
-      return undefined;
+      return await this.outbox(id, record);
     });
   }
 
@@ -164,13 +225,24 @@ class Check {
     const { system, workflows } = this;
     return this.guarded(id, async (items) => {
       const record = decodeRecord(id.type, bytes);
-      if (record.extras?.expiresAt !== undefined) return undefined;
+      const unsent = await this.outbox(id, record);
+      if (record.extras?.expiresAt !== undefined) return unsent;
       const state = decodeOn(system.kernel, 'workflow', record.state) as RunState;
-      if (state.endedAt !== undefined && state.next === undefined) return undefined;
+      if (state.endedAt !== undefined && state.next === undefined) return unsent;
       this.counts.runs++;
       const workflow = workflows.find(({ name }) => RUNS + name === id.type);
-      return workflow ? await tryRun(system.kernel, workflow, workflows, { id: id.key, state, items }) : REMOVED;
+      if (workflow === undefined) return REMOVED;
+      const problem = await tryRun(system.kernel, workflow, workflows, { id: id.key, state, items });
+      return problem?.level === 'error' ? problem : (unsent ?? problem);
     });
+  }
+
+  private async outbox(id: Id, record: ReturnType<typeof decodeRecord>): Promise<Problem> {
+    for await (const [type, kind] of unsentMessages(this.reader, id, record)) {
+      const problem = this.checkMessage(type, kind);
+      if (problem !== undefined) return problem;
+    }
+    return undefined;
   }
 
   /** Turns an error into a problem, unless it is the store's: the check has then failed, and not the code. */

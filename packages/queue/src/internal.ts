@@ -1,2 +1,2 @@
 export { JOB_STATUSES, savedJobs } from './service/saved-jobs.ts';
-export { queuePart } from './service/start.ts';
+export { entitiesOf, queuePart } from './service/start.ts';
