@@ -223,7 +223,9 @@ onEachBroker('actors across processes', (servers, broker) => {
   it('connects worker threads directly, and keeps refs valid when a thread restarts', async () => {
     const join = newCluster(servers);
     const definitions = new URL('./fixtures/actors.ts', import.meta.url);
-    const [a, b] = await Promise.all([join('a', { nodes: 1, definitions, clock: 'vector' }), join('b', { nodes: 1 })]);
+    // Each relay that fails before the threads have reconnected restarts the agent.
+    const options = { nodes: 1, definitions, clock: 'vector', supervision: { intensity: 10_000 } } as const;
+    const [a, b] = await Promise.all([join('a', options), join('b', { nodes: 1 })]);
     const own = await b.spawn(Counter, undefined, { offer: 'counter', node: 'n1' });
     const agent = await a.spawn(Agent, undefined, { node: 'n1' });
     const counter = await first<CounterRef>(a, 'counter');

@@ -9,12 +9,14 @@ it.each<[string, Partial<typeof RULES>, string]>([
   ['a migrated state that is not saved', { savesMigration: () => false }, 'had the tokens'],
   ['an item that is skipped', { resumesMigrationAt: (key) => `${key}\0\0` }, 'has had the versions'],
 ])('the upkeep simulation finds %s', { timeout: 120_000 }, async (_, bug, message) => {
-  const original = { ...RULES };
-  onTestFinished(() => void Object.assign(RULES, original));
-  Object.assign(RULES, bug);
+  // The injected bugs of other test files turn rules into getters.
+  const original = Object.getOwnPropertyDescriptors(RULES);
+  const restore = () => void Object.defineProperties(RULES, original);
+  onTestFinished(restore);
+  Object.defineProperties(RULES, Object.getOwnPropertyDescriptors(bug));
   let seed = 0;
   while (!(await runProcesses(upkeep, new RandomChooser(seed))).violation?.message.includes(message))
     expect(++seed).toBeLessThan(SEEDS_MAX);
-  Object.assign(RULES, original);
+  restore();
   expect((await runProcesses(upkeep, new RandomChooser(seed))).violation).toBeUndefined();
 });
