@@ -79,8 +79,7 @@ type Application = Awaited<ReturnType<typeof start>>;
 type World = ProcessWorld<Record<string, Application>, unknown>;
 
 /** Only the process `web`, a client with the new code, runs at first. */
-function simulate(setups: Record<string, Setup>, run: (world: World) => Promise<void>) {
-  const store = memoryStore();
+function simulate(setups: Record<string, Setup>, run: (world: World) => Promise<void>, store = memoryStore()) {
   const all: Record<string, Setup> = { web: { ...NEW.all, queues: [Emails], role: 'client' }, ...setups };
   events = [];
   const processes = replicas(Object.keys(all), ({ name }: { name: string }) => start(name, all[name] as Setup, store));
@@ -247,6 +246,32 @@ describe('a running step', () => {
       await world.sleep(25_000);
       expect([await statuses(world), count('start'), count('abort')]).toEqual([new Set(['completed']), KEYS.length, 0]);
     }));
+
+  it('repeats its report if the new owner fails to save it', async () => {
+    const store = memoryStore();
+    const [paid, failed] = [new Set<string>(), new Set<string>()];
+    const save: EntityStore['save'] = async (changes) => {
+      const isReport = ({ type, key }: (typeof changes)[number]) => type.endsWith('Payout') && paid.delete(key);
+      const reports = changes.filter(isReport);
+      for (const { key } of reports) failed.add(key);
+      if (reports.length > 0) throw new Error('read ECONNRESET');
+      for (const { type, key } of changes) if (type === 'Account' && !failed.has(key)) paid.add(key);
+      return await store.save(changes);
+    };
+    const ids = KEYS.slice(0, 6);
+    const run = async (world: World): Promise<void> => {
+      await join(world, 'a');
+      for (const [index, id] of ids.entries())
+        await world.call('web', ({ app }) =>
+          app.workflows.begin(NEW.Payout, 5_000 + 3_000 * index, { id }).then(() => {}),
+        );
+      await join(world, 'b');
+      await world.sleep(35_000);
+      expect([failed.size, count('start')]).toEqual([ids.length, ids.length]);
+      expect(await statuses(world)).toEqual(new Set(['completed', undefined]));
+    };
+    await simulate(HOSTS, run, { ...store, save });
+  });
 
   it('still times out', () =>
     simulate(HOSTS, async (world) => {

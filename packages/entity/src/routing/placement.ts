@@ -39,8 +39,8 @@ export interface Member {
 /** Returns the process that should have a shard, given the one that has it now. */
 export type Choice = (shard: number, current: string | undefined) => string | undefined;
 
-/** Matches a version such as `7` or `v1.10.2`, but not a Git hash, not even one of digits. */
-const ORDERED = /^(v?\d{1,6}(\.\d+)*)?$/;
+/** Matches a version such as `7`, `v1.10.2` or `1.2.3-rc1`, but not a Git hash, not even one of digits. */
+const ORDERED = /^(v?\d{1,6}([-+_.].*)?)?$/;
 
 export const ALL_SHARDS: readonly number[] = Array.from({ length: SHARDS }, (_, shard) => shard);
 

@@ -368,13 +368,21 @@ export class Coordinator implements Coordinating, KernelListener {
     this.failure = undefined;
     const outdated = handovers?.lending.outdated(this.placement) ?? [];
     const leaving = outdated.length > 0 ? outdated : local.misplaced().slice(0, MOVES_MAX.value);
-    const own = leaving.filter(local.owns);
-    const released = await (handovers ?? local).releaseSome(leaving);
+    const reclaim = (shards: readonly number[]): Promise<readonly number[]> => this.reclaim(shards);
+    const released = await (handovers?.reserve(this.member.process, leaving, reclaim) ?? reclaim(leaving));
     const granted = released.length === 0 ? ((await handovers?.request(wanted, this.placement)) ?? []) : [];
-    await this.take([...released.filter((shard) => own.includes(shard)), ...granted]);
+    await this.take(granted);
+    if (released.length + granted.length > 0) this.queueRound();
+  }
+
+  /** Releases some of the shards and claims them again, to change their node or their loans. Resolves with those. */
+  private async reclaim(shards: readonly number[]): Promise<readonly number[]> {
+    const own = shards.filter(this.local.owns);
+    const released = await (this.handovers ?? this.local).releaseSome(shards);
+    await this.take(released.filter((shard) => own.includes(shard)));
     // The owner of a borrowed shard must claim it again.
     if (released.some((shard) => !own.includes(shard))) void this.notifyPeers();
-    if (released.length + granted.length > 0) this.queueRound();
+    return released;
   }
 
   /** Stops serving the shards that another system has claimed, so that they are claimed and loaded again. */

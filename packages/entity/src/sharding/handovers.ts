@@ -20,6 +20,8 @@ export interface Wanted {
   readonly owner: string | undefined;
 }
 
+type Move = PeerStatus['handedOver'][number];
+
 export class Handovers {
   readonly lending: Lending;
   private readonly kernel: BareKernel;
@@ -27,7 +29,9 @@ export class Handovers {
   private readonly peers: Peers;
   /** The time that a peer gets to release shards. */
   private readonly timeout: number;
-  private recent: (PeerStatus['handedOver'][number] & { readonly until: number })[] = [];
+  private recent: (Move & { readonly until: number })[] = [];
+  /** The shards that are reserved for their next claimant. */
+  private readonly reserved = new Map<number, Move>();
 
   constructor(kernel: BareKernel, local: LocalShards, peers: Peers, lending: Lending, handoffTimeout: number) {
     this.kernel = kernel;
@@ -37,10 +41,11 @@ export class Handovers {
     this.timeout = 2 * handoffTimeout + 2 * GRACE;
   }
 
+  /** The shards that have been released for a process to claim, which may be this one. */
   get handedOver(): PeerStatus['handedOver'] {
     const now = this.kernel.timers.now();
     this.recent = this.recent.filter(({ until }) => until > now);
-    return this.recent;
+    return [...this.recent, ...this.reserved.values().filter(({ lease: [shard] }) => !this.local.owns(shard))];
   }
 
   /** Stops serving the shards for which a peer has a higher epoch. */
@@ -57,7 +62,7 @@ export class Handovers {
     const { local, peers } = this;
     // A peer that has not answered yet may own any shard, and a claim would make its calls fail.
     if (!peers.haveAnswered) return [];
-    const owners = peers.owners();
+    const owners = peers.owners(this.handedOver);
     return ALL_SHARDS.filter((shard) => !local.owns(shard))
       .map((shard) => ({ shard, owner: owners.get(shard)?.process }))
       .filter(({ shard, owner }) => placement.ownerOf(shard, owner) === peers.process);
@@ -83,11 +88,27 @@ export class Handovers {
   async grant(to: string, shards: readonly number[], placement: Placement): Promise<readonly number[]> {
     const { local, peers } = this;
     const theirs = shards.filter((shard) => local.owns(shard) && placement.ownerOf(shard, peers.process) === to);
-    const leases = new Map(theirs.map(local.leaseOf));
-    const released = await this.releaseSome(theirs);
-    const until = this.kernel.timers.now() + GRACE;
-    for (const shard of released) this.recent.push({ to, lease: [shard, leases.get(shard) ?? 0], until });
-    return released;
+    return await this.reserve(to, theirs, async (free) => {
+      const released = await this.releaseSome(free);
+      const until = this.kernel.timers.now() + GRACE;
+      for (const shard of released) this.recent.push({ ...(this.reserved.get(shard) as Move), until });
+      return released;
+    });
+  }
+
+  /**
+   * Calls `move` with those of the shards that are not moving already, and reserves them for the process `to` meanwhile.
+   * A released shard must have one claimant. A second claim would fence the first, and make its calls fail.
+   */
+  async reserve<T>(to: string, shards: readonly number[], move: (free: readonly number[]) => Promise<T>): Promise<T> {
+    const { local, reserved } = this;
+    const free = shards.filter((shard) => !reserved.has(shard));
+    for (const shard of free.filter(local.owns)) reserved.set(shard, { to, lease: local.leaseOf(shard) });
+    try {
+      return await move(free);
+    } finally {
+      for (const shard of free) reserved.delete(shard);
+    }
   }
 
   /** Like that of `LocalShards`, but it first recalls the loans. Their calls then wait, so all these shards are released. */

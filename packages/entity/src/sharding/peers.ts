@@ -85,8 +85,12 @@ export class Peers {
   /**
    * Returns the peer with the highest epoch for each shard that a peer serves. A shard that is moving to a peer counts as
    * that peer's, because a second claim would make the peer's first calls fail.
+   *
+   * @param ownMoves The shards that this process has handed over.
    */
-  owners(): ReadonlyMap<number, { readonly process: string; readonly epoch: number }> {
+  owners(
+    ownMoves: PeerStatus['handedOver'] = [],
+  ): ReadonlyMap<number, { readonly process: string; readonly epoch: number }> {
     const owners = new Map<number, { readonly process: string; readonly epoch: number }>();
     const note = (process: string, [shard, epoch]: Lease): void => {
       if (epoch > (owners.get(shard)?.epoch ?? 0)) owners.set(shard, { process, epoch });
@@ -95,7 +99,7 @@ export class Peers {
     for (const { process, hosts } of statuses)
       for (const lease of hosts.flatMap(({ leases }) => leases)) note(process, lease);
     const staying = statuses.flatMap(({ process, isLeaving }) => (isLeaving ? [] : [process]));
-    for (const { to, lease } of statuses.flatMap(({ handedOver }) => handedOver))
+    for (const { to, lease } of [...statuses.flatMap(({ handedOver }) => handedOver), ...ownMoves])
       if (staying.includes(to)) note(to, lease);
     return owners;
   }

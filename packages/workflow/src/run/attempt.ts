@@ -31,6 +31,8 @@ const UNLIMITED = { timeout: Infinity } as const;
 const OUTAGE_DELAY = { min: 200, max: 30_000 } as const;
 /** The entity that a step calls may end its thread every time, so only this many such failures use no attempt. */
 const LOST_CALLS_MAX = 4;
+/** How often an attempt repeats its report after its shard has moved. The run then treats it as crashed. */
+const REPORT_RETRIES_MAX = 8;
 
 export interface AttemptPlan {
   readonly policy: WorkPolicy;
@@ -196,11 +198,24 @@ export class Attempt {
       return await new Promise((resolve) => task.signal.addEventListener('abort', () => resolve()));
     } else await this.saving?.catch(() => {});
     this.report = report;
-    while (shared.asking !== undefined && this.report !== undefined) await shared.asking;
-    throwIfAborted(task);
-    if (this.report !== undefined)
-      await (shared.asking = ask.report(report, UNLIMITED).finally(() => (shared.asking = undefined)));
+    await this.sendReport(task, shared);
     node.keepResult(id);
+  }
+
+  /** After a move, only this node has the result, so the report is repeated if the run has not received it. */
+  private async sendReport(task: BackgroundContext, shared: Attempts): Promise<void> {
+    const { ask } = runRef(this.kernel, this.run.workflow, task.key);
+    for (let retries = 0; ; retries++)
+      try {
+        while (shared.asking !== undefined && this.report !== undefined) await shared.asking;
+        throwIfAborted(task);
+        if (this.report !== undefined)
+          await (shared.asking = ask.report(this.report, UNLIMITED).finally(() => (shared.asking = undefined)));
+        return;
+      } catch (error) {
+        if (this.lease === undefined || retries === REPORT_RETRIES_MAX || !(await this.lease.whenRenewed()))
+          throw error;
+      }
   }
 
   private async call(task: BackgroundContext): Promise<AttemptReport> {

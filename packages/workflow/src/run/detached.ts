@@ -27,6 +27,7 @@ export class Lease {
   private timer: Timer | undefined = undefined;
   private isRenewing = false;
   private isEnded = false;
+  private waiter: PromiseWithResolvers<boolean> | undefined = undefined;
 
   constructor(kernel: BareKernel, attempt: DetachedAttempt) {
     this.kernel = kernel;
@@ -39,6 +40,12 @@ export class Lease {
   end(): void {
     this.isEnded = true;
     this.kernel.timers.cancel(this.timer);
+    this.waiter?.resolve(false);
+  }
+
+  /** Resolves with true when a later renewal shows that the run still waits for the attempt, or with false at the end. */
+  async whenRenewed(): Promise<boolean> {
+    return !this.isEnded && (await (this.waiter = Promise.withResolvers()).promise);
   }
 
   /** Abandons the attempt, and lets the run continue without waiting for the lease. Never rejects. */
@@ -60,10 +67,13 @@ export class Lease {
     this.attempt.checkTimeout();
     if (this.isRenewing || this.isEnded) return;
     this.isRenewing = true;
+    const { waiter } = this;
     const isWanted = await this.send(false);
     this.isRenewing = false;
-    if (isWanted === true) this.renewedAt = now;
-    else if (isWanted === false) await this.interrupt();
+    if (isWanted === true) {
+      this.renewedAt = now;
+      waiter?.resolve(true);
+    } else if (isWanted === false) await this.interrupt();
   }
 
   private async send(isInterrupted: boolean): Promise<boolean | undefined> {
