@@ -72,9 +72,9 @@ describe.skipIf(!hasPostgres)('jobs and runs on PostgreSQL (needs postgres)', { 
     await app.queues.pause(Jobs);
     await sql.query(`DELETE FROM ${table}_collections`);
     await sql.query('BEGIN');
-    await app.queues
-      .enqueue(Jobs, 'a', table === 'transaction' ? { transaction: sql } : {})
-      .finally(() => sql.query('COMMIT'));
+    const enqueued =
+      table === 'transaction' ? app.queues.enqueue(Jobs, 'a', { transaction: sql }) : app.queues.enqueue(Jobs, 'a');
+    await enqueued.finally(() => sql.query('COMMIT'));
     expect((await app.queues.stats(Jobs)).depth).toBe(1);
   });
 

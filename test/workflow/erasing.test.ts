@@ -1,5 +1,6 @@
 /** Erasing the runs of one customer by their prefix. */
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { isTroupeError } from 'troupe';
 import type { ListOptions } from 'troupe/workflow';
 import { expect, it } from 'vitest';
@@ -8,7 +9,7 @@ import { define, setUpUnder } from './fixtures/kit.ts';
 const prefix = 'customer-81/';
 
 it('the loop in the manual deletes a run that completes after it was listed', async () => {
-  const manual = readFileSync(new URL('../../docs/guides/upkeep.md', import.meta.url), 'utf8');
+  const manual = readFileSync(join(import.meta.dirname, '../../docs/guides/upkeep.md'), 'utf8');
   const [loop] = /^for \(let runs.*?(?=^```)/ms.exec(manual) ?? [];
   const erase = new Function('app', 'prefix', 'isTroupeError', `return (async () => { ${loop} })()`);
   const kit = await setUpUnder(

@@ -64,11 +64,10 @@ async function isIndexed(lifetime: Lifetime, workflow: string, limits: RequestOp
   const { owner } = lifetime.host;
   const kernel = kernelOf(owner);
   if (lifetime.isClosed || !clusterSupports(kernel, '0.3')) return false;
-  const { acceptsAnyType, wasAlwaysIndexed = false, partOf } = (await describeNamespace(owner, 'workflow')) ?? {};
+  const { acceptsAnyType, wasAlwaysIndexed } = (await describeNamespace(owner, 'workflow')) ?? {};
   if (acceptsAnyType === false) return false;
-  // Release 0.2 has no `troupe/durable`, so a rollback to it cannot have changed this store.
-  if (wasAlwaysIndexed && partOf !== undefined) return true;
+  if (wasAlwaysIndexed === true) return true;
   const { ask } = StatusIndex.refOn(kernel as never, workflow);
   const timeout = Math.min(limits.timeout ?? TIMEOUT_DEFAULT, INDEX_TIMEOUT);
-  return await ask.isComplete(wasAlwaysIndexed, { timeout }).catch(() => false);
+  return await ask.isComplete(undefined, { timeout }).catch(() => false);
 }

@@ -1,6 +1,6 @@
 /**
  * Decides when the index of runs by status is complete. Each save of a run updates the index, but release 0.2 does not.
- * On a store that it has used, the first use therefore starts a pass over the records, and lists read all records until
+ * On a store that it can open, the first use therefore starts a pass over the records, and lists read all records until
  * that has finished. A use repeats the pass once a day, which repairs the index after a rollback. A start with a lower
  * retention also makes a pass, which applies it to the runs that have ended.
  */
@@ -15,7 +15,7 @@ import { type RunState, runRef, typeOf } from './run-state.ts';
 const REPAIR_PERIOD = 24 * 3_600_000;
 
 interface IndexProtocol {
-  isComplete(wasAlwaysIndexed: boolean): boolean;
+  isComplete(none: undefined): boolean;
   /** Whether ended runs can have a longer retention than this one, which new runs get. */
   lowersRetention(retention: number): boolean;
   /** Ends a pass. `retention` is the longest that an ended run now has, if the pass has applied it. */
@@ -27,8 +27,7 @@ export const StatusIndex: EntityDefinition<IndexProtocol> = defineEntityIn('work
   init: (): { repairedAt?: number; retention?: number } => ({}),
   idle: 1_000,
   on: {
-    isComplete(state, wasAlwaysIndexed: boolean, ctx): boolean {
-      if (wasAlwaysIndexed) state.repairedAt ??= ctx.now();
+    isComplete(state, _none: undefined, ctx): boolean {
       const { repairedAt } = state;
       const isDue = repairedAt === undefined || Math.abs(ctx.now() - repairedAt) > REPAIR_PERIOD;
       if (isDue && !ctx.hasBackground('repair'))

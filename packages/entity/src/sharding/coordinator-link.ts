@@ -94,8 +94,10 @@ export class CoordinatorLink {
     const description = this.coordinator?.describe(this.namespace);
     if (description === undefined) return undefined;
     const { staging, identity, isCustom } = this.started.store;
-    // Only a store that release 0.2 has used has the empty id. A custom store may have been given `acceptsAnyType` later.
-    const wasAlwaysIndexed = !isCustom && Boolean(identity?.merged?.[this.namespace] ?? identity?.id);
+    // Release 0.2 keeps no index, and a rollback can have opened any separate store with it. A custom store may have been
+    // given `acceptsAnyType` later.
+    const wasAlwaysIndexed =
+      !isCustom && identity?.kind === 'durable' && identity.merged?.[this.namespace] === undefined;
     return { ...description, wasAlwaysIndexed, ...(staging && { staging: staging.target }) };
   }
 
