@@ -21,7 +21,7 @@ const slow = test.skipIf(process.env['TROUPE_LONG'] === 'short');
 /** Returns the backend and one more file of the guide. */
 const recipe = (name: string): Files =>
   Object.fromEntries(
-    [...GUIDE.matchAll(/^```\w+\n\/\/ (\S+)\n(.*?)^```/gms)]
+    [...GUIDE.matchAll(/^```[\w ]+\n\/\/ (\S+)\n(.*?)^```/gms)]
       .map(([, path, text]) => [path as string, text as string] as const)
       .filter(([path]) => path === name || path.startsWith('backend/')),
   );

@@ -120,6 +120,7 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
   return await attachService(owner, service, async (lifetime) => new Queues(lifetime, definitions, options.queues));
 }
 
+/** Validates a list of queues and topics, and returns their entities. */
 export function entitiesOf(queues: QueueDefinitions): QueueDefinitions[number]['entity'][] {
   if (!Array.isArray(queues) || queues.length === 0 || !queues.every((each) => each?.kind && each.entity))
     throw optionInvalid('queues', 'a list of definitions made by defineQueue or defineDurableTopic', queues);
