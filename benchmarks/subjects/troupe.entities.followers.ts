@@ -9,7 +9,11 @@ const SERVER = join(import.meta.dirname, 'troupe.entities.board.ts');
 
 export const boardFollowers = (name: 'fan-out-1000' | 'view-1000', cards: number): Promise<Bench> =>
   followersBench(name, SERVER, [String(cards)], async (url, authorization, signal) => {
-    const { follow } = createClient<typeof gateway>({ url: `${url}/api`, headers: { authorization } }).board('team');
+    const { follow } = createClient<typeof gateway>({
+      defaults: '0.4',
+      url: `${url}/api`,
+      headers: { authorization },
+    }).board('team');
     if (name === 'view-1000') {
       const summaries = follow.summary(undefined, { signal });
       await summaries.next();

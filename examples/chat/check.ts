@@ -10,7 +10,12 @@ import { startServer } from './server-process.ts';
 export async function check(): Promise<void> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'troupe-chat-'));
   await using first = await startServer(directory.path);
-  const client = createClient<Api>({ url: `${first.url}api`, headers: { authorization: 'secret' }, timeout: 120_000 });
+  const client = createClient<Api>({
+    defaults: '0.4',
+    url: `${first.url}api`,
+    headers: { authorization: 'secret' },
+    timeout: 120_000,
+  });
   const { ask, follow } = client.room('lobby');
   const texts = Array.from({ length: 40 }, (_, index) => `message ${index}`);
   const posting = Array.fromAsync(texts, (text) => ask.post({ author: 'ann', text }));

@@ -19,7 +19,11 @@ const earlier = (index: number): Message => ({
 export async function check(count: number): Promise<void> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'troupe-conversation-'));
   await using first = await startServer(directory.path, '0', MAIN);
-  const { ask, follow } = createClient<Api>({ url: `${first.url}api`, timeout: 120_000 }).conversations('demo');
+  const { ask, follow } = createClient<Api>({
+    defaults: '0.4',
+    url: `${first.url}api`,
+    timeout: 120_000,
+  }).conversations('demo');
   for (let from = 0; from < count; from += PAGE) {
     const messages = Array.from({ length: Math.min(PAGE, count - from) }, (_, index) => earlier(from + index));
     assert.equal(await ask.import(messages), from + messages.length);

@@ -53,6 +53,7 @@ const PAIRS = [
   ['client', '0.3'],
   ['client', '0.4'],
   ['gateway', '0.3'],
+  ['gateway', '0.4'],
 ] as const;
 
 describe.each(releasesFrom('4a16bb55'))('the web package of release %s (needs the Git history)', (commit) => {
@@ -73,7 +74,11 @@ describe.each(releasesFrom('4a16bb55'))('the web package of release %s (needs th
       side === 'client' ? createGateway : (await load('index.ts')).createGateway,
     );
     const clientOf = (authorization: string) =>
-      createClient<typeof served.gateway>({ url: served.url, headers: { authorization } });
+      createClient<typeof served.gateway>({
+        ...(side === 'gateway' && { defaults }),
+        url: served.url,
+        headers: { authorization },
+      });
     const client = clientOf('ann');
     const reading = new AbortController();
     owned.defer(() => reading.abort());

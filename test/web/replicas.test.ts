@@ -35,6 +35,7 @@ it('reaches a session through another process of the cluster, and reports a gap 
     await world.sleep(2_000);
     let [target, connection] = ['a', new AbortController()];
     const { ask, follow } = createClient<Api>({
+      defaults: '0.4',
       url: 'http://balancer:3000/api',
       async fetch(request, init) {
         const signal = AbortSignal.any([init.signal as AbortSignal, connection.signal]);
@@ -63,6 +64,7 @@ it('spreads calls beyond the rate over time, and waits as long as Retry-After sa
     await allUp(world);
     const statuses = [429];
     const { ask } = createClient<Api>({
+      defaults: '0.4',
       url: 'http://a:3000/api',
       async fetch(request, init) {
         const status = statuses.shift();

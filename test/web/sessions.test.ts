@@ -87,6 +87,7 @@ it.each(['authorization', 'cookie'])('never retries a call as another user, with
   let user = 'ann';
   const { system, url } = await serve();
   const { ask } = createClient<Api>({
+    defaults: '0.4',
     url,
     headers: () => ({ [header]: user }),
     async fetch(request, init) {
@@ -144,6 +145,7 @@ it('keeps a stream through replicas that are not in one cluster', async () => {
   const replicas = [await serve(), await serve()];
   let requests = 0;
   const client = createClient<Api>({
+    defaults: '0.4',
     url: 'http://balancer/api',
     headers: { authorization: 'ann' },
     fetch: (request) => replicas[requests++ % 2]?.gateway.fetch(request) as Promise<Response>,

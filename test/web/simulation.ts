@@ -153,6 +153,7 @@ function clientOf(world: World, user: string, rewrite: Rewrite, renews: boolean)
   const { observed } = world;
   let authorization = `${user} ${Date.now() + world.choose('first token', TOKEN_LIFETIME)}`;
   return createClient<Api>({
+    defaults: '0.4',
     url: 'http://server:3000/api',
     timeout: 300_000,
     ...(world.choose('transport', 2) === 1 && { WebSocket: socketClass(world) }),

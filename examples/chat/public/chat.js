@@ -6,7 +6,12 @@ const ids = ['title', 'status', 'messages', 'post', 'author', 'text', 'private']
 const [title, status, list, form, author, text, link] = ids.map((id) => document.getElementById(id));
 const name = new URLSearchParams(location.search).get('room') || 'lobby';
 localStorage.secret ??= crypto.randomUUID();
-export const client = createClient({ url: '/api', headers: { authorization: localStorage.secret }, timeout: 300_000 });
+export const client = createClient({
+  defaults: '0.4',
+  url: '/api',
+  headers: { authorization: localStorage.secret },
+  timeout: 300_000,
+});
 const room = client.room(name);
 
 async function follow() {

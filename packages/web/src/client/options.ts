@@ -5,6 +5,14 @@ export interface ClientOptions {
   /** The gateway's URL, with its prefix. In a browser it can be relative, such as `/api`. */
   readonly url: string | URL;
   /**
+   * The release whose behaviour the client has. With `'0.4'`, its calls and streams share a session, which keeps their
+   * order. One request then carries several calls, so only `headers`, and not `fetch`, may choose a call's user.
+   * Otherwise each call is a request of its own.
+   *
+   * @default '0.3'
+   */
+  readonly defaults?: '0.2' | '0.3' | '0.4';
+  /**
    * The headers with the credentials. A function runs again for every call and request. `isRejected` means
    * that the last credentials were rejected or have expired, so a cached token must be renewed.
    */
@@ -15,7 +23,7 @@ export interface ClientOptions {
   readonly timeout?: number;
   /** Replaces the global `fetch`, for example to send cookies to another origin. Pass `init` on. */
   readonly fetch?: (request: Request, init: RequestInit) => Promise<Response>;
-  /** Replaces the global `WebSocket`. A client that replaces `fetch` uses no socket without it. */
+  /** Replaces the global `WebSocket`, which only a session uses. A client that replaces `fetch` uses no socket without it. */
   readonly WebSocket?: new (
     url: string,
     protocols: string[],
@@ -45,6 +53,12 @@ const TIMEOUT_MAX = 300_000;
 
 export const optionInvalid = (message: string): GatewayError =>
   new GatewayError({ code: 'TROUPE_OPTION_INVALID', kind: 'invalid', message });
+
+/** @throws TROUPE_OPTION_INVALID */
+export function usesSessions(defaults: ClientOptions['defaults'] = '0.3'): boolean {
+  if (['0.2', '0.3', '0.4'].includes(defaults)) return defaults === '0.4';
+  throw optionInvalid(`Expected defaults to be the string '0.2', '0.3' or '0.4', got ${defaults}.`);
+}
 
 export function checkedTimeout(timeout = 30_000): number {
   if (typeof timeout === 'number' && timeout > 0 && timeout <= TIMEOUT_MAX) return timeout;

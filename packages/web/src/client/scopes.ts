@@ -34,15 +34,21 @@ const HEADERS_TIMEOUT = 30_000;
 /** These headers differ for each request, and name no user. */
 const TRACING = /trace|baggage|request-id|correlation-id/;
 
+interface Contexts {
+  snapshot(): RunInContext;
+}
+
 interface Runtime {
-  readonly process?: { getBuiltinModule?(name: string): { AsyncLocalStorage: { snapshot(): RunInContext } } };
+  readonly process?: { getBuiltinModule?(name: string): { AsyncLocalStorage: Contexts } };
 }
 
 /** Browsers have no async contexts. */
-const contexts = (globalThis as Runtime).process?.getBuiltinModule?.('async_hooks').AsyncLocalStorage;
+export const contexts: Contexts | undefined = (globalThis as Runtime).process?.getBuiltinModule?.(
+  'async_hooks',
+).AsyncLocalStorage;
 const runHere: RunInContext = (work) => work();
 
-const identityOf = (headers: Headers | undefined): string | undefined =>
+export const identityOf = (headers: Headers | undefined): string | undefined =>
   headers && JSON.stringify([...headers].filter(([name]) => !TRACING.test(name)));
 
 export class Scopes {

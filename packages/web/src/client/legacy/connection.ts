@@ -1,6 +1,6 @@
 /**
- * Carries streams from a gateway of release 0.3 on one HTTP request, because a browser opens only six connections to a host. When the set of streams
- * changes, or the request fails, a new request resumes each from its cursor.
+ * Carries streams without a session on one HTTP request, because a browser opens only six connections to a host.
+ * When the set of streams changes, or the request fails, a new request resumes each from its cursor.
  *
  * A route with the verb `stream` cannot resume, so it has a connection to itself.
  */
@@ -36,6 +36,10 @@ export class Connection {
 
   constructor(transport: Transport) {
     this.#transport = transport;
+  }
+
+  get isIdle(): boolean {
+    return this.#readers.size === 0;
   }
 
   /** Called whenever a reader has run out of values. */

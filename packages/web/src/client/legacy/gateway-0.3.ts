@@ -1,10 +1,12 @@
-/** Uses the procedures of a gateway of release 0.3, which has no sessions. Calls to one key wait for each other. */
+/** Uses the procedures of release 0.3, which every gateway has and which need no session. */
 
 import type { PendingCall } from '../pending-call.ts';
 import type { Reader } from '../reader.ts';
+import type { RunInContext } from '../scopes.ts';
 import {
   backoff,
   decode,
+  lost,
   type RequestFailure,
   type Result,
   serializer,
@@ -18,7 +20,7 @@ const PERIOD = 10_000;
 
 export class Gateway03 {
   readonly #transport: Transport;
-  readonly #shared = new Connection((...args) => this.#post('subscribe', ...args));
+  readonly #shared = this.connect();
   /** The last call to each key, until it has finished. */
   readonly #lastCalls = new Map<string, Promise<unknown>>();
   #until = -Infinity;
@@ -37,18 +39,25 @@ export class Gateway03 {
   }
 
   connectionFor({ request }: Reader): Connection {
-    return request.verb === 'follow' ? this.#shared : new Connection((...args) => this.#post('subscribe', ...args));
+    return request.verb === 'follow' ? this.#shared : this.connect();
   }
 
+  /** @param context The async context of its requests. */
+  connect(context: RunInContext = (work) => work()): Connection {
+    return new Connection((...args) => context(() => this.#post('subscribe', ...args)));
+  }
+
+  /** Sends a call once the earlier calls to its key have finished. */
   call(call: PendingCall): void {
     const { key } = call.request;
     const finished: Promise<unknown> = Promise.resolve(this.#lastCalls.get(key))
-      .then(() => this.#repeat(call))
+      .then(() => this.send(call))
       .then(() => this.#lastCalls.get(key) === finished && this.#lastCalls.delete(key));
     this.#lastCalls.set(key, finished);
   }
 
-  async #repeat(call: PendingCall): Promise<void> {
+  /** Sends a call immediately, and repeats it until it is settled. Never rejects. */
+  async send(call: PendingCall): Promise<void> {
     const { group, name, key, input, requestId } = call.request;
     const stop = new AbortController();
     const settled = call.result.catch(() => {});
@@ -57,9 +66,8 @@ export class Gateway03 {
       if (call.timeLeft <= 0) return call.expire();
       const isRejected = call.lastFailure?.code === UNAUTHENTICATED;
       const request = { key, input: decode(JSON.parse(input))[0], requestId, isRepeat: call.isRepeat };
-      call.isSent = true;
       const result = await Promise.race([
-        this.#post(`ask/${group}/${name}`, request, stop.signal, isRejected),
+        this.#post(`ask/${group}/${name}`, request, stop.signal, isRejected, () => (call.isSent = true)),
         settled,
       ]);
       if (call.isSettled) return;
@@ -79,10 +87,21 @@ export class Gateway03 {
     }
   }
 
-  async #post(path: string, input: unknown, signal: AbortSignal, isRejected: boolean): Promise<Result> {
+  async #post(
+    path: string,
+    input: unknown,
+    signal: AbortSignal,
+    isRejected: boolean,
+    onSend?: () => void,
+  ): Promise<Result> {
     const [json, meta] = serializer.serialize(input);
     return await this.#transport.headers(isRejected).then(
-      (headers) => this.#transport.post(path, JSON.stringify({ json, meta }), headers, signal),
+      (headers) => {
+        // A replaced `fetch` may ignore the signal.
+        if (signal.aborted) return { failure: lost() };
+        onSend?.();
+        return this.#transport.post(path, JSON.stringify({ json, meta }), headers, signal);
+      },
       (failure: RequestFailure) => ({ failure }),
     );
   }
