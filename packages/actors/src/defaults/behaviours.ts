@@ -238,6 +238,12 @@ export const BEHAVIOURS = {
       'A handler that a client reads with `follow` fails with TROUPE_WEB_STREAM_GAP if values may have been lost.',
     risk: 'A handler that a client reads with `follow` starts again after a restart or a move. Values in between are missed.',
   },
+  clientUsesSession: {
+    values: FROM_0_4,
+    current:
+      "The calls and streams of a gateway's client share a session, which keeps their order and reports gaps. Pass `defaults` to `createClient`.",
+    risk: "Each call of a gateway's client is a request of its own, so a retried call can overwrite a later one. The client logs no warning.",
+  },
   gatewayLimitsCalls: {
     values: FROM_0_4,
     current:
