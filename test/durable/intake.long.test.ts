@@ -107,6 +107,17 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     expect(outcomes).toEqual(inputs.map((input) => (2 * input === output ? 'waiting' : 'TROUPE_WORKFLOW_ID_CONFLICT')));
   });
 
+  it('does not let a conflicting begin overtake a staged one when a host arrives', async () => {
+    await using web = await join('overtake', 'client');
+    await Promise.all(range(300).map((n) => web.workflows.begin(Double, n)));
+    await web.workflows.begin(Double, 1, { id: 'last' });
+    await using worker = await join('overtake', 'host');
+    await expect(worker.workflows.begin(Double, 2, { id: 'last' })).rejects.toMatchObject({
+      code: 'TROUPE_WORKFLOW_ID_CONFLICT',
+    });
+    expect(await worker.workflows.run(Double, 1, { id: 'last', timeout: 60_000 })).toBe(2);
+  });
+
   it('stays within its concurrency when quick handlers become slow, and returns the other messages', async () => {
     await using worker = await join('prefetch', 'host');
     const { queues } = worker;

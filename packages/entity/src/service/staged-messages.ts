@@ -117,9 +117,11 @@ export async function askOrStage(
   const canStage = partOf(kernel, StagingLink, namespace).target !== undefined && kernel.nodes.remote !== undefined;
   if (!canStage || waitsForHost(kernel, namespace, tell.type)) return void (await ask(limits));
   const message = encodeTell(kernel, tell);
-  const asked = await whileHosted(owner, namespace, tell.type, (noHost) =>
-    ask({ ...limits, signal: limits.signal ? AbortSignal.any([limits.signal, noHost]) : noHost }),
-  ).catch(async (error: unknown) => {
+  const asked = await whileHosted(owner, namespace, tell.type, async (noHost) => {
+    const own = { ...limits, signal: limits.signal ? AbortSignal.any([limits.signal, noHost]) : noHost };
+    if (checks !== undefined) await mustFollowStaged(owner, tell, own, checks);
+    return await ask(own);
+  }).catch(async (error: unknown) => {
     const isUnknown = isTroupeError(error) && error.kind === 'outcome-unknown' && !limits.signal?.aborted;
     if (!isUnknown || (await callStaging(kernel, namespace, 'hasHost', tell.type))) throw error;
   });
@@ -137,6 +139,23 @@ export async function askOrStage(
     throw createError('TROUPE_ENTITY_OUTCOME_UNKNOWN', text, { type: tell.type, key: tell.key }, cause);
   });
   if (earlier) checks?.staged(messageOfStaged(decodeOn(kernel, namespace, earlier) as StagedMessage));
+}
+
+/** Keeps an ask from overtaking a conflicting message that was staged, and acknowledged, before a host arrived. */
+async function mustFollowStaged(
+  owner: ClientOwner,
+  { type, key, kind }: Tell,
+  limits: RequestOptions,
+  checks: RepeatChecks,
+): Promise<void> {
+  const [host, kernel, namespace] = [clientHost(owner), kernelOf(owner), namespaceOf(type)];
+  let isWaiting = true;
+  await limitedCall(host, `'${kind}'`, limits, async () => {
+    const { message, isSending } = await callStaging(kernel, namespace, 'findFirst', type, relayOf(type), key);
+    if (message) return checks.staged(messageOfStaged(decodeOn(kernel, namespace, message) as StagedMessage));
+    while (isWaiting && isSending && (await askRelay<boolean>(kernel, type, 'isSendingTo', key)))
+      await host.sleep(BACKLOG_POLL);
+  }).finally(() => (isWaiting = false));
 }
 
 async function readSaved(kernel: BareKernel, { type, key }: EntityId): Promise<SavedEntity | undefined> {

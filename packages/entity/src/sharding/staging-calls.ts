@@ -7,7 +7,7 @@ import type { OpenEntityStore } from '../store/entity-store.ts';
 import type { Intake } from '../store/postgres-intake.ts';
 import type { Staging } from '../store/postgres-staging.ts';
 
-const OF_STAGING = ['insert', 'insertFirst', 'backlog'] as const;
+const OF_STAGING = ['insert', 'insertFirst', 'findFirst', 'backlog'] as const;
 
 export interface StagingCalls
   extends Pick<Intake, 'prepare' | 'view' | 'collect' | 'append'>,

@@ -78,6 +78,8 @@ export interface Staging {
   insert(row: NewStagedRow): Promise<void>;
   /** Like `insert`, unless this method has staged a message for the same entity. It then resolves with that message. */
   insertFirst(type: string, key: string, message: Uint8Array): Promise<Uint8Array | undefined>;
+  /** Resolves with the message that `insertFirst` has staged for an entity, and with whether the relay may have it. */
+  findFirst(type: string, relay: string, key: string): Promise<{ message?: Uint8Array; isSending: boolean }>;
   /** Resolves with those of the entity types that have committed messages. */
   pending(types: readonly string[]): Promise<string[]>;
   /** @param upTo Later positions are ignored. */
@@ -85,6 +87,9 @@ export interface Staging {
   /** Deletes forwarded messages, and resolves with the oldest of the others. It does neither if the lease has ended. */
   advance(type: string, forwarded: Forwarded): Promise<StagedRow[]>;
 }
+
+/** The SQL expression that identifies the first staged message of an entity. */
+const digestOf = (key: string): string => `encode(sha256(${bytes(textBytes(key))}), 'hex')`;
 
 export async function openStaging(query: Query, prefix: string, server: ServerWatch): Promise<Staging> {
   await prepareTables(query, prefix, 'staged');
@@ -103,7 +108,7 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
       await query(`INSERT INTO ${table} (type, random, message) VALUES ($1, $2, $3) RETURNING ${DURABLY}`, ...row);
     },
     async insertFirst(type, key, message) {
-      const digest = `encode(sha256(${bytes(textBytes(key))}), 'hex')`;
+      const digest = digestOf(key);
       // The query is a separate statement, so that its snapshot is taken after the wait for the lock.
       const [earlier] = await query<{ message: Buffer }>(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
         SELECT pg_advisory_xact_lock(hashtext(${quoted(table + type)}), hashtext(${digest})), ${DURABLY};
@@ -112,6 +117,17 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
             SELECT ${quoted(type)}, ${digest}, ${bytes(message)} WHERE NOT EXISTS (TABLE earlier))
         TABLE earlier`);
       return earlier && new Uint8Array(earlier.message);
+    },
+    async findFirst(type, relay, key) {
+      const text = `SELECT (SELECT message FROM ${table} WHERE type = $1 AND random = ${digestOf(key)} LIMIT 1) AS message,
+        EXISTS (SELECT FROM "${prefix}" WHERE type = $2 AND key = $3 AND due_at IS NOT NULL) AS "isSending"`;
+      const [row] = await query<{ message?: Buffer; isSending: boolean }>(
+        text,
+        type,
+        textBytes(relay),
+        textBytes(type),
+      );
+      return { isSending: row?.isSending === true, ...(row?.message && { message: new Uint8Array(row.message) }) };
     },
     async pending(types) {
       const text = `SELECT type, ${SERVER} AS server FROM (SELECT) AS always LEFT JOIN unnest($1::text[]) AS wanted (type)
