@@ -25,10 +25,10 @@ const clusterOf = (process: string, version = '1') => ({
 });
 
 /** Each process has consumers on its worker thread. */
-function withWorker(processes: readonly string[]): Main {
+function withWorker(processes: readonly string[], defaults: '0.3' | '0.4' = '0.3'): Main {
   const isCluster = processes.length > 1;
   return async ({ name }) => {
-    const system = await createSystem({ nodes: 1, ...(isCluster && clusterOf(name)) });
+    const system = await createSystem({ defaults, nodes: 1, ...(isCluster && clusterOf(name)) });
     const storage = { directory: '/data' };
     const queues = await queue.start(system, { queues: QUEUES, storage, ...(isCluster && { processes }) });
     await system.spawn(Worker, undefined, { node: 'n1' });
@@ -202,7 +202,7 @@ describe('a queue', { timeout: 120_000 }, () => {
   });
 
   it('takes back the unordered messages of a killed process before their lease ends', async () => {
-    await simulate(['a', 'b', 'c'], async (world) => {
+    const run = async (world: World) => {
       let started = 0;
       worker.handle = () => (++started <= 24 ? never() : undefined);
       // Each consumer takes eight messages.
@@ -211,7 +211,8 @@ describe('a queue', { timeout: 120_000 }, () => {
       world.kill('c');
       await world.sleep(8_000);
       expect(await statsOf(world, 'b')).toMatchObject({ active: 16, retried: 8 });
-    });
+    };
+    await simulate(['a', 'b', 'c'], run, withWorker(['a', 'b', 'c'], '0.4'));
   });
 
   it('gives the messages of a paused process to another, and aborts its handlers when it returns', {
