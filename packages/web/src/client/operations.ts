@@ -30,7 +30,7 @@ export class Operations {
   readonly #onChange: (isUrgent: boolean) => void;
   #lastId = 0;
 
-  /** @param onChange Is told whether the session must be sent a frame. */
+  /** @param onChange Receives whether the session must be sent a frame. */
   constructor(onChange: (isUrgent: boolean) => void) {
     this.#onChange = onChange;
   }

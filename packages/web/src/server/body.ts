@@ -4,7 +4,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { invalid, webError } from '../errors.ts';
 import type { GatewayRequest } from './options.ts';
 
-/** @param reserve Is told the size of the body so far, and throws if the gateway cannot hold that. */
+/** @param reserve Receives the size of the body so far, and throws if the gateway cannot hold that. */
 export async function readBody(
   headers: GatewayRequest['headers'],
   read: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>,

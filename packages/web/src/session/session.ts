@@ -236,7 +236,7 @@ export class Session {
       while (mustWait()) await (this.#changed ??= Promise.withResolvers()).promise;
       if (!signal.aborted) this.outbox.push(id, text);
     };
-    // A source that cannot be opened must not hold up the calls to its key for good.
+    // A source that cannot be opened must not block the calls to its key permanently.
     const cancelTimer = host.after(limits.callTimeout, onSent);
     let isOpen = false;
     await readSource(host, route, admitted, {
