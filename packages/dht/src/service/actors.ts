@@ -1,7 +1,7 @@
 /** The actors of a store, and the names and topics by which clients find them. */
 import { type CoreProtocol, defineActor, defineCore, defineTopic, type Ref, type Topic } from '@troupe/actors';
 import { type NodeId, ticks } from '@troupe/protocol';
-import type { RaftHandle } from '@troupe/raft/service';
+import type { RaftDefinition, RaftHandle } from '@troupe/raft/service';
 import { defineRaft } from '@troupe/raft/service';
 import type { GroupName } from '@troupe/service-kit';
 import {
@@ -65,10 +65,11 @@ export const DhtMemoryMember = defineCore(import.meta, 'DhtMemoryMember', withou
   startsAlone: true,
 });
 
-/** The Raft group that orders ring changes and stores the `strong` keys. It stops its heartbeats while it is idle. */
-export const DhtControl = defineRaft(import.meta, 'DhtControl', controlMachine(), {
-  raft: { quiesceTicks: ticks(1_000) },
-});
+/** The Raft group that orders ring changes and stores the `strong` keys. It sends nothing while it is idle. */
+export const DhtControl: RaftDefinition<ControlCommand, ControlQuery, ControlResult, ControlResult> = {
+  ...defineRaft(import.meta, 'DhtControl', controlMachine(), { raft: { quiesceTicks: ticks(1_000) } }),
+  dropsIdleSession: true,
+};
 
 /** Describes the store to clients that attach. It runs on the main node of each process that has started the store. */
 export const DhtDirectory = defineActor(import.meta, 'DhtDirectory', {

@@ -63,6 +63,8 @@ export interface RaftDefinition<Command, Query, Result, Answer> {
   readonly commandBytesMax: number;
   /** How long a client session may be idle. @units milliseconds */
   readonly sessionLifetime: number;
+  /** @internal Idle handles send no keep-alives. Those also advance log time, so the machine must not depend on it. */
+  readonly dropsIdleSession?: boolean;
   /** The `thriftyTicks` of a cluster on disk, unless the settings give a value. */
   readonly thriftyTicksOnDisk: Ticks;
   readonly [types]?: (command: Command, query: Query, result: Result) => Answer;

@@ -39,6 +39,8 @@ export interface ProposerOptions {
   readonly commandBytesMax: number;
   /** How long a session may be idle before it expires. @units milliseconds */
   readonly sessionLifetime: number;
+  /** @internal Lets an idle session expire, so that no keep-alive wakes the group. The next command opens another. */
+  readonly dropsIdleSession?: boolean;
 }
 
 /** @internal Opens a session on first use, keeps it alive, and proposes commands in it. */
@@ -159,11 +161,22 @@ export class Proposer<Request, Reply> {
   private scheduleKeepAlive(): void {
     const interval = this.options.sessionLifetime / 3;
     this.cancelKeepAlive = this.group.scheduler.after(interval, () => {
-      this.scheduleKeepAlive();
       const { session, wasActive } = this;
       this.wasActive = false;
+      if (!wasActive && this.mayDropSession()) {
+        this.session = undefined;
+        this.cancelKeepAlive = undefined;
+        return;
+      }
+      this.scheduleKeepAlive();
       if (session !== undefined && !wasActive) this.acknowledge(session, () => {});
     });
+  }
+
+  /** Only its own session keeps a command with an unknown outcome from being applied after later commands. */
+  private mayDropSession(): boolean {
+    const { count, settled } = this.group.unknownOutcomes;
+    return this.options.dropsIdleSession === true && this.commands.isIdle && settled === count;
   }
 
   /** Keeps a session alive, and lets the replicas drop its results and reject its ended commands. */

@@ -1,6 +1,6 @@
 import { nodeId, type Ticks, TroupeError, ticks } from '@troupe/protocol';
 import { type MemberCommand, memberMachine } from '@troupe/replication';
-import { describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import {
   type LogIndex,
   plainFromBytes,
@@ -32,7 +32,7 @@ type Fault =
   | 'lost and unknown';
 
 /** A single leader that runs a machine with sessions. `fault` decides what happens to each request. */
-function cluster(fault: () => Fault = () => 'none', sessionLifetime = 60_000) {
+function cluster(fault: () => Fault = () => 'none', sessionLifetime = 60_000, dropsIdleSession = false) {
   const machine = memberMachine(list, { lifetimeTicks: ticks(1_000), sessionsMax: 8 });
   const state = machine.create();
   const world = { time: 0, index: 0, blocks: 0, applied: state.inner.inner };
@@ -58,7 +58,7 @@ function cluster(fault: () => Fault = () => 'none', sessionLifetime = 60_000) {
   };
   const members = newMembers();
   members.add(nodeId('a'), { ask: { request } } as unknown as MemberRef);
-  const proposer = members.proposer({ commandBytesMax: 10_000, sessionLifetime });
+  const proposer = members.proposer({ commandBytesMax: 10_000, sessionLifetime, dropsIdleSession });
   return { world, proposer, sessions: state.inner.sessions };
 }
 
@@ -243,6 +243,41 @@ describe('the proposals of a handle', () => {
       data: { reason: 'session-expired' },
     });
     expect(world.applied).toEqual(['before', 'perhaps']);
+    await close(proposer);
+  });
+});
+
+describe('a handle that drops its idle session', () => {
+  beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
+  afterEach(() => void vi.useRealTimers());
+
+  it('sends nothing while idle, and applies a later retried command once', async () => {
+    const faults: Fault[] = [];
+    const { world, proposer } = cluster(() => faults.shift() ?? 'none', 1_000, true);
+    await proposer.propose('before');
+    await vi.advanceTimersByTimeAsync(5_000);
+    expect([world.index, vi.getTimerCount()]).toEqual([2, 0]);
+    world.time = 5_000;
+    faults.push('reply lost', 'none', 'reply lost');
+    const after = proposer.propose('after');
+    await vi.advanceTimersByTimeAsync(500);
+    expect(await after).toBe(2);
+    expect(world.applied).toEqual(['before', 'after']);
+    await close(proposer);
+  });
+
+  it('keeps the session while a command is in flight or its outcome is unknown', async () => {
+    let fault: Fault = 'none';
+    const { proposer, sessions } = cluster(() => fault, 1_000, true);
+    await proposer.propose('before');
+    fault = 'lost and unknown';
+    const lost = proposer.propose('lost', { timeout: 2_000 }).catch((error) => error.code);
+    await vi.advanceTimersByTimeAsync(5_000);
+    expect(await lost).toBe('TROUPE_RAFT_OUTCOME_UNKNOWN');
+    fault = 'none';
+    await vi.advanceTimersByTimeAsync(1_000);
+    await proposer.propose('after');
+    expect([...sessions.values()].map(({ replies }) => replies.answeredBelow)).toEqual([2]);
     await close(proposer);
   });
 });
