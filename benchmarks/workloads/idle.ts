@@ -6,8 +6,8 @@ export const IDLE_NODES: readonly string[] = ['n1', 'n2', 'n3'];
 
 /** V8 compiles and collects garbage in the background after a start, and services slow down only once they are idle. */
 const SETTLING_FACTOR = 6;
-/** A sample must include several runs of the work that a service does every few seconds. */
-const SAMPLE_MILLISECONDS = 2_000;
+/** A DHT's members probe every 5 seconds. The median of shorter samples would depend on how many include a probe. */
+const SAMPLE_MILLISECONDS = { dht: 5_000, other: 2_000 } as const;
 
 function workload(name: string, service: string, nodes = 'three'): Workload {
   const about = `The CPU use of a process with ${nodes} worker nodes and ${service}, while no request arrives.`;
@@ -38,7 +38,7 @@ export function idleBench(
     warm: async () => ({ sent: 1, handled: 1, milliseconds: Infinity }),
     async run() {
       const [started, usage] = [performance.now(), process.cpuUsage()];
-      await sleep(SAMPLE_MILLISECONDS);
+      await sleep(SAMPLE_MILLISECONDS[name === 'dht' ? 'dht' : 'other']);
       const { user, system } = process.cpuUsage(usage);
       const milliseconds = performance.now() - started;
       const figures = { [name]: (user + system) / 10 / milliseconds };
