@@ -26,6 +26,7 @@ import { safeLogger } from '../host/log.ts';
 import { keepGenericWrappers } from '../runtime/generic-wrappers.ts';
 import { isCommonJs } from '../runtime/import-module.ts';
 import type { BatchOrder } from './batch-memory.ts';
+import type { LateErrorReport } from './late-errors.ts';
 import { TaskScheduler } from './task-scheduler.ts';
 
 /** Options for the pool of threads that runs compute tasks. */
@@ -62,6 +63,9 @@ interface Threads {
   readonly pool: Piscina;
   /** The error that left the pool permanently without threads. */
   failure: unknown;
+  /** The number of orders in flight. */
+  orders: number;
+  isRetired: boolean;
 }
 
 export class PiscinaPool implements ComputePool {
@@ -73,6 +77,8 @@ export class PiscinaPool implements ComputePool {
   private readonly scheduler: TaskScheduler;
   private readonly log: Logger;
   private threads: Promise<Threads> | undefined = undefined;
+  /** Replaced threads, which only finish their orders. */
+  private readonly retired = new Set<Threads>();
   private isClosed = false;
   private quickTasks = 0;
 
@@ -121,6 +127,7 @@ export class PiscinaPool implements ComputePool {
     let threads: Threads | undefined;
     try {
       threads = await (this.threads ??= this.startThreads());
+      threads.orders++;
       if (this.isClosed) throw stopped();
       return await threads.pool.run(order, {
         signal,
@@ -136,6 +143,8 @@ export class PiscinaPool implements ComputePool {
         { task: order.name, url: order.url },
         error,
       );
+    } finally {
+      if (threads !== undefined && --threads.orders === 0 && threads.isRetired) void this.destroy(threads);
     }
   }
 
@@ -143,7 +152,7 @@ export class PiscinaPool implements ComputePool {
   async close(): Promise<void> {
     this.isClosed = true;
     const threads = await this.threads?.catch(() => undefined);
-    await threads?.pool.destroy();
+    await Promise.all([threads, ...this.retired].map((each) => each?.pool.destroy()));
   }
 
   private async startThreads(): Promise<Threads> {
@@ -162,7 +171,9 @@ export class PiscinaPool implements ComputePool {
         // task.
         atomics: 'disabled',
       });
-      const threads: Threads = { pool, failure: undefined };
+      const threads: Threads = { pool, failure: undefined, orders: 0, isRetired: false };
+      // A task may post other messages.
+      pool.on('message', (message) => message?.troupeLateError && this.onLateError(threads, message));
       pool.on('error', (error) => this.onIdleEnd(threads, error));
       return threads;
     } catch (error) {
@@ -170,6 +181,26 @@ export class PiscinaPool implements ComputePool {
       this.threads = undefined;
       throw error;
     }
+  }
+
+  /** The thread's state may be damaged. piscina cannot take one thread out of service, so all are replaced. */
+  private onLateError(threads: Threads, { troupeLateError: err, task }: LateErrorReport): void {
+    this.log.warn({ err, task }, 'work that a finished task left running failed; replacing the compute threads');
+    if (this.retire(threads) && threads.orders === 0) void this.destroy(threads);
+  }
+
+  /** Makes the next task start new threads. @returns false if these threads were already out of service */
+  private retire(threads: Threads): boolean {
+    if (this.isClosed || threads.isRetired) return false;
+    threads.isRetired = true;
+    this.retired.add(threads);
+    this.threads = undefined;
+    return true;
+  }
+
+  private async destroy(threads: Threads): Promise<void> {
+    await threads.pool.destroy();
+    this.retired.delete(threads);
   }
 
   /**
@@ -181,8 +212,8 @@ export class PiscinaPool implements ComputePool {
     if (threads.pool.threads.length > 0 || this.isClosed) return;
     // piscina does not replace the last thread, so queued tasks would wait forever.
     threads.failure = error;
-    this.threads = undefined;
-    void threads.pool.destroy();
+    this.retire(threads);
+    void this.destroy(threads);
   }
 
   private full(task: string): Error {

@@ -6,8 +6,10 @@ import { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from
 import { valueInspector } from '@troupe/codec';
 import { becomeNodeThread, loadModule } from '../host/node-thread.ts';
 import { BatchMemory, type BatchOrder } from './batch-memory.ts';
+import { LateErrors } from './late-errors.ts';
 
-becomeNodeThread('compute');
+const lateErrors = new LateErrors();
+becomeNodeThread('compute', (reason) => lateErrors.report(reason));
 process.setSourceMapsEnabled(true);
 
 const inspector = valueInspector(util);
@@ -30,7 +32,9 @@ export async function work(order: WorkOrder | BatchOrder): Promise<WorkBytes | u
   }
 }
 
-async function runTask(order: WorkOrder): Promise<WorkBytes> {
+const runTask = (order: WorkOrder): Promise<WorkBytes> => lateErrors.run(order.name, () => loadAndRun(order));
+
+async function loadAndRun(order: WorkOrder): Promise<WorkBytes> {
   try {
     if (!loadedUrls.has(order.url)) await loadModule(order.url).then(() => loadedUrls.add(order.url));
     const result = await runWork(order, inspector);

@@ -30,7 +30,7 @@ interface Load {
 const NODE_THREAD: unique symbol = Symbol.for('troupe.node-thread') as never;
 const thread = (): NodeThread | undefined => (globalThis as { [NODE_THREAD]?: NodeThread })[NODE_THREAD];
 
-/** @param blameActor Attributes an unhandled rejection to an actor, and returns whether it could. */
+/** @param blameActor Attributes an unhandled rejection to an actor or an earlier task, and returns whether it could. */
 export function becomeNodeThread(name: string, blameActor: (reason: unknown) => boolean = () => false): void {
   const refused: TroupeError[] = [];
   (globalThis as { [NODE_THREAD]?: NodeThread })[NODE_THREAD] = {
