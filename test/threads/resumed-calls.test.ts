@@ -11,10 +11,10 @@ const BURST = { calls: 25, milliseconds: 100 };
 const times = <T>(length: number, make: (index: number) => Promise<T>) =>
   Promise.all(Array.from({ length }, (_, index) => make(index)));
 
-it.concurrent('spares actors that block one after another', async () => {
+it.concurrent.each(['block', 'blockInPromise'] as const)('spares actors that %s one after another', async (kind) => {
   await using run = await running(OPTIONS);
   const actors = await times(BURST.calls, () => run.system.spawn(Blocker));
-  expect(new Set(await Promise.all(actors.map((actor) => settled(actor.ask.block(BURST)))))).toEqual(
+  expect(new Set(await Promise.all(actors.map((actor) => settled(actor.ask[kind](BURST)))))).toEqual(
     new Set([undefined]),
   );
 });

@@ -19,6 +19,8 @@ export interface HandlerFunction {
   (state: unknown, payload: unknown, ctx: unknown): unknown;
   /** The user's async function, if this handler is the wrapper that runs it in the async scope. */
   readonly unwrapped?: HandlerFunction;
+  /** The user's plain function, if this handler is the wrapper of `scopeLaterCalls`. */
+  readonly unscoped?: HandlerFunction;
 }
 
 /** Internal message kinds, which follow the user's kinds in every handler table. They run like ordinary messages. */

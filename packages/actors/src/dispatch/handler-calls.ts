@@ -7,6 +7,7 @@ import type { HandlerFunction } from '../definition/actor-type.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { Stat } from '../kernel/stats.ts';
 import type { Held } from '../mailbox/held.ts';
+import { scopeLaterCalls } from './call-scope.ts';
 import { afterHandler, onThrown, reply } from './handler-outcome.ts';
 import { intercept } from './interceptor.ts';
 import { type Handle, observed } from './observed.ts';
@@ -91,8 +92,11 @@ export class HandlerCalls {
     suspension.isCarried = isCarried;
     ctx.suspended = suspension;
     if (isCarried) run.result = undefined;
-    // Work left running by earlier handlers does not belong to this one.
-    else ctx.run = undefined;
+    else {
+      // Work left running by earlier handlers does not belong to this one.
+      ctx.run = undefined;
+      scopeLaterCalls(cell, kind);
+    }
     this.kernel.suspended.add(suspension);
     if (askRequest !== undefined) askRequest.serving = ctx;
     // A foreign thenable may throw or settle twice.

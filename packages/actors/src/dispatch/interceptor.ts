@@ -8,6 +8,7 @@ import { type Cell, KIND_MASK } from '../cell/cell.ts';
 import type { HandlerFunction } from '../definition/actor-type.ts';
 import type { Incarnation } from '../lifecycle/incarnation.ts';
 import type { MessageContext } from '../nodes/wire.ts';
+import { inCallScope } from './call-scope.ts';
 
 /** A message whose handler is about to run. */
 export interface InterceptedMessage {
@@ -51,10 +52,10 @@ export function intercept(interceptor: Interceptor, ctx: Incarnation, kind: numb
       : undefined;
   if (handling === undefined) return handler(cell.state, payload, ctx);
   // `carry` starts from an empty async context, so the interceptor must enter its own context inside it.
-  const { unwrapped } = handler;
-  const run = (): unknown => handling.run(() => (unwrapped ?? handler)(cell.state, payload, ctx));
+  const { unwrapped, unscoped } = handler;
+  const run = (): unknown => handling.run(() => (unwrapped ?? unscoped ?? handler)(cell.state, payload, ctx));
   try {
-    const result = unwrapped === undefined ? run() : ctx.carry(run);
+    const result = unwrapped !== undefined ? ctx.carry(run) : unscoped !== undefined ? inCallScope(cell, run) : run();
     if (typeof result !== 'object' || typeof (result as PromiseLike<unknown> | null)?.then !== 'function') {
       handling.end(false, undefined);
       return result;

@@ -64,7 +64,7 @@ function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined):
   kernel.observers.reportsToMain = true;
 
   const beat = (): void => void (kernel.stats[Stat.Heartbeat] as number)++;
-  const resetProbes = answerProbes(() => kernel.use(TimeSlice).currentCall?.() ?? kernel.current.run(), beat);
+  const resetProbes = answerProbes(() => kernel.use(TimeSlice).currentCall?.() ?? host.scope.get(), beat);
   // Answer the watchdog's pings. A blocked event loop receives none, so the counter stops.
   setup.reports.on('message', () => {
     beat();

@@ -18,6 +18,8 @@ const REQUEST = JSON.stringify({
 });
 /** A thread in a native call does not answer. An attached thread cannot exit, so this is short. In milliseconds. */
 const ANSWER_TIMEOUT = 500;
+/** All code without an async context counts as one call. */
+const UNKNOWN_CALL = {};
 
 /**
  * Makes the calling thread answer probes.
@@ -28,8 +30,8 @@ const ANSWER_TIMEOUT = 500;
 export function answerProbes(currentCall: () => object | undefined, onProgress: () => void): () => void {
   let seen: WeakSet<object> | undefined;
   Reflect.set(globalThis, Symbol.for(PROBE), () => {
-    const call = currentCall();
-    if (call === undefined || seen?.has(call)) return;
+    const call = currentCall() ?? UNKNOWN_CALL;
+    if (seen?.has(call)) return;
     // The first call may have been running all the time.
     if (seen !== undefined) onProgress();
     (seen ??= new WeakSet()).add(call);
