@@ -22,6 +22,10 @@ export interface DeadlineList {
 const LISTS_MAX = 64;
 /** The most asks that one timer callback expires. The event loop can run between callbacks. */
 const EXPIRED_MAX = 64;
+/** An inherited deadline that is this far away gets its timer only if the next scan of `Probes` finds the ask pending. */
+const DISTANT: Milliseconds = 1_000;
+/** The timer of such an ask until then. It is never in the heap. */
+const DEFERRED: Timer = { at: 0, order: 0, heapIndex: -1, fire: () => {} };
 
 export class Deadlines {
   declare private readonly timers: Timers;
@@ -38,7 +42,12 @@ export class Deadlines {
    * @throws TROUPE_OPTION_INVALID
    */
   add(ask: PendingAsk, now: Milliseconds, timeout: Milliseconds, limit: Milliseconds): void {
-    if (limit > now && limit < now + timeout) return this.addAlone(ask, limit);
+    if (limit > now && limit < now + timeout) {
+      if (limit - now < DISTANT) return this.addAlone(ask, limit);
+      ask.deadline = limit;
+      ask.timer = DEFERRED;
+      return;
+    }
     if (timeout === Number.POSITIVE_INFINITY) return;
     const list = this.latest?.timeout === timeout ? this.latest : this.list(timeout);
     if (list === undefined) return this.addAlone(ask, now + timeout);
@@ -54,6 +63,11 @@ export class Deadlines {
       first.previous = ask;
     }
     if (list.timer === undefined) this.arm(list, ask.deadline);
+  }
+
+  /** Sets the timer of a pending ask, if `add` has deferred it. */
+  armDeferred(ask: PendingAsk): void {
+    if (ask.timer === DEFERRED) this.addAlone(ask, ask.deadline);
   }
 
   // Separate from `add`, because variables that a closure captures are allocated on every call, even if the closure is

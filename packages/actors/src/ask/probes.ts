@@ -213,6 +213,7 @@ export class Probes {
     const pending = this.fresh.splice(0).filter(({ settled }) => !settled);
     this.sortFresh();
     this.postponed = pending;
+    for (const ask of pending) this.kernel.deadlines.armDeferred(ask);
     if (pending.length <= NEW_ASKS_MAX) this.sortFresh();
     for (const cell of this.waits.keys()) {
       for (const ask of this.waits.of(cell)) if (ask.settled) this.waits.delete(cell, ask);
@@ -237,6 +238,7 @@ export class Probes {
   private sortFresh(): void {
     for (const ask of this.postponed.splice(0).concat(this.fresh.splice(0))) {
       if (ask.settled) continue;
+      this.kernel.deadlines.armDeferred(ask);
       this.waits.add(ask.caller as Cell, ask);
       this.bySerial.set(++this.serial, ask);
     }

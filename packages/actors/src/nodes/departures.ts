@@ -7,6 +7,7 @@ import { isTroupeError } from '@troupe/protocol';
 import type { AskRequest } from '../ask/ask-request.ts';
 import { InFlight } from '../ask/in-flight.ts';
 import type { PendingAsk } from '../ask/pending-ask.ts';
+import type { Cell } from '../cell/cell.ts';
 import { plainError } from '../diagnostics/plain-error.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { Stat } from '../kernel/stats.ts';
@@ -99,17 +100,23 @@ export class Departures {
 
   /** Returns the addresses of the actors that wait for this ask, starting with its caller. */
   chainOf(ask: PendingAsk): Address[] {
-    const chain: Address[] = [];
-    let askRequest: AskRequest | undefined = ask;
+    if (ask.caller === undefined || ask.settled) return [];
+    // Most chains have one address, and a push onto an empty array would allocate 17 slots.
+    const chain = [this.addressOf(ask.caller)];
+    let askRequest: AskRequest | undefined = ask.parent;
     // The chain ends at a settled ask, because its caller is no longer waiting.
     while (askRequest !== undefined && !askRequest.settled) {
       const local: PendingAsk | undefined = askRequest.local;
       if (local === undefined) for (const address of askRequest.chain) chain.push(address);
       if (local?.caller === undefined) return chain;
-      chain.push([this.kernel.index, local.caller.ref.id || this.kernel.refs.exportId(local.caller)]);
+      chain.push(this.addressOf(local.caller));
       askRequest = local.parent;
     }
     return chain;
+  }
+
+  private addressOf(cell: Cell): Address {
+    return [this.kernel.index, cell.ref.id || this.kernel.refs.exportId(cell)];
   }
 
   /**
