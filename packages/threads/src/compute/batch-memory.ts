@@ -67,7 +67,8 @@ export class BatchMemory {
     const finished = Atomics.load(this.words, FINISHED);
     const offsets = this.words.subarray(OFFSETS + this.count);
     const start = offsets[0]!;
-    const copy = this.bytes.slice(start, offsets[finished]);
+    // A view of a plain array would take the results of the whole batch with it to a worker node.
+    const copy = Buffer.from(this.bytes.slice(start, offsets[finished]).buffer);
     return Array.from({ length: finished }, (_, index) =>
       copy.subarray(offsets[index]! - start, offsets[index + 1]! - start),
     );
