@@ -53,3 +53,24 @@ it("an ask from an abort listener does not inherit the deadline of the handler's
   await system.advance(1);
   expect(timeLeft.get('of the listener')).toBe(500);
 });
+
+const Waiter = defineActor(import.meta, 'Waiter', {
+  init: () => ({}),
+  on: {
+    never: () => new Promise<void>(() => {}),
+    /** Replies immediately, so that only their own timers can end the asks. */
+    leave(_state, { target, count }: { target: Ref<{ never(): Promise<void> }>; count: number }, ctx) {
+      const start = ctx.now();
+      for (let n = 0; n < count; n++) target.ask.never().catch(({ code }) => failures.push([code, ctx.now() - start]));
+    },
+  },
+});
+const failures: unknown[] = [];
+
+it.each([1, 300])('%i nested asks time out at a distant inherited deadline', async (count) => {
+  await using system = testSystem({ askTimeout: 60_000 });
+  const [waiter, target] = [await system.spawn(Waiter), await system.spawn(Waiter, undefined, { shutdown: 'kill' })];
+  await waiter.ask.leave({ target, count }, { timeout: 2_000 });
+  await system.advance(3_000);
+  expect(failures.splice(0)).toEqual(new Array(count).fill(['TROUPE_ASK_TIMEOUT', 2_000]));
+});

@@ -64,7 +64,7 @@ class RoomWait extends Block {
 /** The interval between scans. Most asks are answered long before one sees them. */
 const AGE: Milliseconds = 200;
 /** The minimum length of `fresh` at which settled asks are removed from it. */
-const COMPACT_MIN = 1_024;
+const COMPACT_MIN = 256;
 /** With more new asks than this, a scan leaves them to the next one, by which time most have been answered. */
 const NEW_ASKS_MAX = 128;
 const NO_ASKS: readonly PendingAsk[] = [];
@@ -102,12 +102,16 @@ export class Probes {
 
   /** Records an ask made by an actor. This is only a push: all other work is deferred to the next scan. */
   onAsk(ask: PendingAsk): void {
-    // Almost all are settled by now. Removing them here takes amortized constant time per ask.
-    if (this.fresh.push(ask) >= this.compactAt) {
-      this.fresh = this.fresh.filter(({ settled }) => !settled);
-      this.compactAt = Math.max(COMPACT_MIN, this.fresh.length * 2);
-    }
-    this.arm();
+    if (this.fresh.push(ask) >= this.compactAt) this.compact();
+    if (!this.isArmed) this.arm();
+  }
+
+  /** Almost all asks are settled by now. Removing them here takes amortized constant time per ask. */
+  private compact(): void {
+    const pending: PendingAsk[] = [];
+    for (const ask of this.fresh) if (!ask.settled) pending.push(ask);
+    this.fresh = pending;
+    this.compactAt = Math.max(COMPACT_MIN, pending.length * 2);
   }
 
   /** Cancels the asks that an actor made while handling `askRequest`, which has been cancelled. */

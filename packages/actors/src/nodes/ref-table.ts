@@ -163,6 +163,12 @@ export class RefTable implements ReferenceHook {
     return this.found(node, id) ?? this.stranger(node, id);
   }
 
+  /** Returns the ref of an address, if this node has it with its interface. */
+  interned(node: number, id: number): ActorRef | undefined {
+    const ref = node === this.kernel.index ? this.exports.get(id)?.ref : this.found(node, id);
+    return ref?.interface === UNKNOWN ? undefined : ref;
+  }
+
   private found(node: number, id: number): ActorRef | undefined {
     return this.remotes[node]?.get(id)?.deref();
   }

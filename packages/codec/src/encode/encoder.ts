@@ -200,7 +200,7 @@ export class Encoder {
   }
 
   /**
-   * Tries only the fast path of `encodeInto`, which handles numbers and objects with the same structure as recent ones.
+   * Tries only the fast path of `encodeInto`, which handles numbers, booleans and objects of a recent structure.
    * It never throws, announces no shapes and does not update `transfers`.
    *
    * @returns The end offset, or -1 if the value needs the general path or does not fit.
@@ -210,6 +210,7 @@ export class Encoder {
     const { out } = this;
     out.bind(target, limit);
     if (typeof value === 'number') return position + NUMBER_BYTES_MAX > out.limit ? MISS : out.number(value, position);
+    if (typeof value === 'boolean' && position < out.limit) return out.byte(value ? Token.True : Token.False, position);
     if (typeof value !== 'object' || value === null) return MISS;
     let end = MISS;
     this.busy = true;

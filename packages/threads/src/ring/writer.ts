@@ -55,6 +55,8 @@ interface RingWriterCounters {
 
 /** A longer request is published immediately, so that the reader copies it while the next one is written. */
 const UNBATCHED_BYTES_MIN = 8_192;
+/** Asks and replies have smaller batches. With a few dozen callers, the two threads would otherwise take turns. */
+const REQUEST_BATCH_FRAMES = 8;
 const WRITER_DEFAULTS = { batchFrames: 32, outOfBandBytesMax: 1 << 26 } as const;
 
 /** The fast path needs this much known free space. With less, the slow path re-reads the head. */
@@ -171,7 +173,9 @@ export class RingWriter {
       if (end >= 0) {
         if (long) this.writeLong(offset, correlation, deadline, end - start);
         const flags = long ? frames.FLAG_PAYLOAD | frames.FLAG_LONG : frames.FLAG_PAYLOAD;
-        return this.commit(offset, end - offset, type | (kind << 8) | (flags << 24), target, sender);
+        this.commit(offset, end - offset, type | (kind << 8) | (flags << 24), target, sender);
+        if (correlation !== 0 && this.unpublished >= REQUEST_BATCH_FRAMES) this.endBatch();
+        return frames.SENT;
       }
     }
     return this.writeAny(type, kind, target, sender, correlation, deadline, payload, extra);
@@ -198,6 +202,7 @@ export class RingWriter {
       if (long) this.writeLong(offset, correlation, deadline, this.payloadEnd - start);
       this.commit(offset, end - offset, word, target, sender);
       if (deadline !== 0 && end - offset >= UNBATCHED_BYTES_MIN) this.flush();
+      else if (correlation !== 0 && this.unpublished >= REQUEST_BATCH_FRAMES) this.endBatch();
       return frames.SENT;
     }
     if (!this.sendLarge(offset, start, end, payload, extra)) return this.rejectAsFull();

@@ -49,6 +49,8 @@ export class CompactRefs implements ReferenceHook {
   decode(data: unknown): object {
     if (!Array.isArray(data) || data.length !== 4) return this.refs.decode(data);
     const [node, id, name, keyed] = data as unknown as CompactRef;
+    const known = typeof node === 'number' ? this.refs.interned(node, id) : undefined;
+    if (known !== undefined) return known;
     const [key, kinds, streams] = this.definitionOf(Object.keys(keyed));
     return this.refs.decodeActor([node, id, key, kinds, streams, name] satisfies FullRef);
   }
