@@ -11,13 +11,16 @@ export async function startApi(
   system: System,
   storage: NonNullable<StartOptions['storage']>,
   limits: GatewayLimits = {},
+  isCheckHung = ({ name }: Access<GatewayUser>): boolean => name === 'hung',
 ) {
   const { queues, workflows } = await start(system, { entities: [Room], queues: [Jobs], workflows: [Sum], storage });
   const banned = new Set<string>();
   /** The errors that the next calls of each function throw. */
   const faults = { authenticate: [] as object[], authorize: [] as object[] };
-  const authorize = ({ user, key }: Access<GatewayUser>): boolean => {
+  const authorize = (access: Access<GatewayUser>): boolean | Promise<boolean> => {
+    const { user, key } = access;
     checks.push(key);
+    if (isCheckHung(access)) return new Promise(() => {});
     if (faults.authorize.length > 0) throw faults.authorize.shift();
     return !banned.has(user.id) && (!key.includes(':') || key.startsWith(`${user.id}:`));
   };
@@ -40,6 +43,8 @@ export async function startApi(
           room: {
             post: room.ask('post', z.string().max(20), (text, { user }) => `${user.id}: ${text}`),
             say: room.ask('say', z.string()),
+            pin: room.ask('pin', z.int()),
+            hung: room.ask('reset'),
             slow: room.ask('slow', z.int()),
             tokens: room.follow('tokens'),
             answer: room.stream('tokens'),

@@ -22,6 +22,10 @@ export const Room = defineEntity(import.meta, 'Room', {
     fail(_state, isRefusal: boolean) {
       throw isRefusal ? new Refusal('The room is full.', { max: 2 }) : new Error('password=hunter2');
     },
+    /** Fails until the room has a post at this position. */
+    pin({ count }, position: number) {
+      if (position > count) throw new Refusal('The room has no such post.');
+    },
     /** Emits a live token, which is its own position in the log. */
     say(state, text: string, ctx) {
       ctx.append(text);

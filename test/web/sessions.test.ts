@@ -156,3 +156,55 @@ it('keeps a stream through replicas that are not in one cluster', async () => {
   expect(await take(answer, 3)).toEqual([1, 2, 3]);
   await answer.return();
 });
+
+/** The client's first frame runs, but its response is lost. The retry goes to another replica. */
+async function serveAndLoseSession() {
+  const served = await serve();
+  let current = served.gateway;
+  const client = served.clientOf('ann', {
+    async fetch(request) {
+      const response = await current.fetch(request);
+      if (current !== served.gateway) return response;
+      await served.system.entity(Room, 'other').ask.slow(200);
+      current.close();
+      current = served.createReplica();
+      throw new TypeError('reset');
+    },
+  });
+  return { ...served, client };
+}
+
+it('does not apply a rejected call after a later one when the session is replaced', async () => {
+  const { ask } = (await serveAndLoseSession()).client.room('a');
+  expect(await Promise.all([ask.pin(1), ask.post('x')].map(codeOf))).toEqual(['TROUPE_REFUSED', '1']);
+});
+
+it('keeps the position of a call whose check fails only in the session that is lost', async () => {
+  const { client, faults } = await serveAndLoseSession();
+  const { ask } = client.room('a');
+  faults.authorize.push(new Error('The database is down.'));
+  expect(await Promise.all([ask.post('x'), ask.post('y')])).toEqual([1, 2]);
+});
+
+it('does not let a repeated cancel delete the message of a later call', async () => {
+  const { ask } = (await serveAndLoseSession()).client.job('a');
+  await Promise.all([ask.cancel(), ask.add('x')]);
+  expect(await ask.get()).not.toBeNull();
+});
+
+it('fails a call whose authorize hangs, and then runs the later calls to its key', async () => {
+  const { ann, errors } = await serve({ callTimeout: 300 });
+  const { ask } = ann.room('a');
+  expect(await Promise.allSettled([ask.hung(), ask.post('x')])).toMatchObject([
+    { reason: { code: 'TROUPE_WEB_UNAVAILABLE', kind: 'unavailable' } },
+    { value: 1 },
+  ]);
+  expect(errors).toMatchObject([{ route: 'room.hung' }]);
+});
+
+it('reports a gap to a live follow that a later call has overtaken while its check failed', async () => {
+  const { ann, faults } = await serve({ callTimeout: 40 }, undefined, '0.4');
+  faults.authorize.push(new Error('The database is down.'));
+  const { ask, follow } = ann.room('a');
+  expect(await Promise.all([follow.tokens().next(), ask.say('x')].map(codeOf))).toEqual(['TROUPE_WEB_STREAM_GAP', '1']);
+});

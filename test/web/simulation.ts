@@ -5,11 +5,12 @@
  */
 import { createServer } from 'node:http';
 import { createSystem } from 'troupe';
-import { type Client, createClient, GatewayError } from 'troupe/client';
+import { type Client, type ClientOptions, createClient, type GatewayError } from 'troupe/client';
 import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessWorld } from 'troupe/sim';
 import { WebSocketServer } from 'ws';
 import { type Api, startApi } from './api.fixture.ts';
 import { Jobs } from './definitions.fixture.ts';
+import { expecting, observedOfVisitors, VISITORS } from './simulated-visitors.fixture.ts';
 
 const USERS = ['ann', 'bob'];
 const POSTS = 8;
@@ -19,6 +20,7 @@ const PORTS = [3000, 3001];
 const GAP = 'TROUPE_WEB_STREAM_GAP';
 
 const observed = () => ({
+  ...observedOfVisitors(),
   /** The acknowledged posts, at the positions that their replies name. */
   posted: [] as string[],
   logs: USERS.map((): string[] => []),
@@ -44,11 +46,25 @@ type World = ProcessWorld<{ server: Awaited<ReturnType<typeof main>> }, ReturnTy
 /** An injected bug changes the clients' requests. */
 type Rewrite = (body: string, headers: Headers) => string;
 
+const anyOf = (...values: number[]): number => values[Math.floor(Math.random() * values.length)] as number;
+
+/** Each start has other limits. The smaller budgets hold a few calls. */
 async function main() {
   const system = await createSystem({ defaults: '0.4', nodes: 1 });
-  const api = await startApi(system, { directory: './data' }, { callTimeout: 2_000, callsPerSecond: 8 });
+  const limits = {
+    callTimeout: anyOf(200, 2_000, 2_000),
+    callsPerSecond: anyOf(4, 8, 200),
+    waitingBytesPerUser: anyOf(8_000, 2 ** 24, 2 ** 24),
+    waitingBytes: anyOf(20_000, 2 ** 26, 2 ** 26),
+  };
+  const isCheckHung = ({ name }: { name: string }): boolean =>
+    name === 'hung' || (name === 'tokens' && Math.random() < 0.05);
+  const api = await startApi(system, { directory: './data' }, limits, isCheckHung);
   const servers = [api.gateway, api.createReplica()].map((gateway, index) => {
-    const server = createServer(gateway.handle).listen(PORTS[index]);
+    const server = createServer((request, response) => {
+      request.headers.authorization ??= request.url?.split('?cookie=')[1] as string;
+      gateway.handle(request, response);
+    }).listen(PORTS[index]);
     gateway.acceptUpgrades(server, WebSocketServer);
     return server;
   });
@@ -71,6 +87,7 @@ const simulation = defineProcessSimulation({
   observed,
   processes: { server: main },
   faults: { processes: { gapMax: 1_500, lengthMax: 500 }, connections: { stallMax: 1_000 }, broker: NO_BROKER_FAULTS },
+  variesThresholds: true,
   safetyTicks: 5_000,
   livenessTicks: 200_000,
   run: (world) => run(world, (body) => body),
@@ -80,6 +97,9 @@ const simulation = defineProcessSimulation({
     "a user's calls apply in the order in which they were made": ({ observed: { logs } }) =>
       logs.every((log) => USERS.every((user) => isIncreasing(postsOf(user, log)))) ||
       `the logs are ${logs.join(' and ')}`,
+    'a rejected call does not apply after a later one': ({ observed }) => equals(observed.overtaken, []),
+    'a call runs as the user who made it': ({ observed: { authors } }) =>
+      authors.every((post) => /^(\w+): \1$/.test(post)) || `the posts are ${authors.join(', ')}`,
     'live tokens have no gap without an error': ({ observed }) =>
       observed.tokens.every((tokens) => tokens.every((token, at) => token - at === tokens[0])) ||
       `the tokens are ${observed.tokens.join(' and ')}`,
@@ -97,6 +117,7 @@ const simulation = defineProcessSimulation({
     'live tokens continue after a lost connection': ({ observed }) => observed.continuations > 0,
     'a gap is reported': ({ observed }) => observed.gaps > 0,
     'a frame is sent on a socket': ({ observed }) => observed.socketFrames > 0,
+    'a call fails because the user has changed': ({ observed }) => observed.userChanges > 0,
     'a token is renewed': ({ observed }) => observed.renewals > 0,
     'the server loses power': ({ exits }) => exits.some(({ reason }) => reason === 'power-loss'),
     'the server stops gracefully': ({ exits }) => exits.some(({ reason }) => reason === 'stopped'),
@@ -122,6 +143,7 @@ export const bugs = [
     const isSafe = operations.every(({ verb }) => verb === 'ask');
     return isSafe ? JSON.stringify({ ...frame, operations }) : body;
   }),
+  bug('no-user', 'a retry does not name the user who made the call', (body) => body.replaceAll('"user"', '"ignored"')),
   bug('no-cursor', 'a stream reconnects without its cursor', (body) => body.replaceAll('"cursor"', '"ignored"')),
   bug('no-expiry', 'the server does not learn when a token expires', (body, headers) => {
     headers.set('authorization', headers.get('authorization')?.split(' ')[0] as string);
@@ -136,6 +158,7 @@ async function run(world: World, rewrite: Rewrite): Promise<void> {
     Array.fromAsync(stale).catch(({ code }: GatewayError) => {
       observed.staleEnd = code;
     }),
+    world.pick('visitor', VISITORS)(world, (headers, cookie) => connect(world, rewrite, headers, cookie)),
     ...USERS.flatMap((user, index) => {
       const client = clientOf(world, user, rewrite, true);
       const posting = post(world, client, user);
@@ -150,37 +173,52 @@ async function run(world: World, rewrite: Rewrite): Promise<void> {
 }
 
 function clientOf(world: World, user: string, rewrite: Rewrite, renews: boolean): Client<Api> {
-  const { observed } = world;
   let authorization = `${user} ${Date.now() + world.choose('first token', TOKEN_LIFETIME)}`;
+  return connect(world, rewrite, ({ isRejected }) => {
+    if (isRejected && renews) {
+      world.observed.renewals++;
+      // A renewed token outlasts any jump of the server's clock.
+      authorization = user;
+    }
+    return { authorization };
+  });
+}
+
+/** A query parameter takes the role of a cookie, which the browser adds to requests and upgrades. */
+function connect(
+  world: World,
+  rewrite: Rewrite,
+  headers: NonNullable<ClientOptions['headers']>,
+  cookie?: () => string,
+): Client<Api> {
+  const { observed } = world;
+  const route = (url: string): string =>
+    url.replace('3000', `${world.pick('replica', PORTS)}`) + (cookie ? `?cookie=${cookie()}` : '');
+  let losses = world.choose('lost responses', 3);
   return createClient<Api>({
     defaults: '0.4',
     url: 'http://server:3000/api',
     timeout: 300_000,
-    ...(world.choose('transport', 2) === 1 && { WebSocket: socketClass(world) }),
-    headers({ isRejected }) {
-      if (isRejected && renews) {
-        observed.renewals++;
-        // A renewed token outlasts any jump of the server's clock.
-        authorization = user;
-      }
-      return { authorization };
-    },
+    ...(world.choose('transport', 2) === 1 && { WebSocket: socketClass(world, route) }),
+    headers,
     async fetch(request, init) {
       const headers = new Headers(request.headers);
       const body = rewrite(await request.text(), headers);
       if (body.includes('"isRepeat":true')) observed.repeats++;
-      if (renews && body.includes('"cursor"')) observed.resumes++;
-      return await fetch(anyReplica(world, request.url), { ...init, method: 'POST', headers, body });
+      if (/"events"[^{]*"cursor"/.test(body)) observed.resumes++;
+      const response = await fetch(route(request.url), { ...init, method: 'POST', headers, body });
+      if (losses === 0 || world.choose('lose a response', 2) === 0) return response;
+      losses--;
+      await world.sleep(world.choose('time until the reset', 1_000));
+      throw new TypeError('The proxy lost the response.');
     },
   });
 }
 
-const anyReplica = (world: World, url: string): string => url.replace('3000', `${world.pick('replica', PORTS)}`);
-
-const socketClass = (world: World) =>
+const socketClass = (world: World, route: (url: string) => string) =>
   class extends WebSocket {
     constructor(url: string, protocols: string[]) {
-      super(anyReplica(world, url), protocols);
+      super(route(url), protocols);
     }
 
     override send(frame: string): void {
@@ -189,16 +227,18 @@ const socketClass = (world: World) =>
     }
   };
 
-/** Posts without waiting for the answers. Some posts come right after a new follow, or after a call that is refused. */
+/** Posts without waiting for the answers. Some posts come right after a new follow, or after a call that fails. */
 async function post(world: World, client: Client<Api>, user: string): Promise<void> {
   const room = client.room('lobby');
   const pending: Promise<unknown>[] = [];
+  const hungAt = world.choose('hung check', 4 * POSTS) - 1;
   for (let index = 0; index < POSTS; index++) {
     if (world.choose('burst', 2) === 1) await world.sleep(world.choose('pause', 1_500));
     const before = world.pick('before a post', ['nothing', 'follow', 'refusal']);
     const reply = Promise.withResolvers<number>();
     if (before === 'follow') pending.push(readTokens(world, room, reply.promise));
     if (before === 'refusal') pending.push(room.ask.fail(true).catch(expecting('TROUPE_REFUSED')));
+    if (index === hungAt) pending.push(room.ask.hung().catch(expecting('TROUPE_WEB_UNAVAILABLE')));
     reply.resolve(room.ask.say(`${user}${index}`));
     pending.push(
       reply.promise.then((count) => {
@@ -209,12 +249,6 @@ async function post(world: World, client: Client<Api>, user: string): Promise<vo
   }
   await Promise.all(pending);
 }
-
-const expecting =
-  (code: string) =>
-  (error: unknown): void => {
-    if (!(error instanceof GatewayError && error.code === code)) throw error;
-  };
 
 /** Reads live tokens until it has that of a later post, and then for a while longer. */
 async function readTokens(world: World, room: ReturnType<Client<Api>['room']>, reply: Promise<number>): Promise<void> {

@@ -75,6 +75,8 @@ export interface Receipt {
   readonly accepted: number;
   /** Set if a limit has kept operations out: when to send them again, in milliseconds. */
   readonly retryAfter: number | undefined;
+  /** The session's streams wait while the client has not confirmed this many characters of updates. */
+  readonly window: number;
   readonly canUpgrade: boolean;
 }
 
@@ -101,8 +103,6 @@ export interface Message {
 }
 
 export const FRAME_OPERATIONS_MAX = 500;
-/** A session's streams wait while the client has not confirmed this many characters of updates. */
-export const WINDOW: number = 2 ** 19;
 
 /** The subprotocol of the WebSocket. A second one may follow: this name, a dot and the Authorization header in hexadecimal. */
 export const SOCKET_PROTOCOL = 'troupe.v1';
@@ -135,6 +135,8 @@ export interface Item {
   /** Whether the value makes unread ones obsolete. */
   readonly replaces?: true;
   readonly isDone?: true;
+  /** Whether later operations on the key wait until a frame confirms this answer. */
+  readonly mustConfirm?: true;
   readonly error?: Failure;
 }
 

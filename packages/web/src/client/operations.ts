@@ -104,12 +104,13 @@ export class Operations {
     return ids;
   }
 
-  deliver([, id, encoded, { isError, ...item }]: SessionUpdate): void {
+  deliver([, id, encoded, { isError, mustConfirm, ...item }]: SessionUpdate): void {
     const entry = this.entries.get(id);
     if (entry === undefined) return;
     const { task } = entry;
     const value = encoded === null ? undefined : decode(encoded);
     if (isError || item.isDone) entry.mayBeAccepted = false;
+    if (mustConfirm && this.#hasSuccessor(entry)) this.#onChange(true);
     if (isError) this.#onError(entry, value?.[0] as Failure);
     else if (task instanceof PendingCall) task.resolve(value?.[0]);
     else if (item.isDone) this.end(entry);
@@ -153,6 +154,12 @@ export class Operations {
     return tasks;
   }
 
+  #hasSuccessor({ id, task }: Entry): boolean {
+    for (const other of this.entries.values())
+      if (other.id > id && other.task.request.key === task.request.key) return true;
+    return false;
+  }
+
   #onError(entry: Entry, failure: Failure): void {
     const { task } = entry;
     if (task instanceof PendingCall) {
@@ -163,6 +170,8 @@ export class Operations {
     const isOverLimit = failure.code === 'TROUPE_WEB_OVERLOADED' && !task.hasConnected;
     if (!failure.isRetryable || task.request.verb !== 'follow' || isOverLimit) return this.end(entry, failure);
     this.remove(task);
+    // The stream loses its position in the order, so it can miss values that later calls cause.
+    task.isRepeat = true;
     task.report('reconnecting');
     const timer = setTimeout(() => this.#readers.delete(task) && this.add(task), backoff(task.failures++));
     this.#readers.set(task, () => clearTimeout(timer));

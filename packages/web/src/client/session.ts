@@ -6,7 +6,7 @@
  * for. If the gateway has lost it, the operations go to a new one.
  */
 
-import { type Frame, HEARTBEAT, type Message, type Receipt, WINDOW } from '../contract.ts';
+import { type Frame, HEARTBEAT, type Message, type Receipt } from '../contract.ts';
 import { type Entry, markSent, Operations, operationOf } from './operations.ts';
 import type { ClientOptions } from './options.ts';
 import { Page } from './page.ts';
@@ -72,6 +72,7 @@ export class Session {
   #serial = 0;
   #received = 0;
   #unconfirmed = 0;
+  #window = Infinity;
   /** The frame that has no receipt yet, and the last one that has. */
   #attempt: Exchange | undefined = undefined;
   #link: Exchange | undefined = undefined;
@@ -242,7 +243,7 @@ export class Session {
       exchange.hasUpdates = true;
       this.operations.deliver(update);
     }
-    if (updates.length > 0 && (this.#unconfirmed += size) > WINDOW / 4) this.#onChange(true);
+    if (updates.length > 0 && (this.#unconfirmed += size) > this.#window / 4) this.#onChange(true);
     if (error !== undefined) return this.#onFailure(exchange, error);
     if (!isLast) return;
     this.#retire();
@@ -252,7 +253,7 @@ export class Session {
     this.#onChange(false);
   }
 
-  #onReceipt(exchange: Exchange, { home, user, accepted, retryAfter, canUpgrade }: Receipt): void {
+  #onReceipt(exchange: Exchange, { home, user, accepted, retryAfter, window, canUpgrade }: Receipt): void {
     const { operations } = this;
     const credentials = exchange.credentials as Credentials;
     if (this.#link !== undefined) this.#failures = 0;
@@ -260,6 +261,7 @@ export class Session {
     this.#link = exchange;
     this.#attempt = this.#cutAt = undefined;
     this.#home = home;
+    this.#window = window;
     this.#isRejected = this.#wasLost = false;
     this.#misses = 0;
     exchange.openedAt = performance.now();

@@ -37,7 +37,7 @@ export interface GatewayLimits {
   readonly callsPerSecond?: number;
   /** How long a connection's buffer may stay full before the gateway closes it, in milliseconds. @default 30000 */
   readonly stallTimeout?: number;
-  /** How long the gateway waits for a service to answer a call, in milliseconds. @default 20000 */
+  /** How long the gateway waits for a service to answer a call, and a session for `authorize`, in milliseconds. @default 20000 */
   readonly callTimeout?: number;
 }
 

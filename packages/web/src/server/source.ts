@@ -37,11 +37,14 @@ export interface Sink {
 /** The followers of a log get the same item. */
 const serializedItems = new WeakMap<Item, Serialized>();
 
-export function serialize({ value, error, cursor: given, replaces, isDone }: Item): Serialized {
+export function serialize({ value, error, cursor: given, replaces, isDone, mustConfirm }: Item): Serialized {
   const content = error === undefined ? value : [error];
   const json = content === undefined ? 'null' : JSON.stringify(serializer.serialize(content).slice(0, 2));
   const cursor = replaces ? hash('sha256', json, 'base64url').slice(0, 22) : given;
-  return { cursor, text: `${json},${JSON.stringify({ cursor, replaces, isDone, isError: error && true })}` };
+  return {
+    cursor,
+    text: `${json},${JSON.stringify({ cursor, replaces, isDone, mustConfirm, isError: error && true })}`,
+  };
 }
 
 function serializeOnce(item: Item): Serialized {

@@ -44,13 +44,13 @@ export class Exchanges {
       const first: Message = home === undefined ? { isLost: true, isHomeUnknown: true } : { isLost: true };
       return new Link(host, { first, read: (deliver) => deliver(undefined), close() {} }, limits.stallTimeout);
     }
-    const { accepted, retryAfter, unchecked } = attached;
+    const { accepted, retryAfter, window, unchecked } = attached;
     const address = { userId: user.id, session: frame.session, link: attached.link };
     const own = home === this.sessions ? this.sessions.sessionOf(address) : undefined;
     const link: Link = new Link(
       host,
       {
-        first: { receipt: { home: homeId, user: scopedId(user), accepted, retryAfter, canUpgrade } },
+        first: { receipt: { home: homeId, user: scopedId(user), accepted, retryAfter, window, canUpgrade } },
         read: (deliver) =>
           own === undefined ? void Promise.resolve(home.read(address)).then(deliver) : own.read(address.link, deliver),
         close: () => {
@@ -97,7 +97,7 @@ export class Exchanges {
     const deadline = host.now() + Math.min(limits.callTimeout, operation.timeout ?? Infinity);
     for (let delay: number = RETRY.min; ; delay = nextPause(RETRY, delay)) {
       try {
-        const { payload } = await this.#admit(user, operation);
+        const { payload } = await this.#withTimeout(this.#admit(user, operation), operation);
         const action = table.get(operation.group)?.get(operation.name)?.action;
         return { action, payload, expiresAt: user.expiresAt ?? Infinity };
       } catch (error) {
@@ -107,6 +107,27 @@ export class Exchanges {
       if (this.#isClosed) throw stopping();
       await host.sleep(delay);
     }
+  }
+
+  /** Later operations on the key wait for a check, so it must end. Its late result is ignored. */
+  #withTimeout(check: Promise<Admitted>, { group, name }: Operation<string>): Promise<Admitted> {
+    const { host, limits } = this.#surroundings;
+    const { callTimeout } = limits;
+    return new Promise((resolve, reject) => {
+      const cancelTimer = host.after(callTimeout, () => {
+        host.log.error(
+          { route: `${group}.${name}`, callTimeout },
+          "a gateway's authorize, schema or toPayload timed out",
+        );
+        reject(
+          webError(
+            'TROUPE_WEB_UNAVAILABLE',
+            `The request could not be checked within ${callTimeout} ms, and was not run. Try again later.`,
+          ),
+        );
+      });
+      void check.then(resolve, reject).then(cancelTimer);
+    });
   }
 
   #admit(user: GatewayUser, operation: Operation<string>): Promise<Admitted> {

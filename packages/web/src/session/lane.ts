@@ -4,6 +4,11 @@
  * An operation starts when the one before it has been sent, without waiting for an answer. A call that is lost must then
  * not be overtaken before its retry. So each call that can change an entity names the one before it, and the entity
  * bounces it unless that has been applied. A bounced call is sent again when the earlier ones have their answers.
+ *
+ * A service does not remember a call that has failed. Later operations therefore wait until the client has the failure:
+ * 1. Call A is rejected, and call B applies.
+ * 2. The session is lost with both answers, and the client sends both calls to a new one.
+ * 3. A runs again, and now applies after B.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -28,6 +33,8 @@ export interface Call {
   /** Prevents further attempts. */
   readonly signal: AbortSignal;
   readonly onSent: () => void;
+  /** Receives undefined if the signal has aborted first. Returns a promise if later calls must wait for the client. */
+  readonly onAnswer: (answer: Item | undefined) => Promise<void> | undefined;
 }
 
 interface Write {
@@ -38,7 +45,7 @@ interface Write {
 }
 
 export class Lane {
-  /** The operations that have not finished. */
+  /** The operations that have not finished, or whose answers must still be confirmed. */
   size = 0;
   readonly #host: ClientHost;
   #lastSent: Promise<void> | undefined = undefined;
@@ -49,8 +56,11 @@ export class Lane {
     this.#host = host;
   }
 
-  /** Runs `work` when the earlier operations have been sent. Later ones wait until it calls `onSent` or ends. */
-  async run<T>(work: (onSent: () => void) => Promise<T>): Promise<T> {
+  /**
+   * Runs `work` when the earlier operations have been sent. Later ones wait until it calls `onSent` or ends, and then
+   * for a promise that it has passed to `onSent`.
+   */
+  async run<T>(work: (onSent: (until?: Promise<void>) => void) => Promise<T>): Promise<T> {
     const earlier = this.#lastSent;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#lastSent = promise;
@@ -63,21 +73,20 @@ export class Lane {
     }
   }
 
-  /** Call it within `run`. Resolves with the answer, or with undefined if the signal has aborted before there was one. */
-  async call(call: Call): Promise<Item | undefined> {
+  /** Call it within `run`. */
+  async call(call: Call): Promise<void> {
     const earlier = this.#lastWrite;
     const { writer } = call.route;
-    if (writer === undefined) return await this.#retry(call, earlier, undefined);
+    if (writer === undefined) return void call.onAnswer(await this.#retry(call, earlier, undefined));
     const { promise: finished, resolve } = Promise.withResolvers<void>();
     const write: Write = (this.#lastWrite = { id: [writer, call.requestId], finished, isRetrying: false });
     const finish = (): void => {
       if (this.#lastWrite === write) this.#lastWrite = undefined;
       resolve();
     };
-    const answer = await this.#retry(call, earlier, write);
-    if (earlier === undefined) finish();
-    else void earlier.finished.then(finish);
-    return answer;
+    const confirmed = call.onAnswer(await this.#retry(call, earlier, write));
+    if (earlier === undefined && confirmed === undefined) finish();
+    else void Promise.all([earlier?.finished, confirmed]).then(finish);
   }
 
   async #retry(call: Call, earlier: Write | undefined, write: Write | undefined): Promise<Item | undefined> {

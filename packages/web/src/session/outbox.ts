@@ -1,6 +1,10 @@
 /** The updates of a session that its client has not confirmed, and the one link that may read them. */
 
-import { type Failure, WINDOW } from '../contract.ts';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
+import type { Failure } from '../contract.ts';
+
+/** A session's streams wait while the client has not confirmed this many characters of updates. */
+export const WINDOW: Threshold = threshold('web.outbox.window', 2 ** 19, [256, 2_048]);
 
 /** A message as JSON, and whether it is the link's last. */
 export type Batch = readonly [text: string, isLast: boolean];
@@ -28,8 +32,12 @@ export class Outbox {
     this.#isIdle = isIdle;
   }
 
+  get lastSerial(): number {
+    return this.#confirmed + this.#updates.length;
+  }
+
   get isFull(): boolean {
-    return this.size >= WINDOW;
+    return this.size >= WINDOW.value;
   }
 
   /** Whether the link was ended on purpose, and not cut. */
@@ -44,11 +52,11 @@ export class Outbox {
 
   /** Whether a client that has the updates up to this serial can continue without a gap. */
   canContinue(received: number): boolean {
-    return received >= this.#confirmed && received <= this.#confirmed + this.#updates.length;
+    return received >= this.#confirmed && received <= this.lastSerial;
   }
 
   push(id: number, text: string): void {
-    const update = `[${this.#confirmed + this.#updates.length + 1},${id},${text}]`;
+    const update = `[${this.lastSerial + 1},${id},${text}]`;
     this.#updates.push(update);
     this.size += update.length;
     this.wake();
@@ -77,7 +85,7 @@ export class Outbox {
 
   /** Calls `deliver` once, as soon as the link has something to send. Updates of one turn go out together. */
   read(link: number, deliver: (batch: Batch) => void): void {
-    const isWaiting = this.#read === this.#confirmed + this.#updates.length && !this.hasEnded && !this.#isIdle();
+    const isWaiting = this.#read === this.lastSerial && !this.hasEnded && !this.#isIdle();
     if (link === this.link && isWaiting) this.#wake = () => void RESOLVED.then(() => deliver(this.#take(link)));
     else deliver(this.#take(link));
   }

@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
 import { type Failure, type Frame, HEARTBEAT, type Item, type Operation } from '../contract.ts';
 import { gap, notFound, stopping, unauthenticated, webError } from '../errors.ts';
@@ -13,13 +14,14 @@ import { failureOf } from '../server/failures.ts';
 import type { Limits } from '../server/options.ts';
 import type { Quotas } from '../server/quotas.ts';
 import { readSource, serialize } from '../server/source.ts';
-import { Lane } from './lane.ts';
-import { type Batch, Outbox } from './outbox.ts';
+import { type Call, Lane } from './lane.ts';
+import { type Batch, Outbox, WINDOW } from './outbox.ts';
 
 /** How long a session waits for its client to come back, in milliseconds. */
 const LINGER = 60_000;
 /** When a client sends again what a limit has kept out, at the earliest, in milliseconds. */
-const RETRY_AFTER_MIN = 100;
+const RETRY_AFTER_MIN = threshold('web.session.retryAfterMin', 100, [50]);
+const MUST_CONFIRM = { mustConfirm: true } as const;
 
 /** The parts of a gateway that its sessions share. */
 export interface Surroundings {
@@ -44,12 +46,13 @@ export interface Attached {
   readonly link: number;
   readonly accepted: number;
   readonly retryAfter: number | undefined;
+  readonly window: number;
   /** The operations that wait for an `Admission`. */
   readonly unchecked: readonly Operation<string>[];
 }
 
 interface Entry {
-  readonly operation: Operation<string>;
+  operation: Operation<string>;
   readonly controller: AbortController;
   /** Resolves with the payload, unless the entry ends first. */
   readonly admitted: PromiseWithResolvers<readonly [unknown] | undefined>;
@@ -58,6 +61,8 @@ interface Entry {
   uncheckedSince: number | undefined;
   cancelExpiry: (() => void) | undefined;
   release: (() => void) | undefined;
+  /** Set if a repeat of the call would run again. Resolves when the client will not repeat it. */
+  confirmed: Promise<void> | undefined;
 }
 
 export class Session {
@@ -66,6 +71,8 @@ export class Session {
   readonly #onEnd: () => void;
   readonly #entries = new Map<number, Entry>();
   readonly #lanes = new Map<string, Lane>();
+  /** The answers that later operations wait for the client to confirm, by the id of the call, oldest first. */
+  readonly #unconfirmed = new Map<number, { readonly serial: number; readonly resolve: () => void }>();
   readonly outbox: Outbox = new Outbox(() => this.isIdle);
   #paused: ReadonlySet<number> = new Set();
   #serial = 0;
@@ -101,6 +108,7 @@ export class Session {
     this.#cancelHold = frame.hold === undefined ? undefined : host.after(frame.hold, () => outbox.end());
     this.#paused = new Set(frame.paused);
     for (const id of frame.closed) this.#abort(this.#entries.get(id));
+    this.#confirm(frame.received, frame.closed);
     let retryAfter: number | undefined;
     for (const operation of frame.operations)
       if (operation.id > this.#accepted && (retryAfter = this.#accept(operation)) !== undefined) break;
@@ -113,7 +121,7 @@ export class Session {
       unchecked.push(entry.operation);
     }
     this.#wakeStreams();
-    return { link: outbox.link, accepted: this.#accepted, retryAfter, unchecked };
+    return { link: outbox.link, accepted: this.#accepted, retryAfter, window: WINDOW.value, unchecked };
   }
 
   admit(id: number, admission: Admission): void {
@@ -153,6 +161,7 @@ export class Session {
     this.#cancelTick();
     this.#cancelHold?.();
     for (const entry of this.#entries.values()) this.#abort(entry);
+    this.#confirm(Infinity, []);
     if (this.isIdle) this.outbox.end(this.#failure(stopping()));
     this.#onEnd();
   }
@@ -163,10 +172,10 @@ export class Session {
     const reservation = quotas.waiting.reserve(this.userId);
     const isCall = operation.verb === 'ask';
     const fits = this.outbox.size < limits.waitingBytesPerUser && reservation.tryGrowTo(operation.input.length);
-    const wait = fits ? quotas.rate.take(this.userId) : RETRY_AFTER_MIN;
+    const wait = fits ? quotas.rate.take(this.userId) : RETRY_AFTER_MIN.value;
     if (wait > 0) {
       reservation.release();
-      return Math.max(wait, RETRY_AFTER_MIN);
+      return Math.max(wait, RETRY_AFTER_MIN.value);
     }
     const entry: Entry = {
       operation,
@@ -176,6 +185,7 @@ export class Session {
       uncheckedSince: -Infinity,
       cancelExpiry: undefined,
       release: reservation.release,
+      confirmed: undefined,
     };
     this.#entries.set((this.#accepted = operation.id), entry);
     if (!isCall) void entry.admitted.promise.then(reservation.release);
@@ -195,33 +205,55 @@ export class Session {
     try {
       if (route === undefined || route.verb !== verb) throw notFound();
       if (verb !== 'ask') entry.release = quotas.streams.take(this.userId);
-      const last = await lane.run(async (onSent) => {
+      await lane.run(async (onSent) => {
         const payload = await entry.admitted.promise;
-        if (payload === undefined || entry.controller.signal.aborted) return undefined;
-        const admitted = { user: { id: this.userId }, key, name, payload: payload[0] };
-        if (route.verb !== 'ask') return await this.#stream(entry, route, admitted, onSent);
-        return await this.#call(entry, lane, route, admitted, deadline, onSent);
+        const admitted = { user: { id: this.userId }, key, name, payload: payload?.[0] };
+        if (payload === undefined || entry.controller.signal.aborted) this.#finish(entry, undefined);
+        else if (route.verb === 'ask') await this.#call(entry, lane, route, admitted, deadline, onSent);
+        else this.#finish(entry, await this.#stream(entry, route, admitted, onSent));
+        onSent(entry.confirmed);
       });
-      this.#finish(entry, last);
     } catch (error) {
       this.#finish(entry, { error: this.#failure(error, `${group}.${name}`) });
     } finally {
-      if (--lane.size === 0) this.#lanes.delete(laneKey);
+      void this.#leave(laneKey, lane, entry.confirmed);
     }
   }
 
+  /** Waits without the entry, whose input no longer counts towards the budget. */
+  async #leave(laneKey: string, lane: Lane, confirmed: Promise<void> | undefined): Promise<void> {
+    if (confirmed !== undefined) await confirmed;
+    if (--lane.size === 0) this.#lanes.delete(laneKey);
+  }
+
   #call(
-    { operation, controller: { signal } }: Entry,
+    entry: Entry,
     lane: Lane,
     route: CallRoute,
     admitted: Admitted,
     deadline: number,
     onSent: () => void,
-  ): Promise<Item | undefined> {
+  ): Promise<void> {
     const { calls, limits } = this.#surroundings;
+    const { operation } = entry;
+    const { signal } = entry.controller;
     const requestId = calls.idOf(route, operation.group, admitted, operation);
     const label = `${operation.group}.${operation.name}`;
-    return lane.call({ route, label, admitted, requestId, timeout: limits.callTimeout, deadline, signal, onSent });
+    const onAnswer: Call['onAnswer'] = (answer) => {
+      this.#finish(entry, answer, route.isUnrecorded);
+      return entry.confirmed;
+    };
+    return lane.call({
+      route,
+      label,
+      admitted,
+      requestId,
+      timeout: limits.callTimeout,
+      deadline,
+      signal,
+      onSent,
+      onAnswer,
+    });
   }
 
   async #stream(entry: Entry, route: StreamRoute, admitted: Admitted, onSent: () => void): Promise<Item | undefined> {
@@ -256,23 +288,40 @@ export class Session {
   }
 
   /** Ends an entry, with its last update if it has one. */
-  #finish(entry: Entry, last: Item | undefined): void {
-    const { id, group, name } = entry.operation;
+  #finish(entry: Entry, last: Item | undefined, isUnrecorded = last?.error !== undefined): void {
+    const { id, verb, group, name } = entry.operation;
     if (!this.#entries.delete(id)) return;
+    const flags = verb === 'ask' && isUnrecorded && !entry.controller.signal.aborted ? MUST_CONFIRM : undefined;
     try {
-      if (last !== undefined) this.outbox.push(id, serialize(last).text);
+      if (last !== undefined) this.outbox.push(id, serialize({ ...last, ...flags }).text);
     } catch (error) {
-      this.outbox.push(id, serialize({ error: this.#failure(error, `${group}.${name}`) }).text);
+      this.outbox.push(id, serialize({ error: this.#failure(error, `${group}.${name}`), ...flags }).text);
     }
+    if (flags !== undefined)
+      entry.confirmed = new Promise((resolve) =>
+        this.#unconfirmed.set(id, { serial: this.outbox.lastSerial, resolve }),
+      );
     entry.release?.();
+    // The entry may still wait in its lane, outside the budget.
+    entry.operation = { ...entry.operation, input: '' };
     entry.cancelExpiry?.();
     entry.admitted.resolve(undefined);
-    if (entry.operation.verb !== 'ask') {
+    if (verb !== 'ask') {
       entry.controller.abort();
       this.#wakeStreams();
     }
     if (this.isIdle && this.#isClosing) this.outbox.end(this.#failure(stopping()));
     else if (this.isIdle) this.outbox.wake();
+  }
+
+  /** The client repeats neither a call whose answer it has received, nor one that it has closed. */
+  #confirm(received: number, closed: readonly number[]): void {
+    for (const id of closed) this.#unconfirmed.get(id)?.resolve();
+    for (const [id, { serial, resolve }] of this.#unconfirmed) {
+      if (serial > received) break;
+      this.#unconfirmed.delete(id);
+      resolve();
+    }
   }
 
   /** A call that may be in flight stays until its attempt has ended. */

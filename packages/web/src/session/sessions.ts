@@ -6,7 +6,7 @@ import type { Batch } from './outbox.ts';
 import { type Admission, type Attached, Session, type Surroundings } from './session.ts';
 
 /** The idle sessions that are kept in case their last answers were lost, in bytes. The oldest is ended first. */
-const IDLE_BYTES_MAX = threshold('web.sessions.idleBytesMax', 2 ** 24, [2 ** 16]);
+const IDLE_BYTES_MAX = threshold('web.sessions.idleBytesMax', 2 ** 24, [0, 2 ** 13]);
 const SESSION_OVERHEAD = 4_096;
 /** A tab that polls counts as closed when it has sent no frame for this many milliseconds. */
 const POLL_GAP_MAX = 5_000;

@@ -2,8 +2,9 @@
 
 import { os } from '@orpc/server';
 import { RPCHandler } from '@orpc/server/websocket';
+import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
-import { type Message, SOCKET_AGE_MAX, WINDOW } from '../contract.ts';
+import { type Message, SOCKET_AGE_MAX } from '../contract.ts';
 import { webError } from '../errors.ts';
 import type { GatewayUser } from '../routes/route.ts';
 import { parseJson } from '../server/body.ts';
@@ -36,9 +37,9 @@ interface Connection {
 }
 
 /** A client has one frame in flight, and the responses that it has replaced end promptly. */
-const FRAMES_MAX = 8;
+const FRAMES_MAX = threshold('web.sockets.framesMax', 8, [1, 2]);
 /** A socket that has this many unsent bytes takes no frame, which could make it send them again. */
-const UNSENT_MAX = 64 * WINDOW;
+const UNSENT_MAX = threshold('web.sockets.unsentMax', 2 ** 25, [0]);
 /** How long a closing socket may take to send what it has, in milliseconds. */
 const CLOSE_TIMEOUT = 1_000;
 
@@ -105,7 +106,7 @@ export class Sockets {
     this.#connections.add(connection);
     socket.on('error', () => socket.terminate());
     socket.on('message', (data) => {
-      const isOverrun = connection.frames >= FRAMES_MAX || socket.bufferedAmount > UNSENT_MAX;
+      const isOverrun = connection.frames >= FRAMES_MAX.value || socket.bufferedAmount > UNSENT_MAX.value;
       if (isOverrun) return socket.terminate();
       connection.frames++;
       this.#handler
