@@ -4,8 +4,10 @@ import { build } from 'esbuild';
 import express from 'express';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
+import { createGateway } from 'troupe/web';
 import { expect, it } from 'vitest';
 import { until } from '../until.ts';
+import { Room } from './definitions.fixture.ts';
 import { readUntil, serve } from './server.fixture.ts';
 
 const MOUNTS: Record<string, Parameters<typeof serve>[1]> = {
@@ -137,4 +139,26 @@ it('has a client of under 15 kB gzipped, without server code', async () => {
   expect(gzipSync(outputFiles[0]?.contents as Uint8Array).length).toBeLessThan(15_000);
   const server = /packages\/(?!(web|troupe)\/src\/(client|contract))|@orpc\/(server|openapi)/;
   expect(Object.keys(metafile.inputs).filter((path) => server.test(path))).toEqual([]);
+});
+
+it('answers a plain call alike, whether or not its key is percent-encoded', async () => {
+  const { system } = await serve();
+  const value = [new Date(0), 1n, new Map([['a', new Set([NaN])]]), new Uint8Array([1]), Infinity, undefined];
+  using gateway = createGateway(system, {
+    authenticate: () => ({ id: 'ann' }),
+    routes(expose) {
+      const room = expose.entity(Room, () => true);
+      const [echo, fail] = [room.ask('echo', undefined, () => value), room.ask('fail', undefined, () => true)];
+      return { room: { echo, fail, reset: room.ask('reset') } };
+    },
+  });
+  async function post(key: string, name: string): Promise<unknown> {
+    const response = await gateway.fetch(new Request(`http://gateway/api/room/${key}/${name}`, { method: 'POST' }));
+    return [response.status, await response.text()];
+  }
+  expect(await post('a', 'echo')).toEqual([
+    200,
+    '["1970-01-01T00:00:00.000Z","1",[["a",[null]]],"AQ==","Infinity",null]',
+  ]);
+  for (const name of ['echo', 'fail', 'reset']) expect(await post('a', name)).toEqual(await post('%61', name));
 });

@@ -22,6 +22,16 @@ export interface RequestContext {
 export const toOrpcError = (failure: Failure): ORPCError<string, Failure> =>
   new ORPCError(failure.code, { status: statusOf(failure), message: failure.message, data: failure });
 
+export const plainCallOf = ({ headers }: GatewayRequest, key: string, input: unknown): CallRequest => ({
+  key,
+  input,
+  requestId: headers['idempotency-key'],
+  isRepeat: false,
+});
+
+export const isSafeToRetry = (route: CallRoute, call: CallRequest): boolean =>
+  route.isIdempotent && call.requestId !== undefined;
+
 export function routersOf(
   table: RouteTable,
   calls: Calls,
@@ -65,8 +75,8 @@ export function routersOf(
         const { params, body } = parts as { params: { key: string }; body: unknown };
         const [{ key }, { user, request }] = [params, context];
         if (route.verb === 'ask') {
-          const call = { key, input: body, requestId: request.headers['idempotency-key'], isRepeat: false };
-          const isSafe = route.isIdempotent && call.requestId !== undefined;
+          const call = plainCallOf(request, key, body);
+          const isSafe = isSafeToRetry(route, call);
           return reporting(`${group}.${name}`, isSafe, () => calls.run(route, group, name, user, call));
         }
         return reporting(`${group}.${name}`, true, async () => {

@@ -18,7 +18,7 @@ import { failureOf, isTokenError, statusOf } from './failures.ts';
 import type { Feed } from './feed.ts';
 import type { GatewayRequest, Settings } from './options.ts';
 import { checkOrigin } from './origins.ts';
-import { type RequestContext, routersOf, toOrpcError } from './procedures.ts';
+import { isSafeToRetry, plainCallOf, type RequestContext, routersOf, toOrpcError } from './procedures.ts';
 import { Quotas } from './quotas.ts';
 import { Streams } from './streams.ts';
 
@@ -39,10 +39,14 @@ export interface Outbound {
 }
 
 const CODEC = { customJsonSerializers: SERIALIZERS };
-const serializer = new StandardRPCSerializer(new StandardRPCJsonSerializer(CODEC));
+const jsonSerializer = new StandardRPCJsonSerializer(CODEC);
+const serializer = new StandardRPCSerializer(jsonSerializer);
+/** `/GROUP/KEY/NAME`, if no part needs decoding. */
+const SIMPLE_PATH = /^\/([\w-]+)\/([^/%]+)\/([\w-]+)$/;
 
 export class Responder {
   readonly sockets: Sockets;
+  readonly #calls: Calls;
   readonly #streams: Streams;
   readonly #exchanges: Exchanges;
   readonly #quotas: Quotas;
@@ -56,6 +60,7 @@ export class Responder {
   constructor(host: ClientHost, settings: Settings, table: RouteTable) {
     const { limits } = settings;
     const [calls, quotas] = [new Calls(limits), new Quotas(host, limits)];
+    this.#calls = calls;
     this.#quotas = quotas;
     this.#table = table;
     this.#streams = new Streams(host, table, limits, quotas.streams);
@@ -144,13 +149,29 @@ export class Responder {
     try {
       const reserve = (bytes: number): unknown => (isSession && isSmallFrame(bytes)) || reservation.growTo(bytes);
       const body = await readBody(headers, request.read, limits.bodyBytes, reserve);
-      if (!isSession) return await this.#callProcedure(request, user, body, isRpc);
+      if (!isSession) return await this.#post(request, user, body, isRpc);
       // The session counts the calls of a frame by itself.
       reservation.release();
       const link = await this.#exchanges.open(user, body, this.sockets.isAvailable);
       return eventStream(link, link.messages('data: ', '\n\n'));
     } finally {
       reservation.release();
+    }
+  }
+
+  /** Answers a plain call directly, which saves the time of oRPC's handler. Other requests go to that handler. */
+  async #post(request: Inbound, user: GatewayUser, body: unknown, isRpc: boolean): Promise<Outbound> {
+    const path = request.url.pathname.slice(this.#settings.prefix.length);
+    const [, group = '', key = '', name = ''] = SIMPLE_PATH.exec(path) ?? [];
+    const route = this.#table.get(group)?.get(name);
+    if (route?.verb !== 'ask') return await this.#callProcedure(request, user, body, isRpc);
+    const call = plainCallOf(request, key, body);
+    try {
+      return json(200, jsonSerializer.serialize(await this.#calls.run(route, group, name, user, call))[0]);
+    } catch (error) {
+      const failure = failureOf(error, this.#host.log, `${group}.${name}`);
+      const isRetryable = failure.isRetryable && isSafeToRetry(route, call);
+      return json(statusOf(failure), jsonSerializer.serialize({ ...failure, isRetryable })[0]);
     }
   }
 
