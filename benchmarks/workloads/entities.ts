@@ -30,7 +30,8 @@ export const ENTITIES: readonly Workload[] = [
     about: `${overHttp(64)} \`server-memory\` is the resident anonymous memory of the whole server process.`,
     results: [rate('http-increment-64', 'requests/s'), cost('server-memory', 'MiB')],
     count: 100_000,
-    warmsAfter: 3_000,
+    // V8 is still compiling the server after 20,000 requests.
+    warmsAfter: 30_000,
   },
   {
     name: 'http-increment-1',
