@@ -208,3 +208,28 @@ it('reports a gap to a live follow that a later call has overtaken while its che
   const { ask, follow } = ann.room('a');
   expect(await Promise.all([follow.tokens().next(), ask.say('x')].map(codeOf))).toEqual(['TROUPE_WEB_STREAM_GAP', '1']);
 });
+
+it('reports a gap if only the answer to a later call arrived before the session was lost', async () => {
+  let current: Api;
+  const served = await serve({}, () => (request, response) => current.handle(request, response), '0.4');
+  current = served.gateway;
+  const { ask, follow } = served
+    .clientOf('ann', {
+      async fetch(request, init) {
+        const response = await fetch(request, init);
+        if (current !== served.gateway) return response;
+        // A full window holds back the updates of streams, but not answers. These get the id of no operation instead.
+        const withholding = new TransformStream<Uint8Array, Uint8Array>({
+          transform: (chunk, output) =>
+            output.enqueue(Buffer.from(String(Buffer.from(chunk)).replace(/\[(\d+),1,/g, '[$1,0,'))),
+        });
+        return new Response(response.body?.pipeThrough(withholding), response);
+      },
+    })
+    .room('a');
+  const first = codeOf(follow.tokens().next());
+  await ask.say('missed');
+  current.close();
+  current = served.createReplica();
+  expect(await first).toBe('TROUPE_WEB_STREAM_GAP');
+});

@@ -14,6 +14,8 @@ export interface Entry {
   mayBeAccepted: boolean;
   /** Whether the last frame listed the stream as paused. */
   isPaused: boolean;
+  /** Whether a later call to the stream's key has ended. Its answer can arrive before the stream's first update. */
+  hasLaterCall?: true;
   /** The credentials when the call was made, if they come from a function. */
   readonly madeWith: Credentials | undefined;
   /** The credentials of a call's first attempt, and their user if that is known. */
@@ -63,7 +65,7 @@ export class Operations {
     const flags = { isAccepted: false, mayBeAccepted: false, isPaused: false };
     const entry: Entry = { id, task, ...flags, madeWith, credentials: undefined, user: undefined };
     this.entries.set(id, entry);
-    if (task instanceof PendingCall) task.onSettled = () => this.#drop(entry);
+    if (task instanceof PendingCall) task.onSettled = () => this.#onSettled(entry);
     else this.#readers.set(task, entry);
     this.#onChange(true);
   }
@@ -136,7 +138,7 @@ export class Operations {
       const { task, mayBeAccepted } = entry;
       const { verb, key } = task.request;
       // A follow that has delivered nothing has missed nothing, unless a later call has made its handler send.
-      if (mayBeAccepted && (verb !== 'follow' || called.has(key))) task.isRepeat = true;
+      if (mayBeAccepted && (verb !== 'follow' || entry.hasLaterCall || called.has(key))) task.isRepeat = true;
       if (task instanceof PendingCall) {
         if (mayBeAccepted) called.add(key);
         task.isSent = false;
@@ -175,6 +177,14 @@ export class Operations {
     task.report('reconnecting');
     const timer = setTimeout(() => this.#readers.delete(task) && this.add(task), backoff(task.failures++));
     this.#readers.set(task, () => clearTimeout(timer));
+  }
+
+  #onSettled(call: Entry): void {
+    const { key } = call.task.request;
+    for (const each of this.#readers.values())
+      if (typeof each !== 'function' && each.mayBeAccepted && each.id < call.id && each.task.request.key === key)
+        each.hasLaterCall = true;
+    this.#drop(call);
   }
 
   #drop({ id, mayBeAccepted }: Entry): void {

@@ -268,15 +268,19 @@ export class Session {
       while (mustWait()) await (this.#changed ??= Promise.withResolvers()).promise;
       if (!signal.aborted) this.outbox.push(id, text);
     };
+    let [isOpen, isOvertaken] = [false, false];
     // A source that cannot be opened must not block the calls to its key permanently.
-    const cancelTimer = host.after(limits.callTimeout, onSent);
-    let isOpen = false;
+    const cancelTimer = host.after(limits.callTimeout, () => {
+      isOvertaken = true;
+      onSent();
+    });
     await readSource(host, route, admitted, {
       signal,
       cursor,
       reportsGaps,
       push: (_item, { text }) => {
         if (!isOpen) {
+          if (isOvertaken && route.isLive && reportsGaps) throw gap();
           isOpen = true;
           cancelTimer();
           onSent();
