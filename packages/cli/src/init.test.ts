@@ -1,23 +1,26 @@
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { testDirectory } from '@troupe/test/directories';
 import { expect, test } from 'vitest';
 import { ownDependency } from './own-dependency.ts';
+import { projectFiles } from './project-files.ts';
 import { troupe } from './troupe.fixture.ts';
 
 test('writes the chosen template beside other files', async () => {
   const directory = join(testDirectory(), 'My Shop');
   mkdirSync(join(directory, '.git'), { recursive: true });
-  const { code, stdout } = await troupe(['init', directory, '--template', 'durable', '--troupe', 'a.tgz', '--json']);
+  const tarball = join(directory, '../a.tgz');
+  writeFileSync(tarball, 'packed');
+  const { code, stdout } = await troupe(['init', directory, '--template', 'durable', '--troupe', tarball, '--json']);
   const { files } = JSON.parse(stdout);
   expect(code).toBe(0);
   expect(files).toContain('shop.ts');
   expect(readdirSync(directory).sort()).toEqual(['.git', ...files].sort());
   expect(JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'))).toMatchObject({
     name: 'my-shop',
-    dependencies: { troupe: `file:${resolve('a.tgz')}` },
+    dependencies: { troupe: 'file:troupe.tgz' },
   });
+  expect(readFileSync(join(directory, 'troupe.tgz'), 'utf8')).toBe('packed');
 });
 
 test('writes nothing if a file or a broken link is in the way', async () => {
@@ -53,10 +56,37 @@ test.each([
   );
 });
 
-test('a project from a clone installs it by its Git URL', () => {
-  const clone = testDirectory();
-  const folder = join(clone, 'packages/cli/src');
-  expect(ownDependency(undefined, folder)).toBeUndefined();
-  mkdirSync(join(clone, '.git'));
-  expect(ownDependency(undefined, folder)).toBe(`git+${pathToFileURL(clone)}`);
+test('a project from a clone gets a tarball, or nothing if the build fails', async () => {
+  const [clone, project] = [testDirectory(), testDirectory()];
+  const init = () => troupe(['init', project, '--troupe', clone, '--json']);
+  expect(await init()).toMatchObject({ code: 1, stdout: expect.stringContaining('neither a tarball nor a clone') });
+
+  const script = join(clone, 'scripts/pack/pack-standalone.ts');
+  const pack = "require('node:fs').writeFileSync(process.argv[2] + '/troupe-1.tgz', 'built'); console.log('output');";
+  mkdirSync(join(script, '..'), { recursive: true });
+  writeFileSync(script, `${pack} process.exit(1);`);
+  expect(await init()).toMatchObject({ code: 1, stdout: expect.stringContaining('Cannot build Troupe') });
+  expect(readdirSync(project)).toEqual([]);
+
+  writeFileSync(script, pack);
+  expect(JSON.parse((await init()).stdout)).toMatchObject({ troupe: 'file:troupe.tgz' });
+  expect(readFileSync(join(project, 'troupe.tgz'), 'utf8')).toBe('built');
+});
+
+test('the command finds the clone that it runs in', () => {
+  expect(ownDependency()).toBe(`file:${resolve(import.meta.dirname, '../../..')}`);
+});
+
+test.each([
+  ['npm/10.8.2 node/v20.20.2 linux x64', process.versions.node],
+  ['npm/11.6.0 node/v24.1.0 linux x64', undefined],
+  [undefined, undefined],
+])('a project installs Node.js only if the user has an old one: %s', (userAgent, version) => {
+  const manifest = JSON.parse(String(projectFiles('actors', 'app', '0.4.0', userAgent).get('package.json')));
+  expect(manifest.devDependencies.node).toBe(version);
+});
+
+test('a project allows Git dependencies only if Troupe is one', () => {
+  expect(projectFiles('actors', 'app', 'git+file:///clone').get('.npmrc')).toBe('allow-git=root\n');
+  expect(projectFiles('actors', 'app', 'file:troupe.tgz').has('.npmrc')).toBe(false);
 });

@@ -1,13 +1,13 @@
 /** Troupe is not on a registry, so a new project installs it from the same place as the copy that wrote the project. */
 
 import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join, resolve, sep } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { dirname, isAbsolute, join, resolve, sep } from 'node:path';
+import { isClone } from './own-tarball.ts';
 
 type Dependencies = Readonly<Record<string, string>>;
 
 /**
- * Returns the value of the dependency `troupe`, or undefined if the source of this copy is unknown.
+ * Returns the source of this copy in npm's notation, or undefined if it is unknown.
  *
  * @param given A source that the user has chosen instead.
  * @param folder The folder of this module.
@@ -17,7 +17,7 @@ export function ownDependency(given?: string, folder: string = import.meta.dirna
   const parts = folder.split(sep);
   if (!parts.includes('node_modules')) {
     const clone = resolve(folder, '../../..');
-    return existsSync(join(clone, '.git')) ? `git+${pathToFileURL(clone)}` : undefined;
+    return isClone(clone) ? `file:${clone}` : undefined;
   }
   // From a Git URL, npx installs the package under the name of the workspace.
   const installedAs = parts[parts.lastIndexOf('node_modules') + 1] as string;
@@ -39,6 +39,6 @@ function dependenciesOf(project: string): Dependencies {
 /** A relative path would lead elsewhere from the new project. */
 function withAbsolutePath(source: string, base: string): string {
   const isUrl = /^[\w+]+:\/\//.test(source);
-  const isPath = !isUrl && /^file:|^\.|\.tgz$/.test(source);
+  const isPath = !isUrl && (isAbsolute(source) || /^file:|^\.|\.tgz$/.test(source));
   return isPath ? `file:${resolve(base, source.replace(/^file:/, ''))}` : source;
 }

@@ -3,8 +3,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
-/** The text of each file, by name. */
-export type ProjectFiles = ReadonlyMap<string, string>;
+/** The contents of each file, by name. */
+export type ProjectFiles = Map<string, string | Buffer>;
 
 export const TEMPLATES = {
   actors: { summary: 'Actors that count words on every CPU core.', seeds: 200, guide: 'tutorial/first-actor' },
@@ -29,8 +29,13 @@ const COMPILER_OPTIONS = {
   noEmit: true,
 };
 
-/** @param troupe The value of the dependency `troupe`. */
-export function projectFiles(template: Template, directory: string, troupe: string): ProjectFiles {
+/**
+ * @param troupe The value of the dependency `troupe`.
+ * @param userAgent The package manager's user agent. It names the user's own Node.js, which in a clone can be older than
+ * the one that runs this command.
+ */
+export function projectFiles(template: Template, directory: string, troupe: string, userAgent = ''): ProjectFiles {
+  const needsNode = Number(/\bnode\/v(\d+)/.exec(userAgent)?.[1]) < 24;
   const { summary, seeds, guide } = TEMPLATES[template];
   const name =
     basename(directory)
@@ -41,26 +46,33 @@ export function projectFiles(template: Template, directory: string, troupe: stri
     name,
     private: true,
     type: 'module',
-    engines: { node: '>=24' },
+    ...(!needsNode && { engines: { node: '>=24' } }),
     scripts: {
       start: 'node main.ts',
-      test: 'node --test',
+      // Without file names, an old Node.js would find no test and report success.
+      test: 'node --test test.ts "**/*.test.ts"',
       sim: `troupe sim ./simulation.ts --seeds ${seeds} --strict`,
       bench: 'troupe bench ./bench.ts',
       check: 'tsc',
     },
     dependencies: { troupe },
-    devDependencies: { '@types/node': '^24.0.0', typescript: '^7.0.2' },
+    devDependencies: {
+      '@types/node': '^24.0.0',
+      ...(needsNode && { node: process.versions.node }),
+      typescript: '^7.0.2',
+    },
+    // The two addons have prebuilt binaries.
+    allowScripts: { lmdb: false, 'msgpackr-extract': false, ...(needsNode && { node: true }) },
   };
   const readme = `# ${name}
 
-${summary} It needs Node.js 24 or later.
+${summary} ${needsNode ? 'Its scripts use the Node.js in `node_modules`, as `npx node` does.' : 'It needs Node.js 24 or later.'}
 
 | Command | Effect |
 | --- | --- |
 | \`npm install\` | installs Troupe and TypeScript |
 | \`npm start\` | runs main.ts |
-| \`npm test\` | runs test.ts |
+| \`npm test\` | runs test.ts, and files that end in .test.ts |
 | \`npm run sim\` | runs simulation.ts under random faults |
 | \`npm run bench\` | measures bench.ts |
 | \`npm run check\` | checks the types |
@@ -73,6 +85,8 @@ Continue with [the manual](node_modules/troupe/manual/docs/${guide}.md).
     ['tsconfig.json', `${JSON.stringify({ compilerOptions: COMPILER_OPTIONS }, null, 2)}\n`],
     ['README.md', readme],
     ['.gitignore', 'node_modules\ndata\n'],
+    // From version 12 on, npm rejects Git dependencies by default.
+    ...(/^git|\.git(#|$)/.test(troupe) ? [['.npmrc', 'allow-git=root\n'] as const] : []),
     ...readdirSync(sources).map((file) => [file, readFileSync(join(sources, file), 'utf8')] as const),
   ]);
 }
