@@ -1,4 +1,5 @@
 /** Services and nodes with default settings that have served one request. */
+import { memberName } from '@troupe/actors';
 import { createSystem } from 'troupe';
 import * as dht from 'troupe/dht';
 import * as lock from 'troupe/lock';
@@ -12,7 +13,11 @@ export const idle: Readonly<Record<string, Prepare>> = {
     const system = await createSystem({ defaults: '0.4', nodes: IDLE_NODES, logLevel: 'error' });
     const store = await dht.start(system, { nodes: IDLE_NODES });
     await store.put('key', 'value');
-    const countRunning = async () => countAnswers((await store.status()).members);
+    // A request such as `status` would end the idle period.
+    const countRunning = async () => {
+      const members = await Promise.all(IDLE_NODES.map((id) => system.whereis(memberName(store.name, id))));
+      return members.filter((member) => member !== undefined).length;
+    };
     return idleBench('dht', countRunning, () => system[Symbol.asyncDispose]());
   },
   async lock() {

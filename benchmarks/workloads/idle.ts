@@ -6,8 +6,7 @@ export const IDLE_NODES: readonly string[] = ['n1', 'n2', 'n3'];
 
 /** V8 compiles and collects garbage in the background after a start, and services slow down only once they are idle. */
 const SETTLING_FACTOR = 6;
-/** A DHT's members probe every 5 seconds. The median of shorter samples would depend on how many include a probe. */
-const SAMPLE_MILLISECONDS = { dht: 5_000, other: 2_000 } as const;
+const SAMPLE_MILLISECONDS = 2_000;
 
 function workload(name: string, service: string, nodes = 'three'): Workload {
   const about = `The CPU use of a process with ${nodes} worker nodes and ${service}, while no request arrives.`;
@@ -22,7 +21,8 @@ export const IDLE: readonly Workload[] = [
 ];
 
 /**
- * Measures the CPU time of the whole process while it waits.
+ * Measures the CPU time of the whole process while it waits. Each figure is the mean since the process settled, because
+ * the median of separate samples would leave out work that a service does a few times per minute.
  *
  * @param countRunning returns how many of the `nodes` still run the subject. It must not wake an idle service.
  */
@@ -32,13 +32,16 @@ export function idleBench(
   close: () => Promise<void>,
   nodes = IDLE_NODES.length,
 ): Bench {
+  let [started, usage] = [performance.now(), process.cpuUsage()];
   return {
-    settle: (milliseconds) => sleep(SETTLING_FACTOR * milliseconds),
+    async settle(milliseconds) {
+      await sleep(SETTLING_FACTOR * milliseconds);
+      [started, usage] = [performance.now(), process.cpuUsage()];
+    },
     // With `warm`, the harness forces no garbage collection, whose background work would count in the next sample.
     warm: async () => ({ sent: 1, handled: 1, milliseconds: Infinity }),
     async run() {
-      const [started, usage] = [performance.now(), process.cpuUsage()];
-      await sleep(SAMPLE_MILLISECONDS[name === 'dht' ? 'dht' : 'other']);
+      await sleep(SAMPLE_MILLISECONDS);
       const { user, system } = process.cpuUsage(usage);
       const milliseconds = performance.now() - started;
       const figures = { [name]: (user + system) / 10 / milliseconds };

@@ -146,6 +146,23 @@ describe('members', () => {
       await world.sleep(3_500);
       expect(await suspected()).toMatchObject({ suspected: [] });
     }));
+
+  it.each([1, 2, 3, 4])('that probe rarely suspect a hung member soon after the store is used (seed %i)', (seed) =>
+    simulate(
+      3,
+      async (system, world) => {
+        const store = await start(system, SMALL);
+        await world.sleep(60_000);
+        world.pause('n2', 20_000);
+        for (const key of keysOf(10)) {
+          void codeOf(store.put(key, 1));
+          await world.sleep(500);
+        }
+        expect((await store.status({ timeout: 100 })).members.get('n1')).toMatchObject({ suspected: ['n2'] });
+      },
+      { defaults: '0.4', seed },
+    ),
+  );
 });
 
 it('reports diverging replicas with check() and fixes them with repair()', () =>

@@ -97,7 +97,8 @@ export class ClientHost implements Scheduler {
   readonly owner: System | Context;
   /** Set by an actor whose `ctx` serves many concurrent callers, so that none can close a handle under the others. */
   sharesHandles = false;
-  private readonly kernel: BareKernel;
+  /** @internal */
+  readonly kernel: BareKernel;
   private readonly timers = new Set<Cancel>();
   private readonly endListeners = new Set<() => void>();
   private readonly runDetached: (body: () => unknown) => void;

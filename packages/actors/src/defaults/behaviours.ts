@@ -210,8 +210,8 @@ export const BEHAVIOURS = {
   rareDhtProbes: {
     values: FROM_0_4,
     current:
-      'While a DHT on threads is healthy, each member probes another every 5 seconds, unless you set `probeInterval` or `partitionStrategy`.',
-    risk: 'Each member of a healthy DHT on threads probes another every second. That finds a hung member sooner, and uses more CPU time.',
+      'Outside a cluster, each member of a healthy, idle DHT probes another every 25 seconds, unless you set `probeInterval` or `partitionStrategy`.',
+    risk: 'Each member of an idle DHT on threads probes another every second. That finds a hung member sooner, and uses more CPU time.',
   },
   rejectsOlderCopy: {
     values: FROM_0_4,

@@ -6,9 +6,13 @@ import type { NodeId } from '@troupe/protocol';
 import { type Cancel, clientHost } from '@troupe/service-kit';
 import { DhtViewRelay, viewTopic } from './actors.ts';
 import type { StoreSettings } from './options.ts';
+import { reportsUsage, usageTopic } from './usage-reports.ts';
 
-/** Clients avoid a slow member by themselves, so a healthy store needs few probes. */
-const STABLE_MULTIPLIER = { usual: 4, rare: 20 } as const;
+/**
+ * Clients avoid a slow member by themselves, so a healthy store needs few probes. With the rare rate, members also probe
+ * when a client reports that the store is in use.
+ */
+const STABLE_MULTIPLIER = { usual: 4, rare: 100 } as const;
 
 type Report = (observer: NodeId, unreachable: readonly NodeId[]) => void;
 
@@ -22,6 +26,8 @@ export class FailureDetector {
   #cluster: Membership | undefined;
   #relay: AsyncDisposable | undefined;
   #unsubscribe: Cancel | undefined;
+  #unsubscribeUsage: Cancel | undefined;
+  #probedAt = -Infinity;
 
   constructor(system: System, store: string, report: Report) {
     this.#system = system;
@@ -41,7 +47,9 @@ export class FailureDetector {
     });
     const subscriber = await host.spawn(DhtViewRelay, this.#store, { node: host.node });
     this.#relay = subscriber;
-    const rate = !hasProbeInterval && host.defaults.get('rareDhtProbes') ? 'rare' : 'usual';
+    const rate = !hasProbeInterval && reportsUsage(host) ? 'rare' : 'usual';
+    if (rate === 'rare')
+      this.#unsubscribeUsage = host.subscribe(usageTopic(this.#store), () => this.#probe(host.now(), probeInterval));
     // With any other strategy, a member that notices a partition later would serve in the minority for longer.
     const stableMultiplier = core.partitionStrategy === 'continue' ? STABLE_MULTIPLIER[rate] : 1;
     const options = { name: this.#name, nodes: Object.fromEntries(nodes), probeInterval, stableMultiplier, subscriber };
@@ -82,7 +90,15 @@ export class FailureDetector {
   async close(): Promise<void> {
     await Promise.all([...this.#views.values(), this.#cluster].map((handle) => handle?.close()));
     this.#unsubscribe?.();
+    this.#unsubscribeUsage?.();
     await this.#relay?.[Symbol.asyncDispose]();
+  }
+
+  /** Many nodes may report together. */
+  #probe(now: number, probeInterval: number): void {
+    if (now - this.#probedAt < 2 * probeInterval) return;
+    this.#probedAt = now;
+    for (const view of this.#views.values()) view.probe();
   }
 
   async #observe(id: string): Promise<void> {

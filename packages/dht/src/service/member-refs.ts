@@ -12,6 +12,7 @@ import {
 import { type DhtReply, type DhtRequest, errorOf } from '../index.ts';
 import { groupName, type MemberRef } from './actors.ts';
 import { dhtError } from './errors.ts';
+import { reportsUsage, UsageReports } from './usage-reports.ts';
 
 /** How long `ask` waits for space in a full buffer, in milliseconds. */
 const FULL_TIMEOUT = 1_000;
@@ -23,10 +24,12 @@ export class MemberRefs {
   /** The members that are running in other processes. */
   #remote: ReadonlyMap<NodeId, MemberRef> = new Map();
   readonly #stopWatching: Cancel | undefined;
+  readonly #usage: UsageReports | undefined;
 
   constructor(host: ClientHost, store: string) {
     this.#host = host;
     this.#store = store;
+    if (reportsUsage(host)) this.#usage = host.kernel.use(UsageReports);
     if (host.process !== undefined)
       this.#stopWatching = watchMembers<MemberRef>(host, groupName(store), (found) => this.#learn(found));
   }
@@ -51,6 +54,7 @@ export class MemberRefs {
 
   /** The caller must be detached from any actor, so that the ask inherits no deadline. */
   send(id: NodeId, request: DhtRequest, options: AskOptions): Promise<DhtReply> {
+    this.#usage?.report(this.#store, this.#host.now());
     // An ask to a node that is down fails with the same error as an ask that was in flight when the node crashed.
     const ask = (ref: MemberRef | undefined): Promise<DhtReply> =>
       ref !== undefined && this.#host.isNodeUp(ref) ? ref.ask.request(request, options) : this.#notRunning(id);

@@ -1,7 +1,8 @@
-/** Requests from the application: reading the view, updating the profile, leaving, and removing a failed member. */
+/** Requests from the application: reading the view, updating the profile, probing, leaving, and removing a failed member. */
 import type { NodeId, RequestId } from '@troupe/protocol';
 import { announce, FANOUT, record, sample, send } from './gossip.ts';
 import { isMetadata, isRole, type Profile } from './member.ts';
+import { stopResting } from './probe.ts';
 import { type Out, ownRecord, type SwimReply, type SwimRequest, type SwimState } from './state.ts';
 
 /** A leaving member repeats its announcement for this many probe intervals before it gives up. */
@@ -20,6 +21,10 @@ export function onRequest(state: SwimState, id: RequestId | null, request: SwimR
       break;
     case 'remove':
       out.reply(id, remove(state, request.id));
+      break;
+    case 'probe':
+      stopResting(state, out);
+      out.reply(id, DONE);
       break;
     case 'leave':
       leave(state, id, out);

@@ -23,6 +23,8 @@ export type SwimRequest =
   /** If `after` is the current version, the reply is `unchanged`. */
   | { readonly kind: 'view'; readonly after?: number }
   | ({ readonly kind: 'update' } & Partial<Profile>)
+  /** The next probe follows within `probeInterval`, even if `stableMultiplier` has postponed it. */
+  | { readonly kind: 'probe' }
   /** The reply waits until another member knows of the departure, or for a few probe intervals. */
   | { readonly kind: 'leave' }
   /** Marks a failed member as left, so that it no longer counts in the split-brain resolver. */

@@ -96,6 +96,12 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
     this.poller.refresh();
   }
 
+  /** @internal Makes the observed member probe within one interval. A member that is down misses the request. */
+  probe(): void {
+    const ask = async (): Promise<unknown> => (await this.find(this.poller.observer)).ask.request({ kind: 'probe' });
+    this.host.detached(ask).catch(() => {});
+  }
+
   /** Whether the handle was closed, or its owner stopped. */
   get closed(): boolean {
     return this.lifetime.isClosed;

@@ -1,5 +1,5 @@
 /** Serves the reads of one connection from shared memory, if the store runs on the threads of this process. */
-import { memberName, System } from '@troupe/actors';
+import { memberName } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { NodeId } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
@@ -22,7 +22,7 @@ export class SharedReads {
   constructor(connection: Connection) {
     const { host, client, description } = connection;
     this.#connection = connection;
-    this.#kernel = host.owner instanceof System ? host.owner.kernel : host.owner.cell.kernel;
+    this.#kernel = host.kernel;
     this.#budget = this.#kernel.use(ReadBudget);
     if (description.isOnThreads !== true || description.quorums === undefined) return;
     const source = { retryTicks: OPEN_TIMEOUT, open: this.#open.bind(this) };

@@ -1,0 +1,35 @@
+/** Reports to a store's failure detector that the store is in use. The detector rarely probes an idle store. */
+import { defineTopic, type Topic } from '@troupe/actors';
+import { type BareKernel, Topics } from '@troupe/actors/host';
+import type { ClientHost } from '@troupe/service-kit';
+
+/** A node reports a store at most once in each interval of this many milliseconds. */
+const REPORT_INTERVAL = 1_000;
+
+export const usageTopic = (store: string): Topic<null> => defineTopic(`troupe/dht/usage/${store}`);
+
+/** In a cluster, clients with other defaults would not report. */
+export const reportsUsage = (host: ClientHost): boolean =>
+  host.process === undefined && host.defaults.get('rareDhtProbes');
+
+/** All clients on a node share one instance. */
+export class UsageReports {
+  readonly #topics: Topics;
+  /** The stores that were reported in the current interval. */
+  readonly #reported = new Set<string>();
+  #intervalEnd = 0;
+
+  constructor(kernel: BareKernel) {
+    this.#topics = kernel.use(Topics);
+  }
+
+  report(store: string, now: number): void {
+    if (now >= this.#intervalEnd) {
+      this.#intervalEnd = now + REPORT_INTERVAL;
+      this.#reported.clear();
+    }
+    if (this.#reported.has(store)) return;
+    this.#reported.add(store);
+    this.#topics.publish(usageTopic(store), null);
+  }
+}
