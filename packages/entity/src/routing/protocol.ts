@@ -12,6 +12,7 @@ import {
   type StoreIdentity,
 } from '../store/entity-store.ts';
 import type { StagingTarget } from '../store/postgres-staging.ts';
+import type { PackedChanges } from './packed-changes.ts';
 import type { Need } from './placement.ts';
 
 /** A message for an entity. The host accepts it only while it serves the shard with this epoch. */
@@ -204,6 +205,7 @@ export type CoordinatorMessage =
   /** Answered with the records of the first ids, at least one. */
   | { readonly op: 'entity-load'; readonly ids: readonly EntityId[] }
   | { readonly op: 'entity-save'; readonly changes: readonly EntityChange[] }
+  | ({ readonly op: 'entity-save-packed' } & PackedChanges)
   | { readonly op: 'entity-epochs'; readonly shards: readonly number[] }
   /** The node has stopped serving these shards, because a save failed or was fenced off. */
   | { readonly op: 'entity-lost'; readonly leases: readonly Lease[]; readonly isFenced: boolean };

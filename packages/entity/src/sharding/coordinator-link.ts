@@ -6,6 +6,7 @@ import { threshold } from '@troupe/protocol/internal';
 import { type EntityRecord, pack, peekRecord } from '../data/record.ts';
 import { notStarted } from '../errors.ts';
 import { type Namespace, register } from '../namespaces.ts';
+import { unpackChanges } from '../routing/packed-changes.ts';
 import type { Need } from '../routing/placement.ts';
 import type {
   CoordinatorMessage,
@@ -76,6 +77,13 @@ export class CoordinatorLink {
       'entity-need': { fields: [], handle: (_from, { need, retryIn }) => this.started.onNeed(need, retryIn) },
       'entity-load': { fields: [['ids', list]], handle: (_from, { ids }) => this.load(ids) },
       'entity-save': { fields: [['changes', list]], handle: (_from, { changes }) => this.started.save(changes) },
+      'entity-save-packed': {
+        fields: [
+          ['entries', list],
+          ['keys', list],
+        ],
+        handle: (_from, packed) => this.started.save(unpackChanges(packed)),
+      },
       'entity-epochs': { fields: [['shards', list]], handle: (_from, { shards }) => this.started.store.epochs(shards) },
       'entity-lost': {
         fields: [['leases', list]],

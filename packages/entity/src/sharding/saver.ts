@@ -14,7 +14,8 @@ import type { Activation } from '../activation/activation.ts';
 import { RECOVERY_DELAY } from '../delivery/outbox.ts';
 import type { Output } from '../delivery/work.ts';
 import { namespaceOf } from '../namespaces.ts';
-import { type Lease, Outcome } from '../routing/protocol.ts';
+import { packChanges } from '../routing/packed-changes.ts';
+import { type CoordinatorMessage, type Lease, Outcome } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
 import { RULES } from '../rules.ts';
 import { type EntityChange, itemSize } from '../store/entity-store.ts';
@@ -22,7 +23,7 @@ import { Progress } from '../waiting.ts';
 
 const BATCH_BYTES = threshold('entity.saver.batchBytes', 2 ** 22, [1, 64, 1_024]);
 const BATCH_ENTITIES = threshold('entity.saver.batchEntities', 1_024, [1, 2, 5]);
-/** After a batch of this size, a worker waits for one turn of its event loop before it starts the next. */
+/** A worker packs a batch of this size, and waits for one turn of its event loop before it starts the next. */
 const BUSY_ENTITIES = threshold('entity.saver.busyEntities', 8, [1, 2]);
 /**
  * How long a change that nothing waits for may wait for another one, in milliseconds. An outbox that has been
@@ -188,13 +189,19 @@ export class Saver {
     const { coordinator } = routerFor(this.kernel, (entries[0] as Entry).activation.type.name);
     const shards = reads.map(({ activation }) => activation.shard);
     const [fenced, epochs] = (await Promise.all([
-      changes.length === 0 ? [] : coordinator.call(0, { op: 'entity-save', changes }),
+      changes.length === 0 ? [] : coordinator.call(0, this.saveMessage(changes)),
       shards.length === 0 ? [] : coordinator.call(0, { op: 'entity-epochs', shards }),
     ])) as [readonly number[], readonly number[]];
     return [
       ...fenced.map((index) => writes[index] as Entry),
       ...reads.filter(({ activation }, index) => activation.epoch !== epochs[index]),
     ];
+  }
+
+  private saveMessage(changes: readonly EntityChange[]): CoordinatorMessage {
+    return this.kernel.index === 0 || changes.length < BUSY_ENTITIES.value
+      ? { op: 'entity-save', changes }
+      : { op: 'entity-save-packed', ...packChanges(changes) };
   }
 
   private release(activation: Activation, state: Uint8Array, outputs: readonly Output[]): void {
