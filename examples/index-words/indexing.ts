@@ -41,7 +41,7 @@ export class Index {
 }
 
 /** The asks in flight to each reader, so that it never waits for its next piece. */
-const ASKS_PER_READER = 3;
+const ASKS_PER_READER = 2;
 /** The folder is listed this many times as fast as it is read, so its size is known before half of it is read. */
 const LISTING_PACE = 2;
 

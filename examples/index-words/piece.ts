@@ -32,7 +32,9 @@ export interface Counted {
 }
 
 /** A larger piece repeats more of its identifiers, so merging its counts costs less in proportion. */
-const PIECE_BYTES = 2 ** 22;
+const PIECE_BYTES = 2 ** 23;
+/** A larger file is classified by its first bytes, so that a reader does not read it in vain. */
+const LARGE_BYTES = 2 ** 17;
 /** The maximum slices per piece. Empty files would otherwise never fill one. */
 const SLICES_MAX = 1_024;
 /** The number of bytes read at a time in the search for a separator. */
@@ -43,7 +45,8 @@ export function* cut(files: Iterable<File>, isAll: boolean, bytes: number = PIEC
   let free = bytes;
   for (const file of files) {
     // A large file that will be skipped is no work. Its empty slice lets a reader report it.
-    const isSkipped = file.size > bytes && readSlice({ file, from: 0, to: 0 }, isAll, () => {}) !== undefined;
+    const isLarge = file.size > Math.min(bytes, LARGE_BYTES);
+    const isSkipped = isLarge && readSlice({ file, from: 0, to: 0 }, isAll, () => {}) !== undefined;
     const size = isSkipped ? 0 : file.size;
     let from = 0;
     do {
