@@ -3,7 +3,7 @@
  * An idle cluster sends almost nothing, and the process whose status changes first notifies the others.
  */
 
-import { isRef } from '@troupe/actors';
+import type { HostShards } from '../routing/protocol.ts';
 import type { PeerStatus } from './actors.ts';
 
 /** How long a process keeps asking after a change, in milliseconds. */
@@ -13,8 +13,11 @@ const NOTIFIED_TIME = ACTIVE_TIME / 2;
 /** An idle process asks about one peer in this time, in case it has missed a notification. */
 const IDLE_TIME_PER_PEER = 15_000;
 
-const textOf = (status: PeerStatus): string =>
-  JSON.stringify(status, (_key, value: unknown) => (isRef(value) ? String(value) : value));
+/** Only the hosts are refs. A replacer function would be called for every number of every lease. */
+function textOf({ hosts, borrowed = [], ...rest }: PeerStatus): string {
+  const plain = (shards: HostShards): unknown => ({ ...shards, host: String(shards.host) });
+  return JSON.stringify([hosts.map(plain), borrowed.map(plain), rest]);
+}
 
 export class PeersActivity {
   private readonly clock: { now(): number };

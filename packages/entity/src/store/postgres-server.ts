@@ -10,8 +10,8 @@
 
 import { storeError } from './errors.ts';
 
-/** An expression that identifies one run of one server. */
-export const SERVER = 'extract(epoch FROM pg_postmaster_start_time())::numeric::text';
+/** An expression that identifies one run of one server. As a subquery, it is evaluated once for all rows. */
+export const SERVER = '(SELECT extract(epoch FROM pg_postmaster_start_time())::numeric::text)';
 
 export class ServerWatch {
   /** The latest value of `SERVER`. */

@@ -83,7 +83,7 @@ function saveText(table: string, more: string, addresses: string | undefined): s
   return `WITH latest AS MATERIALIZED (
         SELECT shard, epoch, ${DURABLY} FROM ${table}_shards WHERE shard = ANY($3::integer[]) ORDER BY shard FOR SHARE),
       change AS MATERIALIZED (
-        SELECT given.*, given.epoch = latest.epoch AND (SELECT ${SERVER} = $8)
+        SELECT given.*, given.epoch = latest.epoch AND ${SERVER} = $8
           AND (expected IS NULL OR expected = coalesce(${end}, '')) AS is_current
         FROM ${given} JOIN latest USING (shard)),
       erased AS (${deleteEach(`"${table}"`, SAME_ENTITY, 'change AS id WHERE is_current AND record IS NULL')}),

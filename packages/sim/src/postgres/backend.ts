@@ -15,6 +15,8 @@ import { StatefulFunctions } from './stateful-functions.ts';
 const STATELESS = /^(BEGIN|START TRANSACTION|SHOW|SELECT \d+|(INSERT 0|UPDATE|DELETE|MERGE) 0)$/;
 const CHANGES_SESSION = /^(SET|RESET|DO|CALL|DECLARE|LISTEN|UNLISTEN)\b/;
 const CHANGES_FUNCTIONS = /^(DO|(CREATE|ALTER) (FUNCTION|PROCEDURE|EXTENSION))$/;
+/** Without these words, a DO block can change no more of the session or of the functions than a query can. */
+const STATEFUL_BLOCK = /\b(set|reset|(un)?listen|hold|execute|call|(pg_)?temp(orary)?|function|procedure|extension)\b/i;
 const UNSUPPORTED_COMMAND = /^(PREPARE|DEALLOCATE( ALL)?|DISCARD ALL|(CREATE|ALTER) DATABASE|ALTER SYSTEM)$/;
 const UNSUPPORTED_ERROR =
   /not yet defined in this session|^extension .* is not available|^prepared transactions are disabled/;
@@ -118,7 +120,7 @@ export class Backend {
     clearTimeout(wait?.timer);
     if (session.wait === wait || session.wait === undefined) {
       session.wait = undefined;
-      return this.finish(session, sql, answer, request.at(-1)?.type === 'H');
+      return this.finish(session, text, sql, answer, request.at(-1)?.type === 'H');
     }
     if (
       isPinned ||
@@ -143,8 +145,8 @@ export class Backend {
 
   private enter(session: Session): void {
     const { engine } = this;
-    if (this.current !== session) engine.query('DISCARD SEQUENCES');
-    if (this.current !== session || this.applied === undefined) this.apply(session.settings);
+    if (this.current !== session) this.apply(session.settings, 'DISCARD SEQUENCES;');
+    else if (this.applied === undefined) this.apply(session.settings, '');
     this.current = session;
     if (session.resumeWith === undefined) return;
     // now() must not change within the transaction.
@@ -155,12 +157,13 @@ export class Backend {
     session.resumeWith = undefined;
   }
 
-  private apply({ role = 'none', ...settings }: Settings): void {
+  /** @param first Statements that share the request. */
+  private apply({ role = 'none', ...settings }: Settings, first: string): void {
     const calls = Object.entries({ ...settings, role }).map(
       (entry) => `troupe_set_config(${entry.map(literal)}, false)`,
     );
     const sql = `RESET ROLE; RESET ALL; SELECT ${calls}`;
-    if (sql !== this.applied) this.engine.query(sql);
+    this.engine.query(sql === this.applied ? first : first + sql);
     this.applied = sql;
   }
 
@@ -176,11 +179,20 @@ export class Backend {
   }
 
   /** Updates the session from an answer, and returns the part of it that the client gets. */
-  private finish(session: Session, sql: string, answer: readonly Message[], isMidRequest: boolean): Message[] {
+  private finish(
+    session: Session,
+    text: string,
+    sql: string,
+    answer: readonly Message[],
+    isMidRequest: boolean,
+  ): Message[] {
     const [tags, error] = [tagsOf(answer), errorOf(answer)];
     if (UNSUPPORTED_ERROR.test(error?.text ?? '')) throw unsupported(`a statement: ${error?.text}`);
-    followCommands(session, sql, tags);
-    this.followFunctions(session, sql, tags);
+    const followed = tags.filter(
+      (tag) => tag !== 'DO' || STATEFUL_BLOCK.test(text) || this.functions.areCalledBy(text),
+    );
+    followCommands(session, sql, followed);
+    this.followFunctions(session, sql, followed);
     const ready = isMidRequest ? undefined : answer.findLast(({ type }) => type === 'Z');
     if (ready === undefined && !isMidRequest)
       throw unsupported('a statement that crashes PGlite, as deep recursion does');

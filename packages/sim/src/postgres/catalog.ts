@@ -55,6 +55,10 @@ const replaceView = (name: string, request: string): string => `
     ${ask(request, '(SELECT oid FROM pg_database WHERE datname = current_database())')}::json);
   GRANT SELECT ON ${name} TO PUBLIC;`;
 
+/** Sets the start time of the server. The planner inlines the constant, which is much faster than a request. */
+export const startedAt = (time: Date): string => `CREATE OR REPLACE FUNCTION pg_catalog.pg_postmaster_start_time()
+  RETURNS timestamptz STABLE LANGUAGE sql RETURN '${time.toISOString()}'::timestamptz`;
+
 export const CATALOG: string = [
   `CREATE FUNCTION pg_catalog.troupe_ask(request json) RETURNS text LANGUAGE plpgsql SECURITY DEFINER AS $$
     DECLARE reply text := pg_read_file('${REQUEST_FOLDER}' || encode(convert_to(request::text, 'utf8'), 'hex'));
@@ -67,7 +71,7 @@ export const CATALOG: string = [
   ...advisoryLocks,
   replace('pg_advisory_unlock_all', '', 'void', ask('unlockAll')),
   replace('pg_backend_pid', '', 'int STABLE', `${ask('pid')}::int`),
-  replace('pg_postmaster_start_time', '', 'timestamptz STABLE', `${ask('startTime')}::timestamptz`),
+  replace('pg_postmaster_start_time', '', 'timestamptz STABLE', 'now()'),
   replace(
     'pg_terminate_backend',
     'pid int, timeout bigint = 0',

@@ -7,7 +7,14 @@ import { checkpoint, type Runtime } from './checkpoint.ts';
 import { emptyCluster } from './empty-cluster.ts';
 import { decode, encode, errorOf, firstColumn, type Message, message } from './messages.ts';
 
-const SETTINGS = ['fsync=on', 'shared_buffers=8MB', 'timezone=UTC', 'search_path="$user", public'];
+const SETTINGS = [
+  'fsync=on',
+  'shared_buffers=8MB',
+  'timezone=UTC',
+  'search_path="$user", public',
+  // The tables of a run are small, so planning a prepared statement again costs more than a better plan saves.
+  'plan_cache_mode=force_generic_plan',
+];
 /** Shortly before the clocks of a run start. */
 const SCHEMA_TIME = Date.UTC(2023, 11, 31, 23, 59);
 /** In PGlite's file system, which is in memory. */

@@ -5,6 +5,7 @@ import { describePackets } from '../node/servers.ts';
 import type { Environment } from '../processes/environment.ts';
 import { type AdvisoryLock, AdvisoryLocks, INTERRUPT, type LockState } from './advisory-locks.ts';
 import { Backend, unsupported } from './backend.ts';
+import { startedAt } from './catalog.ts';
 import type { Engine } from './engine.ts';
 import { answerText, decode, type Message } from './messages.ts';
 import { Session } from './session.ts';
@@ -25,7 +26,6 @@ export class Server {
   private readonly sessions = new Map<number, Session>();
   private readonly locks = new AdvisoryLocks(this.sessions, () => this.serve());
   private readonly backend: Backend;
-  private readonly startTime = new Date().toISOString();
   private queue: { readonly session: Session; readonly request: readonly Message[] }[] = [];
   private blockedTimers: NodeJS.Timeout[] = [];
 
@@ -33,6 +33,7 @@ export class Server {
     this.engine = engine;
     this.environment = environment;
     this.backend = new Backend(engine, this.sessions);
+    engine.query(startedAt(new Date()));
     engine.onRequest = (name, ...args) => {
       const reply = this.functions(this.backend.current as Session)[name]?.(...args) ?? '';
       return typeof reply === 'string' ? reply : JSON.stringify(reply);
@@ -137,7 +138,6 @@ export class Server {
       unlockAll: () => void (session.locks = session.locks.filter(({ isTransactional }) => isTransactional)),
       locks: (database: string) => locks.rows(database),
       pid: () => session.pid,
-      startTime: () => this.startTime,
       channels: () => [...session.channels],
       pin: () => void (session.isPinned = true),
       setting(name: string | null, isLocal: boolean) {
