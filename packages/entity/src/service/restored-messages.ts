@@ -14,7 +14,10 @@ import type { StagedRow } from '../store/postgres-staging.ts';
 import { STAGED, stagedKey, stagedOf } from '../store/transfer/rows.ts';
 import { kernelOf } from './service-handle.ts';
 
-const BATCH = { messages: threshold('entity.restored-messages.batch', 64, [1, 2, 5]), bytes: 2 ** 18 } as const;
+const BATCH = {
+  messages: threshold('entity.restored-messages.batch', 64, [1, 2, 5]),
+  bytes: threshold('entity.restored-messages.batchBytes', 2 ** 18, [1, 64, 1_024]),
+} as const;
 /** These are in milliseconds. A start stops waiting when no message has moved for `stalledAfter`. */
 const TIMES = { pause: 50, retry: 1_000, stalledAfter: 5_000, call: 30_000 } as const;
 
@@ -87,7 +90,7 @@ async function oldest(store: OpenEntityStore, type: string, limit: number): Prom
   for (const [index, message] of messages.entries()) {
     // Another process has delivered it.
     if (message === undefined) continue;
-    if ((bytes += message.length) > BATCH.bytes && rows.length > 0) break;
+    if ((bytes += message.length) > BATCH.bytes.value && rows.length > 0) break;
     rows.push({ id: stagedOf(keys[index] as string).id, message: new Uint8Array(message) });
   }
   return rows;

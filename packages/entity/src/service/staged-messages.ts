@@ -11,6 +11,7 @@ import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import { isPool } from '@troupe/postgres/internal';
 import { isTroupeError } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import {
   addCheck,
   type ClientOwner,
@@ -38,6 +39,8 @@ import { decodeOn, kernelOf } from './service-handle.ts';
 import { askRelay, StagingPoller } from './staging-poller.ts';
 
 const BACKLOG_POLL = 100;
+/** The items in one page of a saved entity. */
+const SAVED_PAGE = threshold('entity.staged-messages.savedPage', 16, [1, 2, 5]);
 const OLD_OWNER =
   'They were enqueued while no process ran Troupe 0.3, and wait for a host with 0.4. Finish the upgrade.';
 
@@ -168,7 +171,7 @@ async function readSaved(kernel: BareKernel, { type, key }: EntityId): Promise<S
     state: decode(state),
     async range(prefix, after) {
       const start = after === undefined ? prefix : `${after}\0`;
-      const range = { type, key, start, end: `${prefix}\uffff`, limit: 16, bytes: RANGE_BYTES };
+      const range = { type, key, start, end: `${prefix}\uffff`, limit: SAVED_PAGE.value, bytes: RANGE_BYTES };
       const items = (await coordinator.call(0, { op: 'entity-items', range })) as Item[];
       return items.map(([item, value]) => [item, decode(value)]);
     },

@@ -11,7 +11,7 @@ import { textBytes } from './text-bytes.ts';
 /** The bounds on the messages that one read returns. A larger message is returned alone. */
 const READ_MAX = {
   messages: threshold('entity.postgres-staging.readMessages', 256, [1, 2, 5]),
-  bytes: 2 ** 18,
+  bytes: threshold('entity.postgres-staging.readBytes', 2 ** 18, [1, 64, 1_024]),
 } as const;
 const UNDEFINED_TABLE = '42P01';
 const NOT_NULL_VIOLATION = '23502';
@@ -155,7 +155,7 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
         SELECT position, random, message FROM (
           SELECT *, row_number() OVER so_far AS count, sum(octet_length(message)) OVER so_far AS bytes
           FROM oldest WINDOW so_far AS (ORDER BY position)) AS summed
-        WHERE count = 1 OR bytes <= ${READ_MAX.bytes} ORDER BY position`;
+        WHERE count = 1 OR bytes <= ${READ_MAX.bytes.value} ORDER BY position`;
       const values = [
         type,
         ids.map(([position]) => position),

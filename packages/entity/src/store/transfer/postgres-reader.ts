@@ -28,8 +28,8 @@ import { isEntityType, type StoreReader } from './store-reader.ts';
 const FORMAT = 1;
 const FETCH_ROWS = threshold('entity.postgres-reader.fetchRows', 1_000, [1, 2, 5]);
 /** A cursor returns values up to this size. Larger ones are read afterwards, about `PAGE_BYTES` at a time. */
-const INLINE_BYTES = 2_048;
-const PAGE_BYTES = 2 ** 21;
+const INLINE_BYTES = threshold('entity.postgres-reader.inlineBytes', 2_048, [1, 64]);
+const PAGE_BYTES = threshold('entity.postgres-reader.pageBytes', 2 ** 21, [1, 64, 1_024]);
 
 /** The rows of `table`, under the alias `t`, with its column `value` and with `columns`. */
 interface Scan {
@@ -125,11 +125,11 @@ export class PostgresReader implements StoreReader {
         SELECT *, sum(octet_length(value)) OVER (ORDER BY key) - octet_length(value) AS before FROM (
           SELECT key, value FROM ${this.table}_items WHERE ${this.ofEntity} AND key >= $3 AND key < $4
           ORDER BY key LIMIT ${limit}) AS candidate) AS summed
-      WHERE before < ${PAGE_BYTES} ORDER BY key`;
+      WHERE before < ${PAGE_BYTES.value} ORDER BY key`;
     for (let start = textBytes(prefix); ; ) {
       const rows = await this.query<{ key: Buffer; value: Buffer }>(text, ...bytesOf(id), start, boundsOf(prefix)[1]);
       for (const { key, value } of rows) yield [textOf(key), value];
-      if (rows.length < limit && rows.reduce((sum, { value }) => sum + value.length, 0) < PAGE_BYTES) return;
+      if (rows.length < limit && rows.reduce((sum, { value }) => sum + value.length, 0) < PAGE_BYTES.value) return;
       start = nextKey((rows.at(-1) as (typeof rows)[number]).key);
     }
   }
@@ -197,14 +197,17 @@ export class PostgresReader implements StoreReader {
     ...values: unknown[]
   ): AsyncIterable<(Columns & Fetched)[]> {
     const text = `SELECT ${columns}, octet_length(t.${value}) AS size, t.ctid AS address,
-      CASE WHEN octet_length(t.${value}) <= ${INLINE_BYTES} THEN t.${value} END AS value FROM ${table} AS t ${rest}`;
+      CASE WHEN octet_length(t.${value}) <= ${INLINE_BYTES.value} THEN t.${value} END AS value FROM ${table} AS t ${rest}`;
     const large = `SELECT (SELECT ${value} FROM ${table} WHERE ctid = address) AS value
       FROM unnest($1::tid[]) WITH ORDINALITY AS wanted (address, position) ORDER BY position`;
     for await (const rows of this.fetch<Columns & Fetched>(text, ...values))
       while (rows.length > 0) {
         let bytes = 0;
-        const page = rows.splice(0, rows.findIndex(({ size }) => (bytes += size) >= PAGE_BYTES) + 1 || rows.length);
-        const missing = page.filter(({ size }) => size > INLINE_BYTES);
+        const page = rows.splice(
+          0,
+          rows.findIndex(({ size }) => (bytes += size) >= PAGE_BYTES.value) + 1 || rows.length,
+        );
+        const missing = page.filter(({ size }) => size > INLINE_BYTES.value);
         const addresses = missing.map(({ address }) => address);
         const found = missing.length > 0 ? await this.query<Fetched>(large, addresses) : [];
         for (const [index, row] of missing.entries()) row.value = (found[index] as Fetched).value;
