@@ -63,16 +63,26 @@ it.skipIf(!hasPostgres || !hasCommit(RELEASE))(
       await send();
       await until(() => clusterSupports(web.system, '0.4'));
     }
+    const later = (payload: number) =>
+      web.queues.enqueue(Jobs, payload, { deduplicationId: `${payload}`, delay: 3_600_000, timeout: 60_000 });
+    const ids = [(await later(10)).id, (await later(11)).id];
     await send();
-    // After a rollback, the job that the earlier release cannot read is reported until the next upgrade.
+    // After a rollback, the jobs that the earlier release cannot read are reported until the next upgrade.
     {
       await using _old = await startOld();
       await until(() => seen.length >= sent - 1);
       await until(async () => JSON.stringify(await web.system.health()).includes('Finish the upgrade'));
+      ids.push((await later(11)).id, (await later(12)).id);
+      // The earlier release counts upwards, so it would reach any higher id.
+      expect(ids).toEqual([...new Set(ids)].sort((a, b) => a - b));
     }
     await using worker = await open('host');
+    await until(() => clusterSupports(worker.system, '0.4'));
+    const found = await Promise.all(ids.map((id) => worker.queues.get(Jobs, id)));
+    expect(found.map((job) => job?.payload)).toEqual([10, 11, 11, 12]);
     worker.queues.consume(Jobs, ({ payload }) => void seen.push(payload));
-    await until(async () => seen.length >= sent && (await web.queues.stats(Jobs)).depth === 0);
+    await until(async () => seen.length >= sent && (await web.queues.stats(Jobs)).depth === 3);
+    expect(await worker.queues.purge(Jobs)).toBe(3);
     expect(seen.toSorted()).toEqual([0, 1, 2, 3, 4, 5]);
   },
 );

@@ -9,7 +9,10 @@ export const News = defineDurableTopic<string>(import.meta, 'News', { subscripti
 
 export const Sender = defineEntity(import.meta, 'Sender', {
   init: () => ({}),
-  on: { send: (_state, text: string, ctx) => enqueue(ctx, Jobs, text, { orderingKey: 'k' }) },
+  on: {
+    send: (_state, text: string, ctx) => enqueue(ctx, Jobs, text, { orderingKey: 'k' }),
+    sendOnce: (_state, text: string, ctx) => enqueue(ctx, Jobs, text, { deduplicationId: text }),
+  },
 });
 
 export const Double = defineWorkflow(import.meta, 'Double', async (_flow, input: number) => 2 * input);

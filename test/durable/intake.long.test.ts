@@ -5,7 +5,7 @@ import { type ClusterRole, createSystem } from 'troupe';
 import { start } from 'troupe/durable';
 import { postgres } from 'troupe/postgres';
 import type { Queues, Subscription } from 'troupe/queue';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { until } from '../until.ts';
@@ -87,6 +87,62 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     await until(async () => !(await b.queues.enqueue(Small, 'expires', { deduplicationId: 'z' })).isDuplicate);
     expect((await a.queues.list()).map(({ depth }) => depth)).toEqual([0, 1, 0, 0]);
   });
+
+  /** Has an entity enqueue `x`, and holds up the save that admits it. Returns a function that lets the save finish. */
+  async function admitSlowly(table: string, { system, queues }: Awaited<ReturnType<typeof join>>) {
+    await sql.query(`SELECT pg_advisory_lock(1);
+      CREATE FUNCTION ${table}_wait() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NEW; END';
+      CREATE TRIGGER wait BEFORE INSERT ON ${table}_items FOR EACH ROW
+        WHEN (NEW.key = '\\x${Buffer.from('#i/x', 'utf16le').swap16().toString('hex')}') EXECUTE FUNCTION ${table}_wait()`);
+    await system.entity(Sender, 'a').ask.sendOnce('x');
+    await until(async () => (await sql.query('SELECT FROM pg_locks WHERE objid = 1 AND NOT granted')).rowCount === 1);
+    return async (): Promise<void> => {
+      await sql.query('SELECT pg_advisory_unlock(1)');
+      await until(async () => (await queues.stats(Jobs)).depth === 1);
+    };
+  }
+
+  it("gives a producer the id of an entity's message that is being saved", async () => {
+    await using worker = await join('race', 'host');
+    const finishSave = await admitSlowly('race', worker);
+    // The save finishes after the producer's first attempt to append.
+    const client = pg.Client.prototype as unknown as { query(config: { text?: string }): Promise<unknown> };
+    const { query } = client;
+    using spy = vi.spyOn(client, 'query');
+    spy.mockImplementation(function (this: unknown, ...args) {
+      const rows = query.apply(this, args);
+      if (!args[0].text?.includes('FROM accepted')) return rows;
+      spy.mockRestore();
+      return rows.finally(finishSave);
+    });
+    const { id, isDuplicate } = await worker.queues.enqueue(Jobs, 'x', { deduplicationId: 'x', timeout: 60_000 });
+    expect(await consumed(worker.queues, Jobs, 1)).toEqual([{ id, payload: 'x' }]);
+    expect(isDuplicate).toBe(true);
+  });
+
+  it('does not wait for an owner that stalls in that save, and finds the message by either id', async () => {
+    await using worker = await join('stall', 'host');
+    const finishSave = await admitSlowly('stall', worker);
+    const { id } = await worker.queues.enqueue(Jobs, 'x', { deduplicationId: 'x', timeout: 60_000 });
+    await finishSave();
+    expect(await worker.queues.get(Jobs, id)).toMatchObject({ payload: 'x' });
+    expect(await worker.queues.cancel(Jobs, id)).toBe('ready');
+    expect((await worker.queues.stats(Jobs)).depth).toBe(0);
+  });
+
+  it.each(['0.3', '0.4'] as const)(
+    "finds the duplicate of a transaction's message under the defaults %s, with an earlier owner",
+    async (defaults) => {
+      const name = `noted_${defaults.at(-1)}`;
+      await using first = await join(name, 'client', defaults);
+      await using second = await join(name, 'client');
+      await committed((transaction) => first.queues.enqueue(Jobs, 'x', { deduplicationId: 'x', transaction }));
+      const { id } = await second.queues.enqueue(Jobs, 'x', { deduplicationId: 'x' });
+      await using worker = await join(name, 'host', '0.3');
+      expect(await worker.queues.get(Jobs, id)).toMatchObject({ payload: 'x' });
+      expect((await worker.queues.stats(Jobs)).depth).toBe(1);
+    },
+  );
 
   it('tells a repeated begin from one with another input', async () => {
     await using web = await join('runs', 'client');

@@ -19,7 +19,7 @@ export {
   callStaging,
   expectItems,
   hasIntake,
-  inboxLength,
+  peekInbox,
   prepareIntakes,
   waitsForHost,
   whileHosted,

@@ -60,8 +60,9 @@ export class Inbox {
     this.setAside = extras.setAside && new SetAside(extras.setAside, activation.optionalCollection());
   }
 
-  get length(): number {
-    return this.messages.length;
+  /** Returns the payloads of the first messages. */
+  peek(count: number): Uint8Array[] {
+    return this.messages.slice(0, count).map(([, , , , payload]) => payload);
   }
 
   /** Whether the inbox has no message, not even one that was set aside. */

@@ -53,9 +53,11 @@ export function expectItems(ctx: EntityContext): boolean {
   return true;
 }
 
-/** Returns the number of reliable messages that an entity has received but not handled, including the running one. */
-export const inboxLength = (ctx: EntityContext): number =>
-  (activationOf(ctx) as Activation).contents.inbox?.length ?? 0;
+/** Returns the payloads of the next reliable messages that an entity will handle, starting with the running one. */
+export function peekInbox(ctx: EntityContext, count: number): unknown[] {
+  const activation = activationOf(ctx) as Activation;
+  return activation.contents.inbox?.peek(count).map((payload) => activation.decode(payload)) ?? [];
+}
 
 /** Whether new work must go to a host, as in release 0.3. It then logs a warning if there is none. */
 export function waitsForHost(kernel: BareKernel, namespace: Namespace, type: string): boolean {

@@ -130,6 +130,22 @@ export class Intake {
     return Math.max(head?.position ?? 0, head?.hasStaged ? await this.moveStaged(type) : 0);
   }
 
+  /**
+   * Like `collect`, but first writes the items that do not exist. Every batch is then either before the returned position,
+   * or finds them. They need not be durable, because a restart of the server ends the owner's lease.
+   */
+  async reserve(type: string, keys: readonly string[], value: Uint8Array): Promise<number> {
+    const [row] = await this.locked<Omit<Head, 'type'>>(
+      type,
+      `, ${this.hasStaged(quoted(type), text(type))} AS "hasStaged"`,
+      `written AS (
+        INSERT INTO ${this.table}_items SELECT collection, unnest(ARRAY[${keys.map(text).join()}]), ${bytes(value)} FROM tail
+        ON CONFLICT DO NOTHING)
+      SELECT position::float8, "hasStaged", set_config('synchronous_commit', 'off', true) FROM tail`,
+    );
+    return row === undefined || row.hasStaged ? await this.moveStaged(type) : row.position;
+  }
+
   /** Appends a batch after the messages of all transactions that have committed. It rejects only if nothing was stored. */
   async append(type: string, batch: IntakeBatch): Promise<Appended> {
     let appended = await this.insert(type, batch, this.hasStaged(quoted(type), text(type)));
@@ -164,7 +180,8 @@ export class Intake {
             WHERE collection = queue.collection AND key IN (${absent.map(text).join()})
             AND value <> ALL(ARRAY[${ignored.map(bytes).join()}]::bytea[]))`;
     const writeNotes = `UNION ALL SELECT collection, key, head || ${digits('id + step')}::bytea
-      FROM accepted, (VALUES ${noted.join()}) AS note (key, head, step)`;
+      FROM accepted, (VALUES ${noted.join()}) AS note (key, head, step)
+      ON CONFLICT (collection, key) DO UPDATE SET value = excluded.value`;
     type Row = { position: number; id: number; found: string | null; isBehind: boolean };
     let row: Row | undefined;
     try {

@@ -12,6 +12,7 @@ import {
   waitsForHost,
   whileHosted,
 } from '@troupe/entity/internal';
+import { pauseAfter, threshold } from '@troupe/protocol/internal';
 import { type Lifetime, limitedCall, type RequestOptions } from '@troupe/service-kit';
 import {
   FORMAT_VERSION,
@@ -31,13 +32,15 @@ import { unconfirmed } from '../errors.ts';
 import { RULES } from '../rules.ts';
 
 /** The age at which a producer reads the queue's depth again, in milliseconds. */
-const REFRESH_AFTER = 1_000;
+const REFRESH_AFTER = threshold('queue.intake-client.refreshAfter', 1_000, [1, 20]);
 /** A producer reads the depth before each batch unless the queue is at most half full, and has this much capacity. */
 const AMPLE_CAPACITY = 1_024;
 /** The owner also polls, so a notification may be lost. */
 const NOTIFY_TIMEOUT = 1_000;
 /** While messages keep coming, the owner admits those of this many milliseconds with one read and one save. */
-const NOTIFY_PAUSE = 10;
+const NOTIFY_PAUSE = threshold('queue.intake-client.notifyPause', 10, [1]);
+/** The pauses for a reserved deduplication id, in milliseconds. They end after two seconds, because the owner may have crashed. */
+const RESERVED = { min: 4, max: 250, pauses: 13 } as const;
 
 /** The saved state of a queue, and the end of its intake. */
 interface Known {
@@ -48,12 +51,14 @@ interface Known {
   readAt: number;
 }
 
-/** The results for the deduplication ids that were found, as in `Admitted`, and the items of the ids that have expired. */
+/** The results for the deduplication ids that were found, as in `Admitted`, and the expired ids and reservations. */
 interface Found {
   readonly results: Map<NewMessage, number>;
-  readonly expired: Uint8Array[];
+  readonly ignored: Uint8Array[];
   /** The id of the earlier message, for each message whose deduplication id has expired. */
   readonly expiredIds: Map<NewMessage, number>;
+  /** How often the batch has waited for a reservation. */
+  pauses: number;
 }
 
 /** Creates the stored form of queues on PostgreSQL. A process with release 0.3 may have loaded a queue as missing. */
@@ -154,7 +159,7 @@ export class IntakeClient {
   async append(settings: Settings, all: readonly NewMessage[]): Promise<Admitted | undefined> {
     const { kernel, type } = this;
     const messages = untilRepeatedId(all);
-    const found: Found = { results: new Map(), expired: [], expiredIds: new Map() };
+    const found: Found = { results: new Map(), ignored: [], expiredIds: new Map(), pauses: 0 };
     for (let known = await this.recent(settings); ; ) {
       if (known.isMissing) {
         if (await callStaging(kernel, 'queue', 'hasHost', type)) return undefined;
@@ -170,7 +175,7 @@ export class IntakeClient {
           ? undefined
           : await callStaging(kernel, 'queue', 'append', type, batchOf(batch, positionMax, found));
       if (result?.outcome === 'unknown') throw unconfirmed(this.name, result.error);
-      if (result?.outcome === 'found') this.onFound(batch, new Map(result.items), known.state, found);
+      if (result?.outcome === 'found') await this.onFound(batch, new Map(result.items), known.state, found);
       else if (result?.outcome === 'full' && fitting.length > 0) known = await this.read();
       else {
         if (result?.outcome === 'stored') this.onStored(batch, result, known, found);
@@ -191,8 +196,14 @@ export class IntakeClient {
     if (!this.isNotifying) void this.lifetime.host.detached(() => this.notify());
   }
 
-  private onFound(batch: readonly NewMessage[], items: Map<string, Uint8Array>, state: State, found: Found): void {
+  private async onFound(
+    batch: readonly NewMessage[],
+    items: Map<string, Uint8Array>,
+    state: State,
+    found: Found,
+  ): Promise<void> {
     const { kernel } = this;
+    let reservation: Uint8Array | undefined;
     const now = queueTime(state, Math.floor(this.lifetime.host.wall()));
     for (const message of batch) {
       if (message.deduplicationId === undefined) continue;
@@ -200,13 +211,17 @@ export class IntakeClient {
       const remembered = item && (decodeOn(kernel, 'queue', item) as RememberedId);
       const isExpired = remembered !== undefined && !RULES.remembersId(remembered[2], now);
       if (isExpired) {
-        found.expired.push(item as Uint8Array);
+        found.ignored.push(item as Uint8Array);
         found.expiredIds.set(message, remembered[0]);
       }
-      const earlier =
-        (isExpired ? undefined : remembered) ?? (note && parseNote(decodeOn(kernel, 'queue', note) as string));
+      const noted = note && (decodeOn(kernel, 'queue', note) as string | null);
+      const earlier = (isExpired ? undefined : remembered) ?? (noted ? parseNote(noted) : undefined);
       if (earlier !== undefined) found.results.set(message, earlier[1] === message.digest ? -earlier[0] : 0);
+      else reservation ??= note;
     }
+    if (reservation === undefined) return;
+    if (found.pauses < RESERVED.pauses) await this.lifetime.host.sleep(pauseAfter(RESERVED, found.pauses++));
+    else found.ignored.push(reservation);
   }
 
   /** The positions bound what all producers add together. Only entities and transactions can add more meanwhile. */
@@ -216,7 +231,7 @@ export class IntakeClient {
     const capacity = capacityOf(settings, known.state).positionMax - known.position;
     if (capacity < Math.max(AMPLE_CAPACITY, settings.maxDepth / 2)) return await this.read();
     const now = this.lifetime.host.now();
-    if (now - known.readAt > REFRESH_AFTER) {
+    if (now - known.readAt > REFRESH_AFTER.value) {
       known.readAt = now;
       this.read().catch(() => {});
     }
@@ -243,7 +258,7 @@ export class IntakeClient {
         const upTo = this.appended;
         const { position, hasMore } = await this.ref.ask.intake(upTo, { timeout: NOTIFY_TIMEOUT });
         this.taken = hasMore ? position : upTo;
-        if (this.isAhead && !hasMore) await lifetime.host.sleep(NOTIFY_PAUSE);
+        if (this.isAhead && !hasMore) await lifetime.host.sleep(NOTIFY_PAUSE.value);
       }
     } catch (err) {
       lifetime.host.log.debug({ queue: this.name, err }, 'could not notify a queue of new messages');
@@ -252,14 +267,14 @@ export class IntakeClient {
   }
 }
 
-function batchOf(batch: readonly NewMessage[], positionMax: number, { expired, expiredIds }: Found): IntakeBatch {
+function batchOf(batch: readonly NewMessage[], positionMax: number, { ignored, expiredIds }: Found): IntakeBatch {
   const messages = batch.map((each) => (expiredIds.has(each) ? { ...each, expiredId: expiredIds.get(each) } : each));
   return {
     value: encodeValue('item', { format: 1, messages } satisfies IntakeValue),
     notes: messages.map(noteOf),
     positionMax,
     absent: messages.flatMap(({ deduplicationId: id }) => (id === undefined ? [] : [KEYS.id(id), noteKey(id)])),
-    ignored: expired,
+    ignored,
   };
 }
 

@@ -47,6 +47,8 @@ export interface LaneSettings {
 
 export interface State {
   lastId: number;
+  /** Replaces `lastId` once a queue on PostgreSQL has an id from a clock. See `message-ids.ts`. */
+  lastClockId?: number;
   lastConsumer: number;
   /** All deadlines are in *queue time*: the wall clock plus `offset`, which grows when the clock is set back. */
   offset: number;
@@ -159,6 +161,7 @@ export const KEYS = {
   blocked: (lane: string, key: string, number: number): string => `${lane}/b/${number}/${key}`,
   dead: (lane: string, id: number): string => `${lane}/x/${pad(id)}`,
   locator: (lane: string, id: number): string => `${lane}/a/${id}`,
+  alias: (id: number): string => `#a/${pad(id)}`,
   schedule: (name: string): string => `#s/${name}`,
   context: (id: number): string => `#c/${pad(id)}`,
   payload: (id: number): string => `#p/${pad(id)}`,

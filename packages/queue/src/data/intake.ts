@@ -1,6 +1,9 @@
 /**
  * The items of a queue's intake, which producers on PostgreSQL append without its owner. A batch is one item. A message
  * with a deduplication id also has a *note* until the queue admits it and remembers the id.
+ *
+ * Before the owner admits an entity's message, it *reserves* the deduplication id with a null note. A producer that finds
+ * one waits for the owner's save, and so learns the id of that message.
  */
 
 import { encodeValue } from '@troupe/entity/extension';
@@ -8,7 +11,7 @@ import { INTAKE_DIGITS, INTAKE_PREFIX, type IntakeNote, type StagedMessage } fro
 import { depthOf, pad, type Settings, type State } from './format.ts';
 import type { NewMessage } from './new-message.ts';
 
-/** The most messages in one item. */
+/** The most messages in one item. Readers rely on it, so it is part of the format. */
 export const ITEM_MESSAGES_MAX = 256;
 
 /** A producer's batch, or the message of a SQL transaction. */

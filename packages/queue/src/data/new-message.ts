@@ -37,6 +37,8 @@ export interface NewMessage {
   readonly digest: string | undefined;
   /** The earlier message with the deduplication id, if the producer has found its window ended and acknowledged this one. */
   readonly expiredId?: number | undefined;
+  /** Whether a transaction's message has a note, from which other producers may learn the id that the database gives it. */
+  readonly hasNote?: boolean;
   /** The subscriptions in the publisher's definition of a topic. They are the same for all messages of a batch. */
   readonly lanes: readonly string[] | undefined;
 }

@@ -18,6 +18,7 @@ import {
   type State,
 } from '../data/format.ts';
 import { noteKey } from '../data/intake.ts';
+import { CLOCK_ID_MAX, nextId, useId } from '../data/message-ids.ts';
 import type { NewMessage } from '../data/new-message.ts';
 import { storeError } from '../data/stored-error.ts';
 import { idConflict } from '../errors.ts';
@@ -31,10 +32,6 @@ export const BATCH_BYTES: Threshold = threshold('queue.admission.batchBytes', 2 
 /** An upper bound on what a message takes in one lane without its payload, besides the text of its keys. */
 const OVERHEAD_BYTES = 512;
 const READ_RETRY = 1_000;
-/** Keeps ids safe integers, even if the clock is centuries ahead. */
-const CLOCK_ID_MAX = 2 ** 52;
-/** Higher ids follow a clock. The database issues the odd ones among them, so a queue with an intake takes the even ones. */
-const CLOCK_ID_MIN = 2 ** 40;
 
 /** A message in the intake. */
 export interface AppendedMessage {
@@ -123,6 +120,9 @@ export async function admitAppended(
     const earlier = admission.findEarlier(message);
     if (earlier === undefined) admission.store(message, each);
     else if (earlier === 0) admission.storeConflict(message, each);
+    // The original came from an owner without a reservation, such as release 0.3. A producer may have this id.
+    else if (each.isAcknowledged || (message.hasNote && -earlier > each.id))
+      ctx.items.put(KEYS.alias(each.id), -earlier);
     if (message.deduplicationId !== undefined) ctx.items.delete(noteKey(message.deduplicationId));
   }
   return page.length;
@@ -211,16 +211,16 @@ class Admission {
   }
 
   private nextId(appended: AppendedMessage | undefined): number {
-    if (appended !== undefined && (appended.isAcknowledged || this.idMin > 0)) return appended.id;
-    const id = Math.max(this.state.lastId + 1, this.idMin);
-    return this.sharesIds && id > CLOCK_ID_MIN ? id + (id % 2) : id;
+    if (appended !== undefined && (appended.isAcknowledged || appended.message.hasNote || this.idMin > 0))
+      return appended.id;
+    return nextId(this.state, this.idMin, this.sharesIds);
   }
 
   private entryOf(message: NewMessage, appended: AppendedMessage | undefined): Entry {
     const { payload, key, delay, runAt, priority, context } = message;
     const { state, lanes, now, nonce, ctx } = this;
     const id = this.nextId(appended);
-    state.lastId = Math.max(state.lastId, id);
+    useId(state, id, this.sharesIds);
     const size = payload.length + (context?.length ?? 0);
     const isInline = size <= INLINE_BYTES_MAX.value;
     state.time = now;

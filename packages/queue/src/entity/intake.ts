@@ -1,28 +1,36 @@
 /** The queue's side of its intake. It admits the messages in order, and deletes their items in the same save. */
 
+import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
-import { activationOf, kernelOf } from '@troupe/entity/extension';
+import { activationOf, encodeValue, kernelOf } from '@troupe/entity/extension';
 import {
   callStaging,
   expectItems,
   hasIntake,
   INTAKE_MARKER,
   INTAKE_PREFIX,
-  inboxLength,
   messageOfStaged,
+  peekInbox,
 } from '@troupe/entity/internal';
 import { threshold } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
 import type { Settings, State } from '../data/format.ts';
-import { type IntakeValue, ITEM_MESSAGES_MAX, intakeKey, parseIntakeKey } from '../data/intake.ts';
+import { type IntakeValue, ITEM_MESSAGES_MAX, intakeKey, noteKey, parseIntakeKey } from '../data/intake.ts';
 import type { NewMessage } from '../data/new-message.ts';
 import { type AppendedMessage, admitAppended } from './admission.ts';
 
 /** One handler reads about this many messages. */
 const PAGE = threshold('queue.intake.page', 512, [1, 2, 5]);
+/** The most reliable messages that share a barrier. Producers with their deduplication ids wait for them. */
+const BARRIER_MESSAGES = threshold('queue.intake.barrierMessages', 64, [1, 2, 5]);
 
-/** For each activation: the position that its next `count` reliable messages must follow. */
-const barriers = new WeakMap<object, { readonly position: number; count: number }>();
+/** The position that the next `count` reliable messages of an activation must follow. */
+interface Barrier {
+  readonly position: number;
+  count: number;
+}
+
+const barriers = new WeakMap<object, Barrier>();
 
 /**
  * Admits the next page of the intake.
@@ -61,9 +69,10 @@ export const hasMovedIntake = (ctx: EntityContext): boolean =>
   ctx.reminders().some(({ name }) => name === 'takeMovedIntake');
 
 /**
- * Admits the messages that were committed before an entity sent `message`. One read covers the whole inbox.
+ * Admits the messages that were committed before an entity sent `message`.
  *
  * @throws TROUPE_ENTITY_STORE_UNAVAILABLE, so that the message is retried, if it would overtake one with its ordering key
+ * or its deduplication id
  */
 export async function takeEarlier(
   settings: Settings,
@@ -72,22 +81,33 @@ export async function takeEarlier(
   ctx: EntityContext,
 ): Promise<void> {
   const [kernel, activation] = [kernelOf(ctx), activationOf(ctx)];
+  const { key, deduplicationId } = message;
+  const mayOvertake = (key ?? deduplicationId) === undefined;
   let isBehind = hasMovedIntake(ctx);
   if (hasIntake(kernel)) {
     let barrier = barriers.get(activation);
-    if (barrier === undefined || barrier.count <= 0) {
-      const count = inboxLength(ctx);
-      barrier = { position: await callStaging(kernel, 'queue', 'collect', `queue:${settings.name}`), count };
-      barriers.set(activation, barrier);
-    }
+    if (barrier === undefined || barrier.count <= 0)
+      barriers.set(activation, (barrier = await newBarrier(settings, ctx)));
     const { position } = barrier;
     const hasReached = (): boolean => (state.intake?.position ?? 0) >= position;
     isBehind = !hasReached() && (await takeIntake(settings, state, position, ctx)) && !hasReached();
-    if (!isBehind || message.key === undefined) barrier.count--;
+    if (!isBehind || mayOvertake) barrier.count--;
+    if (deduplicationId !== undefined) ctx.items.delete(noteKey(deduplicationId));
   }
-  if (!isBehind || message.key === undefined) return;
+  if (!isBehind || mayOvertake) return;
   const text = `'${settings.name}' is still reading earlier messages from its store.`;
   throw createError('TROUPE_ENTITY_STORE_UNAVAILABLE', text);
+}
+
+/** Finds the end of the intake, and reserves the deduplication ids of the next reliable messages. */
+async function newBarrier({ name }: Settings, ctx: EntityContext): Promise<Barrier> {
+  const [kernel, type] = [kernelOf(ctx), `queue:${name}`];
+  const next = peekInbox(ctx, BARRIER_MESSAGES.value) as NewMessage[];
+  const keys = next.flatMap(({ deduplicationId: id }) => (id === undefined ? [] : noteKey(id)));
+  const position = await (keys.length > 0 && clusterSupports(kernel, '0.4')
+    ? callStaging(kernel, 'queue', 'reserve', type, keys, encodeValue('item', null))
+    : callStaging(kernel, 'queue', 'collect', type));
+  return { position, count: next.length };
 }
 
 export function messagesOf(key: string, value: IntakeValue): AppendedMessage[] {

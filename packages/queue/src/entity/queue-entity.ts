@@ -18,6 +18,7 @@ import {
   type Settings,
   type State,
 } from '../data/format.ts';
+import { newestId, resolveAlias } from '../data/message-ids.ts';
 import type { NewMessage } from '../data/new-message.ts';
 import { withPayloads } from '../data/payloads.ts';
 import { unknownQueue } from '../errors.ts';
@@ -162,14 +163,14 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         const entries = page.map(([, entry]) => entry);
         return await withPayloads(entries, ctx);
       },
-      resolve: moving((state, { lane, id, isRequeued }: Resolution, ctx) =>
-        laneOf(state, lane, ctx).resolve(id, isRequeued),
+      resolve: moving(async (state, { lane, id, isRequeued }: Resolution, ctx) =>
+        laneOf(state, lane, ctx).resolve(await resolveAlias(id, ctx), isRequeued),
       ),
       messages: (state, { lane, states, cursor }: Listing, ctx) =>
         listWithPayloads(laneOf(state, lane, ctx), states, cursor, LIST_PAGE.value, ctx),
       lookUp: moving((state, lookup: Lookup, ctx) => lookUp(laneOf(state, lookup.lane, ctx), lookup, ctx)),
       purge: moving((state, request: Purge, ctx) =>
-        purge(laneOf(state, request.lane, ctx), state.lastId, request, ctx),
+        purge(laneOf(state, request.lane, ctx), newestId(state), request, ctx),
       ),
       pause(state, { lane, isPaused }: Pause, ctx) {
         laneOf(state, lane, ctx).state.isPaused = isPaused;
@@ -209,7 +210,7 @@ async function lookUp(
   ctx: EntityContext,
 ): Promise<Found | undefined | 'again'> {
   if (!(await buildLocators(lane, ctx))) return 'again';
-  const found = await find(lane, target, ctx);
+  const found = await find(lane, typeof target === 'number' ? await resolveAlias(target, ctx) : target, ctx);
   if (found === undefined) return undefined;
   if (!cancels) return { ...found, entry: (await withPayloads([found.entry], ctx))[0] as Entry };
   await cancel(lane, found, ctx);

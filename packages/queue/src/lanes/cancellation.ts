@@ -6,6 +6,7 @@
 import type { EntityContext } from '@troupe/entity';
 import { threshold } from '@troupe/protocol/internal';
 import { type MessageState, RANK_ZERO } from '../data/format.ts';
+import { isUpTo } from '../data/message-ids.ts';
 import type { Lane } from './lane.ts';
 import { type Cursor, type Found, list } from './lookup.ts';
 
@@ -61,7 +62,7 @@ export async function sweep(lane: Lane): Promise<boolean> {
 export async function purge(lane: Lane, newestId: number, request: Purge, ctx: EntityContext): Promise<PurgeProgress> {
   const { lastId = newestId, count = 0, cursor } = request.progress ?? {};
   const page = await list(lane, request.states, cursor, PURGE_PAGE.value, ctx);
-  const doomed = page.found.filter(({ entry }) => entry.id <= lastId);
+  const doomed = page.found.filter(({ entry }) => isUpTo(entry.id, lastId));
   await Promise.all(doomed.map((found) => cancel(lane, found, ctx)));
   const isSwept = await sweep(lane);
   const isDone = isSwept && page.cursor === undefined;

@@ -380,8 +380,11 @@ export class Queues extends EntityServiceHandle {
     this.#mustRun(target);
     const { name, entity } = target;
     if (options.transaction !== undefined) {
-      const tell = { type: entity.name, key: '', kind: 'addCommitted', payload: message };
-      return await tellInTransaction(this.#lifetime.host.owner, options.transaction, tell, noteOf(message));
+      const { owner, defaults } = this.#lifetime.host;
+      const note = defaults.get('messageIdsFromClock') ? noteOf(message) : undefined;
+      const staged = note === undefined ? message : { ...message, hasNote: true };
+      const tell = { type: entity.name, key: '', kind: 'addCommitted', payload: staged };
+      return await tellInTransaction(owner, options.transaction, tell, note);
     }
     if (!this.#producers.has(name)) {
       const { ref, intake } = this.#locate(target as Subscription<unknown>);

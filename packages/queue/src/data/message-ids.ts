@@ -1,0 +1,43 @@
+/**
+ * The ids of messages. On PostgreSQL they have several issuers, which cannot see each other's ids. Each has its own range:
+ *
+ * - Consecutive ids stay below `CLOCK_ID_MIN`.
+ * - Above it, ids are times in microseconds. The database issues the odd ones, and the queue's owner the even ones.
+ * - After a rollback, release 0.3 continues from `lastId`, and does not see the intake. A queue with ids from a clock
+ *   therefore keeps `lastId` above all of them, and counts in `lastClockId` instead.
+ */
+
+import type { EntityContext } from '@troupe/entity';
+import { KEYS, type State } from './format.ts';
+
+const CLOCK_ID_MIN = 2 ** 40;
+/** Keeps ids in their range, even if the clock is centuries ahead. */
+export const CLOCK_ID_MAX: number = 2 ** 52;
+const ROLLBACK_ID_MIN = 2 ** 52 + 2 ** 51;
+
+export const newestId = ({ lastId, lastClockId }: State): number => lastClockId ?? lastId;
+
+/** Whether a message was already stored when `newestId` returned `newest`. */
+export const isUpTo = (id: number, newest: number): boolean => id <= newest || id > ROLLBACK_ID_MIN;
+
+/** Returns the owner's next id, which is at least `min`. */
+export function nextId(state: State, min: number, hasIntake: boolean): number {
+  const id = Math.max(newestId(state) + 1, min);
+  return hasIntake && id > CLOCK_ID_MIN ? id + (id % 2) : id;
+}
+
+/** Records that a message has this id. */
+export function useId(state: State, id: number, hasIntake: boolean): void {
+  const newest = Math.max(newestId(state), id);
+  if (state.lastClockId === undefined && !(hasIntake && id > CLOCK_ID_MIN)) state.lastId = newest;
+  else {
+    state.lastClockId = newest;
+    state.lastId = Math.max(state.lastId, ROLLBACK_ID_MIN);
+  }
+}
+
+/** Returns the id under which a message is stored. It differs if the message proved to be a duplicate after it got its id. */
+export async function resolveAlias(id: number, { items }: EntityContext): Promise<number> {
+  const isFromDatabase = id > CLOCK_ID_MIN && id % 2 === 1;
+  return (isFromDatabase ? await items.get<number>(KEYS.alias(id)) : undefined) ?? id;
+}
