@@ -23,6 +23,7 @@ const GRACE: Milliseconds = 30_000;
 
 interface TaskRun {
   readonly name: string;
+  hasFailed: boolean;
   grace: NodeJS.Timeout | undefined;
 }
 
@@ -40,7 +41,7 @@ export class LateErrors {
 
   /** Runs a task in an async context that identifies it. */
   async run<T>(name: string, task: () => Promise<T>): Promise<T> {
-    const run: TaskRun = (this.running = { name, grace: undefined });
+    const run: TaskRun = (this.running = { name, hasFailed: false, grace: undefined });
     try {
       return await this.context.run(run, task);
     } finally {
@@ -54,7 +55,9 @@ export class LateErrors {
     const { running } = this;
     const origin = this.context.getStore();
     if (running !== undefined) {
-      if (origin === running) return false;
+      // An unhandled rejection comes here again as an exception, without its async context.
+      running.hasFailed ||= origin === running;
+      if (running.hasFailed) return false;
       running.grace ??= this.context.run(running, () => setTimeout(rethrow, GRACE, error));
     }
     if (!this.hasReported)
