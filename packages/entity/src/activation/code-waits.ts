@@ -2,6 +2,7 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { Defaults } from '@troupe/actors/internal';
+import { threshold } from '@troupe/protocol/internal';
 import { keyOf } from '../routing/catalogue.ts';
 import type { Need } from '../routing/placement.ts';
 import { routerFor } from '../routing/router.ts';
@@ -13,7 +14,7 @@ const RECHECK = 250;
 /** The bounds on the delay before saved work is tried again. In between, it is a quarter of the time already waited. */
 const RETRY = { min: 1_000, max: 30_000 } as const;
 /** The most answers that are kept. All are dropped when it is reached. */
-const ANSWERS_MAX = 256;
+const ANSWERS_MAX = threshold('entity.code-waits.answersMax', 256, [1, 2]);
 
 export class CodeWaits {
   /** Whether there can be other hosts. */
@@ -52,7 +53,7 @@ export class CodeWaits {
     const ask = async (): Promise<boolean> => {
       const { coordinator } = routerFor(this.kernel, need.type);
       const moves = (await coordinator.call(0, { op: 'entity-need', need, retryIn }).catch(() => false)) === true;
-      if (answers.size >= ANSWERS_MAX) answers.clear();
+      if (answers.size >= ANSWERS_MAX.value) answers.clear();
       answers.set(keyOf(need), moves);
       asking.delete(key);
       return moves;

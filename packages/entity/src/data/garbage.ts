@@ -3,6 +3,7 @@
  * attachments that their records no longer use. `troupe compact` leaves them out, so no data of an erased entity remains.
  */
 
+import { threshold } from '@troupe/protocol/internal';
 import type { Table } from '@troupe/storage';
 import { DEFAULT_NAMES } from '../namespaces.ts';
 import { checkCollections } from '../store/embedded-collections.ts';
@@ -11,7 +12,7 @@ import { textOf } from '../store/text-bytes.ts';
 import { partIdsOf } from './attachments.ts';
 import { peekRecord } from './record.ts';
 
-const SCAN_ROWS = 256;
+const SCAN_ROWS = threshold('entity.garbage.scanRows', 256, [1, 2, 5]);
 
 /** Returns a test for the keys of a table, or undefined if the table is not an entity store. */
 export function findGarbage(table: Table, owner: string): ((key: Buffer) => boolean) | undefined {
@@ -35,6 +36,6 @@ export function findGarbage(table: Table, owner: string): ((key: Buffer) => bool
 
 function* keysOf(table: Table, tag: number): Generator<Buffer, void> {
   const end = Buffer.from([tag + 1]);
-  let keys = table.keys(Buffer.from([tag]), end, SCAN_ROWS);
-  for (; keys.length > 0; keys = table.keys(nextKey(keys.at(-1) as Buffer), end, SCAN_ROWS)) yield* keys;
+  let keys = table.keys(Buffer.from([tag]), end, SCAN_ROWS.value);
+  for (; keys.length > 0; keys = table.keys(nextKey(keys.at(-1) as Buffer), end, SCAN_ROWS.value)) yield* keys;
 }

@@ -1,6 +1,7 @@
 /** The main node's list of the work that this process has met and cannot do. It is published with the catalogue. */
 
 import type { BareKernel } from '@troupe/actors/host';
+import { threshold } from '@troupe/protocol/internal';
 import { keyOf } from '../routing/catalogue.ts';
 import type { Need } from '../routing/placement.ts';
 
@@ -9,7 +10,7 @@ const RETENTION = 600_000;
 /** The time that saved work may take beyond its delay to be tried again. */
 const RETRY_MARGIN = 10_000;
 /** The needs that were met longest ago are dropped first. */
-const NEEDS_MAX = 64;
+const NEEDS_MAX = threshold('entity.needs.needsMax', 64, [2, 5]);
 
 interface Entry {
   readonly need: Need;
@@ -42,7 +43,8 @@ export class Needs {
     const before = entries.get(key)?.savedUntil ?? 0;
     const savedUntil = retryIn === undefined ? before : Math.max(before, now + retryIn + RETRY_MARGIN);
     entries.set(key, { need, until: Math.max(now + RETENTION, savedUntil), savedUntil });
-    if (entries.size > NEEDS_MAX) entries.delete([...entries].reduce((a, b) => (b[1].until < a[1].until ? b : a))[0]);
+    if (entries.size > NEEDS_MAX.value)
+      entries.delete([...entries].reduce((a, b) => (b[1].until < a[1].until ? b : a))[0]);
     return retryIn !== undefined && before <= now;
   }
 }

@@ -4,6 +4,7 @@
  */
 
 import type { BareKernel } from '@troupe/actors/host';
+import { threshold } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
 import { qualified } from '../namespaces.ts';
 import type { HostSettings } from '../routing/protocol.ts';
@@ -14,7 +15,7 @@ import type { Peers } from './peers.ts';
 
 const TIMEOUT = 2_000;
 /** The most owners of shards that are asked. */
-const WITNESSES_MAX = 3;
+const WITNESSES_MAX = threshold('entity.store-proof.witnessesMax', 3, [1, 2]);
 const FORMAT = Uint8Array.of(1);
 
 const ownsShards = ({ hosts }: PeerStatus): boolean => hosts.some(({ leases }) => leases.length > 0);
@@ -51,7 +52,7 @@ export class StoreProof {
     const isChecked = store.acceptsAnyType === true && store.group === undefined && (!isClient || store.staging);
     const able = peers.all.filter(({ status }) => isChecked && status.catalogue !== undefined && !status.cannotHost);
     const owners = able.filter(({ status, isInContact }) => isInContact && ownsShards(status));
-    const witnesses = owners.length > 0 ? owners.slice(0, WITNESSES_MAX) : able;
+    const witnesses = owners.length > 0 ? owners.slice(0, WITNESSES_MAX.value) : able;
     const asking = this.askAll(peers, witnesses);
     // A client's role may be unable to write.
     const answers = await (isClient ? asking.catch(() => [true]) : asking);
