@@ -4,7 +4,6 @@ import { isDeepStrictEqual } from 'node:util';
 import { clusterSupports, Defaults } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
 import { decodeOn, defineEntityIn, isStopping, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
-import { lastingWorkOf } from '@troupe/entity/internal';
 import { AWAITS_OTHER, nameOf, storeError, workflowError } from '../errors.ts';
 import { bytesOf } from '../history.ts';
 import { checkpointKey, OUTPUT_KEY, readValues, turnRange } from '../items.ts';
@@ -83,7 +82,8 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       releasing(state, ctx, reason) {
         if (!state.pending.some(isInFlight)) return;
         const run = new Run(definition, state, ctx);
-        const endsSoon = isStopping(ctx, 'workflow') && !lastingWorkOf(ctx).isFinishing;
+        // A peer can take the shard while consumers are still stopping, before this host begins to wait for its steps.
+        const endsSoon = isStopping(ctx, 'workflow') && !run.kernel.use(Defaults).get('finishesStepsOnStop');
         releaseAttempts(run, reason === 'moved' && !endsSoon && clusterSupports(run.kernel, '0.4'));
         run.wait();
       },
