@@ -1,6 +1,7 @@
 /** Hosts with different code, in simulated processes that share a store. All times are virtual. */
 
 import { memoryStore } from '@troupe/entity/extension';
+import { clientHost } from '@troupe/service-kit';
 import { createSystem } from 'troupe';
 import * as durable from 'troupe/durable';
 import { defineEntity, type EntityStore } from 'troupe/entity';
@@ -304,6 +305,22 @@ describe('a running step', () => {
       await Promise.all([world.stop('a'), world.stop('b')]);
       await join(world, 'a');
       expect([await statuses(world), count('start')]).toEqual([new Set(['completed']), KEYS.length]);
+    }));
+
+  it('finishes if its shard moves while its stopping host still waits for another service', () =>
+    simulate(HOSTS, async (world) => {
+      await join(world, 'a');
+      await begin(world, 6_000);
+      const drain = async ({ system }: Application): Promise<void> => {
+        const host = clientHost(system);
+        host.beforeShutdown(() => host.sleep(4_000));
+        await system.drain(20_000);
+      };
+      const drained = world.call('a', drain, { timeout: 30_000 });
+      await join(world, 'b');
+      expect(await shardsOf(world, 'b')).toBeGreaterThan(100);
+      await drained;
+      expect([await statuses(world), count('start'), count('abort')]).toEqual([new Set(['completed']), KEYS.length, 0]);
     }));
 
   it('is interrupted in time by a stop, and starts again without waiting for its lease', () =>

@@ -82,7 +82,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       releasing(state, ctx, reason) {
         if (!state.pending.some(isInFlight)) return;
         const run = new Run(definition, state, ctx);
-        // A peer can take the shard while consumers are still stopping, before this host begins to wait for its steps.
+        // A peer can take the shard after the stop has begun, but before this host begins to wait for its steps.
         const endsSoon = isStopping(ctx, 'workflow') && !run.kernel.use(Defaults).get('finishesStepsOnStop');
         releaseAttempts(run, reason === 'moved' && !endsSoon && clusterSupports(run.kernel, '0.4'));
         run.wait();
