@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { until } from '../until.ts';
 import type { Api } from './api.fixture.ts';
 import { Room } from './definitions.fixture.ts';
-import { serve, take } from './server.fixture.ts';
+import { readUntil, serve, take } from './server.fixture.ts';
 
 const range = (count: number, first = 0): number[] => Array.from({ length: count }, (_, index) => first + index);
 const codeOf = (promise: Promise<unknown>) => promise.then(String, ({ code }) => code);
@@ -232,4 +232,15 @@ it('reports a gap if only the answer to a later call arrived before the session 
   current.close();
   current = served.createReplica();
   expect(await first).toBe('TROUPE_WEB_STREAM_GAP');
+});
+
+it('reports a gap to a live follow that returns to its first session from another replica', async () => {
+  const { curl } = await serve({}, undefined, '0.4');
+  const follow = { id: 1, verb: 'follow', group: 'room', name: 'tokens', key: 'a', input: [[], []] };
+  const send = (serial: number, isRepeat: boolean) => {
+    const frame = { session: 's', serial, received: 0, operations: [{ ...follow, isRepeat }], closed: [], paused: [] };
+    return curl('/rpc/v1/session', JSON.stringify(frame));
+  };
+  expect(await readUntil(await send(1, false), 'updates')).not.toContain('isError');
+  expect(await readUntil(await send(3, true), 'updates')).toContain('TROUPE_WEB_STREAM_GAP');
 });

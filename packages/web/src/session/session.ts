@@ -111,7 +111,8 @@ export class Session {
     this.#confirm(frame.received, frame.closed);
     let retryAfter: number | undefined;
     for (const operation of frame.operations)
-      if (operation.id > this.#accepted && (retryAfter = this.#accept(operation)) !== undefined) break;
+      if (operation.id <= this.#accepted) this.#onResent(operation);
+      else if ((retryAfter = this.#accept(operation)) !== undefined) break;
     const unchecked: Operation<string>[] = [];
     for (const entry of this.#entries.values()) {
       const isOpenStream = entry.operation.verb !== 'ask' && entry.payload !== undefined;
@@ -164,6 +165,18 @@ export class Session {
     this.#confirm(Infinity, []);
     if (this.isIdle) this.outbox.end(this.#failure(stopping()));
     this.#onEnd();
+  }
+
+  /**
+   * A client without a receipt may have tried another replica in between. Its later calls may have run there before a
+   * live stream opened here.
+   */
+  #onResent({ id, isRepeat }: Operation<string>): void {
+    const { host, table } = this.#surroundings;
+    const entry = this.#entries.get(id);
+    if (entry === undefined || !isRepeat || !host.defaults.get('gatewayReportsGaps')) return;
+    const route = table.get(entry.operation.group)?.get(entry.operation.name);
+    if (route?.verb !== 'ask' && route?.isLive) this.#finish(entry, { error: this.#failure(gap()) });
   }
 
   /** Returns the time to wait if a limit keeps the operation out. */
