@@ -300,6 +300,7 @@ export class Contents {
           { version: this.version ?? type.version, state, reminders, requests, extras },
           marks,
           this.nextRevision(),
+          this.requests?.encode(requests),
         );
     const isEarly = activation.phase === 'loading' || activation.phase === 'activating';
     this.earlyRecord = isEarly ? record?.slice() : undefined;

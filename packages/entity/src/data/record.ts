@@ -126,20 +126,34 @@ export function unpack(bytes: Uint8Array): unknown {
  *
  * @param marks The value of `extras.marks`, already encoded.
  * @param revision Distinguishes this save from all others of the entity.
+ * @param packedRequests The value of `requests`, already encoded.
  */
-export function encodeRecord(type: string, fields: EntityRecord, marks?: Uint8Array, revision?: Sequence): Uint8Array {
+export function encodeRecord(
+  type: string,
+  fields: EntityRecord,
+  marks?: Uint8Array,
+  revision?: Sequence,
+  packedRequests?: Uint8Array,
+): Uint8Array {
   const { version, state, reminders, requests, extras } = fields;
   const isPlain = extras === undefined && marks === undefined && !reminders.some((each) => each[7] !== undefined);
   const format = isPlain ? 1 : extras?.itemVersions ? 4 : extras?.outbox?.attached ? 3 : 2;
-  const row: unknown[] = [format, type, version, state, reminders, requests];
+  const row: unknown[] = [format, type, version, state, reminders, packedRequests ? 0 : requests];
   // The placeholder for the marks is the last byte.
   if (!isPlain) row.push(Object.assign({}, mapIds(extras ?? {}, escapeId), marks && { marks: 0 }));
   else if (revision !== undefined) row.push(undefined);
+  const extrasBytes = packedRequests && row.length > 6 ? packr.pack(row[6]).length : 0;
   const head = packr.pack(row);
-  const length = marks === undefined ? head.length : head.length - 1 + marks.length;
+  const length = head.length + (packedRequests?.length ?? 1) - 1 + (marks?.length ?? 1) - 1;
   const record = allocate(revision === undefined ? length : length + REVISION.bytes);
   record.set(head);
-  if (marks !== undefined) record.set(marks, head.length - 1);
+  if (packedRequests !== undefined) {
+    // Their placeholder is the byte before the extras.
+    const at = head.length - extrasBytes - 1;
+    record.copyWithin(at + packedRequests.length, at + 1, head.length);
+    record.set(packedRequests, at);
+  }
+  if (marks !== undefined) record.set(marks, length - marks.length);
   if (revision !== undefined) appendRevision(record, length, revision);
   return record;
 }

@@ -11,6 +11,7 @@
 import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
+import { PackedRows } from '../data/packed-rows.ts';
 import type { Extras, Request } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import { namespaceOf } from '../namespaces.ts';
@@ -32,6 +33,8 @@ const KEPT = {
 const WITHOUT_ATTACHMENTS = 8_192;
 /** The record keeps this many ids while the cluster has a process of release 0.2, which reads no archive. */
 const FOR_RELEASE_0_2 = 1_024;
+/** An activation keeps the encoding of its ids after this many saves. */
+const PACKED_AFTER = threshold('entity.requests.packedAfter', 4, [0]);
 
 let noReply: Uint8Array | undefined;
 
@@ -44,6 +47,10 @@ export class Requests {
   private readonly recent = new Map<string, Request>();
   private isArchiving = false;
   private hasWarned = false;
+  private saves = 0;
+  private packed: PackedRows | undefined = undefined;
+  /** An upper bound on the bytes of the replies in the record. */
+  private replyBytes = Number.POSITIVE_INFINITY;
 
   constructor(activation: Sender, rows: readonly Request[]) {
     this.activation = activation;
@@ -72,6 +79,7 @@ export class Requests {
     // An id that is used again after an erase becomes the newest.
     this.recent.delete(key);
     this.recent.set(key, digest === undefined ? [id, reply, kind, now] : [id, reply, kind, now, digest]);
+    this.replyBytes += reply.length;
     // Without a store, no save trims the ids.
     if (++this.unsaved < KEPT.always || this.activation.type.durable) return;
     this.rows(now);
@@ -112,6 +120,17 @@ export class Requests {
       this.activation.log.warn({}, text);
     }
     this.unsaved = 0;
+    if (this.replyBytes > REPLY_BYTES_MAX) this.discardReplies();
+    return [...recent.values()];
+  }
+
+  /** Returns the encoding of the result of `rows`, unless the entity has been saved too rarely to keep one. */
+  encode(rows: readonly Request[]): Uint8Array | undefined {
+    return ++this.saves > PACKED_AFTER.value ? (this.packed ??= new PackedRows()).encode(rows) : undefined;
+  }
+
+  private discardReplies(): void {
+    const { recent } = this;
     let excess = -REPLY_BYTES_MAX;
     for (const row of recent.values()) excess += row[1].length;
     for (const [key, [id, { length }, ...rest]] of recent) {
@@ -119,7 +138,7 @@ export class Requests {
       excess -= length;
       if (length > 0) recent.set(key, [id, DISCARDED, ...rest]);
     }
-    return [...recent.values()];
+    this.replyBytes = REPLY_BYTES_MAX + excess;
   }
 
   /** Starts to move ids to the archive, if the record has too many. */
@@ -162,6 +181,7 @@ export class Requests {
     const { recent } = this;
     const rows = [...archive.takeLatest(KEPT.max.value), ...recent.values()];
     recent.clear();
+    this.replyBytes = Number.POSITIVE_INFINITY;
     for (const row of rows) {
       const key = keyOf(row[2], row[0]);
       recent.delete(key);
