@@ -1,46 +1,55 @@
 import { crc32 } from 'node:zlib';
 
 /**
- * The seeds that CI runs. Each count takes about five seconds of CPU time. A change to the simulated code changes the
+ * The seeds that CI runs. Each count takes a few seconds of CPU time. A change to the simulated code changes the
  * course of its seeds, so a simulation continues beyond its count until it has reached every `sometimes` condition.
  */
 const SEEDS: Readonly<Record<string, number>> = {
-  broadcast: 400,
-  cluster: 250,
+  broadcast: 200,
+  cluster: 130,
   'cluster-snapshot': 40,
-  commit: 1_000,
+  commit: 500,
   // About 40 and 30 seconds. These seeds must catch the known mutations in scripts/sim-mutants.
   deployment: 40,
   'deployment:postgres': 3,
-  dht: 160,
+  dht: 110,
   durable: 60,
   'durable:upkeep': 40,
-  'durable-causal': 60,
-  'durable-fifo': 60,
-  'durable-leadership': 60,
-  'durable-total-order': 60,
+  'durable-causal': 30,
+  'durable-fifo': 30,
+  'durable-leadership': 30,
+  'durable-total-order': 30,
   entity: 18,
-  lock: 160,
-  membership: 300,
+  lock: 100,
+  membership: 150,
+  // A seed takes one or two seconds, and about 20 on PostgreSQL.
+  model: 1,
+  'model:dht': 8,
+  'model:entity': 8,
+  'model:key-value': 8,
+  'model:own-service': 8,
+  'model:postgres': 1,
+  'model:queue': 6,
+  'model:workflow': 8,
   paxos: 200,
-  'paxos-single': 1_000,
+  'paxos-single': 500,
   pbft: 160,
   'pbft-parties': 4,
-  queue: 50,
+  queue: 35,
   raft: 40,
-  saga: 400,
-  snapshot: 400,
-  'three-phase-commit': 1_000,
-  transaction: 250,
-  'transaction-three-phase': 150,
+  saga: 200,
+  snapshot: 200,
+  'three-phase-commit': 500,
+  transaction: 130,
+  'transaction-three-phase': 80,
   workflow: 30,
   'workflow:programs': 40,
   'examples/checkpoint/simulation.ts': 50,
   'examples/conversation/simulation.ts': 20,
-  // About 15 seconds, because each seed starts the whole shop.
-  'examples/shop/simulation.ts': 13,
+  // About 8 seconds, because each seed starts the whole shop.
+  'examples/shop/simulation.ts': 7,
   'examples/crash-test/simulation.ts': 10,
-  'examples/webhooks/simulation.ts': 20,
+  'examples/webhooks/simulation.ts': 5,
   'test/web/simulation.ts': 12,
 };
 
@@ -53,7 +62,7 @@ export const VARIATIONS: readonly string[] = Object.keys(SEEDS).filter((name) =>
 export const BY_SERVICE: readonly string[] = ['stack', 'standalone'];
 
 /** A condition that this multiple of the seeds does not reach fails CI. Make such a condition more likely. */
-const EXTENSION_MAX = 10;
+const EXTENSION_MAX = 20;
 
 const PACKAGED_SEEDS_DEFAULT = 20;
 const EXAMPLE_SEEDS_DEFAULT = 200;

@@ -4,7 +4,7 @@ import { SIMULATION_NAMES } from './registry.ts';
 import { load } from './runnable.ts';
 
 /** Each seed of these simulations takes seconds. */
-const FEWER_SEEDS: Readonly<Record<string, number>> = { deployment: 51, stack: 51, standalone: 51 };
+const FEWER_SEEDS: Readonly<Record<string, number>> = { deployment: 51, model: 51, stack: 51, standalone: 51 };
 
 describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
   // Every fiftieth seed is run twice to check determinism.

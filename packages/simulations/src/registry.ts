@@ -16,6 +16,11 @@ interface SimulationModule {
   readonly onDemand?: Readonly<Record<string, (name: string) => Promise<unknown>>>;
 }
 
+async function checkingLog(loading: Promise<SimulationModule>): Promise<SimulationModule> {
+  const [module, { withLogCheck }] = await Promise.all([loading, import('./log-watch.ts')]);
+  return { ...module, default: withLogCheck(module.default as ProcessSimulation<unknown, object>) };
+}
+
 export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule>>> = {
   broadcast: () => import('./broadcast.ts'),
   cluster: () => import('./cluster.ts'),
@@ -28,14 +33,15 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   'durable-fifo': () => import('@troupe/broadcast/sim/durable-fifo'),
   'durable-leadership': () => import('@troupe/broadcast/sim/durable-leadership'),
   'durable-total-order': () => import('@troupe/broadcast/sim/durable-total-order'),
-  entity: () => import('@troupe/entity/sim'),
+  entity: () => checkingLog(import('@troupe/entity/sim')),
   lock: () => import('@troupe/lock/sim'),
   membership: () => import('@troupe/membership/sim'),
+  model: () => import('./model/models.ts'),
   paxos: () => import('@troupe/paxos/sim'),
   'paxos-single': () => import('@troupe/paxos/sim/single'),
   pbft: () => import('@troupe/pbft/sim'),
   'pbft-parties': () => import('./pbft-parties.ts'),
-  queue: () => import('@troupe/queue/sim'),
+  queue: () => checkingLog(import('@troupe/queue/sim')),
   raft: () => import('@troupe/raft/sim'),
   saga: () => import('@troupe/saga/sim'),
   snapshot: () => import('@troupe/snapshot/sim'),
@@ -45,7 +51,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   transaction: () => import('@troupe/commit/sim/transaction'),
   'transaction-three-phase': () => import('@troupe/commit/sim/transaction-three-phase'),
   workflow: async () => ({
-    ...(await import('@troupe/workflow/sim')),
+    ...(await checkingLog(import('@troupe/workflow/sim'))),
     onDemand: { 'workflow:programs': async () => (await import('./programs/programs.ts')).default },
   }),
 };

@@ -1,6 +1,7 @@
 /** The course of one run of `deployment`. */
-import { defineProcessSimulation, type ProcessSimulation } from '@troupe/sim';
+import type { ProcessSimulation } from '@troupe/sim';
 import { whenAllHealthy } from '../health-reports.ts';
+import { withLogCheck } from '../log-watch.ts';
 import { type Application, main, type World } from './application.ts';
 import { OPERATIONS, operate, settle } from './clients.ts';
 import { admit, breakLinks, deploy, loseStore, retire } from './operator.ts';
@@ -44,7 +45,7 @@ export function deploymentOf(
   variation: Variation,
   conditions: readonly string[] = [],
 ): DeploymentSimulation {
-  return defineProcessSimulation<Record<string, Application>, Run>({
+  return withLogCheck<Record<string, Application>, Run>({
     name,
     nodeApis: 'reject',
     variesThresholds: true,

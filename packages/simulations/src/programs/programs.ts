@@ -6,10 +6,11 @@
 import { currentProcess } from '@troupe/actors/host';
 import { nats } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
-import { defineProcessSimulation, type ProcessSimulation, type ProcessWorld, type SimulatedProcess } from '@troupe/sim';
+import type { ProcessSimulation, ProcessWorld, SimulatedProcess } from '@troupe/sim';
 import { callAndCrash } from '@troupe/sim/internal';
 import { createSystem } from '@troupe/threads';
 import { type RunInfo, start, type Workflows } from '@troupe/workflow';
+import { withLogCheck } from '../log-watch.ts';
 import { type Program, ProgramGenerator } from './generate.ts';
 import { Interpreter, inputOf, observers } from './interpreter.ts';
 import { Observer } from './observer.ts';
@@ -119,7 +120,7 @@ async function settle(world: World): Promise<RunInfo[]> {
   }
 }
 
-const simulation: ProcessSimulation<Record<string, Workflows>, Observer> = defineProcessSimulation<
+const simulation: ProcessSimulation<Record<string, Workflows>, Observer> = withLogCheck<
   Record<string, Workflows>,
   Observer
 >({

@@ -120,6 +120,10 @@ class StackClient implements Client<AnyOperations> {
     return this.#world.now;
   }
 
+  get isPlanned(): boolean {
+    return this.#world.observed.isPlanned;
+  }
+
   get replaced(): string | undefined {
     const { replaced, changesMembers } = this.#world.observed;
     return changesMembers ? CHANGED_MEMBER : replaced;
@@ -209,7 +213,8 @@ class StackClient implements Client<AnyOperations> {
     } else {
       const text = `${options.label} in '${process}': ${result.code}: ${result.message}`;
       // A call that continues another, such as the renewal of a lock, cannot outlive its process.
-      if (draining !== undefined && !isSameProcess) world.observed.failedAsPlanned ??= text;
+      if (draining !== undefined && !isSameProcess && !this.#workload.plannedErrors?.includes(result.code))
+        world.observed.failedAsPlanned ??= text;
       await this.#onFailure(process, text, result);
     }
     return result;

@@ -3,8 +3,9 @@
  * Each seed runs one or two services. The properties are the promises of the manual, checked against what the
  * clients saw.
  */
-import { defineProcessSimulation, type ProcessSimulation } from '@troupe/sim';
+import type { ProcessSimulation } from '@troupe/sim';
 import { whenAllHealthy } from '../health-reports.ts';
+import { withLogCheck } from '../log-watch.ts';
 import { type Application, main } from './application.ts';
 import { Clients, type World } from './clients.ts';
 import { loseDisk, REPLACED } from './disk-loss.ts';
@@ -22,7 +23,7 @@ const LARGE_SIZE = 5;
 
 /** Returns the simulation for a choice of services. */
 export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
-  return defineProcessSimulation<Record<string, Application>, Run>({
+  return withLogCheck<Record<string, Application>, Run>({
     name: 'stack',
     nodeApis: 'reject',
     observed: (choose) => new Run(workloads, choose, true),
@@ -51,7 +52,7 @@ async function prepareOperator(world: World): Promise<() => Promise<void>> {
   const run = world.observed;
   // A smaller group needs all of its members.
   if (world.processes.length < 3) return async () => {};
-  run.isPlanned = run.workloads.every(({ probe }) => probe !== undefined) && world.choose('planned', 8) === 7;
+  run.isPlanned = world.choose('planned', 8) === 7;
   if (run.isPlanned) {
     world.heal();
     await whenAllHealthy(world);

@@ -2,8 +2,9 @@
  * Simulates the durable services in one process without a cluster, with the clients and properties of `stack`. Members
  * run on threads, or a service has one local store. In some runs, an operator changes the members or restores a backup.
  */
-import { defineProcessSimulation, NO_BROKER_FAULTS, type ProcessSimulation } from '@troupe/sim';
+import { NO_BROKER_FAULTS, type ProcessSimulation } from '@troupe/sim';
 import { whenAllHealthy } from '../health-reports.ts';
+import { withLogCheck } from '../log-watch.ts';
 import { type Application, main } from './application.ts';
 import { Clients, type World } from './clients.ts';
 import { focusOnEach } from './focus.ts';
@@ -20,7 +21,7 @@ const RESTORED = 'a backup is restored during the faults';
 
 /** Returns the simulation for a choice of services. */
 export function standaloneOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
-  return defineProcessSimulation<Record<string, Application>, Run>({
+  return withLogCheck<Record<string, Application>, Run>({
     name: 'standalone',
     nodeApis: 'reject',
     observed(choose) {

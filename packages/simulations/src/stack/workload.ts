@@ -17,6 +17,8 @@ export interface Workload<Handle = unknown, Operations = AnyOperations, History 
   readonly repairsOlderCopy?: boolean;
   /** A call that needs a quorum and is part of no history. Absent if the service needs all of its processes. */
   readonly probe?: readonly [operation: keyof Operations & string, argument: unknown];
+  /** The codes with which a call may fail during a rolling restart. */
+  readonly plannedErrors?: readonly string[];
   /** Whether the service can keep its data in one local store, without members. */
   readonly canBeLocal?: boolean;
   /** Whether the service changes a resource that its backup does not include. */
@@ -106,6 +108,8 @@ export interface Client<Operations> {
   readonly processes: readonly string[];
   /** The member that the run replaces, which is out of its group meanwhile. */
   readonly replaced: string | undefined;
+  /** Whether the run has a rolling restart, and no faults. */
+  readonly isPlanned: boolean;
   /** The virtual time. */
   readonly now: number;
   /** Performs an operation in a random process, or with `isSameProcess` in that of the previous call. */

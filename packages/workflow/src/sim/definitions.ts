@@ -11,7 +11,7 @@ export interface Plan {
   /** A flaky step fails once, a hanging one times out once, and a broken one fails in every attempt. */
   readonly trouble: 'none' | 'flaky' | 'hangs' | 'broken' | 'rejected';
   readonly hasChild: boolean;
-  /** Where a TypeError parks the run, until the code is fixed. */
+  /** Where a SyntaxError parks the run, until the code is fixed. */
   readonly bug: 'none' | 'function' | 'step';
 }
 
@@ -57,7 +57,7 @@ export const Order: Workflow<Plan, Receipt> = defineWorkflow(
     const [winner, random] = [await Promise.race(parallel), flow.random()];
     await Promise.all(parallel);
     const failIn = (part: Plan['bug']): void => {
-      if (plan.bug === part && !observer().isFixed) throw new TypeError('a bug');
+      if (plan.bug === part && !observer().isFixed) throw new SyntaxError('a bug');
     };
     await flow.step('pick', (context) => perform(context, 'pick', { winner, random }).then(() => failIn('step')), {
       retry: { attempts: 1 },
@@ -76,7 +76,7 @@ export const Order: Workflow<Plan, Receipt> = defineWorkflow(
     await flow.step('ship', ship, { ...undo('ship'), timeout: 1_000 });
     return receipt;
   },
-  { parkOnError: (error) => error instanceof TypeError },
+  { parkOnError: (error) => error instanceof SyntaxError },
 );
 
 interface CartProtocol {

@@ -51,7 +51,7 @@ export class Observer {
   readonly reached: Set<string> = new Set();
   /** Whether the code with an added step has been deployed. */
   isUpgraded = false;
-  /** Whether the code without the TypeError has been deployed. */
+  /** Whether the code without the SyntaxError has been deployed. */
   isFixed = false;
   /** The numbers that the tally has acknowledged, and the progress that was read. */
   readonly sent: number[] = [];

@@ -170,7 +170,7 @@ async function settle(world: World): Promise<void> {
     runs = await read('list', ({ workflows }) => workflows.list());
     // Random crashes can look like those of a faulty step.
     for (const { workflow, id, error } of runs)
-      if (error?.code === 'TROUPE_WORKFLOW_STEP_CRASHED' || error?.name === 'TypeError')
+      if (error?.code === 'TROUPE_WORKFLOW_STEP_CRASHED' || error?.name === 'SyntaxError')
         await read(`retry ${id}`, ({ workflows }) => workflows.retry(workflow, id));
   } while (world.now < end && !isOver());
   const get = (run: RunInfo): Promise<RunInfo | undefined> =>

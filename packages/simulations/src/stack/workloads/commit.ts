@@ -93,6 +93,8 @@ export const commitWorkload = defineWorkload({
   name: 'commit',
   processes: THREE,
   hasResource: true,
+  // Participants vote no, and each lives in one process.
+  plannedErrors: ['TROUPE_COMMIT_ABORTED'],
   async start(system, placement): Promise<CommitCaller['handle']> {
     await raft.start(system, { machine: Journal, ...placement, storage: { directory: 'data/journal', create: true } });
     const { node, nodes } = placement;

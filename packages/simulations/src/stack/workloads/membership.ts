@@ -54,6 +54,8 @@ function firstWrong(views: readonly Seen[], holds: (view: Seen) => boolean): tru
 export const membershipWorkload = defineWorkload({
   name: 'membership',
   processes: THREE,
+  // An update needs the member that it names.
+  plannedErrors: ['TROUPE_MEMBERSHIP_UNAVAILABLE', 'TROUPE_DEAD_REF'],
   start: async (system): Promise<membership.Membership> =>
     follow(await membership.start(system, { processes: THREE, role: ROLE, resolver: { strategy: 'keep-majority' } })),
   attach: (ctx) => membership.attach(ctx),

@@ -25,6 +25,8 @@ export interface Account {
   applied: string[];
   /** The results of earlier steps that any attempt has received, as `step=result`. */
   seen: string[];
+  /** The attempts of actions that have reached the participant, as `step#attempt`. */
+  attempts: string[];
   compensations: number;
   wasParked: boolean;
 }
@@ -34,6 +36,8 @@ interface Command {
   readonly id: string;
   readonly step: string;
   readonly key: string;
+  /** Null if the action is going to fail. A failure during a graceful stop does not count, so it is repeated. */
+  readonly attempt: number | null;
   readonly seen: readonly string[];
 }
 
@@ -45,10 +49,11 @@ interface State {
 const ledger: raft.StateMachine<State, Command, null, boolean, State['accounts']> = {
   version: '1',
   create: () => ({ barrier: new Map(), accounts: {} }),
-  apply({ barrier, accounts }, { kind, id, step, key, seen }, { time }) {
-    accounts[id] ??= { applied: [], seen: [], compensations: 0, wasParked: false };
+  apply({ barrier, accounts }, { kind, id, step, key, attempt, seen }, { time }) {
+    accounts[id] ??= { applied: [], seen: [], attempts: [], compensations: 0, wasParked: false };
     const account = accounts[id];
     account.seen = [...new Set([...account.seen, ...seen])];
+    if (kind === 'apply' && attempt !== null) account.attempts.push(`${step}#${attempt}`);
     if (kind === 'apply')
       return saga.applyOnce(barrier, key, time, () => account.applied.push(step) > 0 || true) ?? false;
     account.compensations++;
@@ -91,9 +96,14 @@ async function waitForCourier({ attempt, env, ctx }: Attempt): Promise<void> {
   }
 }
 
-async function send(kind: Command['kind'], step: string, { ctx, id, key, results, signal }: Attempt): Promise<boolean> {
+async function send(kind: Command['kind'], step: string, context: Attempt): Promise<boolean> {
+  const { ctx, id, key, data, results, signal } = context;
+  const attempt = data.failure?.step === step ? null : context.attempt;
   const seen = Object.entries(results).map(([name, result]) => `${name}=${result}`);
-  return await (await raft.attach(ctx, { machine: Ledger })).propose({ kind, id, step, key, seen }, { signal });
+  return await (await raft.attach(ctx, { machine: Ledger })).propose(
+    { kind, id, step, key, attempt, seen },
+    { signal },
+  );
 }
 
 /** An action returns a different result in each epoch, so two orchestrators that both advance a saga disagree. */

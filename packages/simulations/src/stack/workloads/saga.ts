@@ -34,6 +34,7 @@ class SagaHistory {
   readonly outcomes: Summary[] = [];
   /** Whether each answered cancellation was in time. */
   readonly cancels: (readonly [id: string, isAccepted: boolean])[] = [];
+  isPlanned = false;
   final: readonly Summary[] = [];
   accounts: Readonly<Record<string, Account>> = {};
 }
@@ -118,6 +119,7 @@ export const sagaWorkload = defineWorkload({
     return result.type === 'ok' && result.value !== undefined && history.outcomes.push(result.value);
   },
   async finish(client, history) {
+    history.isPlanned = client.isPlanned;
     // When the orchestrator stops, one saga is in its last attempt and another waits in backoff.
     let process: string | undefined;
     for (const pause of client.choose('deploy', 2) === 1 ? [700, 300] : []) {
@@ -153,6 +155,10 @@ export const sagaWorkload = defineWorkload({
         if (!isRight) return `saga ${id} is ${status ?? 'not in the log'}, with ${JSON.stringify(accounts[id])}`;
       }
       return true;
+    },
+    'no step runs twice during planned events': ({ isPlanned, accounts }) => {
+      const wrong = Object.entries(accounts).find(([, { attempts }]) => new Set(attempts).size < attempts.length);
+      return !isPlanned || wrong === undefined || `saga ${wrong[0]} has run ${wrong[1].attempts}`;
     },
     // The attempt that uses the courier is its step's last, so counting it would undo the saga.
     'a graceful stop uses no attempt': ({ final }) => {
