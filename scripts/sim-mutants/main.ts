@@ -83,7 +83,7 @@ async function main(): Promise<void> {
   const progress = resume(results, mutations);
   const { mutants, broken } = progress;
   Object.assign(process.env, COMPILE_CACHE);
-  await new Search(progress).run(integer('workers', workers, 1), ({ simulation, seed }) => {
+  await new Search(progress, known !== undefined).run(integer('workers', workers, 1), ({ simulation, seed }) => {
     console.error(
       `${simulation}, seed ${seed}: ${mutants.filter(({ caught }) => caught).length} of ${mutants.length} caught`,
     );

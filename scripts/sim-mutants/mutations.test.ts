@@ -33,6 +33,11 @@ it('leaves constants, assertions, logging and error messages alone', () => {
   );
 });
 
+it('leaves the conditions of logging and of option validation alone, but not those of other errors', () => {
+  expect(mutants('() => { if (a) log.warn(); if (b) throw optionInvalid(); }')).toEqual([]);
+  expect(mutants('() => { if (a) throw conflict(); }')).toHaveLength(2);
+});
+
 it('rejects a mutation whose text is gone', () => {
   expect(() => locate('a', { id: 'm', file: 'a.ts', old: 'b', new: '' })).toThrow('a.ts does not contain "b"');
 });

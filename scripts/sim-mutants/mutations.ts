@@ -34,6 +34,12 @@ export function mutationsOf(file: string, source: string): Mutation[] {
   const isReporting = (node: Node | undefined): boolean =>
     node?.type === 'CallExpression' && REPORTING.test(text(node['callee']));
 
+  /** Whether a statement only reports, or rejects an invalid option. */
+  function onlyReports(node: Node | undefined): boolean {
+    if (node?.type === 'IfStatement') return node['alternate'] === null && onlyReports(asNode(node['consequent']));
+    return isReporting(asNode(node?.[node.type === 'ThrowStatement' ? 'argument' : 'expression']) ?? node);
+  }
+
   function replace(target: unknown, replacement: string): void {
     const { start } = target as Node;
     const [line, column] = [lineOf(source, start), start - source.lastIndexOf('\n', start)];
@@ -52,7 +58,7 @@ export function mutationsOf(file: string, source: string): Mutation[] {
 
   function visit(value: unknown, isInFunction: boolean): void {
     const node = asNode(value);
-    if (node === undefined || node.type === 'ThrowStatement' || isReporting(asNode(node['expression']) ?? node)) return;
+    if (node === undefined || node.type === 'ThrowStatement' || onlyReports(node)) return;
     if (isInFunction) mutate(node);
     for (const child of Object.values(node).flat()) visit(child, isInFunction || node.type.includes('Function'));
   }

@@ -2,6 +2,9 @@
  * Runs CI's seeds on all mutants of a sample. Each seed first runs unchanged, which shows the mutants that it can
  * affect. Only those run, and mutants that have not changed the course of their last run share one. A mutant is caught
  * only if a seed fails with it alone, and passes without it.
+ *
+ * Random mutants that keep changing the events without a failure also share a run. That can miss a catch, but cannot
+ * invent one, so the count of a sample is a lower bound.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -41,15 +44,23 @@ export const begin = (mutations: readonly Mutation[]): Progress => ({
   broken: [],
 });
 
+/** A mutant shares its runs after it has changed the events of this many seeds of a simulation. */
+const SOLO_RUNS = 3;
+
 export class Search {
   readonly #progress: Progress;
   readonly #sources = new Map<string, string>();
   /** The mutants that did not change the events of their last run. */
   readonly #quiet = new Set<number>();
+  /** By simulation and mutant, the harmless changes of the events since a shared run last failed. */
+  readonly #divergences = new Map<string, number>();
+  readonly #isExact: boolean;
   /** A mutant that acts while modules load needs a thread of its own. */
   readonly #ownThreads = new Map<number, Simulator>();
 
-  constructor(progress: Progress) {
+  /** @param isExact Whether every mutant that changes the events runs alone. */
+  constructor(progress: Progress, isExact: boolean) {
+    this.#isExact = isExact;
     this.#progress = progress;
     for (const [file, mutants] of Map.groupBy(progress.mutants.entries(), ([, { file }]) => file)) {
       if (simulationsOf(file).length === 0 && mutants.some(([, { searches }]) => searches === undefined))
@@ -117,6 +128,7 @@ export class Search {
 
   async #runMutants(simulator: Simulator, seed: Seed, baseline: Reply): Promise<void> {
     const together: number[] = [];
+    const diverging: number[] = [];
     for (const index of this.#survivorsFor(seed)) {
       const { seeds } = this.#mutant(index);
       const actsOnLoad = baseline.changedOnLoad.includes(index);
@@ -124,10 +136,16 @@ export class Search {
       if (!actsOnLoad && !baseline.changed.includes(index)) continue;
       seeds.changed++;
       if (actsOnLoad) await this.#runInOwnThread(seed, baseline, index);
+      else if ((this.#divergences.get(`${seed.simulation} ${index}`) ?? 0) >= SOLO_RUNS) diverging.push(index);
       else if (this.#quiet.has(index)) together.push(index);
       else await this.#runTogether(simulator, seed, baseline, [index]);
     }
     if (together.length > 0) await this.#runTogether(simulator, seed, baseline, together);
+    if (diverging.length > 1 && (await simulator.run({ ...seed, active: diverging })).failure === undefined) return;
+    for (const index of diverging) {
+      if (diverging.length > 1) this.#divergences.delete(`${seed.simulation} ${index}`);
+      await this.#runTogether(simulator, seed, baseline, [index]);
+    }
   }
 
   /** Bisects the mutants if they change the run. */
@@ -165,6 +183,8 @@ export class Search {
     else {
       this.#quiet.delete(index);
       mutant.seeds.diverged++;
+      const key = `${seed.simulation} ${index}`;
+      if (!this.#isExact) this.#divergences.set(key, (this.#divergences.get(key) ?? 0) + 1);
     }
   }
 }

@@ -1,11 +1,13 @@
 /** The code that decides what is saved, delivered or acknowledged, and the simulations that run it. */
 import { isTestMaterial } from '../workspace.ts';
 
+const models = (...services: string[]): string[] => services.map((name) => `model:${name}`);
 const both = (...services: string[]): string[] => services.flatMap((name) => [`standalone:${name}`, `stack:${name}`]);
 
 /** By package, with the simulation that is most likely to catch a mistake first. */
 const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
   entity: [
+    ...models('entity', 'queue', 'workflow', 'postgres'),
     'deployment',
     'deployment:postgres',
     'entity',
@@ -15,11 +17,24 @@ const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
     'durable:upkeep',
     ...both('entity'),
   ],
-  queue: ['queue', 'deployment', 'durable', ...both('queue')],
-  workflow: ['workflow:programs', 'deployment', 'workflow', 'durable', 'durable:upkeep', ...both('workflow')],
-  dht: ['dht', ...both('dht')],
-  replication: ['raft', ...both('raft', 'paxos', 'pbft', 'lock')],
-  'service-kit': [...both('raft', 'own-service', 'paxos', 'dht', 'saga'), 'entity', 'durable'],
+  queue: [...models('queue', 'postgres'), 'queue', 'deployment', 'deployment:postgres', 'durable', ...both('queue')],
+  workflow: [
+    ...models('workflow', 'postgres'),
+    'workflow:programs',
+    'deployment',
+    'workflow',
+    'durable',
+    'durable:upkeep',
+    ...both('workflow'),
+  ],
+  dht: ['model:dht', 'dht', ...both('dht')],
+  replication: ['model:key-value', 'raft', ...both('raft', 'paxos', 'pbft', 'lock')],
+  'service-kit': [
+    ...models('own-service', 'key-value', 'dht', 'workflow'),
+    ...both('raft', 'own-service', 'paxos', 'pbft', 'dht', 'saga'),
+    'entity',
+    'durable',
+  ],
 };
 
 /** Simulations, superseded behaviour, reports and the validation of options. */
