@@ -42,6 +42,27 @@ it('does not send a call that has had to wait as the user who has signed in sinc
   expect(await client.room('b').ask.post('z')).toBe(1);
 });
 
+it("does not continue one user's session in another's that a lost response has left", async () => {
+  const { clientOf, signal } = await serve();
+  const sessions = new Set<string>();
+  let user = 'ann';
+  const { ask, follow } = clientOf('', {
+    headers: () => ({ authorization: user }),
+    async fetch(request, init) {
+      const isFirst = sessions.size === 0;
+      sessions.add(JSON.parse(await request.clone().text()).session);
+      const response = await fetch(request, init);
+      if (!isFirst) return response;
+      user = 'bob';
+      throw new TypeError('The proxy lost the response.');
+    },
+  }).room('a');
+  await follow.count(undefined, { signal }).next();
+  user = 'ann';
+  expect(await ask.post('x')).toBe(1);
+  expect(sessions.size).toBe(2);
+});
+
 it('does not send a call on a socket that was opened with the cookie of another user', async () => {
   const { gateway, server, clientOf, ann, signal } = await serve({}, (api) => (request, response) => {
     request.headers.authorization ??= request.headers.cookie as string;

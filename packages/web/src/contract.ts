@@ -51,6 +51,8 @@ export interface Frame<Input = Encoded> {
   readonly session: string;
   /** The gateway that has the session. Without it, the frame creates the session. */
   readonly home: string | undefined;
+  /** The `user` of the last receipt. After a lost response, another user can have a session with the same id. */
+  readonly owner: string | undefined;
   /** Increases with each frame, so that a late one is ignored. */
   readonly serial: number;
   /** The serial of the last update that the client has. */

@@ -69,6 +69,7 @@ export class Session {
   readonly #onUnsupported: (tasks: (PendingCall | Reader)[]) => void;
   #id = randomId();
   #home: string | undefined = undefined;
+  #owner: string | undefined = undefined;
   #serial = 0;
   #received = 0;
   #unconfirmed = 0;
@@ -199,6 +200,7 @@ export class Session {
     const frame: Omit<Frame, 'operations'> = {
       session: this.#id,
       home: this.#home,
+      owner: this.#owner,
       serial: ++this.#serial,
       received: this.#received,
       isResumed: this.#cutAt !== undefined,
@@ -261,6 +263,7 @@ export class Session {
     this.#link = exchange;
     this.#attempt = this.#cutAt = undefined;
     this.#home = home;
+    this.#owner = user;
     this.#window = window;
     this.#isRejected = this.#wasLost = false;
     this.#misses = 0;
@@ -390,7 +393,7 @@ export class Session {
     if (this.#attempt !== undefined) stop(this.#attempt);
     this.#retire();
     this.#id = randomId();
-    this.#home = this.#attempt = undefined;
+    this.#home = this.#owner = this.#attempt = undefined;
     this.#received = this.#unconfirmed = this.#misses = 0;
     this.operations.closed.clear();
     if (isActive) return;

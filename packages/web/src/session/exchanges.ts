@@ -39,7 +39,8 @@ export class Exchanges {
     const { home: homeId = this.#homes.id } = frame;
     const home = await this.#homes.find(homeId);
     if (this.#isClosed) throw stopping();
-    const attached = await home?.attach(user.id, frame);
+    const isOwner = frame.owner === undefined || frame.owner === scopedId(user);
+    const attached = isOwner ? await home?.attach(user.id, frame) : undefined;
     if (home === undefined || attached === undefined) {
       const first: Message = home === undefined ? { isLost: true, isHomeUnknown: true } : { isLost: true };
       return new Link(host, { first, read: (deliver) => deliver(undefined), close() {} }, limits.stallTimeout);
@@ -158,10 +159,11 @@ const areIds = (ids: unknown): boolean => Array.isArray(ids) && ids.every(isCoun
 
 /** Returns the known fields of a frame. Inputs become text, which has a size and can go to another process. */
 function frameOf(body: unknown): Frame<string> {
-  const { session, home, serial, received, isResumed, hold, operations, closed, paused } = (body ?? {}) as Frame;
+  const { session, home, owner, serial, received, isResumed, hold, operations, closed, paused } = (body ?? {}) as Frame;
   const isValid =
     isName(session) &&
     (home === undefined || isName(home)) &&
+    (owner === undefined || isName(owner)) &&
     isCount(serial) &&
     isCount(received) &&
     isDuration(hold) &&
@@ -171,7 +173,7 @@ function frameOf(body: unknown): Frame<string> {
     operations.length <= FRAME_OPERATIONS_MAX;
   if (!isValid) throw invalid('Expected a frame of a session.');
   const rest = { operations: operations.map(operationOf), closed, paused };
-  return { session, home, serial, received, isResumed: isResumed === true, hold, ...rest };
+  return { session, home, owner, serial, received, isResumed: isResumed === true, hold, ...rest };
 }
 
 function operationOf(given: Operation | null): Operation<string> {
