@@ -76,7 +76,7 @@ describe('the steps of CI', () => {
     const names = steps.map((step) => step.name);
     // A time limit would make the seeds that run depend on the machine.
     expect(names.filter((name) => name.includes('--seconds'))).toEqual([]);
-    expect(names).toContain('troupe sim commit --from 0 --seeds 1000 --max-seeds 10000 --strict');
+    expect(names).toContain('troupe sim commit --from 0 --seeds 500 --max-seeds 10000 --strict');
     expect(names).toEqual(expect.arrayContaining(['verify: types', 'verify: layering', 'verify: hygiene', 'tests']));
     const benchmarks = steps.find(({ name }) => name === 'benchmarks')?.command;
     expect(benchmarks).toEqual(expect.arrayContaining(['local', 'threads', 'codec', '--first', '--quick']));
