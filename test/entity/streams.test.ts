@@ -11,6 +11,10 @@ const Room = defineEntity(import.meta, 'Room', {
   idle: 1_000,
   on: {
     say: (state, line: string) => state.lines.push(line),
+    shout: (_state, line: string, ctx) => ctx.emit(line),
+    async *shouts(_state, _none: undefined, ctx) {
+      yield* ctx.events<string>();
+    },
     async *history(state, ending?: 'throw' | 'function') {
       yield* state.lines;
       if (ending === 'throw') throw new RangeError('no more');
@@ -64,6 +68,18 @@ it('yields a change only once it is saved, and lets a slow reader skip to the la
   expect(next.outcome).toEqual(item('ab'));
   for (const line of 'cde') await ref.ask.say(line);
   expect(await stream.next()).toEqual(item('abcde'));
+});
+
+it('starts before a call that follows its first read, also behind an earlier call', async () => {
+  const { ref } = await room();
+  const [earlier, stream] = [ref.stream.history(), ref.stream.shouts()];
+  const shouted = Promise.withResolvers<void>();
+  Object.assign(earlier, { onRead: () => ref.tell.say('b') });
+  Object.assign(stream, { onRead: () => shouted.resolve(ref.ask.shout('first')) });
+  const reads = Promise.all([earlier.next(), stream.next()]);
+  await shouted.promise;
+  await ref.ask.shout('second');
+  expect(await reads).toEqual([item('a'), item('first')]);
 });
 
 it('keeps the entity active until the reader leaves', async () => {

@@ -219,6 +219,7 @@ export class Activation implements Sender, Receiver<CallContext> {
     if (this.phase === 'activating') return this.watchHook();
     if (this.phase !== 'active' || this.awaitsSlice) return;
     this.drain();
+    this.live?.startStreams();
     const { arrived } = this;
     this.arrived = [];
     for (let index = 0; index < arrived.length; index++) {

@@ -97,7 +97,18 @@ export class EntityStreams {
     return id;
   }
 
-  async next(id: number, reply: DeferredReply): Promise<void> {
+  /** Runs the stream's code after the current actor's turn, so that an exit of the thread is not blamed on that actor. */
+  read(id: number, reply: DeferredReply): void {
+    const { current, host } = this.kernel;
+    const stream = this.streams.get(id);
+    const read = (): void => current.as(undefined, () => void this.next(id, reply));
+    if (stream === undefined || stream.generator !== undefined) return host.turns.soon(read);
+    const { liveParts } = stream.activation;
+    liveParts.firstReads.push(read);
+    host.turns.soon(() => liveParts.startStreams());
+  }
+
+  private async next(id: number, reply: DeferredReply): Promise<void> {
     const stream = this.streams.get(id);
     if (stream === undefined) return this.answer(reply, [Outcome.Moved]);
     stream.reads.add(reply);

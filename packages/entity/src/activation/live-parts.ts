@@ -19,6 +19,8 @@ export interface StreamListener {
 
 export class LiveParts {
   readonly streams = new Set<StreamListener>();
+  /** The reads that start streams. They run before any later call, whose events a stream would otherwise miss. */
+  readonly firstReads: (() => void)[] = [];
   /** The background work that has not been cancelled, by name. */
   readonly tasks = new Map<string, OutputGate>();
   private readonly activation: Activation;
@@ -152,5 +154,9 @@ export class LiveParts {
       gate.abandon(undefined);
     }
     if (this.detached.size === 0) await limit(this.closeResources());
+  }
+
+  startStreams(): void {
+    if (this.firstReads.length > 0) for (const read of this.firstReads.splice(0)) read();
   }
 }

@@ -78,7 +78,7 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
       active: (settings, _none: undefined, ctx) => hostOf(settings, ctx).activeCount,
       call: (settings, call: Call, ctx) => deferred(ctx, (reply) => hostOf(settings, ctx).receive(call, reply)),
       next: (settings, stream: number, ctx) =>
-        deferred(ctx, (reply) => afterTurn(ctx, () => void hostOf(settings, ctx).streams.next(stream, reply))),
+        deferred(ctx, (reply) => hostOf(settings, ctx).streams.read(stream, reply)),
       close: (settings, stream: number, ctx) => afterTurn(ctx, () => hostOf(settings, ctx).streams.close(stream)),
     },
     rejects: () => true,
