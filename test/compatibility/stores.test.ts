@@ -9,6 +9,7 @@ import { openTable } from 'troupe/storage';
 import { describe, expect, it } from 'vitest';
 import { hasPostgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { isInstalled, startServers } from '../lock/servers.fixture.ts';
+import { until } from '../until.ts';
 import { releasesFrom } from './fixtures/releases.ts';
 import { unpackSample } from './fixtures/samples.ts';
 import { quietSystem, RICH_VALUE, startPaxos } from './fixtures/services.ts';
@@ -72,6 +73,8 @@ describe.each(releasesFrom('2e47acb2'))('release %s', (release) => {
   it.skipIf(!isInstalled('etcd'))('keeps the offset of fencing tokens (needs etcd)', async () => {
     using sample = unpackSample(release, 'token-offset-closed');
     await using servers = await startServers('etcd');
+    const health = () => fetch(`http://${servers.addresses[0]}/health`).catch(() => undefined);
+    await until(async () => (await health())?.ok === true, 'etcd to start');
     const client = new Etcd3({ hosts: [...servers.addresses] });
     const stored: Record<string, string> = JSON.parse(readFileSync(join(sample.path, 'data'), 'utf8'));
     for (const [key, value] of Object.entries(stored)) await client.put(key).value(value);
