@@ -1,5 +1,6 @@
 /** Services and nodes with default settings that have served one request. */
 import { memberName } from '@troupe/actors';
+import { nodeId } from '@troupe/protocol';
 import { createSystem } from 'troupe';
 import * as dht from 'troupe/dht';
 import * as lock from 'troupe/lock';
@@ -15,7 +16,7 @@ export const idle: Readonly<Record<string, Prepare>> = {
     await store.put('key', 'value');
     // A request such as `status` would end the idle period.
     const countRunning = async () => {
-      const members = await Promise.all(IDLE_NODES.map((id) => system.whereis(memberName(store.name, id))));
+      const members = await Promise.all(IDLE_NODES.map((id) => system.whereis(memberName(store.name, nodeId(id)))));
       return members.filter((member) => member !== undefined).length;
     };
     return idleBench('dht', countRunning, () => system[Symbol.asyncDispose]());

@@ -1,4 +1,4 @@
-/** Requests from the application: reading the view, updating the profile, probing, leaving, and removing a failed member. */
+/** Requests from the application: reading the view, updating the profile, leaving, and removing a failed member. */
 import type { NodeId, RequestId } from '@troupe/protocol';
 import { announce, FANOUT, record, sample, send } from './gossip.ts';
 import { isMetadata, isRole, type Profile } from './member.ts';
@@ -14,6 +14,7 @@ const INVALID: SwimReply = { kind: 'rejected', reason: 'invalid request' };
 export function onRequest(state: SwimState, id: RequestId | null, request: SwimRequest, out: Out): void {
   switch (request?.kind) {
     case 'view':
+      if (request.probesSoon === true) stopResting(state, out);
       out.reply(id, viewReply(state, request.after));
       break;
     case 'update':
@@ -21,10 +22,6 @@ export function onRequest(state: SwimState, id: RequestId | null, request: SwimR
       break;
     case 'remove':
       out.reply(id, remove(state, request.id));
-      break;
-    case 'probe':
-      stopResting(state, out);
-      out.reply(id, DONE);
       break;
     case 'leave':
       leave(state, id, out);

@@ -20,11 +20,12 @@ export type Out = Effects<Swim>;
 
 /** A request to a member. */
 export type SwimRequest =
-  /** If `after` is the current version, the reply is `unchanged`. */
-  | { readonly kind: 'view'; readonly after?: number }
+  /**
+   * If `after` is the current version, the reply is `unchanged`. With `probesSoon`, the next probe follows within
+   * `probeInterval`, even if `stableMultiplier` has postponed it.
+   */
+  | { readonly kind: 'view'; readonly after?: number; readonly probesSoon?: boolean }
   | ({ readonly kind: 'update' } & Partial<Profile>)
-  /** The next probe follows within `probeInterval`, even if `stableMultiplier` has postponed it. */
-  | { readonly kind: 'probe' }
   /** The reply waits until another member knows of the departure, or for a few probe intervals. */
   | { readonly kind: 'leave' }
   /** Marks a failed member as left, so that it no longer counts in the split-brain resolver. */

@@ -98,7 +98,8 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
 
   /** @internal Makes the observed member probe within one interval. A member that is down misses the request. */
   probe(): void {
-    const ask = async (): Promise<unknown> => (await this.find(this.poller.observer)).ask.request({ kind: 'probe' });
+    const ask = async (): Promise<unknown> =>
+      (await this.find(this.poller.observer)).ask.request({ kind: 'view', probesSoon: true });
     this.host.detached(ask).catch(() => {});
   }
 
