@@ -33,7 +33,7 @@ export interface Counted {
 
 /** A larger piece repeats more of its identifiers, so merging its counts costs less in proportion. */
 const PIECE_BYTES = 2 ** 23;
-/** A larger file is classified by its first bytes, so that a reader does not read it in vain. */
+/** A larger file is classified by its first bytes, so that no reader loads a file that it then skips. */
 const LARGE_BYTES = 2 ** 17;
 /** The maximum slices per piece. Empty files would otherwise never fill one. */
 const SLICES_MAX = 1_024;
