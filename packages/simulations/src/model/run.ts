@@ -37,6 +37,7 @@ export class Run {
   /** The time by which the next operation or event must begin. */
   deadline: number = OPERATION_TICKS_MAX;
   readonly #labels: string[] = [];
+  readonly #undealt = new Map<string, number[]>();
   #lastId = 0;
 
   constructor(choose: Choose, createModel: (run: Run) => Model) {
@@ -54,6 +55,15 @@ export class Run {
 
   pick<const T>(label: string, values: readonly T[]): T {
     return values[this.choose(label, values.length)] as T;
+  }
+
+  /** Picks without replacement until every value has had its turn, so that a short run includes them all. */
+  deal<const T>(label: string, values: readonly T[]): T {
+    const deck = `${values.length} ${label}`;
+    const left = this.#undealt.get(deck) ?? [];
+    if (left.length === 0) left.push(...values.keys());
+    this.#undealt.set(deck, left);
+    return values[left.splice(this.choose(label, left.length), 1)[0] as number] as T;
   }
 
   oneIn(odds: number, label: string): boolean {
