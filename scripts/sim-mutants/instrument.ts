@@ -3,8 +3,12 @@
  *
  * @paper Untch, Offutt and Harrold: Mutation analysis using mutant schemata (ISSTA 1993)
  */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { parseSync } from 'rolldown/utils';
 import { asNode, type Node } from '../syntax.ts';
+import { ROOT } from '../workspace.ts';
 import { locate, type Mutation } from './mutations.ts';
 
 const STATEMENT = /^(Expression|If|For|ForOf|While|Return|Try|Switch|Block)Statement$/;
@@ -49,8 +53,25 @@ function choice({ index, kind, mutated }: Site, original: string, isPure: boolea
   return `($switches.isActive(${index}) ? (${mutated}) : ${compared})`;
 }
 
+interface Options {
+  /** Whether a constant condition counts as a change only if its value differs, although it drops side effects too. */
+  readonly comparesConditions?: boolean;
+}
+
+/** Returns the instrumented sources, by URL. */
+export function instrumentFiles(mutations: readonly Mutation[], options?: Options): Map<string, string> {
+  const byPath = Map.groupBy(mutations.entries(), ([, { file }]) => join(ROOT, file));
+  return new Map(
+    [...byPath].map(([path, own]) => [pathToFileURL(path).href, instrument(readFileSync(path, 'utf8'), own, options)]),
+  );
+}
+
 /** Returns a source that expects a `Switches` in the variable `$switches`. @param mutations with their indexes */
-export function instrument(source: string, mutations: readonly (readonly [number, Mutation])[]): string {
+export function instrument(
+  source: string,
+  mutations: readonly (readonly [number, Mutation])[],
+  { comparesConditions = false }: Options = {},
+): string {
   const { program } = parseSync('module.ts', source, { sourceType: 'module' });
   const sites = mutations.map(([index, mutation]) => siteOf(program, source, index, mutation));
   sites.sort((a, b) => a.start - b.start || b.end - a.end);
@@ -59,7 +80,9 @@ export function instrument(source: string, mutations: readonly (readonly [number
     const site = sites[0];
     if (site === undefined || site.end > end) return source.slice(start, end);
     sites.shift();
-    const isPure = ![source.slice(site.start, site.end), site.mutated].some((text) => SIDE_EFFECT.test(text));
+    const isPure =
+      (comparesConditions && /^(true|false)$/.test(site.mutated)) ||
+      ![source.slice(site.start, site.end), site.mutated].some((text) => SIDE_EFFECT.test(text));
     return (
       source.slice(start, site.start) + choice(site, rewrite(site.start, site.end), isPure) + rewrite(site.end, end)
     );

@@ -6,12 +6,8 @@
  * Random mutants that keep changing the events without a failure also share a run. That can miss a catch, but cannot
  * invent one, so the count of a sample is a lower bound.
  */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { seedsOf } from '../ci/simulations.ts';
-import { ROOT } from '../workspace.ts';
-import { instrument } from './instrument.ts';
+import { instrumentFiles } from './instrument.ts';
 import type { Mutation } from './mutations.ts';
 import { Simulator } from './simulator.ts';
 import { simulationsOf } from './targets.ts';
@@ -23,11 +19,11 @@ export interface Mutant extends Mutation {
   caught?: Failure;
 }
 
-interface Failure extends Seed {
+export interface Failure extends Seed {
   readonly failure: string;
 }
 
-type Seed = Omit<Request, 'active'>;
+export type Seed = Omit<Request, 'active'>;
 
 /** Plain data, from which an interrupted search resumes. */
 export interface Progress {
@@ -49,7 +45,7 @@ const SOLO_RUNS = 3;
 
 export class Search {
   readonly #progress: Progress;
-  readonly #sources = new Map<string, string>();
+  readonly #sources: ReadonlyMap<string, string>;
   /** The mutants that did not change the events of their last run. */
   readonly #quiet = new Set<number>();
   /** By simulation and mutant, the harmless changes of the events since a shared run last failed. */
@@ -62,12 +58,7 @@ export class Search {
   constructor(progress: Progress, isExact: boolean) {
     this.#isExact = isExact;
     this.#progress = progress;
-    for (const [file, mutants] of Map.groupBy(progress.mutants.entries(), ([, { file }]) => file)) {
-      if (simulationsOf(file).length === 0 && mutants.some(([, { searches }]) => searches === undefined))
-        throw new Error(`No simulation is listed for ${file}. Add one to targets.ts.`);
-      const path = join(ROOT, file);
-      this.#sources.set(pathToFileURL(path).href, instrument(readFileSync(path, 'utf8'), mutants));
-    }
+    this.#sources = instrumentFiles(progress.mutants);
   }
 
   async run(workers: number, onSeed: (seed: Seed) => void): Promise<void> {
@@ -178,7 +169,7 @@ export class Search {
 
   #record(index: number, seed: Seed, baseline: Reply, { hash, failure }: Reply): void {
     const mutant = this.#mutant(index);
-    if (failure !== undefined) mutant.caught ??= { ...seed, failure };
+    if (failure !== undefined) mutant.caught ??= { ...seed, failure: failure.split('\n')[0] as string };
     if (hash === baseline.hash) this.#quiet.add(index);
     else {
       this.#quiet.delete(index);

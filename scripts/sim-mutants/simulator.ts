@@ -4,13 +4,17 @@ import { Worker } from 'node:worker_threads';
 import type { Reply, Request, Setup } from './worker.ts';
 
 /** A seed that uses this much CPU time is in an endless loop. */
-const STALL_SECONDS = 40;
+const STALL_SECONDS = 60;
+/** So is a mutant that takes this much longer than its seed did without it. */
+const SLOWDOWN = { factor: 20, seconds: 4 };
 const RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 192, maxOldGenerationSizeMb: 2_048 };
 const CRASHED = { hash: '', missing: [], reached: [], changed: [], changedOnLoad: [] };
 
 export class Simulator {
   readonly #setup: Setup;
   #worker: Worker | undefined;
+  /** The duration of this worker's last run without a mutant. */
+  #baselineSeconds = Infinity;
 
   constructor(setup: Setup) {
     this.#setup = setup;
@@ -19,12 +23,16 @@ export class Simulator {
   async run(request: Request): Promise<Reply> {
     const worker = (this.#worker ??= this.#start());
     const stalled = new AbortController();
+    const isBaseline = request.active.length === 0;
+    if (isBaseline) this.#baselineSeconds = Infinity;
+    const limit = Math.min(STALL_SECONDS, SLOWDOWN.seconds + SLOWDOWN.factor * this.#baselineSeconds);
+    const start = performance.now();
     let first: number | undefined;
     const watchdog = setInterval(async () => {
       const usage = await worker.cpuUsage().catch(() => undefined);
       const seconds = (usage?.user ?? 0) / 1e6;
       first ??= seconds;
-      if (seconds - first > STALL_SECONDS) stalled.abort();
+      if (seconds - first > limit) stalled.abort();
     }, 1_000);
     try {
       worker.postMessage(request);
@@ -34,6 +42,7 @@ export class Simulator {
       return { ...CRASHED, failure: stalled.signal.aborted ? 'the seed does not finish' : String(error) };
     } finally {
       clearInterval(watchdog);
+      if (isBaseline) this.#baselineSeconds = (performance.now() - start) / 1_000;
     }
   }
 
@@ -44,6 +53,7 @@ export class Simulator {
   }
 
   #start(): Worker {
+    this.#baselineSeconds = Infinity;
     const url = new URL('./worker.ts', import.meta.url);
     const worker = new Worker(url, { workerData: this.#setup, resourceLimits: RESOURCE_LIMITS });
     return worker.on('error', () => {

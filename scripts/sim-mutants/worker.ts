@@ -18,7 +18,7 @@ export interface Request {
 }
 
 export interface Reply {
-  /** The violated property. */
+  /** The violated property, with its message from the second line on. */
   readonly failure: string | undefined;
   readonly hash: string;
   /** The `sometimes` conditions that the seed has not reached. */
@@ -53,7 +53,7 @@ async function run({ simulation, seed, active }: Request): Promise<Reply> {
   switches.reset(active);
   const { violation, hash, reached } = await runnable.run(chooserOf(seed, 'mixed'));
   return {
-    failure: violation?.property,
+    failure: violation && `${violation.property}\n${violation.message}`,
     hash,
     missing: runnable.sometimes.filter((condition) => !reached.includes(condition)),
     reached: [...switches.reached],
