@@ -43,7 +43,7 @@ const STRESS = [
 
 function shortForm() {
   for (const [name, size] of Object.entries(SHORT_SIZES)) process.env[name] ??= size;
-  return testConfig('*.long.test.ts', [...SEED_RUNS, ...STRESS], { isolate: true });
+  return testConfig('*.long.test.ts', [...SEED_RUNS, ...STRESS], { isLong: true });
 }
 
 function fullForm() {
@@ -52,7 +52,7 @@ function fullForm() {
     .flatMap((folder) => readSources(folder))
     .filter(({ path, text }) => /(?<!\.long)\.test\.ts$/.test(path) && !/\/repetitions(\.ts)?';/.test(text))
     .map(({ path }) => path);
-  return testConfig('*.test.ts', fastOnly, { isolate: true });
+  return testConfig('*.test.ts', fastOnly, { isLong: true });
 }
 
 export default process.env['TROUPE_LONG'] === 'short' ? shortForm() : fullForm();

@@ -58,12 +58,16 @@ const ALONE = ['test/soak/*.long.test.ts', 'test/compatibility/rolling-upgrade.l
 /** Watch mode needs the import graph, which `scripts/test-resolver.ts` hides from Vitest. */
 const IS_WATCHING = process.argv.some((argument) => ['watch', '--watch', '-w'].includes(argument));
 
-/** How many files run concurrently. The groups run one after another. */
-const GROUPS = {
-  singleThreaded: { maxWorkers: '100%', sequence: { groupOrder: 0 } },
-  threaded: { maxWorkers: 2, sequence: { groupOrder: 1 } },
-  alone: { maxWorkers: 1, sequence: { groupOrder: 2 } },
-} as const;
+/**
+ * How many files run concurrently. The groups run one after another. Threaded tests spend much of their time waiting
+ * for disks and timers, but the long ones start many processes.
+ */
+const groupsOf = (isLong: boolean) =>
+  ({
+    singleThreaded: { maxWorkers: '100%', sequence: { groupOrder: 0 } },
+    threaded: { maxWorkers: isLong ? 2 : 3, sequence: { groupOrder: 1 } },
+    alone: { maxWorkers: 1, sequence: { groupOrder: 2 } },
+  }) as const;
 
 /** No test asserts speed. This limit only ends a test that hangs, so it is generous enough for a loaded machine. */
 const TIMEOUT_MILLISECONDS = 300_000;
@@ -73,9 +77,9 @@ const TIMEOUT_MILLISECONDS = 300_000;
  *
  * @param files a glob for the names of the test files
  * @param exclude globs for the paths to leave out
- * @param isolate whether every file gets a process of its own
+ * @param isLong whether these are the long tests, of which every file gets a process of its own
  */
-export function testConfig(files: string, exclude: readonly string[], { isolate = IS_WATCHING } = {}): ViteUserConfig {
+export function testConfig(files: string, exclude: readonly string[], { isLong = false } = {}): ViteUserConfig {
   // Printed before any test runs, because a test that hangs prints nothing.
   if (process.env['TROUPE_PROPERTY_SEED'] === undefined) {
     process.env['TROUPE_PROPERTY_SEED'] = String(randomInt(2 ** 31));
@@ -92,25 +96,26 @@ export function testConfig(files: string, exclude: readonly string[], { isolate 
     hookTimeout: TIMEOUT_MILLISECONDS,
     tags: [{ name: 'full', description: 'Too slow for the short form.', skip: process.env['TROUPE_LONG'] === 'short' }],
   };
+  const groups = groupsOf(isLong);
   const excluded = ['**/node_modules/**', '**/dist/**', ...exclude, ...MOCK_MODULES];
   const inFolders = (folders: readonly string[]): string[] => folders.map((folder) => `${folder}/**/${files}`);
   const among = (paths: readonly string[]): string[] => paths.filter((path) => matchesGlob(path, `**/${files}`));
   // A file belongs to the first project that includes it.
   const native = [
-    { name: 'alone', include: among(ALONE), ...GROUPS.alone },
-    { name: 'isolated', include: among(OWN_PROCESS), ...GROUPS.threaded, isolate: true },
-    { name: 'single-threaded', include: inFolders(SINGLE_THREADED), ...GROUPS.singleThreaded },
+    { name: 'alone', include: among(ALONE), ...groups.alone },
+    { name: 'isolated', include: among(OWN_PROCESS), ...groups.threaded, isolate: true },
+    { name: 'single-threaded', include: inFolders(SINGLE_THREADED), ...groups.singleThreaded },
     {
       name: 'modules',
       include: inFolders(['packages/*/src', 'scripts', 'benchmarks', 'examples']),
-      ...GROUPS.threaded,
+      ...groups.threaded,
     },
-    { name: 'integration', include: inFolders(['test']), ...GROUPS.threaded },
+    { name: 'integration', include: inFolders(['test']), ...groups.threaded },
   ].map(
     (project, index, all): TestProjectInlineConfiguration => ({
       test: {
         ...common,
-        isolate,
+        isolate: isLong || IS_WATCHING,
         ...project,
         exclude: [...excluded, ...all.slice(0, index).flatMap(({ include }) => include)],
         ...(IS_WATCHING ? {} : { setupFiles: ['scripts/test-file.setup.js'] }),
@@ -119,7 +124,7 @@ export function testConfig(files: string, exclude: readonly string[], { isolate 
     }),
   );
   const mocks = {
-    test: { ...common, ...GROUPS.threaded, name: 'mocks', include: among(MOCK_MODULES), exclude: [...exclude] },
+    test: { ...common, ...groups.threaded, name: 'mocks', include: among(MOCK_MODULES), exclude: [...exclude] },
   };
   return { test: { watch: false, projects: [...native, mocks] } };
 }

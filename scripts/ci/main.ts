@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util';
 import { ROOT } from '../workspace.ts';
 import { describeFailures } from './failure.ts';
 import { type Output, runStep, type Step } from './step.ts';
-import { planSteps, REPORTS } from './steps.ts';
+import { planSteps, REPORTS, WARM_CACHE } from './steps.ts';
 
 const { values } = parseArgs({
   options: {
@@ -25,7 +25,6 @@ const skipped: string[] = [];
 /** CI kills a run after 90 minutes and loses its results, so stop before that. */
 const RUN_SECONDS = 87 * 60 - Number(values.elapsed);
 
-const plan = planSteps();
 // Remove the reports of an earlier run, so that they are not counted again.
 rmSync(join(ROOT, REPORTS), { recursive: true, force: true });
 mkdirSync(join(ROOT, REPORTS), { recursive: true });
@@ -46,7 +45,8 @@ async function runHeld(steps: Iterable<Step>): Promise<void> {
 
 const printHeld = (): void => void process.stdout.write(held.splice(0).join(''));
 
-await runLive(plan.first);
+await runLive([WARM_CACHE]);
+const plan = planSteps();
 // Two sequences share this iterator. The second begins when the build has finished.
 const simulations = plan.simulations.values();
 const building = runHeld(plan.build);

@@ -55,8 +55,10 @@ const SEEDS: Readonly<Record<string, number>> = {
 
 const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269 };
 
-/** The named variations that CI runs, which `troupe sim --list` does not have. */
-export const VARIATIONS: readonly string[] = Object.keys(SEEDS).filter((name) => name.includes(':'));
+/** `seeds.ts` runs these: the variations, which `troupe sim --list` does not have, and those with expensive seeds. */
+export const IN_ONE_THREAD: readonly string[] = Object.keys(SEEDS).filter((name) =>
+  /:|^(deployment|model)$/.test(name),
+);
 
 /** `service-seeds.ts` runs these simulations, with seeds for each service. */
 export const BY_SERVICE: readonly string[] = ['stack', 'standalone'];

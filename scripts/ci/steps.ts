@@ -5,7 +5,7 @@ import { delimiter, join } from 'node:path';
 import { CHECKS } from '../checks.ts';
 import { TOOL_ENV } from '../run-tool.ts';
 import { ROOT, readJson } from '../workspace.ts';
-import { BY_SERVICE, seedOptions, VARIATIONS } from './simulations.ts';
+import { BY_SERVICE, IN_ONE_THREAD, seedOptions } from './simulations.ts';
 import type { Step, Tally } from './step.ts';
 import { REPORT_VARIABLE, type TestReport } from './test-reporter.ts';
 
@@ -22,7 +22,6 @@ export type Sequence = readonly Step[];
 
 /** The order of the steps. Only the tests, the examples and the benchmarks wait in real time. */
 export interface Plan {
-  readonly first: Sequence;
   /** The long tests come first, because they leave the most CPU time idle. */
   readonly tests: Sequence;
   /** Runs in the background of the tests. */
@@ -37,7 +36,6 @@ export function planSteps(hasNats: boolean = hasNatsServer()): Plan {
   const skip = (step: Step): Step =>
     hasNats || !NEED_NATS.includes(step.name) ? step : { ...step, missing: 'nats-server' };
   return {
-    first: [WARM_CACHE],
     tests: [testStep('long tests', ['run', 'test:long'], SHORT), testStep('tests', ['test']), MAIN_JOB],
     build: [...checkSteps(), ...PACKAGING].map(inBackground),
     last: [exampleSteps().map(skip), [toolchainStep(), ...benchmarkSteps().map(skip)]],
@@ -45,11 +43,16 @@ export function planSteps(hasNats: boolean = hasNatsServer()): Plan {
   };
 }
 
-const WARM_CACHE: Step = { name: 'compile cache', command: ['node', 'scripts/ci/warm-cache.ts'], timeoutSeconds: 300 };
+/** Runs before `planSteps`, which loads every simulation to list them. */
+export const WARM_CACHE: Step = {
+  name: 'compile cache',
+  command: ['node', 'scripts/ci/warm-cache.ts'],
+  timeoutSeconds: 300,
+};
 
 /** A background step may wait for minutes while the tests keep every CPU core busy. */
 function inBackground(step: Step): Step {
-  return { ...step, isBackground: true, timeoutSeconds: 4 * step.timeoutSeconds };
+  return { ...step, isBackground: true, timeoutSeconds: 8 * step.timeoutSeconds };
 }
 
 /** Searches where `startNats` does. CI does not import the packages, so that it can report one that fails to load. */
@@ -131,19 +134,26 @@ function simulationSteps(): Step[] {
       readonly protocols: readonly { name: string; explorable: boolean }[];
     };
     return protocols.flatMap(({ name, explorable }) => [
-      ...(BY_SERVICE.includes(name) ? [] : [troupeStep('sim', name, ...seedOptions(name))]),
+      ...([...BY_SERVICE, ...IN_ONE_THREAD].includes(name) ? [] : [troupeStep('sim', name, ...seedOptions(name))]),
       ...(explorable ? [troupeStep('explore', name)] : []),
     ]);
   });
-  const others = [...VARIATIONS, ...files.sort(), 'test/web/simulation.ts'].map((file) =>
+  const others = [...files.sort(), 'test/web/simulation.ts'].map((file) =>
     troupeStep('sim', file, ...seedOptions(file)),
   );
-  return [...BY_SERVICE.map(serviceStep), ...others, ...packaged];
+  // The simulations of a group load the same code.
+  const groups = Map.groupBy(IN_ONE_THREAD, (name) => /postgres|^model(?!.*postgres)/.exec(name)?.[0] ?? 'variations');
+  return [
+    ...[...groups].map(([group, names]) => seedsStep(`(${group})`, 'seeds.ts', names)),
+    ...BY_SERVICE.map((name) => seedsStep(`${name}, by service`, 'service-seeds.ts', [name])),
+    ...others,
+    ...packaged,
+  ];
 }
 
-const serviceStep = (simulation: string): Step => ({
-  name: `troupe sim ${simulation}, by service`,
-  command: ['node', '--max-semi-space-size=64', 'scripts/ci/service-seeds.ts', simulation],
+const seedsStep = (title: string, script: string, simulations: readonly string[]): Step => ({
+  name: `troupe sim ${title}`,
+  command: ['node', '--max-semi-space-size=64', `scripts/ci/${script}`, ...simulations],
   timeoutSeconds: 1_200,
 });
 

@@ -16,7 +16,9 @@ export interface Staged {
 export async function build(
   output: string = join(ROOT, 'dist'),
 ): Promise<{ readonly separate: ReadonlyMap<Package, Staged>; readonly standalone: Staged }> {
-  if (!(await runTool(['tsc', '-b']))) throw new Error('Cannot pack: tsc -b failed.');
+  // On Windows, the commands `tsc` and `npm` can only be started through a shell.
+  if (!(await runTool([process.execPath, 'node_modules/typescript/bin/tsc', '-b'])))
+    throw new Error('Cannot pack: tsc -b failed.');
   const packages = readPackages();
   const staging = join(output, 'packages');
   const separate = new Map<Package, Staged>();
@@ -36,7 +38,9 @@ export async function build(
 export function packFolders(packages: readonly Staged[], destination: string): string[] {
   const folders = packages.map(({ folder }) => folder);
   const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', destination, ...folders];
-  const output = execFileSync('npm', args, {
+  const npm = process.env['npm_execpath'];
+  const [program, ...script] = npm?.endsWith('npm-cli.js') ? [process.execPath, npm] : ['npm'];
+  const output = execFileSync(program, [...script, ...args], {
     cwd: folders[0],
     env: TOOL_ENV,
     encoding: 'utf8',

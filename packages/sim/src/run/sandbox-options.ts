@@ -10,7 +10,7 @@ export interface SandboxOptions extends Pick<WorkerSetup, 'loader' | 'argument' 
   /**
    * How long the simulation module may take to load, in milliseconds.
    *
-   * @default 60_000
+   * @default 60_000, or `stallMilliseconds` if that is longer
    */
   readonly loadMilliseconds?: number;
 }

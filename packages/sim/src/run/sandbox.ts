@@ -128,7 +128,11 @@ export class Sandbox implements AsyncDisposable {
 
   /** Rejects when the worker stops producing events or uses too much memory. */
   async #watch(signal: AbortSignal): Promise<never> {
-    const { stallMilliseconds, heapMegabytes, loadMilliseconds = LOAD_MILLISECONDS } = this.#options;
+    const {
+      stallMilliseconds,
+      heapMegabytes,
+      loadMilliseconds = Math.max(LOAD_MILLISECONDS, stallMilliseconds),
+    } = this.#options;
     let last = this.#pulse.read();
     let lastAt = performance.now();
     let usedBefore = this.#usedBytes;

@@ -1,0 +1,38 @@
+/**
+ * A step of CI. Runs CI's seeds of the named simulations in one thread, because starting and warming up a simulator
+ * costs more than a few seeds. So does the detailed check of determinism, which `determinism.long.test.ts` runs instead.
+ */
+import { guardCores } from '../../packages/sim/src/guards/core-code.ts';
+import { chooserOf } from '../../packages/sim/src/run/strategy.ts';
+import { load } from '../../packages/simulations/src/runnable.ts';
+import { seedsOf } from './simulations.ts';
+
+/** With fewer seeds, repeating one would take too large a share of the time. */
+const REPEATS_FROM = 4;
+
+/** Returns the first problem. */
+async function check(simulation: string): Promise<string | undefined> {
+  const runnable = await load({ simulation });
+  const { from, count, max } = seedsOf(simulation);
+  const missing = new Set(runnable.sometimes);
+  for (let seed = from; seed < from + (missing.size > 0 ? max : count); seed++) {
+    const { violation, reached, hash } = await runnable.run(chooserOf(seed, 'mixed'));
+    if (violation !== undefined) return `--seed ${seed} fails '${violation.property}': ${violation.message}`;
+    if (seed === from && count >= REPEATS_FROM && (await runnable.run(chooserOf(seed, 'mixed'))).hash !== hash)
+      return `--seed ${seed} is not deterministic.`;
+    for (const condition of reached) missing.delete(condition);
+  }
+  return missing.size > 0 ? `--seeds ${max} never reached: ${[...missing].join('; ')}.` : undefined;
+}
+
+// Installing the guards for each run would discard optimized code.
+guardCores();
+for (const simulation of process.argv.slice(2)) {
+  const cpu = process.cpuUsage();
+  const problem = await check(simulation);
+  if (problem === undefined) console.log(`${simulation}: ${Math.round(process.cpuUsage(cpu).user / 1e6)} CPU seconds`);
+  else {
+    console.error(`npx troupe sim ${simulation} ${problem}`);
+    process.exitCode = 1;
+  }
+}
