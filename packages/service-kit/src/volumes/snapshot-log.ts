@@ -34,7 +34,7 @@ export interface SnapshotLayout<S extends CoreShape> {
 }
 
 /** A snapshot of up to one chunk stays in its record. */
-const CHUNK_BYTES = VOLUME_BOUNDS.chunkBytesMax;
+const CHUNK_BYTES = threshold('service-kit.snapshot-log.chunkBytes', VOLUME_BOUNDS.chunkBytesMax, [4_096, 32_768]);
 /** Between truncations, a new base would only repeat the log in one turn. This bounds a log that is never truncated. */
 const EXCESS_BYTES_MAX = threshold('service-kit.snapshot-log.excessBytesMax', 2 ** 27, [1_024, 16_384]);
 
@@ -68,7 +68,7 @@ export class SnapshotLog<S extends CoreShape> {
     const large: StoredSnapshot[] = [];
     const copy = <T extends Snapshot>(snapshot: T): T => {
       const { data } = snapshot;
-      const isInline = data.length <= CHUNK_BYTES || !this.#host.isUpgraded();
+      const isInline = data.length <= CHUNK_BYTES.value || !this.#host.isUpgraded();
       const stored = { ...snapshot, data: isInline ? layout.bytesBetween(data, 0, data.length) : data };
       if (!isInline) large.push(stored);
       return stored;
@@ -125,8 +125,8 @@ export class SnapshotLog<S extends CoreShape> {
   }
 
   async #writeBlob(blob: string, data: Uint8Array): Promise<BlobReference> {
-    for (let index = 0; index * CHUNK_BYTES < data.length; index++) {
-      const bytes = this.#layout.bytesBetween(data, index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES);
+    for (let index = 0; index * CHUNK_BYTES.value < data.length; index++) {
+      const bytes = this.#layout.bytesBetween(data, index * CHUNK_BYTES.value, (index + 1) * CHUNK_BYTES.value);
       this.#store.write({ dropBlobs: index === 0 ? [blob] : [], chunks: [{ blob, index, bytes }] });
       await this.#store.sync();
     }

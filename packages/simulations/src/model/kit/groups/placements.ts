@@ -1,0 +1,135 @@
+/** Starts processes that run no member, finds members, and passes valid and invalid placements. */
+import type { NodeId } from '@troupe/protocol';
+import {
+  checkStorage,
+  findMembers,
+  listMember,
+  pickPlacement,
+  placementOf,
+  spawnMember,
+  watchMembers,
+} from '@troupe/service-kit';
+import { checkExclusion, toleratedCopies } from '@troupe/service-kit/internal';
+import { NAMES, type Site } from '../site.ts';
+import { addOtherGroups, GROUP, ModelMember, Service } from './service.ts';
+import { MISMATCH } from './thread-founding.ts';
+
+const SEARCH_TICKS = 2_000;
+const INVALID = 'TROUPE_OPTION_INVALID';
+
+/** An unlisted process becomes a client, and reports the stores in its directory that no process runs. */
+export async function startUnlisted(site: Site): Promise<void> {
+  const [{ run }, [self, ...members]] = [site, NAMES];
+  const stores: readonly string[] = run.deal('stores', [[], ['b'], ['c'], ['c'], ['b', 'c'], ['c', 'd']]);
+  for (const name of stores)
+    await site.drive(self).disk.openVolume({ path: `/data/${name}`, owner: name, create: true });
+  const running = members.filter(() => run.oneIn(2, 'running'));
+  await addOtherGroups(site);
+  for (const name of running) await listMember(site.launch(name).host, GROUP, name);
+  const kind = run.deal('client', [
+    {},
+    {},
+    { join: true },
+    { join: true },
+    { create: true },
+    { isInMemory: true },
+    { hasCustomOpen: true },
+  ]);
+  const unused =
+    'isInMemory' in kind || 'hasCustomOpen' in kind ? [] : stores.filter((name) => !running.includes(name as NodeId));
+  const isRenamed = stores.length === 1 && unused.length === 1 && unused[0] !== self;
+  const isOwn = isRenamed || unused.includes(self);
+  const [service, begin] = [new Service(site, { members, ...kind }, self), run.world.now];
+  site.note('an unlisted process starts', { stores, running, kind });
+  const { code, error } = await service.start();
+  const seconds = Math.round((run.world.now - begin) / 1_000);
+  run.expect(
+    'the start',
+    [code, service.running, seconds],
+    [isOwn && 'join' in kind ? MISMATCH : 'ok', [], isRenamed ? SEARCH_TICKS / 1_000 : 0],
+  );
+  const texts = [...service.process.logs.map(({ text }) => text), ...(error ? [error.message] : [])];
+  const advice = isRenamed ? 'was renamed' : isOwn ? 'Add this process' : 'not in use';
+  run.expect(
+    'the advice',
+    texts.map((text) => text.includes(advice)),
+    unused.length > 0 ? [true] : [],
+  );
+  const failing = new Service(site, { members }, self);
+  failing.process.fault = { kind: 'failure', method: 'volumesIn', skips: 0 };
+  run.expect('a start on a failing disk', (await failing.start()).code, 'TROUPE_STORAGE_FAILED');
+}
+
+/** A group on the threads of a process hides a group of the same name across processes, and only there. */
+export async function findGroups(site: Site): Promise<void> {
+  const { run } = site;
+  const isCluster = !run.oneIn(3, 'no cluster');
+  const [own, other] = [site.launch(isCluster ? 'b' : undefined), site.launch('c')];
+  const [local, clustered] = [[] as NodeId[], [] as NodeId[]];
+  let watched: NodeId[] = [];
+  const stopWatching = watchMembers(own.host, GROUP, (found) => (watched = [...found.keys()]));
+  await using members = new AsyncDisposableStack();
+  for (const self of NAMES.toReversed()) {
+    const [{ host }, isClustered] = isCluster
+      ? [run.pick('process', [own, other]), run.oneIn(2, 'clustered')]
+      : [own, false];
+    const start = { ...GROUP, options: { self } } as never;
+    members.use(await spawnMember(host, ModelMember as never, start, { ...GROUP, node: 'main', isClustered }));
+    if (isClustered || host === own.host) (isClustered ? clustered : local).unshift(self);
+    await site.sleep(5);
+    const expected = local.length > 0 ? local : clustered;
+    run.expect('the members', [[...(await findMembers(own.host, GROUP)).keys()], watched], [expected, expected]);
+    if (isClustered) run.expect('whether other processes reach a member', [...site.offers].at(-1)?.isAllowed, true);
+  }
+  stopWatching();
+  run.expect('the watches', own.watches.size, 0);
+}
+
+export async function checkOptions(site: Site): Promise<void> {
+  const { run } = site;
+  const process = site.launch(run.pick('process', ['b', 'b', undefined]));
+  const { host } = process;
+  const codeOf = async (work: () => unknown): Promise<string> => (await process.attempt(work)).code;
+  const valid = ['b', 'c'];
+  const list = run.deal('list', [valid, valid, [], ['b', 'b'], ['b', ''], ['b', 1], 'b']) as string[];
+  const given = run.pick('placement', [{ nodes: list }, { processes: list }, { processes: list, node: 'n1' }]);
+  const { code, value } = await process.attempt(() => placementOf(host, pickPlacement(given)));
+  const local =
+    'nodes' in given ? valid.map((self) => [self, self]) : process.name && [['b', 'node' in given ? 'n1' : 'main']];
+  run.expect(
+    'a placement',
+    [pickPlacement(given), value ? [...value.local] : code],
+    [given, (list === valid && local) || INVALID],
+  );
+
+  const [canJoin, storage] = [
+    run.oneIn(2, 'can join'),
+    run.pick('storage', ['memory', { directory: 'data', join: true }]),
+  ];
+  run.expect(
+    'a storage',
+    await codeOf(() => checkStorage(storage, canJoin)),
+    canJoin || storage === 'memory' ? 'ok' : INVALID,
+  );
+
+  const [isNewDefault, scope] = [
+    run.oneIn(2, 'defaults'),
+    run.pick('scope', [{}, { local: true }, { processes: valid }]),
+  ];
+  Object.assign(host.defaults, { get: () => isNewDefault });
+  const isPrivate = process.name !== undefined && Object.keys(scope).length === 0;
+  const found = [await codeOf(() => checkExclusion(host, 'g', scope, 'locks are shared')), process.logs.length];
+  run.expect('a private service', found, [
+    isPrivate && isNewDefault ? INVALID : 'ok',
+    Number(isPrivate && !isNewDefault),
+  ]);
+
+  const core = run.pick('core', [{}, { rebuild: () => {} }, { rejectsOlderCopy: true }, { rejectsOlderCopy: false }]);
+  const isDefault = !('rejectsOlderCopy' in core);
+  const rejects = isDefault ? 'rebuild' in core || isNewDefault : core.rejectsOlderCopy;
+  run.expect(
+    'the tolerated copies',
+    toleratedCopies(host, core, 3),
+    rejects ? undefined : { max: 3, catchesUp: false, isDefault },
+  );
+}

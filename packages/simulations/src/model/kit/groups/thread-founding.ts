@@ -1,0 +1,202 @@
+/** Creates or restores a group on threads, with kills at every step, and with wrong options in between. */
+import type { NodeId } from '@troupe/protocol';
+import { type Drive, drawFault } from '../drive.ts';
+import { EPOCH } from '../light-process.ts';
+import { CODES, NAMES, type Site } from '../site.ts';
+import { resultOf } from '../stores/directories.ts';
+import { GROUP, type Options, Service } from './service.ts';
+
+/** The content of `MEMBER.creating`. */
+export interface Marker {
+  readonly group: string;
+  readonly members: readonly NodeId[];
+  readonly origin: string;
+}
+
+const INVALID = 'TROUPE_OPTION_INVALID';
+export const MISMATCH = 'TROUPE_GROUP_MISMATCH';
+
+export const restoreIn = (origin: string | undefined): string | undefined => origin?.split('@')[1];
+export const isSameList = (a: readonly string[], b: readonly string[]): boolean =>
+  `${a.toSorted()}` === `${b.toSorted()}`;
+
+export async function readMarker(drive: Drive, self: string): Promise<Marker | undefined> {
+  const text = await drive.read(`/data/${self}.creating`);
+  return text === undefined ? undefined : JSON.parse(text);
+}
+
+/** Only the start that has begun a creation may finish it. */
+export function markerConflict(marker: Marker, { restore, members, group = GROUP.group }: Options): string | undefined {
+  const begun = restoreIn(marker.origin);
+  if (begun !== restore) return begun === undefined ? 'other data' : 'an unfinished restore';
+  return marker.group === group && isSameList(marker.members, members) ? undefined : MISMATCH;
+}
+
+export async function foundOnThreads(site: Site): Promise<void> {
+  const founder = new ThreadFounder(site);
+  for (let left = 7; left > 0; left--) await founder.step();
+}
+
+class ThreadFounder {
+  readonly #site: Site;
+  readonly #drive: Drive;
+  readonly #intended: Options;
+  /** The stores on which a group has served. */
+  readonly #served = new Set<string>();
+  /** The options of the start that has created each store. */
+  readonly #creators = new Map<string | undefined, Options>();
+
+  constructor(site: Site) {
+    const { run } = site;
+    const restore = run.deal('restore', [undefined, undefined, 'one']);
+    this.#site = site;
+    this.#drive = site.drive();
+    this.#intended = { members: NAMES.slice(0, run.pick('members', [1, 2, 3, 3])), create: !restore, restore };
+  }
+
+  async step(): Promise<void> {
+    const [site, { run }, drive, options] = [this.#site, this.#site, this.#drive, this.#drawOptions()];
+    const service = new Service(site, options);
+    const { process } = service;
+    let expected = await this.#predict(options);
+    const obstacle = expected === 'created' && run.oneIn(3, 'obstacle') ? await this.#obstruct(options) : undefined;
+    expected = obstacle?.code ?? expected;
+    const hasFault = expected === 'created' && !run.oneIn(5, 'no fault');
+    const { length } = options.members;
+    if (hasFault)
+      process.fault = drawFault(run, {
+        openVolume: length,
+        writeFile: length + 1,
+        syncDirectory: length + 2,
+        remove: 1,
+      });
+    process.featureLevel = run.choose('feature level', 2);
+    process.onDisk = (method, path, argument) => {
+      run.expect(
+        `whether ${path} is deleted after it has served`,
+        method === 'remove' && this.#served.has(path),
+        false,
+      );
+      if (method === 'openVolume' && 'create' in (argument as object))
+        this.#creators.set(path.split('/').at(-1), options);
+      // From here on, a failure concerns a member and not the creation.
+      if (method === 'readFile' && path.endsWith('/origin')) process.fault &&= { ...process.fault, skips: Infinity };
+    };
+    site.note('a start on threads', { ...options, fault: process.fault, found: await drive.disk.list('/data') });
+    const outcome = await service.start();
+    await obstacle?.remove();
+    if (hasFault && process.fault === undefined && outcome.code !== 'ok')
+      return run.expect('whether the start can be repeated', /created|ok/.test(await this.#predict(options)), true);
+    const isCreated = process.logged(/^(created|restored) a/).length > 0;
+    run.expect(
+      'a start',
+      isCreated && !outcome.error ? 'created' : outcome.error?.data?.['found'] ? 'other members' : resultOf(outcome),
+      expected,
+    );
+    if (outcome.error) return;
+    if (service.loaded.size > 0) await this.#expectComplete(service, isCreated);
+    await (run.oneIn(2, 'power loss') ? process.kill(true) : service.close());
+  }
+
+  #drawOptions(): Options {
+    const [{ run }, { members }] = [this.#site, this.#intended];
+    const plain = { create: false, restore: undefined };
+    const mistakes: Partial<Options>[] = [
+      plain,
+      { ...plain, quorum: 1 },
+      { members: members.toReversed() },
+      { members: NAMES.slice(0, members.length + 1) },
+      { members: NAMES.slice(1, Math.max(2, members.length)) },
+      { members: NAMES.slice(1, Math.max(2, members.length)), ...plain },
+      { members: members.with(-1, NAMES[3]) },
+      { group: 'h' },
+      { node: 'mistyped' },
+      { restore: 'two' },
+      { restore: undefined, create: true },
+      { isInMemory: true, restore: undefined },
+      { hasCustomOpen: true, ...run.pick('with a custom open', [{}, plain, { ...plain, join: true }]) },
+    ];
+    const isMistaken = this.#creators.size === 0 ? run.oneIn(4, 'mistake') : !run.oneIn(4, 'no mistake');
+    return { ...this.#intended, ...(isMistaken && run.deal('mistake', mistakes)) };
+  }
+
+  async #predict(options: Options): Promise<string> {
+    const { members, create, restore, join, node } = options;
+    if (options.isInMemory || options.hasCustomOpen)
+      return options.hasCustomOpen && (create || restore || join) ? INVALID : 'ok';
+    const stores = await this.#drive.disk.volumesIn('/data');
+    const marker = await readMarker(this.#drive, members.toSorted()[0] as string);
+    const [mayCreate, conflict] = [create || restore !== undefined, marker && markerConflict(marker, options)];
+    const own = members.filter((self) => stores.includes(self));
+
+    if (conflict !== undefined && (mayCreate || conflict !== MISMATCH)) return conflict;
+    const hasRun = (await Promise.all(own.map((self) => this.#drive.disk.exists(`/data/${self}/group.json`)))).includes(
+      true,
+    );
+    if (mayCreate && (marker ? !hasRun : stores.length === 0)) return node ? 'TROUPE_NODE_UNKNOWN' : 'created';
+    if (restore === undefined && create && own.length === 0) return 'other members';
+    if (!hasRun && (await this.#areBeingRestored(own))) return 'an unfinished restore';
+    return await this.#predictOpening(options, own, marker !== undefined);
+  }
+
+  async #predictOpening(
+    { members, restore, node, group, quorum }: Options,
+    own: NodeId[],
+    isUnfinished: boolean,
+  ): Promise<string> {
+    const [origin, another] = new Set((await Promise.all(own.map((self) => this.#originOf(self)))).filter(Boolean));
+    if (another !== undefined) return CODES.foreign;
+    if (restore !== undefined && restoreIn(origin) !== restore) return 'other data';
+    if (node) return 'TROUPE_NODE_UNKNOWN';
+    const codes = members.map((self) =>
+      own.includes(self) ? group !== this.#creators.get(self)?.group && CODES.foreign : CODES.missing,
+    );
+    if (!quorum || !codes.includes(false)) return codes.find(Boolean) || 'ok';
+    return codes.includes(CODES.foreign) ? CODES.foreign : (isUnfinished && codes.find(Boolean)) || 'ok';
+  }
+
+  /** The marker of a restore may belong to a member that this start does not list. */
+  async #areBeingRestored(stores: readonly NodeId[]): Promise<boolean> {
+    for (const marker of await Promise.all(NAMES.map((self) => readMarker(this.#drive, self))))
+      for (const self of restoreIn(marker?.origin) === undefined ? [] : stores)
+        if (marker?.members.includes(self) && [undefined, marker.origin].includes(await this.#originOf(self)))
+          return true;
+    return false;
+  }
+
+  #originOf(self: string): Promise<string | undefined> {
+    return this.#drive.read(`/data/${self}/origin`);
+  }
+
+  /** Puts something in the way of a creation. */
+  async #obstruct({ members }: Options): Promise<{ code: string; remove(): unknown }> {
+    const [{ run }, drive] = [this.#site, this.#drive];
+    const [first, path] = [members.toSorted()[0] as string, `/data/${run.pick('member', members)}`];
+    const marker = await readMarker(drive, first);
+    if (marker === undefined) {
+      await drive.put(`${path}/notes`, '');
+      return { code: CODES.exists, remove: () => drive.put(path, undefined) };
+    }
+    if (await drive.disk.exists(path)) return { code: 'TROUPE_STORAGE_LOCKED', remove: await drive.disk.lock(path) };
+    const write = (content: object) => drive.put(`/data/${first}.creating`, JSON.stringify(content));
+    await write({ ...marker, [run.deal('damaged field', Object.keys(marker))]: 2 });
+    return { code: 'TROUPE_STORAGE_FAILED', remove: () => write(marker) };
+  }
+
+  async #expectComplete({ options, loaded }: Service, isCreated: boolean): Promise<void> {
+    const [{ run }, drive] = [this.#site, this.#drive];
+    const marker = `/data/${options.members.toSorted()[0]}.creating`;
+    run.expect(
+      'whether the marker exists or can return',
+      [await drive.disk.exists(marker), drive.unsynced.includes(marker)],
+      [false, false],
+    );
+    const origins = new Set(await Promise.all(loaded.keys().map((self) => this.#originOf(self))));
+    if (isCreated) run.expect('the origins', [origins.size, origins.has(undefined)], [1, false]);
+    for (const [self, content] of loaded) {
+      const restore = this.#creators.get(self)?.restore;
+      run.expect('the content of a store', content, restore ? `${restore}-${EPOCH}` : '');
+      this.#served.add(`/data/${self}`);
+    }
+  }
+}
