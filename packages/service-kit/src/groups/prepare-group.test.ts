@@ -1,10 +1,12 @@
 import { testSystem } from '@troupe/actors/testkit';
-import { expect, it } from 'vitest';
-import { clientHost } from '../client-host.ts';
+import { nodeId } from '@troupe/protocol';
+import { testDirectory } from '@troupe/test/directories';
+import { expect, it, vi } from 'vitest';
+import { type ClientHost, clientHost } from '../client-host.ts';
 import { type VolumeErrors, Volumes } from '../volumes/volumes.ts';
 import { placementOf } from './placement.ts';
-import { prepareGroup } from './prepare-group.ts';
-import { askPresences } from './presence.ts';
+import { type GroupPlan, prepareGroup } from './prepare-group.ts';
+import { askPresences, type PresenceRef } from './presence.ts';
 
 it('gives up on a new group whose other processes never start, and names them', async () => {
   await using system = testSystem();
@@ -24,4 +26,64 @@ it('gives up on a new group whose other processes never start, and names them', 
   await system.advance(60_000);
   expect(await failure).toMatchObject({ code: 'TROUPE_GROUP_INCOMPLETE', data: { missing: ['b', 'c'] } });
   expect(await askPresences(host)).toEqual([]);
+});
+
+/** Leaves the stores of a, b and c as a kill at the end of their creation does. Returns a function that starts again. */
+async function interruptCreation(host: ClientHost, first: Partial<GroupPlan>) {
+  const storage = { directory: testDirectory(), create: true };
+  const prepare = (nodes: string, more: Partial<GroupPlan> = {}) =>
+    prepareGroup(host, {
+      protocol: 'raft',
+      group: 'g',
+      placement: placementOf(host, { nodes: Object.fromEntries([...nodes].map((self) => [self, host.node])) }),
+      storage,
+      volumes: new Volumes({} as VolumeErrors),
+      async createStores(locations, origin, volumes) {
+        await volumes.createAll(locations, undefined, origin, () => {});
+        throw new Error('killed while creating');
+      },
+      ...more,
+    });
+  await expect(prepare('abc', first)).rejects.toThrow('killed while creating');
+  return prepare;
+}
+
+it('keeps the stores of an interrupted creation once a shorter list of members has run on them', async () => {
+  await using system = testSystem();
+  const host = clientHost(system);
+  const prepare = await interruptCreation(host, {});
+  {
+    await using shorter = await prepare('bc');
+    await shorter.record.started(nodeId('b'), { stop: async () => {} });
+  }
+  await using group = await prepare('abc');
+  expect(await host.disk.list(`${group.locate(nodeId('b'))?.path}`)).toContain('group.json');
+});
+
+it('rejects an unfinished restore when the list lacks the member that holds its marker', async () => {
+  await using system = testSystem();
+  const prepare = await interruptCreation(clientHost(system), { restore: { file: 'backup', id: 'one' } });
+  await expect(prepare('bc')).rejects.toMatchObject({ code: 'TROUPE_RESTORE_MISMATCH' });
+});
+
+it('founds a group although a former group of that name has reported to it', async () => {
+  await using system = testSystem();
+  const host = Object.assign(clientHost(system), { process: 'a', processOf: () => 'a' });
+  const former = { self: nodeId('b'), origin: 'former', progress: [], intents: [], running: { base: 0, runs: [] } };
+  const name = { protocol: 'raft', group: 'g' };
+  const find = host.find.bind(host);
+  vi.spyOn(host, 'find').mockImplementationOnce(async (key) => {
+    for (const ref of await find(key)) await (ref as PresenceRef).ask.describe({ ...name, record: former });
+    return [];
+  });
+  await using group = await prepareGroup(host, {
+    ...name,
+    placement: placementOf(host, { processes: ['a'] }),
+    storage: { directory: testDirectory(), create: true },
+    volumes: new Volumes({} as VolumeErrors),
+    record: {},
+    createStores: (locations, origin, volumes) => volumes.createAll(locations, undefined, origin, () => {}),
+  });
+  await group.record.started(nodeId('a'), { stop: async () => {} });
+  expect(group.record.rejectionOf(nodeId('a'))).toBeUndefined();
 });

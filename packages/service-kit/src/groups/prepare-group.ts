@@ -10,7 +10,7 @@ import { locationOf, type OpenVolume, type StoreLocation } from '../volumes/loca
 import { newOrigin, readOrigin, restoreOf, restoreTimeOf } from '../volumes/origin.ts';
 import { logCreated, storesIn } from '../volumes/store-directory.ts';
 import type { Volumes } from '../volumes/volumes.ts';
-import { type Creation, readMarker, removeMarker, writeMarker } from './creation-marker.ts';
+import { areBeingRestored, type Creation, haveRun, readMarker, removeMarker, writeMarker } from './creation-marker.ts';
 import { type FoundingStep, haveSameMembers, nextFoundingStep } from './founding.ts';
 import type { GroupName } from './member-actors.ts';
 import type { Placement, StorageOption } from './placement.ts';
@@ -138,20 +138,11 @@ class Preparation implements PreparedGroup {
   async onThreads(): Promise<void> {
     const { placement, volumes, openVolume } = this.#plan;
     const locations = placement.members.toSorted().flatMap((self) => this.locate(self) ?? []);
-    const [first] = locations;
     // Without stores to compare, only the machines of other processes remain to be checked.
-    if (first === undefined || openVolume !== undefined)
+    if (locations.length === 0 || openVolume !== undefined)
       return await (this.#plan.record?.direct && this.#checkRecord());
-    if (this.#mayCreate) {
-      let creation = await this.#begun(first);
-      if (creation === undefined && (await storesIn(this.#host, this.#directory as string)).length === 0) {
-        // An interrupted creation deletes these paths, so they must not hold other files.
-        for (const location of locations) if (await this.#host.disk.exists(location.path)) throw this.#taken(location);
-        creation = await this.#begin(first);
-      }
-      if (creation !== undefined) await this.#create(locations, creation.origin);
-      else if (this.#plan.restore === undefined) await this.#mustHoldOwnStore(first);
-    } else await this.#keepCreated(locations);
+    await (this.#mayCreate ? this.#createIfNew(locations) : this.#keepCreated(locations));
+    if (await areBeingRestored(this.#host.disk, locations)) throw unfinishedRestore(this.#directory as string);
     this.#origin = await volumes.commonOrigin(locations);
     this.#mustBeRestored(this.#origin);
     await this.#checkRecord();
@@ -206,6 +197,7 @@ class Preparation implements PreparedGroup {
     const location = this.locate(self);
     if (step.kind === 'become-ready')
       return this.#presence(self, 'ready', location === null ? undefined : (await this.#begin(location)).origin);
+    this.record.forgetReports();
     if (location !== null) await this.#create([location], step.origin);
     return this.#presence(self, 'running', step.origin);
   }
@@ -291,6 +283,20 @@ class Preparation implements PreparedGroup {
     const begun = restoreOf(origin);
     if (begun !== undefined && begun !== this.#plan.restore?.id) throw unfinishedRestore(this.#directory as string);
     this.#mustBeRestored(origin);
+  }
+
+  async #createIfNew(locations: readonly StoreLocation[]): Promise<void> {
+    const { disk } = this.#host;
+    const [first] = locations as [StoreLocation];
+    let creation = await this.#begun(first);
+    if (creation !== undefined && (await haveRun(disk, locations))) return await removeMarker(disk, first);
+    if (creation === undefined && (await storesIn(this.#host, this.#directory as string)).length === 0) {
+      // An interrupted creation deletes these paths, so they must not hold other files.
+      for (const location of locations) if (await disk.exists(location.path)) throw this.#taken(location);
+      creation = await this.#begin(first);
+    }
+    if (creation !== undefined) await this.#create(locations, creation.origin);
+    else if (this.#plan.restore === undefined) await this.#mustHoldOwnStore(first);
   }
 
   /** The stores of an interrupted creation may be complete. Once they run, the marker must not get them deleted. */

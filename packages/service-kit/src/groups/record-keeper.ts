@@ -141,6 +141,11 @@ export class RecordKeeper {
       throw otherMachine(machine, group, ...(differing[0] as [NodeId, string]));
   }
 
+  /** Called when the group is founded. Earlier reports may come from a former group of the same name. */
+  forgetReports(): void {
+    this.#local.known.reports.clear();
+  }
+
   /** Records that a new store supersedes all earlier stores of its member. @throws (rejects) TROUPE_STORAGE_… */
   async created(self: NodeId): Promise<void> {
     await this.stopped(self);

@@ -1,3 +1,4 @@
+import { dirname } from 'node:path';
 import type { CoreDefinition, CoreProtocol, CoreStart, GroupShape, OwnedRef } from '@troupe/actors';
 import { assertDefined, isTroupeError, type NodeId } from '@troupe/protocol';
 import type { Volume } from '@troupe/storage';
@@ -79,6 +80,9 @@ export async function startMembers<S extends GroupShape>(
     record.mustMatch(self);
     const [location, node] = [prepared.locate(self), placement.local.get(self) as string];
     if (location !== null) await bootstrapped?.admit(location);
+    // A member that is spawned without its store logs an error, although the store is about to be refilled.
+    if (refill && location && !(await host.disk.volumesIn(dirname(location.path))).includes(self))
+      await plan.volumes.on(host.disk).use(location, undefined, () => {});
     const start = { group, options: plan.optionsOf(self, location), ...(subscriber && { subscriber }), ...secrecy };
     const where = { protocol, node, isClustered: placement.isClustered };
     const ref = await spawnMember(host, definition, { ...start, ...(await record.holdPeers(self)) }, where);
