@@ -79,6 +79,23 @@ describe('members', () => {
       expect((await store.status()).lostPartitions).toEqual([]);
     }));
 
+  it('are refilled promptly when the nodes of a majority restart at different times', () =>
+    simulate(3, async (system, world) => {
+      const store = await start(system, { ...SMALL, quorumTimeout: 500 });
+      world.crash('n1');
+      await world.sleep(5);
+      await store.rebalanced();
+      await Promise.all([system.kill('n1'), system.kill('n2')]);
+      await store.rebalanced({ timeout: 8_000 });
+    }));
+
+  it('are added once by overlapping calls of addMember', () =>
+    simulate(4, async (system) => {
+      const store = await start(system, SMALL);
+      await Promise.all([codeOf(store.addMember('n4', { timeout: 1 })), store.addMember('n4')]);
+      expect((await store.listMembers()).get('n4')).toBe('voter');
+    }));
+
   it('report the partitions that have lost every replica', () =>
     simulate(3, async (system, world) => {
       const store = await start(system, { ...SMALL, n: 1 });

@@ -176,6 +176,23 @@ describe('the members of a DHT across processes', { timeout: 120_000 }, () => {
     );
   });
 
+  it('keeps an overdue member while another process is back without its member', () =>
+    scripted({ removeAfter: 500 }, async (world) => {
+      await world.start('d');
+      await world.call('a', ({ store }) => store.addMember('d'));
+      await world.call('d', ({ store }) => store.close());
+      await world.stop('c');
+      await world.sleep(5_000);
+      expect(await world.call('a', ({ store }) => store.ring.next)).toBeNull();
+    }));
+
+  it('does not suspect a process that only the options list', () =>
+    scripted({}, async (world) => {
+      await started(world, 'a', { processes: [...FOUNDERS, 'z'] });
+      const { members } = await world.call('a', ({ store }) => store.status());
+      expect(members.get('a')).toMatchObject({ suspected: [] });
+    }));
+
   it('is degraded while the disk of a member hangs', () =>
     scripted({}, async (world) => {
       world.disk('c').slow(15_000);

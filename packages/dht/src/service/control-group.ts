@@ -124,6 +124,9 @@ export class ControlGroup {
     };
     const intact = voters.filter((id) => !isLost(id));
     if (this.#directory === undefined && 2 * intact.length <= voters.length) return await this.#rebuild(latest, nodeOf);
+    // A read would wait for its whole timeout, although the next node that restarts may show that the majority is lost.
+    if (this.#directory === undefined && 2 * answers.length <= voters.length)
+      return { ring: latest(), isHealthy: false };
 
     const ring = ringOf(await raft.read({ kind: 'ring' }));
     for (const id of known) if (!intact.includes(id)) await this.#remove(raft, id);

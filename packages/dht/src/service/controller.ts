@@ -126,6 +126,7 @@ export class Controller {
       // At the first epoch, the stored ring replaces the one that was built from the options.
       if (stored.epoch === this.#ring.epoch) this.#ring = stored;
       else this.#adopt(stored);
+      this.#members.detector.report(id);
     }
     const files = this.#files;
     if (files?.isNew !== false || listMismatch(this.#settings, this.#ring, files.founders) === undefined) return;
@@ -345,6 +346,7 @@ export class Controller {
     if (control instanceof ProcessGroup)
       return control.reconcile(
         () => this.#members.ids.some((id) => !this.#retiring.has(id)),
+        (id) => this.#members.hasData(id),
         (ring) => this.#adopt(ring),
       );
     return control.reconcile(

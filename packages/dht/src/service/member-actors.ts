@@ -84,6 +84,16 @@ export class MemberActors {
     return (await this.refs.ask<DhtStatus>(id as NodeId, { kind: 'status' }, { timeout: START_TIMEOUT })).ring;
   }
 
+  /** Whether a member, also of another process, answers and has not lost its data. */
+  hasData(id: string): Promise<boolean> {
+    return this.refs
+      .ask<DhtStatus>(id as NodeId, { kind: 'status' }, { timeout: this.#settings.core.timeoutTicks })
+      .then(
+        ({ member, role, ring, isOutdated }) => role !== 'outside' && !isOutdated && !ring.lost.includes(member),
+        () => false,
+      );
+  }
+
   /** Returns the members, also of other processes, whose writes so far are not on disk within the timeout. */
   async stalled(ring: Ring, timeout: number): Promise<string[]> {
     if (this.#directory === undefined) return [];

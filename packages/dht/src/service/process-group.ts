@@ -19,6 +19,9 @@ import type { StoreDirectory } from './store-directory.ts';
 /** A start waits this long for a majority of the voters, which may be restarting too. */
 const STARTING = { timeout: 60_000 } as const;
 
+/** Asks a member whether it has its data. */
+type HasData = (id: string) => Promise<boolean>;
+
 export class ProcessGroup {
   /** Whether the store has run before this start. A member without records has then lost them. */
   hasRun = false;
@@ -100,7 +103,7 @@ export class ProcessGroup {
    * @param isServing whether this process's member is running and has not left on purpose
    * @param onRing receives the committed ring before the voters change, which can take long or fail
    */
-  async reconcile(isServing: () => boolean, onRing: (ring: Ring) => void): Promise<Reconciled> {
+  async reconcile(isServing: () => boolean, hasData: HasData, onRing: (ring: Ring) => void): Promise<Reconciled> {
     const { self } = this.#own;
     const { name: store, firstRing } = this.#settings;
     let ring = await this.ring();
@@ -114,7 +117,7 @@ export class ProcessGroup {
       ring = await this.submit({ kind: 'join', store, member: { id: self, weight: weight ?? 1, zone: zone ?? null } });
     }
     this.#wasMember = true;
-    const overdue = this.#overdue(ring);
+    const overdue = await this.#overdue(ring, hasData);
     if (overdue !== undefined)
       ring = await this.submit({ kind: 'remove', id: overdue }).catch((error: unknown) =>
         // Another process was faster.
@@ -157,16 +160,20 @@ export class ProcessGroup {
    * Returns a member that has been out of the view for too long. Its data is discarded, so it is removed only if every
    * acknowledged write has a replica elsewhere, and enough members remain to hold `n` replicas.
    */
-  #overdue(ring: Ring): string | undefined {
+  async #overdue(ring: Ring, hasData: HasData): Promise<string | undefined> {
     const { view } = this.#system.cluster as Cluster;
     const now = this.#host.now();
     const active: string[] = activeMembers(ring).map(({ id }) => id);
     const absent = view.number === 0 ? [] : active.filter((id) => !view.members.some(({ process }) => process === id));
     for (const id of this.#absentSince.keys()) if (!absent.includes(id)) this.#absentSince.delete(id);
     for (const id of absent) this.#absentSince.set(id, this.#absentSince.get(id) ?? now);
-    const atRisk = new Set([...absent, ...ring.lost]).size;
-    if (atRisk >= this.#settings.core.w || active.length - absent.length < ring.layout.n) return undefined;
-    return absent.find((id) => now - (this.#absentSince.get(id) as number) >= this.#own.removeAfter);
+    const overdue = absent.find((id) => now - (this.#absentSince.get(id) as number) >= this.#own.removeAfter);
+    const present = active.filter((id) => !absent.includes(id));
+    if (overdue === undefined || present.length < ring.layout.n) return undefined;
+    // A process is back in the view before its member has started, and that member may have lost its data.
+    const answers = await Promise.all(present.map(hasData));
+    const atRisk = new Set([...absent, ...ring.lost, ...present.filter((_, at) => !answers[at])]);
+    return atRisk.size < this.#settings.core.w ? overdue : undefined;
   }
 }
 

@@ -33,6 +33,7 @@ export class Rebalancer {
   readonly #progress = new Map<NodeId, TransferProgress>();
   readonly #pulling = new Set<NodeId>();
   #epoch = 0;
+  #isFinished = false;
   /** The time at which the bytes transferred so far are within the rate limit. */
   #readyAt = 0;
 
@@ -54,12 +55,15 @@ export class Rebalancer {
   /** Abandons the transfers of earlier epochs. Members start their transfers again at each epoch. */
   begin(epoch: number): void {
     this.#epoch = epoch;
+    this.#isFinished = false;
     this.#progress.clear();
   }
 
   /** Records a member's progress, and keeps requesting chunks from it until it is done. */
   report(member: NodeId, progress: TransferProgress): void {
     if (progress.epoch !== this.#epoch || progress.total === 0) return;
+    // A member that restarts after it was ready begins again, and abandons that transfer when the transition ends.
+    if (this.#isFinished && progress.done < progress.total) return;
     const bytes = Math.max(0, progress.bytes - (this.#progress.get(member)?.bytes ?? 0));
     this.#readyAt = Math.max(this.#readyAt, this.#host.now()) + (1_000 * bytes) / this.#bytesPerSecond;
     this.#progress.set(member, progress);
@@ -70,6 +74,7 @@ export class Rebalancer {
 
   /** Every member is ready. The reply to a member's last request may still be in flight. */
   finish(): void {
+    this.#isFinished = true;
     for (const [member, progress] of this.#progress) {
       if (progress.done < progress.total) this.report(member, { ...progress, done: progress.total });
     }

@@ -84,6 +84,7 @@ export async function start<V = unknown>(system: System, options: StartOptions<V
 export class DhtStore<V = unknown> extends DhtHandle<V> implements MemberChanges {
   readonly #calls: HandleCalls;
   readonly #controller: Controller;
+  readonly #additions = new Map<string, Promise<unknown>>();
 
   /** @internal */
   constructor(calls: HandleCalls, merge: Merge<V> | undefined, controller: Controller) {
@@ -169,7 +170,7 @@ export class DhtStore<V = unknown> extends DhtHandle<V> implements MemberChanges
     await this.#calls.limited('store.addMember', { ...limits, timeout }, async (call) => {
       call.mayHaveEffect = true;
       const isListed = findMember(activeMembers(this.ring), member) !== undefined;
-      if (!isListed && this.#calls.connection.description.isOnThreads) await this.join({ id: member, node });
+      if (!isListed && this.#calls.connection.description.isOnThreads) await this.#add(member, node);
       while (!call.isAbandoned()) {
         const status = (await this.status()).members.get(member);
         if (!(status instanceof Error) && status?.role === 'active' && !status.isOutdated) return;
@@ -193,6 +194,13 @@ export class DhtStore<V = unknown> extends DhtHandle<V> implements MemberChanges
   /** The same as `addMember`, because a member that starts without its files is refilled by the others. */
   replaceMember(member: string, options?: AddMemberOptions): Promise<void> {
     return this.addMember(member, options);
+  }
+
+  /** A join continues after `addMember` has timed out, so a repeated call waits for the same join. */
+  #add(id: string, node: string): Promise<unknown> {
+    const addition = this.#additions.get(id) ?? this.join({ id, node }).finally(() => this.#additions.delete(id));
+    this.#additions.set(id, addition);
+    return addition;
   }
 
   /** A member that has just restarted asks for a new ring only after a moment. */

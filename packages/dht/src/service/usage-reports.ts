@@ -1,10 +1,11 @@
 /** Reports to a store's failure detector that the store is in use. The detector rarely probes an idle store. */
 import { defineTopic, type Topic } from '@troupe/actors';
 import { type BareKernel, Topics } from '@troupe/actors/host';
+import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
 
 /** A node reports a store at most once in each interval of this many milliseconds. */
-const REPORT_INTERVAL = 1_000;
+const REPORT_INTERVAL = threshold('dht.usage-reports.reportInterval', 1_000, [1, 50]);
 
 export const usageTopic = (store: string): Topic<null> => defineTopic(`troupe/dht/usage/${store}`);
 
@@ -25,7 +26,7 @@ export class UsageReports {
 
   report(store: string, now: number): void {
     if (now >= this.#intervalEnd) {
-      this.#intervalEnd = now + REPORT_INTERVAL;
+      this.#intervalEnd = now + REPORT_INTERVAL.value;
       this.#reported.clear();
     }
     if (this.#reported.has(store)) return;

@@ -95,6 +95,7 @@ export class ViewPoller {
 
   /** Never resolves if the owner stops first. */
   private pause(delay: number): Promise<void> {
+    if (this.isStopped) return Promise.resolve();
     return new Promise((resolve) => {
       const cancel = this.host.after(delay, resolve);
       this.endPause = () => {
