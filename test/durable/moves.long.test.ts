@@ -58,11 +58,13 @@ describe.skipIf(!hasPostgres)('moves on PostgreSQL (needs postgres)', { timeout:
       { storage: { directory: testDirectory(), restore: on('staging') }, nodes: ['main'] },
     ]) {
       await using system = await newSystem();
-      await (await start(system, { ...SHOP, ...target })).close();
+      {
+        await using first = await start(system, { ...SHOP, ...target });
+        await first.queues.enqueue(Emails, 'new', { orderingKey: 'k', ...PATIENT });
+      }
       await using app = await start(system, { ...SHOP, ...target });
       await expect.poll(() => app.workflows.get(Order, 'staged'), PATIENT).toBeDefined();
-      await expect.poll(() => app.queues.stats(Emails), PATIENT).toMatchObject({ ready: payloads.length });
-      await app.queues.enqueue(Emails, 'new');
+      await expect.poll(() => app.queues.stats(Emails), PATIENT).toMatchObject({ ready: payloads.length + 1 });
       const received: string[] = [];
       app.queues.consume(Emails, ({ payload }) => void received.push(payload.trim()));
       await expect.poll(() => received, PATIENT).toEqual([...payloads.map((each) => each.trim()), 'new']);

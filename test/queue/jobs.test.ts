@@ -28,6 +28,31 @@ describe('a message', () => {
     expect(seen).toHaveLength(3);
   });
 
+  it('is enqueued by a schedule that has the name of an internal handler', async () => {
+    const { queues, advance, collect } = await setUp();
+    const { seen } = collect(Jobs);
+    await queues.schedule(Jobs, 'takeMovedIntake', { cron: '* * * * *', payload: 'scheduled' });
+    await queues.enqueue(Jobs, 'first');
+    await advance(MINUTE);
+    expect(seen).toEqual(['first', 'scheduled']);
+  });
+
+  it('no longer counts as the oldest when it is cancelled after two crashes', async () => {
+    const { system, queues, advance } = await setUp();
+    const { ask } = system.entity(Jobs.entity, '');
+    const consumer = { lane: '', thread: 'p/main', incarnation: '', consumer: 1, lease: MINUTE };
+    const { id } = await queues.enqueue(Jobs, 'suspect');
+    await queues.enqueue(Jobs, 'later', { delay: 10 * MINUTE });
+    for (const _crash of range(2)) {
+      await ask.exchange({ ...consumer, completed: [], outcomes: [], kept: [], wanted: 1, wantsSuspect: false });
+      await ask.recover('p');
+      await advance(MINUTE);
+    }
+    expect(await queues.oldestAge(Jobs)).toBeGreaterThan(0);
+    await queues.cancel(Jobs, id);
+    expect(await queues.oldestAge(Jobs)).toBe(0);
+  });
+
   it('has a unique id that stays over retries, and differs between subscriptions and stores', async () => {
     const { system, queues, advance } = await setUp();
     const ids: string[] = [];

@@ -31,6 +31,14 @@ it('applies a retried call to an entity, a queue or a workflow once', async () =
   await expect(ann.sum('s').ask.cancel()).rejects.toMatchObject({ code: 'TROUPE_WORKFLOW_FINISHED' });
 });
 
+it('does not let a late repeat of a cancel delete a later message', async () => {
+  const { ask } = (await serve()).ann.job('j');
+  await ask.cancel(undefined, { requestId: '1' });
+  await ask.add('work');
+  await ask.cancel(undefined, { requestId: '1' });
+  expect(await ask.get()).toBe('ready');
+});
+
 it("keeps one user's request ids and messages apart from another's", async () => {
   const { ann, clientOf } = await serve();
   const bob = clientOf('bob');

@@ -25,6 +25,7 @@ export {
   whileHosted,
 } from './service/intake.ts';
 export { tryEntity, unsentMessages } from './service/preflight.ts';
+export type { MovedBacklog } from './service/restored-messages.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
 export {
   decodeSaved,
@@ -39,6 +40,9 @@ export type { IntakeProgress } from './service/staging-poller.ts';
 export { entityPart } from './service/start.ts';
 export { classifyStates } from './service/stored-definitions.ts';
 export { messageOfStaged, type StagedMessage } from './sharding/relay-entity.ts';
+export { identifyBeforeClaim } from './store/identity.ts';
+export { keysWithPrefix } from './store/key-pages.ts';
+export { saveOwnRecords } from './store/own-records.ts';
 export {
   INTAKE_DIGITS,
   INTAKE_MARKER,
@@ -48,5 +52,5 @@ export {
 } from './store/postgres-intake.ts';
 export { backUpReader } from './store/transfer/offline-backup.ts';
 export { type DataSource, openReader } from './store/transfer/open-reader.ts';
-export { stagedRows } from './store/transfer/rows.ts';
+export { shardOfRecord, stagedRows } from './store/transfer/rows.ts';
 export type { StoreReader } from './store/transfer/store-reader.ts';

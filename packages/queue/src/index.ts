@@ -24,6 +24,7 @@ export type { QueueStats } from './entity/queue-entity.ts';
 export type { Schedule, ScheduleInfo } from './entity/schedules.ts';
 export { MessageRejection, MessageRetry, type MessageRetryOptions, QUEUE_ERRORS } from './errors.ts';
 export type {
+  CancelOptions,
   DeadLetterOptions,
   EnqueueOptions,
   MessageSelector,

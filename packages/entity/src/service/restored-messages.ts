@@ -21,6 +21,12 @@ const BATCH = {
 /** These are in milliseconds. A start stops waiting when no message has moved for `stalledAfter`. */
 const TIMES = { pause: 50, retry: 1_000, stalledAfter: 5_000, call: 30_000 } as const;
 
+/** The reply of a queue's handler `takeMovedIntake`: where it still has messages that it has not admitted. */
+export interface MovedBacklog {
+  readonly inIntake: boolean;
+  readonly inInbox: boolean;
+}
+
 /** Resolves when the messages have reached their receivers, so that new messages do not overtake them. */
 export async function deliverRestored(
   lifetime: Lifetime,
@@ -43,15 +49,26 @@ async function deliver(
   stopWaiting: () => void,
 ): Promise<void> {
   const { host } = lifetime;
-  const ask = async <T>(kind: string, payload?: Batch | string): Promise<T> => {
-    const request = { type: relayOf(type), key: type, kind, payload, requestId: undefined, timeout: TIMES.call };
+  const ask = async <T>(
+    kind: string,
+    payload?: Batch | string,
+    to = { type: relayOf(type), key: type },
+  ): Promise<T> => {
+    const request = { ...to, kind, payload, requestId: undefined, timeout: TIMES.call };
     return (await routerFor(kernelOf(host.owner), type).call(request)).value as T;
   };
+  const queueHas = async (backlog: keyof MovedBacklog): Promise<boolean> =>
+    namespaceOf(type) === 'queue' &&
+    (await ask<MovedBacklog>('takeMovedIntake', undefined, { type, key: '' }))[backlog];
   let lastKey: string | undefined;
   /** Resolves with whether a batch was forwarded, or with undefined if nothing is left to do. */
   const step = async (): Promise<boolean | undefined> => {
     if ((await oldest(store, type, 1)).length === 0)
-      return lastKey !== undefined && (await ask('isSendingTo', lastKey)) ? false : undefined;
+      return lastKey !== undefined && ((await ask('isSendingTo', lastKey)) || (await queueHas('inInbox')))
+        ? false
+        : undefined;
+    // A queue would postpone these messages until it has read its intake, and then accept new ones before them.
+    if (lastKey === undefined && (await queueHas('inIntake'))) return true;
     const { ids, shard, epoch, batches } = await ask<Progress>('progress');
     const erased = { type: STAGED, shard, epoch, record: undefined, dueAt: undefined };
     const deletions = ids.map((id) => ({ ...erased, key: stagedKey(type, id) }));

@@ -12,11 +12,13 @@ import { afterNumber, entityKey, epochKey, numbered, numberOf, Tag, withFloat } 
 import { type OpenEntityStore, SHARDS, type StoreIdentity } from './entity-store.ts';
 import { otherFormat } from './errors.ts';
 import { decodeIdentity, encodeIdentity, ID_LENGTH, IDENTITY } from './identity.ts';
+import { DIRECT } from './postgres-intake.ts';
 import { snapshotOfRows } from './transfer/raft-rows.ts';
 import { mustBeCombinable, openSources, type RestoreTarget, type Source } from './transfer/restore-sources.ts';
 import {
   COLLECTIONS_FORMAT,
   collectionsRow,
+  idOf,
   type Row,
   type RowPages,
   recordOf,
@@ -73,7 +75,7 @@ async function* reported(host: ClientHost, backup: string, pages: RowPages): Row
 }
 
 async function* combinedRows(target: RestoreTarget, sources: readonly Source[], plan: RestorePlan): RowPages {
-  const merger = new Merger(plan.file);
+  const merger = new Merger(plan.file, target.directory === undefined);
   const identities = new Map<string, StoreIdentity | undefined>();
   const stamps: string[] = [];
   for (const source of sources) {
@@ -104,12 +106,15 @@ class Merger {
   identity: StoreIdentity | undefined = undefined;
   hasStaged = false;
   private readonly file: string;
+  /** Outside PostgreSQL, a relay delivers all staged messages. It must then do so after any further move too. */
+  private readonly keepsDirect: boolean;
   private readonly epochs: number[] = new Array(SHARDS).fill(0);
   /** Every store numbers its collections from 1, so `offset` moves them past those of the earlier stores. */
   private offset = 0;
   private latest = 0;
 
-  constructor(file: string) {
+  constructor(file: string, keepsDirect: boolean) {
+    this.keepsDirect = keepsDirect;
     this.file = file;
   }
 
@@ -126,7 +131,7 @@ class Merger {
         epochs[key[1] as number] = Math.max(epochs[key[1] as number] as number, value.readDoubleBE());
         return [];
       case Tag.Entity:
-        this.hasStaged ||= STAGED_KEYS.equals(key.subarray(0, STAGED_KEYS.length));
+        if (STAGED_KEYS.equals(key.subarray(0, STAGED_KEYS.length))) return [this.takeStaged(row)];
         if (!IDENTITY_KEY.equals(key)) return [row];
         this.identity = decodeIdentity(recordOf(row).record);
         return [];
@@ -147,6 +152,11 @@ class Merger {
         throw createError('TROUPE_BACKUP_MISMATCH', message, { file: this.file });
       }
     }
+  }
+
+  private takeStaged([key, value]: Row): Row {
+    this.hasStaged = true;
+    return [this.keepsDirect ? key : entityKey({ type: STAGED, key: idOf(key).key.replace(DIRECT, '') }), value];
   }
 
   lastRows(): Row[] {

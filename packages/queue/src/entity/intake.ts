@@ -23,6 +23,8 @@ import { type AppendedMessage, admitAppended } from './admission.ts';
 const PAGE = threshold('queue.intake.page', 512, [1, 2, 5]);
 /** The most reliable messages that share a barrier. Producers with their deduplication ids wait for them. */
 const BARRIER_MESSAGES = threshold('queue.intake.barrierMessages', 64, [1, 2, 5]);
+/** The other reminders of a queue have the names of its schedules, which cannot be empty. */
+const REMINDER = '';
 
 /** The position that the next `count` reliable messages of an activation must follow. */
 interface Barrier {
@@ -61,12 +63,11 @@ export async function takeIntake(settings: Settings, state: State, upTo: number,
 
 /** Admits the intake of a queue that has been moved from PostgreSQL to a store where nothing polls it. */
 export async function takeMovedIntake(settings: Settings, state: State, ctx: EntityContext): Promise<void> {
-  if (await takeIntake(settings, state, 0, ctx)) ctx.remind('takeMovedIntake', 0);
-  else ctx.cancelReminder('takeMovedIntake');
+  if (await takeIntake(settings, state, 0, ctx)) ctx.remind('takeMovedIntake', 0, { name: REMINDER });
+  else ctx.cancelReminder(REMINDER);
 }
 
-export const hasMovedIntake = (ctx: EntityContext): boolean =>
-  ctx.reminders().some(({ name }) => name === 'takeMovedIntake');
+export const hasMovedIntake = (ctx: EntityContext): boolean => ctx.reminders().some(({ name }) => name === REMINDER);
 
 /**
  * Admits the messages that were committed before an entity sent `message`.

@@ -2,7 +2,7 @@
 
 import type { EntityContext, EntityDefinition, EntityRef } from '@troupe/entity';
 import { defineEntityIn, kernelOf } from '@troupe/entity/extension';
-import { expectItems, hasIntake, type IntakeProgress } from '@troupe/entity/internal';
+import { expectItems, hasIntake, type IntakeProgress, type MovedBacklog, peekInbox } from '@troupe/entity/internal';
 import { threshold } from '@troupe/protocol/internal';
 import {
   activeIn,
@@ -91,8 +91,8 @@ export interface QueueProtocol {
   deadLetters(page: Page): Promise<DeadEntry[]>;
   resolve(resolution: Resolution): Promise<boolean>;
   messages(listing: Listing): Promise<{ found: Found[]; cursor: Cursor | undefined }>;
-  /** Replies with `again` while it builds the locators. */
-  lookUp(lookup: Lookup): Promise<Found | undefined | 'again'>;
+  /** Replies with `again` while it builds the locators. The reply to a cancellation may be saved, so it has only the state. */
+  lookUp(lookup: Lookup): Promise<Found | Pick<Found, 'state'> | undefined | 'again'>;
   purge(request: Purge): Promise<PurgeProgress>;
   pause(request: Pause): void;
   oldestAge(lane: string): Promise<number>;
@@ -145,7 +145,10 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         const hasMore = !isTaken && (await takeIntake(settings, state, upTo, ctx));
         return { position: state.intake?.position ?? 0, hasMore };
       }),
-      takeMovedIntake: takeMoved,
+      async takeMovedIntake(state, _none: undefined, ctx): Promise<MovedBacklog> {
+        await takeMoved(state, undefined, ctx);
+        return { inIntake: hasMovedIntake(ctx), inInbox: peekInbox(ctx, 1).length > 0 };
+      },
       join: (state, request: Join, ctx) => join(state, laneOf(state, request.lane, ctx), request),
       exchange: moving((state, request: Exchange, ctx) =>
         exchange(state, laneOf(state, request.lane, ctx), request, ctx),
@@ -208,14 +211,14 @@ async function lookUp(
   lane: Lane,
   { target, cancels }: Lookup,
   ctx: EntityContext,
-): Promise<Found | undefined | 'again'> {
+): ReturnType<QueueProtocol['lookUp']> {
   if (!(await buildLocators(lane, ctx))) return 'again';
   const found = await find(lane, typeof target === 'number' ? await resolveAlias(target, ctx) : target, ctx);
   if (found === undefined) return undefined;
   if (!cancels) return { ...found, entry: (await withPayloads([found.entry], ctx))[0] as Entry };
   await cancel(lane, found, ctx);
   await sweep(lane);
-  return found;
+  return { state: found.state };
 }
 
 export function statsOf({ name: queue, maxDepth }: Settings, { lanes }: State, lane: string): QueueStats {

@@ -16,7 +16,7 @@ import { peekRanked, takeRanked } from './priorities.ts';
 
 /** The most messages of each kind that one exchange moves, which bounds its writes. */
 export const MOVES_MAX: Threshold = threshold('queue.dispatch.movesMax', 128, [1, 2, 5]);
-const DELIVERIES_MAX = threshold('queue.dispatch.deliveriesMax', 256, [1, 2, 5]);
+export const DELIVERIES_MAX: Threshold = threshold('queue.dispatch.deliveriesMax', 256, [1, 2, 5]);
 /** The most messages of a lane that consumers can have, which bounds the size of the state. */
 const ACTIVE_MAX = 4_096;
 /** The delay before a consumer asks again if the lane has reached `ACTIVE_MAX`, or a suspect waits for its thread. */

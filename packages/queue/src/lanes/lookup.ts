@@ -163,6 +163,9 @@ export async function oldestAge(lane: Lane, ctx: EntityContext): Promise<number>
     return (await ctx.items.range<Entry>({ ...range, reverse, limit: 1 })).map(([, entry]) => entry);
   };
   if (state.dueAt.delayed <= now) fronts.push(...(await first(RANK_END, now)));
+  // The time in the state may be that of a suspect which has been cancelled.
+  const suspects =
+    state.dueAt.suspect < now ? await ctx.items.range<Entry>({ prefix: `${name}/suspect/`, limit: 1 }) : [];
   for (let left = RANKS_MAX, before = RANK_END; left > 0 && state.dueAt.delayed < RANK_END; left--) {
     const [last] = await first(0, before, true);
     if (last === undefined) break;
@@ -170,5 +173,5 @@ export async function oldestAge(lane: Lane, ctx: EntityContext): Promise<number>
     before = last.dueAt;
   }
   const dueTimes = fronts.map(({ enqueuedAt, dueAt, wasDueAt = 0 }) => Math.max(enqueuedAt + offset, dueAt, wasDueAt));
-  return now - Math.min(now, ...dueTimes, state.delayed > 0 ? state.dueAt.suspect : now);
+  return now - Math.min(now, ...dueTimes, suspects[0]?.[1].dueAt ?? now);
 }

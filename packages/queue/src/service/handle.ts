@@ -68,6 +68,12 @@ export interface PurgeOptions extends RequestOptions {
   readonly state?: 'waiting' | 'dead';
 }
 
+/** The options of `cancel`. */
+export interface CancelOptions extends RequestOptions {
+  /** Makes the call safe to repeat for ten minutes. A repeat returns the first result, and does not delete a later message. */
+  readonly requestId?: string | undefined;
+}
+
 /** Identifies a message by its id, or by a deduplication id that is still remembered. */
 export type MessageSelector = number | { readonly deduplicationId: string };
 
@@ -205,7 +211,7 @@ export class Queues extends EntityServiceHandle {
     message: MessageSelector,
     options: RequestOptions = {},
   ): Promise<StoredMessage<T> | undefined> {
-    const found = await this.#lookUp('get', source, message, options);
+    const found = (await this.#lookUp('get', source, message, options)) as Found | undefined;
     return found && storedMessageOf(this.#kernel, typeof source === 'string' ? source : source.name, found);
   }
 
@@ -217,7 +223,7 @@ export class Queues extends EntityServiceHandle {
   async cancel(
     source: Subscription<unknown> | string,
     message: MessageSelector,
-    options: RequestOptions = {},
+    options: CancelOptions = {},
   ): Promise<MessageState | undefined> {
     return (await this.#lookUp('cancel', source, message, options))?.state;
   }
@@ -340,15 +346,20 @@ export class Queues extends EntityServiceHandle {
     method: 'get' | 'cancel',
     source: Subscription<unknown> | string,
     message: MessageSelector,
-    options: RequestOptions,
-  ): Promise<Found | undefined> {
-    const { ref, lane, intake, limits } = this.#prepare(method, source, options);
+    options: CancelOptions,
+  ): Promise<Pick<Found, 'state'> | undefined> {
+    const cancels = method === 'cancel';
+    const { ref, lane, intake, limits } = this.#prepare(method, source, options, cancels ? ['requestId'] : []);
+    const { requestId } = options;
+    if (requestId !== undefined && typeof requestId !== 'string')
+      throw optionInvalid('requestId', 'a string', requestId);
     const byKey = typeof message === 'object' ? storedId(message?.deduplicationId) : undefined;
     if (byKey === undefined) mustBeInteger('id', message as number, 1);
-    const lookup = { lane, target: byKey ?? (message as number), cancels: method === 'cancel' };
+    const lookup = { lane, target: byKey ?? (message as number), cancels };
     await intake.catchUp(limits);
-    for (;;) {
-      const found = await ref.ask.lookUp(lookup, limits);
+    for (let round = 0; ; round++) {
+      const own = requestId === undefined ? limits : { ...limits, requestId: `${lane}/${round}/${requestId}` };
+      const found = await ref.ask.lookUp(lookup, own);
       if (found !== 'again') return found;
     }
   }

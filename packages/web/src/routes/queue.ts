@@ -30,11 +30,9 @@ export function queueRoutes(queues: Queues, queue: QueueDefinition<unknown>, aut
         guardOf(target, authorize),
         async (request, { timeout }) => (await queues.get(queue, idOf(request), { timeout }))?.state ?? null,
       ),
-    cancel: () => ({
-      ...callRoute(guardOf(target, authorize), async (request, { timeout }) => {
-        await queues.cancel(queue, idOf(request), { timeout });
+    cancel: () =>
+      callRoute(guardOf(target, authorize), async (request, { timeout, requestId }) => {
+        await queues.cancel(queue, idOf(request), { timeout, requestId });
       }),
-      isUnrecorded: true,
-    }),
   };
 }

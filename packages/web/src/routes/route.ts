@@ -66,8 +66,6 @@ export interface CallSettings {
 export interface CallRoute extends Guard {
   readonly verb: 'ask';
   readonly isIdempotent: boolean;
-  /** Whether the service keeps no record of the call, so that a repeat could undo a later call. */
-  readonly isUnrecorded?: true;
   /** The name of the handler, if it is an entity's and can change the state. */
   readonly writer?: string | undefined;
   call(request: Admitted, settings: CallSettings): Promise<unknown>;

@@ -253,7 +253,7 @@ export class Session {
     const requestId = calls.idOf(route, operation.group, admitted, operation);
     const label = `${operation.group}.${operation.name}`;
     const onAnswer: Call['onAnswer'] = (answer) => {
-      this.#finish(entry, answer, route.isUnrecorded);
+      this.#finish(entry, answer);
       return entry.confirmed;
     };
     return lane.call({
@@ -305,10 +305,11 @@ export class Session {
   }
 
   /** Ends an entry, with its last update if it has one. */
-  #finish(entry: Entry, last: Item | undefined, isUnrecorded = last?.error !== undefined): void {
+  #finish(entry: Entry, last: Item | undefined): void {
     const { id, verb, group, name } = entry.operation;
     if (!this.#entries.delete(id)) return;
-    const flags = verb === 'ask' && isUnrecorded && !entry.controller.signal.aborted ? MUST_CONFIRM : undefined;
+    const flags =
+      verb === 'ask' && last?.error !== undefined && !entry.controller.signal.aborted ? MUST_CONFIRM : undefined;
     try {
       if (last !== undefined) this.outbox.push(id, serialize({ ...last, ...flags }).text);
     } catch (error) {

@@ -178,10 +178,10 @@ export class PostgresReader implements StoreReader {
 
   private async *staged(prefix: string): AsyncIterable<(readonly [string, Uint8Array])[]> {
     if (!this.has.staged) return;
-    // A suffix marks a row whose producer delivers it. After a restore, the relay must do that.
+    // The suffix of a direct row moves to the end of its key, so that the keys of one receiver sort by position.
     const receiver = `regexp_replace(t.type, '${DIRECT}$', '')`;
     const rest = `WHERE starts_with(${receiver} || '/', $1) ORDER BY 1, position, random`;
-    const columns = `${receiver} AS type, position, random`;
+    const columns = `${receiver} AS type, position, random || substr(t.type, length(${receiver}) + 1) AS random`;
     const scan = { table: `${this.table}_staged`, value: 'message', columns, rest };
     for await (const page of this.scan<Record<'type' | 'position' | 'random', string>>(scan, prefix))
       yield page.map(({ type, position, random, value }) => [stagedKey(type, [position, random]), value]);

@@ -7,6 +7,7 @@ import { STORE_NOTICES } from '@troupe/actors/internal';
 import { byteaArray, type Connections, DURABLY } from '@troupe/postgres/internal';
 import { type ClientHost, createError } from '@troupe/service-kit';
 import { afterNumber, numberOf, Tag } from '../embedded-rows.ts';
+import { DIRECT } from '../postgres-intake.ts';
 import { findStore, prepareTables, type Query } from '../postgres-tables.ts';
 import type { Restore } from '../restore.ts';
 import { textBytes } from '../text-bytes.ts';
@@ -87,9 +88,10 @@ async function insert(
     records.filter(({ type }) => type === STAGED).map(({ key, record }) => ({ ...stagedOf(key), record })),
     `INSERT INTO ${table}_staged (type, position, random, message)
       SELECT * FROM unnest($1::text[], $2::bigint[], $3::text[], $4::bytea[])`,
-    ({ type }) => type,
+    // A later enqueue waits only for direct rows, and would overtake those of a relay.
+    ({ type, id }) => (id[1].endsWith(DIRECT) ? type + DIRECT : type),
     ({ id }) => id[0],
-    ({ id }) => id[1],
+    ({ id }) => id[1].replace(DIRECT, ''),
     ({ record }) => record,
   );
   // The store numbers new collections from its clock, far above these.
