@@ -21,5 +21,13 @@ const DATABASE: Database = {
 export async function onPostgres(simulationOn: (database: Database) => ModelSimulation): Promise<ModelSimulation> {
   const simulation = simulationOn(DATABASE);
   const processes = { [connection.host]: (await simulatedPostgres()) as never, ...simulation.processes };
-  return { ...simulation, nodeApis: 'simulate', processes };
+  const run: ModelSimulation['run'] = async (world) => {
+    const { processes: first } = world.observed.model;
+    // A process that starts before the server would fail.
+    for (const process of Object.keys(simulation.processes)) world.kill(process, { powerLoss: true });
+    await world.whenUp(connection.host);
+    for (const process of first) void world.start(process);
+    await simulation.run(world);
+  };
+  return { ...simulation, nodeApis: 'simulate', processes, run };
 }
