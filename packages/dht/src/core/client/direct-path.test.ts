@@ -68,6 +68,16 @@ it.each([
   expect(run({ ...GET, r: 3 })).toMatchObject([{ values: ['last'] }]);
 });
 
+it('does not count a member that has stored only other keys of the round', () => {
+  const cluster = new Cluster();
+  const { owners } = cluster.replicasOf('a');
+  const { run } = clientOf(cluster, ({ kind }, deliver, member) =>
+    kind === 'store' && owners.includes(member) ? 'no-reply' : deliver(),
+  );
+  const others = Array.from({ length: 20 }, (_, i) => put('2', { key: `other-${i}` }));
+  expect(run(put('1'), ...others)[0]).toMatchObject({ code: 'TROUPE_DHT_OUTCOME_UNKNOWN' });
+});
+
 it('has a coordinator repair replicas that disagree', () => {
   const cluster = new Cluster();
   const { run, sent } = clientOf(cluster);

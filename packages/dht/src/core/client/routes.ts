@@ -27,8 +27,8 @@ export class Routes {
 
   write(operation: Operation): Quorum {
     const partition = partitionOf(this.context.state.view.ring.layout, operation.key);
-    if (hasOptions(operation)) return quorumOf(this.context, operation, partition);
-    return (this.#writes[partition] ??= quorumOf(this.context, operation, partition));
+    if (hasOptions(operation)) return this.#writeQuorum(operation, partition);
+    return (this.#writes[partition] ??= this.#writeQuorum(operation, partition));
   }
 
   /**
@@ -46,6 +46,11 @@ export class Routes {
     const route = cache?.[partition] ?? this.#route(operation, partition, [(members[resting] as RingMember).id]);
     if (cache !== undefined) cache[partition] = route;
     return route;
+  }
+
+  /** A fallback gets no direct write. If it acknowledges in the same round, it has stored only other keys. */
+  #writeQuorum(operation: Operation, partition: number): Quorum {
+    return { ...quorumOf(this.context, operation, partition), fallbacks: [] };
   }
 
   #route(operation: Operation, partition: number, skipped: readonly NodeId[]): ReadRoute {
