@@ -156,6 +156,18 @@ describe('failures', () => {
     expect([second, third, ...fallbacks].map((id) => cluster.stored(id, 'a'))).toEqual([['1'], ['1'], [], []]);
   });
 
+  it('delivers hints over links whose round trip takes many retry periods', () => {
+    const cluster = new Cluster({ settings: { retryTicks: 1, timeoutTicks: 200 } });
+    const { owners, fallbacks } = cluster.replicasOf('a');
+    const fallback = fallbacks[0] as NodeId;
+    cluster.isolate(...owners);
+    expect(cluster.one(fallback, put('a', '1'))).toEqual({ kind: 'written' });
+    cluster.network.faults = { ...cluster.network.faults, delayMax: 80 };
+    cluster.isolate();
+    cluster.run(400);
+    expect(cluster.status(fallback).hints).toBe(0);
+  });
+
   it('falls back without a failure detector, and fails without effect if that is not allowed', () => {
     for (const sloppy of [true, false]) {
       const cluster = new Cluster({ settings: { sloppy } });
@@ -245,6 +257,16 @@ describe('ring changes', () => {
     cluster.command({ kind: 'remove', id: 'n3' });
     cluster.settle();
     expectOnOwnersOnly(cluster, 100);
+  });
+
+  it('resends a lost transfer request although the timeout is only one retry period', () => {
+    const cluster = filled(new Cluster({ members: 3, spares: 1, settings: { timeoutTicks: 10 } }), 20);
+    cluster.isolate('n4');
+    cluster.command({ kind: 'join', store: 'test', member: { id: 'n4' } }, 'n4');
+    cluster.run(30);
+    cluster.isolate();
+    cluster.settle();
+    expectOnOwnersOnly(cluster, 20);
   });
 
   it('does not let a member leave before it has delivered its hints (dht-3)', () => {

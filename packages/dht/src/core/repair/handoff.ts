@@ -9,7 +9,7 @@ import { transitTicks } from '../messages/call.ts';
 import type { BodyOf, Entries } from '../messages/messages.ts';
 import type { Replicas } from '../ring/placement.ts';
 import { mergeKey, removeKey, send, sendWhenDurable } from '../state/journal.ts';
-import type { DhtState, Step } from '../state/state.ts';
+import type { DhtState, Handoff, Step } from '../state/state.ts';
 
 /** A handoff that is not acknowledged within this many timer periods gives way to the next partition. */
 const HANDOFF_PERIODS = 3;
@@ -22,7 +22,7 @@ export function countHints({ store, view }: DhtState): number {
 export function handOff(step: Step): void {
   const { state, now } = step;
   const { store, view, settings, suspected } = state;
-  if (state.handoff !== null && now - state.handoff.sentAt < timeoutOf(state.handoff, settings.retryTicks)) return;
+  if (state.handoff !== null && now - state.handoff.sentAt < timeoutOf(state.handoff, settings)) return;
   state.handoff = null;
   for (let tried = 0; tried < view.holds.length; tried++) {
     const partition = (state.handoffCursor = (state.handoffCursor + 1) % view.holds.length);
@@ -38,9 +38,9 @@ export function handOff(step: Step): void {
   }
 }
 
-function timeoutOf({ entries }: Entries, retryTicks: number): number {
+function timeoutOf({ entries, isSlow }: Handoff, { retryTicks, timeoutTicks }: DhtState['settings']): number {
   const bytes = entries.reduce((sum, entry) => sum + entryBytes('', entry), 0);
-  return HANDOFF_PERIODS * retryTicks + transitTicks(bytes, retryTicks);
+  return Math.max(HANDOFF_PERIODS * retryTicks, isSlow ? timeoutTicks : 0) + transitTicks(bytes, retryTicks);
 }
 
 export function onHandoff(step: Step, from: NodeId, { id, keys, entries }: BodyOf<'handoff'>): void {
@@ -51,7 +51,11 @@ export function onHandoff(step: Step, from: NodeId, { id, keys, entries }: BodyO
 export function onHandedOff(step: Step, from: NodeId, { id }: BodyOf<'handed-off'>): void {
   const { state, rules } = step;
   const { handoff } = state;
-  if (handoff?.id !== id) return;
+  if (handoff === null) return;
+  if (handoff.id !== id) {
+    handoff.isSlow = true;
+    return;
+  }
   handoff.waiting = handoff.waiting.filter((member) => member !== from);
   if (!rules.mayDeleteHint(handoff.waiting)) return;
   deleteHints(state, handoff);

@@ -75,6 +75,8 @@ export function retryJobs(step: Step): void {
     if (now - job.askedAt < timeoutTicks) {
       if (now - job.sentAt >= retryTicks + Math.max(0, job.sentAt - job.askedAt)) transmit(step, job, job.id);
     } else if (job.purpose === 'transfer') {
+      // A timeout of at most `retryTicks` has left no time for a resend.
+      if (job.sentAt <= job.askedAt) transmit(step, job, job.id);
       job.askedAt = now;
       reportTransfer(step);
     } else {

@@ -200,6 +200,8 @@ export interface Handoff extends Entries {
   readonly id: number;
   readonly sentAt: number;
   waiting: readonly NodeId[];
+  /** Set when an earlier handoff is acknowledged too late. This one then gets the time of an operation. */
+  isSlow?: true;
 }
 
 export interface Purge {
