@@ -4,6 +4,7 @@ import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import type { Level, Result } from '../index.ts';
 import { bugs } from './dht.bug.ts';
+import { focused } from './dht.ts';
 import { CHECKS, type Logged, REGISTER } from './history.ts';
 import { SITUATIONS } from './observer.ts';
 
@@ -20,7 +21,7 @@ const ORDER = 'a write wins over every write that was acknowledged before it beg
  */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string]>> = {
   'dht-1': [242, RETURNS],
-  'dht-2': [7, RETURNS],
+  'dht-2': [1, RETURNS],
   'dht-3': [75, LOST],
   'dht-4': [119, LOST],
   'dht-7': [40, LOST],
@@ -28,7 +29,7 @@ const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string
   'dht-9': [4, RETURNS],
   'dht-10': [20, 'a read returns only values that may have been written'],
   'dht-11': [609, RETURNS],
-  'dht-12': [4, 'replicas converge, and no hint or tombstone remains'],
+  'dht-12': [17, 'replicas converge, and no hint or tombstone remains'],
   'dht-13': [82, SET],
   'dht-15': [518, RETURNS],
   'dht-16': [33, LOST],
@@ -59,6 +60,11 @@ describe('the DHT simulation', { timeout: 60_000 }, () => {
     );
     expect(violation?.property).toBe(property);
   });
+});
+
+it.each(focused)('$name matches its reference model', { timeout: 60_000 }, async (simulation) => {
+  for (let seed = 0; seed < repetitions(4); seed++)
+    expect((await coreRunnable(simulation).run(new RandomChooser(seed))).violation, `seed ${seed}`).toBeUndefined();
 });
 
 describe('the check of each level', () => {

@@ -11,6 +11,9 @@ import { WELL_FORMED } from '@troupe/sim/internal';
 import { controlMachine, createRing, dht, placementOf } from '../index.ts';
 import { SAFETY_TICKS, useStore } from './clients.ts';
 import { CHECKS } from './history.ts';
+import client from './model/client/client.ts';
+import control from './model/control/control.ts';
+import members from './model/members/members.ts';
 import { memberOf, type Node, nodeOf } from './node.ts';
 import { type DhtObserved, observer, SITUATIONS } from './observer.ts';
 import { isSloppy, VOTERS } from './remote.ts';
@@ -18,6 +21,9 @@ import { STRONG_PREFIX } from './session.ts';
 import { withSharedMemory } from './shared-memory.ts';
 
 type DhtView = View<Node, DhtObserved>;
+
+/** The simulations of single parts against reference models, such as `troupe sim dht:members`. */
+export const focused = [members, client, control];
 
 /** The simulation of the DHT that `troupe sim dht` runs. */
 export default defineSimulation<Node, DhtObserved>({

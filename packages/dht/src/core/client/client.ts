@@ -8,7 +8,7 @@
  * a delayed first attempt could then overwrite a later write or undo a delete.
  */
 import type { NodeId } from '@troupe/protocol';
-import { threshold } from '@troupe/protocol/internal';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { checkOperation, isStrongKey, type Operation, type Result } from '../data/operations.ts';
 import type { PartitionStrategy } from '../data/options.ts';
 import { errorOf, type Failure, failure, invalid } from '../errors.ts';
@@ -52,7 +52,7 @@ export interface DhtClientOptions {
 }
 
 /** A batch of reads fails if its reply is too large for one message. This many values of the largest size fit. */
-const RETRY_BATCH_LENGTH_MAX = threshold('dht.client.retryBatchLengthMax', 16, [1, 2]);
+export const RETRY_BATCH_LENGTH_MAX: Threshold = threshold('dht.client.retryBatchLengthMax', 16, [1, 2]);
 /** The number of members that a call tries in one round. */
 const ATTEMPTS_MAX = 5;
 const MEMORY_FULL = 'TROUPE_SERVICE_MEMORY_FULL';
@@ -130,7 +130,7 @@ export class DhtClient {
   /**
    * Runs an operation and calls `done` exactly once. An invalid operation fails synchronously.
    *
-   * @param isAbandoned Once it returns `true`, the operation is not sent again.
+   * @param isAbandoned Once it returns `true`, an attempt that fails at a coordinator is not repeated.
    */
   submit(operation: Operation, done: (result: Result) => void, isAbandoned?: () => boolean): void {
     const { layout } = this.#ring;

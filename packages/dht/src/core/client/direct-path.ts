@@ -6,7 +6,7 @@
  * has had no effect is passed to a coordinator, which repairs, resends and stores hints.
  */
 import type { NodeId } from '@troupe/protocol';
-import { threshold } from '@troupe/protocol/internal';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { BATCH_BYTES_MAX, BATCH_LENGTH_MAX, bytesOf, type Call, transitTicks } from '../messages/call.ts';
 import { type DirectReply, type DirectRequest, LARGE_REPLY_BYTES } from '../messages/direct-requests.ts';
 import type { Ring } from '../ring/ring.ts';
@@ -76,8 +76,8 @@ interface Pipeline {
 }
 
 /** The limits of one pipeline. Further calls wait in the client, where no timeout runs. */
-const ROUNDS_MAX = threshold('dht.direct-path.roundsMax', 4, [1, 2]);
-const PIPELINE_BYTES_MAX = threshold('dht.direct-path.pipelineBytesMax', 2 ** 19, [64, 1_024]);
+export const ROUNDS_MAX: Threshold = threshold('dht.direct-path.roundsMax', 4, [1, 2]);
+export const PIPELINE_BYTES_MAX: Threshold = threshold('dht.direct-path.pipelineBytesMax', 2 ** 19, [64, 1_024]);
 
 export class DirectPath {
   readonly #host: DirectHost;

@@ -1,6 +1,6 @@
 /** The snapshot of the control machine: `[version, ring, ready, revision, rows, firstStarts?]`. Rows are handled in pages. */
 
-import { threshold } from '@troupe/protocol/internal';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { isValue, type Value } from '../data/operations.ts';
 import { isArrayOf, isInteger, isString } from '../guards.ts';
 import { arrayHeader, FORMAT_VERSION, malformed, packElements, Unpacker } from '../packing.ts';
@@ -10,7 +10,7 @@ import type { ControlState } from './control-machine.ts';
 type Row = readonly [key: string, value: Value, version: number];
 
 const FIELDS = 5;
-const PAGE_BYTES = threshold('dht.control-snapshot.pageBytes', 2 ** 18, [1, 64, 1_024]);
+export const PAGE_BYTES: Threshold = threshold('dht.control-snapshot.pageBytes', 2 ** 18, [1, 64, 1_024]);
 const ROW_OVERHEAD_BYTES = 128;
 
 /** Estimates the memory that a strong key takes. */

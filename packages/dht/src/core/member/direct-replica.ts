@@ -5,7 +5,7 @@
  * therefore accepted only under a reservation. That is an open batch, for which a purge waits, and it times out.
  */
 import type { RequestId } from '@troupe/protocol';
-import { threshold } from '@troupe/protocol/internal';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import {
   contextOfEntry,
   type Entry,
@@ -35,7 +35,7 @@ import type { Step } from '../state/state.ts';
 import { openBatch, runBatch } from './coordinator.ts';
 
 /** A member with this many open batches declines reservations. */
-const BATCHES_MAX = threshold('dht.direct-replica.batchesMax', 16_384, [1, 2, 5]);
+export const BATCHES_MAX: Threshold = threshold('dht.direct-replica.batchesMax', 16_384, [1, 2, 5]);
 
 export function onFetch(step: Step, id: RequestId | null, request: FetchRequest): void {
   const { state, out } = step;

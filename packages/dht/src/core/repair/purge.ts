@@ -11,7 +11,7 @@
  * 4. `remove`: members remove the tombstones, and drop messages from before `clean`.
  */
 import type { NodeId } from '@troupe/protocol';
-import { threshold } from '@troupe/protocol/internal';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { covers, type Entry, entryBytes, isTombstone, mergeEntries } from '../data/entry.ts';
 import { getEntry } from '../data/merkle-store.ts';
 import { type BodyOf, PURGE_PHASES } from '../messages/messages.ts';
@@ -22,7 +22,7 @@ import type { DhtState, Purge, Step } from '../state/state.ts';
 import { takeChunk } from './handoff.ts';
 
 /** The leader stops collecting tombstones when it has this many chunks. */
-const CHUNKS_MAX = threshold('dht.purge.chunksMax', 4, [1]);
+export const CHUNKS_MAX: Threshold = threshold('dht.purge.chunksMax', 4, [1]);
 
 /** Starts a cycle if one is due, or resends the current phase. */
 export function leadPurge(step: Step): void {

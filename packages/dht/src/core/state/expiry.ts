@@ -3,14 +3,14 @@
  * and is purged like any other. Neither an older value nor a replica with a slow clock can then bring the key back.
  */
 import { hashKey } from '@troupe/hash-ring';
-import { threshold } from '@troupe/protocol/internal';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { type Entry, expiryOf, type Register } from '../data/entry.ts';
 import { getEntry } from '../data/merkle-store.ts';
 import { mergeKey, removeKey } from './journal.ts';
 import type { Step } from './state.ts';
 
 /** One sweep ends with the leaf in which it has examined this many keys. */
-const SWEPT_KEYS_MAX = threshold('dht.expiry.sweptKeysMax', 16_384, [1, 2, 5]);
+export const SWEPT_KEYS_MAX: Threshold = threshold('dht.expiry.sweptKeysMax', 16_384, [1, 2, 5]);
 
 /** Returns the stored entry of a key, after expiring it if its time has come. */
 export function currentEntry(step: Step, key: string, keyHash: number = hashKey(key)): Entry | null {

@@ -6,7 +6,7 @@
  */
 import { hashKey } from '@troupe/hash-ring';
 import type { NodeId, RequestId } from '@troupe/protocol';
-import { threshold } from '@troupe/protocol/internal';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { type Entry, mergeEntries } from '../data/entry.ts';
 import { getEntry, setEntry } from '../data/merkle-store.ts';
 import { type Body, type DhtMessage, MESSAGE_VERSION } from '../messages/messages.ts';
@@ -14,7 +14,7 @@ import type { DhtReply } from '../messages/requests.ts';
 import type { Changes, DhtState, Held, Step } from './state.ts';
 
 /** Further replies are dropped. Their recipients resend their requests. */
-const HELD_MAX = threshold('dht.journal.heldMax', 16_384, [4, 16]);
+export const HELD_MAX: Threshold = threshold('dht.journal.heldMax', 16_384, [4, 16]);
 
 export function noChanges(): Changes {
   return { keys: new Set(), hasMeta: false, held: [] };
