@@ -37,6 +37,15 @@ describe('the shards of a killed process', { timeout: 60_000 }, () => {
     }),
   );
 
+  it('take the calls that begin after the move, from every host', () =>
+    simulate({ store: 'database' }, async (world, claims) => {
+      await Promise.all([failures(world, 'a'), failures(world, 'b')]);
+      claims.length = 0;
+      world.kill('c');
+      while (new Set(claims).size < 2) await world.sleep(20);
+      expect(await Promise.all([failures(world, 'a'), failures(world, 'b')])).toEqual([[], []]);
+    }));
+
   it('move without any call, before the eviction', () =>
     simulate({ store: 'database' }, async (world) => {
       world.kill('c');
@@ -46,6 +55,17 @@ describe('the shards of a killed process', { timeout: 60_000 }, () => {
       await world.start('c');
     }));
 });
+
+it('reaches a worker that was removed and added again, without a failed call', { timeout: 60_000 }, () =>
+  simulate({ store: 'database', nodes: { c: 1 } }, async (world) => {
+    expect(await failures(world, 'a')).toEqual([]);
+    await world.call('c', async ({ system }) => {
+      await system.removeNode('n1');
+      await system.addNode('n1');
+    });
+    for (const end = world.now + 300; world.now < end; ) expect(await failures(world, 'a')).toEqual([]);
+  }),
+);
 
 describe('no shard moves', { timeout: 60_000 }, () => {
   const restartBroker = (downFor: number) => (world: World) => {

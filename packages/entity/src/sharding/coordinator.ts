@@ -138,6 +138,8 @@ export class Coordinator implements Coordinating, KernelListener {
       this.queueRound();
       // A call that a client sends to a host that is exiting would have an unknown outcome.
       if (this.isClient && this.phase === 'running') void this.changed();
+      // The nodes of a crashed process accept calls until `peerTimeout`, long after its shards have moved.
+      else if (this.peers?.hasCrashed) void this.local.broadcast({ op: 'entity-reroute' });
     });
     if (!this.isClient) await this.contention.start();
     if (this.contention.claimsOnDemand) await this.contention.mustBeAlone();

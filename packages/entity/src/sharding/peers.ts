@@ -77,6 +77,11 @@ export class Peers {
     return this.all.every(({ isInContact }) => isInContact);
   }
 
+  /** Whether a peer has ended since the last refresh, without handing over its shards. */
+  get hasCrashed(): boolean {
+    return this.known.values().some((peer) => !peer.status.isLeaving && this.hasEnded(peer));
+  }
+
   /** Whether a peer has been given up that the view has not evicted. */
   get hasGivenUp(): boolean {
     return this.known.values().some((peer) => peer.isGivenUp && !this.hasEnded(peer));

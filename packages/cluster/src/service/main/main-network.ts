@@ -140,13 +140,23 @@ class MainNetwork implements actors.ClusterConnection {
     this.detector = new BrokerFailureDetector(kernel, this.node, this.connection, this.setup.settings, (absent) =>
       this.membership?.announce({ absent }),
     );
-    // A worker misses the changes made while it starts.
+    /** The last incarnation of each worker that has been removed or has stopped permanently. */
+    const lastLives = new Map<number, number>();
     kernel.events.listen({
-      onNodeUp: (index) => kernel.nodes.isRemote(index) || this.node.channel.send(index, this.syncMessage()),
-      // Until a slow restart has finished, clients would repeat the call that ended the thread on other processes.
+      onNodeUp: (index) => {
+        if (kernel.nodes.isRemote(index)) return;
+        // A worker misses the changes made while it starts.
+        this.node.channel.send(index, this.syncMessage());
+        // Peers may still have a session with the former worker of this name, which would lose their first messages.
+        if (lastLives.has(index)) this.membership?.announce({ exited: [index, lastLives.get(index)] });
+        lastLives.delete(index);
+      },
       onNodeDown: (index, isFinal) => {
-        if (!isFinal && !kernel.nodes.isRemote(index))
-          this.membership?.announce({ exited: [index, kernel.nodes.life(index)] });
+        if (kernel.nodes.isRemote(index)) return;
+        // An announcement could overtake the last replies of a worker that is removed.
+        if (isFinal) lastLives.set(index, kernel.nodes.life(index));
+        // Until a slow restart has finished, clients would repeat the call that ended the thread on other processes.
+        else this.membership?.announce({ exited: [index, kernel.nodes.life(index)] });
       },
     });
   }
