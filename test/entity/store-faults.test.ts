@@ -58,6 +58,22 @@ describe('a failure of the store', () => {
     expect(await collect(entities.setAside(Stock))).toEqual([]);
   });
 
+  it('is not retried in a loop if only saves fail', async () => {
+    const { system, disk, entities, stock } = await setUp();
+    await stock.ask.later('reminder');
+    await entities.close();
+    await system.advance(1_000);
+    const { save } = disk;
+    let saves = 0;
+    disk.save = (changes) => (++saves < 100 ? reset() : save(changes));
+    await startEntities(system, { entities: [Stock], storage: disk });
+    await system.advance(5_000);
+    expect(saves).toBeLessThan(15);
+    disk.save = save;
+    await system.advance(10_000);
+    expect(await stock.ask.log()).toEqual(['reminder1']);
+  });
+
   it('does not set a message aside whose handler asks another entity', async () => {
     const { system, disk, stock } = await setUp();
     const { load } = disk;

@@ -4,12 +4,13 @@
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
-import { nextPause, threshold } from '@troupe/protocol/internal';
+import { nextPause, type Threshold, threshold } from '@troupe/protocol/internal';
+import { shardOfId } from '../routing/placement.ts';
 import { routerFor } from '../routing/router.ts';
 import type { DueEntity, EntityStore } from '../store/entity-store.ts';
 
 /** The most entities that are woken concurrently, so that reminders do not flood the system after downtime. */
-const WAKES_MAX = threshold('entity.reminder-clock.wakesMax', 64, [1, 2, 5]);
+export const WAKES_MAX: Threshold = threshold('entity.reminder-clock.wakesMax', 64, [1, 2, 5]);
 /** How long an entity whose node does not answer counts towards `WAKES_MAX`, in milliseconds. */
 const SLOT_TIMEOUT = 1_000;
 /** The delay after a failure, and the longest sleep, which bounds the effect of a change of the wall clock. */
@@ -62,9 +63,12 @@ export class ReminderClock {
     try {
       for (const [id, until] of this.slots) if (until <= this.kernel.timers.now()) this.slots.delete(id);
       const limit = WAKES_MAX.value + this.waking.size + this.failed.size + 1;
-      const entities = await this.store.due(this.shards(), Number.MAX_SAFE_INTEGER, limit);
+      const shards = this.shards();
+      const entities = await this.store.due(shards, Number.MAX_SAFE_INTEGER, limit);
       const ids = new Set(entities.map(idOf));
-      for (const id of this.failed.keys()) if (!ids.has(id)) this.failed.delete(id);
+      // A failed save loses the shard for a moment, and the backoff must outlast that.
+      for (const [id, { retryAt }] of this.failed)
+        if (!ids.has(id) && (retryAt <= this.now() || shards.includes(shardOfId(id)))) this.failed.delete(id);
       for (const entity of entities) {
         const id = idOf(entity);
         const dueAt = Math.max(entity.dueAt, this.failed.get(id)?.retryAt ?? 0);

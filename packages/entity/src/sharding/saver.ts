@@ -31,6 +31,9 @@ const BUSY_ENTITIES = threshold('entity.saver.busyEntities', 8, [1, 2]);
  */
 const LAZY_DELAY = RECOVERY_DELAY / 4;
 
+/** After this many batches have failed with no successful write in between, the next is expected to fail too. */
+const FAILURES_MAX = 3;
+
 /** An entity's part in a batch. */
 interface Entry {
   readonly activation: Activation;
@@ -58,6 +61,7 @@ export class Saver {
   private readonly lazy = new Set<Activation>();
   private readonly progress: Progress;
   private lazyTimer: Timer | undefined = undefined;
+  private failures = 0;
 
   constructor(kernel: BareKernel, lose: Saver['lose'], onLostCommit: Saver['onLostCommit']) {
     this.onLostCommit = onLostCommit;
@@ -68,6 +72,10 @@ export class Saver {
 
   get isRunning(): boolean {
     return this.writes.isRunning;
+  }
+
+  get keepsFailing(): boolean {
+    return this.failures >= FAILURES_MAX;
   }
 
   add(activation: Activation): void {
@@ -117,8 +125,10 @@ export class Saver {
       const entries = this.takeBatch(pipeline.waiting);
       try {
         const rejected = await this.fencedAmong(entries);
+        if (pipeline === this.writes) this.failures = 0;
         if (rejected.length > 0) await this.onRejected(rejected.map(({ activation }) => activation));
       } catch (error) {
+        this.failures++;
         // The save may still commit, so the shards must be claimed and loaded again.
         if (RULES.losesShardAfterFailedSave())
           for (const { activation } of entries) this.lose([activation.shard, activation.epoch], error);

@@ -23,6 +23,7 @@ import { nameOf, uncertain } from '../errors.ts';
 import { type Namespace, namespaceOf, namespacesOf, partOf, register, type ServiceKind } from '../namespaces.ts';
 import { shardOfId } from '../routing/placement.ts';
 import {
+  type Answer,
   type Call,
   type Command,
   type HostMessage,
@@ -407,11 +408,11 @@ export class ShardHost implements Surroundings, KernelListener {
   }
 
   /** Starts no further handler in a shard, aborts the running ones, and bounces the calls that have not started. */
-  private closeShard(shard: Shard): void {
+  private closeShard(shard: Shard, bounce: Answer = [Outcome.Moved]): void {
     shard.isOpen = false;
     shard.held?.bounceAll();
     this.streams.closeAll((activation) => shard.activations.has(activation));
-    for (const activation of shard.activations) for (const work of activation.close()) work.answer([Outcome.Moved]);
+    for (const activation of shard.activations) for (const work of activation.close()) work.answer(bounce);
   }
 
   /** Any entity in memory may have had a part in the lost commit, so all are loaded again. */
@@ -434,7 +435,8 @@ export class ShardHost implements Surroundings, KernelListener {
   private drop(lease: Lease, reason: PassivationReason, error?: unknown): boolean {
     const shard = this.held(lease);
     if (shard === undefined) return false;
-    this.closeShard(shard);
+    // A bounced call returns without a delay, and would cause the next save of a store that accepts only claims.
+    this.closeShard(shard, error !== undefined && this.saver.keepsFailing ? [Outcome.Error, error] : undefined);
     for (const activation of shard.activations) {
       const unsaved = this.saver.abandon(activation).map(({ work }) => work);
       for (const work of [...unsaved, ...this.invoker.abandon(activation)])
