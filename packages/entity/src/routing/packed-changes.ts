@@ -3,10 +3,11 @@
  * Small records are views of shared buffers, so a list of changes would take the codec's slow path for object graphs.
  */
 
+import { threshold } from '@troupe/protocol/internal';
 import type { EntityChange } from '../store/entity-store.ts';
 
 /** A larger record is not worth another copy. */
-const RECORD_BYTES_MAX = 1_024;
+const RECORD_BYTES_MAX = threshold('entity.packed-changes.recordBytesMax', 1_024, [32, 128]);
 /** The numbers of one change: its shard, epoch and `dueAt` (NaN for none), and the length of its record. */
 const NUMBERS = 4;
 
@@ -20,7 +21,7 @@ export interface PackedChanges {
 
 const isPlain = (change: EntityChange): change is EntityChange & { readonly record: Uint8Array } =>
   change.record !== undefined &&
-  change.record.length <= RECORD_BYTES_MAX &&
+  change.record.length <= RECORD_BYTES_MAX.value &&
   (change.items ?? change.clearItems ?? change.expected) === undefined;
 
 export function packChanges(changes: readonly EntityChange[]): PackedChanges {

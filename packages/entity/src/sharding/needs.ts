@@ -1,7 +1,7 @@
 /** The main node's list of the work that this process has met and cannot do. It is published with the catalogue. */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { threshold } from '@troupe/protocol/internal';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { keyOf } from '../routing/catalogue.ts';
 import type { Need } from '../routing/placement.ts';
 
@@ -10,7 +10,7 @@ const RETENTION = 600_000;
 /** The time that saved work may take beyond its delay to be tried again. */
 const RETRY_MARGIN = 10_000;
 /** The needs that were met longest ago are dropped first. */
-const NEEDS_MAX = threshold('entity.needs.needsMax', 64, [2, 5]);
+export const NEEDS_MAX: Threshold = threshold('entity.needs.needsMax', 64, [2, 5]);
 
 interface Entry {
   readonly need: Need;

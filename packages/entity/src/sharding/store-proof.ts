@@ -4,7 +4,7 @@
  */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { threshold } from '@troupe/protocol/internal';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
 import { qualified } from '../namespaces.ts';
 import type { HostSettings } from '../routing/protocol.ts';
@@ -15,7 +15,7 @@ import type { Peers } from './peers.ts';
 
 const TIMEOUT = 2_000;
 /** The most owners of shards that are asked. */
-const WITNESSES_MAX = threshold('entity.store-proof.witnessesMax', 3, [1, 2]);
+export const WITNESSES_MAX: Threshold = threshold('entity.store-proof.witnessesMax', 3, [1, 2]);
 const FORMAT = Uint8Array.of(1);
 
 const ownsShards = ({ hosts }: PeerStatus): boolean => hosts.some(({ leases }) => leases.length > 0);
