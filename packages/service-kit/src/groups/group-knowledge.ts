@@ -71,7 +71,7 @@ export class GroupKnowledge {
   advance(member: NodeId, history: History): void {
     const known = this.#progress.get(member);
     const last = history.runs.at(-1);
-    if (last === undefined) return;
+    if (last === undefined || (last.run === known?.run && last.count <= known.count)) return;
     if (known === undefined || precedesJoin(history, known) || (last.count > known.count && hasStamp(history, known)))
       remember(this.#progress, member, { run: last.run, count: last.count, position: last.position });
   }

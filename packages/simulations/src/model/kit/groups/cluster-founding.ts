@@ -72,8 +72,7 @@ class ClusterFounding {
       { members: [...members, 'z' as NodeId] },
       { members: members.with(members.indexOf(self) - 1, 'z' as NodeId) },
       { members: members.toReversed() },
-      hasStore ? {} : { machine: `of ${self}` },
-      { isOldRelease: true },
+      this.#featureLevel === 0 ? { isOldRelease: true } : hasStore ? {} : { machine: `of ${self}` },
       ...(isInMemory
         ? []
         : [{ restore: 'two' }, { restore: undefined, create: true }, { restore: undefined, create: false }]),
@@ -82,7 +81,9 @@ class ClusterFounding {
       members.every((id) => id === self || this.#up.get(id)?.phase === 'running') &&
       !isInMemory &&
       run.oneIn(2, 'join');
-    return { ...this.#intended, join, ...(run.oneIn(3, 'mistake') && run.deal('mistake', mistakes)) };
+    // The operator removes `restore` once the member runs.
+    const cleaned = hasStore && run.oneIn(2, 'restore removed') && { restore: undefined };
+    return { ...this.#intended, join, ...cleaned, ...(run.oneIn(3, 'mistake') && run.deal('mistake', mistakes)) };
   }
 
   async #start(self: NodeId): Promise<void> {

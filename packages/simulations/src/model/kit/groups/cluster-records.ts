@@ -5,7 +5,7 @@
 import type { NodeId } from '@troupe/protocol';
 import { NAMES, type Site } from '../site.ts';
 import { sendMalformedReports } from './malformed-reports.ts';
-import { lastStamp, type MemberStore, MISTAKES, type Mistake } from './member-store.ts';
+import { lastStamp, type MemberStore, MISTAKES, type Mistake, OUTDATED } from './member-store.ts';
 import { keepsRecord, type Peer, RecordCluster } from './record-cluster.ts';
 import { RecordStart } from './record-start.ts';
 import { addOtherGroups, type Options } from './service.ts';
@@ -81,7 +81,9 @@ class ClusterOperator {
   /** Only the first member ever has another origin, so the others define the group. */
   #drawMistake(self: NodeId): Mistake {
     const { run } = this.#site;
-    const ofOrigins: Mistake[] = this.#options.bootstraps ? ['bootstrapped', 'bootstrapped elsewhere'] : ['foreign'];
+    const ofOrigins: Mistake[] = this.#options.bootstraps
+      ? ['bootstrapped', 'bootstrapped', 'bootstrapped elsewhere', 'bootstrapped elsewhere']
+      : ['foreign'];
     const hasOtherOrigin = self === NAMES[0] && !run.oneIn(3, 'same origin');
     return run.deal('mistake', hasOtherOrigin ? ['foreign', 'damaged origin', ...ofOrigins] : MISTAKES);
   }
@@ -144,7 +146,9 @@ class ClusterOperator {
     if (isolated?.isListed && id && [...cluster.up.values()].every(keepsRecord) && run.oneIn(2, 'gate'))
       await alone?.gate?.ask.isOpen({ id, attempts: 0 });
     else if (isolated?.isListed) await site.sleep(STAMP_INTERVAL + CHECK_TIMEOUT);
-    this.isPredictable = verdicts.size < 2;
+    // A copy may be admitted before the report arrives that shows another one.
+    const isOneTooMany = cluster.faults > 0 && [...verdicts.values()].includes(OUTDATED);
+    this.isPredictable = verdicts.size < 2 && !isOneTooMany;
     if (this.isPredictable) return await cluster.verify({ verdicts });
     await site.sleep(SETTLE_TICKS);
     const reports = [...verdicts.keys()].flatMap(({ service }) => service.process.logged(/older copy|member stops/));
@@ -189,7 +193,8 @@ class ClusterOperator {
 
   async #write(peer: Peer): Promise<void> {
     const [site, { run }, { disk }] = [this.#site, this.#site, this.#site.drive(peer.self)];
-    const interval = STAMP_INTERVAL + (site.isolated ? CHECK_TIMEOUT : 0);
+    // An interval begins when the last exchange has ended, which may be by a timeout.
+    const interval = STAMP_INTERVAL + CHECK_TIMEOUT;
     site.note('a member writes', peer.self);
     peer.service.positions.set(peer.self, run.nextId());
     if (run.oneIn(4, 'full disk')) {

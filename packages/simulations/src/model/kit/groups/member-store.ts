@@ -170,7 +170,9 @@ export class MemberStore {
       await this.#put('joined', `${run.pick('join', [run.nextId(), lastStamp(stored)?.position])}`);
     if (mistake === 'damaged origin' || mistake === 'bootstrapped elsewhere') await this.#put('origin', '\0\0');
     if (mistake === 'bootstrapped elsewhere') {
-      const progress = record.progress.map(([id, stamp]) => [id, { ...stamp, run: 'elsewhere' }] as const);
+      const progress = record.progress
+        .slice(run.choose('unknown', 3))
+        .map(([id, stamp]) => [id, { ...stamp, run: 'elsewhere' }] as const);
       await this.#put(RECORD_FILE, textOf({ ...record, progress }));
     }
   }

@@ -10,7 +10,7 @@ import {
   watchMembers,
 } from '@troupe/service-kit';
 import { checkExclusion, toleratedCopies } from '@troupe/service-kit/internal';
-import { NAMES, type Site } from '../site.ts';
+import { CODES, NAMES, type Site } from '../site.ts';
 import { addOtherGroups, GROUP, ModelMember, Service } from './service.ts';
 import { MISMATCH } from './thread-founding.ts';
 
@@ -55,6 +55,12 @@ export async function startUnlisted(site: Site): Promise<void> {
     texts.map((text) => text.includes(advice)),
     unused.length > 0 ? [true] : [],
   );
+  const listed = new Service(site, { members: NAMES, ...run.pick('storage', [{}, { hasCustomOpen: true }]) }, self);
+  // A custom way to open volumes founds no group, and is not inspected.
+  const ofListed = listed.options.hasCustomOpen ? 'ok' : stores.includes(self) ? CODES.foreign : CODES.missing;
+  run.expect('a listed process', [(await listed.start()).code, listed.process.logs], [ofListed, []]);
+  const isAnnounced = listed.process.resources.includes('actor troupe/groups');
+  run.expect('whether it is announced', isAnnounced, ofListed === 'ok');
   const failing = new Service(site, { members }, self);
   failing.process.fault = { kind: 'failure', method: 'volumesIn', skips: 0 };
   run.expect('a start on a failing disk', (await failing.start()).code, 'TROUPE_STORAGE_FAILED');

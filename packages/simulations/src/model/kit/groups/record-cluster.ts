@@ -19,7 +19,7 @@ import { SETTLE_TICKS } from './thread-records.ts';
 
 export const ADMITTED = 'admitted';
 /** A gate opens without a report after this many attempts. */
-const GATE_ATTEMPTS = 600;
+export const GATE_ATTEMPTS = 600;
 const HEALTH_TIMEOUT = 100;
 
 export interface Peer {

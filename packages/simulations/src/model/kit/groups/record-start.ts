@@ -42,6 +42,7 @@ export class RecordStart {
         (service.process.fault = { ...drawFault(run, { rename: 1, syncDirectory: 1 }), kind: 'failure' });
     service.process.wall += run.nextId() * run.pick('clock', [1, -1]);
     site.note('a start', { self, ...options, losesStamp });
+    if (verdicts.size === 0 && expected === 'ok') await this.#startOnFailingDisk();
     const { code } = await service.start();
     run.expect('a start', code, expected);
     if (code !== 'ok') {
@@ -97,6 +98,14 @@ export class RecordStart {
     const holds = absent.length > 0 && this.#cluster.faults === 0 && keepsRecord(this.#peer);
     if (!hasExposed) this.#site.run.expect('the held peers', service.heldPeers?.ids, holds ? absent : undefined);
     this.#peer.gate = service.heldPeers?.gate;
+  }
+
+  /** An empty store must not run before it has superseded the store that it replaces. */
+  async #startOnFailingDisk(): Promise<void> {
+    if (!this.#peer.options.bootstraps || this.#store.origin || this.#store.record) return;
+    const service = new Service(this.#site, this.#peer.options, this.#peer.self);
+    service.process.fault = { kind: 'failure', method: 'writeFile', skips: 0 };
+    this.#site.run.expect('a start on a failing disk', (await service.start()).code, 'TROUPE_STORAGE_FAILED');
   }
 
   /** No process learns a stamp before this run has made it durable. */

@@ -79,6 +79,8 @@ export class Service {
         ['holdsPrivateKeys' in start, 'peersKey' in start],
         [holdsPrivateKeys && isClustered, isClustered],
       );
+    if (!isClustered)
+      run.expect('the actors', process.resources.filter((each) => each.startsWith('actor')).length, process.named.size);
     if (outcome.error) await this.close();
     return outcome;
   }
@@ -122,14 +124,15 @@ export class Service {
       restore,
       record: options.isOldRelease ? undefined : record,
       definition: ModelMember as never,
-      createStores: (locations, origin, onDisk) => {
-        this.#expectDurableMarkers();
-        return onDisk.createAll(
+      createStores: async (locations, origin, onDisk) => {
+        this.#expectDurable(['.creating']);
+        await onDisk.createAll(
           locations,
           undefined,
           origin,
           (volume) => restore && write(volume, `${restore.id}-${restore.counters.time}`),
         );
+        this.#expectDurable(locations.map(({ self }) => `${self}/origin`));
       },
       optionsOf: (self, location) => {
         const path = `${options.hasCustomOpen ? '' : '/'}data/${self}`;
@@ -170,12 +173,9 @@ export class Service {
     this.onLoad?.(self);
   }
 
-  #expectDurableMarkers(): void {
-    this.#site.run.expect(
-      'the unsynced markers',
-      this.process.drive.unsynced.filter((path) => path.endsWith('.creating')),
-      [],
-    );
+  #expectDurable(suffixes: readonly string[]): void {
+    const unsynced = this.process.drive.unsynced.filter((path) => suffixes.some((suffix) => path.endsWith(suffix)));
+    this.#site.run.expect('the unsynced files', unsynced, []);
   }
 }
 

@@ -34,7 +34,7 @@ export function markerConflict(marker: Marker, { restore, members, group = GROUP
 
 export async function foundOnThreads(site: Site): Promise<void> {
   const founder = new ThreadFounder(site);
-  for (let left = 7; left > 0; left--) await founder.step();
+  for (let left = 5; left > 0; left--) await founder.step();
 }
 
 class ThreadFounder {
@@ -59,7 +59,10 @@ class ThreadFounder {
     const service = new Service(site, options);
     const { process } = service;
     let expected = await this.#predict(options);
-    const obstacle = expected === 'created' && run.oneIn(3, 'obstacle') ? await this.#obstruct(options) : undefined;
+    const obstacle =
+      expected === 'created' && run.oneIn(this.#creators.size > 0 ? 2 : 8, 'obstacle')
+        ? await this.#obstruct(options)
+        : undefined;
     expected = obstacle?.code ?? expected;
     const hasFault = expected === 'created' && !run.oneIn(5, 'no fault');
     const { length } = options.members;
@@ -110,20 +113,33 @@ class ThreadFounder {
       { members: NAMES.slice(1, Math.max(2, members.length)), ...plain },
       { members: members.with(-1, NAMES[3]) },
       { group: 'h' },
+      { ...plain, group: 'h', quorum: 0 },
       { node: 'mistyped' },
       { restore: 'two' },
       { restore: undefined, create: true },
-      { isInMemory: true, restore: undefined },
+      { isInMemory: true, restore: undefined, quorum: 0, ...run.pick('node', [{}, { node: 'mistyped' }]) },
       { hasCustomOpen: true, ...run.pick('with a custom open', [{}, plain, { ...plain, join: true }]) },
     ];
+    // Most operators repeat an interrupted start, with or without `create`.
+    if (this.#creators.size > 0 && this.#served.size === 0 && run.oneIn(3, 'repeated'))
+      return { ...this.#intended, ...run.pick('repetition', [{}, plain, { ...plain, quorum: 1 }]) };
     const isMistaken = this.#creators.size === 0 ? run.oneIn(4, 'mistake') : !run.oneIn(4, 'no mistake');
     return { ...this.#intended, ...(isMistaken && run.deal('mistake', mistakes)) };
   }
 
   async #predict(options: Options): Promise<string> {
-    const { members, create, restore, join, node } = options;
-    if (options.isInMemory || options.hasCustomOpen)
-      return options.hasCustomOpen && (create || restore || join) ? INVALID : 'ok';
+    const { create, restore, join, node } = options;
+    if (options.isInMemory) return node ? 'TROUPE_NODE_UNKNOWN' : 'ok';
+    if (options.hasCustomOpen) return create || restore || join ? INVALID : 'ok';
+    return await this.#predictOnDisk(options);
+  }
+
+  async #predictOnDisk(options: Options): Promise<string> {
+    const { members, create, restore, node } = options;
+    // A power loss can bring back a part of a removed store.
+    const present = (await this.#drive.disk.list('/data')).filter((name) =>
+      members.includes(name as NodeId),
+    ) as NodeId[];
     const stores = await this.#drive.disk.volumesIn('/data');
     const marker = await readMarker(this.#drive, members.toSorted()[0] as string);
     const [mayCreate, conflict] = [create || restore !== undefined, marker && markerConflict(marker, options)];
@@ -133,10 +149,11 @@ class ThreadFounder {
     const hasRun = (await Promise.all(own.map((self) => this.#drive.disk.exists(`/data/${self}/group.json`)))).includes(
       true,
     );
+    if (mayCreate && !marker && stores.length === 0 && present.length > 0) return CODES.exists;
     if (mayCreate && (marker ? !hasRun : stores.length === 0)) return node ? 'TROUPE_NODE_UNKNOWN' : 'created';
     if (restore === undefined && create && own.length === 0) return 'other members';
-    if (!hasRun && (await this.#areBeingRestored(own))) return 'an unfinished restore';
-    return await this.#predictOpening(options, own, marker !== undefined);
+    if (!hasRun && (await this.#areBeingRestored(present))) return 'an unfinished restore';
+    return await this.#predictOpening(options, own, marker !== undefined && present.length < members.length);
   }
 
   async #predictOpening(
@@ -151,7 +168,7 @@ class ThreadFounder {
     const codes = members.map((self) =>
       own.includes(self) ? group !== this.#creators.get(self)?.group && CODES.foreign : CODES.missing,
     );
-    if (!quorum || !codes.includes(false)) return codes.find(Boolean) || 'ok';
+    if (codes.filter((code) => !code).length < (quorum ?? Infinity)) return codes.find(Boolean) || 'ok';
     return codes.includes(CODES.foreign) ? CODES.foreign : (isUnfinished && codes.find(Boolean)) || 'ok';
   }
 

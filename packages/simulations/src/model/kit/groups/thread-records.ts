@@ -34,7 +34,7 @@ class ThreadGroup {
   readonly #stores: MemberStore[];
 
   constructor(site: Site) {
-    const members = NAMES.slice(0, site.run.deal('members', [1, 2, 3, 3, 3, 3]));
+    const members = NAMES.slice(0, site.run.deal('members', [1, 2, 3, 3]));
     const protocol = site.run.deal('protocol', [
       { quorum: 2 },
       { quorum: 1 },
@@ -93,6 +93,7 @@ class ThreadGroup {
     const service = new Service(site, this.#options);
     service.process.wall += run.nextId() * run.pick('clock', [1, -1]);
     site.note('a start on threads', this.#options);
+    if (isMixed) await this.#startUnderOtherName(before);
     run.expect('a start', (await service.start()).code, expected);
     await site.sleep(SETTLE_TICKS);
     if (expected !== 'ok') return undefined;
@@ -126,6 +127,18 @@ class ThreadGroup {
       run.expect('whether a stamp is missing', service.record.lacksStamp(store.self), isMissing);
     }
     return service;
+  }
+
+  /** The error for mixed stores names the owner of a store that belongs to a group with another name. */
+  async #startUnderOtherName(stores: readonly Stored[]): Promise<void> {
+    const group = this.#site.run.pick('group', ['g', 'h']);
+    const { error } = await new Service(this.#site, { ...this.#options, group }).start();
+    const first = stores.find(({ loadError }) => loadError !== CODES.missing);
+    this.#site.run.expect(
+      'the owner in the error',
+      error?.data?.['got'],
+      group === 'g' ? undefined : `g/${first?.self}`,
+    );
   }
 
   async #operate(service: Service): Promise<void> {

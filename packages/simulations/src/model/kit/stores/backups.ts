@@ -130,6 +130,7 @@ const MISTAKES = {
   none: 'ok',
   'any definition': 'ok',
   renamed: 'ok',
+  'no restore': 'ok',
   service: 'TROUPE_BACKUP_MISMATCH',
   definition: 'TROUPE_BACKUP_MISMATCH',
   name: 'TROUPE_BACKUP_MISMATCH',
@@ -165,7 +166,8 @@ async function open(site: Site, mistake: Mistake, bytes: Buffer): Promise<OpenBa
   const owner = { host: process.host, name: mistake === 'name' || mistake === 'renamed' ? 'h' : 'g' };
   const storage = { directory: 'data', restore: mistake === 'renamed' ? { file: FILE, from: 'g' } : FILE };
   const subject = { ...SUBJECT, [mistake]: 'other', ...(mistake === 'any definition' && { definition: undefined }) };
-  const { code, value } = await process.attempt(() => openBackup(owner, storage, subject));
+  const given = mistake === 'no restore' ? site.run.pick('storage', ['memory', { directory: 'data' }]) : storage;
+  const { code, value } = await process.attempt(() => openBackup(owner, given, subject));
   site.run.expect('the opening of a backup', code, MISTAKES[mistake]);
   return value;
 }

@@ -15,7 +15,7 @@ type Item = {
 };
 type Items = Shape<{ Options: object; State: object; Record: Item; Durable: Item[] }>;
 
-const OPERATIONS = 50;
+const OPERATIONS = 60;
 const ENTRY_HEADER_BYTES = 2;
 const { foreign } = CODES;
 
@@ -83,7 +83,7 @@ export async function useRecordLog(site: Site): Promise<void> {
   for (let left = OPERATIONS; left > 0; left--) {
     const operation = run.pick('log operation', ['append', 'append', 'append', 'invalid', 'replace', 'load', 'reopen']);
     site.note(operation);
-    const items = run.several(4, () => ({ id: run.nextId(), truncates: run.oneIn(6, 'truncates') }));
+    const items = run.several(4, () => ({ id: run.nextId(), truncates: run.oneIn(14, 'truncates') }));
     const beforeCompactions: unknown[] = [];
     log.beforeCompaction = () => beforeCompactions.push(open().load());
     if (operation === 'reopen') log = open();

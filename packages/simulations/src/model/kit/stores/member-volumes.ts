@@ -47,7 +47,10 @@ export async function createVolumes(site: Site): Promise<void> {
   const use = async (group: string, self: NodeId, open: OpenVolume | undefined): Promise<void> => {
     const location = locationOf('/data', group, self);
     const unlock = run.oneIn(12, 'in use') && (await site.drive().disk.lock(location.path));
+    const fails = !unlock && run.oneIn(5, 'disk fails');
+    if (fails) process.fault = { kind: 'failure', method: 'openVolume', skips: 0 };
     const { code } = await process.attempt(() => onDisk.use(location, open, () => {}));
+    if (fails) return run.expect('an opening on a failing disk', code, FAILED);
     const ofStore = owners.get(self) === group ? 'ok' : conflictOf(self, foreign);
     run.expect('an opening', code, unlock && !open ? LOCKED : owners.has(spelled(self)) ? ofStore : CODES.missing);
     if (unlock) unlock();

@@ -8,12 +8,12 @@ import { createVolumes, writeToVolume } from './member-volumes.ts';
 import { useTable } from './tables.ts';
 
 export default kitSimulation('model:stores', {
-  'a record log is used': [useRecordLog, 2],
+  'a record log is used': [useRecordLog, 4],
   'a snapshot log is used': [useSnapshotLog, 3],
   'volumes are created': [createVolumes, 2],
   'a member writes to its volume': [writeToVolume, 2],
   'a service is backed up': [backUpAndOpen, 5],
   'counters are restored': [restoreCounters, 2],
-  'a service starts in a directory': [prepareDirectories, 16],
+  'a service starts in a directory': [prepareDirectories, 24],
   'a table is used': [useTable, 3],
 });
