@@ -6,12 +6,25 @@ export {
   lastingWorkOf,
   throwIfAborted,
 } from './activation/handler-access.ts';
+export { partIdsOf } from './data/attachments.ts';
 export { findGarbage } from './data/garbage.ts';
-export { decodeRecord } from './data/record.ts';
+export {
+  decodeRecord,
+  type EntityRecord,
+  type Extras,
+  encodeRecord,
+  pack,
+  type Sequence,
+  unpack,
+} from './data/record.ts';
+export { decodeValue } from './data/values.ts';
 export type { EntityType } from './definition/define-entity.ts';
 export { isTroupeFailure } from './delivery/blame.ts';
+export { Marks, senderOf } from './delivery/marks.ts';
 export { AFTER } from './delivery/request-order.ts';
-export { DEFAULT_NAMES, NAMESPACES, qualified } from './namespaces.ts';
+export { DEFAULT_NAMES, NAMESPACES, partOf, qualified } from './namespaces.ts';
+export { shardOfId } from './routing/placement.ts';
+export type { Delivery } from './routing/protocol.ts';
 export { routerFor } from './routing/router.ts';
 export type { StreamReader } from './routing/stream-reader.ts';
 export { RULES } from './rules.ts';
@@ -40,6 +53,7 @@ export type { IntakeProgress } from './service/staging-poller.ts';
 export { entityPart } from './service/start.ts';
 export { classifyStates } from './service/stored-definitions.ts';
 export { messageOfStaged, type StagedMessage } from './sharding/relay-entity.ts';
+export { ShardHost } from './sharding/shard-host.ts';
 export { identifyBeforeClaim } from './store/identity.ts';
 export { keysWithPrefix } from './store/key-pages.ts';
 export { saveOwnRecords } from './store/own-records.ts';

@@ -81,7 +81,7 @@ export class Requests {
     this.recent.set(key, digest === undefined ? [id, reply, kind, now] : [id, reply, kind, now, digest]);
     this.replyBytes += reply.length;
     // Without a store, no save trims the ids.
-    if (++this.unsaved < KEPT.always || this.activation.type.durable) return;
+    if (++this.unsaved < Math.min(KEPT.always, KEPT.max.value / 2) || this.activation.type.durable) return;
     this.rows(now);
     this.archiveOldest();
   }

@@ -1,4 +1,5 @@
 /** The reference implementation of the scripted entity, in memory and without concurrency. */
+import type { RangeOptions } from '@troupe/entity';
 import { codeOf, sortedEntries } from '../run.ts';
 import { type Command, initialState, KEYS, type Repetition, type Script, type State } from './entity-scripts.ts';
 import { nextMiddle, REQUESTED, ROUND } from './part.ts';
@@ -68,13 +69,8 @@ function apply({ state, items, events, reminders, tasks, setAside }: Contents, c
       return items.get(command.key);
     case 'delete':
       return void items.delete(command.key);
-    case 'range': {
-      const { from = '', after, before = '\uffff', prefix = '', reverse, limit } = command.range;
-      const found = sortedEntries(items).filter(
-        ([key]) => key >= from && (after === undefined || key > after) && key < before && key.startsWith(prefix),
-      );
-      return (reverse ? found.reverse() : found).slice(0, limit);
-    }
+    case 'range':
+      return selectRange(items, command.range);
     case 'remind':
       return void reminders.set(command.key, {
         dueAt: nextMiddle(now) + command.rounds * ROUND,
@@ -95,4 +91,12 @@ function apply({ state, items, events, reminders, tasks, setAside }: Contents, c
       if (command.kind === 'throw' || (command.kind === 'fragile' && state.value === '')) throw new Error(REQUESTED);
       return undefined;
   }
+}
+
+export function selectRange(items: ReadonlyMap<string, string>, range: RangeOptions): [string, string][] {
+  const { from = '', after, before = '\uffff', prefix = '', reverse, limit } = range;
+  const found = sortedEntries(items).filter(
+    ([key]) => key >= from && (after === undefined || key > after) && key < before && key.startsWith(prefix),
+  );
+  return (reverse ? found.reverse() : found).slice(0, limit);
 }

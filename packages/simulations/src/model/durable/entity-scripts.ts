@@ -6,7 +6,18 @@ import { EVERY_ROUND, nextMiddle, REQUESTED, ROUND } from './part.ts';
 export const KEYS: readonly string[] = ['a', 'a/\u00e9\0', 'b:\ud800'];
 export const EVENTS_KEPT = 6;
 export const TASKS: readonly string[] = ['t', 'u'];
-const ITEM_KEYS = ['', 'a', 'a\0', 'a/1', 'a/2', 'a\uffff', 'b', '\u0100', '\ud83d\ude00', '\ue000'];
+export const ITEM_KEYS: readonly string[] = [
+  '',
+  'a',
+  'a\0',
+  'a/1',
+  'a/2',
+  'a\uffff',
+  'b',
+  '\u0100',
+  '\ud83d\ude00',
+  '\ue000',
+];
 const REMINDERS = ['r', 's', 'flaky'];
 const HANDLER_TIMEOUT = 400;
 
@@ -176,8 +187,11 @@ function newCommand(run: Run, receivers: readonly string[], isStored: boolean): 
 
 export function newQuery(run: Run): Command {
   const kind = run.pick('query', ['get', 'range', 'range', 'describe']);
-  if (kind !== 'range') return { kind, key: run.pick('item', ITEM_KEYS) };
+  return kind === 'range' ? { kind, range: newRange(run) } : { kind, key: run.pick('item', ITEM_KEYS) };
+}
+
+export function newRange(run: Run): RangeOptions {
   const bound = (): string | undefined => (run.oneIn(4, 'bound') ? run.pick('item', ITEM_KEYS) : undefined);
   const bounds = { from: bound(), after: bound(), before: bound(), prefix: bound() };
-  return { kind, range: { ...bounds, reverse: run.oneIn(2, 'reverse'), limit: run.pick('limit', [undefined, 1, 3]) } };
+  return { ...bounds, reverse: run.oneIn(2, 'reverse'), limit: run.pick('limit', [undefined, 1, 3]) };
 }
