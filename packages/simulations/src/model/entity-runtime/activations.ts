@@ -39,7 +39,9 @@ export class Activations implements Workload {
   readonly steps: number = 90;
   readonly expectedLogs: RegExp = /changed the state of an entity|has lost a commit/;
   readonly operations: Workload['operations'] = {
-    call: [10, () => this.#call()],
+    call: [8, () => this.#call()],
+    'call all': [1, () => this.#callAll()],
+    'cancel work before it starts': [1, () => this.#cancelEarly()],
     'control background work': [8, () => this.#control()],
     'end background work': [3, () => this.#endTasks(2)],
     wait: [2, () => this.#harness.sleep(this.#harness.run.pick('wait', [200, 600, 1_500]))],
@@ -65,7 +67,7 @@ export class Activations implements Workload {
 
   constructor(harness: Harness) {
     this.#harness = harness;
-    harness.activeMax = harness.run.pick('active entities', [1_000, 3, 10]);
+
     const hooks = {
       activated: (state: State, ctx: EntityContext<State>) => this.#onActivated(state, ctx),
       passivated: (state: State, reason: PassivationReason, ctx: BackgroundContext) =>
@@ -75,7 +77,7 @@ export class Activations implements Workload {
     this.#witness = new Programmable(harness, 'Witness', { init: () => null, idle: IDLES[0] });
     this.#entities = IDLES.flatMap((idle) => {
       const type = new Programmable(harness, `Idle${idle}`, { init, idle, hooks });
-      return Array.from({ length: harness.activeMax === 10 ? 8 : 3 }, (_, index): Entity => {
+      return Array.from({ length: 7 }, (_, index): Entity => {
         return {
           key: `${idle}/${index}`,
           type,
@@ -209,10 +211,10 @@ export class Activations implements Workload {
     return this.#harness.run.pick('entity', this.#entities);
   }
 
-  async #call(entity = this.#pick()): Promise<void> {
+  async #call(entity = this.#pick(), slowOdds = 8): Promise<void> {
     const harness = this.#harness;
     const { run, activeMax } = harness;
-    const slow = run.oneIn(8, 'slow call') ? run.deal('slow part', ['handler', 'load', 'save']) : undefined;
+    const slow = run.oneIn(slowOdds, 'slow call') ? run.deal('slow part', ['handler', 'load', 'save']) : undefined;
     if (slow === 'load' || slow === 'save') void harness.sleep(entity.idle + 2 * SWEEP).then(harness.store.hold(slow));
     const reply = await this.#write(entity, async (state, ctx) => {
       if (run.oneIn(2, 'resources'))
@@ -231,6 +233,21 @@ export class Activations implements Workload {
       0,
       1.1 * activeMax + recentlyBusy.length,
     );
+  }
+
+  async #callAll(): Promise<void> {
+    for (const entity of this.#entities) await this.#call(entity, 100).then(() => this.#harness.sleep(1));
+  }
+
+  async #cancelEarly(): Promise<void> {
+    const entity = this.#pick();
+    void this.#harness.sleep(2 * HANDOFF_TIMEOUT).then(this.#harness.store.hold('save'));
+    const starting = entity.type.write(entity.key, (state, ctx) => {
+      entity.count = ++state.count;
+      this.#start(entity, 'brief', state, ctx);
+    });
+    const replies = await Promise.all([starting, this.#write(entity, (_state, ctx) => ctx.cancelBackground('brief'))]);
+    this.#harness.run.expect('the replies', replies, [undefined, true]);
   }
 
   /** Work starts and is cancelled only if its handler succeeds. */
@@ -373,6 +390,7 @@ export class Activations implements Workload {
     await harness.entities.close();
     const left = this.#entities.filter(({ phase, hasResource }) => phase !== 'absent' || hasResource);
     run.expect('the open entities and the reply', [left.length, await reply], [0, entity && 'TROUPE_STOPPED']);
+    harness.activeMax = run.deal('active entities', [1_000, 3, 10]);
     await harness.open();
   }
 }

@@ -1,12 +1,14 @@
 /** Generates valid records, definitions and cursors, and damages one part. The valid ones must work, and the others be rejected. */
-import { defineEntity, eventCursor, eventLog, followEvents, followView } from '@troupe/entity';
+import { defineEntity, type EntityId, eventCursor, eventLog, followEvents, followView } from '@troupe/entity';
 import { encodeValue } from '@troupe/entity/extension';
 import {
   decodeRecord,
   type EntityRecord,
   type Extras,
   encodeRecord,
+  findGarbage,
   pack,
+  partIdsOf,
   type Sequence,
   unpack,
 } from '@troupe/entity/internal';
@@ -60,6 +62,7 @@ export class BadInput implements Workload {
   readonly operations: Workload['operations'] = {
     'encode a record': [10, () => this.#encode()],
     'load a damaged record': [14, () => this.#loadDamaged()],
+    'find garbage': [1, () => this.#findGarbage()],
     define: [6, () => this.#define()],
     'follow with bad options': [2, () => this.#follow()],
     'call a handler that has changed': [1, () => this.#callChanged()],
@@ -161,6 +164,40 @@ export class BadInput implements Workload {
       `a record that is damaged at ${path}`,
       [error?.code, isExplained, store.rows.has(`T/${key}`)],
       [UNREADABLE, true, false],
+    );
+  }
+
+  /** Generates the table of an embedded store. Compaction leaves out unused attachments and dropped items, and nothing else. */
+  #findGarbage(): void {
+    const { run } = this.#harness;
+    const rows: [key: Buffer, isGarbage: boolean, value?: Buffer][] = [];
+    const keyOf = ({ type, key }: EntityId): Buffer =>
+      Buffer.concat([Buffer.of(1, type.length), Buffer.from(type + key, 'utf16le').swap16()]);
+    for (let number = 0; number < 6; number++) {
+      const [record, isDropped] = [this.#newRecord(2), run.oneIn(2, 'dropped collection')];
+      const { attachments, archive, outbox } = record.extras ?? {};
+      rows.push([
+        keyOf({ type: 'T', key: `${number}` }),
+        false,
+        Buffer.concat([Buffer.alloc(8), encodeRecord('T', record)]),
+      ]);
+      if (attachments)
+        rows.push([keyOf(partIdsOf(`T/${number}`)('x', 0)), !archive && !outbox?.attached, Buffer.alloc(9)]);
+      rows.push([Buffer.of(5, 0, 0, 0, 0, 0, number), isDropped]);
+      if (isDropped) rows.push([Buffer.of(6, 0, 0, 0, 0, 0, number), false]);
+    }
+    const keys = rows.sort(([a], [b]) => a.compare(b)).map(([key]) => key);
+    const table = {
+      get: (wanted: Buffer) => rows.find(([key]) => key.equals(wanted))?.[2],
+      keys: (start: Buffer, end: Buffer, limit: number) =>
+        keys.filter((key) => key.compare(start) >= 0 && key.compare(end) < 0).slice(0, limit),
+    };
+    const owner = run.deal('owner', ['entities 1', 'durable 1', 'other 1']);
+    const test = findGarbage(table as never, owner);
+    run.expect(
+      'the garbage',
+      test && keys.map(test),
+      owner === 'other 1' ? undefined : rows.map(([, isGarbage]) => isGarbage),
     );
   }
 

@@ -1,5 +1,5 @@
 /** A custom store that a workload can delay, hold, fail and inspect. It checks every save against the stored format. */
-import type { EntityChange, EntityStore } from '@troupe/entity';
+import type { EntityChange, EntityItem, EntityStore } from '@troupe/entity';
 import { memoryStore } from '@troupe/entity/extension';
 import { decodeRecord, decodeValue, type EntityRecord, partIdsOf, shardOfId, unpack } from '@troupe/entity/internal';
 import { REQUESTED } from '../durable/part.ts';
@@ -32,6 +32,9 @@ export class ControlledStore {
   readonly rows: Map<string, Row> = new Map();
   /** The parts of attachments, by key. */
   readonly parts: Map<string, Uint8Array> = new Map();
+  /** Troupe's other records, as `type/key`. */
+  readonly others: Set<string> = new Set();
+  storeId: string | undefined = undefined;
   hasCollections = true;
   acceptsAnyType = true;
   /** The longest delay of a request, and of its answer. */
@@ -58,7 +61,8 @@ export class ControlledStore {
       method,
       (...args: unknown[]) => this.#call(connection, method, args),
     ]);
-    return { ...Object.fromEntries(methods), acceptsAnyType: this.acceptsAnyType, close: async () => {} };
+    const { acceptsAnyType, storeId } = this;
+    return { ...Object.fromEntries(methods), acceptsAnyType, storeId, close: async () => {} };
   }
 
   /** The calls of the existing connections will never be answered. */
@@ -91,8 +95,8 @@ export class ControlledStore {
     return state?.length ? (decodeValue(state, () => ({})) as S) : undefined;
   }
 
-  async itemKeys(type: string, key: string): Promise<string[]> {
-    return (await this.#tables.listItems({ type, key, limit: Infinity, bytes: Infinity })).map(([item]) => item);
+  items(type: string, key: string): Promise<readonly EntityItem[]> {
+    return this.#tables.listItems({ type, key, limit: Infinity, bytes: Infinity });
   }
 
   /** Replaces a record as another release, a restore or a failover would. */
@@ -128,8 +132,9 @@ export class ControlledStore {
     if (type.endsWith('#attachment')) {
       if (record === undefined) this.parts.delete(key);
       else this.parts.set(key, record);
-    } else if (record === undefined) this.rows.delete(id);
-    else if (!type.includes('#')) {
+    } else if (type.includes('#')) this.others[record ? 'add' : 'delete'](id);
+    else if (record === undefined) this.rows.delete(id);
+    else {
       const row = { ...decodeRecord(type, record), bytes: record, dueAt, savedAt: this.#clock.now() };
       // An entity that cannot be activated is postponed with its old record.
       if (Buffer.compare(record, this.rows.get(id)?.bytes ?? Buffer.of()) !== 0) this.#checkRecord(change, row);

@@ -2,8 +2,9 @@
  * Entities tell each other over a link that loses, delays and replays deliveries. Each state counts the messages that
  * it has sent and received, so every handler can check that its message is the next one, whichever saves have failed.
  */
-import { type Delivery, routerFor, shardOfId } from '@troupe/entity/internal';
+import { type Delivery, routerFor, type StoreReader, shardOfId, unsentMessages } from '@troupe/entity/internal';
 import { REQUESTED } from '../durable/part.ts';
+import { collect } from '../run.ts';
 import { DAY, type Harness, LAZY_SAVE, SLACK, type Workload } from './harness.ts';
 import { Programmable } from './programmable.ts';
 
@@ -13,7 +14,7 @@ interface State {
 }
 
 type Request = Parameters<ReturnType<typeof routerFor>['call']>[0];
-type LinkFault = 'lost request' | 'lost receipt' | 'late request' | 'late receipt' | 'nonsense';
+type LinkFault = 'lost request' | 'lost receipt' | 'late request' | 'late receipt' | 'nonsense' | 'stale';
 
 const RETRY = { min: 50, max: 30_000 };
 const FAULTS: readonly LinkFault[] = ['lost request', 'lost receipt', 'late request', 'late receipt', 'nonsense'];
@@ -26,13 +27,14 @@ function newKeys(): string[] {
 }
 
 export class Deliveries implements Workload {
-  readonly steps: number = 12;
+  readonly steps: number = 13;
   readonly expectedLogs: RegExp = /could not be delivered/;
   readonly operations: Workload['operations'] = {
     'tell without faults': [3, () => this.#promptly()],
     'tell with faults': [4, () => this.#withFaults()],
     'tell an unreachable entity': [2, () => this.#backOff()],
     'tell a slow entity': [1, () => this.#congest()],
+    'tell an entity with a higher floor': [1, () => this.#renumber()],
     'replay deliveries': [1, () => this.#replay()],
     'tell an entity without a state': [1, () => this.#expire()],
   };
@@ -90,7 +92,7 @@ export class Deliveries implements Workload {
     const [fault, transmission] = [this.#fault?.(request.key), { at: harness.now(), request }];
     this.#transmissions.push(transmission);
     if (fault === 'lost request') throw new Error(REQUESTED);
-    if (fault === 'nonsense') return { value: true } as T;
+    if (fault === 'nonsense' || fault === 'stale') return { value: fault } as T;
     this.#inFlight++;
     if (fault === 'late request') await delay();
     const reply = await call();
@@ -185,15 +187,29 @@ export class Deliveries implements Workload {
       await harness.sleep(run.choose('pause', 20));
     }
     store.fault = undefined;
+    await this.#compareUnsent();
     if (run.oneIn(2, 'restart')) await harness.interrupt();
     [this.#fault, store.latency] = [undefined, 0];
     await Promise.all([...calls, this.#tellSome()]);
     await this.#drain();
   }
 
+  /** The check before a deployment finds each stored message. */
+  async #compareUnsent(): Promise<void> {
+    const { run, store } = this.#harness;
+    const parts = new Map(store.parts);
+    const reader = { record: async ({ key }) => parts.get(key) } as StoreReader;
+    for (const [id, row] of [...store.rows]) {
+      const { messages = [], attached = [] } = row.extras?.outbox ?? {};
+      const count = attached.reduce((sum, range) => sum + range[2], messages.length);
+      const found = await collect(unsentMessages(reader, { type: 'Peer', key: id.slice('Peer/'.length) }, row));
+      run.expect('the unsent messages', found, new Array(count).fill(['Peer', 'write']));
+    }
+  }
+
   /** Waits for the retries, without a call that would activate an entity. */
   async #drain(): Promise<void> {
-    for (let waited = 0; waited < RETRY.max && this.#unfinished().length > 0; waited += 500)
+    for (let waited = 0; waited < 3 * RETRY.max && this.#unfinished().length > 0; waited += 500)
       await this.#harness.sleep(500);
   }
 
@@ -220,6 +236,29 @@ export class Deliveries implements Workload {
     }
     this.#fault = undefined;
     await this.#drain();
+  }
+
+  /** Stale messages are sent again with higher sequences: immediately the first time, and then with backoff. */
+  async #renumber(): Promise<void> {
+    const harness = this.#harness;
+    const { run } = harness;
+    const [{ length }, to, rounds] = [this.#transmissions, this.#pick(), run.choose('rounds', 3)];
+    this.#fault = () => 'stale';
+    await this.#tell(
+      this.#pick(),
+      run.several(7, () => to),
+    );
+    await harness.sleep(RETRY.min * (2 ** rounds - 1) + 2 * SLACK);
+    const firsts = this.#transmissions
+      .slice(length)
+      .map(({ request }) => request.payload as Delivery)
+      .filter(({ previous }) => previous === undefined);
+    run.expect(
+      'the sequences of the first message',
+      new Set(firsts.map(({ sequence }) => sequence[1])).size,
+      2 + rounds,
+    );
+    this.#fault = undefined;
     await this.#drain();
   }
 
@@ -270,6 +309,14 @@ export class Deliveries implements Workload {
     await expectAfter(60_000, !isAcknowledged);
     this.#fault = undefined;
     await this.#drain();
+    // A call can arrive while the entity checks its senders.
+    const repeatable = entity.payload(() => handled++);
+    const send = (): Promise<void> => entity.ref(key).send.write(repeatable, { requestId: 'late' });
+    store.latency = 10;
+    await harness.restart(DAY);
+    handled = 0;
+    for (const pause of [run.choose('pause', 20), 200]) await harness.sleep(pause).then(send);
+    store.latency = 0;
     await expectAfter(DAY, false);
   }
 }

@@ -3,12 +3,12 @@
  * predicts whether each effect is rejected, dropped, immediate or held until the save, and its tracing context.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { defineActor, defineTopic, type MessageContext, type Ref } from '@troupe/actors';
+import { defineActor, defineResource, defineTopic, type MessageContext, type Ref } from '@troupe/actors';
 import type { EntityContext, EntityRef } from '@troupe/entity';
 import { tellReliably } from '@troupe/entity/extension';
 import { REQUESTED } from '../durable/part.ts';
 import { codeOf, collect } from '../run.ts';
-import { attempt, type Harness, UNAVAILABLE, type Workload } from './harness.ts';
+import { attempt, type Harness, LAZY_SAVE, UNAVAILABLE, type Workload } from './harness.ts';
 import { type Code, type Payload, Programmable, type Protocol } from './programmable.ts';
 
 type Site = 'write' | 'read' | 'stream' | 'background';
@@ -34,6 +34,7 @@ interface Subject {
 const TIMEOUT = 300;
 const [INVALID, REVOKED, READ_ONLY] = ['TROUPE_ENTITY_TELL_INVALID', 'TROUPE_REVOKED', 'TROUPE_ENTITY_READ_ONLY'];
 const TOPIC = defineTopic<readonly [...Payload, context?: MessageContext | undefined]>('effects');
+const RESOURCE = defineResource('effects', { scope: 'node', open: () => 'open', close: () => {} });
 const EFFECTS = [
   ...(['durable tell', 'transient tell', 'actor tell', 'router tell', 'kept tell', 'detached tell'] as const),
   ...([
@@ -65,9 +66,12 @@ const Sink = defineActor(import.meta, 'Sink', {
 });
 
 export class Effects implements Workload {
-  readonly steps: number = 20;
+  readonly steps: number = 35;
   readonly expectedLogs: RegExp = /^dropped a message|changed the state of an entity/;
-  readonly operations: Workload['operations'] = { 'run code': [1, () => this.#runCode()] };
+  readonly operations: Workload['operations'] = {
+    'run code': [6, () => this.#runCode()],
+    'change the defaults': [1, () => this.#changeDefaults()],
+  };
   readonly #harness: Harness;
   readonly #source: Programmable<State>;
   readonly #durable: Programmable<null>;
@@ -78,6 +82,7 @@ export class Effects implements Workload {
   /** The tracing context of the current call, and how the handlers in that context have ended. */
   #context: MessageContext | undefined;
   readonly #spans: unknown[] = [];
+  #isHandler = false;
   #count = 0;
 
   constructor(harness: Harness) {
@@ -96,6 +101,8 @@ export class Effects implements Workload {
         begin: ({ cell, kind, isAsk, context }) => ({
           run: (handler) => trace.run(context, handler),
           end: (hasFailed) => {
+            if (cell.type.name === 'Durable' && this.#isHandler)
+              harness.run.expect('whether a message is traced as an ask', isAsk, false);
             if (context && cell.type.name === 'Source')
               this.#spans.push([cell.type.handlerName(kind), isAsk, hasFailed]);
           },
@@ -113,6 +120,11 @@ export class Effects implements Workload {
     await this.#harness.sleep(30);
     const expected = times.flatMap((time) => this.#expected[time]?.splice(0) ?? []);
     this.#harness.run.expect('the effects', this.#arrived.splice(0).sort(), expected.sort());
+  }
+
+  #changeDefaults(): Promise<void> {
+    this.#harness.defaults = this.#harness.run.deal('defaults', ['0.4', '0.4', '0.3']);
+    return this.#harness.sleep(LAZY_SAVE).then(() => this.#harness.crash());
   }
 
   async #runCode(): Promise<void> {
@@ -144,6 +156,11 @@ export class Effects implements Workload {
     await this.#disturb(ending, caller);
     const isCancelled = ending === 'cancel' && site !== 'background';
     run.expect('whether the signal has aborted', ctx.signal.aborted, isAbandoned || isCancelled || ending === 'lost');
+    run.expect(
+      'a resource',
+      attempt(() => ctx.resource(RESOURCE)),
+      isAbandoned ? codeOf(ctx.signal.reason) : 'open',
+    );
     const release = store.hold('save');
     if (ending === 'throw') end.reject(new Error(REQUESTED));
     else if (!isAbandoned || run.oneIn(2, 'late return')) end.resolve([]);
@@ -171,7 +188,7 @@ export class Effects implements Workload {
   async #begin(site: Site, end: Promise<unknown>, signal: AbortSignal): Promise<[Subject, Promise<unknown>]> {
     const [harness, source, transient] = [this.#harness, this.#source, this.#transient];
     const started = Promise.withResolvers<Subject>();
-    const isHandler = site === 'write' || site === 'read';
+    const isHandler = (this.#isHandler = site === 'write' || site === 'read');
     const wait: Code<State> = async (state, ctx, argument) => {
       harness.run.expect(`the context of ${site}`, trace.getStore(), this.#context);
       const own = ctx.entity(transient.definition, '');
@@ -308,7 +325,6 @@ function predict(
     case 'actor ref.tell':
       return isInContext ? refTell : 'now';
     default:
-      if (isAbandoned || status === 'failed') return 'never';
-      return isHandler && !isHeld ? INVALID : time;
+      return { running: time, returned: isHandler ? INVALID : time, failed: 'never', abandoned: 'never' }[status];
   }
 }

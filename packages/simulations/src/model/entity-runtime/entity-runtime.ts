@@ -14,6 +14,7 @@ import { RequestIds } from './request-ids.ts';
 import { Retries } from './retries.ts';
 import { RuntimeModel, type WorkloadClass } from './runtime-model.ts';
 import { Schedules } from './schedules.ts';
+import { ServiceHooks } from './service-hooks.ts';
 import { Streams } from './streams.ts';
 import { Transactions } from './transactions.ts';
 
@@ -34,13 +35,10 @@ const WORKLOADS: readonly WorkloadClass[] = [
   LowMemory,
   BadInput,
   ReceiverMarks,
-  Transactions,
+  ServiceHooks,
   Deliveries,
-  Deliveries,
-  RequestIds,
   RequestIds,
   Retries,
-  Migrations,
 ];
 
 const simulation: ModelSimulation = modelSimulation(

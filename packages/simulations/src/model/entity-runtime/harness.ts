@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import type { DefaultsRelease, System } from '@troupe/actors';
 import { TimeSlice } from '@troupe/actors/internal';
-import { type AnyEntityDefinition, type Entities, start } from '@troupe/entity';
+import { type AnyEntityDefinition, type Entities, type NodeLoad, start } from '@troupe/entity';
 import { pickThresholds } from '@troupe/protocol/internal';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
@@ -43,6 +43,7 @@ export class Harness {
   endsSlices = false;
   /** Called with each new system, before its entities start. */
   onSystem: (() => unknown) | undefined = undefined;
+  start: typeof start = start;
   startedAt = 0;
   readonly #process: SimulatedProcess<Run>;
   readonly #thresholds = new Map<string, number | undefined>();
@@ -54,9 +55,12 @@ export class Harness {
     this.#process = process;
     this.store = new ControlledStore(run, this);
     this.defaults = run.pick('defaults', ['0.4', '0.4', '0.3']);
-    const [share, salt] = [run.pick('tiny thresholds', [0, 128, 230]), run.choose('salt', 2 ** 16)];
+    const [share, salt] = [run.pick('tiny thresholds', [0, 128, 128, 220]), run.choose('salt', 2 ** 16)];
     pickThresholds((name, tiny) => {
-      const [odds = 0, index = 0] = hash('sha256', name + salt, 'buffer');
+      // The thresholds of one module often matter only together.
+      const [odds = 0, index = 0] = [name.split('.')[1], name].map(
+        (part) => hash('sha256', `${part}${salt}`, 'buffer')[0],
+      );
       this.#thresholds.set(name, name.startsWith('entity.') && odds < share ? tiny[index % tiny.length] : undefined);
       return this.#thresholds.get(name);
     });
@@ -73,6 +77,10 @@ export class Harness {
 
   now(): number {
     return this.#process.now() + this.#clockOffset;
+  }
+
+  setClockForward(duration: number): void {
+    this.#clockOffset += duration;
   }
 
   sleep(delay: number = SLACK): Promise<void> {
@@ -113,7 +121,7 @@ export class Harness {
     const { definitions: entities, activeMax } = this;
     const options = { entities, activeMax, storage: this.store.connect(), handoffTimeout: HANDOFF_TIMEOUT };
     this.startedAt = this.now();
-    this.entities = await start(this.system, options);
+    this.entities = await this.start(this.system, options);
   }
 
   /** Closes the service gracefully, and starts it again in the same system. */
@@ -140,7 +148,7 @@ export class Harness {
   }
 
   async countActive(): Promise<number> {
-    return (await this.entities.load()).values().reduce((sum, { active }) => sum + active, 0);
+    return (await this.entities.status()).values().reduce((sum, load) => sum + (load as NodeLoad).active, 0);
   }
 }
 

@@ -14,13 +14,13 @@ const SENDER = { type: 'Mailbox', key: '\ud800' };
 const LARGE = 400_000;
 
 export class Inboxes implements Workload {
-  readonly steps: number = 17;
+  readonly steps: number = 19;
   readonly expectedLogs: RegExp = /could not be delivered/;
   readonly operations: Workload['operations'] = {
     'send messages that fail': [5, () => this.#sendFailing()],
-    'resolve a message': [6, () => this.#resolve()],
-    'erase the messages': [1, () => this.#erase()],
-    'fill the inbox': [2, () => this.#fill()],
+    'resolve a message': [8, () => this.#resolve()],
+    'erase the messages': [2, () => this.#erase()],
+    'fill the inbox': [1, () => this.#fill()],
     'block the inbox': [1, () => this.#block()],
     restart: [2, () => this.#harness.interrupt()],
   };
@@ -33,7 +33,7 @@ export class Inboxes implements Workload {
 
   constructor(harness: Harness) {
     this.#harness = harness;
-    harness.store.hasCollections = harness.run.oneIn(2, 'collections');
+    harness.store.hasCollections = !harness.run.oneIn(3, 'no collections');
     harness.endsSlices = harness.run.oneIn(2, 'time slices');
     this.#entity = new Programmable<State>(harness, SENDER.type, { init: () => ({ applied: [] }) });
   }
@@ -42,7 +42,7 @@ export class Inboxes implements Workload {
     const { run, store } = this.#harness;
     await this.#harness.sleep(2 * SLACK);
     const { count = 0, messages = [] } = store.rows.get('Mailbox/')?.extras?.setAside ?? {};
-    const stored = messages.length + (await store.itemKeys('Mailbox', '')).length;
+    const stored = messages.length + (await store.items('Mailbox', '')).length;
     run.expect('the stored set-aside messages', [count, stored], [this.#setAside.length, this.#setAside.length]);
     const bytes = messages.reduce((sum, [, { length }]) => sum + length, 0);
     this.#harness.expectBetween('their bytes in the record', bytes, 0, store.hasCollections ? 2 ** 15 : 2 ** 20);
@@ -69,7 +69,7 @@ export class Inboxes implements Workload {
   async #sendFailing(): Promise<void> {
     const [{ run }, entity] = [this.#harness, this.#entity];
     const from = run.pick('sender', [undefined, SENDER]);
-    for (const bytes of run.several(3, () => run.pick('bytes', [0, 200, 20_000]))) {
+    for (const bytes of run.several(3, () => run.deal('bytes', [0, 0, 200, 20_000, 33_000]))) {
       const [code, message] = [
         run.pick('code', [undefined, 'BROKEN']),
         REQUESTED.padEnd(run.pick('length', [0, 0, 2_000])),

@@ -1,5 +1,6 @@
 /** Deploys versions of a definition, forwards and back. Each value records its version, so each conversion can check its input. */
-import type { EntityContext } from '@troupe/entity';
+import type { EntityContext, EntityItem } from '@troupe/entity';
+import { type EntityType, tryEntity } from '@troupe/entity/internal';
 import { ITEM_KEYS } from '../durable/entity-scripts.ts';
 import { REQUESTED } from '../durable/part.ts';
 import { codeOf, sortedEntries } from '../run.ts';
@@ -56,6 +57,21 @@ export class Migrations implements Workload {
       const { version, convertsItems } = this.#deployed;
       for (const entity of this.#entities) if (entity.key === key && !convertsItems) entity.adoptedBy = version;
     };
+  }
+
+  /** The check before a deployment predicts what loading will do. */
+  async verify(): Promise<void> {
+    const { run, store, system } = this.#harness;
+    const { key } = this.#pick();
+    const [row, { isReadable, isOutdated }] = [store.rows.get(`Profile/${key}`), this.#stored(key)];
+    if (row === undefined) return;
+    async function* items(): AsyncIterable<EntityItem> {
+      yield* await store.items('Profile', key);
+    }
+    const verdict = await tryEntity(system.kernel, this.#entity.definition as unknown as EntityType, row, items).catch(
+      () => UNREADABLE,
+    );
+    run.expect('the preflight check', verdict, isReadable ? isOutdated : UNREADABLE);
   }
 
   #pick(): Entity {

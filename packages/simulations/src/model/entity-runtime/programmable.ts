@@ -1,12 +1,6 @@
 /** An entity whose handlers run the functions of a workload. A payload identifies the function. */
-import {
-  defineEntity,
-  type EntityAskOptions,
-  type EntityContext,
-  type EntityDefinition,
-  type EntityRef,
-  type EntitySpec,
-} from '@troupe/entity';
+import type { EntityAskOptions, EntityContext, EntityDefinition, EntityRef, EntitySpec } from '@troupe/entity';
+import { defineEntityIn, type Namespace } from '@troupe/entity/extension';
 import type { Harness } from './harness.ts';
 
 export type Code<S> = (state: S, ctx: EntityContext<S>, argument: unknown) => unknown;
@@ -47,7 +41,8 @@ export class Programmable<S> {
     const on = { write, read: write, values, ...(hasOptional && { optional: write }) };
     const others = harness.definitions.filter((each) => each !== this.definition);
     const spec = { idle: 20_000, ...this.#spec, ...changes, on, readOnly: ['read'] };
-    this.definition = defineEntity(import.meta, this.#name, spec as never) as never;
+    const [name = '', namespace = 'entity'] = this.#name.split(':').reverse();
+    this.definition = defineEntityIn(namespace as Namespace, import.meta, name, spec as never) as never;
     harness.definitions = [...others, this.definition];
   }
 

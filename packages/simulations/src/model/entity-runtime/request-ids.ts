@@ -41,7 +41,8 @@ const replyOf = (count: number, bytes: number): string | undefined =>
   bytes ? `secret ${count}`.padEnd(bytes) : undefined;
 
 /** The first representation has sorted keys and no shared parts. */
-const SHAPES: readonly ((value: number) => readonly unknown[])[] = [
+const SHAPES: readonly ((value: number, refOf: (key: string) => object) => readonly unknown[])[] = [
+  (value, refOf) => [refOf(`${value}`)],
   (value) => [value],
   (value) => [
     [{ a: null, b: `${value}` }],
@@ -57,19 +58,21 @@ const SHAPES: readonly ((value: number) => readonly unknown[])[] = [
 ];
 
 export class RequestIds implements Workload {
-  readonly steps: number = 36;
+  readonly steps: number = 38;
   readonly expectedLogs: RegExp = /^a requestId/;
   readonly operations: Workload['operations'] = {
     'ask with ids': [8, () => this.#burst('ask')],
     'send with ids': [2, () => this.#burst('send')],
     compensate: [2, () => this.#compensate()],
     erase: [2, () => this.#erase()],
+    'let ids expire': [1, () => this.#expire()],
     restart: [2, () => this.#restart()],
     'inspect the ids': [2, () => this.#inspect()],
   };
   readonly #harness: Harness;
   readonly #definition: AnyEntityDefinition;
   readonly #isDurable: boolean;
+  readonly #largeOdds: number;
   readonly #remembered = new Map<string, Remembered>();
   readonly #total = { ids: 0, bytes: 0 };
   #count = 0;
@@ -86,7 +89,8 @@ export class RequestIds implements Workload {
     };
     this.#isDurable = !run.oneIn(8, 'transient');
     store.acceptsAnyType = !run.oneIn(8, 'no attachments');
-    store.latency = run.pick('latency', [0, 3]);
+    store.latency = run.pick('latency', [0, 3, 6]);
+    this.#largeOdds = run.pick('odds of a large reply', [500, 25]);
     this.#definition = defineEntity(import.meta, 'Counter', {
       init: () => ({ count: 0 }),
       durable: this.#isDurable,
@@ -112,6 +116,10 @@ export class RequestIds implements Workload {
     return this.#harness.system.entity(this.#definition, '') as never;
   }
 
+  #representations({ shape, value }: Contents): readonly unknown[] {
+    return SHAPES[shape]?.(value, (key) => this.#harness.system.entity(this.#definition, key)) ?? [];
+  }
+
   #storeOldIds(): void {
     const [at, contents] = [this.#harness.now(), { bytes: 1, shape: 0, value: 0 }];
     const rows = (['0.1', '0.2'] as const).map((release) => {
@@ -126,8 +134,8 @@ export class RequestIds implements Workload {
 
   #newCall(kind: Kind): Call {
     const { run } = this.#harness;
-    const bytes = run.oneIn(60, 'large reply')
-      ? run.deal('bytes', [1e5, 1.5e5, 2e5, 3e5, 2 ** 20])
+    const bytes = run.oneIn(this.#largeOdds, 'large reply')
+      ? run.deal('bytes', [6e4, 1e5, 1e5, 1.5e5, 2e5, 3e5, 2 ** 20])
       : run.pick('reply', [1, 1, 0]);
     const contents = { bytes, shape: run.choose('shape', SHAPES.length), value: run.nextId() };
     return { kind, id: `${run.nextId()}`.padStart(run.pick('id length', [0, 0, 0, 128, 129]), '-'), contents };
@@ -144,23 +152,29 @@ export class RequestIds implements Workload {
     return candidates.length === 0 ? undefined : harness.run.pick('earlier call', candidates);
   }
 
-  async #burst(verb: Verb): Promise<void> {
+  async #burst(verb: Verb, last?: Call): Promise<void> {
     const harness = this.#harness;
     const { run } = harness;
     const calls: Promise<void>[] = [];
     const largest = harness.tiny('requests.keptPage') === undefined ? 110 : 25;
     for (let count = verb === 'send' ? 6 : run.deal('calls', [4, 8, 16, largest]); count > 0; count--) {
       const kind =
-        verb === 'ask' && run.oneIn(12, 'special call') ? run.pick('kind', ['fail', 'other', 'other', 'erase']) : 'add';
+        verb === 'ask' && run.oneIn(count > 1 ? 10 : 2, 'special call')
+          ? run.pick('kind', ['fail', 'other', 'other', 'erase'])
+          : 'add';
       const fresh = this.#newCall(kind === 'erase' && count > 8 ? 'add' : kind);
       const earlier = run.oneIn(3, 'repeat') ? this.#earlier() : undefined;
       const { id, kind: earlierKind, contents } = earlier ?? fresh;
       const other = { ...contents, value: fresh.contents.value };
-      const call = { id, kind: earlierKind, contents: earlier && run.oneIn(3, 'other payload') ? other : contents };
+      const call = {
+        id,
+        kind: kind === 'other' && !earlier?.release ? kind : earlierKind,
+        contents: earlier && run.oneIn(3, 'other payload') ? other : contents,
+      };
       if (verb === 'ask' || call.kind !== 'erase') calls.push(this.#call(verb, call));
       if (run.oneIn(8, 'pause')) await harness.sleep(3);
     }
-    await Promise.all(calls);
+    await Promise.all([...calls, last && this.#call(verb, last)]);
   }
 
   /** A compensation has the id of its step. With another payload, it is a call of its own. */
@@ -179,7 +193,7 @@ export class RequestIds implements Workload {
     const harness = this.#harness;
     const { run, store } = harness;
     const call = this.#newCall('erase');
-    await this.#call('ask', call);
+    await (run.oneIn(2, 'under load') ? this.#burst('ask', call) : this.#call('ask', call));
     if (run.oneIn(2, 'write again')) await this.#call('send', this.#newCall('add'));
     await this.#call('ask', {
       ...call,
@@ -193,6 +207,11 @@ export class RequestIds implements Workload {
         stored.some((bytes) => Buffer.from(bytes).includes('secret')),
         false,
       );
+  }
+
+  #expire(): Promise<void> {
+    this.#harness.setClockForward(this.#harness.run.pick('time', [0.5 * RETENTION, RETENTION + 1]));
+    return this.#inspect();
   }
 
   async #restart(): Promise<void> {
@@ -213,7 +232,7 @@ export class RequestIds implements Workload {
       requestId,
       ...(isOrdered && { [AFTER]: isEarly ? [kind, 'lost'] : [predecessor?.kind, predecessor?.id] }),
     };
-    const payload = [contents.bytes, run.pick('representation', SHAPES[contents.shape]?.(contents.value) ?? [])];
+    const payload = [contents.bytes, run.pick('representation', this.#representations(contents))];
     const predicted = verb === 'send' && !this.#isDurable ? 'TROUPE_OPTION_INVALID' : this.#apply(verb, call, isEarly);
     const isRepeat = typeof predicted === 'object';
     const isDiscarded =
@@ -265,11 +284,11 @@ export class RequestIds implements Workload {
     const row = store.rows.get('Counter/');
     if (row === undefined) return run.expect('whether the entity is durable', false, this.#isDurable);
     const { requests, extras: { archive = [] } = {} } = row;
-    const {
-      id,
-      contents: { bytes, shape, value },
-    } = call;
-    const digest = hash('sha256', encodeValue('payload', [bytes, SHAPES[shape]?.(value)[0]])).slice(0, 12);
+    const { id, contents } = call;
+    const digest = hash('sha256', encodeValue('payload', [contents.bytes, this.#representations(contents)[0]])).slice(
+      0,
+      12,
+    );
     const storedId = id.length > 128 ? `${id.slice(0, 32)}#${hash('sha256', id, 'base64url')}` : id;
     run.expect(
       'the last id and its digest',

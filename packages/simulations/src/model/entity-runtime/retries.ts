@@ -50,6 +50,11 @@ const CRASHES_MAX = 5;
 const crashBackoff = ({ isReminder, failures }: Job): number =>
   Math.max(5_000, (isReminder ? 1_000 : 5_000) * 2 ** failures);
 
+function failureBackoff({ every, scheduledAt, failures }: Job, now: number): number {
+  const untilNext = every === undefined ? Infinity : every - ((now - scheduledAt) % every);
+  return Math.max(1_000, Math.min(1_000 * 2 ** failures, untilNext));
+}
+
 export class Retries implements Workload {
   readonly steps: number = 8;
   readonly expectedLogs: RegExp = /HANDLER_TIMEOUT|HANDLER_CRASHED|UNKNOWN_HANDLER|^saved work waits/;
@@ -110,6 +115,7 @@ export class Retries implements Workload {
     });
     const at = (await entity.write(key, (_state, ctx) => {
       ctx.items.put('item', 0);
+      ctx.remind('write', 1e12);
       if (isReminder) ctx.remind('optional', 100, { payload, ...(every && { every }) });
       return ctx.now() + (isReminder ? 100 : 0);
     })) as number;
@@ -148,7 +154,7 @@ export class Retries implements Workload {
   /** Ends an attempt, and updates the prediction. Resolves with an error's code if the message is set aside. */
   async #suffer(job: Job, attempt: Attempt, fate: Fate): Promise<string | undefined> {
     const harness = this.#harness;
-    const { isReminder, isCounted, every, scheduledAt } = job;
+    const { isReminder, isCounted } = job;
     // A refund is only in memory until the next save, which a slow reminder causes.
     const isSlow = harness.run.oneIn(3, 'slow handler') || (fate === 'crash' && job.lostSaves > 0);
     await harness.sleep(isSlow ? 50 : 2);
@@ -159,8 +165,8 @@ export class Retries implements Workload {
     job.isCounted = fate === 'crash' || fate === 'stop' || fate === 'failed save';
     if (fate === 'throw' || fate === 'timeout') {
       if (!isReminder) return fate === 'throw' ? REQUESTED : 'TROUPE_ENTITY_HANDLER_TIMEOUT';
-      const untilNext = every === undefined ? Infinity : every - ((now - scheduledAt) % every);
-      expect(now + Math.max(1_000, Math.min(1_000 * 2 ** job.failures++, untilNext)));
+      expect(now + failureBackoff(job, now));
+      job.failures++;
     } else if (!job.isCounted) expect(now + 1_000, isReminder ? 0 : now + RECOVERY);
     else if (fate === 'stop') expect(now, isReminder ? 0 : harness.now() + RECOVERY);
     else {

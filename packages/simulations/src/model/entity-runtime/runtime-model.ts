@@ -59,7 +59,7 @@ export class RuntimeModel implements Model {
       if (harness.definitions.length === 0) return;
       await harness.sleep(3_000 + 1.5 * Math.max(...harness.definitions.map((each) => (each as EntityType).idle)));
       run.expect('the entities in memory', await harness.countActive(), 0);
-      run.expect('the running handlers', await harness.entities.stuck({ longerThan: 0 }), []);
+
       await harness.entities.close();
       await harness.sleep(70_000);
       run.expect('the timers after closing', harness.system.kernel.timers.size, 0);

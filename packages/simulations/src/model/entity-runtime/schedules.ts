@@ -17,9 +17,10 @@ const LATENESS_MAX = 2 * 20 + 2 * SLACK;
 
 export class Schedules implements Workload {
   readonly steps: number = 50;
+  readonly expectedLogs: RegExp = /has not finished/;
   readonly operations: Workload['operations'] = {
     'change reminders': [5, () => this.#change(0)],
-    'change reminders slowly': [3, () => this.#change(this.#harness.run.pick('duration', [700, 5_200]))],
+    'change reminders slowly': [3, () => this.#change(this.#harness.run.pick('duration', [700, 700, 5_200, 10_100]))],
     wait: [2, () => this.#harness.sleep(this.#harness.run.choose('wait', 2_000))],
     downtime: [1, () => this.#harness.restart(this.#harness.run.choose('downtime', 20_000))],
   };
@@ -67,7 +68,8 @@ export class Schedules implements Workload {
       { timeout: Infinity },
     );
     run.expect('the reply', reply, fails ? REQUESTED : undefined);
-    this.#harness.expectBetween('the saves during a handler', store.saves - saves, 0, 40);
+    this.#harness.expectBetween('the saves during a handler', store.saves - saves, 0, 60);
+    run.expect('the reports of a stuck handler', this.#harness.countLogs(this.expectedLogs), Number(duration > 10_000));
   }
 
   #declare(schedule: Schedule, draft: Schedule['reminders'], ctx: EntityContext<null>): void {

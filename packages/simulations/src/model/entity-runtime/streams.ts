@@ -8,6 +8,7 @@ import { type Code, Programmable } from './programmable.ts';
 
 const init = () => ({
   inner: { count: 0, nothing: null },
+  bare: { __proto__: null, count: 0 },
   list: [{ count: 0 }],
   date: new Date(0),
   map: new Map([[0, { count: 0 }]]),
@@ -20,6 +21,7 @@ type State = ReturnType<typeof init>;
 const CHANGES: readonly ((state: State) => unknown)[] = [
   () => {},
   ({ inner }) => inner.count++,
+  ({ bare }) => bare.count++,
   ({ list }) => list.push({ count: 0 }),
   ({ list: [first] }) => first && first.count++,
   ({ date }) => date.setTime(date.getTime() + 1),
@@ -140,7 +142,10 @@ export class Streams implements Workload {
   #latest(view: (state: State) => unknown): Reader['predict'] {
     let seen: unknown;
     return () => {
-      const result = attempt(() => ({ done: false, value: view(structuredClone(this.#state)) }));
+      const result = attempt(() => ({
+        done: false,
+        value: view(this.#harness.system.kernel.copy(this.#state, 'state')),
+      }));
       return isDeepStrictEqual(result, seen) ? WAITING : (seen = result);
     };
   }

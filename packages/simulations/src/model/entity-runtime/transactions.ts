@@ -83,7 +83,7 @@ export class Transactions implements Workload {
       const kept = events.slice(-this.#keep);
       const read = (after: string): Promise<unknown> =>
         harness.outcome(collect(followEvents(ref, { after, live: false })));
-      run.expect('the stored items', (await store.itemKeys('Ledger', key)).length, items.size + kept.length);
+      run.expect('the stored items', (await store.items('Ledger', key)).length, items.size + kept.length);
       run.expect('whether there is a record', store.rows.has(`Ledger/${key}`), version > 0);
       const back = run.pick('back', [0, 1, 3, Infinity]);
       run.expect('the last events', await read(await eventCursor(ref, { back })), back ? kept.slice(-back) : []);
@@ -97,7 +97,7 @@ export class Transactions implements Workload {
     const harness = this.#harness;
     const { run, store } = harness;
     const [calls, followers] = [[] as Promise<void>[], [] as (() => Promise<void>)[]];
-    this.#tolerated = { none: [], store: INTERRUPTIONS, restart: INTERRUPTIONS }[fault];
+    this.#tolerated = fault === 'none' ? [] : INTERRUPTIONS;
     store.latency = run.pick('latency', [0, 3, 8]);
     if (fault === 'store') store.failRandomly(10);
     for (let count = 0; count < 24; count++) {
