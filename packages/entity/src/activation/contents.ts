@@ -64,6 +64,8 @@ export class Contents {
   private attached: Attachments | undefined = undefined;
   private eventLog: EventLog | undefined = undefined;
   private hasWarnedOfReuse = false;
+  /** Whether `expire` is checking the senders, and no call or message has arrived since it began. */
+  private isExpiring = false;
   private readonly activation: Activation;
   /** Fixed at the load, because an archive of request ids that began in memory cannot move to the store. */
   private storeHoldsAttachments = false;
@@ -246,6 +248,7 @@ export class Contents {
   /** Notes a change that does not give the entity a state. */
   onActivity(): void {
     this.expiresAt = 0;
+    this.isExpiring = false;
     this.isDirty = true;
   }
 
@@ -253,9 +256,10 @@ export class Contents {
   async expire(): Promise<void> {
     const { activation, inbox } = this;
     if (!this.isBlank || this.expiresAt === 0 || this.expiresAt > activation.now()) return;
-    const expiresAt = (this.expiresAt = activation.now() + RETENTION);
+    this.expiresAt = activation.now() + RETENTION;
+    this.isExpiring = true;
     await inbox?.marks?.prune((senders) => activation.surroundings.findDone(senders, activation.id), 0);
-    if (activation.isClosed || !this.isBlank || this.expiresAt !== expiresAt || inbox?.marks?.size) return;
+    if (activation.isClosed || !this.isBlank || !this.isExpiring || inbox?.marks?.size) return;
     if (inbox !== undefined) inbox.marks = undefined;
     this.requests?.archive?.trim(Number.POSITIVE_INFINITY);
     this.requests = undefined;
