@@ -2,6 +2,7 @@
  * Entities tell each other over a link that loses, delays and replays deliveries. Each state counts the messages that
  * it has sent and received, so every handler can check that its message is the next one, whichever saves have failed.
  */
+import { messageRetries } from '@troupe/entity/extension';
 import { type Delivery, routerFor, type StoreReader, shardOfId, unsentMessages } from '@troupe/entity/internal';
 import { REQUESTED } from '../durable/part.ts';
 import { collect } from '../run.ts';
@@ -27,7 +28,7 @@ function newKeys(): string[] {
 }
 
 export class Deliveries implements Workload {
-  readonly steps: number = 13;
+  readonly steps: number = 14;
   readonly expectedLogs: RegExp = /could not be delivered/;
   readonly operations: Workload['operations'] = {
     'tell without faults': [3, () => this.#promptly()],
@@ -35,6 +36,7 @@ export class Deliveries implements Workload {
     'tell an unreachable entity': [2, () => this.#backOff()],
     'tell a slow entity': [1, () => this.#congest()],
     'tell an entity with a higher floor': [1, () => this.#renumber()],
+    'tell from passing senders': [1, () => this.#prune()],
     'replay deliveries': [1, () => this.#replay()],
     'tell an entity without a state': [1, () => this.#expire()],
   };
@@ -43,6 +45,8 @@ export class Deliveries implements Workload {
   readonly #keys = newKeys();
   readonly #transmissions: { readonly at: number; readonly request: Request; receipt?: unknown }[] = [];
   #fault: ((to: string) => LinkFault | undefined) | undefined;
+  /** The saved attempts of the handled messages. A repeated delivery may have ended its receiver's thread before. */
+  readonly #retries = new Set<number>();
   #inFlight = 0;
 
   constructor(harness: Harness) {
@@ -53,6 +57,12 @@ export class Deliveries implements Workload {
       init: () => ({ sent: zeros(), received: zeros() }),
       idle: run.pick('idle', [20_000, 20_000, 400]),
     });
+    // An entity is woken to recover its messages, but not while they are still making progress.
+    store.onSave = ({ key, dueAt = 0 }) => {
+      const { outbox, inbox, attachments } = store.rows.get(`Peer/${key}`)?.extras ?? {};
+      if ((outbox ?? inbox ?? attachments) === undefined || outbox?.failures) return;
+      harness.expectBetween('the time until a recovery', dueAt - harness.now(), 1_000 - SLACK, RETRY.max);
+    };
     harness.onSystem = () => {
       const router = routerFor(harness.system.kernel, 'Peer');
       const call = router.call.bind(router);
@@ -66,15 +76,9 @@ export class Deliveries implements Workload {
   async verify(): Promise<void> {
     const { run, store } = this.#harness;
     this.#expectDelivered();
+    this.#retries.clear();
     await this.#harness.sleep(2 * LAZY_SAVE);
     run.expect('the entities with stored messages', [this.#unfinished(), store.parts.size], [[], 0]);
-    const step = this.#harness.tiny('marks.pruningStep');
-    if (step === undefined)
-      run.expect(
-        'a floor',
-        store.rows.values().find(({ extras }) => extras?.floors),
-        undefined,
-      );
   }
 
   async finish(): Promise<void> {
@@ -131,6 +135,7 @@ export class Deliveries implements Workload {
         const payload = entity.payload(
           ({ received }, receiver) => {
             run.expect(`the message from ${from} to ${to}`, [number, fails], [++(received[from] as number), false]);
+            this.#retries.add(messageRetries(receiver));
             return this.#fault && run.oneIn(4, 'slow receiver') ? receiver.sleep(5) : undefined;
           },
           new Uint8Array(index === 0 ? bytes : 0),
@@ -170,7 +175,7 @@ export class Deliveries implements Workload {
     const repeated = sent.filter(
       ({ request, receipt }) => (request.payload as Delivery).isRepeated || receipt !== 'accepted',
     );
-    harness.run.expect('the rejected or repeated deliveries', repeated, []);
+    harness.run.expect('the rejected or repeated deliveries', [repeated, this.#retries.has(1)], [[], false]);
   }
 
   async #withFaults(): Promise<void> {
@@ -236,6 +241,8 @@ export class Deliveries implements Workload {
     }
     this.#fault = undefined;
     await this.#drain();
+    if (!this.#transmissions.slice(length).some(({ receipt }) => receipt === 'stale'))
+      run.expect('the saved attempts', [...this.#retries], [1]);
   }
 
   /** Stale messages are sent again with higher sequences: immediately the first time, and then with backoff. */
@@ -279,6 +286,23 @@ export class Deliveries implements Workload {
       harness.expectBetween('the wait of a handler', harness.now() - begin, isDown ? 1_000 : 150, isDown ? 1_700 : 640);
     this.#fault = undefined;
     await this.#drain();
+  }
+
+  /** A receiver forgets the senders that have nothing left to repeat. */
+  async #prune(): Promise<void> {
+    const [harness, entity] = [this.#harness, this.#entity];
+    const [key, count] = [`popular ${harness.run.nextId()}`, 6 + harness.run.choose('senders', 3)];
+    for (let index = 0; index < count; index++) {
+      await entity.write(`${key} ${index}`, (_state, ctx) => ctx.tell(entity.ref(key)).write(entity.payload(() => {})));
+      await harness.sleep(LAZY_SAVE);
+    }
+    const { marks = [], floors } = harness.store.rows.get(`Peer/${key}`)?.extras ?? {};
+    const prunes = harness.tiny('marks.pruningStep') !== undefined;
+    harness.run.expect(
+      'whether marks have become floors',
+      [marks.length < count, floors !== undefined],
+      [prunes, prunes],
+    );
   }
 
   /** A former owner of a sender can repeat any delivery. */

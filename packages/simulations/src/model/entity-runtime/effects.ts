@@ -147,11 +147,13 @@ export class Effects implements Workload {
       milliseconds < TIMEOUT,
     ]);
     run.expect('the slow handlers', running, isHandler ? [[site, true]] : []);
+    run.expect('the calls that the watchdog knows', harness.declaredCalls, Number(isHandler));
     run.expect('the stuck handlers', await harness.entities.stuck(), []);
 
     const isAbandoned = ending === 'lost' ? site !== 'stream' : ending === 'timeout' && isHandler;
     // A listener of the signal cannot catch an error, so its tell is dropped.
-    if (isAbandoned && harness.hasLatestDefaults && (ending === 'timeout' || !isHandler))
+    const hasListener = isAbandoned && harness.hasLatestDefaults && (ending === 'timeout' || !isHandler);
+    if (hasListener)
       ctx.signal.addEventListener('abort', () => this.#cause(subject, 'ref.tell', 'a tell from a listener'));
     await this.#disturb(ending, caller);
     const isCancelled = ending === 'cancel' && site !== 'background';
@@ -182,6 +184,12 @@ export class Effects implements Workload {
     await this.#expectArrivals('now');
     end.resolve([]);
     run.expect('the state', await source.write('', ({ count }) => count), this.#count);
+    const hasDropped = this.#expected['never']?.splice(0).some((label) => /tell|publish/.test(label)) || hasListener;
+    run.expect(
+      'the warnings of dropped messages',
+      harness.countLogs(isAbandoned ? /an abandoned/ : /already failed/),
+      Number(hasDropped),
+    );
     await Promise.all([listener.return?.(undefined), listening]);
   }
 
@@ -242,6 +250,8 @@ export class Effects implements Workload {
       const outcome = await (isInContext ? subject.inContext(cause) : cause()).catch(codeOf);
       run.expect(label, outcome, expected in this.#expected ? undefined : expected);
       this.#expected[expected]?.push(label);
+      if (effect === 'kept tell' && isInContext && /failed|abandoned/.test(subject.status))
+        this.#expected['never']?.push(label);
     }
   }
 

@@ -15,6 +15,7 @@ import { Retries } from './retries.ts';
 import { RuntimeModel, type WorkloadClass } from './runtime-model.ts';
 import { Schedules } from './schedules.ts';
 import { ServiceHooks } from './service-hooks.ts';
+import { StateIsolation } from './state-isolation.ts';
 import { Streams } from './streams.ts';
 import { Transactions } from './transactions.ts';
 
@@ -36,6 +37,7 @@ const WORKLOADS: readonly WorkloadClass[] = [
   BadInput,
   ReceiverMarks,
   ServiceHooks,
+  StateIsolation,
   Deliveries,
   RequestIds,
   Retries,

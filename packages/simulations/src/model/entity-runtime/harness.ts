@@ -37,10 +37,10 @@ export class Harness {
   declare entities: Entities;
   /** The settings of the next start. */
   definitions: readonly AnyEntityDefinition[] = [];
-  defaults: DefaultsRelease;
+  defaults: DefaultsRelease | undefined;
   activeMax = 1_000;
-  /** Whether time slices end at random. Simulated code takes no time, so they would never end. */
-  endsSlices = false;
+  /** The handlers that the watchdog allows to block the thread. */
+  declaredCalls = 0;
   /** Called with each new system, before its entities start. */
   onSystem: (() => unknown) | undefined = undefined;
   start: typeof start = start;
@@ -49,6 +49,7 @@ export class Harness {
   readonly #thresholds = new Map<string, number | undefined>();
   readonly #calls = new Set<(outcome: string) => void>();
   #clockOffset = 0;
+  #sliceEndedAt = 0;
 
   constructor(process: SimulatedProcess<Run>) {
     const run = (this.run = process.observed);
@@ -88,6 +89,12 @@ export class Harness {
     return this.#process.sleep(Math.max(0, delay));
   }
 
+  /** Called at the start of a handler, which may use up its time slice. The simulated host has no slices of its own. */
+  compute(): void {
+    this.run.expect('whether a handler starts after the end of a time slice', this.#sliceEndedAt === this.now(), false);
+    if (this.run.oneIn(4, 'long computation')) this.#sliceEndedAt = this.now();
+  }
+
   /** Resolves with the result of a call, or the code of its error. */
   outcome(call: Promise<unknown>): Promise<unknown> {
     const { promise, resolve } = Promise.withResolvers();
@@ -106,11 +113,13 @@ export class Harness {
   }
 
   async boot(): Promise<void> {
-    this.system = await createSystem({ defaults: this.defaults, nodes: 'inline' });
+    this.system = await createSystem({ ...(this.defaults && { defaults: this.defaults }), nodes: 'inline' });
     const { kernel } = this.system;
     Object.assign(kernel.host.clock, { wall: () => this.now() });
     Object.assign(kernel.use(TimeSlice), {
-      isUsedUp: () => this.endsSlices && this.run.oneIn(8, 'end of a time slice'),
+      beginCall: () => this.declaredCalls++,
+      endCall: () => this.declaredCalls--,
+      isUsedUp: () => this.#sliceEndedAt === this.now(),
       next: () => new Promise<void>((resolve) => kernel.timers.after(1, resolve)),
     });
     await this.onSystem?.();

@@ -34,7 +34,7 @@ export class Inboxes implements Workload {
   constructor(harness: Harness) {
     this.#harness = harness;
     harness.store.hasCollections = !harness.run.oneIn(3, 'no collections');
-    harness.endsSlices = harness.run.oneIn(2, 'time slices');
+
     this.#entity = new Programmable<State>(harness, SENDER.type, { init: () => ({ applied: [] }) });
   }
 
@@ -133,7 +133,11 @@ export class Inboxes implements Workload {
     let accepted = 0;
     const send = (bytes: number, signal?: AbortSignal, isAsk = false): void => {
       const [number, isSlow] = [run.nextId(), run.oneIn(2, 'slow handler')];
-      const code: Code<State> = ({ applied }, ctx) => applied.push(number) && (isSlow ? ctx.sleep(3) : undefined);
+      const code: Code<State> = ({ applied }, ctx) => {
+        harness.compute();
+        applied.push(number);
+        return isSlow ? ctx.sleep(3) : undefined;
+      };
       const call = isAsk
         ? entity.write('', code, signal && { signal })
         : this.#send('', entity.payload(code, new Uint8Array(bytes)), signal);

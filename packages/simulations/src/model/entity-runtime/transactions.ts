@@ -59,7 +59,7 @@ export class Transactions implements Workload {
   constructor(harness: Harness) {
     const { run, store } = (this.#harness = harness);
     const historyOf = (key: string): History | undefined => this.#histories.find((each) => each.key === key);
-    harness.endsSlices = run.oneIn(2, 'time slices');
+
     this.#keep = run.pick('kept events', [2, 7, Infinity]);
     this.#entity = new Programmable<State>(harness, 'Ledger', {
       init: () => ({ version: 0 }),
@@ -98,7 +98,7 @@ export class Transactions implements Workload {
     const { run, store } = harness;
     const [calls, followers] = [[] as Promise<void>[], [] as (() => Promise<void>)[]];
     this.#tolerated = fault === 'none' ? [] : INTERRUPTIONS;
-    store.latency = run.pick('latency', [0, 3, 8]);
+    store.latency = run.deal('latency', [0, 3, 8]);
     if (fault === 'store') store.failRandomly(10);
     for (let count = 0; count < 24; count++) {
       const history = run.pick('entity', this.#histories);
@@ -117,8 +117,9 @@ export class Transactions implements Workload {
   async #write(history: History): Promise<void> {
     const { run } = this.#harness;
     const version = run.nextId();
-    const ending = run.oneIn(4, 'special ending') ? run.deal('ending', ['throw', 'erase']) : 'return';
+    const ending = run.oneIn(4, 'special ending') ? run.deal('ending', ['throw', 'erase', 'erase']) : 'return';
     const reply = await this.#entity.write(history.key, async (state, ctx) => {
+      this.#harness.compute();
       const before = latest(history.commits);
       const draft = { version, items: new Map(before.items), events: [...before.events] };
       run.expect(
@@ -127,6 +128,9 @@ export class Transactions implements Workload {
         [before.version, true],
       );
       history.lastCall = state.version = version;
+      // The previous handler's items may not be saved yet.
+      if (run.oneIn(2, 'reads first'))
+        await Promise.all(run.several(4, () => this.#query(ctx, () => [before], run.oneIn(3, 'range'))));
       for (let count = run.choose('commands', 7); count > 0; count--) await this.#perform(draft, ctx);
       ctx.signal.throwIfAborted();
       this.#snapshots.set(version, draft);
@@ -170,6 +174,7 @@ export class Transactions implements Workload {
     const [harness, entity] = [this.#harness, this.#entity];
     const snapshots = kind === 'read' ? commits : saves;
     const code = async ({ version }: State, ctx: EntityContext<State>): Promise<unknown> => {
+      if (kind === 'read') harness.compute();
       // A commit follows its handler by a few microtasks, and the answer to a save takes time.
       const recent = snapshots.slice(-2).map((each) => each.version);
       harness.run.expect(`whether a ${kind} has a recent state`, recent.includes(version), true);
