@@ -136,3 +136,19 @@ it('runs callbacks in the order of native promises, on which recorded histories 
   await kit.begin();
   expect(await kit.result()).toEqual(await orderAfter(new Promise(setImmediate)));
 });
+
+it.each<[string, (wait: Promise<unknown>) => Promise<unknown>]>([
+  ['finally', (wait) => wait.finally(() => {})],
+  ['two callbacks', (wait) => wait.then(String, String)],
+])('does not deliver an awaited event again when its wait loses a race with %s', async (_name, wrap) => {
+  const body = define(async (flow) => {
+    const [sleep, wait] = [flow.sleep(1), flow.waitFor('note')];
+    const first = await wait;
+    await flow.race([sleep, wrap(wait)]);
+    return [first, await flow.waitFor('note')];
+  });
+  const kit = await setUpUnder('0.4', body);
+  await kit.begin();
+  for (const note of [1, 2]) await kit.settle(kit.workflows.send('W', 'r', 'note', note));
+  expect(await kit.result()).toEqual([1, 2]);
+});

@@ -10,6 +10,8 @@
 export interface Source {
   /** Its promise. A wait gets a new one when its event is taken back. */
   readonly promise: FlowPromise;
+  /** Whether the run must replay as under releases 0.2 and 0.3. */
+  readonly hasEarlierRules: boolean;
   /** Set when a promise has been derived with `then`, `catch` or `finally`. */
   hasCallback: boolean;
   /** Set when a derived promise has been given the value. */
@@ -26,6 +28,9 @@ type Callback = ((value: never) => unknown) | null | undefined;
 const races = new WeakMap<object, { readonly source: Source; readonly onRejected: Callback }[]>();
 /** The `constructor` of a promise while this module calls a native method. */
 let species: unknown;
+
+const isFromCombinator = (callback: NonNullable<Callback>): boolean =>
+  callback.name === '' && /\[native code]\s*}$/.test(callback.toString());
 
 export class FlowPromise extends Promise<never> {
   declare source: Source;
@@ -70,9 +75,15 @@ export class FlowPromise extends Promise<never> {
         this.passOn((value) => value, onRejected),
         { first: this.first },
       );
-    if (isAdopted && typeof onRejected === 'function') return this.join(onFulfilled, onRejected);
-    this.observe();
     const isFinally = species !== undefined;
+    // An earlier `await` also leaves `isAdopted` set. Callbacks that took over its count could lose its event in a race.
+    if (
+      isAdopted &&
+      typeof onRejected === 'function' &&
+      (this.source.hasEarlierRules || (!isFinally && isFromCombinator(onRejected)))
+    )
+      return this.join(onFulfilled, onRejected);
+    this.observe();
     return this.passOn((value) => {
       const result = onFulfilled(value);
       if (!isFinally) this.source.onCallbackResult(result);

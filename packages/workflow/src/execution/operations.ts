@@ -68,6 +68,10 @@ export class Operation implements Source {
     this.reset();
   }
 
+  get hasEarlierRules(): boolean {
+    return this.operations.owner.marks !== undefined;
+  }
+
   reset(): void {
     this.promise = new FlowPromise((resolve, reject) => {
       this.resolve = resolve;
@@ -82,7 +86,7 @@ export class Operation implements Source {
   }
 
   onCallbackResult(result: unknown): void {
-    if (this.operations.owner.marks !== undefined && handlesEvent(result)) this.count(1);
+    if (this.hasEarlierRules && handlesEvent(result)) this.count(1);
   }
 }
 
