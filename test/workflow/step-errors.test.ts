@@ -1,7 +1,7 @@
 import { registerClass } from 'troupe';
 import { StepRejection } from 'troupe/workflow';
 import { expect, it } from 'vitest';
-import { define, setUp } from './fixtures/kit.ts';
+import { define, setUp, setUpUnder } from './fixtures/kit.ts';
 
 class CardDeclined extends Error {
   status = 402;
@@ -37,4 +37,19 @@ it.each([
   await kit.result(HOUR);
   expect(caught).toEqual([expect.any(type), expect.any(type)]);
   expect(caught).toMatchObject([fields, fields]);
+});
+
+it('runs a step again on retry, although its attempt returned after the timeout', async () => {
+  let starts = 0;
+  const body = define((flow) =>
+    flow.step('copy', ({ ctx }) => (starts++ > 0 ? 'whole' : ctx.sleep(1_000).catch(() => 'partial')), {
+      timeout: 100,
+      retry: { attempts: 1 },
+    }),
+  );
+  const kit = await setUpUnder('0.4', body);
+  await kit.begin();
+  await kit.system.advance(200);
+  expect(await kit.settle(kit.workflows.retry('W', 'r'))).toBe(true);
+  expect(await kit.result()).toBe('whole');
 });

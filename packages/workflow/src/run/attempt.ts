@@ -190,6 +190,8 @@ export class Attempt {
       node.unsavedResult(id) ??
       (await (isHeld ? node.runSuspect(progress?.crashes ?? 0, task.signal, asSuspect) : this.call(task)));
     this.isDone = true;
+    // A step may return early when it is aborted. A later attempt must not take that for its result.
+    throwIfAborted(task);
     if (report.error === undefined) node.keepResult(id, report);
     else if (!report.isRejected && !report.isUnstorable && isStopping(task, 'workflow')) {
       // The stop may have caused the failure. The attempt stays in flight, and is repeated after the stop.
