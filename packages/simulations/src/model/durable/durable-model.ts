@@ -130,7 +130,9 @@ export class DurableModel implements Model<Durable> {
 
   get #placement(): Pick<StartOptions, 'storage' | 'nodes'> {
     if (this.#kind === 'custom')
-      return { storage: this.#parts.reduce<EntityStore>((store, part) => part.wrapStore?.(store) ?? store, this.#custom) };
+      return {
+        storage: this.#parts.reduce<EntityStore>((store, part) => part.wrapStore?.(store) ?? store, this.#custom),
+      };
     const storage = {
       ...(this.#source ?? { directory: this.#name }),
       ...(this.#restore && { restore: this.#restore }),

@@ -1,0 +1,14 @@
+/** Predicts many small workflows, which use every feature. */
+import { type ModelSimulation, modelSimulation } from '../simulation.ts';
+import { TimelineModel } from './timeline-model.ts';
+
+const THEMES = ['steps', 'events', 'races', 'children', 'changes', 'versions', 'limits', 'schedules'] as const;
+
+const simulation: ModelSimulation = modelSimulation(
+  'model:workflow-timeline',
+  (run) => new TimelineModel(run, THEMES),
+  [],
+);
+
+/** The simulation that `troupe sim model:workflow-timeline` runs. */
+export default simulation;
