@@ -73,6 +73,8 @@ export class CoreProcess<S extends CoreShape> {
   private readonly own: Surviving<S>;
   private isRestarted = false;
   private received = 0;
+  /** From this id on, a request that is not in `open` has been answered. */
+  private trackedFrom: number | undefined = undefined;
   private sweptAt = Number.NEGATIVE_INFINITY;
   private isOver = false;
   private problems: CoreProblems | undefined = undefined;
@@ -264,6 +266,7 @@ export class CoreProcess<S extends CoreShape> {
 
   private take(reply: DeferredReply | undefined, request: S['Request']): void {
     const id = this.own.nextRequest++;
+    this.trackedFrom ??= id;
     if (reply !== undefined) this.open.add({ correlation: id, reply });
     try {
       this.driver.request(this.now(), reply === undefined ? null : id, request);
@@ -417,6 +420,8 @@ export class CoreProcess<S extends CoreShape> {
 
   private reply(id: number, value: S['Reply']): void {
     const reply = this.open.get(id)?.reply;
+    // A repeated reply is not unheard: the caller may hold what the first one granted.
+    if (reply === undefined && id >= (this.trackedFrom ?? Infinity)) return;
     this.open.delete(id);
     if (reply?.settled !== false) {
       const request = this.settings.unheard?.(value);
@@ -446,7 +451,11 @@ export class CoreProcess<S extends CoreShape> {
     const now = this.ctx.now();
     if (now >= this.sweptAt + SWEEP_MILLISECONDS) {
       this.sweptAt = now;
-      for (const { correlation, reply } of this.open.values()) if (reply.settled) this.open.delete(correlation);
+      for (const { correlation, reply } of this.open.values()) {
+        if (!reply.settled) continue;
+        this.open.delete(correlation);
+        this.trackedFrom = Math.max(this.trackedFrom ?? 0, correlation + 1);
+      }
     }
     return this.open.size < OPEN_REQUESTS_MAX;
   }

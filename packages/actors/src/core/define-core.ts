@@ -60,7 +60,7 @@ export interface CoreSettings<S extends CoreShape> {
   readonly startsAlone: boolean;
   /**
    * With `startsAlone`: returns a request to pass to the core when another member has stopped permanently. Its reply is
-   * ignored.
+   * ignored. Within one process, it is also called after each failed lookup of a member that is not running.
    */
   readonly memberEnded?: (member: NodeId) => S['Request'];
   /**

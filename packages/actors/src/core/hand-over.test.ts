@@ -45,6 +45,8 @@ const porter: Core<Porter> = {
     if (next === undefined) return;
     state.isOut = true;
     out.reply(next, 'taken');
+    // A repeated reply must not return the key.
+    out.reply(next, 'taken');
   },
 };
 const PorterNode = defineCore(import.meta, 'PorterNode', porter, { unheard: (): Porter['Request'] => 'give back' });
