@@ -62,6 +62,7 @@ export function runningMachine<State, Command, Query, Result, Answer>(
 
   function* restore(data: Uint8Array): Generator<void, MachineResult, void> {
     // The core no longer wants the snapshot in progress.
+    taking?.return(NOTHING);
     taking = undefined;
     state = yield* restoreInTurns(machine, yield* wholeBytes(data));
     running.onDecoded?.();
