@@ -30,6 +30,16 @@ test('similar values have different hashes', () => {
   expect(new Set(values.map(hashOf)).size).toBe(values.length);
 });
 
+test.each<[string, (n: number) => unknown]>([
+  ['RegExp', (n) => new RegExp(`${n}`)],
+  ['DataView', (n) => new DataView(Uint8Array.of(n).buffer)],
+  ['Error', (n) => new Error(`${n}`)],
+  ['boxed number', Object],
+])('the contents of a %s are compared', (_name, make) => {
+  expect(hashOf(make(1))).toBe(hashOf(make(1)));
+  expect(hashOf(make(1))).not.toBe(hashOf(make(2)));
+});
+
 test('the digest of a key-value store takes many steps, and is not changed by later commands or by a restore', () => {
   const machine = keyValue();
   const state = machine.create();

@@ -3,6 +3,7 @@
  * snapshot may order its maps differently, or hold the same strings and numbers in another internal form.
  * The hashes have 32 bits, as etcd's do. They detect accidents, and not a member that lies.
  */
+import { types } from 'node:util';
 import { deserialize } from 'node:v8';
 import { crc32 } from 'node:zlib';
 import { instanceParts, isInstance } from '@troupe/protocol';
@@ -24,7 +25,7 @@ export interface StateDigest {
 /** A larger snapshot takes too long to write or decode in one step. */
 export const ONE_STEP_BYTES_MAX = 4 << 20;
 /** Raise it with every change to the hashes. */
-const FORMAT = 1;
+const FORMAT = 2;
 const STEP = { items: 16, bytes: 1 << 16 } as const;
 /** From this length on, a native call is faster than a loop. */
 const NATIVE_LENGTH_MIN = 64;
@@ -102,11 +103,16 @@ export function hashOf(value: unknown): number {
   if (Array.isArray(value)) return value.findIndex(isNoPair) < 0 ? unordered(value, ordered) : ordered(value);
   if (value instanceof Uint8Array) return mix(Seed.Bytes, crc32(value));
   if (value instanceof ArrayBuffer) return hashOf(new Uint8Array(value));
+  if (value instanceof DataView) return hashOf(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
   if (ArrayBuffer.isView(value)) return ordered(value as Float64Array);
   if (value instanceof Map) return unordered(value, ordered);
   if (value instanceof Set) return unordered(value, hashOf);
   if (value instanceof Date) return hashOf(value.getTime());
-  return isInstance(value) ? hashOf(instanceParts(value)) : unordered(Object.entries(value), ordered);
+  if (isInstance(value)) return hashOf(instanceParts(value));
+  // These keep their contents outside their enumerable properties.
+  if (value instanceof RegExp || value instanceof Error || types.isBoxedPrimitive(value))
+    return ordered([String(value.valueOf()), Object.entries(value)]);
+  return unordered(Object.entries(value), ordered);
 }
 
 const isNoPair = (item: unknown): boolean => !Array.isArray(item) || item.length !== 2;
