@@ -16,3 +16,16 @@ it('shares the values of a restored snapshot only if the heap can hold their rep
   };
   expect([isShared(10 * state.bytes), isShared(3 * state.bytes)]).toEqual([true, false]);
 });
+
+it('takes no early snapshot when a restore has replaced the shared one', () => {
+  const running = Object.assign(runningMachine(keyValue(), undefined, true), { copiesValues: true });
+  let requests = 0;
+  const snapshots = new EarlySnapshots({ size: () => 0, reading: {} } as never, running, async () => requests++);
+  snapshots.onApplied(
+    { kind: 'snapshot', goesOn: false },
+    { kind: 'snapshot', data: { pages: [{ frame: 0 }] } as never },
+  );
+  snapshots.onApplied({ kind: 'restore', data: Uint8Array.of(0) }, { kind: 'restored' });
+  snapshots.onApplied({ kind: 'apply', commands: [] }, { kind: 'applied', results: [] });
+  expect(requests).toBe(0);
+});

@@ -43,7 +43,8 @@ export class EarlySnapshots {
   }
 
   onApplied(command: MachineCommand, result: MachineResult): void {
-    if ('data' in result && result.data) this.#isShared = pagesIn(result.data).some((page) => 'frame' in page);
+    const kept = 'data' in result ? result.data : command.kind === 'restore' && command.data;
+    if (kept) this.#isShared = pagesIn(kept).some((page) => 'frame' in page);
     if (command.kind === 'restore' || (command.kind === 'snapshot' && !command.goesOn))
       this.#heldBytes = this.#memory.size() ?? 0;
     if (command.kind !== 'apply') return;
