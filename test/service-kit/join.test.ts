@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { Register } from '@troupe/examples/own-protocol';
 import { createSystem } from 'troupe';
 import { expect, it } from 'vitest';
+import { SILENT } from '../actors/hosts.ts';
 import { testDirectory } from '../directories.ts';
 import { Prober } from './fixtures/probe.ts';
 
@@ -10,7 +11,9 @@ const nodes = { a: 'main', b: 'main', c: 'main' };
 const patiently = { timeout: 60_000 };
 
 it('storage.join rebuilds one lost store, but not two', async () => {
-  await using system = await createSystem({ logLevel: 'fatal' });
+  const errors: unknown[] = [];
+  const logger: typeof SILENT = { ...SILENT, error: (...entry) => void errors.push(entry), child: () => logger };
+  await using system = await createSystem({ logger });
   const directory = testDirectory();
   const start = (...lost: string[]) => {
     for (const member of lost) rmSync(join(directory, member), { recursive: true });
@@ -23,6 +26,7 @@ it('storage.join rebuilds one lost store, but not two', async () => {
   await using last = await start();
   expect(await last.request({ kind: 'read' }, patiently)).toMatchObject({ value: 'kept' });
   await last.close();
+  expect(errors).toEqual([]);
   await expect(start('a', 'b')).rejects.toMatchObject({ code: 'TROUPE_SERVICE_STORE_MISSING' });
 }, 120_000);
 

@@ -132,7 +132,8 @@ export function memberMachine<State, Command, Query, Result, Answer>(
   };
 }
 
-const ANSWERS_BYTES_MAX = threshold('replication.member-machine.answersBytesMax', 1 << 20, [1, 64, 1_024]);
+/** The size of a reply from which further queries are deferred. */
+export const ANSWERS_BYTES_MAX = threshold('replication.member-machine.answersBytesMax', 1 << 20, [1, 64, 1_024]);
 
 /**
  * Answers queries until their answers total 1 MiB, then defers those with `mayWait`. Otherwise hundreds of large reads would block

@@ -9,6 +9,8 @@ export { CallRecord, hadNoEffect } from './calls/call-record.ts';
 export { isLoss, isLostTooOften } from './calls/losses.ts';
 export { limitStoreCall } from './calls/store-call.ts';
 export { currentHost, type OfflineHost } from './current-host.ts';
+export { CoreHandle } from './define/core-handle.ts';
+export { Members } from './define/members.ts';
 export { type GroupRecord, isReport, type RecordReport } from './groups/group-record.ts';
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
 export { toleratedCopies } from './groups/older-copies.ts';

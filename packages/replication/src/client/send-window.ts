@@ -4,12 +4,12 @@ import { threshold } from '@troupe/protocol/internal';
 import type { PendingCall } from './pending-call.ts';
 
 /** Calls in flight. This is below the number of replies that a session keeps. */
-const OUTSTANDING_MAX = threshold('replication.send-window.outstandingMax', 8_192, [2, 5]);
+export const OUTSTANDING_MAX = threshold('replication.send-window.outstandingMax', 8_192, [2, 5]);
 /**
  * Bytes in flight. Without this limit, a burst of large commands is rejected and resent again and again, and the replicas spend
  * all their time receiving it.
  */
-const OUTSTANDING_BYTES_MAX = threshold('replication.send-window.outstandingBytesMax', 1 << 24, [1_024]);
+export const OUTSTANDING_BYTES_MAX = threshold('replication.send-window.outstandingBytesMax', 1 << 24, [1_024]);
 
 export interface Batch {
   readonly to: NodeId;

@@ -24,6 +24,7 @@ export interface MemberStatus<Details> {
 /** Identifies the actor definition that runs the members. */
 export type DefinitionName = Parameters<typeof mustRunDefinition>[3];
 
+/** @internal Tracks the refs of a service's members, and the order in which requests try them. */
 export class Members {
   /** All members. An attached handle learns them from the first status that it receives. */
   listed: readonly NodeId[] | undefined;

@@ -1,0 +1,19 @@
+/** The checks and backups that the members of Raft and Paxos share, with users' faulty machines. */
+import { episodeSimulation } from '../episodes.ts';
+import { ComparisonEpisode } from './comparisons.ts';
+import { CopyEpisode } from './copies.ts';
+import { backgroundEpisode, coordinatorsEpisode } from './digest-timing.ts';
+import { backupFileEpisode, bootstrapEpisode } from './files.ts';
+import { admissionEpisode, earlySnapshotEpisode } from './memory.ts';
+
+export default episodeSimulation('model:replica-member', {
+  comparisons: [8, (run, system) => new ComparisonEpisode(run, system, false).play()],
+  'large comparison': [1, (run, system) => new ComparisonEpisode(run, system, true).play()],
+  'background comparisons': [4, backgroundEpisode],
+  coordinators: [2, coordinatorsEpisode],
+  admission: [4, admissionEpisode],
+  'early snapshots': [4, earlySnapshotEpisode],
+  bootstraps: [2, bootstrapEpisode],
+  'backup files': [1, backupFileEpisode],
+  copies: [12, (run, system) => new CopyEpisode(run, system).play()],
+});
