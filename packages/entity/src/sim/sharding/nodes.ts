@@ -43,7 +43,7 @@ class NodesModel {
 
   constructor(bench: Bench) {
     this.#bench = bench;
-    this.#nodes = Array.from({ length: bench.pick('nodes', [2, 3, 4]) }, () => new Worker());
+    this.#nodes = Array.from({ length: bench.pick('nodes', [2, 3, 4, 5]) }, () => new Worker());
     this.#policy = {
       restarts: bench.pick('restarts', [1, 2]),
       restartPeriod: bench.pick('period', [2_000, PAUSE_MAX, PAUSE_MAX + 1_000]),
@@ -182,6 +182,9 @@ class NodesModel {
     bench.expect('the shares of the nodes', shares.sort(), even);
     local.replan();
     bench.expect('the shards that move without a reason', local.misplaced(), []);
+    if (serving.length < 2 || !bench.oneIn(2, 'exit afterwards')) return;
+    this.#exit(bench.pick('worker', serving));
+    bench.expect('the shards of other workers that an exit moves', local.misplaced().length > 1, false);
   }
 
   #verify(): void {

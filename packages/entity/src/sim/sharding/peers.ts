@@ -1,5 +1,5 @@
 /**
- * Simulated peers start, fall silent, are evicted and end. The model predicts which of them count, when they are asked and
+ * Simulated peers start, stop answering, are evicted and end. The model predicts which of them count, when they are asked and
  * notified, who owns each shard, and which shards this process may claim.
  */
 import { actorError, type Cluster } from '@troupe/actors';
@@ -68,7 +68,7 @@ class PeersModel {
   readonly #hasEarlierRelease: boolean;
   #client = new Remote('client');
   #own = statusOf('self');
-  #hasNews = true;
+  #hasUpdate = true;
 
   constructor(bench: Bench) {
     this.#bench = bench;
@@ -109,6 +109,7 @@ class PeersModel {
       status: () => this.#changeStatus(this.#remotes.get(bench.pick('peer', NAMES))),
       client: () => this.#changeClient(),
       claim: () => this.#claim(),
+      refresh: () => bench.oneIn(3, 'refresh') && this.#refresh(),
       round: () => this.#round(500),
       'later round': () => this.#round(bench.pick('ticks', [1_000, 1_500, ACTIVE_TIME, IDLE_TIME_PER_PEER])),
     };
@@ -207,7 +208,7 @@ class PeersModel {
       .filter(isSafe)
       .map((shard): Lease => [shard, (this.#seen[shard] = (epochs[shard] as number) + 1)]);
     bench.expect('the claimed shards', await this.#claims.claim(wanted), leases);
-    if (leases.length > 0) [this.#own, this.#hasNews] = [statusOf('self', leases), true];
+    if (leases.length > 0) [this.#own, this.#hasUpdate] = [statusOf('self', leases), true];
   }
 
   async #round(delay: number): Promise<void> {
@@ -215,8 +216,8 @@ class PeersModel {
     await bench.advance(delay);
     const [{ now }, isFailing] = [bench, bench.oneIn(10, 'failing')];
     const peers = new Set([...this.#listed, ...this.#counted.map(([remote]) => remote)]);
-    if (this.#hasNews || isFailing || !haveAnswered || !areInContact || hasGivenUp) times.changed = now;
-    const notifies = this.#hasNews && now - times.notified >= ACTIVE_TIME / 2 && !this.#hasEarlierRelease;
+    if (this.#hasUpdate || isFailing || !haveAnswered || !areInContact || hasGivenUp) times.changed = now;
+    const notifies = this.#hasUpdate && now - times.notified >= ACTIVE_TIME / 2 && !this.#hasEarlierRelease;
     const asks = now - times.changed <= ACTIVE_TIME || now - times.asked >= peers.size * IDLE_TIME_PER_PEER;
     const notified = notifies && !this.#isClient ? [...peers, ...this.#clients] : [];
     await this.#peers.poll(this.#own, isFailing);
@@ -224,14 +225,28 @@ class PeersModel {
       const expected = [notified.includes(remote) && 'changed', asks && peers.has(remote) && 'status'].filter(Boolean);
       bench.expect(`the requests to '${remote.status.process}'`, remote.received.splice(0), expected);
     }
-    if (notifies) [times.notified, this.#hasNews] = [now, notified.some(({ state }) => state === 'slow')];
+    if (notifies) [times.notified, this.#hasUpdate] = [now, notified.some(({ state }) => state === 'slow')];
     for (const remote of notified) if (remote.state !== 'up' && remote.state !== 'slow') this.#clients.delete(remote);
-    if (asks) this.#onAsked(peers);
+    if (!asks) return;
+    times.asked = now;
+    this.#onAsked(peers);
+  }
+
+  /** Concurrent refreshes share their requests, unless they need a later answer. */
+  async #refresh(): Promise<void> {
+    const bench = this.#bench;
+    const peers = new Set([...this.#listed, ...this.#counted.map(([remote]) => remote)]);
+    const again = peers.values().every(({ state }) => state === 'up') ? bench.pick('later answers', [0, 1, 2]) : 0;
+    const refreshes = [this.#peers.refresh(), this.#peers.refresh()];
+    await Promise.all([...refreshes, ...Array.from({ length: again }, () => this.#peers.refreshAgain())]);
+    for (const { received } of peers)
+      bench.expect('the requests of refreshes', received.splice(0).length, again > 0 ? 2 : 1);
+    this.#onAsked(peers);
   }
 
   #onAsked(peers: ReadonlySet<Remote>): void {
     const [known, times] = [this.#known, this.#times];
-    times.asked = this.#bench.now;
+
     for (const remote of peers) {
       const [{ state, status, isInView }, before] = [remote, known.get(remote)];
       if (before !== undefined) before.isInContact = false;

@@ -185,12 +185,12 @@ class RoutingModel {
     this.#hosts.push(host);
   }
 
-  #call(entity: Entity): void {
+  #call(entity: Entity): Promise<unknown> {
     const bench = this.#bench;
     const timeout = bench.pick('timeout', [Infinity, TIMEOUT]);
     const request: Request = { entity, deadline: bench.now + timeout };
     const payload = this.#requests.push(request) - 1;
-    this.#router.call({ ...entity, kind: 'run', payload, requestId: undefined, timeout }).then(
+    return this.#router.call({ ...entity, kind: 'run', payload, requestId: undefined, timeout }).then(
       ({ value }) => (request.result = value),
       (error: Error) => {
         request.result = describe(error as never);
@@ -267,7 +267,26 @@ class RoutingModel {
     this.#publish(this.#owners.slice(1));
     this.#table = { ...this.#table, failure: FAILURE };
     await this.#drain();
+    await this.#insist();
     this.#publish();
+  }
+
+  /** A caller that repeats every failed call must not starve the event loop. */
+  async #insist(): Promise<void> {
+    const bench = this.#bench;
+    void this.#router.reroute();
+    await bench.advance(PERIOD);
+    let turns = 0;
+    const repeat = async (): Promise<void> => {
+      for (let attempt = 0; attempt < 6; attempt++) {
+        await this.#call(ENTITIES[0] as Entity);
+        bench.after(0, () => turns++);
+      }
+      bench.expect('whether timers run between failed calls', turns > 0, true);
+    };
+    void repeat();
+    await bench.advance(PERIOD);
+    bench.expect('the repeated calls that do not fail', this.#open, []);
   }
 
   async #reroute(): Promise<void> {
