@@ -90,6 +90,11 @@ export class Placement {
     return this.hosts.some((host) => host.catalogue === undefined || this.meets(host, need));
   }
 
+  /** Whether a host that cannot host for now, for example because it has lost its store, has the code for a need. */
+  canMeetLater(need: Need): boolean {
+    return this.members.some((host) => host.cannotHost === true && !host.isLeaving && this.meets(host, need));
+  }
+
   /** Whether the work of a need will leave `process` for a host that can do it. */
   moves(need: Need, process: string): boolean {
     const best = this.best.get(need.type) ?? [];

@@ -256,7 +256,7 @@ export class Coordinator implements Coordinating, KernelListener {
   async onNeed(need: Need, retryIn: number | undefined): Promise<boolean> {
     // The work may come from a host that has only just started.
     await this.peers?.refreshAgain();
-    if (retryIn === undefined && !this.placement.canMeet(need)) return false;
+    if (retryIn === undefined && !this.placement.canMeet(need)) return this.placement.canMeetLater(need);
     const isNew = this.needs.add(need, retryIn);
     if (!this.placement.moves(need, this.member.process)) {
       if (isNew) this.kernel.host.log.warn({ ...need }, `saved work waits for a host with ${describeNeed(need)}`);

@@ -30,10 +30,13 @@ export class HeldCalls {
     const held: Held = [[call, reply]];
     const isGone = (): boolean => this.entities.get(id) !== held;
     this.entities.set(id, held);
-    void this.waits.whileMoving(need, isGone).then(() => {
+    // The wait can last as long as an outage, so it ends with the call that began it.
+    const isOver = (): boolean => isGone() || reply.settled;
+    void this.waits.whileMoving(need, isOver).then(() => {
       if (isGone()) return;
       this.entities.delete(id);
-      for (const [each, itsReply] of held) this.resume(each, itsReply, each[3] === call[3]);
+      const rejected = reply.settled ? undefined : call[3];
+      for (const [each, itsReply] of held) this.resume(each, itsReply, itsReply.settled || each[3] === rejected);
     });
     return true;
   }

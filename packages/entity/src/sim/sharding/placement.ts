@@ -83,6 +83,11 @@ function verify(bench: Bench, members: readonly Member[]): void {
         hosts.some((each) => !each.catalogue || isAble(each)),
       );
       bench.expect(
+        'whether a broken host can meet it',
+        placement.canMeetLater(need),
+        staying.some((each) => each.cannotHost && isAble(each)),
+      );
+      bench.expect(
         'whether work moves',
         placement.moves(need, host.process),
         !chosen.includes(host) && chosen.some(isAble),

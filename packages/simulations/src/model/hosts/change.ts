@@ -116,7 +116,7 @@ export class Change {
 
   async #settle(): Promise<void> {
     const { run, store, assignments } = this.fleet;
-    const delay = (this.plan.delay ?? 2 * PROMPT) + this.holdsFor;
+    const delay = (this.plan.delay ?? (this.fleet.hasLoans ? 6 : 2) * PROMPT) + this.holdsFor;
     const isSettled = (): boolean => {
       const claimed = new Set(this.claims.map(({ shard }) => shard));
       const isPlaced = (shard: number) => this.#layout.claim(shard, store.owners[shard]).owner === store.owners[shard];

@@ -65,11 +65,20 @@ export const CLUSTER_EVENTS: Readonly<Record<string, Event>> = {
     );
   },
 
+  /** No failed call shows the others that their routes are out of date. */
+  async 'a host of an idle cluster is killed'(fleet) {
+    const host = await oneOf(fleet, 2);
+    fleet.members.delete(host.name);
+    await new Change(fleet, { victims: [host], errors: [], delay: 2 * ROUND }).apply([], () =>
+      fleet.run.world.kill(host.name, { powerLoss: true }),
+    );
+  },
+
   async 'a host closes its service and starts it again'(fleet) {
     const { run, store } = fleet;
     const host = await oneOf(fleet, 2);
     host.state = 'absent';
-    await change(fleet, {}, () => fleet.call(host, ({ service }) => service.close()));
+    await change(fleet, { isRacy: host.needs.size > 0 }, () => fleet.call(host, ({ service }) => service.close()));
     // The others may lend types to this start before it fails.
     await new Change(fleet, { errors: [], isRacy: true, delay: ROUND }).apply([], () =>
       fleet.call(host, async ({ open }) => {
@@ -103,8 +112,18 @@ export const CLUSTER_EVENTS: Readonly<Record<string, Event>> = {
         }
       },
     );
+    // The calls to the types that only it lists wait for it.
+    const type = host.types.find((each) => !fleet.layout.best.has(each));
+    const waiting =
+      type &&
+      fleet.call(fleet.hosts[0] as Member, ({ system }) => {
+        const { ask } = refOf(system, { type, key: fleet.newKey(type) });
+        return Promise.all([PROMPT, Infinity].map((timeout) => outcomeOf(ask.read(undefined, { timeout }))));
+      });
+    if (waiting) await run.world.sleep(3 * PROMPT);
     host.state = 'up';
     await change(fleet, { joining: [host], delay: ROUND }, () => store.outages.clear());
+    if (waiting) run.expect('the calls that wait for a host without its store', await waiting, [TIMEOUT, 'ok']);
   },
 
   async 'a host hangs'(fleet) {

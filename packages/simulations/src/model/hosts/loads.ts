@@ -101,7 +101,8 @@ export const calls: Load = async (change) => {
       const recoveredAt = change.isPlanned ? 0 : (change.recoveredAt(target, caller) ?? 0);
       const errors = sentAt < recoveredAt + PROMPT ? (change.plan.errors ?? []) : [];
       expectAmong(run, `the outcome of a call from '${caller.name}'`, outcome, ['ok', ...errors]);
-      const most = 2 * PROMPT + Math.min(change.holdsFor, 2 * HANDOFF_TIMEOUT);
+      // A host releases all shards with loans before the next claim.
+      const most = (change.fleet.hasLoans ? 5 : 2) * PROMPT + Math.min(change.holdsFor, 2 * HANDOFF_TIMEOUT);
       if (outcome === 'ok')
         expectBetween(run, 'the duration of a call', endedAt - Math.max(sentAt, recoveredAt), -Infinity, most);
       else expectBetween(run, 'the duration of a failed call', endedAt - sentAt, 0, CALL_TIMEOUT + PROMPT);

@@ -36,7 +36,8 @@ export async function stop(fleet: Fleet, member: Member): Promise<void> {
   const { run, store, members } = fleet;
   run.note(`a ${member.role} stops`);
   members.delete(member.name);
-  await change(fleet, { stopping: member }, () => run.world.stop(member.name));
+  // Its needs count until it has exited.
+  await change(fleet, { stopping: member, isRacy: member.needs.size > 0 }, () => run.world.stop(member.name));
   run.expect('the links that a stopped process has left open', store.links.get(member.name), 0);
 }
 
