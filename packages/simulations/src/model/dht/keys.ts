@@ -66,6 +66,11 @@ export class KeyModel {
     run.expect('a scan', pages.flatMap(({ keys }) => keys.slice(0, limit)).sort(), expected);
   }
 
+  /** Returns the versions that replicas lack. Tombstones are left out, because a purge may be in progress. */
+  async differences(store: dht.DhtHandle): Promise<dht.ReplicaReport['samples']> {
+    return (await store.check()).samples.filter(({ key }) => this.values.has(key));
+  }
+
   #someKeys(): string[] {
     const run = this.#run;
     return [...new Set(run.several(run.pick('batch', [2, 4, 24]), () => run.pick('key', this.all)))];

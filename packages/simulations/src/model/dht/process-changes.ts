@@ -238,7 +238,7 @@ async function stayAway(op: ProcessOperator, ids: readonly string[], isRemoved: 
     run.expect('the epoch while too many members are missing', await epoch(), op.ring.epoch);
     await op.resume(ids);
     for (const id of ids) await op.untilReady(id);
-    const { samples } = await op.call(({ store }) => store.check());
+    const samples = await op.call(({ store }) => op.keys.differences(store));
     run.expect(
       'the writes that a ready member lacks',
       samples.filter(({ member }) => ids.includes(member)),

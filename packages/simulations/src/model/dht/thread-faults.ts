@@ -31,11 +31,7 @@ export default onThreads('model:dht-threads', {
       op.expectLog(FILES_MISSING, fault === 'files');
       await op.call(async ({ store, system }) => {
         await op.until('the health', async () => partOf(await system.health(), 'dht')?.state, 'ok');
-        run.expect('the differences in a healthy store', await store.check(), {
-          differences: 0,
-          samples: [],
-          unreachable: [],
-        });
+        run.expect('the differences in a healthy store', await op.keys.differences(store), []);
       });
       await op.verify();
       await op.operate();
@@ -273,7 +269,7 @@ async function diverge(op: ThreadOperator): Promise<void> {
     for (const key of PLAIN_KEYS) op.keys.values.set(key, [op.run.nextId()]);
     await store.repair();
     await Promise.all(PLAIN_KEYS.map((key) => store.put(key, op.keys.values.get(key)?.[0], { n: 1, w: 1 })));
-    op.run.expect('the differences', (await store.check()).differences, 2 * PLAIN_KEYS.length);
+    op.run.expect('the differences', (await op.keys.differences(store)).length, 2 * PLAIN_KEYS.length);
   });
 }
 
