@@ -1,3 +1,4 @@
+import type { Ref } from 'troupe';
 import { type DhtHandle, type PartitionStrategy, type RebalanceProgress, start } from 'troupe/dht';
 import { hashKey } from 'troupe/hash-ring';
 import { describe, expect, it } from 'vitest';
@@ -87,6 +88,15 @@ describe('members', () => {
       await store.rebalanced();
       await Promise.all([system.kill('n1'), system.kill('n2')]);
       await store.rebalanced({ timeout: 8_000 });
+    }));
+
+  it('let the Raft group quiesce after one has left', () =>
+    simulate(4, async (system, world) => {
+      const store = await start(system, { ...SMALL, nodes: FIVE.slice(0, 4) });
+      await store.leave('n4');
+      await world.sleep(10_000);
+      const voter = await system.whereis<Ref<{ request(request: object): unknown }>>('dht.raft/n1');
+      expect(await voter?.ask.request({ kind: 'status' })).toMatchObject({ status: { isQuiescent: true } });
     }));
 
   it('are added once by overlapping calls of addMember', () =>

@@ -112,7 +112,7 @@ export class Recovery {
     const storage = { directory: raftPath, restore: { file: this.#state, from: this.#scratchName } };
     await (await start(owner, { machine: DhtControl, name: this.#name, nodes: { [voter]: node }, storage })).close();
     await removeDurably(disk, this.#state);
-    await disk.remove(this.#path);
+    await removeDurably(disk, this.#path);
     log.warn({ path, voter }, 'recovered a store without a majority: writes that only the lost members had are gone');
   }
 }

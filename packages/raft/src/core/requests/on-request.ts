@@ -4,6 +4,7 @@ import { onMemberEnded } from '../election/election.ts';
 import { onTransferLeadership } from '../election/leadership-transfer.ts';
 import { onTakeSnapshot } from '../log/compaction.ts';
 import { onChangeMembership } from '../membership/configuration-change.ts';
+import { configurationOf, isMember } from '../membership/member-roles.ts';
 import { onPropose } from '../replication/propose.ts';
 import { wake } from '../replication/quiescence.ts';
 import { sendHeartbeats } from '../replication/replication.ts';
@@ -16,7 +17,7 @@ import { statusOf } from './status.ts';
 export function onRequest(step: Step, id: RequestId | null, request: RaftRequest): void {
   const objection = objectionTo(request);
   if (objection !== undefined) return reject(step, id, 'malformed-request', `Expected ${objection}.`);
-  if (step.state.settings.quiesceTicks && !isPassive(request))
+  if (step.state.settings.quiesceTicks && !isPassive(request) && !concernsFormerMember(step, request))
     wake(step, request.kind === 'wake' ? request.silentTicks : 0);
   switch (request.kind) {
     case 'propose':
@@ -126,4 +127,10 @@ function isFilled(value: unknown): boolean {
 
 function show(value: unknown): string {
   return Array.isArray(value) ? `${value.length} of them` : typeof value === 'object' ? 'an object' : String(value);
+}
+
+/** The host keeps reporting a removed member that it cannot find, which must not keep the group awake. */
+function concernsFormerMember(step: Step, request: RaftRequest): boolean {
+  if (request.kind !== 'member-ended' || request.member === step.state.volatile.leader) return false;
+  return !isMember(configurationOf(step), request.member);
 }
