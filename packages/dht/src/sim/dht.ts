@@ -17,13 +17,14 @@ import members from './model/members/members.ts';
 import { memberOf, type Node, nodeOf } from './node.ts';
 import { type DhtObserved, observer, SITUATIONS } from './observer.ts';
 import { isSloppy, VOTERS } from './remote.ts';
+import components from './service/components.ts';
 import { STRONG_PREFIX } from './session.ts';
 import { withSharedMemory } from './shared-memory.ts';
 
 type DhtView = View<Node, DhtObserved>;
 
 /** The simulations of single parts against reference models, such as `troupe sim dht:members`. */
-export const focused = [members, client, control];
+export const focused = [members, client, control, components];
 
 /** The simulation of the DHT that `troupe sim dht` runs. */
 export default defineSimulation<Node, DhtObserved>({

@@ -40,6 +40,8 @@ export const VOTERS_MAX = 5;
 export const RECOVERY_TICKS = 15_000;
 const START_TICKS = 3_000;
 const IDLE_TICKS = 4_000;
+/** A voter updates its record, and looks for former members. Heartbeats would be several times as many. */
+const IDLE_MESSAGES_MAX = 20;
 export const RESOLVED = 'resolved';
 export const FILES_MISSING: RegExp = /files of a member are missing/;
 export const RAFT_RETRY: RegExp = /cannot update the store's Raft group/;
@@ -103,13 +105,13 @@ export abstract class Operator implements Model<Host> {
     [this.#logged, this.#tolerated] = [[], []];
   }
 
-  /** The Raft group of an idle store only updates its record. Returns the number of the failure detector's messages. */
+  /** The Raft group of an idle store quiesces. Returns the number of the failure detector's messages. */
   async idle(process: string): Promise<number> {
     const { world } = this.run;
     await world.sleep(IDLE_TICKS);
     const counts = await this.call(() => messagesDuring(world.sleep(IDLE_TICKS)), process);
     const { 'dht.raft': raft = 0 } = counts;
-    this.run.expect(`a Raft group with ${raft} messages is idle`, raft <= 2 * this.voters.length, true);
+    this.run.expect(`a Raft group with ${raft} messages is idle`, raft <= IDLE_MESSAGES_MAX * this.voters.length, true);
     return counts['dht.members'] ?? 0;
   }
 
