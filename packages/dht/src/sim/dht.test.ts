@@ -1,4 +1,4 @@
-import { coreRunnable, RandomChooser } from '@troupe/sim';
+import { coreRunnable, processRunnable, RandomChooser } from '@troupe/sim';
 import { injectBug, loadSimulation } from '@troupe/simulations';
 import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
@@ -63,8 +63,9 @@ describe('the DHT simulation', { timeout: 60_000 }, () => {
 });
 
 it.each(focused)('$name matches its reference model', { timeout: 60_000 }, async (simulation) => {
+  const runnable = 'processes' in simulation ? processRunnable(simulation) : coreRunnable(simulation);
   for (let seed = 0; seed < repetitions(4); seed++)
-    expect((await coreRunnable(simulation).run(new RandomChooser(seed))).violation, `seed ${seed}`).toBeUndefined();
+    expect((await runnable.run(new RandomChooser(seed))).violation, `seed ${seed}`).toBeUndefined();
 });
 
 describe('the check of each level', () => {
