@@ -49,6 +49,7 @@ export class Activations implements Workload {
     'fail to save': [1, () => this.#failToSave()],
     'lose a commit': [1, () => this.#loseCommit()],
     'stop during an activation': [2, () => this.#stop()],
+    'stop during a handler': [1, () => this.#stopHandler()],
   };
   readonly #harness: Harness;
   readonly #entities: Entity[];
@@ -370,6 +371,22 @@ export class Activations implements Workload {
     });
     run.expect('the reply after a lost commit', reply, UNAVAILABLE);
     await this.#call(entity);
+  }
+
+  /** A handler that returns when its signal aborts is saved, but starts no work. The calls behind it do not run. */
+  async #stopHandler(): Promise<void> {
+    const [harness, entity] = [this.#harness, this.#pick()];
+    const reply = this.#write(entity, async (state, ctx) => {
+      await new Promise((resolve) => ctx.signal.addEventListener('abort', resolve));
+      this.#start(entity, 'late', state, ctx);
+      entity.count = ++state.count;
+    });
+    const queued = entity.type.write(entity.key, (state) => state.count++);
+    await harness.sleep(2 * HANDOFF_TIMEOUT);
+    this.#expectAll('stopped');
+    await harness.entities.close();
+    harness.run.expect('the replies', [await reply, await queued], [undefined, 'TROUPE_STOPPED']);
+    await harness.open();
   }
 
   /** An entity that has not become active runs no handler, and no `passivated` hook. */

@@ -40,6 +40,7 @@ const EFFECTS = [
   ...([
     'reliable tell',
     'own ref.tell',
+    'own ref.tell',
     'ref.tell',
     'actor ref.tell',
     'publish',
@@ -255,7 +256,7 @@ export class Effects implements Workload {
     }
   }
 
-  #cause({ site, ctx, refs, inContext }: Subject, effect: Effect, label: string): unknown {
+  #cause({ site, status, ctx, refs, inContext }: Subject, effect: Effect, label: string): unknown {
     const { run } = this.#harness;
     const target = /durable|reliable/.test(effect) ? this.#durable : this.#transient;
     const payload = target.payload(() => this.#arrive(label, trace.getStore()), label);
@@ -286,7 +287,7 @@ export class Effects implements Workload {
       case 'reliable tell':
         return tellReliably(ctx, target.ref(''), 'write', payload);
       case 'own ref.tell':
-        return run.pick('ref', refs.slice(0, 4)).tell.write(payload);
+        return run.deal('telling ref', status === 'running' ? refs : refs.slice(0, 4)).tell.write(payload);
       case 'ref.tell':
         return target.ref('').tell.write(payload);
       case 'actor ref.tell':
@@ -313,7 +314,7 @@ function predict(
   const [isHeld, isAbandoned] = [isHandler && status === 'running', status === 'abandoned'];
   const time = isHeld ? 'saved' : 'now';
   const call = isAbandoned ? REVOKED : 'now';
-  const inferred = isInContext && status === 'running' ? time : undefined;
+  const inferred = status === 'running' ? time : undefined;
   const refTell = !isLatest ? inferred : isHandler ? INVALID : call;
   switch (effect) {
     case 'kept tell':

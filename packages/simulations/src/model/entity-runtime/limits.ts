@@ -1,6 +1,7 @@
 /** Uses each documented limit up to its last byte, and beyond. A call beyond a limit must change nothing. */
 import { type EntityContext, eventLog } from '@troupe/entity';
 import { encodeValue, hasOutboxRoom } from '@troupe/entity/extension';
+import { pack } from '@troupe/entity/internal';
 import { type Harness, LAZY_SAVE, type Workload } from './harness.ts';
 import { type Code, type Payload, Programmable } from './programmable.ts';
 
@@ -18,8 +19,8 @@ function sized<T>(bytes: number, make: (padding: Uint8Array) => T): T {
 const value = (bytes: number): Uint8Array => sized(bytes, (padding) => padding);
 
 export class Limits implements Workload {
-  readonly steps: number = 9;
-  readonly expectedLogs: RegExp = /could not be delivered/;
+  readonly steps: number = 10;
+  readonly expectedLogs: RegExp = /could not be delivered|only in memory/;
   readonly operations: Workload['operations'] = {
     'a large state': [1, () => this.#largeState()],
     'large items': [1, () => this.#largeItems()],
@@ -27,6 +28,7 @@ export class Limits implements Workload {
     'large tells': [2, () => this.#largeTells()],
     'a full outbox': [1, () => this.#fullOutbox()],
     'a large range': [1, () => this.#largeRange()],
+    'many request ids': [1, () => this.#manyIds()],
     'much background work': [1, () => this.#manyTasks()],
     'a change after an erase': [1, () => this.#afterErase()],
   };
@@ -197,6 +199,29 @@ export class Limits implements Workload {
       return (await items.range({ reverse })).map(([name]) => name);
     });
     run.expect('the page', page, (reverse ? names.reverse() : names).filter((name) => name !== deleted).slice(0, 4));
+  }
+
+  /** Without attachments, the record keeps 8,192 ids, and the older ones stay in memory. */
+  async #manyIds(): Promise<void> {
+    const [harness, entity] = [this.#harness, this.#entity];
+    const { run, store } = harness;
+    const [length, reply] = [8_256 + run.choose('ids', 100), encodeValue('reply', 'repeated')];
+    const rows = Array.from({ length }, (_, id) => [`${id}`, reply, 'write', harness.now()]);
+    await store.overwrite('Large', 'ids', pack([1, 'Large', 1, encodeValue('state', [0]), [], rows]));
+    await entity.write('ids', (state) => state[0]++);
+    await harness.sleep(LAZY_SAVE);
+    const kept = store.acceptsAnyType ? (harness.tiny('requests.keptInRecord') ?? 64) : 8_192;
+    run.expect('the ids in the record', store.rows.get('Large/ids')?.requests.length, kept);
+    for (const id of [0, run.choose('id', length)])
+      run.expect('a repeated call', await entity.write('ids', () => 'applied', { requestId: `${id}` }), 'repeated');
+    harness.setClockForward(600_000);
+    await entity.write('ids', (state) => state[0]++);
+    await harness.sleep(LAZY_SAVE);
+    run.expect(
+      'the ids and pages after ten minutes',
+      [store.rows.get('Large/ids')?.requests.length, store.parts.size],
+      [Math.min(kept, 64), 0],
+    );
   }
 
   async #manyTasks(): Promise<void> {

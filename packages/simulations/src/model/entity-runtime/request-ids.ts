@@ -163,18 +163,20 @@ export class RequestIds implements Workload {
           ? run.pick('kind', ['fail', 'other', 'other', 'erase'])
           : 'add';
       const fresh = this.#newCall(kind === 'erase' && count > 8 ? 'add' : kind);
-      const earlier = run.oneIn(3, 'repeat') ? this.#earlier() : undefined;
-      const { id, kind: earlierKind, contents } = earlier ?? fresh;
-      const other = { ...contents, value: fresh.contents.value };
-      const call = {
-        id,
-        kind: kind === 'other' && !earlier?.release ? kind : earlierKind,
-        contents: earlier && run.oneIn(3, 'other payload') ? other : contents,
-      };
+      const call = run.oneIn(3, 'repeat') ? this.#withEarlierId(fresh) : fresh;
       if (verb === 'ask' || call.kind !== 'erase') calls.push(this.#call(verb, call));
-      if (run.oneIn(8, 'pause')) await harness.sleep(3);
+      if (run.oneIn(count < 8 ? 2 : 8, 'pause')) await harness.sleep(4);
     }
     await Promise.all([...calls, last && this.#call(verb, last)]);
+  }
+
+  /** Repeats an earlier call, sometimes with the payload or the handler of a new one. */
+  #withEarlierId(fresh: Call): Call {
+    const earlier = this.#earlier();
+    if (earlier === undefined) return fresh;
+    const { value } = (this.#harness.run.oneIn(3, 'other payload') ? fresh : earlier).contents;
+    const { kind } = fresh.kind === 'other' && !earlier.release ? fresh : earlier;
+    return { id: earlier.id, kind, contents: { ...earlier.contents, value } };
   }
 
   /** A compensation has the id of its step. With another payload, it is a call of its own. */
@@ -307,6 +309,13 @@ export class RequestIds implements Workload {
       archive.filter(([, expiresAt]) => expiresAt < begin),
       [],
     );
+    if (harness.tiny('request-archive.mergedMax') === undefined)
+      harness.expectBetween(
+        'the unmerged pages',
+        archive.filter(([, , isErased]) => !isErased).length,
+        0,
+        Math.log2(this.#total.ids) + 2,
+      );
     run.expect('the pages and their expiry', [store.parts.size, row.dueAt], [archive.length, archive[0]?.[1]]);
     for (const rows of [requests, ...store.parts.values().map(unpack)] as EntityRecord['requests'][]) {
       const replyBytes = rows.slice(-1_024).reduce((sum, [, reply]) => sum + reply.length, 0);

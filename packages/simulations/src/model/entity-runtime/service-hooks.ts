@@ -64,6 +64,11 @@ export class ServiceHooks implements Workload {
       ) as never;
   }
 
+  /** The sweeps of a quiet service back off to ten seconds. */
+  finish(): Promise<void> {
+    return this.#harness.sleep(10_000);
+  }
+
   get #host(): ShardHost {
     return partOf(this.#harness.system.kernel, ShardHost, 'workflow');
   }
