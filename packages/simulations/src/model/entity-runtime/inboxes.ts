@@ -120,7 +120,13 @@ export class Inboxes implements Workload {
 
   #expectErase(outcome: unknown, isProtected: boolean): void {
     this.#harness.run.expect('an erase', outcome, isProtected ? 'TROUPE_ENTITY_HAS_SET_ASIDE' : true);
-    if (!isProtected) [this.#setAside, this.#applied] = [[], []];
+    if (isProtected) return;
+    [this.#setAside, this.#applied] = [[], []];
+    this.#harness.run.expect(
+      'whether it may have items',
+      this.#harness.store.rows.get('Mailbox/')?.extras?.hasItems,
+      undefined,
+    );
   }
 
   /** Behind a slow handler, messages are accepted until the inbox is full. The others wait, and keep their order. */

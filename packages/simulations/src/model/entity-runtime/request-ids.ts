@@ -196,7 +196,7 @@ export class RequestIds implements Workload {
     const { run, store } = harness;
     const call = this.#newCall('erase');
     await (run.oneIn(2, 'under load') ? this.#burst('ask', call) : this.#call('ask', call));
-    if (run.oneIn(2, 'write again')) await this.#call('send', this.#newCall('add'));
+    if (run.oneIn(2, 'write again')) await this.#call('send', { ...this.#newCall('add'), id: '0.1' });
     await this.#call('ask', {
       ...call,
       contents: run.oneIn(2, 'other payload') ? { ...call.contents, value: 0 } : call.contents,
@@ -270,7 +270,7 @@ export class RequestIds implements Workload {
     this.#total.ids++;
     this.#total.bytes += 32 + (contents.bytes > REPLY_BYTES_MAX ? 0 : contents.bytes);
     if (kind !== 'erase') return reply;
-    this.#remembered.delete('add 0.1');
+    if (this.#remembered.get('add 0.1')?.release) this.#remembered.delete('add 0.1');
     for (const [other, each] of this.#remembered) each.erased = other === key ? 'by this call' : 'later';
     return reply;
   }
