@@ -1,4 +1,4 @@
-/** Predicts many small workflows, which use every feature. */
+/** Predicts many small workflows, with half of the themes in each seed. */
 import { type ModelSimulation, modelSimulation } from '../simulation.ts';
 import { TimelineModel } from './timeline-model.ts';
 
@@ -6,7 +6,11 @@ const THEMES = ['steps', 'events', 'races', 'children', 'changes', 'versions', '
 
 const simulation: ModelSimulation = modelSimulation(
   'model:workflow-timeline',
-  (run) => new TimelineModel(run, THEMES),
+  (run) =>
+    new TimelineModel(
+      run,
+      Array.from({ length: THEMES.length / 2 }, () => run.deal('theme', THEMES)),
+    ),
   [],
 );
 
