@@ -59,7 +59,7 @@ interface Reader {
 }
 
 export class Streams implements Workload {
-  readonly steps: number = 150;
+  readonly steps: number = 200;
   readonly expectedLogs: RegExp = /^a stream changed/;
   readonly operations: Workload['operations'] = {
     'open a stream': [14, () => this.#open()],
@@ -69,6 +69,7 @@ export class Streams implements Workload {
     'share a view': [1, () => this.#share()],
     'stop reading': [1, () => this.#wait()],
     'lose the shard': [1, () => this.#lose()],
+    'change the defaults': [1, () => this.#changeDefaults()],
   };
   readonly #harness: Harness;
   readonly #entity: Programmable<State>;
@@ -102,6 +103,12 @@ export class Streams implements Workload {
 
   async finish(): Promise<void> {
     while (this.#readers.size > 0) await this.#closeOne();
+  }
+
+  async #changeDefaults(): Promise<void> {
+    await this.finish();
+    this.#harness.defaults = this.#harness.run.deal('defaults', ['0.4', '0.4', '0.3']);
+    await this.#harness.crash();
   }
 
   #forget(reader: Reader): void {
