@@ -54,6 +54,7 @@ export { entityPart } from './service/start.ts';
 export { classifyStates } from './service/stored-definitions.ts';
 export { messageOfStaged, type StagedMessage } from './sharding/relay-entity.ts';
 export { ShardHost } from './sharding/shard-host.ts';
+export { EntityTables } from './store/entity-tables.ts';
 export { identifyBeforeClaim } from './store/identity.ts';
 export { keysWithPrefix } from './store/key-pages.ts';
 export { saveOwnRecords } from './store/own-records.ts';

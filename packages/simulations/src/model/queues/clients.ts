@@ -7,6 +7,7 @@ import { attach, start } from '@troupe/queue';
 import type { SimulatedProcess } from '@troupe/sim';
 import type { Model, Run } from '../run.ts';
 import { type ModelSimulation, modelSimulation } from '../simulation.ts';
+import { redrawThresholds } from '../thresholds.ts';
 import { CheckedProducer } from './checked-producer.ts';
 import { type Client, Deployment, Owner, type StartedConsumer, TOPOLOGIES } from './client-application.ts';
 import { type Job, LEASE, RELEASED, SLACK } from './delivery-ledger.ts';
@@ -63,6 +64,7 @@ class ClientsModel implements Model<Client> {
   }
 
   async start(process: SimulatedProcess<Run>): Promise<Client> {
+    if (process.incarnation === 1 && process.name === 'a') redrawThresholds(this.#run, /^queue/);
     const client = await this.#deployment.start(process);
     if (process.name === 'a') await this.#attachProducer(client);
     return client;
@@ -80,6 +82,8 @@ class ClientsModel implements Model<Client> {
         count === crashAt ? ['crash', () => this.#crashes()] : run.deal('operation', this.#operations);
       await this.#untilQuiet();
       run.note(`${label} (${topology})`);
+      // A busy consumer would need many renewals to recover a lease in tiny pages.
+      redrawThresholds(run, count === crashAt ? /^queue(?!.*movesMax)/ : /^queue/);
       await operation();
       await this.#verify();
     }

@@ -49,7 +49,7 @@ class LanesModel implements Model {
   readonly #operations = Object.entries<[weight: number, (lane: ReferenceLane) => Promise<unknown>]>({
     exchange: [22, (lane) => this.#exchange(lane)],
     add: [6, () => this.#add()],
-    'add from an entity': [1, () => this.#addCommitted()],
+    'add from an entity': [2, () => this.#addCommitted()],
     'append to the intake': [1, () => this.#append(false)],
     'move the clock': [7, (lane) => this.#moveClock(lane)],
     join: [2, (lane) => this.#consumerOf(lane).join(this.#topic.ref, !this.#run.oneIn(4, 'same thread'))],

@@ -28,7 +28,7 @@ const VERSIONS: readonly DurableTopic<string>[] = [
 ].map((options, index) =>
   defineDurableTopic({ url: `${import.meta.url}?${index}` }, 'Events', {
     ...options,
-    deduplicationWindow: 2_000,
+    deduplicationWindow: 8_000,
   } as never),
 );
 

@@ -45,7 +45,7 @@ export interface Backend {
 
 export const memory = (run: Run): Backend => ({
   name: 'memory',
-  option: (storeId) => (run.oneIn(2, 'custom') ? { ...memoryStore(), storeId } : 'memory'),
+  option: (storeId) => (run.deal('custom', [true, false]) ? { ...memoryStore(), storeId } : 'memory'),
 });
 
 export const raft: Backend = {

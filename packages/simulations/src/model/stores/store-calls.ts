@@ -1,6 +1,7 @@
 /** Draws the calls of the `EntityStore` contract and of a reader, and compares their results with the reference. */
 import type { EntityChange, EntityId, EntityItemRange, OpenEntityStore, ServiceKind } from '@troupe/entity';
 import {
+  EntityTables,
   keysWithPrefix,
   NAMESPACES,
   qualified,
@@ -14,6 +15,7 @@ import { entriesOf, type ReferenceStore, textOf } from './reference-store.ts';
 /** They are prefixes of each other, and sort differently as UTF-8. */
 const KEYS = ['', 'a', 'a\0', 'a/b', 'a\u00ff', 'b', '\ud83d', '\uffff'];
 const BOUNDS = [undefined, undefined, undefined, ...KEYS];
+const ENTRY_BYTES = 64;
 const LIMITS = [1, 2, 3, 100];
 
 /** Returns the ids that a kind of service uses. Several of them share a shard. */
@@ -42,6 +44,8 @@ export class StoreCalls {
   readonly #contents: Contents;
   readonly #reference: ReferenceStore;
   readonly #ids: readonly EntityId[];
+  /** Gets the same changes, because a Raft store does not show the size on which its memory limit rests. */
+  readonly #tables = new EntityTables();
 
   constructor(run: Run, store: OpenEntityStore, contents: Contents) {
     this.#run = run;
@@ -104,6 +108,7 @@ export class StoreCalls {
 
   async save(changes: readonly EntityChange[] = this.changes()): Promise<void> {
     const fenced = await this.store.save(changes);
+    this.#tables.save(changes.map((change) => ({ ...change, epoch: 0 })));
     this.#run.expect('the fenced changes', fenced, this.#reference.save(changes, this.#contents.checksVersions));
   }
 
@@ -154,6 +159,13 @@ export class StoreCalls {
   }
 
   async verify(): Promise<void> {
+    const { bytes, data } = this.#tables;
+    const records = data.types
+      .values()
+      .flatMap((rows) => rows.entries().map(([key, { record }]) => [key, record] as const));
+    const entries = [...records, ...data.collections.values().flatMap((items) => items)];
+    const size = entries.reduce((sum, [key, value]) => sum + ENTRY_BYTES + key.length + value.length, 0);
+    this.#run.expect('the size in memory, and after a snapshot', [bytes, new EntityTables(data).bytes], [size, size]);
     const ranges = this.#ids.map((id) => ({ ...id, limit: 100, bytes: 2 ** 20 }));
     await Promise.all([this.#load(this.#ids), this.#list(ranges), this.#due(this.shards, 2 ** 50, 100)]);
   }

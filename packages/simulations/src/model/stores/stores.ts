@@ -6,7 +6,7 @@ import { StoreModel } from './store-model.ts';
 const simulation: ModelSimulation = {
   ...modelSimulation(
     'model:stores',
-    (run) => new StoreModel(run, [directory(run), directory(run), raft, memory(run)], 28),
+    (run) => new StoreModel(run, [directory(run), directory(run), raft, memory(run)], 36),
     ['power loss', 'merge', 'raft store', 'memory store'],
   ),
   nodeApis: 'simulate',
