@@ -47,6 +47,8 @@ export class Deployment {
   readonly defaults: '0.3' | '0.4';
   storage!: StartOptions['storage'];
   storeCalls = 0;
+  /** The spans of the handlers on the first process's main thread that have not ended as they should. */
+  openSpans = 0;
   outage = { until: 0, fails: false };
   readonly #directory: string;
   readonly #store = memoryStore();
@@ -75,7 +77,10 @@ export class Deployment {
     });
     const storage =
       topology === 'directory' || topology === 'worker' ? { directory: this.#directory } : this.#link(sleep);
-    if (name === 'a') this.storage = storage;
+    if (name === 'a') {
+      this.storage = storage;
+      this.#instrument(system);
+    }
     return { system, queues: await start(system, { queues: [this.ledger.queue, Idle], storage }) };
   }
 
@@ -90,6 +95,22 @@ export class Deployment {
       grace,
     });
     return () => (closedBy === 'handle' ? queues : consumer).close();
+  }
+
+  #instrument({ kernel }: System): void {
+    this.openSpans = 0;
+    const span = {
+      run: <R>(handler: () => R): R => {
+        this.openSpans++;
+        return handler();
+      },
+      end: (hasFailed: boolean, error: unknown) => (this.openSpans -= Number(hasFailed === (error !== undefined))),
+    };
+    kernel.current.interceptor = {
+      capture: () => undefined,
+      begin: ({ cell }) => (cell.type.name === this.ledger.queue.name ? span : undefined),
+      resume: (_context, step) => step(),
+    };
   }
 
   #link(sleep: (ticks: number) => Promise<void>): EntityStore {

@@ -3,6 +3,7 @@
  * the operator's calls come at quiet moments, so that their effect on each message is known.
  */
 import { BLOCKING_ALLOWANCE } from '@troupe/actors/internal';
+import type { NodeLoad } from '@troupe/entity';
 import { attach, start } from '@troupe/queue';
 import type { SimulatedProcess } from '@troupe/sim';
 import type { Model, Run } from '../run.ts';
@@ -21,6 +22,7 @@ const RECOVERY = 6_000;
 const SETTLE_TIME = 1_500;
 /** The time in which a cluster takes back the jobs of a killed process. */
 const EXIT_DETECTION = 6_000;
+const PASSIVATION = 100_000;
 const CANCELLED = 'TROUPE_QUEUE_MESSAGE_CANCELLED';
 /** Idle time costs more with a worker thread or a cluster. */
 const OPERATIONS = { 'external store': 75, directory: 40, worker: 20, cluster: 8 } as const;
@@ -37,6 +39,7 @@ class ClientsModel implements Model<Client> {
     enqueue: [7, () => this.#enqueue(7)],
     consume: [3, () => this.#consume()],
     'close a consumer': [3, () => this.#close([...this.#ledger.consumers].slice(0, 1))],
+    'consume briefly': [2, () => this.#consumeBriefly()],
     wait: [2, () => this.#idle()],
     cancel: [2, () => this.#cancel()],
     pause: [1, () => this.#pause()],
@@ -128,8 +131,9 @@ class ClientsModel implements Model<Client> {
     const [run, ledger] = [this.#run, this.#ledger];
     await this.#untilQuiet();
     await this.#inMain(async ({ system, queues }) => {
-      const isHandling = ledger.attempts.values().some(({ consumer }) => consumer.thread === 'a/main');
-      run.expect('how long the thread may block', system.kernel.stats[BLOCKING_ALLOWANCE], isHandling ? LEASE : 0);
+      const handlers = [...ledger.attempts].filter(({ consumer }) => consumer.thread === 'a/main').length;
+      run.expect('the open spans', this.#deployment.openSpans, handlers);
+      run.expect('how long the thread may block', system.kernel.stats[BLOCKING_ALLOWANCE], handlers > 0 ? LEASE : 0);
       const { depth, active, dead, completed, retried } = await queues.stats(ledger.queue);
       const counts = [ledger.inState('waiting', 'running'), ledger.inState('running'), ledger.inState('dead')].map(
         ({ length }) => length,
@@ -180,6 +184,27 @@ class ClientsModel implements Model<Client> {
       const owner = await system.spawn(Owner, undefined, { node: thread.slice(2), restart: 'temporary' });
       return () => system.stop(owner);
     }, thread);
+  }
+
+  /** Closes a consumer that may be joining or fetching. It must return what it has not started. */
+  #consumeBriefly(): Promise<void> {
+    const [run, ledger] = [this.#run, this.#ledger];
+    const consumer: StartedConsumer = {
+      thread: 'a/main',
+      readyAt: Infinity,
+      isClosing: false,
+      concurrency: 3,
+      grace: 0,
+      closedBy: 'consumer',
+    };
+    ledger.consumers.add(consumer);
+    return this.#inMain(async ({ system }) => {
+      const close = await this.#deployment.consume(system);
+      await run.world.sleep(run.deal('lifetime', [0, 2, 4, 6, 8, 12]));
+      await this.#close([consumer], close);
+      // The returned messages count towards the rate limit.
+      ledger.busyUntil += SLACK + (ledger.queue.settings.rateLimit?.per ?? 0);
+    });
   }
 
   /** @param closeAll Closes the consumers indirectly, each with its grace. */
@@ -388,6 +413,14 @@ class ClientsModel implements Model<Client> {
       await this.#inMain(async ({ system, queues }) => {
         if (run.deal('purged', [true, false])) await queues.purge(ledger.queue);
         const { depth, dead } = await queues.stats(ledger.queue);
+        // A stream that a client has left open would keep the queue in memory.
+        if (deployment.topology === 'directory') {
+          await run.world
+            .sleep(PASSIVATION)
+            .then(() => run.note('idle'))
+            .then(() => run.world.sleep(PASSIVATION));
+          run.expect('the active queues', ((await queues.status()).get('main') as NodeLoad).active, 0);
+        }
         await queues.close();
         await start(system, { queues: [Idle], storage: deployment.storage }).then(() => run.world.sleep(1_200));
         const reports = (await system.health()).parts.flatMap(

@@ -163,7 +163,7 @@ export class StoreCalls {
     const records = data.types
       .values()
       .flatMap((rows) => rows.entries().map(([key, { record }]) => [key, record] as const));
-    const entries = [...records, ...data.collections.values().flatMap((items) => items)];
+    const entries = [...records, ...data.collections.values().flatMap((items) => items.entries())];
     const size = entries.reduce((sum, [key, value]) => sum + ENTRY_BYTES + key.length + value.length, 0);
     this.#run.expect('the size in memory, and after a snapshot', [bytes, new EntityTables(data).bytes], [size, size]);
     const ranges = this.#ids.map((id) => ({ ...id, limit: 100, bytes: 2 ** 20 }));
