@@ -145,6 +145,11 @@ class ClusterFounding {
     const reasons = [...process.healthChecks].flatMap((check) => check().parts ?? []).map(({ reason }) => reason);
     if (!isInterrupted)
       run.expect('a start', outcome ? resultOf(outcome) : `waits for ${reasons[0]?.split(': ')[1]}`, expected);
+    const running = this.#othersOf(founder)
+      .filter((each) => each.phase === 'running')
+      .map((each) => each.self);
+    if (expected === CODES.missing && known === undefined)
+      run.expect('the processes in the error', outcome?.error?.data?.['running'], running);
     if (outcome !== undefined && outcome.code !== 'ok') return void this.#up.delete(self);
     const origin = await this.#storedOrigin(self);
     if (outcome === undefined)

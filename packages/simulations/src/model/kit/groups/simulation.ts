@@ -13,7 +13,7 @@ export default kitSimulation('model:groups', {
   'a group is founded in a cluster': [foundInCluster, 5],
   'records are kept on threads': [keepRecordsOnThreads, 5],
   'records are kept in a cluster': [keepRecordsInCluster, 4],
-  'reports arrive in any order': [receiveReports, 10],
+  'reports arrive in any order': [receiveReports, 20],
   'a keeper is interrupted': [interruptKeeper, 6],
   'many members are removed': [decideOften, 1],
   'a member is changed': [changeOwnMember, 15],

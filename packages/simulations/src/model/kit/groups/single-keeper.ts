@@ -2,6 +2,7 @@
 import type { HeldPeers } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
 import { RecordKeeper, type RecordOptions, type RecordReport, type ReportChannel } from '@troupe/service-kit/internal';
+import { codeOf } from '../../run.ts';
 import type { LightProcess } from '../light-process.ts';
 import { CODES, NAMES, type Site } from '../site.ts';
 import { MemberStore, OUTDATED, type Stamp } from './member-store.ts';
@@ -26,7 +27,7 @@ function createKeeper({ host }: LightProcess, options: RecordOptions, isInMemory
 export async function receiveReports(site: Site): Promise<void> {
   const receiver = new Receiver(site);
   await receiver.check();
-  const startsAt = site.run.choose('start', 4);
+  const startsAt = site.run.choose('start', 7);
   for (let step = 0; step < 12 && receiver.rejection === undefined; step++)
     await (step === startsAt ? receiver.start() : receiver.receive());
 }
@@ -106,6 +107,7 @@ class Receiver {
       run.expect('the gate', await this.#gate?.ask.isOpen({ id, attempts }), isOpen && this.rejection === undefined);
     }
     await this.#expectHealth();
+    await this.#expectAdmission();
   }
 
   #drawReport(): RecordReport {
@@ -146,6 +148,18 @@ class Receiver {
       !isNew && this.rejection !== undefined,
       witnesses.length > this.#faults,
     ]);
+  }
+
+  /** A process may add a member unless only other machines run, apart from those of processes that may lie. */
+  async #expectAdmission(): Promise<void> {
+    const machines = [...this.#reports.values()].flatMap(({ running, machine }) => (running && machine) ?? []);
+    const same = machines.filter((machine) => machine === this.#machine).length;
+    const differs = this.#machine !== undefined && same <= this.#faults && machines.length - same > this.#faults;
+    this.#site.run.expect(
+      'an admission',
+      await this.#keeper.mustAdmit().catch(codeOf),
+      differs ? OTHER_MACHINE : undefined,
+    );
   }
 
   async #expectHealth(): Promise<void> {
