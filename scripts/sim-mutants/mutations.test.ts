@@ -43,9 +43,9 @@ it('rejects a mutation whose text is gone', () => {
 });
 
 /** Returns a function that runs the instrumented source with some mutants switched on. */
-function instrumented(source: string, mutations: readonly Mutation[]) {
+function instrumented(source: string, mutations: readonly Mutation[], options = {}) {
   const switches = new Switches();
-  const run = new Function('$switches', `return ${instrument(source, [...mutations.entries()])}`)(switches);
+  const run = new Function('$switches', `return ${instrument(source, [...mutations.entries()], options)}`)(switches);
   return (active: number[], ...args: number[]) => {
     switches.reset(active);
     return { result: run(...args), reached: [...switches.reached], changed: [...switches.changed] };
@@ -73,6 +73,14 @@ it('switches a mutation that is only a piece of text', () => {
   const run = instrumented(source, [{ id: 'm', file: 'a.ts', old: '1; at', new: '2; at' }]);
   expect([run([], 1).result, run([0], 1).result]).toEqual([6, 5]);
   expect([run([], 0).reached, run([], 1).reached]).toEqual([[], [0]]);
+});
+
+it('reports a constant condition as a gap if the call in it always returns that constant', () => {
+  const source = '(a) => (new Set([1]).delete(a) ? 1 : 2)';
+  const mutations = mutationsOf('a.ts', source);
+  expect(instrumented(source, mutations)([], 1).changed).toEqual([0, 1]);
+  const run = instrumented(source, mutations, { comparesConditions: true });
+  expect([1, 2].map((a) => run([], a).changed.map((index) => mutations[index]?.new))).toEqual([['false'], ['true']]);
 });
 
 const known: Mutation[] = JSON.parse(readFileSync(new URL('./known.json', import.meta.url), 'utf8'));

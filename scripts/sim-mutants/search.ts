@@ -75,14 +75,22 @@ export class Search {
     await Promise.all(this.#ownThreads.values().map((simulator) => simulator.stop()));
   }
 
-  /** The simulations advance at the same relative pace. Those with many cheap seeds thus catch a mutant first. */
+  /**
+   * The models come first, because they catch the most. Otherwise the simulations advance at the same relative pace, so
+   * that those with many cheap seeds catch a mutant first.
+   */
   *#seeds(): Generator<Seed> {
     const { mutants, simulations } = this.#progress;
     const names = mutants.flatMap(({ file, searches }) => (searches ? Object.keys(searches) : simulationsOf(file)));
     const turns = [...new Set(names)].flatMap((simulation) => {
       const { from, count, max } = seedsOf(simulation);
       const length = Math.max(max, ...mutants.map(({ searches }) => searches?.[simulation] ?? 0));
-      return Array.from({ length }, (_, index) => ({ simulation, seed: from + index, share: (index + 1) / count }));
+      const delay = simulation.startsWith('model:') ? 0 : 1;
+      return Array.from({ length }, (_, index) => ({
+        simulation,
+        seed: from + index,
+        share: delay + (index + 1) / count,
+      }));
     });
     for (const { simulation, seed } of turns.sort((a, b) => a.share - b.share)) {
       const { seeds } = (simulations[simulation] ??= { seeds: [] });
