@@ -80,7 +80,7 @@ export function ratiosSection(comparisons: readonly Comparison[], docs: string):
   ];
   const sockets = `${SOCKETS_MARK} The peer is a server behind loopback sockets, while Troupe runs in the client's process. This favours Troupe.`;
   return [
-    'Each row has the lowest and the highest ratio among all workloads of a suite that both sides run. A ratio compares two medians of one run. Troupe is better above 1×, and worse below it.',
+    'Each row has the lowest and the highest ratio among all workloads of a suite that both sides run. A ratio compares two medians of one run, for the first result of a workload. `active-bytes` measures memory, and the others speed. Troupe is better above 1×, and worse below it.',
     `![The ratios of the following table on a logarithmic scale](${docs}${CHART_PATH})`,
     table.join('\n'),
     ...(comparisons.some(({ lowest, highest }) => includesOne(lowest) || includesOne(highest))
