@@ -47,6 +47,12 @@ export async function callersEpisode(run: Run): Promise<void> {
       change(run, run.pick('handler', handlers));
       const [ambient, signalled, owner] = [0, 1, 2].map(() => run.pick('handler', [undefined, ...handlers]));
       const check = (): void => identify(run, system, defaults === '0.2', ambient, signalled, owner);
+      const usesHandle = (defaults !== '0.2' && isRunning(owner)) || (defaults === '0.4' && owner?.model.isRevoked);
+      run.expect(
+        'the user of a handle outside any handler',
+        owner?.handleUser?.label,
+        usesHandle ? owner?.label : undefined,
+      );
       if (defaults !== '0.3') void (ambient ? ambient.run(check) : check());
       else run.expect('the running handlers', handlers[0]?.legacy?.node.running, handlers.filter(isRunning).length);
     });

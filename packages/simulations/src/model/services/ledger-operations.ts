@@ -6,7 +6,7 @@ import { createSystem } from '@troupe/threads';
 import { takeLogs } from '../episodes.ts';
 import { RaftMap } from '../groups/key-value.ts';
 import { codeOf, type Run } from '../run.ts';
-import { SETTLE } from './handles.ts';
+import { HandleOwner, SETTLE } from './handles.ts';
 import { GRANT_TICKS, Ledger, OtherLedger, OUTDATED } from './ledger.ts';
 import { LedgerGroup, MEMBERS } from './ledger-group.ts';
 
@@ -217,10 +217,14 @@ export async function restoredSystemEpisode(run: Run): Promise<void> {
   for (const [group, storage] of groups) await group.start(storage).then(() => group.write());
   const startRaft = (owner: System) => raft.start(owner, { machine: RaftMap, nodes: { a: 'main' }, storage: 'memory' });
   await (await startRaft(system)).propose({ kind: 'put', key: 'key', value: 0 });
+  await clientHost(system).spawn(HandleOwner, null, { name: 'listener' });
   const restore = await system.snapshot({ whenIdle: true });
   for (const [group, storage] of groups) if (storage !== 'memory') await group.write();
   await system[Symbol.asyncDispose]();
   await using restored = await createSystem({ defaults: '0.4', nodes: 'inline', restore });
+  const former: unknown = await restored.whereis('listener');
+  const listener = await clientHost(restored).spawn(HandleOwner, null, { name: 'listener' });
+  run.expect('whether an actor that is not a member is replaced', former !== undefined && listener !== former, true);
   const adopted = await startRaft(restored);
   run.expect('a restored store', await adopted.propose({ kind: 'delete', key: 'key' }), {
     kind: 'deleted',
