@@ -85,7 +85,7 @@ export class Search {
     const turns = [...new Set(names)].flatMap((simulation) => {
       const { from, count, max } = seedsOf(simulation);
       const length = Math.max(max, ...mutants.map(({ searches }) => searches?.[simulation] ?? 0));
-      const delay = simulation.startsWith('model:') ? 0 : 1;
+      const delay = /^(model|dht|entity):/.test(simulation) ? 0 : 1;
       return Array.from({ length }, (_, index) => ({
         simulation,
         seed: from + index,

@@ -7,7 +7,10 @@ const both = (...services: string[]): string[] => services.flatMap((name) => [`s
 /** By package, with the simulation that is most likely to catch a mistake first. */
 const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
   entity: [
-    ...models('entity', 'queue', 'workflow', 'postgres'),
+    'entity:sharding',
+    ...models('entity-runtime', 'hosts', 'workers', 'runtime', 'stores', 'entity', 'queue', 'workflow'),
+    ...models('queue-clients', 'workflow-crashes', 'workflow-moves'),
+    ...models('postgres', 'postgres-stores', 'postgres-intake', 'postgres-tables'),
     'deployment',
     'deployment:postgres',
     'entity',
@@ -17,9 +20,16 @@ const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
     'durable:upkeep',
     ...both('entity'),
   ],
-  queue: [...models('queue', 'postgres'), 'queue', 'deployment', 'deployment:postgres', 'durable', ...both('queue')],
+  queue: [
+    ...models('queue-lanes', 'queue-clients', 'queue', 'postgres', 'postgres-intake'),
+    'queue',
+    'deployment',
+    'deployment:postgres',
+    'durable',
+    ...both('queue'),
+  ],
   workflow: [
-    ...models('workflow', 'postgres'),
+    ...models('workflow-timeline', 'workflow-batches', 'workflow-crashes', 'workflow-moves', 'workflow', 'postgres'),
     'workflow:programs',
     'deployment',
     'workflow',
@@ -27,9 +37,22 @@ const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
     'durable:upkeep',
     ...both('workflow'),
   ],
-  dht: ['model:dht', 'dht', ...both('dht')],
-  replication: ['model:key-value', 'raft', ...both('raft', 'paxos', 'pbft', 'lock')],
+  dht: [
+    'dht:members',
+    'dht:client',
+    'dht:control',
+    'dht:components',
+    ...models('dht', 'dht-handles', 'dht-members', 'dht-threads', 'dht-files', 'dht-processes', 'dht-disks'),
+    'dht',
+    ...both('dht'),
+  ],
+  replication: [
+    ...models('replica-client', 'replica-member', 'handles', 'defined-service', 'key-value'),
+    'raft',
+    ...both('raft', 'paxos', 'pbft', 'lock'),
+  ],
   'service-kit': [
+    ...models('groups', 'volumes', 'handles', 'defined-service', 'stores', 'dht-files', 'workflow-timeline'),
     ...models('own-service', 'key-value', 'dht', 'workflow'),
     ...both('raft', 'own-service', 'paxos', 'pbft', 'dht', 'saga'),
     'entity',

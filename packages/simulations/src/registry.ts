@@ -33,7 +33,10 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   'durable-fifo': () => import('@troupe/broadcast/sim/durable-fifo'),
   'durable-leadership': () => import('@troupe/broadcast/sim/durable-leadership'),
   'durable-total-order': () => import('@troupe/broadcast/sim/durable-total-order'),
-  entity: () => checkingLog(import('@troupe/entity/sim')),
+  entity: async () => ({
+    ...(await checkingLog(import('@troupe/entity/sim'))),
+    onDemand: { 'entity:sharding': async () => (await import('@troupe/entity/sim/sharding')).default },
+  }),
   lock: () => import('@troupe/lock/sim'),
   membership: () => import('@troupe/membership/sim'),
   model: () => import('./model/models.ts'),

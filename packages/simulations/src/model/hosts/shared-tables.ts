@@ -187,5 +187,5 @@ class SharedTablesModel implements Model<Instance> {
 }
 
 export default await onPostgres((database) =>
-  modelSimulation('model:shared-tables', (run) => new SharedTablesModel(run, database), KINDS),
+  modelSimulation('model:postgres-tables', (run) => new SharedTablesModel(run, database), KINDS),
 );

@@ -7,7 +7,7 @@ import { useRecordLog, useSnapshotLog } from './logs.ts';
 import { createVolumes, writeToVolume } from './member-volumes.ts';
 import { useTable } from './tables.ts';
 
-export default kitSimulation('model:stores', {
+export default kitSimulation('model:volumes', {
   'a record log is used': [useRecordLog, 4],
   'a snapshot log is used': [useSnapshotLog, 3],
   'volumes are created': [createVolumes, 2],
