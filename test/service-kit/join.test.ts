@@ -12,7 +12,7 @@ const patiently = { timeout: 60_000 };
 
 it('storage.join rebuilds one lost store, but not two', async () => {
   const errors: unknown[] = [];
-  const logger: typeof SILENT = { ...SILENT, error: (...entry) => void errors.push(entry), child: () => logger };
+  const logger: typeof SILENT = { ...SILENT, error: (...entry) => void errors.push(entry) };
   await using system = await createSystem({ logger });
   const directory = testDirectory();
   const start = (...lost: string[]) => {

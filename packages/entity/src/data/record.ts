@@ -69,6 +69,7 @@ export type InboxRow = readonly [
 /** Consecutive ranges of items in the order of their keys, each with its first key. The last extends to the end. */
 export type ItemVersions = readonly (readonly [from: string, version: number])[];
 
+/** The optional parts of a record. */
 export interface Extras {
   /** Set if the entity has no state, because it was erased or never changed. The record can be deleted at this time. */
   expiresAt?: number;
@@ -94,6 +95,7 @@ export interface Extras {
   setAside?: { readonly count: number; readonly messages: readonly (readonly [id: string, message: Uint8Array])[] };
 }
 
+/** A decoded record, whose state is still encoded. */
 export interface EntityRecord {
   readonly version: number;
   readonly state: Uint8Array;
@@ -112,6 +114,7 @@ let slab = new Uint8Array(0);
 let slabUsed = 0;
 
 // msgpackr returns a view of its shared buffer, which the result must not keep alive.
+/** Encodes a value as plain MessagePack, in a buffer of its own. */
 export const pack = (value: unknown): Uint8Array => new Uint8Array(packr.pack(value));
 
 /** @throws Error if the bytes are malformed */

@@ -54,6 +54,7 @@ export function encodeState(state: unknown, visit: (ref: EntityAddress) => void)
   }
 }
 
+/** Decodes a stored value. `resolve` recreates the refs in it. */
 export function decodeValue(bytes: Uint8Array, resolve: RefResolver): unknown {
   resolver = resolve;
   decoder.reset();

@@ -53,6 +53,7 @@ interface Mark {
   at: number;
 }
 
+/** The last message that one entity has accepted from each sender. */
 export class Marks {
   /** By sender. */
   private readonly marks = new Map<string, Mark>();

@@ -58,6 +58,7 @@ interface Shard {
   readonly activations: Set<Activation>;
 }
 
+/** Runs the entities of the shards that one node owns. */
 export class ShardHost implements Surroundings, KernelListener {
   readonly kernel: BareKernel;
   kind: ServiceKind;

@@ -30,6 +30,7 @@ export interface EntityData {
   readonly collections: Map<string, Map<string, Uint8Array>>;
 }
 
+/** Applies a store's operations to its data in memory. */
 export class EntityTables {
   readonly data: EntityData;
   /** The approximate size of the data. */

@@ -17,6 +17,7 @@ export const ITEM_MESSAGES_MAX = 256;
 /** A producer's batch, or the message of a SQL transaction. */
 export type IntakeValue = { readonly format: 1; readonly messages: readonly NewMessage[] } | StagedMessage;
 
+/** Returns the key of the item at a position of the intake. */
 export const intakeKey = (position: number): string => INTAKE_PREFIX + pad(position);
 
 /** Returns the position and the id of the last message of an item. */

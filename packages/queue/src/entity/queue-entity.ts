@@ -105,6 +105,7 @@ export interface QueueProtocol {
   available(watch: Watch): AsyncGenerator<null>;
 }
 
+/** A ref to a queue's entity. */
 export type QueueRef = EntityRef<QueueProtocol>;
 
 /** Defines the entity of a queue. Its only key is the empty string. */

@@ -16,6 +16,7 @@ import { peekRanked, takeRanked } from './priorities.ts';
 
 /** The most messages of each kind that one exchange moves, which bounds its writes. */
 export const MOVES_MAX: Threshold = threshold('queue.dispatch.movesMax', 128, [1, 2, 5]);
+/** The most messages that one exchange delivers. */
 export const DELIVERIES_MAX: Threshold = threshold('queue.dispatch.deliveriesMax', 256, [1, 2, 5]);
 /** The most messages of a lane that consumers can have, which bounds the size of the state. */
 const ACTIVE_MAX = 4_096;
@@ -28,8 +29,10 @@ export interface Join extends Pick<Lease, 'thread' | 'incarnation'> {
   readonly lane: string;
 }
 
+/** How the handler of one message ended. */
 export type Outcome = { readonly position: number } & (Failure | { readonly error: undefined });
 
+/** A consumer's request in an exchange. */
 export interface Exchange extends Join {
   readonly consumer: number;
   /** The completed messages that have no ordering key and no separate payload. */
@@ -43,6 +46,7 @@ export interface Exchange extends Join {
   readonly lease: number;
 }
 
+/** The queue's reply in an exchange. */
 export interface Reply {
   readonly positions: readonly number[];
   readonly entries: readonly Entry[];

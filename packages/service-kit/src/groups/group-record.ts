@@ -26,6 +26,7 @@ export interface Decision {
 
 export type ByMember<T> = readonly (readonly [NodeId, T])[];
 
+/** What one member has recorded about its group. */
 export interface GroupRecord {
   /** `GROUP/MEMBER`, as in the volume. */
   readonly owner: string;

@@ -42,4 +42,5 @@ const simulation: ProcessSimulation<{ a: System }, Observed> = defineProcessSimu
   always: { 'every result is the one that the model predicts': ({ observed }) => observed.mismatch ?? true },
 });
 
+/** The simulation that `troupe sim entity:sharding` runs. */
 export default simulation;
