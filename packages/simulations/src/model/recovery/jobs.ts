@@ -46,7 +46,7 @@ export const SHORT_TICKS = 350;
 const CONFLICT = 'TROUPE_ENTITY_REQUEST_ID_CONFLICT';
 const ERRORS: Record<Exclude<Trouble, 'timeout'>, () => Error> = {
   error: () => new Error('failed on request'),
-  outage: () => new TroupeError('TROUPE_ENTITY_UNAVAILABLE', 'down'),
+  outage: () => new TroupeError('TROUPE_ENTITY_OUTCOME_UNKNOWN', 'down'),
   revoked: () => new TroupeError('TROUPE_REVOKED', 'revoked', { data: { handler: 'other' } }),
   'lost call': () =>
     new TroupeError('TROUPE_ENTITY_OUTCOME_UNKNOWN', 'lost', { cause: new TroupeError('TROUPE_NODE_DOWN', 'down') }),
