@@ -1,6 +1,6 @@
 /**
  * A step of CI. Runs CI's seeds of the named simulations in one thread, because starting and warming up a simulator
- * costs more than a few seeds. So does the detailed check of determinism, which `determinism.long.test.ts` runs instead.
+ * costs more than a few seeds. So does the detailed check of determinism, which is left to `troupe sim`.
  */
 import { guardCores } from '../../packages/sim/src/guards/core-code.ts';
 import { chooserOf } from '../../packages/sim/src/run/strategy.ts';

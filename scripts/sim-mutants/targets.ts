@@ -52,7 +52,16 @@ const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
     ...both('raft', 'paxos', 'pbft', 'lock'),
   ],
   'service-kit': [
-    ...models('groups', 'volumes', 'handles', 'defined-service', 'stores', 'dht-files', 'workflow-timeline'),
+    ...models(
+      'groups',
+      'volumes',
+      'handles',
+      'defined-service',
+      'replica-client',
+      'stores',
+      'dht-files',
+      'workflow-timeline',
+    ),
     ...models('own-service', 'key-value', 'dht', 'workflow'),
     ...both('raft', 'own-service', 'paxos', 'pbft', 'dht', 'saga'),
     'entity',
