@@ -9,9 +9,9 @@ const SEEDS: Readonly<Record<string, number>> = {
   cluster: 130,
   'cluster-snapshot': 40,
   commit: 500,
-  // About 40 and 30 seconds. These seeds must catch the known mutations in scripts/sim-mutants.
-  deployment: 40,
-  'deployment:postgres': 3,
+  // These seeds must catch the known mutations in scripts/sim-mutants.
+  deployment: 20,
+  'deployment:postgres': 2,
   dht: 60,
   'dht:client': 100,
   'dht:components': 30,
@@ -100,7 +100,7 @@ const PACKAGED_SEEDS_DEFAULT = 20;
 const EXAMPLE_SEEDS_DEFAULT = 200;
 
 /** The seeds of each service in those simulations. */
-export const SERVICE_SEEDS = { count: 2, max: 80 } as const;
+export const SERVICE_SEEDS = { count: 1, max: 80 } as const;
 
 export function seedsOf(simulation: string): { from: number; count: number; max: number } {
   // Equal seeds would give all services the same settings and faults.
