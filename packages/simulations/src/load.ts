@@ -48,7 +48,8 @@ export async function loadAnySimulation(nameOrFile: string): Promise<LoadedSimul
     const simulation =
       name === nameOrFile
         ? whole
-        : (focused.find((each) => each.name === nameOrFile) ?? (await onDemand[nameOrFile]?.(nameOrFile)));
+        : (focused.find((each) => each.name === nameOrFile) ??
+          (await onDemand[nameOrFile]?.(nameOrFile).catch(explainMissingDriver)));
     if (simulation === undefined)
       throw wrong(
         `one of ${[name, ...focused.map((each) => each.name), ...Object.keys(onDemand)].join(', ')}`,
@@ -95,6 +96,13 @@ interface UserModule {
 
 function looksLikeFile(text: string): boolean {
   return /[/\\]/.test(text) || /\.[cm]?[jt]s$/.test(text);
+}
+
+function explainMissingDriver(error: unknown): never {
+  if (!String(error).includes("Cannot find package 'pg'")) throw error;
+  const message =
+    'This simulation runs on PostgreSQL. Install its packages: npm install --save-dev pg @electric-sql/pglite@0.6';
+  throw new TroupeError('TROUPE_SIM_DEFINITION', message);
 }
 
 async function importModule(path: string): Promise<UserModule> {
