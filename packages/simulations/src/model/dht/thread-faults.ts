@@ -152,7 +152,9 @@ export default onThreads('model:dht-threads', {
         run.expect('the write waited', run.world.now - began >= 2 * QUORUM_TIMEOUT, partitionStrategy === 'wait');
         for (const key of op.keysOf('main')) {
           const serves = partitionStrategy === 'continue' || partitionStrategy === 'read-only';
-          if (partitionStrategy !== 'wait')
+          // The hung members are not in a minority, and their shared tables can still serve a read.
+          const mayBeShared = store.ring.layout.conflicts === 'last-writer';
+          if (serves || (partitionStrategy === 'fail-fast' && !mayBeShared))
             run.expect(
               'a read in the minority',
               await outcomeOf(store.read(key, { r: 1 })),
