@@ -1,6 +1,6 @@
 import { registerClass } from 'troupe';
-import { StepRejection } from 'troupe/workflow';
-import { expect, it } from 'vitest';
+import { type StepAttempt, StepRejection, type Workflows } from 'troupe/workflow';
+import { describe, expect, it } from 'vitest';
 import { define, setUp, setUpUnder } from './fixtures/kit.ts';
 
 class CardDeclined extends Error {
@@ -52,4 +52,36 @@ it('runs a step again on retry, although its attempt returned after the timeout'
   await kit.system.advance(200);
   expect(await kit.settle(kit.workflows.retry('W', 'r'))).toBe(true);
   expect(await kit.result()).toBe('whole');
+});
+
+describe.each(['0.3', '0.4'] as const)('a step that outlasts a failed save under %s', (defaults) => {
+  it.each<[string, number, (attempt: StepAttempt, workflows: Workflows) => Promise<unknown>]>([
+    ['is not repeated', 1, async () => {}],
+    ['is repeated if it has seen its signal', 2, async ({ signal }) => signal.throwIfAborted()],
+    ['is repeated if its sleep was aborted', 2, async ({ ctx }) => ctx.sleep(1)],
+    ['is repeated if its call was rejected', 2, async (_attempt, workflows) => workflows.get('W', 'other')],
+  ])('%s', async (_name, expectedStarts, finish) => {
+    let starts = 0;
+    const reply = Promise.withResolvers<void>();
+    const body = define((flow) =>
+      flow.step('charge', async (attempt): Promise<string> => {
+        starts++;
+        await reply.promise;
+        return await finish(attempt, kit.workflows).then(
+          () => 'whole',
+          () => 'partial',
+        );
+      }),
+    );
+    const kit = await setUpUnder(defaults, body);
+    await kit.begin();
+    kit.disk.failsSave = true;
+    kit.workflows.send('W', 'r', 'note').catch(() => {});
+    await kit.system.advance(50);
+    reply.resolve();
+    await kit.system.advance(50);
+    kit.disk.failsSave = false;
+    await kit.system.advance(60_000);
+    expect([await kit.result(), starts]).toEqual(['whole', expectedStarts]);
+  });
 });

@@ -4,6 +4,7 @@ export {
   epochOf,
   isAbandoned,
   lastingWorkOf,
+  mayBeAffected,
   throwIfAborted,
 } from './activation/handler-access.ts';
 export { partIdsOf } from './data/attachments.ts';

@@ -31,6 +31,8 @@ export abstract class Caller {
   depth = 0;
   /** Exists only under the earlier defaults, which infer the owner of a tell. */
   readonly legacy: CallerHistory<Caller> | undefined;
+  /** Whether abandoning the code has cost it a call, a message or a lease. */
+  protected wasBlocked = false;
   private hasEnded = false;
   private controller: AbortController | undefined = undefined;
   private aborted: { readonly reason: unknown } | undefined = undefined;
@@ -93,7 +95,13 @@ export abstract class Caller {
 
   /** Whether the code's calls are rejected. */
   isRevoked(): boolean {
+    this.wasBlocked ||= this.isAbandoned;
     return this.isAbandoned;
+  }
+
+  /** Whether an abort can have changed what the code did, through its signal or its calls. */
+  get mayBeAffected(): boolean {
+    return this.wasBlocked || this.controller !== undefined;
   }
 
   /** @throws TROUPE_REVOKED */
@@ -168,6 +176,7 @@ export abstract class Caller {
   revoke(): void {
     this.legacy?.onAbandoned();
     this.isAbandoned = true;
+    if (this.listeners?.size) this.wasBlocked = true;
     for (const listener of this.listeners ?? []) listener();
     this.listeners = undefined;
   }

@@ -52,6 +52,9 @@ export const codeWaitsOf = (ctx: BackgroundContext): CodeWaits => gateOf(ctx).ac
 /** Whether the work of a context has been given up, so that nothing waits for its result. */
 export const isAbandoned = (ctx: BackgroundContext): boolean => gateOf(ctx).isAbandoned;
 
+/** Whether the work of a context has used its signal, or was blocked after it had been given up. */
+export const mayBeAffected = (ctx: BackgroundContext): boolean => gateOf(ctx).mayBeAffected;
+
 /** Like `ctx.signal.throwIfAborted()`, but creates the signal only if it has aborted. */
 export function throwIfAborted(ctx: BackgroundContext): void {
   if (gateOf(ctx).isAborted) ctx.signal.throwIfAborted();

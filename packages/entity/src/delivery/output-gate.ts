@@ -79,6 +79,7 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
   }
 
   onDropped(): void {
+    this.wasBlocked = true;
     const text = this.isAbandoned
       ? 'dropped a message from an abandoned handler; check ctx.signal'
       : 'dropped a message from a handler that had already failed; await all work that a handler starts';

@@ -4,7 +4,7 @@ import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports, Defaults, TimeSlice } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
-import { isAbandoned, isTroupeFailure, lastingWorkOf, throwIfAborted } from '@troupe/entity/internal';
+import { isAbandoned, isTroupeFailure, lastingWorkOf, mayBeAffected, throwIfAborted } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { JITTER_STEPS, pauseAfter, retryDelay } from '@troupe/protocol/internal';
 import {
@@ -191,7 +191,7 @@ export class Attempt {
       (await (isHeld ? node.runSuspect(progress?.crashes ?? 0, task.signal, asSuspect) : this.call(task)));
     this.isDone = true;
     // A step may return early when it is aborted. A later attempt must not take that for its result.
-    throwIfAborted(task);
+    if (report.error !== undefined || !hasOnlyLostShard(task)) throwIfAborted(task);
     if (report.error === undefined) node.keepResult(id, report);
     else if (!report.isRejected && !report.isUnstorable && isStopping(task, 'workflow')) {
       // The stop may have caused the failure. The attempt stays in flight, and is repeated after the stop.
@@ -322,6 +322,10 @@ export class Attempt {
     return { index: this.pending.index, failures: this.pending.failures, generation: this.run.generation, ...fields };
   }
 }
+
+/** Whether an attempt has lost its shard, for example after a failed save, and has run as if it had not. */
+const hasOnlyLostShard = (task: BackgroundContext): boolean =>
+  isAbandoned(task) && !mayBeAffected(task) && isTroupeError(task.signal.reason, 'TROUPE_ENTITY_MOVED');
 
 function handled(promise: Promise<void>): Promise<void> {
   promise.catch(() => {});

@@ -19,7 +19,7 @@ export function ambientGate(gate: Gate): ReturnType<Caller['sendGate']> {
     if (gate.isHolding) gate.activation.kernel.use(Defaults).warn('tellOwner', { entity: gate.activation.type.name });
     gate.send(send);
   };
-  return Object.assign(defer, { isRevoked: gate.isAbandoned });
+  return Object.assign(defer, { isRevoked: gate.isRevoked() });
 }
 
 /** Whether an actor, or a saga's step, may be waiting for a limiter. The ref of an idle actor was found in a cache. */
