@@ -33,12 +33,14 @@ const STRESS = [
   'packages/codec/src/decode/decoder.long.test.ts',
   'packages/sim/src/actors/guarantees/**',
   'packages/threads/src/transport/hostile-bounds.long.test.ts',
-  'test/actors/simulated.long.test.ts',
+  'test/actors/{knots,simulated}.long.test.ts',
+  'test/actors/causal/**',
   'test/actors/cores/{backpressure,snapshots}.long.test.ts',
+  'test/ids/threads.long.test.ts',
   'test/raft/{groups,restored}.long.test.ts',
   'test/sim/explore-actors.long.test.ts',
   'test/snapshot/{groups,initiators,pauses,together}.long.test.ts',
-  'test/threads/{compute,ends,ids}.long.test.ts',
+  'test/threads/{compute,ends}.long.test.ts',
 ];
 
 function shortForm() {
