@@ -98,7 +98,7 @@ function fill(trial: Trial, table: TableWriter, key: string, epoch: number, now:
   return copy;
 }
 
-/** Returns the copies that decide a read, if any do, and the owners that were consulted in vain. */
+/** Returns the copies that decide a read, if any do, and the owners that were read without deciding it. */
 function consult(
   owners: readonly string[],
   copies: ReadonlyMap<string, Copy | undefined>,
