@@ -36,11 +36,13 @@ const STRESS = [
   'test/actors/{knots,simulated}.long.test.ts',
   'test/actors/causal/**',
   'test/actors/cores/{backpressure,snapshots}.long.test.ts',
-  'test/ids/threads.long.test.ts',
+  'test/commit/list-append.long.test.ts',
+  'test/dht/consistency.long.test.ts',
+  'test/{dht,ids,pbft,raft}/threads.long.test.ts',
   'test/raft/{groups,restored}.long.test.ts',
   'test/sim/explore-actors.long.test.ts',
   'test/snapshot/{groups,initiators,pauses,together}.long.test.ts',
-  'test/threads/{compute,ends}.long.test.ts',
+  'test/threads/{closing,compute,ends}.long.test.ts',
 ];
 
 function shortForm() {

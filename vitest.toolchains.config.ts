@@ -1,5 +1,6 @@
 /** `npm run test:toolchains`: installs Troupe outside the checkout, and runs a program with each supported toolchain. */
 import type { ViteUserConfig } from 'vitest/config';
+import { TAGS } from './scripts/test-config.ts';
 
 export default {
   test: {
@@ -8,5 +9,6 @@ export default {
     globalSetup: ['test/toolchains/install.setup.ts'],
     maxWorkers: 2,
     testTimeout: 600_000,
+    tags: TAGS,
   },
 } satisfies ViteUserConfig;

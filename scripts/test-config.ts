@@ -72,6 +72,10 @@ const groupsOf = (isLong: boolean) =>
 /** No test asserts speed. This limit only ends a test that hangs, so it is generous enough for a loaded machine. */
 const TIMEOUT_MILLISECONDS = 300_000;
 
+export const TAGS = [
+  { name: 'full', description: 'Too slow for the short form.', skip: process.env['TROUPE_LONG'] === 'short' },
+];
+
 /**
  * Returns a configuration with one project for each way to run a file.
  *
@@ -94,7 +98,7 @@ export function testConfig(files: string, exclude: readonly string[], { isLong =
     setupFiles: ['test/properties.setup.ts'],
     testTimeout: TIMEOUT_MILLISECONDS,
     hookTimeout: TIMEOUT_MILLISECONDS,
-    tags: [{ name: 'full', description: 'Too slow for the short form.', skip: process.env['TROUPE_LONG'] === 'short' }],
+    tags: TAGS,
   };
   const groups = groupsOf(isLong);
   const excluded = ['**/node_modules/**', '**/dist/**', ...exclude, ...MOCK_MODULES];

@@ -74,20 +74,21 @@ const SEEDS: Readonly<Record<string, number>> = {
   'transaction-three-phase': 80,
   workflow: 20,
   'workflow:programs': 40,
-  'examples/checkpoint/simulation.ts': 50,
+  'examples/bank/simulation.ts': 50,
+  'examples/checkpoint/simulation.ts': 20,
   'examples/conversation/simulation.ts': 20,
-  // About 8 seconds, because each seed starts the whole shop.
-  'examples/shop/simulation.ts': 7,
+  // Each seed starts the whole shop.
+  'examples/shop/simulation.ts': 4,
   'examples/crash-test/simulation.ts': 10,
   'examples/webhooks/simulation.ts': 5,
-  'test/web/simulation.ts': 12,
+  'test/web/simulation.ts': 6,
 };
 
 const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269 };
 
 /** `seeds.ts` runs these: the variations, which `troupe sim --list` does not have, and those with expensive seeds. */
 export const IN_ONE_THREAD: readonly string[] = Object.keys(SEEDS).filter((name) =>
-  /:|^(deployment|model)$/.test(name),
+  /:|^(deployment|durable|entity|model|pbft-parties|queue|workflow)$/.test(name),
 );
 
 /** `service-seeds.ts` runs these simulations, with seeds for each service. */

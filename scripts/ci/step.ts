@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { TOOL_ENV } from '../run-tool.ts';
 import { ROOT } from '../workspace.ts';
 import { type Failure, Tail } from './failure.ts';
@@ -48,12 +48,13 @@ export async function runStep(step: Step, output: Output = (text) => void proces
     tail.add(text);
     output(text);
   });
+  const cpu = describeCpuTime();
   const tally = tallyOf(end, tail.read(), count?.());
   const seconds = ((performance.now() - start) / 1000).toFixed(1);
   const failed = tally.failures.length;
   const counts = count === undefined ? '' : `, ${tally.passed} passed, ${failed} failed`;
   const verdict = failed === 0 ? `passed: ${name}` : `FAILED: ${name}${end === undefined ? '' : `, ${end}`}`;
-  output(`--- ${verdict} (${seconds} s${counts})\n`);
+  output(`--- ${verdict} (${seconds} s${cpu}${counts})\n`);
   return tally;
 }
 
@@ -118,6 +119,20 @@ function run({ command, timeoutSeconds, env, isBackground }: Step, output: Outpu
       resolve(isLate ? `not done after ${timeoutSeconds} s` : failure);
     });
   });
+}
+
+let reportedTicks = 0;
+
+/** Describes the CPU time of the child processes that have ended since the last call. Only Linux reports it. */
+function describeCpuTime(): string {
+  if (process.platform !== 'linux') return '';
+  const [user, system] = readFileSync('/proc/self/stat', 'utf8')
+    .replace(/^.*\) /, '')
+    .split(' ')
+    .slice(13);
+  const ticks = Number(user) + Number(system) - reportedTicks;
+  reportedTicks += ticks;
+  return `, ${Math.round(ticks / 100)} CPU s`;
 }
 
 /** Each step is a session. With autogroups, Linux shares CPU time equally between sessions, whatever `nice` requests. */

@@ -1,6 +1,6 @@
 /** The steps of CI. Examples, protocols and benchmark suites are discovered, so new ones need no entry here. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync, statfsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { CHECKS } from '../checks.ts';
 import { TOOL_ENV } from '../run-tool.ts';
@@ -36,7 +36,11 @@ export function planSteps(hasNats: boolean = hasNatsServer()): Plan {
   const skip = (step: Step): Step =>
     hasNats || !NEED_NATS.includes(step.name) ? step : { ...step, missing: 'nats-server' };
   return {
-    tests: [testStep('long tests', ['run', 'test:long'], SHORT), testStep('tests', ['test']), MAIN_JOB],
+    tests: [
+      testStep('long tests', ['run', 'test:long'], SHORT),
+      testStep('tests', ['test'], filesInMemory()),
+      MAIN_JOB,
+    ],
     build: [...checkSteps(), ...PACKAGING].map(inBackground),
     last: [exampleSteps().map(skip), [toolchainStep(), ...benchmarkSteps().map(skip)]],
     simulations: simulationSteps().map(inBackground),
@@ -59,6 +63,14 @@ function inBackground(step: Step): Step {
 function hasNatsServer(): boolean {
   const folders = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin'];
   return folders.some((folder) => existsSync(join(folder, 'nats-server')));
+}
+
+/** Tests that open stores spend half of their time waiting for the disk. The long tests still use it. */
+function filesInMemory(): Record<string, string> {
+  const folder = '/dev/shm';
+  if (!existsSync(folder)) return {};
+  const { bavail, bsize } = statfsSync(folder);
+  return bavail * bsize >= 4 * 2 ** 30 ? { TMPDIR: folder } : {};
 }
 
 function checkSteps(): Step[] {
@@ -151,9 +163,12 @@ function simulationSteps(): Step[] {
   ];
 }
 
+/** Seeds allocate quickly, and V8 would collect many times while it grows the heap. */
+const LARGE_HEAP = ['--min-semi-space-size=64', '--max-semi-space-size=64', '--initial-old-space-size=1000'];
+
 const seedsStep = (title: string, script: string, simulations: readonly string[]): Step => ({
   name: `troupe sim ${title}`,
-  command: ['node', '--max-semi-space-size=64', `scripts/ci/${script}`, ...simulations],
+  command: ['node', ...LARGE_HEAP, `scripts/ci/${script}`, ...simulations],
   timeoutSeconds: 1_200,
 });
 

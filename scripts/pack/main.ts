@@ -4,7 +4,10 @@
  *   are-the-types-wrong. `npm run test:toolchains` installs and runs it.
  * - `dist/tarballs` holds the separate packages, which are installed together in a test project. There, `troupe` is
  *   only a facade. The self-contained tarball must stay out of that directory, or `npm install *.tgz` could install two
- *   copies of every package. `--lint-all` checks each of them with the two linters too.
+ *   copies of every package.
+ *
+ * Are-the-types-wrong takes seconds for each entry point, so it checks only the main one. With `--lint-all`, the two
+ * linters check every entry point of every tarball.
  */
 import { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -52,7 +55,8 @@ async function check(staged: Staged, tarball: string): Promise<void> {
   console.log(`packed ${basename(tarball)}: ${staged.files.length} files`);
   if (staged !== standalone && values['lint-all'] !== true) return;
   problems.push(...(await lint(staged.folder, tarball)));
-  const typesAreRight = await runTool(['attw', tarball, '--profile', 'esm-only', '--quiet']);
+  const entries = values['lint-all'] === true ? [] : ['--entrypoints', '.'];
+  const typesAreRight = await runTool(['attw', tarball, '--profile', 'esm-only', '--quiet', ...entries]);
   if (!typesAreRight) problems.push(`are-the-types-wrong found problems: attw ${tarball}`);
 }
 

@@ -102,7 +102,7 @@ describe.skipIf(!hasNatsServer())('processes under load (needs nats-server)', { 
       }
   });
 
-  it('use bounded memory while a consumer stalls or its process is paused', async () => {
+  it('use bounded memory while a consumer stalls or its process is paused', { tags: 'full' }, async () => {
     await using broker = await startNats({ servers: IS_SHORT ? 1 : 3 });
     const options = { servers: broker.urls, name: 'stall', peerTimeout: 600_000, evictAfter: 120_000 };
     const streamers = NAMES.map((name) => new Streamer({ ...options, process: name }));

@@ -115,7 +115,12 @@ async function roll(steps: readonly Step[], commit = RELEASE): Promise<void> {
     ]);
   }
 
-  await eventually(() => expectNewFormats(running, true));
+  await eventually(() =>
+    expectNewFormats(
+      running,
+      running.values().every(({ root }) => root === ROOT),
+    ),
+  );
   await expectProgress(load);
   await load[Symbol.asyncDispose]();
   await expectAppliedOnce(load, latest);
@@ -131,14 +136,21 @@ describe.skipIf(!hasNatsServer() || !RELEASES.every(hasCommit))(
   'a cluster under load (needs nats-server and the Git history)',
   { timeout: 900_000 },
   () => {
-    it('is upgraded one process at a time, with mixed defaults', () =>
+    it('serves in the middle of an upgrade, with mixed defaults', () =>
+      roll([
+        { process: 'a', signal: 'SIGTERM', to: 'current' },
+        { process: 'b', signal: 'SIGKILL', to: '0.4' },
+      ]));
+
+    it('is upgraded one process at a time, with mixed defaults', { tags: 'full' }, () =>
       roll([
         { process: 'a', signal: 'SIGTERM', to: 'current' },
         { process: 'b', signal: 'SIGKILL', to: '0.4' },
         { process: 'c', signal: 'SIGTERM', to: 'current' },
         { process: 'd', signal: 'SIGTERM', to: '0.4' },
         { process: 'b', signal: 'SIGTERM', to: 'current' },
-      ]));
+      ]),
+    );
 
     it('is upgraded, changes to the defaults of 0.4, and changes back', { tags: 'full' }, () =>
       roll([...allTo('current', 'b'), ...allTo('0.4', 'c'), ...allTo('current', 'a')]),

@@ -16,7 +16,6 @@ interface Api {
 
 const GUIDE = readFileSync(join(ROOT, 'docs/guides/web-frameworks.md'), 'utf8');
 const COMMON = ['@orpc/server@1', '@orpc/openapi@1', '@orpc/client@1', 'typescript@5', '@types/node@24'];
-const slow = test.skipIf(process.env['TROUPE_LONG'] === 'short');
 
 /** Returns the backend and one more file of the guide. */
 const recipe = (name: string): Files =>
@@ -53,7 +52,7 @@ async function useServer({ folder }: Project, args: readonly string[], count: nu
   await counts.return();
 }
 
-slow('the recipe for Next.js runs entities on a thread, after a default build', async () => {
+test('the recipe for Next.js runs entities on a thread, after a default build', { tags: 'full' }, async () => {
   const compilerOptions = { target: 'es2022', allowImportingTsExtensions: true, strict: true };
   const files = { ...recipe('app/api/[...path]/route.ts'), 'tsconfig.json': JSON.stringify({ compilerOptions }) };
   const project = await install('next', files, ['next@16', 'react@19', 'react-dom@19', '@types/react@19']);
@@ -62,7 +61,7 @@ slow('the recipe for Next.js runs entities on a thread, after a default build', 
   for (const count of [0, 1]) await useServer(project, [next, 'start', '--hostname', '127.0.0.1'], count);
 });
 
-slow('the recipe for NestJS runs entities on a thread', async () => {
+test('the recipe for NestJS runs entities on a thread', { tags: 'full' }, async () => {
   const compilerOptions = {
     target: 'es2024',
     module: 'nodenext',

@@ -30,7 +30,7 @@ test('pnpm installs the one tarball', async () => {
 });
 
 // This installs the last commit, without uncommitted changes. It builds the whole workspace again, which takes minutes.
-test.skipIf(process.env['TROUPE_LONG'] === 'short')('npm installs from a Git URL', async () => {
+test('npm installs from a Git URL', { tags: 'full' }, async () => {
   const project = fresh('git');
   await project.run(...NPM_INSTALL, `troupe@git+${pathToFileURL(ROOT)}`);
   expect(await project.run('node', 'src/main.ts')).toBe(OUTPUT);

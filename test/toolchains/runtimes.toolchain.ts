@@ -32,7 +32,7 @@ test.each([
 });
 
 // The simulator replaces parts of Node.js, and uses private fields that any release of Node.js may change.
-test('the simulated Node.js passes its tests on the next Node.js', async () => {
+test('the simulated Node.js passes its tests on the next Node.js', { tags: 'full' }, async () => {
   const manifest = JSON.stringify({ type: 'module', allowScripts: { node: true } });
   const project = new Project(join(inject('outside'), 'next-node'), { 'package.json': manifest });
   await project.run(...NPM_INSTALL, `node@${NEXT_NODE}`);
