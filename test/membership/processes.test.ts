@@ -2,7 +2,7 @@ import type { System } from 'troupe';
 import { attach, type Membership, start } from 'troupe/membership';
 import { describe, expect, it } from 'vitest';
 import { simulateCluster } from '../cache/fixtures/cluster.ts';
-import { kindOf } from '../dht/fixtures/simulate.ts';
+import { codeOf, kindOf } from '../dht/fixtures/simulate.ts';
 
 const processes = ['a', 'b', 'c'];
 
@@ -55,6 +55,16 @@ describe('membership across processes', { timeout: 60_000 }, () => {
       );
       await world.sleep(500);
       expect(await world.call('c', summary)).toBe('b: left active active left left');
+    }));
+
+  it('reports a member that has stopped in a running process as unavailable', () =>
+    simulateCluster(processes, member, async (world) => {
+      await Promise.all(processes.map(world.whenUp));
+      await world.stop('b');
+      await world.start('b');
+      await world.call('a', ({ cluster }) => cluster.close());
+      const code = await world.call('b', ({ cluster }) => codeOf(cluster.update('a', { role: 'x' })));
+      expect(code).toBe('TROUPE_MEMBERSHIP_UNAVAILABLE');
     }));
 
   it("serves a process without a member, and leaves members on a process's own threads private", () => {

@@ -27,6 +27,7 @@ import {
 import { type Call, limitedWait, TIMEOUT_DEFAULT } from './limited-wait.ts';
 import {
   type FindMember,
+  idOf,
   type MemberOptions,
   type MemberRef,
   notRunningMember,
@@ -152,7 +153,9 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
     const ids = this.view.members.filter(({ status }) => status !== 'left').map(({ id }) => id);
     return await memberStatuses(this.host, ids, options, async (id, timeout) => {
       const ref = await this.find(id);
-      const reply = await this.host.detached(() => ref.ask.request({ kind: 'view' }, { timeout }));
+      const reply = await this.host
+        .detached(() => ref.ask.request({ kind: 'view' }, { timeout }))
+        .catch((error: unknown) => Promise.reject(this.askError(ref, error)));
       return (reply as Extract<SwimReply, { kind: 'view' }>).view;
     });
   }
@@ -225,7 +228,7 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
    * Replaces a member's role or metadata. The change reaches the other members and this handle by gossip. A member that
    * restarts goes back to the values that it was started with.
    *
-   * @throws (rejects) TROUPE_MEMBERSHIP_UNKNOWN_MEMBER, TROUPE_CORE_OPTIONS
+   * @throws (rejects) TROUPE_MEMBERSHIP_UNKNOWN_MEMBER, TROUPE_MEMBERSHIP_UNAVAILABLE, TROUPE_CORE_OPTIONS
    */
   async update(id: string, profile: Partial<Profile>, options: WaitOptions = {}): Promise<void> {
     checkRequestOptions('update', options);
@@ -283,9 +286,16 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
   }
 
   private find(id: string): Promise<MemberRef> {
-    return this.setup
-      .find(id)
-      .catch(() => Promise.reject(notRunningMember(this.name, id, this.view, this.setup.isClustered)));
+    return this.setup.find(id).catch(() => Promise.reject(this.notRunning(id)));
+  }
+
+  private notRunning(id: string): Error {
+    return notRunningMember(this.name, id, this.view, this.setup.isClustered);
+  }
+
+  /** A member that stops after `find` has returned it causes the same error as a member that had stopped before. */
+  private askError(ref: MemberRef, error: unknown): unknown {
+    return isTroupeError(error, 'TROUPE_DEAD_REF') ? this.notRunning(idOf(this.name, ref)) : error;
   }
 
   private detach(): void {
@@ -336,7 +346,7 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
     const outcome = await askMember(this.host, ref, request, options);
     if (outcome.kind === 'replied') return outcome.reply;
     if (outcome.kind === 'unknown' && isTroupeError(outcome.error)) outcome.error.kind = 'outcome-unknown';
-    throw outcome.error;
+    throw this.askError(ref, outcome.error);
   }
 
   private checkOpen(call?: Call): void {

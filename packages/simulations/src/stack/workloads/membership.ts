@@ -55,7 +55,7 @@ export const membershipWorkload = defineWorkload({
   name: 'membership',
   processes: THREE,
   // An update needs the member that it names.
-  plannedErrors: ['TROUPE_MEMBERSHIP_UNAVAILABLE', 'TROUPE_DEAD_REF'],
+  plannedErrors: ['TROUPE_MEMBERSHIP_UNAVAILABLE'],
   start: async (system): Promise<membership.Membership> =>
     follow(await membership.start(system, { processes: THREE, role: ROLE, resolver: { strategy: 'keep-majority' } })),
   attach: (ctx) => membership.attach(ctx),
