@@ -2,6 +2,7 @@ import type { NodeId } from '@troupe/protocol';
 import { checkCore } from '@troupe/protocol/testing';
 import { describe, expect, it } from 'vitest';
 import { Cluster } from '../cluster.fixture.ts';
+import { hashEntry } from '../data/entry.ts';
 import type { Context, Operation, Result } from '../data/operations.ts';
 import type { ListReply, ScanReply, SyncReport, TransferProgress } from '../messages/requests.ts';
 import { dht } from './dht.ts';
@@ -351,4 +352,15 @@ describe('ring changes', () => {
     cluster.settle();
     expect(cluster.status('n2')).toMatchObject({ role: 'active', keys: 100 });
   });
+});
+
+it('gives versions with equal stamps different hashes, whichever start of a member has reserved them', () => {
+  const { network } = new Cluster({ members: 1 });
+  const id = network.ids[0] as NodeId;
+  const hashes = Array.from({ length: 200 }, () => {
+    network.crash(id);
+    network.restart(id);
+    return hashEntry(0, [1, network.state(id).nextId, '']);
+  });
+  expect(new Set(hashes).size).toBe(hashes.length);
 });

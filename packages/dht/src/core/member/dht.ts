@@ -140,7 +140,9 @@ function onStart(step: Step, restarted: boolean): void {
   const { state, out, now } = step;
   const { self, boot, settings } = state;
   state.writer = (hashKey(`${self}@${now}`) + out.choose('writer', WRITERS)) % WRITERS;
-  state.nextId = state.writer * IDS_PER_WRITER;
+  // Ids also serve as the writers of versions, and an entry's hash covers only their low 32 bits. Without the offset, one
+  // pair of members in 1,024 would count from the same low bits, and repairs could mistake their versions for equal ones.
+  state.nextId = state.writer * IDS_PER_WRITER + Math.floor((state.writer * IDS_PER_WRITER) / 2 ** 32);
   if ((restarted || boot.restarted) && !boot.hasRecords) {
     state.incarnation = state.writer + 1;
     state.view = viewOf(state.view.ring, self, state.incarnation);

@@ -23,7 +23,7 @@ export function onMessage(step: Step, from: NodeId, message: DhtMessage): void {
     state.isOutdated = true;
   if (state.isOutdated) return out.ignore('message for a member with outdated records');
   if (clock > state.clock) state.clock = clock;
-  if (from !== state.self) noteMemory(state, from, message.isFull === true);
+  if (from !== state.self) noteMemory(state, from, message.isFull === true && active.includes(from));
   if (body.kind === 'ring') {
     if (body.ring.epoch <= ring.epoch) return;
     if (checkSameLayout(ring.layout, body.ring.layout) !== undefined) return out.ignore('message from another ring');

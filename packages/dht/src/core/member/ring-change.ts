@@ -32,6 +32,7 @@ export function adoptRing(step: Step, ring: Ring): void {
   if (state.isOutdated) return;
   abortJobs(step);
   state.view = viewOf(ring, state.self, state.incarnation);
+  state.full = state.full.filter((id) => id === state.self || state.view.active.includes(id));
   state.generation = 0;
   state.purge = null;
   state.unacknowledgedPurge = null;

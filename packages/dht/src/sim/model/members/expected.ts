@@ -108,6 +108,7 @@ export class Expected {
     const members = activeMembers(ring);
     this.ring = ring;
     this.active = members.map(({ id }) => id);
+    for (const id of except([...this.full], [this.self, ...this.active])) this.full.delete(id);
     this.me = members.find(({ id, incarnation }) => id === this.self && incarnation === this.actual.incarnation);
     for (const [key, entry] of this.entries) this.#index(key, entry);
   }
@@ -232,6 +233,7 @@ export class Expected {
     expect(PROPERTIES.store, 'The changed keys', actual.accessed?.changed.sort(), this.#changed.sort());
     for (const key of this.#changed.splice(0))
       expect(PROPERTIES.store, 'An entry', getEntry(actual.store, key), this.entries.get(key) ?? null);
+    expect(PROPERTIES.operations, 'The members that are out of memory', actual.full, [...this.full]);
     expect(PROPERTIES.operations, 'The clock', actual.clock, clock);
     check(PROPERTIES.timer, 'every effect has a reason', this.effects.length === 0, this.effects);
   }

@@ -61,7 +61,7 @@ export class MemberChecker {
 
   onMemory(id: NodeId, isFull: boolean): void {
     const { member } = this;
-    member.full[isFull ? 'add' : 'delete'](id);
+    member.full[isFull && (id === member.self || member.active.includes(id)) ? 'add' : 'delete'](id);
     if (id === member.self) this.#pingPeers();
   }
 
