@@ -85,6 +85,18 @@ it('starts alone after a full stop, and rejects a renamed process', () =>
     expect(await world.call('a', (store) => Promise.all([store.get('key', ALL), store.get('!key')]))).toEqual([1, 2]);
   }));
 
+it('removes a surplus voter', () => {
+  const alone = ({ name }: { name: string }) => open(name, ['a']);
+  return simulateProcesses({ processes: replicas(['a', 'b'], alone), seed: 1 }, async (world) => {
+    await allUp(world);
+    for (const listed of [['a', 'b'], ['a']]) {
+      await world.upgrade('b', () => open('b', listed));
+      await world.sleep(4_000);
+      expect(await world.disk('b').volumesIn('data/raft')).toEqual(listed.slice(1));
+    }
+  });
+});
+
 it('founds a store with more members than voters, and refills one of them only after it has lost its disk', () => {
   const names = [...'abcdefgh'];
   const all = replicas(names, ({ name }: { name: string }) => open(name, names));

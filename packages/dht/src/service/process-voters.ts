@@ -66,7 +66,10 @@ export class ProcessVoters {
       this.isJoining = false;
       this.vacancies--;
     } else if (roles.get(self) === 'learner') await this.#remove(self);
-    return this.vacancies === 0 && departed.length === 0;
+    const voters = members.filter((id) => !others.includes(id));
+    const isSurplus = this.#isSurplus(voters);
+    if (isSurplus && voters.every((id) => voting.has(id))) await this.#remove(self);
+    return this.vacancies === 0 && departed.length === 0 && !isSurplus;
   }
 
   async has(id: string): Promise<boolean> {
@@ -80,6 +83,15 @@ export class ProcessVoters {
     if ((await this.#raft.memberGroup.list({})).keys().some((voter) => voter !== id)) return;
     const message = `Member '${id}' is the store's only voter, and cannot pass on its vote while the cluster has processes of Troupe 0.2. Finish the upgrade first.`;
     throw dhtError('TROUPE_DHT_INVALID', message, { id });
+  }
+
+  /**
+   * Two processes can fill the same vacancy, as when a founder returns while its successor is being added. The last in
+   * rank then gives up its vote. A restart with a shorter list does not shrink the group below its founding size.
+   */
+  #isSurplus(voters: readonly NodeId[]): boolean {
+    const listed = Math.max(this.#settings.firstRing.members.length, this.#directory?.founders?.length ?? 0);
+    return this.#ranked(voters).slice(Math.min(VOTERS_MAX, listed)).at(-1) === this.#self;
   }
 
   /** Listed processes come first. A process of release 0.2 votes only if it is listed. */

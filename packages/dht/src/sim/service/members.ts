@@ -17,7 +17,7 @@ function someIds(trial: Trial): NodeId[] {
   return IDS.filter((id) => id === certain || trial.oneIn(2));
 }
 
-/** From any state, a process takes a vacancy if it is next in line, and removes the voters that have left the ring. */
+/** From any state, a process takes a vacancy if it is next in line, and removes surplus and departed voters. */
 export async function processVoters(trial: Trial): Promise<void> {
   for (let round = 0; round < 40; round++) {
     const [listed, members, running, voting] = [someIds(trial), someIds(trial), someIds(trial), someIds(trial)];
@@ -41,7 +41,8 @@ export async function processVoters(trial: Trial): Promise<void> {
         ),
     };
     const raft = { memberGroup, roster: { running: async () => voting.find((id) => id === self) } };
-    const directory = { deleteVoter: (id: string) => changes.push(`delete ${id}`) };
+    const founders = trial.oneIn(3) ? someIds(trial) : listed;
+    const directory = { founders, deleteVoter: (id: string) => changes.push(`delete ${id}`) };
     const subject: ProcessVoters = new ProcessVoters(
       host as never,
       { name: 'store', firstRing: ringOf(listed) } as never,
@@ -65,16 +66,21 @@ export async function processVoters(trial: Trial): Promise<void> {
       );
     }
     const found = { isDone: await subject.reconcile(ringOf(members)), changes, vacancies: subject.vacancies };
-    const candidates = inLine.filter((id) => running.includes(id));
-    trial.expect('a reconciliation', found, reconciled(self, roles, { listed, members, candidates, voting }));
+    trial.expect(
+      'a reconciliation',
+      found,
+      reconciled(self, roles, { listed, founders, members, inLine, running, voting }),
+    );
     trial.expect('the process is still joining', subject.isJoining, false);
   }
 }
 
+type Lists = Record<'listed' | 'founders' | 'members' | 'inLine' | 'running' | 'voting', readonly NodeId[]>;
+
 function reconciled(
   self: NodeId,
   roles: Map<NodeId, string>,
-  { listed, members, candidates, voting }: Record<'listed' | 'members' | 'candidates' | 'voting', readonly NodeId[]>,
+  { listed, founders, members, inLine, running, voting }: Lists,
 ): unknown {
   const removal = (id: NodeId, purpose = ''): string[] => [
     `remove ${id}${purpose}`,
@@ -83,13 +89,16 @@ function reconciled(
   const changes = roles.has(self) === voting.includes(self) ? [] : removal(self, roles.delete(self) ? ' to join' : '');
   const votes = (id: NodeId): boolean => roles.get(id) === 'voter';
   const open = Math.max(0, Math.min(listed.length, members.length) - members.filter(votes).length);
-  const successors = candidates.filter((id) => !votes(id)).slice(0, open);
+  const successors = inLine.filter((id) => running.includes(id) && !votes(id)).slice(0, open);
   const departed = [...roles.keys()].filter((id) => !members.includes(id));
   for (const id of departed) if (successors.length === 0 || !voting.includes(id)) changes.push(...removal(id));
   if (successors.includes(self)) changes.push(`add ${self} to join`);
   else if (roles.get(self) === 'learner') changes.push(...removal(self));
+  const rank = inLine.filter(votes).indexOf(self) + 1;
+  const isSurplus = rank > listed.length && rank > founders.length && rank === members.filter(votes).length;
+  if (isSurplus && members.every((id) => !votes(id) || voting.includes(id))) changes.push(...removal(self));
   const vacancies = open - Number(successors.includes(self));
-  return { isDone: vacancies + departed.length === 0, changes, vacancies };
+  return { isDone: vacancies + departed.length === 0 && !isSurplus, changes, vacancies };
 }
 
 /** A start or a removal is rejected if it would lose another partition, and each loss is logged once. */
