@@ -71,6 +71,31 @@ describe('a store on disk', () => {
       expect(outcomes.size).toBeGreaterThan(1);
     }));
 
+  it('finishes a leave that could not delete its files', () =>
+    simulate(2, async (system, world) => {
+      const options = { ...ONE, nodes: ['n1', 'n2'] };
+      {
+        await using store = await start(system, options);
+        using _killed = vi.spyOn(system.kernel.host.disk as Disk, 'remove').mockRejectedValue(new Error('killed'));
+        await store.leave('n2');
+      }
+      expect(await world.disk.volumesIn('/data/members')).toEqual(['n1', 'n2']);
+      expect(await opened(system, options)).toBe('resolved');
+      expect(await world.disk.volumesIn('/data/members')).toEqual(['n1']);
+    }));
+
+  it('rejects an older copy of a volume that a restarted thread has created', () =>
+    simulate(3, async (system, world) => {
+      const store = await start(system, THREE);
+      await world.disk.remove('/data/members/n3');
+      await system.kill('n3');
+      await store.rebalanced();
+      const older = world.disk.copy('/data/members/n3');
+      await store.close();
+      world.disk.replace(older);
+      expect(await opened(system, THREE)).toBe('TROUPE_GROUP_STORE_OUTDATED');
+    }));
+
   it('reopens with the founders or the current members', () =>
     simulate(4, async (system) => {
       expect(await opened(system, THREE)).toBe('resolved');

@@ -5,7 +5,7 @@
  * A store across processes has one controller in each process, which looks after that process's member only.
  */
 import type { Cluster, RefOf, System } from '@troupe/actors';
-import { isTroupeError } from '@troupe/protocol';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { type ClientHost, clientHost, limitedCall, mustBePlaceable } from '@troupe/service-kit';
 import { activeMembers, isLeaving, type NewMember, type Ring, type RingCommand } from '../index.ts';
 import { type DhtDirectory, type MemberEvent, memberTopic, ringTopic } from './actors.ts';
@@ -38,8 +38,8 @@ export class Controller {
   readonly #reconciler: ReconcileLoop;
   readonly #nodes: Map<string, string>;
   readonly #subscriptions: (() => void)[] = [];
-  /** The members' proposals in flight. Members repeat them. */
-  readonly #proposals = new Set<string>();
+  /** The members' proposals in flight, which they repeat. Each promise resolves when the proposal's files are written. */
+  readonly #proposals = new Map<string, Promise<void>>();
   /** The members that are being stopped. */
   readonly #retiring = new Map<string, Promise<void>>();
   /** The members whose join marker is being written. */
@@ -112,6 +112,7 @@ export class Controller {
     if (mismatch === undefined && ignored.length > 0 && files?.founders === undefined) {
       this.#host.log.warn({ store: this.#settings.name, ignored }, 'the stored ring lacks these members: call join()');
     }
+    await files?.finishLeaves(ids);
     await this.#members.records.check(ids);
     await this.#startMembers(this.#placed(ids), files !== undefined);
   }
@@ -205,6 +206,8 @@ export class Controller {
   /** Commits the removal of a member. It also stops a member whose join was never committed. */
   async remove(id: string): Promise<void> {
     await this.joined(id);
+    await this.#proposals.get(id);
+    await this.#files?.leaves.delete(id);
     await this.submit({ kind: 'remove', id }).catch(async (error: unknown) => {
       if (!isTroupeError(error, 'TROUPE_DHT_NOT_MEMBER') || !this.#members.ids.includes(id)) throw error;
       await this.#retire(id, 0, false);
@@ -259,7 +262,12 @@ export class Controller {
     this.#stopWorking();
     this.#system.publish(ringTopic(this.#settings.name), null);
     await this.#directory[Symbol.asyncDispose]();
-    await Promise.all([this.#members.close(), this.#control.close(), ...this.#retiring.values()]);
+    await Promise.all([
+      this.#members.close(),
+      this.#control.close(),
+      ...this.#retiring.values(),
+      ...this.#proposals.values(),
+    ]);
     await this.#reconciler.idle;
     // A reconciliation may have rebuilt the group in the meantime.
     await this.#control.close();
@@ -281,15 +289,31 @@ export class Controller {
       this.#members.detector.report(node);
       this.rebalancer.report(node, indication.transfer);
     } else if (!this.#proposals.has(node)) {
-      this.#proposals.add(node);
-      if (indication.command.kind === 'rejoin' && this.isOnDisk) this.#reportLostFiles(node);
-      void this.submit(indication.command)
+      const prepared = this.#prepareFiles(node, indication.command).catch((err: unknown) =>
+        this.#warn(err, `cannot update the files of member '${node}'`),
+      );
+      this.#proposals.set(node, prepared);
+      void prepared
+        .then(() => this.submit(indication.command))
         .catch(() => {})
         .then(() => {
           this.#proposals.delete(node);
           if (!this.#isClosed) this.#members.tell(node, { kind: 'ring', ring: this.#ring });
         });
     }
+  }
+
+  /** Writes the files that must exist when a member's proposal commits. */
+  async #prepareFiles(id: NodeId, { kind }: RingCommand): Promise<void> {
+    if (this.#files === undefined) return;
+    if (kind === 'rejoin') {
+      this.#reportLostFiles(id);
+      return await this.#members.records.recreated(id);
+    }
+    // A process that has left joins again when it starts, and its member then discards its keys.
+    if (this.#settings.process !== undefined || this.#retiring.has(id) || !isLeaving(this.#ring, id)) return;
+    const { leaves } = this.#files;
+    if (!(await leaves.has(id))) await leaves.add(id, this.#nodes.get(id) ?? id);
   }
 
   #adopt(ring: Ring): void {

@@ -11,12 +11,22 @@ import { REFILL_ADVICE } from './errors.ts';
 import type { StoreSettings } from './options.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
+type RunningMember = Parameters<RecordKeeper['started']>[1];
+
+interface Running {
+  readonly origin: string | undefined;
+  readonly member: RunningMember;
+  /** Resolves when the volume has its origin and its first stamp. */
+  written: Promise<void>;
+}
+
 export class MemberRecords {
   readonly #keeper: RecordKeeper;
   readonly #host: ClientHost;
   readonly #settings: StoreSettings;
   readonly #files: StoreDirectory | undefined;
   readonly #checked: NodeId[] = [];
+  readonly #running = new Map<NodeId, Running>();
   /** Answers the other processes, and shows the member in `troupe cluster status`. */
   #listing: AsyncDisposable | undefined;
 
@@ -62,28 +72,27 @@ export class MemberRecords {
   }
 
   /** Begins to stamp the volume of a member that has loaded it. */
-  async started(
-    self: NodeId,
-    origin: string | undefined,
-    member: Parameters<RecordKeeper['started']>[1],
-  ): Promise<void> {
-    const { disk, log } = this.#host;
-    const location = this.#locate(self);
-    if (location === null) return;
-    try {
-      if ((await readOrigin(location, disk)) === undefined) {
-        // The origin comes last, because a volume with an origin and no record counts as an older copy.
-        await this.#keeper.created(self);
-        if (origin !== undefined) await writeDurably(disk, join(location.path, 'origin'), origin);
-      }
-    } catch (err) {
-      // A member with a full disk still serves reads.
-      return log.warn({ member: self, err }, 'cannot write the record of a group');
-    }
-    await this.#keeper.started(self, member);
+  async started(self: NodeId, origin: string | undefined, member: RunningMember): Promise<void> {
+    const written = this.#stamp(self, origin, member);
+    this.#running.set(self, { origin, member, written });
+    await written;
+  }
+
+  /** Writes the record and the origin again, for a member whose thread has restarted without its volume. */
+  async recreated(self: NodeId): Promise<void> {
+    const running = this.#running.get(self);
+    if (running === undefined) return;
+    await (running.written = running.written.then(async () => {
+      const stored = await readOrigin(this.#locate(self) as StoreLocation, this.#host.disk);
+      if (stored === undefined) await this.#stamp(self, running.origin, running.member);
+    }));
   }
 
   async stopped(self: NodeId): Promise<void> {
+    const running = this.#running.get(self);
+    this.#running.delete(self);
+    // A later write would create the folder of a deleted volume again.
+    if (this.#keeper.rejectionOf(self) === undefined) await running?.written;
     await this.#keeper.stopped(self);
     // The listing may be answering the report that stops this member, so it stays.
     if (this.#keeper.rejectionOf(self) === undefined) await this.#listing?.[Symbol.asyncDispose]();
@@ -103,6 +112,23 @@ export class MemberRecords {
         return error === undefined ? [] : [[id, error]];
       }),
     );
+  }
+
+  async #stamp(self: NodeId, origin: string | undefined, member: RunningMember): Promise<void> {
+    const { disk, log } = this.#host;
+    const location = this.#locate(self);
+    if (location === null) return;
+    try {
+      if ((await readOrigin(location, disk)) === undefined) {
+        // The origin comes last, because a volume with an origin and no record counts as an older copy.
+        await this.#keeper.created(self);
+        if (origin !== undefined) await writeDurably(disk, join(location.path, 'origin'), origin);
+      }
+    } catch (err) {
+      // A member with a full disk still serves reads.
+      return log.warn({ member: self, err }, 'cannot write the record of a group');
+    }
+    await this.#keeper.started(self, member);
   }
 
   #locate(self: NodeId): StoreLocation | null {

@@ -1,11 +1,11 @@
 /**
  * The files of a store on disk. `store.json` identifies the store, `raft/ID` holds the Raft log of a voter, `members/ID`
- * holds the keys of a member, and `joining/ID` marks a join that has not finished.
+ * holds the keys of a member, and `joining/ID` and `leaving/ID` mark a change that has not finished.
  *
  * A first start writes the manifest as `store.json.new`, and renames it when the members run. A start that finds only
  * that file continues with the volumes that exist.
  */
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { type Disk, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
@@ -26,9 +26,9 @@ import { mustHaveOwnDirectory } from '@troupe/service-kit/internal';
 import type { Layout, Ring } from '../index.ts';
 import { groupName } from './actors.ts';
 import { controlPlan, restoreMember, subjectOf } from './backup.ts';
+import { ChangeMarkers, parsed } from './change-markers.ts';
 import { VOTERS_MAX } from './control-group.ts';
 import { dhtError } from './errors.ts';
-import { JoinMarkers, parsed } from './join-markers.ts';
 import { mustListFounders } from './member-list.ts';
 import type { VolumeLocation } from './member-storage.ts';
 import type { StoreSettings } from './options.ts';
@@ -55,7 +55,8 @@ const UNUSABLE: readonly unknown[] = ['EEXIST', 'ENOTDIR', 'EACCES', 'EROFS'];
 export class StoreDirectory {
   readonly path: string;
   readonly raftPath: string;
-  readonly joins: JoinMarkers;
+  readonly joins: ChangeMarkers;
+  readonly leaves: ChangeMarkers;
   readonly #disk: Disk;
   readonly #manifest: Manifest;
   /** The backup from which a new store is being created. */
@@ -65,7 +66,8 @@ export class StoreDirectory {
   private constructor(disk: Disk, path: string, manifest: Manifest, finishCreation?: () => Promise<void>) {
     this.path = path;
     this.raftPath = join(path, 'raft');
-    this.joins = new JoinMarkers(disk, join(path, 'joining'));
+    this.joins = new ChangeMarkers(disk, join(path, 'joining'));
+    this.leaves = new ChangeMarkers(disk, join(path, 'leaving'));
     this.#disk = disk;
     this.#manifest = manifest;
     this.#finishCreation = finishCreation;
@@ -223,8 +225,15 @@ export class StoreDirectory {
   }
 
   async deleteMember(id: string): Promise<void> {
-    await removeDurably(this.#disk, this.volumeOf(id).path);
+    const { path } = this.volumeOf(id);
+    if (await this.#disk.exists(dirname(path))) await removeDurably(this.#disk, path);
     await this.joins.delete(id);
+    await this.leaves.delete(id);
+  }
+
+  /** Deletes the files of the members that left just before the store stopped. */
+  async finishLeaves(members: readonly string[]): Promise<void> {
+    for (const id of (await this.leaves.all()).keys()) if (!members.includes(id)) await this.deleteMember(id);
   }
 
   async deleteVoter(id: string): Promise<void> {

@@ -1,6 +1,6 @@
 /** Members of a store on threads join and leave: under load, concurrently, by mistake, and with interruptions. */
 import * as dht from '@troupe/dht/service';
-import { type Host, kindOf, outcomeOf, partOf, RESOLVED, VOTERS_MAX } from './operator.ts';
+import { type Host, kindOf, outcomeOf, partOf, RESOLVED, VOTER_RESUMES, VOTERS_MAX } from './operator.ts';
 import { onThreads, PROCESS, type ThreadOperator } from './thread-operator.ts';
 import { DhtUser, spawnUser } from './user.ts';
 
@@ -182,6 +182,7 @@ async function interrupt(
   });
   await run.world.sleep(run.choose('interrupted after', ticks));
   run.note(label);
+  op.tolerate(VOTER_RESUMES);
   await op.stop();
   return await outcome;
 }
@@ -223,7 +224,6 @@ async function interruptedDeparture(op: ThreadOperator): Promise<void> {
       run.expect(`the effect of a departure that was ${kind}`, isListed(store, id), kind !== RESOLVED);
     await (isListed(store, id) ? store[method](id) : store.rebalanced());
   });
-  // A start cannot tell a member that has just left from a removed one, so it keeps the files.
-  op.forget(id, method === 'remove' || (await op.disk.exists(`${op.directory}/members/${id}`)));
+  op.forget(id, method === 'remove');
   await op.verify();
 }

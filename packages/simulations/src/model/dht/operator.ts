@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Health, System } from '@troupe/actors';
 import { partitionOf, placementOf } from '@troupe/dht';
 import * as dht from '@troupe/dht/service';
-import { removeDurably } from '@troupe/service-kit';
+import { readText, removeDurably } from '@troupe/service-kit';
 import type { SimulatedProcess } from '@troupe/sim';
 import { codeOf, type Model, type Run } from '../run.ts';
 import { type Conflicts, isStrong, KeyModel, PLAIN_KEYS, STRONG } from './keys.ts';
@@ -45,6 +45,8 @@ const IDLE_MESSAGES_MAX = 20;
 export const RESOLVED = 'resolved';
 export const FILES_MISSING: RegExp = /files of a member are missing/;
 export const RAFT_RETRY: RegExp = /cannot update the store's Raft group/;
+/** A start finishes the addition of a voter that a stop has interrupted. */
+export const VOTER_RESUMES: RegExp = /no usable store, and joins|moved the store of a former member/;
 const OF_VOTER_CHANGES = /members that Raft was started with|removed joins its group again/;
 
 export const outcomeOf = (call: Promise<unknown>): Promise<string> => call.then(() => RESOLVED, codeOf);
@@ -101,7 +103,11 @@ export abstract class Operator implements Model<Host> {
     await event(this as never);
     await this.verify();
     const unexpected = this.#logged.filter((text) => !this.#tolerated.some((pattern) => pattern.test(text)));
-    this.run.expect(`the number of unexpected log entries (${unexpected[0]})`, unexpected.length, 0);
+    this.run.expect(
+      `the number of unexpected log entries (${unexpected.slice(0, 3).join('; ')})`,
+      unexpected.length,
+      0,
+    );
     [this.#logged, this.#tolerated] = [[], []];
   }
 
@@ -330,7 +336,15 @@ export abstract class Operator implements Model<Host> {
       this.#compare(await store.status());
       run.expect('the roles', await store.listMembers(), new Map(ids.map((id) => [id, 'voter'])));
     });
-    if (this.settings.isOnDisk) await Promise.all(this.processes.map((process) => this.verifyFiles(process)));
+    if (!this.settings.isOnDisk) return;
+    await Promise.all(this.processes.map((process) => this.verifyFiles(process)));
+    const reads = this.processes.flatMap((process) =>
+      ids
+        .filter((id) => this.volumesOf(process)[0]?.includes(id))
+        .map((id) => readText(run.world.disk(process), `${this.directory}/members/${id}/origin`)),
+    );
+    const origins = await Promise.all(reads);
+    run.expect('the origins of the volumes', [...new Set(origins)], [origins[0] ?? 'an origin']);
   }
 
   async verifyFiles(process: string, ticks: number = RECOVERY_TICKS): Promise<void> {
@@ -340,7 +354,8 @@ export abstract class Operator implements Model<Host> {
     const temporary = (await disk.list(this.directory)).filter((name) =>
       /^(lock|recovery|store.json.new)$|creating|restoring/.test(name),
     );
-    this.run.expect('the temporary files', [...temporary, ...(await disk.list(`${this.directory}/joining`))], []);
+    const markers = await Promise.all(['joining', 'leaving'].map((name) => disk.list(`${this.directory}/${name}`)));
+    this.run.expect('the temporary files', [...temporary, ...markers.flat()], []);
   }
 
   async #summary({ store, system }: Host): Promise<unknown> {

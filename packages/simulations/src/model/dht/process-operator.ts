@@ -1,7 +1,6 @@
 /** The operator of a DHT with one member in each process. */
 import type * as dht from '@troupe/dht/service';
 import { nats } from '@troupe/nats';
-import { readText } from '@troupe/service-kit';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
 import type { Run } from '../run.ts';
@@ -39,15 +38,6 @@ export class ProcessOperator extends Operator {
 
   override expectsLog(text: string): boolean {
     return OF_CLUSTERS.test(text) || super.expectsLog(text);
-  }
-
-  /** Every member's volume names the same store. */
-  override async verify(): Promise<void> {
-    await super.verify();
-    if (!this.settings.isOnDisk) return;
-    const read = (id: string) => readText(this.run.world.disk(id), `${this.directory}/members/${id}/origin`);
-    const origins = await Promise.all(this.ids.map(read));
-    this.run.expect('the origins', [...new Set(origins)], [origins[0] ?? 'an origin']);
   }
 
   async reset(founders: number): Promise<void> {

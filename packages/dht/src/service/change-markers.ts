@@ -1,6 +1,6 @@
 /**
- * One file for each join that has not finished. It tells the volume of a member that was joining during a crash from that
- * of a removed member, whose data must not be used again.
+ * One file for each join or leave that has not finished. After a crash, it distinguishes that member's volume from the
+ * volume of a removed member, which is kept and must not be used again.
  */
 import { join } from 'node:path';
 import type { Disk } from '@troupe/actors';
@@ -14,7 +14,7 @@ interface Marker {
 
 const VERSION = 1;
 
-export class JoinMarkers {
+export class ChangeMarkers {
   readonly #disk: Disk;
   readonly #directory: string;
 
@@ -36,14 +36,14 @@ export class JoinMarkers {
     if (await this.has(id)) await removeDurably(this.#disk, join(this.#directory, id));
   }
 
-  /** Returns the node of each joining member. A marker that was not written completely is skipped. */
+  /** Returns the node of each marked member. A marker that was not written completely is skipped. */
   async all(): Promise<Map<string, string>> {
-    const joins = new Map<string, string>();
+    const nodes = new Map<string, string>();
     for (const name of await this.#disk.list(this.#directory)) {
       const marker = parsed<Marker>(await readText(this.#disk, join(this.#directory, name)));
-      if (marker?.version === VERSION && marker.id === name) joins.set(name, marker.node);
+      if (marker?.version === VERSION && marker.id === name) nodes.set(name, marker.node);
     }
-    return joins;
+    return nodes;
   }
 }
 
