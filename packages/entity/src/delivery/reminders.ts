@@ -10,7 +10,12 @@ import { encodeValue } from '../data/values.ts';
 export interface CronSchedule {
   /** A cron expression with five fields, or six if it starts with seconds. For example, `0 9 * * MON-FRI`. */
   readonly cron: string;
-  /** An IANA time zone, such as `Europe/Berlin`. @default 'UTC' */
+  /**
+   * An IANA time zone, such as `Europe/Berlin`. When its clocks change, a repeated time fires once, and a skipped time
+   * fires at the change if that is on the same day. A time of day with `*` or `/` fires whenever the clock matches it.
+   *
+   * @default 'UTC'
+   */
   readonly timeZone?: string;
 }
 
@@ -173,6 +178,8 @@ function parseCron(schedule: CronSchedule, now: number): [dueAt: number, cron: N
  * to this internal method. The version of croner is therefore pinned.
  */
 function nextMatch([expression, timezone]: NonNullable<Reminder[7]>, after: number): number | undefined {
-  const cron = new Cron(expression, { timezone }) as unknown as { _nextTarget(after: Date, now: Date): Date | null };
+  // By default, croner repeats or skips the times of a list such as `30 1,2 * * *` when the clocks change.
+  const options = { timezone, fixedTimeRule: 'no-wildcard' } as const;
+  const cron = new Cron(expression, options) as unknown as { _nextTarget(after: Date, now: Date): Date | null };
   return cron._nextTarget(new Date(after), new Date(after))?.getTime();
 }
