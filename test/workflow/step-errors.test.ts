@@ -1,6 +1,6 @@
 import { registerClass } from 'troupe';
 import { type StepAttempt, StepRejection, type Workflows } from 'troupe/workflow';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { define, setUp, setUpUnder } from './fixtures/kit.ts';
 
 class CardDeclined extends Error {
@@ -84,4 +84,23 @@ describe.each(['0.3', '0.4'] as const)('a step that outlasts a failed save under
     await kit.system.advance(60_000);
     expect([await kit.result(), starts]).toEqual(['whole', expectedStarts]);
   });
+});
+
+it('does not repeat a compensation that outlasts a failed save', async () => {
+  const reply = Promise.withResolvers<void>();
+  const compensate = vi.fn(() => reply.promise);
+  const body = define(async (flow) => {
+    await flow.step('charge', () => {}, { compensate: () => compensate() });
+    throw new StepRejection('out of stock');
+  });
+  const kit = await setUpUnder('0.4', body);
+  await kit.begin();
+  kit.disk.failsSave = true;
+  await kit.system.advance(3_000);
+  reply.resolve();
+  await kit.system.advance(50);
+  kit.disk.failsSave = false;
+  await kit.system.advance(60_000);
+  expect((await kit.get())?.status).toBe('failed');
+  expect(compensate).toHaveBeenCalledOnce();
 });

@@ -5,33 +5,37 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 
+type AbortState = Pick<AbortSignal, 'aborted'>;
+
 class Compensations {
   /** The signal of the latest attempt, by key. */
-  readonly running = new Map<string, AbortSignal>();
+  readonly running = new Map<string, AbortState>();
 }
 
 /** Calls a compensation. Until it ends or `signal` aborts, `isCompensationKey` recognizes its key on this node. */
 export async function runCompensation(
   kernel: BareKernel,
   key: string,
-  signal: AbortSignal,
+  signal: AbortState,
   compensate: () => unknown,
 ): Promise<void> {
   const { running } = kernel.use(Compensations);
-  const forget = (): unknown => running.get(key) === signal && running.delete(key);
   running.set(key, signal);
-  signal.addEventListener('abort', forget);
   try {
     await compensate();
   } finally {
-    forget();
+    if (running.get(key) === signal) running.delete(key);
   }
 }
 
 /** Whether a request id contains the key of a compensation that is running on this node. */
 export function isCompensationKey(kernel: BareKernel, id: string): boolean {
   const { running } = kernel.use(Compensations);
-  return running.size > 0 && (running.has(id) || running.keys().some((key) => contains(id, key)));
+  if (running.get(id)?.aborted === false) return true;
+  for (const [key, { aborted }] of running)
+    if (aborted) running.delete(key);
+    else if (contains(id, key)) return true;
+  return false;
 }
 
 /** The key of the step `pay` is not contained in that of `payout`, nor a key of `Order` in one of `BackOrder`. */

@@ -1,5 +1,6 @@
 /** Undoes the operations of a run that has failed or was cancelled. */
 
+import { isAbandoned } from '@troupe/entity/internal';
 import { assertDefined } from '@troupe/protocol';
 import { runCompensation } from '@troupe/service-kit/internal';
 import { storeError, workflowError } from '../errors.ts';
@@ -47,10 +48,17 @@ export function planOf(
   if (kind === 'step' && action.run && policy) return { call: action.run, policy, heartbeatTimeout };
   if (undo && compensationPolicy) {
     const { bytes } = undoable(run, turns).find((each) => each.index === counterpart(index)) as Entry;
-    const call = (context: StepAttempt): unknown =>
-      runCompensation(run.kernel, context.key, context.signal, () =>
-        undo({ ...context, result: bytes && run.decode(bytes) }),
+    const call = (context: StepAttempt): unknown => {
+      // This code must not read `context.signal`: an attempt that has done so is repeated after a failed save.
+      const signal = {
+        get aborted() {
+          return isAbandoned(context.ctx);
+        },
+      };
+      return runCompensation(run.kernel, context.key, signal, () =>
+        undo(Object.assign(context, { result: bytes && run.decode(bytes) })),
       );
+    };
     return { call, policy: compensationPolicy, heartbeatTimeout };
   }
   const message = `The code has no compensation for '${name}'. Restore it, and retry the run.`;

@@ -84,6 +84,10 @@ export class AttemptRules {
     const faults = this.#during(endedAt, endedAt + this.#slack).filter(({ kind }) => kind !== 'start');
     if (job.troubles.includes('timeout') && endedAt > this.deadline(startedAt + TIMEOUT + LEASE_PERIOD))
       yield 'an attempt outlasts its timeout';
+    // The run cannot wait for an attempt that has not noticed the loss of its shard.
+    const isAbandoned =
+      job.ignoresSignal && this.#during(startedAt, endedAt).some(({ kind }) => kind === 'store outage');
+    if (isAbandoned && next && next.startedAt <= endedAt) return;
     if (next && next.startedAt < endedAt) yield 'two attempts overlap';
     if (next && outcome === 'success' && !this.#mayLoseResult(job.attempts[index] as Attempt, next))
       yield 'a step that has succeeded is repeated';

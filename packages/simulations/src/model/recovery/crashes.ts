@@ -48,6 +48,7 @@ class CrashModel extends RecoveryModel {
     for (const job of this.#suspects.waiting) this.#excuseDelay(job);
     for (let round = 0; round < 2; round++) {
       await this.beginJobs(8, [2_000, 4_000]);
+      await this.beginJobs(4, [1_000, 2_000, 4_000], true);
       await this.beginOthers();
       await run.world.sleep(run.choose('pause', 700));
       await this.failStore(run.deal('outage', ['store outage', 'read outage']), 500 + run.choose('length', 3_000));

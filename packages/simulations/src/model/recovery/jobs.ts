@@ -16,6 +16,8 @@ export interface Plan {
   /** How the first attempts fail. */
   readonly troubles: readonly Trouble[];
   readonly hasOwnAttempts: boolean;
+  /** Whether its attempts use neither their signal nor their context, and so never notice an abort. */
+  readonly ignoresSignal: boolean;
 }
 
 export interface Attempt {
@@ -35,6 +37,7 @@ export interface Job extends Plan {
   readonly begunAt: number;
   readonly attempts: Attempt[];
   cancelledAt?: number;
+  isTerminated?: boolean;
   /** When the compensation of a cancelled step first began. */
   undoneAt?: number;
 }
@@ -77,7 +80,8 @@ export const Work: Workflow<Plan, string> = defineWorkflow(import.meta, 'Work', 
   throw new StepRejection('failed on request');
 });
 
-async function perform(job: Job, { attempt: number, uniqueKey, ctx, signal }: StepAttempt): Promise<string> {
+async function perform(job: Job, context: StepAttempt): Promise<string> {
+  const { attempt: number, uniqueKey, ctx } = context;
   const { world } = currentRun();
   const trouble = job.troubles[job.attempts.filter(({ outcome }) => TROUBLES.includes(outcome as Trouble)).length];
   const { name: process } = currentProcess() as unknown as { readonly name: string };
@@ -85,6 +89,12 @@ async function perform(job: Job, { attempt: number, uniqueKey, ctx, signal }: St
   const end = (outcome: Attempt['outcome']): unknown =>
     attempt.outcome ?? Object.assign(attempt, { outcome, endedAt: world.now });
   job.attempts.push(attempt);
+  if (job.ignoresSignal) {
+    await world.sleep(job.ticks);
+    end('success');
+    return job.id;
+  }
+  const { signal } = context;
   signal.addEventListener('abort', () =>
     end(codeOf(signal.reason) === 'TROUPE_WORKFLOW_STEP_TIMEOUT' ? 'timeout' : 'aborted'),
   );

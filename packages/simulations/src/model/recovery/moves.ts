@@ -1,4 +1,4 @@
-/** Moves the shards of running steps to a host that joins, and then cancels runs and removes either host. */
+/** Moves the shards of running steps to a host that joins, and then stops runs and removes either host. */
 
 import { type AnyWorkflow, defineWorkflow } from '@troupe/workflow';
 import type { Run } from '../run.ts';
@@ -27,6 +27,7 @@ class MoveModel extends RecoveryModel {
     processes.push(joining);
     await this.untilRecovered();
     await this.cancelJobs(5);
+    await this.terminateJobs(5);
     if (run.deal('store fails', [true, false, false]))
       await this.failStore('store outage', run.pick('length', [1_000, 9_000]));
     else await run.world.sleep(run.deal('time together', [1_000, 11_000]));

@@ -58,6 +58,7 @@ export abstract class RecoveryModel implements Model<Host> {
     this.#store = {
       ...inner,
       storeId: 'custom',
+      acceptsAnyType: isCluster || run.oneIn(2, 'accepts any type'),
       save: (changes) => (this.#outage === 'store outage' ? down() : inner.save(changes)),
       claim: (shards) => (this.#outage === 'store outage' ? down() : inner.claim(shards)),
       listItems: async (range) => (this.#outage ? await down() : ((await inner.listItems?.(range)) ?? [])),
@@ -130,10 +131,10 @@ export abstract class RecoveryModel implements Model<Host> {
     return [...this.jobs.values()].flatMap(({ attempts }) => attempts);
   }
 
-  protected async beginJobs(count: number, durations: readonly number[]): Promise<void> {
+  protected async beginJobs(count: number, durations: readonly number[], ignoresSignal = false): Promise<void> {
     const { run } = this;
     const begin = async (workflows: Workflows): Promise<void> => {
-      const [id, plan] = [`job-${run.nextId()}`, this.#newPlan(durations)];
+      const [id, plan] = [`job-${run.nextId()}`, this.#newPlan(durations, ignoresSignal)];
       const { length } = this.rules.disturbances;
       this.jobs.set(id, { id, ...plan, begunAt: run.world.now, attempts: [] });
       await workflows.begin(Work, plan, { id });
@@ -154,8 +155,8 @@ export abstract class RecoveryModel implements Model<Host> {
     await run.call<Host>('begin others', async ({ workflows }) => {
       const [widths, length] = run.deal('tree', [
         [[2, 2], 1],
-        [[2], 200_000],
-        [[9], 130_000],
+        [[7], 230_000],
+        [[13], 130_000],
       ]);
       const [payload, id] = [
         'x'.repeat(length),
@@ -171,14 +172,25 @@ export abstract class RecoveryModel implements Model<Host> {
 
   protected async cancelJobs(odds: number): Promise<void> {
     const { run } = this;
-    const isOpen = ({ phase, cancelledAt, attempts }: Job): boolean =>
-      phase === 'step' && !cancelledAt && attempts.at(-1)?.outcome !== 'success';
+    const isOpen = ({ phase, cancelledAt, isTerminated, attempts }: Job): boolean =>
+      phase === 'step' && !cancelledAt && !isTerminated && attempts.at(-1)?.outcome !== 'success';
     const jobs = [...this.jobs.values()].filter((job) => isOpen(job) && run.oneIn(odds, 'cancel'));
     const cancel = async (workflows: Workflows, job: Job): Promise<void> => {
       const { now } = run.world;
       if ((await workflows.cancel(Work, job.id).catch(codeOf)) !== 'TROUPE_WORKFLOW_FINISHED') job.cancelledAt = now;
     };
     await run.call<Host>('cancel', ({ workflows }) => Promise.all(jobs.map((job) => cancel(workflows, job))));
+  }
+
+  protected async terminateJobs(odds: number): Promise<void> {
+    const { run } = this;
+    const jobs = [...this.jobs.values()].filter(
+      ({ cancelledAt, attempts }) => !cancelledAt && !attempts.at(-1)?.outcome && run.oneIn(odds, 'terminate'),
+    );
+    for (const job of jobs) job.isTerminated = true;
+    await run.call<Host>('terminate', ({ workflows }) =>
+      Promise.all(jobs.map(({ id }) => workflows.terminate(Work, id).catch(codeOf))),
+    );
   }
 
   /** @param recovery How long the event may delay work after it is over. */
@@ -218,9 +230,11 @@ export abstract class RecoveryModel implements Model<Host> {
     await world.sleep(this.rules.deadline(world.now) - world.now);
   }
 
-  #newPlan(durations: readonly number[]): Plan {
+  #newPlan(durations: readonly number[], ignoresSignal: boolean): Plan {
     const { run } = this;
-    const trouble = run.deal('trouble', [...TROUBLES, 'error', 'timeout', ...TROUBLES.map(() => undefined)]);
+    const trouble = ignoresSignal
+      ? undefined
+      : run.deal('trouble', [...TROUBLES, 'error', 'timeout', ...TROUBLES.map(() => undefined)]);
     const times = trouble === 'lost call' || trouble === 'outage' ? 5 : 1 + run.choose('failures', 2);
     const troubles = trouble === undefined ? [] : new Array(times).fill(trouble);
     const longest = trouble === undefined ? run.deal('duration', durations) : times > 2 ? SHORT_TICKS : TIMEOUT - 100;
@@ -229,6 +243,7 @@ export abstract class RecoveryModel implements Model<Host> {
       phase: run.pick('phase', ['step', 'step', 'compensation']),
       ticks,
       troubles,
+      ignoresSignal,
       hasOwnAttempts: run.oneIn(2, 'attempts'),
     };
   }
