@@ -51,6 +51,25 @@ describe.each<[string, Race]>([
     expect(await kit.result(3 * HOUR)).toEqual(['a1', undefined, 'b1', 'b2']);
   });
 
+  it('is withdrawn by a later Promise.race after its event was taken back', async () => {
+    const body = define(async (flow) => {
+      const [early, kept] = [flow.sleep(1), flow.waitFor('e')];
+      await flow.sleep(HOUR);
+      await race(flow, [early, kept]);
+      const first = await flow.waitFor('e');
+      await Promise.race([kept, flow.sleep(1)]);
+      await flow.sleep(HOUR);
+      return [first, await flow.waitFor('e'), await kept];
+    });
+    const kit = await setUpUnder('0.4', body);
+    await kit.begin();
+    for (const value of [1, 2, 3]) {
+      await kit.system.advance(0.75 * HOUR);
+      await kit.settle(kit.workflows.send('W', 'r', 'e', value));
+    }
+    expect(await kit.result()).toEqual([1, 2, 3]);
+  });
+
   it('does not count against the limit of pending timers', async () => {
     const kit = await setUp(
       define(async (flow) => {
@@ -115,7 +134,7 @@ it('gives an event only to the callback that handles it, although its wait has l
   expect(await kit.result(HOUR)).toEqual([true, 'none']);
 });
 
-it('runs callbacks in the order of native promises, on which recorded histories depend', async () => {
+it.each(['sleep', 'wait'])('runs the callbacks of a %s in native order, on which histories depend', async (kind) => {
   async function orderAfter(promise: Promise<unknown>): Promise<number[]> {
     const order: number[] = [];
     const uses = [
@@ -132,8 +151,10 @@ it('runs callbacks in the order of native promises, on which recorded histories 
     await Promise.all(uses.map((use, index) => use.then(() => order.push(index))));
     return order;
   }
-  const kit = await setUp(define((flow) => orderAfter(flow.sleep(1))));
+  const body = define((flow) => orderAfter(kind === 'sleep' ? flow.sleep(1) : flow.waitFor('e')));
+  const kit = await (kind === 'sleep' ? setUp(body) : setUpUnder('0.4', body));
   await kit.begin();
+  if (kind === 'wait') await kit.workflows.send('W', 'r', 'e');
   expect(await kit.result()).toEqual(await orderAfter(new Promise(setImmediate)));
 });
 
@@ -151,4 +172,18 @@ it.each<[string, (wait: Promise<unknown>) => Promise<unknown>]>([
   await kit.begin();
   for (const note of [1, 2]) await kit.settle(kit.workflows.send('W', 'r', 'note', note));
   expect(await kit.result()).toEqual([1, 2]);
+});
+
+it('settles an awaited wait that a new promise also follows', async () => {
+  const body = define(async (flow) => {
+    const wait = flow.waitFor('e');
+    return await Promise.all([
+      (async () => await wait)(),
+      new Promise((resolve, reject) => wait.then(resolve, reject)),
+    ]);
+  });
+  const kit = await setUpUnder('0.4', body);
+  await kit.begin();
+  await kit.workflows.send('W', 'r', 'e', 1);
+  expect(await kit.result()).toEqual([1, 1]);
 });

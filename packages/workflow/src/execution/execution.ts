@@ -157,7 +157,7 @@ export class Execution implements Owner, RejectionOwner {
     if (recorded === undefined ? this.isReplaying : recorded.kind !== command.kind || recorded.name !== command.name)
       throw this.mismatch(recorded, `calls ${describe(command)}`, command.name);
     this.decisions.commands.push(recorded ?? command);
-    return this.operations.add(recorded ?? command, action).promise;
+    return this.operations.add(recorded ?? command, action).handle;
   }
 
   random(): number {

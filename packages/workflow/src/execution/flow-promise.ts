@@ -4,12 +4,18 @@
  *
  * `await` and the combinators read a promise's `constructor` first. `Promise.race` and `Promise.any` then pass the same
  * callback to the `then` of each promise, so the first call of that callback shows that the others have lost.
+ *
+ * A race can take a wait's event back, but a promise cannot become pending again. The function therefore gets a proxy for
+ * a wait, which passes callbacks on to the wait's current promise. The proxy itself settles only if code awaits it,
+ * which makes the event final. If the wait has already ended, that first `await` takes one more microtask.
  */
 
 /** The operation behind a promise and the promises that were derived from it. */
 export interface Source {
   /** Its promise. A wait gets a new one when its event is taken back. */
   readonly promise: FlowPromise;
+  /** Set while it has ended. */
+  readonly outcome: { readonly value: unknown } | { readonly error: Error } | undefined;
   /** Whether the run must replay as under releases 0.2 and 0.3. */
   readonly hasEarlierRules: boolean;
   /** Set when a promise has been derived with `then`, `catch` or `finally`. */
@@ -36,8 +42,14 @@ export class FlowPromise extends Promise<never> {
   declare source: Source;
   /** A new promise counts as observed. Its first real observer takes over that count. */
   first = { isUnused: true };
-  private isDerived = false;
   private isAdopted = false;
+  private isProxy = false;
+  /** How often it has been awaited, or has decided a combinator. */
+  private awaits = 0;
+  /** Absent in a derived promise, and after `settle`. */
+  private resolvers: Omit<PromiseWithResolvers<never>, 'promise'> | undefined = undefined;
+  /** The promise that its source had when `settle` took effect. */
+  private settledAs: FlowPromise | undefined = undefined;
 
   static {
     Object.defineProperty(FlowPromise.prototype, 'constructor', {
@@ -45,15 +57,46 @@ export class FlowPromise extends Promise<never> {
         if (species !== undefined || this.source === undefined) return species ?? Promise;
         // Another constructor makes `await` call `then`.
         if (this.isReplaced) return FlowPromise;
-        this.observe();
-        this.isAdopted = true;
+        this.adopt();
         return Promise;
       },
     });
   }
 
+  static of(source: Source): FlowPromise {
+    let resolvers: FlowPromise['resolvers'];
+    const promise = new FlowPromise((resolve, reject) => (resolvers = { resolve, reject }));
+    promise.source = source;
+    promise.resolvers = resolvers;
+    return promise;
+  }
+
+  static proxyFor(wait: Source): FlowPromise {
+    const proxy = FlowPromise.of(wait);
+    proxy.isProxy = true;
+    proxy.first = wait.promise.first;
+    return proxy;
+  }
+
   private get isReplaced(): boolean {
-    return !this.isDerived && this.source.promise !== this;
+    return this.settledAs !== undefined && this.settledAs !== this.source.promise;
+  }
+
+  private get isForwarding(): boolean {
+    return this.isProxy && this.awaits === 0;
+  }
+
+  /** Takes the outcome of its source, if there is one. */
+  settle(): void {
+    const { resolvers } = this;
+    const { outcome, promise } = this.source;
+    if (resolvers === undefined || outcome === undefined || this.isForwarding) return;
+    this.resolvers = undefined;
+    this.settledAs = promise;
+    if ('value' in outcome) return resolvers.resolve(outcome.value as never);
+    // The function may await this operation after another one.
+    this.markHandled();
+    resolvers.reject(outcome.error);
   }
 
   observe(): void {
@@ -96,12 +139,28 @@ export class FlowPromise extends Promise<never> {
     return super.finally(onSettled);
   }
 
+  /** Counts an `await`, unless a combinator calls `then` next. */
+  private adopt(): void {
+    this.observe();
+    this.isAdopted = true;
+    this.awaits++;
+    if (!this.isProxy) return;
+    void Promise.resolve().then(() => {
+      this.isAdopted = false;
+      this.settle();
+    });
+  }
+
   private join(onFulfilled: NonNullable<Callback>, onRejected: NonNullable<Callback>): FlowPromise {
     const member = { source: this.source, onRejected };
     const members = races.get(onFulfilled) ?? [];
     races.set(onFulfilled, members);
     members.push(member);
+    this.awaits--;
     const win = (): void => {
+      // `new Promise((resolve, reject) => wait.then(resolve, reject))` just after an `await` resembles a combinator.
+      if (this.isForwarding && members.includes(member)) this.awaits++;
+      this.settle();
       for (const other of members.splice(0)) if (other !== member) other.source.count(-1);
     };
     return this.follow(
@@ -127,6 +186,8 @@ export class FlowPromise extends Promise<never> {
 
   /** If the event is taken back before the callback runs, the callback waits for the next one. */
   private follow(onFulfilled: NonNullable<Callback>, onRejected: Callback): FlowPromise {
+    if (this.isForwarding) return this.source.promise.follow(onFulfilled, onRejected);
+    this.settle();
     const next = (): Promise<unknown> =>
       new Promise(
         (resolve, reject) => void this.source.promise.follow(onFulfilled, onRejected).derive(resolve, reject),
@@ -139,7 +200,6 @@ export class FlowPromise extends Promise<never> {
     const derived = super.then(onFulfilled, onRejected as never) as FlowPromise;
     species = undefined;
     derived.source = this.source;
-    derived.isDerived = true;
     return derived;
   }
 }

@@ -43,9 +43,10 @@ export class Operation implements Source {
   readonly command: Command;
   readonly action: Action;
   readonly dueAt: number;
+  /** The promise that the function gets. */
+  readonly handle: FlowPromise;
   declare promise: FlowPromise;
-  declare resolve: (value: never) => void;
-  declare reject: (error: unknown) => void;
+  outcome: Source['outcome'] = undefined;
   observers = 1;
   hasCallback = false;
   isPassedOn = false;
@@ -66,6 +67,7 @@ export class Operation implements Source {
     this.action = action;
     this.dueAt = time + (action.delay ?? Infinity);
     this.reset();
+    this.handle = command.kind === 'wait' && !this.hasEarlierRules ? FlowPromise.proxyFor(this) : this.promise;
   }
 
   get hasEarlierRules(): boolean {
@@ -73,12 +75,8 @@ export class Operation implements Source {
   }
 
   reset(): void {
-    this.promise = new FlowPromise((resolve, reject) => {
-      this.resolve = resolve;
-      this.reject = reject;
-    });
-    this.promise.source = this;
-    this.arrival = this.event = undefined;
+    this.promise = FlowPromise.of(this);
+    this.arrival = this.event = this.outcome = undefined;
   }
 
   count(change: 1 | -1): void {
@@ -129,12 +127,9 @@ export class Operations {
     this.close(operation);
     operation.arrival = arrival;
     operation.isWithdrawn = false;
-    if (error === undefined) operation.resolve((value && this.owner.decode(value)) as never);
-    else {
-      // The function may await this operation after another one.
-      operation.promise.markHandled();
-      operation.reject(error);
-    }
+    operation.outcome = error === undefined ? { value: value && this.owner.decode(value) } : { error };
+    operation.promise.settle();
+    operation.handle.settle();
     for (const decide of operation.races ?? []) decide();
   }
 

@@ -5,6 +5,8 @@
  * - `lent`: yes, unless the loser is awaited first or its callback returned nothing or a promise.
  * - `lent-until-seen`: yes, unless the loser is awaited first or has a callback.
  * - `kept`: no.
+ *
+ * Once a wait's event has been taken back, a later `Promise.race` counts as awaiting it. Recorded histories depend on that.
  */
 
 import type { Surroundings } from '../execution/execution.ts';
