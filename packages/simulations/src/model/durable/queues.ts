@@ -1,7 +1,10 @@
 /** Compares a queue and a topic with their reference: producers, consumers, schedules, and the calls of an operator. */
+
 import type { SavedData } from '@troupe/durable';
+import type { CronSchedule } from '@troupe/entity';
 import type { MessageOptions, StoredMessage } from '@troupe/queue';
 import { codeOf, collect, type Run, sortedEntries } from '../run.ts';
+import { inTimeZone } from '../time-zones.ts';
 import { type Durable, EVERY_ROUND, HALF_ROUND, type ItemRange, nextMiddle, type Part, ROUND } from './part.ts';
 import { drain, ERROR_FIELDS, hold } from './queue-consumers.ts';
 import {
@@ -45,7 +48,7 @@ export class QueuePart implements Part {
   readonly #remembered = new Map<string, Submission & { readonly at: number }>();
   /** The ids that producers have received, by the number of the job. */
   readonly #ids = new Map<number, number>();
-  readonly #schedules = new Map<string, { payload: Job; priority: number; overlap: 'skip' | 'allow' }>();
+  readonly #schedules = new Map<string, CronSchedule & { payload: Job; priority: number; overlap: 'skip' | 'allow' }>();
 
   constructor(run: Run) {
     this.#run = run;
@@ -64,7 +67,7 @@ export class QueuePart implements Part {
 
   async verify(durable: Durable): Promise<void> {
     for (const reference of this.#all) await this.#list(durable, reference);
-    const common = { cron: EVERY_ROUND, timeZone: 'UTC', nextAt: nextMiddle(durable.now()) };
+    const common = { timeZone: 'UTC', nextAt: nextMiddle(durable.now()) };
     const schedules = sortedEntries(this.#schedules).map(([name, each]) => ({ name, ...common, ...each }));
     this.#run.expect('the schedules', await durable.app.queues.schedules(Jobs), schedules);
   }
@@ -277,14 +280,19 @@ export class QueuePart implements Part {
     return app.queues[reference.isPaused ? 'pause' : 'resume'](reference.source);
   }
 
-  async #schedule({ app: { queues } }: Durable): Promise<void> {
+  async #schedule({ app: { queues }, now }: Durable): Promise<void> {
     const run = this.#run;
     const name = run.pick('schedule', ['s', 't']);
     if (run.oneIn(3, 'unschedule'))
       return run.expect('unschedule', await queues.unschedule(Jobs, name), this.#schedules.delete(name));
     const payload = { number: run.nextId(), behaviors: [], padding: '' };
-    const schedule = { payload, priority: run.choose('priority', 2), overlap: run.pick('overlap', ['skip', 'allow']) };
+    const schedule = {
+      ...inTimeZone(run, EVERY_ROUND, now()),
+      payload,
+      priority: run.choose('priority', 2),
+      overlap: run.pick('overlap', ['skip', 'allow']),
+    };
     this.#schedules.set(name, schedule);
-    await queues.schedule(Jobs, name, { cron: EVERY_ROUND, ...schedule });
+    await queues.schedule(Jobs, name, schedule);
   }
 }

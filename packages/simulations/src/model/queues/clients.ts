@@ -214,6 +214,10 @@ class ClientsModel implements Model<Client> {
     for (const consumer of consumers) {
       const at = ledger.now + (consumer.closedBy === 'actor' && !closeAll ? 0 : consumer.grace);
       consumer.isClosing = true;
+      if (at > ledger.now && consumer.closedBy !== 'actor')
+        for (const { endWithin } of ledger.attemptsOf([consumer]))
+          if (run.deal('ends within the grace', [true, true, false]))
+            void this.#inMain(() => endWithin(2 * SLACK), consumer.thread);
       for (const { aborts, endsAt } of ledger.attemptsOf([consumer])) {
         aborts.push([RELEASED, at, at]);
         end = Math.max(end, Math.min(at, endsAt));

@@ -60,7 +60,9 @@ export interface Attempt {
   readonly job: Job;
   readonly consumer: Slots;
   readonly crashes: number;
-  readonly endsAt: number;
+  endsAt: number;
+  /** Makes the handler end after this time, unless it ends earlier. */
+  endWithin(ticks: number): void;
   /** The reasons for which it may be aborted from one time, and must be by another. */
   readonly aborts: [code: string, from: number, by: number][];
   /** Whether the queue has taken its message back. */
@@ -168,11 +170,16 @@ export class DeliveryLedger<C extends Slots = Slots> {
       : job.habit === 'none'
         ? run.pick('duration', [0, 0, 5, 400, 600, 900, 3_000, 8_000])
         : 0;
+    const shortened = Promise.withResolvers<void>();
     const attempt: Attempt = {
       job,
       consumer,
       crashes: job.crashes,
       endsAt: now + duration,
+      endWithin: (ticks) => {
+        attempt.endsAt = Math.min(attempt.endsAt, this.now + ticks);
+        host.after(ticks, shortened.resolve);
+      },
       aborts: [[TIMED_OUT, now + TIMEOUT, now + TIMEOUT + Math.max(0, this.disturbedUntil - now)]],
       isLost: false,
     };
@@ -181,7 +188,7 @@ export class DeliveryLedger<C extends Slots = Slots> {
     if (this.cpuTicks > 0) this.disturb(this.cpuTicks + 3 * SLACK);
     useCpu(this.cpuTicks);
     this.cpuTicks = 0;
-    if (duration > 0) await host.sleep(duration);
+    if (duration > 0) await Promise.race([host.sleep(duration), shortened.promise]);
     const failure = this.#failureOf(job);
     // The result of an abandoned handler must be ignored.
     if (this.attempts.has(attempt)) this.#end(attempt, failure);

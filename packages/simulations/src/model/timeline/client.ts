@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Workflows } from '@troupe/workflow';
 import { STATUSES } from '@troupe/workflow/internal';
 import { type Run, sortedEntries } from '../run.ts';
+import { inTimeZone } from '../time-zones.ts';
 import { EVENTS, type Generator, type Theme } from './generator.ts';
 import { expand, inputOf, similarShape, textOf } from './inputs.ts';
 import { type Input, LIMITS, sizeOf } from './program.ts';
@@ -225,25 +226,23 @@ export class Client {
   }
 
   schedule(): void {
-    const [run, { schedules, deployment }] = [this.#run, this.#reference];
+    const [run, { schedules, deployment, queue }] = [this.#run, this.#reference];
     const name = run.pick('schedule', ['daily', 'daily', 'hourly']);
     const overlap = run.deal('overlap', [undefined, 'skip', 'allow', 'queue', 'replace']);
-    const cronOf = (seconds: number): string => `*/${seconds} * * * * *`;
     if (deployment.level === 0)
       return this.#call('schedules', UNAVAILABLE, (workflows) => workflows.schedules(this.#name));
     if (overlap === undefined)
       this.#call('unschedule', schedules.remove(name), (workflows) => workflows.unschedule(this.#name, name));
     else {
       const [input, seconds] = [this.#generator.input(deployment, 2), run.pick('period', [1, 2, 3])];
-      schedules.set({ name, overlap, input, seconds });
+      const times = inTimeZone(run, `*/${seconds} * * * * *`, queue.now);
+      schedules.set({ name, overlap, input, seconds, timeZone: 'UTC', ...times });
       this.#call('schedule', undefined, (workflows) =>
-        workflows.schedule(this.#name, name, { cron: cronOf(seconds), overlap, input: inputOf(input) }),
+        workflows.schedule(this.#name, name, { ...times, overlap, input: inputOf(input) }),
       );
     }
     const expected = Array.from(schedules.all.values(), ({ declared: { seconds, input, ...others }, next }) => ({
       ...others,
-      cron: cronOf(seconds),
-      timeZone: 'UTC',
       input: input.program,
       nextAt: next?.at,
     }));

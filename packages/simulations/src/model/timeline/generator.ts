@@ -87,8 +87,9 @@ export class Generator {
     const rounds = run.several(depth > 0 || this.theme === 'limits' ? 2 : 5, () => {
       const calls = run.several(3, () => this.#call(deployment, depth));
       variables.push(...calls.filter(({ kind }) => kind !== 'random'));
-      const joins = variables.length === 0 ? [] : run.several(2, () => this.#join(variables.slice(-5), deployment));
-      return [...calls, ...this.#change(deployment), ...joins];
+      const join = (): Instruction => this.#join(variables.slice(-5), deployment);
+      const joins = variables.length === 0 ? [] : run.several(this.#racesOften ? 5 : 2, join);
+      return [...calls, ...this.#change(deployment), ...this.#pause(deployment), ...joins];
     });
     if (this.theme === 'batches' && depth === 0) rounds.splice(0, rounds.length, this.#batch(deployment));
     if (run.oneIn(4, 'call before the end')) rounds.push([this.#call(deployment, depth)]);
@@ -96,8 +97,19 @@ export class Generator {
     return { program, tenant: run.pick('tenant', ['p', 'p', 'q', 'r']), shape: newShape(run) };
   }
 
+  get #racesOften(): boolean {
+    return this.theme === 'races' || this.theme === 'events';
+  }
+
   get #changesOften(): boolean {
     return this.theme === 'changes' || this.theme === 'versions';
+  }
+
+  /** Lets operations end before the function awaits them, so that a race can have several settled members. */
+  #pause(deployment: Deployment): Instruction[] {
+    if (!this.#racesOften || this.#run.oneIn(2, 'no pause')) return [];
+    const sleep = this.#call(deployment, 2, 'sleep');
+    return [sleep, { kind: 'join', by: 'await', members: [sleep], onError: 'catch' }];
   }
 
   #ending(deployment: Deployment, depth: number): Instruction[] {
@@ -138,6 +150,7 @@ export class Generator {
       outcome,
       pauses: run.several(3, () => this.#ticks(ticks)),
       savesCheckpoints: run.oneIn(3, 'checkpoints'),
+      failsDuringSave: outcome === 'error' && run.oneIn(2, 'unawaited checkpoint'),
       ignoresAbort: run.oneIn(2, 'ignores abort'),
     });
     const fails = run.oneIn(this.theme === 'steps' ? 2 : 5, 'fails');

@@ -170,7 +170,7 @@ class Interpreter {
     const { record, starts } = this.#environment;
     const { attempt, checkpoint, ctx, signal, heartbeat } = context;
     const subject = `${kind} ${textOf(context.key)}`;
-    const { pauses, savesCheckpoints, outcome, ignoresAbort } = nextBehaviour(starts, subject, work);
+    const { pauses, savesCheckpoints, failsDuringSave, outcome, ignoresAbort } = nextBehaviour(starts, subject, work);
     record(`start of ${subject}`, { attempt, checkpoint, result });
     try {
       for (const [index, pause] of pauses.entries()) {
@@ -186,6 +186,11 @@ class Interpreter {
       });
       if (ignoresAbort && reason !== undefined) return 'too late';
       throw error;
+    }
+    if (failsDuringSave) {
+      void heartbeat('outdated');
+      await Promise.resolve();
+      void heartbeat(`${attempt}.${pauses.length}`);
     }
     if (outcome === 'rejection') throw new StepRejection('rejected');
     if (outcome === 'calls flow') await this.#flow.sleep(1);

@@ -4,6 +4,8 @@
 export interface Behaviour {
   readonly pauses: readonly number[];
   readonly savesCheckpoints: boolean;
+  /** Whether it throws immediately after a checkpoint that it has not awaited. */
+  readonly failsDuringSave?: boolean;
   readonly outcome: 'result' | 'error' | 'large error' | 'rejection' | 'unstorable' | 'calls flow' | 'stray rejection';
   /** Whether it returns a result after it was given up. */
   readonly ignoresAbort: boolean;

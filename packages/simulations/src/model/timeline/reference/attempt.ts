@@ -46,7 +46,7 @@ export class ReferenceAttempt {
     const run = this.#run;
     const { queue, deployment } = run.workflow;
     const { ticks = Infinity, heartbeatTimeout = Infinity, isBatched } = this.#call;
-    const { pauses, savesCheckpoints } = this.#behaviour;
+    const { pauses, savesCheckpoints, failsDuringSave } = this.#behaviour;
     const [end, deadline] = [
       run.now + (pauses[index] as number),
       Math.min(this.startedAt + ticks, run.now + heartbeatTimeout),
@@ -56,12 +56,13 @@ export class ReferenceAttempt {
       ambiguousIf(end === deadline, 'an attempt ends at its timeout');
       queue.access(run.id, isBatched ? 'batch' : undefined);
       if (end > deadline) return run.change(() => this.#timeOut());
-      if (index + 1 === pauses.length) return run.change(() => this.#end());
-      if (savesCheckpoints && deployment.level > 0) {
+      const isLast = index + 1 === pauses.length;
+      if ((isLast ? failsDuringSave : savesCheckpoints) && deployment.level > 0) {
         run.checkpoints.set(this.#pending.index, `${this.#pending.failures + 1}.${index + 1}`);
         run.useNewFormat();
       }
-      this.#pause(index + 1);
+      if (isLast) run.change(() => this.#end());
+      else this.#pause(index + 1);
     });
   }
 

@@ -114,8 +114,10 @@ export class Promises {
     for (const [index, each] of operations.entries()) {
       if (members[index]?.callback) each.hasCallback = true;
       ambiguousIf(
-        this.#takenBack.has(each) && (members[index]?.callback || (by !== 'await' && by !== 'flow.race')),
-        'a wait is reused after it has returned its event',
+        this.#isEager &&
+          this.#takenBack.has(each) &&
+          (members[index]?.callback || (by !== 'await' && by !== 'flow.race')),
+        'a wait is reused after it has returned its event under earlier rules',
       );
       ambiguousIf(
         this.#isEager && /both|finally/.test(members[index]?.callback ?? ''),

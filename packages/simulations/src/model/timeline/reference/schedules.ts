@@ -5,7 +5,7 @@ import type { QueuedEvent } from './event-queue.ts';
 import type { ReferenceRun } from './run.ts';
 import type { ReferenceWorkflow } from './workflow.ts';
 
-export interface Declared extends Pick<ScheduleInfo<Input>, 'name' | 'input' | 'overlap'> {
+export interface Declared extends Omit<ScheduleInfo<Input>, 'nextAt'> {
   readonly seconds: number;
 }
 
