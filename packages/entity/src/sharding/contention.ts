@@ -5,6 +5,7 @@
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
+import { Defaults } from '@troupe/actors/internal';
 import { isEnforced } from '../safeguards.ts';
 import type { OtherSystems, Presence } from '../store/entity-store.ts';
 import { storeError } from '../store/errors.ts';
@@ -14,6 +15,8 @@ import { sleep } from '../waiting.ts';
 const PERIOD = 3_000;
 const EXPIRY = 5 * PERIOD;
 const POLL = PERIOD / 10;
+/** The time in which the running systems announce themselves to a server that has restarted. */
+const RECONNECT_TIME = PERIOD + 1_000;
 /** How long the loss of a shard stays in the health report, in milliseconds. */
 const REPORT_DURATION = 60_000;
 const REMEDY =
@@ -26,7 +29,9 @@ export class Contention {
   private readonly presence: Presence | undefined;
   private readonly cluster: string | undefined;
   private readonly onChange: () => void;
-  private others: OtherSystems = { count: 0, havePriority: false };
+  private others: OtherSystems = { count: 0, havePriority: false, hasLapsed: false, listAge: Number.POSITIVE_INFINITY };
+  /** When an outage began to hide the systems that have priority. */
+  private hiddenAt: number | undefined = undefined;
   private takenAt = Number.NEGATIVE_INFINITY;
   private announcing: Promise<void> | undefined = undefined;
   private timer: Timer | undefined = undefined;
@@ -55,12 +60,18 @@ export class Contention {
 
   /**
    * The row of a crashed system can outlive it, so this waits until the other system renews its row or the row expires.
+   * Just after a restart of the server, it first waits for the running systems to reconnect.
    *
    * @throws (rejects) TROUPE_ENTITY_STORE_IN_USE
    */
   async mustBeAlone(): Promise<void> {
     const { kernel, presence } = this;
-    if (presence === undefined || !isEnforced(kernel, 'rejectsSharedTables')) return;
+    if (presence === undefined || this.cluster !== undefined) return;
+    if (this.others.listAge < RECONNECT_TIME && kernel.use(Defaults).get('rejectsSharedTables')) {
+      await sleep(kernel, Math.ceil(RECONNECT_TIME - this.others.listAge));
+      await this.refresh(presence);
+    }
+    if (!this.claimsOnDemand || !isEnforced(kernel, 'rejectsSharedTables')) return;
     const since = kernel.timers.now();
     while (this.claimsOnDemand) {
       await sleep(kernel, POLL);
@@ -69,7 +80,7 @@ export class Contention {
           'TROUPE_ENTITY_STORE_IN_USE',
           `Cannot start, because another system is using this store. ${REMEDY}`,
         );
-      this.others = await presence.announce(undefined, EXPIRY);
+      await this.refresh(presence);
     }
   }
 
@@ -90,10 +101,20 @@ export class Contention {
     return this.kernel.timers.now() - this.takenAt < REPORT_DURATION;
   }
 
+  /** After an outage, a system with priority keeps it for `EXPIRY`, because it may only be slower to reconnect. */
+  private async refresh(presence: Presence): Promise<void> {
+    const found = await presence.announce(this.cluster, EXPIRY);
+    const now = this.kernel.timers.now();
+    if (found.hasLapsed) this.hiddenAt ??= now;
+    const isMissing = this.others.havePriority && !found.havePriority;
+    if (isMissing && this.hiddenAt !== undefined && now - this.hiddenAt < EXPIRY) return;
+    [this.others, this.hiddenAt] = [found, undefined];
+  }
+
   private async announce(presence: Presence): Promise<void> {
     const before = this.others;
     // The store's own health check reports a server that is down.
-    this.others = await presence.announce(this.cluster, EXPIRY).catch(() => before);
+    await this.refresh(presence).catch(() => (this.hiddenAt = undefined));
     const { count, havePriority } = this.others;
     if (count > before.count) this.kernel.host.log.warn({ systems: count }, IS_SHARED);
     if (count !== before.count || havePriority !== before.havePriority) this.onChange();

@@ -141,8 +141,7 @@ export class Coordinator implements Coordinating, KernelListener {
       // The nodes of a crashed process accept calls until `peerTimeout`, long after its shards have moved.
       else if (this.peers?.hasCrashed) void this.local.broadcast({ op: 'entity-reroute' });
     });
-    if (!this.isClient) await this.contention.start();
-    if (this.contention.claimsOnDemand) await this.contention.mustBeAlone();
+    if (!this.isClient) await this.contention.start()?.then(() => this.contention.mustBeAlone());
     // The first claim checks that this is the right store.
     if (!needsQuorum && (this.isClient || this.contention.claimsOnDemand)) await this.store.claim([]);
     this.phase = 'running';

@@ -201,6 +201,10 @@ export interface OtherSystems {
   readonly count: number;
   /** Whether one of them is in a cluster, or has started before the caller. */
   readonly havePriority: boolean;
+  /** Whether the caller's last announcement had stopped counting. The same outage may be hiding other systems. */
+  readonly hasLapsed: boolean;
+  /** The milliseconds since the server has restarted or lost its list of systems. */
+  readonly listAge: number;
 }
 
 /** @internal Lets the systems on a shared store find each other. */

@@ -33,7 +33,8 @@ const GROUPS = {
     marker: 'systems_format',
     create: (table: string) => `
       CREATE UNLOGGED TABLE ${table}_systems (
-        id text PRIMARY KEY, cluster text, pid integer NOT NULL, started_at timestamptz NOT NULL, seen_at timestamptz NOT NULL);`,
+        id text PRIMARY KEY, cluster text, pid integer NOT NULL, started_at timestamptz NOT NULL, seen_at timestamptz NOT NULL);
+      INSERT INTO ${table}_systems VALUES ('', NULL, 0, 'epoch', now());`,
   },
   staged: {
     marker: 'staged_format',

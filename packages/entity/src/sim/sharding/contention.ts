@@ -4,6 +4,7 @@ import type { Presence } from '../../store/entity-store.ts';
 import type { Bench } from './bench.ts';
 
 const PERIOD = 3_000;
+const RECONNECT_TIME = 4_000;
 const EXPIRY = 15_000;
 const REPORT_DURATION = 60_000;
 
@@ -15,8 +16,11 @@ export async function shareStore(bench: Bench): Promise<void> {
       .someOf('others', [true, false])
       .map((hasPriority) => ({ hasPriority, seenAt: bench.pick('last seen', [Infinity, bench.now - 1]) }));
   let [others, isDown, isListed, changes, takenAt] = [drawOthers(), false, false, 0, -Infinity];
+  /** An outage ends all sessions, and hides the other systems until they reconnect. */
+  const restartedAt = bench.now - bench.pick('uptime', [Infinity, 0, 1_000]);
+  let [hiddenUntil, hasLapsed, keptUntil] = [restartedAt + PERIOD + 500, false, -Infinity];
   const within = (expiry: number) => {
-    const rows = others.filter(({ seenAt }) => bench.now - seenAt < expiry);
+    const rows = others.filter(({ seenAt }) => bench.now - seenAt < expiry && bench.now >= hiddenUntil);
     return { count: rows.length, havePriority: rows.some(({ hasPriority }) => hasPriority) };
   };
   const presence: Presence = {
@@ -24,7 +28,7 @@ export async function shareStore(bench: Bench): Promise<void> {
       if (isDown) throw new Error('The server is down.');
       await bench.sleep(0);
       isListed = true;
-      return within(expiry);
+      return { ...within(expiry), hasLapsed, listAge: bench.now - restartedAt };
     },
     withdraw: async () => void (isListed = false),
   };
@@ -38,7 +42,11 @@ export async function shareStore(bench: Bench): Promise<void> {
   let outcome: string | undefined;
   void contention
     .start()
-    ?.then(() => contention.mustBeAlone())
+    ?.then(async () => {
+      const readyAt = Math.max(bench.now, cluster === undefined ? restartedAt + RECONNECT_TIME : 0);
+      await contention.mustBeAlone();
+      if (!others.some(({ hasPriority }) => hasPriority)) bench.expect('the end of a start', bench.now, readyAt);
+    })
     .then(
       () => 'ok',
       ({ code }) => code,
@@ -52,13 +60,18 @@ export async function shareStore(bench: Bench): Promise<void> {
       const before = JSON.stringify(known);
       changes = 0;
       await bench.advance(PERIOD);
-      if (!isDown) known = within(EXPIRY);
+      const isMissing = known.havePriority && !within(EXPIRY).havePriority;
+      if (isDown || !isMissing) keptUntil = -Infinity;
+      else if (hasLapsed && keptUntil < bench.now) keptUntil = bench.now + EXPIRY;
+      if (!isDown && bench.now >= keptUntil) known = within(EXPIRY);
+      hasLapsed = isDown;
       bench.expect('the reported changes', changes, Number(JSON.stringify(known) !== before));
     }
   }
   const operations = {
     others: () => (others = drawOthers()),
     server: () => (isDown = bench.oneIn(4, 'down')),
+    outage: () => ([hiddenUntil, hasLapsed] = [bench.now + bench.pick('reconnection', [2, 8]) * PERIOD, true]),
     wait: () => wait(bench.pick('periods', [1, 10])),
     'shards are taken': () => {
       contention.onTaken(1);

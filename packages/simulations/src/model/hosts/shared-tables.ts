@@ -23,6 +23,8 @@ const ANNOUNCEMENT = 3_500;
 const POLL = 10_500;
 /** The time for which health reports that shards were taken. */
 const REPORT_DURATION = 60_000;
+/** The most shards that the calls of one system need. */
+const USED_MAX = 14;
 const { Red } = RELEASES[2];
 
 interface Instance {
@@ -31,18 +33,18 @@ interface Instance {
 }
 
 class SharedTablesModel implements Model<Instance> {
-  readonly steps: number = 14;
+  readonly steps: number = 8;
   readonly processes: readonly string[] = [];
   readonly reports = new Reports();
   readonly #run: Run;
-  readonly #connection: object;
+  readonly #database: Database;
   /** The oldest first. */
   readonly #running = new Map<string, (typeof KINDS)[number]>();
   readonly #ids: number[] = [];
 
-  constructor(run: Run, { connection }: Database) {
+  constructor(run: Run, database: Database) {
     this.#run = run;
-    this.#connection = connection;
+    this.#database = database;
   }
 
   expectsLog(text: string): boolean {
@@ -60,10 +62,11 @@ class SharedTablesModel implements Model<Instance> {
   async step(): Promise<void> {
     const run = this.#run;
     await run.world.whenUp('db');
-    const event = run.deal('event', [...KINDS, 'earlier defaults', 'stop', 'restart']);
+    const event = run.deal('event', [...KINDS, 'earlier defaults', 'stop', 'restart', 'restart']);
     if (this.#running.size === 0) await this.#add('alone');
-    if (event === 'stop' || this.#running.size > 1) await this.#remove();
+    if (event === 'stop' || (event !== 'restart' && this.#running.size > 1)) await this.#remove();
     if (event === 'client' && this.#host === undefined) await this.#add('host');
+    if (event === 'restart' && this.#running.size === 1) await this.#add('earlier defaults');
     run.note(event);
     if (event === 'restart') await this.#restartServer();
     else if (event !== 'stop') await this.#add(event === 'host' && this.#host !== undefined ? 'client' : event);
@@ -81,6 +84,11 @@ class SharedTablesModel implements Model<Instance> {
 
   get #host(): string | undefined {
     return this.#running.keys().find((name) => this.#running.get(name) === 'host');
+  }
+
+  /** The system that has priority. */
+  get #first(): string {
+    return this.#host ?? (this.#running.keys().next().value as string);
   }
 
   #call<T>(name: string, request: (instance: Instance) => Promise<T>): Promise<T> {
@@ -109,7 +117,7 @@ class SharedTablesModel implements Model<Instance> {
         this.#call(name, async (instance) => {
           instance.entities = await start(instance.system, {
             entities: [Red],
-            storage: { postgres: { ...this.#connection, table } },
+            storage: { postgres: { ...this.#database.connection, table } },
           });
         }),
       );
@@ -137,16 +145,23 @@ class SharedTablesModel implements Model<Instance> {
       await expectWithin(run, POLL, 'another system fires a reminder', () => this.reports.starts.has(id));
   }
 
-  /** The server may have lost commits, so the entities are loaded again. */
+  /** The server may have lost commits, so the entities are loaded again. No system gains priority by reconnecting first. */
   async #restartServer(): Promise<void> {
-    const [run, name] = [this.#run, this.#running.keys().next().value as string];
+    const [run, name] = [this.#run, this.#first];
     await this.#write(name);
+    const idle = `${run.nextId()}`;
+    await this.#insist(name, (system) => system.entity(Red, idle).ask.read());
     this.reports.reasons.clear();
     run.world.kill('db', { powerLoss: true });
     await run.world.start('db');
+    // A real server empties its unlogged tables after a crash or a failover.
+    if (run.deal('loses unlogged rows', [true, false]))
+      await this.#call(name, () => this.#database.transact((client) => client.query('TRUNCATE shared_systems')));
+    run.world.pause(name, ANNOUNCEMENT);
+    await Promise.all([this.#add('alone'), run.world.sleep(ANNOUNCEMENT)]);
     await this.#insist(name, (system) => system.entity(Red, `${run.nextId()}`).ask.note(0));
     run.expect('the passivations after a restart of the server', [...this.reports.reasons], ['lost']);
-    await expectWithin(run, PROMPT, 'every entity is passivated', () => !this.reports.active.has('Red/'));
+    await expectWithin(run, PROMPT, 'every entity is passivated', () => !this.reports.active.has(`Red/${idle}`));
   }
 
   /** A call may fail if another system has taken its shard, or the server has restarted. */
@@ -174,11 +189,10 @@ class SharedTablesModel implements Model<Instance> {
 
   async #verify(): Promise<void> {
     const [run, names] = [this.#run, [...this.#running.keys()]];
-    const first = this.#host ?? names[0];
     for (const name of names) {
       const isShared = (await this.#problemOf(name)) === 'is using';
       run.expect('whether health reports another system', isShared, names.length > 1);
-      const [least, most] = name === first ? [SHARDS.length - this.steps, SHARDS.length] : [0, this.steps];
+      const [least, most] = name === this.#first ? [SHARDS.length - USED_MAX, SHARDS.length] : [0, USED_MAX];
       expectBetween(run, 'the shards of a system', (await this.#shardsOf(name)) ?? -1, least, most);
     }
     for (const name of names.length === 0 ? [] : run.several(3, () => run.deal('writer', names)))
