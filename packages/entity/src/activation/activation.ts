@@ -248,7 +248,6 @@ export class Activation implements Sender, Receiver<CallContext> {
   /** Returns whether the node's time slice is used up. If so, `run` is called in a later one. */
   private yieldsThread(): boolean {
     const { slice } = this.surroundings.invoker;
-    if (this.isClosed) return false;
     if (this.awaitsSlice || !slice.isUsedUp()) return this.awaitsSlice;
     this.awaitsSlice = true;
     void slice.next(this.type).then(() => {

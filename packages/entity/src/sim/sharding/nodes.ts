@@ -4,6 +4,7 @@ import { ALL_SHARDS } from '../../routing/placement.ts';
 import type { HostMessage, HostSettings, Lease } from '../../routing/protocol.ts';
 import { LocalShards } from '../../sharding/local-shards.ts';
 import type { Bench } from './bench.ts';
+import { type Held, Transfers } from './transfers.ts';
 
 const PAUSE_MAX = 60_000;
 const MARGIN = 100;
@@ -36,7 +37,7 @@ class NodesModel {
   readonly #policy: { readonly restarts: number; readonly restartPeriod: number };
   readonly #exitedInActor = new Map<number, boolean>();
   /** The shards that the nodes have been given. */
-  readonly #held = new Map<number, { readonly node: number; readonly epoch: number }>();
+  readonly #held = new Map<number, Held>();
   #crashed: number | undefined;
   #epoch = 0;
   #resumptions = 0;
@@ -69,6 +70,7 @@ class NodesModel {
   async run(): Promise<void> {
     const [bench, local] = [this.#bench, this.#local];
     const worker = (): number => bench.pick('worker', [...this.#nodes.keys()].slice(1));
+    const transfers = new Transfers(bench, local, this.#held, () => ++this.#epoch);
     await this.#start(0);
     const operations = {
       start: () => this.#start(worker()),
@@ -80,10 +82,14 @@ class NodesModel {
         this.#at(worker()).isReachable = !bench.oneIn(3, 'unreachable');
         local.replan();
       },
+      transfers: () => transfers.perform(),
       wait: () => this.#wait(),
       place: () => this.#place(bench.oneIn(3, 'exit meanwhile') ? worker() : undefined),
     };
-    await bench.perform(50, operations, () => this.#verify());
+    await bench.perform(50, operations, () => {
+      this.#verify();
+      transfers.verify();
+    });
   }
 
   #at(node: number): Worker {
@@ -100,10 +106,11 @@ class NodesModel {
   }
 
   /** A node releases half of the shards at a time. */
-  async #answer(node: number, { op, leases }: Extract<HostMessage, { leases: unknown }>): Promise<readonly Lease[]> {
+  async #answer(node: number, message: Extract<HostMessage, { leases: unknown }>): Promise<readonly Lease[]> {
+    const { op, leases } = message;
     const some = op === 'entity-assign' ? leases : leases.slice(leases.length > 16 ? leases.length >> 1 : 0);
-    for (const [shard, epoch] of some)
-      if (op === 'entity-assign') this.#held.set(shard, { node, epoch });
+    for (const [index, [shard, epoch]] of some.entries())
+      if (message.op === 'entity-assign') this.#held.set(shard, { ...message.terms[index], node, epoch });
       else if (this.#held.get(shard)?.node === node) this.#held.delete(shard);
     return some;
   }

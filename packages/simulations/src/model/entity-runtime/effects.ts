@@ -201,17 +201,19 @@ export class Effects implements Workload {
     const wait: Code<State> = async (state, ctx, argument) => {
       harness.run.expect(`the context of ${site}`, trace.getStore(), this.#context);
       const own = ctx.entity(transient.definition, '');
-      const replied = await own.ask.write(transient.payload(() => transient.ref('')));
-      const refs = [own, replied, await ctx.items.get('peer'), ...(isHandler ? [argument, state.peer] : [])] as never;
-      started.resolve({
+      const subject = {
         site,
         isHandler,
         state,
         ctx,
-        refs,
         inContext: AsyncLocalStorage.snapshot(),
         status: 'running',
-      });
+      } as const;
+      // Before its first await, the code is known from the stack.
+      await this.#check({ ...subject, refs: [own] }, harness.run.deal('first effect', EFFECTS), true);
+      const replied = await own.ask.write(transient.payload(() => transient.ref('')));
+      const refs = [own, replied, await ctx.items.get('peer'), ...(isHandler ? [argument, state.peer] : [])] as never;
+      started.resolve({ ...subject, refs });
       return await end;
     };
     const startWork: Code<State> = (state, ctx) => ctx.background('work', (task) => wait(state, task as never, null));
@@ -239,21 +241,25 @@ export class Effects implements Workload {
   }
 
   async #perform(subject: Subject, excluded?: Effect): Promise<void> {
-    const { run, hasLatestDefaults } = this.#harness;
+    const { run } = this.#harness;
     for (let count = 0; count < 7; count++) {
       const effect = run.deal(`effect when ${subject.status}`, EFFECTS);
-      const isInContext = run.oneIn(2, 'in its async context');
-      const expected = predict(subject, effect, isInContext, hasLatestDefaults);
-      if (effect === excluded || expected === undefined) continue;
-      const isTraced = isInContext && effect !== 'publish' && (hasLatestDefaults || !effect.includes('ref.'));
-      const label = `${isTraced ? 'traced ' : ''}${effect} ${run.nextId()} of a ${subject.status} ${subject.site}`;
-      const cause = async (): Promise<unknown> => void (await this.#cause(subject, effect, label));
-      const outcome = await (isInContext ? subject.inContext(cause) : cause()).catch(codeOf);
-      run.expect(label, outcome, expected in this.#expected ? undefined : expected);
-      this.#expected[expected]?.push(label);
-      if (effect === 'kept tell' && isInContext && /failed|abandoned/.test(subject.status))
-        this.#expected['never']?.push(label);
+      if (effect !== excluded) await this.#check(subject, effect, run.oneIn(2, 'in its async context'));
     }
+  }
+
+  async #check(subject: Subject, effect: Effect, isInContext: boolean): Promise<void> {
+    const { run, hasLatestDefaults } = this.#harness;
+    const expected = predict(subject, effect, isInContext, hasLatestDefaults);
+    if (expected === undefined) return;
+    const isTraced = isInContext && effect !== 'publish' && (hasLatestDefaults || !effect.includes('ref.'));
+    const label = `${isTraced ? 'traced ' : ''}${effect} ${run.nextId()} of a ${subject.status} ${subject.site}`;
+    const cause = async (): Promise<unknown> => void (await this.#cause(subject, effect, label));
+    const outcome = await (isInContext ? subject.inContext(cause) : cause()).catch(codeOf);
+    run.expect(label, outcome, expected in this.#expected ? undefined : expected);
+    this.#expected[expected]?.push(label);
+    if (effect === 'kept tell' && isInContext && /failed|abandoned/.test(subject.status))
+      this.#expected['never']?.push(label);
   }
 
   #cause({ site, status, ctx, refs, inContext }: Subject, effect: Effect, label: string): unknown {

@@ -29,6 +29,7 @@ export class Limits implements Workload {
     'a full outbox': [1, () => this.#fullOutbox()],
     'a large range': [1, () => this.#largeRange()],
     'many request ids': [1, () => this.#manyIds()],
+    'a large request': [1, () => this.#largeRequest()],
     'much background work': [1, () => this.#manyTasks()],
     'a change after an erase': [1, () => this.#afterErase()],
   };
@@ -89,6 +90,23 @@ export class Limits implements Workload {
         [state[0]],
       );
     });
+  }
+
+  /** Up to a size and a depth, the stored digest of a payload ignores the order of its keys. A value counts 8 bytes. */
+  async #largeRequest(): Promise<void> {
+    const { run, store } = this.#harness;
+    const [id] = this.#entity.payload(() => {});
+    const nested = (depth: number): unknown => (depth === 0 ? 0 : [nested(depth - 1)]);
+    const isDeep = run.oneIn(2, 'deep payload');
+    for (const excess of [0, 1]) {
+      const [a, digests] = [isDeep ? nested(62 + excess) : 'x'.repeat(2 * MIB - 5 * 8 + excess), new Set()];
+      for (const keys of [{}, { b: 0 }]) {
+        const key = `${run.nextId()}`;
+        await this.#entity.ref(key).ask.write([id, { ...keys, a, b: 0 }], { requestId: key });
+        digests.add(store.rows.get(`Large/${key}`)?.requests.at(-1)?.[4]);
+      }
+      run.expect('the digests of a payload in two orders', digests.size, 1 + excess);
+    }
   }
 
   async #largeItems(): Promise<void> {

@@ -8,6 +8,9 @@ import type { Claim } from './store.ts';
 /** A change has ended when no shard has been claimed for this long, in ticks. */
 const QUIET = 2 * HANDOFF_TIMEOUT + 150;
 
+/** The warnings and errors that only a fault causes. */
+const FAULT_LOGS = /cannot claim|cannot host|cannot reach its store|has taken|storeId|lost a commit|could not/;
+
 export interface Plan {
   /** The codes with which the calls of the affected entities may fail. A planned change has none. */
   readonly errors?: readonly string[];
@@ -17,6 +20,9 @@ export interface Plan {
   readonly joining?: readonly Member[];
   /** The process that gets SIGTERM. */
   readonly stopping?: Member;
+  readonly removesWorker?: boolean;
+  /** Whether the change ends an outage, which may still be logged. */
+  readonly endsFault?: boolean;
   /** The longest wait for the next claim. After a fault, it begins when the action has ended. */
   readonly delay?: number;
   /** Whether processes can disagree for a moment, so that a shard can move more than once. */
@@ -37,6 +43,8 @@ export class Change {
   readonly due: readonly number[];
   /** The shards that a victim owns or borrows from. */
   readonly exposed: readonly number[];
+  /** Whether types are lent before or after the change. */
+  readonly hasLoans: boolean;
   /** The time for which running work may keep a shard from moving. */
   holdsFor = 0;
   /** The time for which running work may keep a process from stopping. */
@@ -60,7 +68,10 @@ export class Change {
     this.exposed = fleet.assignments.flatMap(({ owner, loans }, shard) =>
       victims.some(({ name }) => name === owner || loans.values().some((to) => to === name)) ? [shard] : [],
     );
+    this.hasLoans = fleet.hasLoans || this.due.some((shard) => this.#layout.claim(shard, undefined).loans.size > 0);
     this.startedAt = fleet.run.world.now;
+    if (plan.stopping || fleet.present.length < fleet.all.length)
+      this.holdsFor = this.worksFor = Math.max(0, fleet.expectsStepsUntil - this.startedAt);
   }
 
   get claims(): readonly Claim[] {
@@ -87,8 +98,9 @@ export class Change {
   }
 
   async apply(loads: readonly Load[], action: () => unknown): Promise<void> {
-    const { run, store, reports } = this.fleet;
+    const { run, store, reports, logs } = this.fleet;
     run.expect('the claims between two changes', store.claims.splice(0), []);
+    logs.length = 0;
     const checks = [];
     for (const load of this.types.length === 0 ? [] : loads) checks.push(await load(this));
     this.startedAt = run.world.now;
@@ -102,7 +114,13 @@ export class Change {
       : 0;
     expectBetween(run, 'the rest of a stop, after its work and its handover', stopTicks, -Infinity, 3 * PROMPT);
     this.#checkClaims();
+    this.#checkActive();
     if (this.isPlanned) {
+      run.expect(
+        'the faults that a planned change logs',
+        logs.filter((text) => !this.plan.endsFault && FAULT_LOGS.test(text)),
+        [],
+      );
       run.expect('the entities that were active twice', reports.overlaps, []);
       const reasons = ['idle', this.types.length === 0 ? 'stopped' : 'moved'];
       for (const reason of reports.reasons) expectAmong(run, 'the reason of a passivation', reason, reasons);
@@ -116,7 +134,7 @@ export class Change {
 
   async #settle(): Promise<void> {
     const { run, store, assignments } = this.fleet;
-    const delay = (this.plan.delay ?? (this.fleet.hasLoans ? 6 : 2) * PROMPT) + this.holdsFor;
+    const delay = (this.plan.delay ?? (this.hasLoans ? 6 : 2) * PROMPT) + this.holdsFor;
     const isSettled = (): boolean => {
       const claimed = new Set(this.claims.map(({ shard }) => shard));
       const isPlaced = (shard: number) => this.#layout.claim(shard, store.owners[shard]).owner === store.owners[shard];
@@ -155,6 +173,16 @@ export class Change {
       else if (!isRepeatable) run.expect(`the claimants of shard ${shard}`, claimants, [after.owner]);
       for (const each of claimants)
         expectAmong(run, `a claimant of shard ${shard}`, each, [before?.owner, after.owner]);
+    }
+  }
+
+  /** A former owner keeps no entity in memory. The entities of a worker that has exited report no passivation. */
+  #checkActive(): void {
+    const { fleet } = this;
+    for (const [id, node] of fleet.reports.active) {
+      const [type, key] = id.split('/') as [Type, string];
+      const host = fleet.hosts.find(({ name }) => node === `${name}/main`);
+      if (host) fleet.run.expect(`the process that has ${id} in memory`, host.name, fleet.serverOf({ type, key }));
     }
   }
 

@@ -122,7 +122,7 @@ export const CLUSTER_EVENTS: Readonly<Record<string, Event>> = {
       });
     if (waiting) await run.world.sleep(3 * PROMPT);
     host.state = 'up';
-    await change(fleet, { joining: [host], delay: ROUND }, () => store.outages.clear());
+    await change(fleet, { joining: [host], delay: ROUND, endsFault: true }, () => store.outages.clear());
     if (waiting) run.expect('the calls that wait for a host without its store', await waiting, [TIMEOUT, 'ok']);
   },
 
@@ -216,7 +216,7 @@ export const CLUSTER_EVENTS: Readonly<Record<string, Event>> = {
     await expectWithin(run, PROMPT, 'the steps start', () => ids.every((id) => reports.starts.has(id)));
     await Promise.all(fleet.hosts.map(({ name }) => fleet.members.delete(name) && run.world.stop(name)));
     fleet.assignments = [];
-    store.claims.length = 0;
+    store.claims.length = fleet.logs.length = 0;
     reports.reasons.clear();
     await run.world.sleep(PROMPT);
     const target = { type: 'Versioned', key: fleet.newKey('Versioned') } as const;
@@ -232,6 +232,7 @@ export const CLUSTER_EVENTS: Readonly<Record<string, Event>> = {
       );
       expectBetween(run, 'its duration', run.world.now - since, PROMPT, 2 * PROMPT);
       run.expect('the problems without a host', await problemsOf(system), ['shards']);
+      run.expect('the warnings without a host', fleet.countLogs(/Calls are waiting/), 1);
     });
     const waiting = fleet.call(client, ({ system }) => refOf(system, target).ask.read().catch(failureOf));
     await join(fleet);

@@ -7,7 +7,7 @@ import type { Model, Run } from '../run.ts';
 import { Change } from './change.ts';
 import type { Reports } from './definitions.ts';
 import { Fleet, type Instance } from './fleet.ts';
-import type { Event } from './operator.ts';
+import { type Event, join } from './operator.ts';
 
 export class FleetModel implements Model<Instance> {
   readonly steps: number;
@@ -26,6 +26,7 @@ export class FleetModel implements Model<Instance> {
   }
 
   expectsLog(text: string): boolean {
+    this.#fleet.logs.push(text);
     return !PROGRAMMING_ERROR.test(text);
   }
 
@@ -40,6 +41,7 @@ export class FleetModel implements Model<Instance> {
     if (fleet.members.size === 0) {
       const first = fleet.add();
       await new Change(fleet, { joining: [first] }).apply([], () => run.world.start(first.name));
+      if (fleet.isCluster && run.oneIn(4, 'early client')) await join(fleet, { role: 'client' });
     }
     const [label, event] = run.deal('event', this.#events);
     run.note(label);

@@ -65,6 +65,10 @@ export class Fleet {
   readonly members = new Map<string, Member>();
   /** By shard. It is empty while no host runs. */
   assignments: Assignment[] = [];
+  /** The warnings and errors since the last change began. */
+  readonly logs: string[] = [];
+  /** Until then, a host that stops waits for the steps whose leases it has renewed. */
+  expectsStepsUntil = 0;
   readonly #versions: readonly string[];
   readonly #lists: readonly (readonly Type[])[];
 
@@ -97,6 +101,10 @@ export class Fleet {
   get layout(): Layout {
     const needs = this.present.flatMap((member) => [...member.needs]);
     return new Layout(this.hosts, needs);
+  }
+
+  countLogs(pattern: RegExp): number {
+    return this.logs.filter((text) => pattern.test(text)).length;
   }
 
   /** Configures a process that is down. */

@@ -15,6 +15,9 @@ const STEP_BUDGET = 2_250;
 /** The delay of a reminder whose counted attempt was interrupted. */
 const CRASH_DELAY = 5_000;
 
+/** A host releases all shards with loans before the next claim, and accepts loans only between its own releases. */
+const loanDelay = ({ hasLoans }: Change): number => (hasLoans ? 3 * PROMPT : 0);
+
 interface Call {
   readonly target: Target;
   readonly caller: Member;
@@ -101,8 +104,7 @@ export const calls: Load = async (change) => {
       const recoveredAt = change.isPlanned ? 0 : (change.recoveredAt(target, caller) ?? 0);
       const errors = sentAt < recoveredAt + PROMPT ? (change.plan.errors ?? []) : [];
       expectAmong(run, `the outcome of a call from '${caller.name}'`, outcome, ['ok', ...errors]);
-      // A host releases all shards with loans before the next claim.
-      const most = (change.fleet.hasLoans ? 5 : 2) * PROMPT + Math.min(change.holdsFor, 2 * HANDOFF_TIMEOUT);
+      const most = 2 * PROMPT + Math.min(change.holdsFor, 2 * HANDOFF_TIMEOUT) + loanDelay(change);
       if (outcome === 'ok')
         expectBetween(run, 'the duration of a call', endedAt - Math.max(sentAt, recoveredAt), -Infinity, most);
       else expectBetween(run, 'the duration of a failed call', endedAt - sentAt, 0, CALL_TIMEOUT + PROMPT);
@@ -122,7 +124,10 @@ export const reminders: Load = async (change) => {
     Promise.all(set.map(({ target, ...reminder }) => refOf(system, target).ask.remind(reminder))),
   );
   const check = async ({ target, id, at }: (typeof set)[number]): Promise<void> => {
-    const latest = Math.max(at, change.recoveredAt(target) ?? 0) + PROMPT + (change.isPlanned ? 0 : CRASH_DELAY);
+    const latest =
+      Math.max(at, (change.recoveredAt(target) ?? 0) + loanDelay(change)) +
+      PROMPT +
+      (change.isPlanned ? 0 : CRASH_DELAY);
     await expectWithin(run, latest - run.world.now, 'a reminder fires', () => reports.starts.has(id));
     for (const time of reports.starts.get(id) ?? []) expectBetween(run, 'the time of a reminder', time, at, latest);
     const read = (): Promise<number[]> => fleet.call(caller, ({ system }) => refOf(system, target).ask.read());
@@ -200,20 +205,24 @@ export const steps: Load = async (change) => {
   const { fleet, plan } = change;
   const { run, reports, assignments } = fleet;
   const leaving = change.due.filter((shard) => assignments[shard]?.owner === plan.stopping?.name);
-  const ticks = leaving.length > 0 ? run.deal('step', [500, 1_800, 20_000]) : 700;
+  const ticks = leaving.length > 0 ? run.deal('step', [500, 1_800, 20_000]) : plan.removesWorker ? 1_800 : 700;
   const shards = leaving.length > 0 ? leaving : [...change.due, ...change.exposed];
-  const runs = run.several(3, () => ({ id: run.nextId(), key: fleet.newKey('workflow:Job', shards) }));
+  const runs = run.several(plan.removesWorker ? 8 : 3, () => ({
+    id: run.nextId(),
+    key: fleet.newKey('workflow:Job', shards),
+  }));
   const caller = run.pick('caller', change.callers);
   await fleet.call(caller, ({ service }) =>
     Promise.all(runs.map(({ id, key }) => service.workflows?.begin(Job, { id, ticks }, { id: key }))),
   );
   await expectWithin(run, PROMPT, 'the steps start', () => runs.every(({ id }) => reports.starts.has(id)));
-  change.worksFor = Math.min(ticks, STEP_BUDGET);
+  change.worksFor = Math.max(change.worksFor, Math.min(ticks, STEP_BUDGET));
+  fleet.expectsStepsUntil = run.world.now + change.worksFor + STEP_GRACE;
   const hasSuccessors = plan.stopping?.types.every((type) => fleet.layout.best.has(type));
   change.holdsFor += Math.min(ticks, hasSuccessors ? STEP_GRACE : STEP_BUDGET);
   return async () => {
     for (const { id, key } of runs) {
-      await fleet.call(caller, ({ service }) => service.workflows?.result(Job, key, { timeout: 4 * PROMPT }));
+      await fleet.call(caller, ({ service }) => service.workflows?.result(Job, key, { timeout: STEP_BUDGET }));
       const [, again, ...more] = reports.starts.get(id) ?? [];
       run.expect('the further starts of a step', [again !== undefined, more], [ticks > STEP_BUDGET, []]);
       if (again !== undefined)

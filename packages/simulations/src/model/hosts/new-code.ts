@@ -63,6 +63,7 @@ async function savedWork(fleet: Fleet, host: Member): Promise<Member> {
     await refOf(system, target).send.noteNew(id);
     await run.world.sleep(PROMPT);
     run.expect('the problems while saved work waits', await problemsOf(system), ['definitions']);
+    run.expect('its warnings', fleet.countLogs(/saved work waits/), 1);
   });
   server.needs.add(target.type);
   const newer = await joinNewer(fleet, host, target.type);

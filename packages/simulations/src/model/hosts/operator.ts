@@ -16,7 +16,7 @@ export async function change(fleet: Fleet, plan: Plan, action: () => unknown): P
   const isPlanned = plan.errors === undefined;
   const loads = [
     streams,
-    ...(isPlanned && hasWorkflows && run.deal('steps', [false, true]) ? [steps] : []),
+    ...(isPlanned && hasWorkflows && (plan.removesWorker || run.deal('steps', [false, true])) ? [steps] : []),
     reminders,
     calls,
     ...(isPlanned && run.deal('long handlers', [false, true]) ? [longHandlers] : []),

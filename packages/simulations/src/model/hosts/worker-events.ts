@@ -112,7 +112,7 @@ export const WORKER_EVENTS: Readonly<Record<string, Event>> = {
     const shards = await shardsOn(fleet, host, worker);
     const { hasLoans } = fleet;
     host.workers.delete(worker);
-    await change(fleet, { victims: [host] }, async () => {
+    await change(fleet, { victims: [host], removesWorker: true }, async () => {
       await fleet.call(host, ({ system }) => system.removeNode(worker, { timeout: 20_000 }));
       if (!hasLoans) expectBetween(run, 'the shards that a removal moves', store.claims.length, shards, shards + 1);
     });
