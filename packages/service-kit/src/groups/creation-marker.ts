@@ -6,10 +6,13 @@
  */
 import { dirname, join } from 'node:path';
 import type { Disk } from '@troupe/actors';
-import { type NodeId, TroupeError } from '@troupe/protocol';
+import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
+import type { Volume } from '@troupe/storage';
+import { serviceError } from '../errors.ts';
 import { readText, removeDurably, writeDurably } from '../volumes/durable-file.ts';
 import type { StoreLocation } from '../volumes/location.ts';
-import { readOrigin, restoreOf } from '../volumes/origin.ts';
+import { readOrigin, restoreOf, restoreTimeOf } from '../volumes/origin.ts';
+import type { Volumes } from '../volumes/volumes.ts';
 import { RECORD_FILE } from './record-file.ts';
 
 /** The content of a marker. */
@@ -21,6 +24,8 @@ export interface Creation {
 
 const VERSION = 1;
 const SUFFIX = '.creating';
+/** The errors that reveal nothing about a store. Any other shows that it is missing or incomplete. */
+const TRANSIENT = ['TROUPE_STORAGE_LOCKED', 'TROUPE_STORAGE_FAILED', 'TROUPE_STORAGE_FULL'] as const;
 
 const fileOf = ({ path }: Pick<StoreLocation, 'path'>): string => path + SUFFIX;
 
@@ -50,8 +55,46 @@ export function removeMarker(disk: Disk, location: StoreLocation): Promise<void>
   return removeDurably(disk, fileOf(location));
 }
 
-/** Whether a member has run on one of these stores, which must then never be created again. */
-export async function haveRun(disk: Disk, locations: readonly StoreLocation[]): Promise<boolean> {
+/**
+ * Whether a member has run on one of these stores, which must then never be created again. Before release 0.3, a member
+ * left no record of the group, so only its data shows that it has run.
+ *
+ * @param locations The first one has the marker.
+ * @param beginEmpty Whether a new store is known to have no log entries or blobs, unless it is restored.
+ * @throws (rejects) TROUPE_RESTORE_MISMATCH if the stores do not show it, TROUPE_STORAGE_…
+ */
+export async function haveRun(
+  volumes: Volumes,
+  locations: readonly StoreLocation[],
+  { origin }: Creation,
+  beginEmpty: boolean,
+): Promise<boolean> {
+  if (await haveRecord(volumes.disk, locations)) return true;
+  if (restoreTimeOf(origin) !== undefined) return false;
+  const filled: (boolean | undefined)[] = [];
+  for (const location of locations) filled.push(await hasData(volumes, location));
+  // A creation that writes data begins with the first store.
+  if (restoreOf(origin) === undefined) return filled.includes(true) && (beginEmpty || filled[0] === false);
+  if (!filled.includes(true, 1)) return false;
+  const path = fileOf(locations[0] as StoreLocation);
+  const message = `Cannot repeat the restore that Troupe 0.2 began in ${dirname(path)}: some members may have run on its stores since. If they have, remove ${path} to keep their data. Otherwise remove the directory.`;
+  throw serviceError('TROUPE_RESTORE_MISMATCH', message, { path });
+}
+
+/** Returns undefined for a store that is missing or incomplete. */
+function hasData(volumes: Volumes, location: StoreLocation): Promise<boolean | undefined> {
+  const inspect = (volume: Volume): boolean =>
+    volume.stores().some((name) => {
+      const store = volume.open(name);
+      return store.lastIndex > 0 || store.blobs().length > 0;
+    });
+  return volumes.use(location, undefined, inspect).catch((error: unknown) => {
+    if (TRANSIENT.some((code) => isTroupeError(error, code))) throw error;
+    return undefined;
+  });
+}
+
+async function haveRecord(disk: Disk, locations: readonly StoreLocation[]): Promise<boolean> {
   return (await Promise.all(locations.map(({ path }) => disk.exists(join(path, RECORD_FILE))))).includes(true);
 }
 
@@ -64,7 +107,7 @@ export async function areBeingRestored(disk: Disk, locations: readonly StoreLoca
     const { origin, members = [] } = (await readMarker(disk, { path }).catch(() => undefined)) ?? {};
     if (restoreOf(origin) === undefined) continue;
     for (const location of locations.filter(({ self }) => members.includes(self) && names.includes(self)))
-      if (((await readOrigin(location, disk)) ?? origin) === origin) return !(await haveRun(disk, locations));
+      if (((await readOrigin(location, disk)) ?? origin) === origin) return !(await haveRecord(disk, locations));
   }
   return false;
 }

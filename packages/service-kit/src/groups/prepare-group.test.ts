@@ -29,7 +29,7 @@ it('gives up on a new group whose other processes never start, and names them', 
 });
 
 /** Leaves the stores of a, b and c as a kill at the end of their creation does. Returns a function that starts again. */
-async function interruptCreation(host: ClientHost, first: Partial<GroupPlan>) {
+async function interruptCreation(host: ClientHost, first: Partial<GroupPlan>, withData = '') {
   const storage = { directory: testDirectory(), create: true };
   const prepare = (nodes: string, more: Partial<GroupPlan> = {}) =>
     prepareGroup(host, {
@@ -39,7 +39,10 @@ async function interruptCreation(host: ClientHost, first: Partial<GroupPlan>) {
       storage,
       volumes: new Volumes({} as VolumeErrors),
       async createStores(locations, origin, volumes) {
-        await volumes.createAll(locations, undefined, origin, () => {});
+        await volumes.createAll(locations, undefined, origin, (volume, { self }) => {
+          if (withData.includes(self))
+            volume.open('log', { create: true }).write({ append: { from: 1, entries: [Uint8Array.of(1)] } });
+        });
         throw new Error('killed while creating');
       },
       ...more,
@@ -58,6 +61,17 @@ it('keeps the stores of an interrupted creation once a shorter list of members h
   }
   await using group = await prepare('abc');
   expect(await host.disk.list(`${group.locate(nodeId('b'))?.path}`)).toContain('group.json');
+});
+
+it.each<[string, string, Partial<GroupPlan>, string]>([
+  ['keeps the stores on which release 0.2 has run', 'bc', {}, 'kept'],
+  ['keeps them if the first member has run too', 'abc', { record: {} }, 'kept'],
+  ['repeats a creation that writes its own data', 'ab', {}, 'killed while creating'],
+  ['asks whether a restore of release 0.2 has run', 'abc', { restore: { file: 'backup', id: 'one' } }, 'may have run'],
+])('%s', async (_name, withData, plan, expected) => {
+  await using system = testSystem();
+  const prepare = await interruptCreation(clientHost(system), plan, withData);
+  expect(await prepare('abc', plan).then(() => 'kept', String)).toContain(expected);
 });
 
 it('rejects an unfinished restore when the list lacks the member that holds its marker', async () => {

@@ -289,7 +289,9 @@ class Preparation implements PreparedGroup {
     const { disk } = this.#host;
     const [first] = locations as [StoreLocation];
     let creation = await this.#begun(first);
-    if (creation !== undefined && (await haveRun(disk, locations))) return await removeMarker(disk, first);
+    const { volumes, record } = this.#plan;
+    if (creation !== undefined && (await haveRun(volumes, locations, creation, record !== undefined)))
+      return await removeMarker(disk, first);
     if (creation === undefined && (await storesIn(this.#host, this.#directory as string)).length === 0) {
       // An interrupted creation deletes these paths, so they must not hold other files.
       for (const location of locations) if (await disk.exists(location.path)) throw this.#taken(location);

@@ -2,7 +2,7 @@
 import type { NodeId } from '@troupe/protocol';
 import { type Drive, drawFault } from '../drive.ts';
 import { EPOCH } from '../light-process.ts';
-import { CODES, NAMES, type Site } from '../site.ts';
+import { CODES, NAMES, type Site, volumes } from '../site.ts';
 import { resultOf } from '../stores/directories.ts';
 import { GROUP, type Options, Service } from './service.ts';
 
@@ -43,6 +43,8 @@ class ThreadFounder {
   readonly #intended: Options;
   /** The stores on which a group has served. */
   readonly #served = new Set<string>();
+  /** The members whose stores have data from release 0.2. */
+  readonly #written = new Set<string>();
   /** The options of the start that has created each store. */
   readonly #creators = new Map<string | undefined, Options>();
 
@@ -99,18 +101,39 @@ class ThreadFounder {
     if (outcome.error) return;
     if (service.loaded.size > 0) await this.#expectComplete(service, isCreated);
     await (run.oneIn(2, 'power loss') ? process.kill(true) : service.close());
+    if (run.oneIn(2, 'release 0.2')) await this.#leaveAsOldRelease();
+  }
+
+  /** Release 0.2 keeps no record of the group, so only the data shows that its members have run. */
+  async #leaveAsOldRelease(): Promise<void> {
+    const bytes = Uint8Array.of(1);
+    const batch = this.#site.run.pick('data', [
+      { append: { from: 1, entries: [bytes] } },
+      { chunks: [{ blob: 'snapshot', index: 0, bytes }] },
+    ]);
+    for (const self of NAMES.filter((each) => this.#served.has(`/data/${each}`))) {
+      const { group = GROUP.group, restore } = this.#creators.get(self) as Options;
+      if (restore !== undefined) continue;
+      await volumes.on(this.#drive.disk).use({ path: `/data/${self}`, cluster: group, self }, undefined, (volume) => {
+        volume.open('log', { create: !this.#written.has(self) }).write(batch);
+        return volume.sync();
+      });
+      await this.#drive.put(`/data/${self}/group.json`, undefined);
+      this.#written.add(self);
+    }
   }
 
   #drawOptions(): Options {
     const [{ run }, { members }] = [this.#site, this.#intended];
     const plain = { create: false, restore: undefined };
+    const fewer = { members: NAMES.slice(1, Math.max(2, members.length)) };
     const mistakes: Partial<Options>[] = [
       plain,
       { ...plain, quorum: 1 },
       { members: members.toReversed() },
       { members: NAMES.slice(0, members.length + 1) },
-      { members: NAMES.slice(1, Math.max(2, members.length)) },
-      { members: NAMES.slice(1, Math.max(2, members.length)), ...plain },
+      fewer,
+      { ...fewer, ...plain },
       { members: members.with(-1, NAMES[3]) },
       { group: 'h' },
       { ...plain, group: 'h', quorum: 0 },
@@ -120,9 +143,11 @@ class ThreadFounder {
       { isInMemory: true, restore: undefined, quorum: 0, ...run.pick('node', [{}, { node: 'mistyped' }]) },
       { hasCustomOpen: true, ...run.pick('with a custom open', [{}, plain, { ...plain, join: true }]) },
     ];
+    if (this.#served.size > 0 && this.#served.size < members.length && run.oneIn(2, 'all members'))
+      return this.#intended;
     // Most operators repeat an interrupted start, with or without `create`.
     if (this.#creators.size > 0 && this.#served.size === 0 && run.oneIn(3, 'repeated'))
-      return { ...this.#intended, ...run.pick('repetition', [{}, plain, { ...plain, quorum: 1 }]) };
+      return { ...this.#intended, ...run.pick('repetition', [{}, plain, { ...plain, quorum: 1 }, fewer, fewer]) };
     const isMistaken = this.#creators.size === 0 ? run.oneIn(4, 'mistake') : !run.oneIn(4, 'no mistake');
     return { ...this.#intended, ...(isMistaken && run.deal('mistake', mistakes)) };
   }
@@ -146,9 +171,8 @@ class ThreadFounder {
     const own = members.filter((self) => stores.includes(self));
 
     if (conflict !== undefined && (mayCreate || conflict !== MISMATCH)) return conflict;
-    const hasRun = (await Promise.all(own.map((self) => this.#drive.disk.exists(`/data/${self}/group.json`)))).includes(
-      true,
-    );
+    const records = await Promise.all(own.map((self) => this.#drive.disk.exists(`/data/${self}/group.json`)));
+    const hasRun = records.includes(true) || own.some((self) => this.#written.has(self));
     if (mayCreate && !marker && stores.length === 0 && present.length > 0) return CODES.exists;
     if (mayCreate && (marker ? !hasRun : stores.length === 0)) return node ? 'TROUPE_NODE_UNKNOWN' : 'created';
     if (restore === undefined && create && own.length === 0) return 'other members';
@@ -212,7 +236,11 @@ class ThreadFounder {
     if (isCreated) run.expect('the origins', [origins.size, origins.has(undefined)], [1, false]);
     for (const [self, content] of loaded) {
       const restore = this.#creators.get(self)?.restore;
-      run.expect('the content of a store', content, restore ? `${restore}-${EPOCH}` : '');
+      run.expect(
+        'the content of a store',
+        content,
+        restore ? `${restore}-${EPOCH}` : this.#written.has(self) ? 'log' : '',
+      );
       this.#served.add(`/data/${self}`);
     }
   }
