@@ -10,7 +10,7 @@ import {
   type Scheduler,
 } from '@troupe/service-kit';
 import { plainToBytes } from '@troupe/state-machine';
-import type { FollowOptions } from './key-value-store.ts';
+import { EVERY_ANSWER, type FollowOptions } from './key-value-store.ts';
 
 /** The base of a handle to a group that replicates a state machine. */
 export abstract class GroupHandle<Status, Backup = BackupSummary> extends DurableHandle<
@@ -49,12 +49,12 @@ export async function* pollAnswers<Answer>(
   options: FollowOptions<Answer>,
 ): AsyncGenerator<Answer, void> {
   checkRequestOptions('handle.follow', options, ['hasMore']);
-  const { hasMore, ...request } = options;
+  const { hasMore, [EVERY_ANSWER]: yieldsAll, ...request } = options;
   try {
     for (let last: Uint8Array = new Uint8Array(); ; ) {
       const answer = await read(request);
       const bytes = plainToBytes(answer);
-      if (Buffer.compare(bytes, last) !== 0) yield answer;
+      if (yieldsAll || Buffer.compare(bytes, last) !== 0) yield answer;
       last = bytes;
       if (hasMore?.(answer) !== true) await host.sleep(interval);
     }

@@ -1,6 +1,7 @@
 import { type KeyValueCommand, type KeyValueQuery, keyValue } from '@troupe/state-machine';
 import { expect, it } from 'vitest';
 import type { ClientErrors } from './client/client-errors.ts';
+import { pollAnswers } from './group-handle.ts';
 import { type KeyValueReplicas, KeyValueStore } from './key-value-store.ts';
 
 const machine = keyValue();
@@ -35,6 +36,20 @@ async function watched(latest: number | 'unavailable', first = 1): Promise<numbe
 
 it('ends a watch when the store returns to an earlier revision', async () => {
   await expect(watched(1)).rejects.toThrow('compacted: Cannot watch from revision 3: the store is only at 1.');
+});
+
+it('ends a polling watch on a replaced store that is idle, although the first check has failed', async () => {
+  let [polls, checks] = [0, 0];
+  const host = { sleep: async () => expect(++polls).toBeLessThan(5) };
+  const handle = {
+    scheduler: { after: () => () => {} },
+    propose() {},
+    read: async (query: KeyValueQuery) =>
+      ++checks === 2 ? Promise.reject(new Error('no leader')) : answerAt(checks === 1 ? 3 : 1, query),
+    follow: (query: () => KeyValueQuery, options: object) =>
+      pollAnswers(host, 1, async () => answerAt(1, query()), options),
+  } as unknown as KeyValueReplicas<object>;
+  await expect(new KeyValueStore(handle, errors, {}).watch().next()).rejects.toThrow('the store is only at 1.');
 });
 
 it('ends a watch when a store with other changes has passed its revision', async () => {

@@ -14,10 +14,15 @@ import type {
 } from '@troupe/state-machine';
 import type { ClientErrors } from './client/client-errors.ts';
 
+/** @internal Makes a `follow` that polls also yield the answers that have not changed. */
+export const EVERY_ANSWER: unique symbol = Symbol('every answer');
+
 /** The options of a handle's `follow`. */
 export interface FollowOptions<Answer> extends RequestOptions {
   /** Returns true if more may be available already. The query is then repeated without waiting for a change. */
   readonly hasMore?: (answer: Answer) => boolean;
+  /** @internal */
+  readonly [EVERY_ANSWER]?: boolean;
 }
 
 /** @internal What `KeyValueStore` needs from a handle to replicas that run the `keyValue()` machine. */
@@ -172,6 +177,8 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     let fingerprints: readonly number[] = [];
     const answers = this.handle.follow(() => ({ kind: 'changes', after: seen, from, to, fingerprints }), {
       hasMore: (answer) => answer.kind === 'changes' && answer.changes.length > 0,
+      // A replaced store that is idle repeats its answer, and the first check of that answer may have failed.
+      [EVERY_ANSWER]: true,
       ...ending,
     });
     for await (const answer of answers) {

@@ -128,12 +128,13 @@ export class StoreEpisode {
     [this.#isLagging, this.#failure] = [false, ending === 'outage' ? 'noLeader' : undefined];
     if (ending === 'abort') controller.abort();
     if (ending === 'compaction') await this.#write(HISTORY + 1);
-    if (ending.endsWith('store')) await this.#replace(ending === 'older store' ? last - 1 : last);
+    const revision = ending === 'older store' ? run.pick('revision', [0, last - 1]) : last;
+    if (ending.endsWith('store')) await this.#replace(revision);
     await this.#wait(POLL);
     const ends = {
       abort: 'ended',
       outage: ['noLeader', {}],
-      'older store': ['compacted', { after: last, revision: last - 1 }],
+      'older store': ['compacted', { after: last, revision }],
       'other store': ['compacted', { after: last }],
       compaction: ['compacted', { after: last, oldest: last + 1 }],
     };
