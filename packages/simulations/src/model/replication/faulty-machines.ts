@@ -127,6 +127,7 @@ const JSON_LEAVES: Shape[] = [
 ];
 const PLAIN_LEAVES: Shape[] = [
   ...JSON_LEAVES,
+  (variant) => [Uint8Array.of(1, 2), [1, 2], { 0: 1, 1: 2 }][variant],
   (variant) => Uint8Array.from(rotated([1, 2, 3], variant)),
   (variant) => Uint8Array.of(variant).buffer,
   (variant) => Float64Array.of(variant / 4),
@@ -134,7 +135,7 @@ const PLAIN_LEAVES: Shape[] = [
   (variant) => new URLSearchParams({ variant: `${variant}` }),
 ];
 const V8_LEAVES: Shape[] = [
-  ...PLAIN_LEAVES.slice(-5, -1),
+  ...PLAIN_LEAVES.slice(JSON_LEAVES.length, -1),
   (variant) => new Date(variant),
   (variant) => new DataView(Uint8Array.of(variant).buffer),
   (variant) => new RegExp(`${variant}`),

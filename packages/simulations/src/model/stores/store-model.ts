@@ -146,7 +146,7 @@ export class StoreModel implements Model {
     const warns = site.backend.name === 'postgres' && site.kind === 'durable' && others.length > 0;
     this.#run.expect(
       'the tables in warnings',
-      this.#warnings.map((text) => text.match(/(?<= )troupe_\w+/g)?.slice()),
+      this.#warnings.map((text) => text.match(/(?<= )troupe_\w+/g)?.toSorted()),
       warns ? [others.sort()] : [],
     );
   }
@@ -296,6 +296,9 @@ export class StoreModel implements Model {
         );
       if (backend.source)
         await this.#rejects('a reader of an absent store', openReader(backend.source(absent.path)), MISSING);
+      if (backend.name !== 'postgres') continue;
+      await (await this.#open(absent)).close();
+      this.#verifyWarnings(absent);
     }
     for (const option of [
       null,

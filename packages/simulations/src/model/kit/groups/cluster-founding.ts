@@ -62,8 +62,17 @@ class ClusterFounding {
       if (run.oneIn(2, 'disk lost')) site.drive(self).wipe();
     } else if (founder.phase !== 'running') {
       founder.waited = Math.max(founder.waited, run.pick('wait', [0, WARNING - 1, WARNING, TIMEOUT - 1, TIMEOUT]));
+      if (run.oneIn(3, 'former group')) await this.#reportFormerGroup(founder);
       await this.#advance(founder, undefined);
     }
+  }
+
+  /** The last reports of a former group with the same name arrive late. */
+  async #reportFormerGroup({ self, service }: Founder): Promise<void> {
+    const record = { origin: 'former', progress: [], intents: [], running: { base: 0, runs: [] } };
+    for (const { process, ref } of this.#site.offers)
+      for (const id of process === service.process ? NAMES.filter((each) => each !== self) : [])
+        await ref.ask['describe']?.({ ...GROUP, record: { ...record, self: id } });
   }
 
   #drawOptions(self: NodeId, hasStore: boolean): Options {
