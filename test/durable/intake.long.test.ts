@@ -64,6 +64,18 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     expect(await web.workflows.result(Double, run)).toBe(42);
   });
 
+  it('keeps an ordered job behind one that was staged beside release 0.3', async () => {
+    await using web = await join('upgraded', 'client');
+    await committed((transaction) => web.queues.enqueue(Jobs, 'first', { orderingKey: 'k', transaction }));
+    await sql.query("UPDATE upgraded_staged SET type = replace(type, ' direct', '')");
+    await web.queues.enqueue(Jobs, 'unordered');
+    const second = web.queues.enqueue(Jobs, 'second', { orderingKey: 'k', timeout: 60_000 });
+    await using worker = await join('upgraded', 'host');
+    await second;
+    const seen = await consumed(worker.queues, Jobs, 3);
+    expect(seen.map(({ payload }) => payload)).toEqual(['unordered', 'first', 'second']);
+  });
+
   it('recognizes a deduplication id in every stage of its message', async () => {
     await using a = await join('ids', 'client');
     await using b = await join('ids', 'client');

@@ -85,11 +85,11 @@ export class StagingPoller {
     for (const type of this.failures.keys())
       if (!pending.includes(type) && !waiting.includes(type)) this.failures.delete(type);
     for (const type of pending) void this.attempt(this.relaying, type, () => this.relay(type));
-    for (const { type, position, hasStaged } of heads)
+    for (const { type, position, backlog } of heads)
       void this.attempt(this.collecting, type, async () => {
-        await this.admit(type, hasStaged ? await intake.collect(type) : position);
+        await this.admit(type, backlog === 'direct' ? await intake.collect(type) : position);
         // Producers notify the queue themselves, but transactions cannot.
-        if (hasStaged) this.pollSoon();
+        if (backlog === 'direct') this.pollSoon();
       });
     this.isPolling = false;
     this.arm();

@@ -10,7 +10,7 @@ import type { Staging } from '../store/postgres-staging.ts';
 const OF_STAGING = ['insert', 'insertFirst', 'findFirst', 'backlog'] as const;
 
 export interface StagingCalls
-  extends Pick<Intake, 'prepare' | 'view' | 'collect' | 'reserve' | 'append'>,
+  extends Pick<Intake, 'prepare' | 'view' | 'collect' | 'collectAll' | 'reserve' | 'append'>,
     Pick<Staging, (typeof OF_STAGING)[number]> {
   /** Whether a process that is not stopping can host the entities of a type. */
   hasHost(type: string): boolean;

@@ -42,6 +42,13 @@ const NOTIFY_PAUSE = threshold('queue.intake-client.notifyPause', 10, [1]);
 /** The pauses for a reserved deduplication id, in milliseconds. They end after two seconds, because the owner may have crashed. */
 const RESERVED = { min: 4, max: 250, pauses: 13 } as const;
 
+/** How often a call checks whether the messages that were staged beside release 0.3 have arrived, in milliseconds. */
+export const RELAY_POLL = 100;
+
+/** Whether the messages that were committed earlier can decide about the order or the result of these. */
+export const followOthers = (messages: readonly NewMessage[]): boolean =>
+  messages.some(({ key, deduplicationId }) => (key ?? deduplicationId) !== undefined);
+
 /** The saved state of a queue, and the end of its intake. */
 interface Known {
   readonly state: State;
@@ -71,6 +78,8 @@ export class IntakeClient {
   readonly ref: QueueRef;
   /** Set once this thread has seen the definition. Reading the counts without a host needs it. */
   settings: Settings | undefined = undefined;
+  /** Whether the last `append` stored nothing, because earlier messages were still passing through the relay. */
+  isBehindRelay = false;
   private readonly lifetime: Lifetime;
   private readonly kernel: BareKernel;
   private readonly name: string;
@@ -112,8 +121,15 @@ export class IntakeClient {
   async catchUp(limits: RequestOptions): Promise<void> {
     if (!this.isAvailable) return;
     const { appended } = this;
-    const collect = (): Promise<number> => callStaging(this.kernel, 'queue', 'collect', this.type);
-    const upTo = await limitedCall(this.lifetime.host, `reading the new messages of '${this.name}'`, limits, collect);
+    const { host } = this.lifetime;
+    let isWaiting = true;
+    const upTo = await limitedCall(host, `reading the new messages of '${this.name}'`, limits, async () => {
+      for (; isWaiting; await host.sleep(RELAY_POLL)) {
+        const position = await callStaging(this.kernel, 'queue', 'collectAll', this.type);
+        if (position !== undefined) return position;
+      }
+      return 0;
+    }).finally(() => (isWaiting = false));
     for (let hasMore = upTo > 0; hasMore; ) {
       const progress = await this.ref.ask.intake(upTo, limits);
       hasMore = progress.hasMore && progress.position < upTo;
@@ -174,6 +190,8 @@ export class IntakeClient {
         batch.length === 0
           ? undefined
           : await callStaging(kernel, 'queue', 'append', type, batchOf(batch, positionMax, found));
+      this.isBehindRelay = result?.outcome === 'relaying';
+      if (this.isBehindRelay) return { ids: [], fullLane: undefined };
       if (result?.outcome === 'unknown') throw unconfirmed(this.name, result.error);
       if (result?.outcome === 'found') await this.onFound(batch, new Map(result.items), known.state, found);
       else if (result?.outcome === 'full' && fitting.length > 0) known = await this.read();
@@ -275,6 +293,7 @@ function batchOf(batch: readonly NewMessage[], positionMax: number, { ignored, e
     positionMax,
     absent: messages.flatMap(({ deduplicationId: id }) => (id === undefined ? [] : [KEYS.id(id), noteKey(id)])),
     ignored,
+    isOrdered: followOthers(messages),
   };
 }
 

@@ -20,7 +20,7 @@ import { type Admitted, BATCH_BYTES, BATCH_MAX } from '../entity/admission.ts';
 import { firstOf, type QueueRef } from '../entity/queue-entity.ts';
 import { closed, idConflict, queueError, unconfirmed } from '../errors.ts';
 import { nameOfLane } from '../lanes/lane.ts';
-import type { IntakeClient } from './intake-client.ts';
+import { followOthers, type IntakeClient, RELAY_POLL } from './intake-client.ts';
 
 /** The result of `enqueue` and `publish`. */
 export interface Enqueued {
@@ -97,6 +97,8 @@ export class Producer {
       for (const each of batch) each.call.endAttempt(false);
       if (this.lifetime.isClosed) for (const each of this.pending) this.fail(each, closed(this.lifetime.name));
       if (fullLane !== undefined && this.pending.size > 0) await this.untilCapacity(fullLane);
+      else if (this.intake.isBehindRelay && this.intake.isAvailable)
+        await this.lifetime.host.sleep(RELAY_POLL).catch(() => {});
       // Let the callers that were just answered join the next batch.
       else await this.lifetime.host.nextTurn();
     }
@@ -129,8 +131,8 @@ export class Producer {
     const timeout = BATCH_TIMEOUT;
     if (!intake.isAvailable) return await ref.ask.add(messages, { timeout });
     const add = async (signal?: AbortSignal): Promise<Admitted> => {
-      const followsOthers = messages.some(({ key, deduplicationId }) => (key ?? deduplicationId) !== undefined);
-      if ((followsOthers || intake.isAhead) && !(await this.catchUp(signal))) return { ids: [], fullLane: undefined };
+      if ((followOthers(messages) || intake.isAhead) && !(await this.catchUp(signal)))
+        return { ids: [], fullLane: undefined };
       return await ref.ask.add(messages, { timeout, ...(signal && { signal }) });
     };
     if (intake.waitsForHost()) return await add();

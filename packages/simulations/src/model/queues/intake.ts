@@ -118,6 +118,16 @@ class IntakeModel implements Model<Member> {
     return this.#run.call<Member>(path, (member) => this.#work.submit(member, path));
   }
 
+  /** Sends one job that has an ordering key. */
+  #enqueue(process: string, path: Exclude<Path, 'entity'>): Promise<unknown> {
+    const { payload, options } = this.#work.add();
+    return this.#in<unknown>(process, ({ app: { queues } }) =>
+      path === 'handle'
+        ? queues.enqueue(Jobs, payload, options)
+        : this.#work.transact((transaction) => queues.enqueue(Jobs, payload, { ...options, transaction })),
+    );
+  }
+
   #drain(gap: number, meanwhile?: () => Promise<unknown>): Promise<void> {
     return this.#in(HOST, async (member) => {
       await using _consumer = this.#work.consume(member);
@@ -162,12 +172,7 @@ class IntakeModel implements Model<Member> {
     await this.#drain(LATENCY.polled, async () => {
       for (const process of [CLIENT, HOST])
         for (const path of ['handle', 'transaction'] as const) {
-          const { payload, options } = work.add();
-          await this.#in<unknown>(process, ({ app: { queues } }) =>
-            path === 'handle'
-              ? queues.enqueue(Jobs, payload, options)
-              : work.transact((transaction) => queues.enqueue(Jobs, payload, { ...options, transaction })),
-          );
+          await this.#enqueue(process, path);
           await work.untilConsumed(process === CLIENT && path === 'transaction' ? LATENCY.polled : LATENCY.notified);
         }
     });
@@ -341,16 +346,7 @@ class IntakeModel implements Model<Member> {
     this.#link.hold = { statement: /WITH lease/, until: () => run.world.sleep(200) };
     await this.#setHost(true);
     await Promise.all([this.#verifyRuns(), this.#drain(5_000)]);
-    // The order between transactions and handles holds again once the relay is idle.
-    while (
-      this.#isMixed &&
-      (
-        await this.#link.query(
-          `SELECT FROM troupe_durable WHERE due_at IS NOT NULL AND key = ${storedText(Jobs.entity.name)}`,
-        )
-      ).length > 0
-    )
-      await run.world.sleep(300);
+    if (this.#isMixed) await this.#upgrade();
   }
 
   /** Restores a backup elsewhere. It must have all the waiting work, ahead of any new job. */
@@ -386,11 +382,23 @@ class IntakeModel implements Model<Member> {
     await this.#drain(LATENCY.polled);
     this.#isMixed = true;
     for (const path of ['handle', 'transaction', 'transaction'] as const) await this.#send(path);
-    this.#isMixed = false;
-    const { payload, options } = this.#work.add();
-    await this.#in(CLIENT, ({ app }) =>
-      this.#work.transact((transaction) => app.queues.enqueue(Jobs, payload, { ...options, transaction })),
-    );
+    await this.#upgrade();
+  }
+
+  /** The last earlier release leaves while a job is in the staging table, in the relay or in the queue's inbox. */
+  async #upgrade(): Promise<void> {
+    const [run, work, link] = [this.#run, this.#work, this.#link];
+    const isSlow = run.deal('the queue is slow', [true, false]);
+    if (isSlow) {
+      await this.#drain(5_000);
+      link.fault = { statement: /AS wanted \(name/, error: DISK_FULL, times: Infinity };
+    }
+    await this.#enqueue(CLIENT, 'transaction');
+    await run.world.sleep(isSlow ? 2_000 : run.choose('time until the upgrade', 600));
+    [this.#isMixed, link.fault] = [false, undefined];
+    if (run.oneIn(2, 'transaction first')) await this.#enqueue(CLIENT, 'transaction');
+    if (!isSlow && run.oneIn(2, 'read first')) await this.#in(CLIENT, (member) => work.verifyJobs(member));
+    await this.#enqueue(CLIENT, 'handle');
     await this.#drain(5_000);
   }
 
