@@ -1,5 +1,7 @@
 /** Workflows on simulated threads and disks. */
 import { createSystem } from 'troupe';
+import { openEntityStore } from 'troupe/entity';
+import { nats } from 'troupe/nats';
 import { defineProcessSimulation, RandomChooser, runProcesses } from 'troupe/sim';
 import { defineWorkflow, start } from 'troupe/workflow';
 import { beforeEach, expect, it } from 'vitest';
@@ -79,4 +81,39 @@ it('parks a function that ends its thread when it gets the result of a child', {
   });
   const { violation, exits } = await runProcesses(simulation, new RandomChooser(1));
   expect([violation, exits, outcomes]).toEqual([undefined, [], ['TROUPE_WORKFLOW_STEP_CRASHED', 7]]);
+});
+
+it('starts no suspect while its process waits for other steps to stop', { timeout: 60_000 }, async () => {
+  const starts: string[] = [];
+  const storage = { ...(await openEntityStore(undefined as never, 'memory')), storeId: 'custom' };
+  const Slow = defineWorkflow(import.meta, 'Slow', (flow) =>
+    flow.step('work', ({ ctx }) => starts.push(flow.id) && ctx.sleep(20_000)),
+  );
+  const simulation = defineProcessSimulation({
+    name: 'stop',
+    processes: {
+      async a() {
+        const cluster = nats({ servers: 'broker:4222', name: 'stop', process: 'a' });
+        const system = await createSystem({ defaults: '0.4', nodes: 'inline', cluster });
+        return await start(system, { workflows: [Slow], storage });
+      },
+    },
+    faults: false,
+    safetyTicks: 600_000,
+    async run(world) {
+      await world.whenUp('a');
+      await world.call('a', (workflows) => workflows.begin(Slow, undefined, { id: 'suspect' }));
+      for (let crashes = 0; crashes < 2; crashes++) {
+        await world.sleep(1_000);
+        world.kill('a');
+        await world.sleep(30_000);
+        await world.start('a');
+      }
+      await world.call('a', (workflows) => workflows.begin(Slow, undefined, { id: 'other' }));
+      await world.sleep(2_000);
+      await world.stop('a');
+    },
+  });
+  const { violation } = await runProcesses(simulation, new RandomChooser(1));
+  expect([violation, starts]).toEqual([undefined, ['suspect', 'suspect', 'other']]);
 });

@@ -33,6 +33,8 @@ const OUTAGE_DELAY = { min: 200, max: 30_000 } as const;
 const LOST_CALLS_MAX = 4;
 /** How often an attempt repeats its report after its shard has moved. The run then treats it as crashed. */
 const REPORT_RETRIES_MAX = 8;
+/** The delay of attempts that a stopping host does not start, in milliseconds. */
+export const HELD_DELAY = 100;
 
 export interface AttemptPlan {
   readonly policy: WorkPolicy;
@@ -178,17 +180,10 @@ export class Attempt {
 
   private async callAndReport(task: BackgroundContext, shared: Attempts): Promise<void> {
     const { workflow, startedAt, generation } = this.run;
-    const { index, failures, progress, isHeld } = this.pending;
+    const { index, failures, isHeld } = this.pending;
     const node = this.kernel.use(WorkflowNode);
-    const { ask } = runRef(this.kernel, workflow, task.key);
     const id = `${workflow}/${startedAt}/${generation}/${index}/${failures}/${task.key}`;
-    const asSuspect = async (isAlone: boolean): Promise<AttemptReport> => {
-      await ask.admit({ index, isAlone }, UNLIMITED);
-      return await this.call(task);
-    };
-    const report =
-      node.unsavedResult(id) ??
-      (await (isHeld ? node.runSuspect(progress?.crashes ?? 0, task.signal, asSuspect) : this.call(task)));
+    const report = node.unsavedResult(id) ?? (await (isHeld ? this.callAsSuspect(task) : this.call(task)));
     this.isDone = true;
     // A step may return early when it is aborted. A later attempt must not take that for its result.
     if (report.error !== undefined || !hasOnlyLostShard(task)) throwIfAborted(task);
@@ -202,6 +197,19 @@ export class Attempt {
     this.report = report;
     await this.sendReport(task, shared);
     node.keepResult(id);
+  }
+
+  /** A stopping host neither starts a suspect nor waits for its turn. */
+  private callAsSuspect(task: BackgroundContext): Promise<AttemptReport> {
+    const { index, progress } = this.pending;
+    const lasting = lastingWorkOf(task);
+    lasting.running.delete(this);
+    return this.kernel.use(WorkflowNode).runSuspect(progress?.crashes ?? 0, task.signal, async (isAlone) => {
+      while (lasting.isFinishing) await task.sleep(HELD_DELAY);
+      lasting.running.add(this);
+      await runRef(this.kernel, this.run.workflow, task.key).ask.admit({ index, isAlone }, UNLIMITED);
+      return await this.call(task);
+    });
   }
 
   /** After a move, only this node has the result, so the report is repeated if the run has not received it. */

@@ -9,7 +9,7 @@ import type { RunError } from '../history.ts';
 import { BYTES_MAX } from '../limits.ts';
 import { RULES } from '../rules.ts';
 import { type AttemptReport, isAttempted, type Pending, type Renewal, type RunState } from '../run-state.ts';
-import { Attempt, type AttemptPlan } from './attempt.ts';
+import { Attempt, type AttemptPlan, HELD_DELAY } from './attempt.ts';
 import { LEASE, RENEW_BELOW } from './detached.ts';
 import type { Run } from './run.ts';
 
@@ -20,8 +20,6 @@ const WATCHDOG = { min: 2_000, max: 10_000 } as const;
 /** The most bytes of results that one handler takes, and an estimate for an error. */
 const REPORTS_BYTES_MAX = threshold('workflow.steps.reportsBytesMax', 2 ** 19, [1, 64, 1_024]);
 const ERROR_BYTES = 2 ** 14;
-/** The delay of attempts that a stopping host does not start, in milliseconds. */
-const HELD_DELAY = 100;
 /** An attempt is logged after this many milliseconds without a heartbeat. */
 const SLOW_AFTER = 60_000;
 
