@@ -22,7 +22,7 @@ import {
 } from './lane-checks.ts';
 import { PlayedConsumer } from './lane-exchanges.ts';
 import { DEDUPLICATION_IDS, PlayedTopic, type Submission } from './played-topic.ts';
-import type { Message, ReferenceLane } from './reference-lane.ts';
+import { isSuspect, type Message, type ReferenceLane } from './reference-lane.ts';
 
 const THREADS = ['p/main', 'p/n1', 'q/main'];
 const OPERATIONS_PER_START = 90;
@@ -170,10 +170,16 @@ class LanesModel implements Model {
     const { dueAt, delay, isThrottled } = reply;
     if (delay === 0 || isThrottled || this.#watches.size > 0) return;
     const wasPaused = lane.isPaused;
+    let hasHadSuspect = false;
     const isDue = (): boolean | undefined => {
+      hasHadSuspect ||= lane.leases.get(consumer)?.messages.values().some(isSuspect) === true;
       if (lane.isPaused) return false;
+      // A consumer's own suspect hides the times of the others, including those that have been cancelled.
       const mayBeEarly =
-        wasPaused || lane.tombstones.length > 0 || lane.inState('active').some(({ priority }) => priority !== 0);
+        wasPaused ||
+        (hasHadSuspect && lane.cancelledTimes.values().some((time) => time < dueAt)) ||
+        lane.tombstones.length > 0 ||
+        lane.inState('active').some(({ priority }) => priority !== 0);
       return lane.inState('ready').length > 0 || lane.nextDue(consumer) < dueAt || (mayBeEarly ? undefined : false);
     };
     this.#watch((signal) => topic.ref.stream.available({ lane: lane.source.lane, consumer, dueAt }, { signal }), isDue);
