@@ -34,6 +34,7 @@ export class Contention {
   private hiddenAt: number | undefined = undefined;
   private takenAt = Number.NEGATIVE_INFINITY;
   private announcing: Promise<void> | undefined = undefined;
+  private checking: Promise<void> | undefined = undefined;
   private timer: Timer | undefined = undefined;
 
   constructor(kernel: BareKernel, presence: Presence | undefined, cluster: string | undefined, onChange: () => void) {
@@ -84,8 +85,14 @@ export class Contention {
     }
   }
 
+  /** Looks for other systems now. A system announces itself before it claims shards, so this finds any that has taken some. */
+  async check(): Promise<void> {
+    await (this.checking = this.presence && this.update(this.presence));
+  }
+
   async stop(): Promise<void> {
     if (this.announcing === undefined) return;
+    await this.checking;
     await this.announcing;
     this.kernel.timers.cancel(this.timer);
     await this.presence?.withdraw().catch(() => {});
@@ -112,12 +119,16 @@ export class Contention {
   }
 
   private async announce(presence: Presence): Promise<void> {
+    await this.update(presence);
+    this.timer = this.kernel.timers.after(PERIOD, () => void this.start());
+  }
+
+  private async update(presence: Presence): Promise<void> {
     const before = this.others;
     // The store's own health check reports a server that is down.
     await this.refresh(presence).catch(() => (this.hiddenAt = undefined));
     const { count, havePriority } = this.others;
     if (count > before.count) this.kernel.host.log.warn({ systems: count }, IS_SHARED);
     if (count !== before.count || havePriority !== before.havePriority) this.onChange();
-    this.timer = this.kernel.timers.after(PERIOD, () => void this.start());
   }
 }

@@ -394,6 +394,9 @@ export class Coordinator implements Coordinating, KernelListener {
     const fenced = leases.filter(([, epoch], index) => epoch !== epochs[index]);
     if (fenced.length > 0) this.contention.onTaken(fenced.length);
     await this.local.revoke(fenced);
+    // The missing shards may have gone to a cluster that has started since the last announcement.
+    const wouldClaimAll = this.local.owned.size < ALL_SHARDS.length && !this.contention.claimsOnDemand;
+    if (wouldClaimAll && this.phase === 'running') await this.contention.check();
   }
 
   private wantedAlone(): Wanted[] {

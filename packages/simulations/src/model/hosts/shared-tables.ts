@@ -127,6 +127,8 @@ class SharedTablesModel implements Model<Instance> {
     if (!isRejected)
       run.expect('its first shards', await this.#shardsOf(name), isFirst || kind === 'host' ? SHARDS.length : 0);
     if (kind === 'client') await this.#write(name);
+    // The other system meets the fence before its next announcement.
+    if (kind === 'host') await this.#write(running.keys().next().value as string);
     if (!isRejected && kind !== 'client') return;
     running.delete(name);
     await run.world.stop(name);
@@ -158,7 +160,10 @@ class SharedTablesModel implements Model<Instance> {
     if (run.deal('loses unlogged rows', [true, false]))
       await this.#call(name, () => this.#database.transact((client) => client.query('TRUNCATE shared_systems')));
     run.world.pause(name, ANNOUNCEMENT);
-    await Promise.all([this.#add('alone'), run.world.sleep(ANNOUNCEMENT)]);
+    const other = this.#running.keys().find((each) => each !== name) as string;
+    const taken = run.world.sleep(ANNOUNCEMENT).then(() => this.#shardsOf(other));
+    await this.#add('alone');
+    expectBetween(run, 'the shards of the system that reconnects first', (await taken) ?? -1, 0, USED_MAX);
     await this.#insist(name, (system) => system.entity(Red, `${run.nextId()}`).ask.note(0));
     run.expect('the passivations after a restart of the server', [...this.reports.reasons], ['lost']);
     await expectWithin(run, PROMPT, 'every entity is passivated', () => !this.reports.active.has(`Red/${idle}`));
