@@ -67,8 +67,11 @@ function postgres(run: Run): Backend {
     option: (table, more) => ({ ...source(table), ...more }),
     source,
     async fail(...args) {
-      await run.deal('database fault', faults)(...args);
-      link.fault = undefined;
+      // The faults are expensive, so each happens once.
+      while (faults.length > 0) {
+        await faults.splice(run.choose('database fault', faults.length), 1)[0]?.(...args);
+        link.fault = undefined;
+      }
     },
     countItems: async ({ path }) =>
       (await link.query(`SELECT FROM ${path}_items UNION ALL SELECT FROM ${path}_dropped`)).length,

@@ -93,6 +93,12 @@ export class StoreModel implements Model {
             await this.#rejects('a later format', attempt(), 'TROUPE_ENTITY_STORE_VERSION');
         }
         await backend.remove?.(site);
+        if (backend.name === 'postgres')
+          await this.#rejects(
+            'a take-over of an absent store',
+            this.#open({ ...site, kind: 'durable', path: 'absent' }, { takeOver: true }),
+            MISSING,
+          );
         await backend.verifyClosed?.();
       });
   }
