@@ -128,9 +128,11 @@ export class Transactions implements Workload {
         [before.version, true],
       );
       history.lastCall = state.version = version;
-      // The previous handler's items may not be saved yet.
+      // The previous handler's items may not be saved yet. If one read fails, the others can see later commits.
+      const from = history.commits.length - 1;
+      const since = (): Snapshot[] => history.commits.slice(from);
       if (run.oneIn(2, 'reads first'))
-        await Promise.all(run.several(4, () => this.#query(ctx, () => [before], run.oneIn(3, 'range'))));
+        await Promise.all(run.several(4, () => this.#query(ctx, since, run.oneIn(3, 'range'))));
       for (let count = run.choose('commands', 7); count > 0; count--) await this.#perform(draft, ctx);
       ctx.signal.throwIfAborted();
       this.#snapshots.set(version, draft);
