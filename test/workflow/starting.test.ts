@@ -97,3 +97,14 @@ describe('a schedule', () => {
     expect(await workflows.schedules('W')).toEqual([]);
   });
 });
+
+it('starts more than one batch of waiting runs without a pause when their limit is raised', async () => {
+  const started = new Set<string>();
+  const limitedTo = (concurrency: number) =>
+    define((flow) => flow.step('work', () => started.add(flow.id) && never()), 'W', { concurrency });
+  const kit = await setUp(limitedTo(1));
+  await kit.settle(Promise.all(Array.from({ length: 260 }, () => kit.workflows.begin('W', undefined))));
+  await kit.restart(limitedTo(260));
+  await kit.system.advance(1_100);
+  expect(started.size).toBe(260);
+});

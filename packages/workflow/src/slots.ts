@@ -39,6 +39,7 @@ const GRANTS_MAX = threshold('workflow.slots.grantsMax', 256, [1, 2, 5]);
 /** Bound the search for deadlocks. One with more holders, or across more ancestors, is not reported. */
 const BLOCKED_MAX = 1_000;
 const ANCESTORS_MAX = 32;
+/** The delay after a failed read, or while the outbox is full, in milliseconds. */
 const RETRY = 1_000;
 
 const itemKey = (position: number): string => String(position).padStart(16, '0');
@@ -80,7 +81,8 @@ function grant(state: SlotsState, { id, startedAt }: Waiter, ctx: EntityContext)
 async function grantNext(state: SlotsState, ctx: EntityContext): Promise<void> {
   const due = (): number =>
     Math.min(RULES.freeSlots(state.limit, state.held), state.tail - state.head, GRANTS_MAX.value);
-  const range = { from: itemKey(state.head), limit: due() };
+  const { head } = state;
+  const range = { from: itemKey(head), limit: due() };
   for (const [key, waiter] of due() > 0 && hasOutboxRoom(ctx)
     ? await ctx.items.range<Waiter>(range).catch(() => [])
     : []) {
@@ -89,7 +91,7 @@ async function grantNext(state: SlotsState, ctx: EntityContext): Promise<void> {
     countBlocked(state, waiter, -1);
     grant(state, waiter, ctx);
   }
-  if (due() > 0) ctx.remind('wake', RETRY);
+  if (due() > 0) ctx.remind('wake', state.head > head ? 0 : RETRY);
   else if (state.held === 0) ctx.erase();
   else reportDeadlock(state, ctx);
 }
