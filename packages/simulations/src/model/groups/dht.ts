@@ -10,6 +10,7 @@ export class DhtSubject implements Subject<dht.DhtStore> {
   readonly replacement = 'refill';
   readonly changesMembers = true;
   readonly toleratesLoss = true;
+  readonly needsListedSize = true;
   readonly #keys: KeyModel;
   readonly #rebalance: dht.RebalanceOptions | false;
 

@@ -101,7 +101,8 @@ export class GroupModel implements Model<Member> {
       ...(replacement === 'none' ? [] : [this.#loseStore]),
       ...(changesMembers && this.#spares.length > 0 ? [this.#add, this.#add] : []),
     ];
-    const shrinks = this.#members.length > FOUNDERS.length && run.oneIn(2, 'removal');
+    const smallest = this.#isCluster && this.#subject.needsListedSize ? this.#founders : FOUNDERS;
+    const shrinks = this.#members.length > smallest.length && run.oneIn(2, 'removal');
     await (shrinks ? this.#remove : run.pick('event', events)).call(this, run.pick('member', this.#members));
     await this.finish();
   }

@@ -16,6 +16,8 @@ export interface Subject<Handle extends GroupHandle = GroupHandle> {
   readonly changesMembers: boolean;
   /** Whether its operations succeed while one member of three is down. */
   readonly toleratesLoss: boolean;
+  /** Whether the group is degraded while it has fewer members than `processes` lists. */
+  readonly needsListedSize?: boolean;
   /** Returns the folders of a member in the service's directory. */
   foldersOf(member: string): string[];
   start(system: System, placement: Placement): Promise<Handle>;
