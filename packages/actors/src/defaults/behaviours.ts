@@ -107,6 +107,11 @@ export const BEHAVIOURS = {
     current: 'A system without the `cluster` option cannot start on PostgreSQL tables that another system is using.',
     risk: "Systems that share PostgreSQL tables without the `cluster` option take each other's shards, so running jobs and steps can repeat.",
   },
+  cronListsFireOnce: {
+    values: FROM_0_4,
+    current: 'When the clocks change, each time in a cron list or range fires once.',
+    risk: 'When the clocks change, a cron list or range such as `30 1,2 * * *` can repeat or skip a time.',
+  },
   waitsForCode: {
     values: FROM_0_4,
     current:
@@ -166,7 +171,7 @@ export const BEHAVIOURS = {
     values: { '0.2': 'kept', '0.3': 'lent', '0.4': 'ordered' },
     current:
       'Each event of a run goes to the oldest pending wait with its name, in the order in which events were saved.',
-    risk: 'The next wait gets the event of a wait that lost a `Promise.race`, even if a callback has seen it. Early events with different names can overtake each other.',
+    risk: 'The next wait gets the event of a wait that lost a `Promise.race`, even if a callback has seen it. If the loser loses again, it can keep the next event. Early events with different names can overtake each other.',
     earlier: 'A wait that lost a `Promise.race` keeps the event that it receives.',
   },
   unreadEventStartsRun: {

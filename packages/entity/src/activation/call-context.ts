@@ -10,6 +10,7 @@ import {
   type Topic,
 } from '@troupe/actors';
 import { type ActorLogger, mustBeFunction, Topics } from '@troupe/actors/host';
+import { Defaults } from '@troupe/actors/internal';
 import { Caller } from '@troupe/service-kit/internal';
 import { formatCursor } from '../data/cursor.ts';
 import { PendingEvents } from '../data/event-log.ts';
@@ -213,7 +214,14 @@ export class CallContext implements EntityContext {
     if (!type.durable) throw optionInvalid('an entity with a reminder', 'a durable one', type.name);
     if (type.handlers.get(kind)?.mode !== 'write')
       throw optionInvalid('the kind of a reminder', 'a handler that is not read-only', kind);
-    this.#reminders = withReminder(this.pendingReminders, kind, when, options, this.now());
+    this.#reminders = withReminder(
+      this.pendingReminders,
+      kind,
+      when,
+      options,
+      this.now(),
+      this.#activation.kernel.use(Defaults),
+    );
     if (this.isErased)
       this.log.warn({ kind }, 'a handler set a reminder after ctx.erase(); the reminder is erased too');
   }

@@ -11,7 +11,7 @@ import type { CallContext } from './call-context.ts';
 import type { CodeWaits } from './code-waits.ts';
 import type { LastingWork } from './lasting-work.ts';
 
-const gateOf = (ctx: BackgroundContext): CallContext['caller'] => (ctx as CallContext).caller;
+const gateOf = (ctx: Pick<BackgroundContext, 'signal'>): CallContext['caller'] => (ctx as CallContext).caller;
 
 /** Returns an object that identifies one stay of an entity in memory, as the key of a `WeakMap`. */
 export const activationOf = (ctx: BackgroundContext): object => gateOf(ctx).activation;
@@ -50,7 +50,7 @@ export const lastingWorkOf = (ctx: BackgroundContext): LastingWork => gateOf(ctx
 export const codeWaitsOf = (ctx: BackgroundContext): CodeWaits => gateOf(ctx).activation.surroundings.codeWaits;
 
 /** Whether the work of a context has been given up, so that nothing waits for its result. */
-export const isAbandoned = (ctx: BackgroundContext): boolean => gateOf(ctx).isAbandoned;
+export const isAbandoned = (ctx: Pick<BackgroundContext, 'signal'>): boolean => gateOf(ctx).isAbandoned;
 
 /** Whether the work of a context has used its signal, or was blocked after it had been given up. */
 export const mayBeAffected = (ctx: BackgroundContext): boolean => gateOf(ctx).mayBeAffected;

@@ -1,5 +1,6 @@
+import { Defaults } from '@troupe/actors/internal';
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { afterFiring, withReminder } from './reminders.ts';
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
@@ -18,12 +19,15 @@ const CHANGES = [
   ['Antarctica/Troll', '2024-10-27T01:00Z', 2, 0],
 ] as const;
 
-function firings(cron: string, timeZone: string, start: number, end: number): number[] {
+const defaultsOf = (defaults?: '0.4', warn = () => {}) =>
+  new Defaults({ options: { defaults }, host: { log: { warn } as never } });
+
+function firings(cron: string, timeZone: string, start: number, end: number, defaults = defaultsOf('0.4')): number[] {
   const times: number[] = [];
-  let [reminder] = withReminder([], 'ring', { cron, timeZone }, {}, start);
+  let [reminder] = withReminder([], 'ring', { cron, timeZone }, {}, start, defaults);
   while (reminder !== undefined && reminder[2] <= end) {
     times.push(reminder[2]);
-    [reminder] = afterFiring([reminder], reminder, reminder[2]);
+    [reminder] = afterFiring([reminder], reminder, reminder[2], defaults);
   }
   return times;
 }
@@ -49,4 +53,15 @@ it('fires once for each listed time when the clocks change, and follows the cloc
     expect(firings(`${minutes} ${hours ?? '*'} * * *`, timeZone, start, end)).toEqual([...expected]);
   });
   fc.assert(property, { numRuns: 150 });
+});
+
+it('repeats a listed time under the earlier defaults, and warns only then', () => {
+  const warn = vi.fn();
+  const hoursAfter = (date: string) => {
+    const start = Date.parse(date);
+    const times = firings('30 1,2 * * *', 'Europe/Berlin', start, start + 4 * HOUR, defaultsOf(undefined, warn));
+    return times.map((time) => (time - start) / HOUR);
+  };
+  expect([hoursAfter('2024-10-20T23:00Z'), warn.mock.calls.length]).toEqual([[0.5, 1.5], 0]);
+  expect([hoursAfter('2024-10-26T23:00Z'), warn.mock.calls.length]).toEqual([[0.5, 1.5, 2.5], 1]);
 });

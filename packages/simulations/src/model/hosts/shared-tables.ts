@@ -158,7 +158,9 @@ class SharedTablesModel implements Model<Instance> {
     await run.world.start('db');
     // A real server empties its unlogged tables after a crash or a failover.
     if (run.deal('loses unlogged rows', [true, false]))
-      await this.#call(name, () => this.#database.transact((client) => client.query('TRUNCATE shared_systems')));
+      await this.#call(name, async () =>
+        this.#database.transact?.(async (client) => await client.query('TRUNCATE shared_systems', [])),
+      );
     run.world.pause(name, ANNOUNCEMENT);
     const other = this.#running.keys().find((each) => each !== name) as string;
     const taken = run.world.sleep(ANNOUNCEMENT).then(() => this.#shardsOf(other));
