@@ -57,7 +57,7 @@ export function removeMarker(disk: Disk, location: StoreLocation): Promise<void>
 
 /**
  * Whether a member has run on one of these stores, which must then never be created again. Before release 0.3, a member
- * left no record of the group, so only its data shows that it has run.
+ * left no record of the group, so only its data shows that it has run. For a restore with a time, see `keepUsedStores`.
  *
  * @param locations The first one has the marker.
  * @param beginEmpty Whether a new store is known to have no log entries or blobs, unless it is restored.
@@ -82,13 +82,18 @@ export async function haveRun(
 }
 
 /** Returns undefined for a store that is missing or incomplete. */
-function hasData(volumes: Volumes, location: StoreLocation): Promise<boolean | undefined> {
+export function hasData(volumes: Volumes, location: StoreLocation): Promise<boolean | undefined> {
   const inspect = (volume: Volume): boolean =>
     volume.stores().some((name) => {
       const store = volume.open(name);
       return store.lastIndex > 0 || store.blobs().length > 0;
     });
-  return volumes.use(location, undefined, inspect).catch((error: unknown) => {
+  return unlessIncomplete(volumes.use(location, undefined, inspect));
+}
+
+/** Resolves with undefined if the read fails because a store is missing or incomplete. */
+export function unlessIncomplete<T>(read: Promise<T>): Promise<T | undefined> {
+  return read.catch((error: unknown) => {
     if (TRANSIENT.some((code) => isTroupeError(error, code))) throw error;
     return undefined;
   });

@@ -1,8 +1,11 @@
 import { testSystem } from '@troupe/actors/testkit';
 import { nodeId } from '@troupe/protocol';
+import type { StoreBatch } from '@troupe/storage';
 import { testDirectory } from '@troupe/test/directories';
 import { expect, it, vi } from 'vitest';
+import { RestoredCounters } from '../backup/restored-counters.ts';
 import { type ClientHost, clientHost } from '../client-host.ts';
+import { locationOf } from '../volumes/location.ts';
 import { type VolumeErrors, Volumes } from '../volumes/volumes.ts';
 import { placementOf } from './placement.ts';
 import { type GroupPlan, prepareGroup } from './prepare-group.ts';
@@ -72,6 +75,30 @@ it.each<[string, string, Partial<GroupPlan>, string]>([
   await using system = testSystem();
   const prepare = await interruptCreation(clientHost(system), plan, withData);
   expect(await prepare('abc', plan).then(() => 'kept', String)).toContain(expected);
+});
+
+it.each<[string, StoreBatch, string[]]>([
+  ['only another value', { values: { identity: Uint8Array.of(2) } }, []],
+  ['a further entry', { append: { from: 2, entries: [Uint8Array.of(2)] } }, ['b']],
+  ['another entry', { append: { from: 1, entries: [Uint8Array.of(2)] } }, ['b']],
+  ['a compacted log', { compact: 2 }, ['b']],
+  ['a snapshot', { chunks: [{ blob: 'snapshot', index: 0, bytes: Uint8Array.of(2) }] }, ['b']],
+])('repeats a restore without deleting changes if a store has %s', async (_name, batch, expected) => {
+  await using system = testSystem();
+  const host = clientHost(system);
+  const storage = { directory: testDirectory() };
+  const restore = { file: 'backup', id: 'one', counters: new RestoredCounters({ createdAt: host.wall() }) };
+  const prepare = await interruptCreation(host, { storage, restore }, 'abc');
+  await new Volumes({} as VolumeErrors, host.disk).use(
+    locationOf(storage.directory, 'g', nodeId('b')),
+    undefined,
+    (volume) => {
+      volume.open('log').write(batch);
+      return volume.sync();
+    },
+  );
+  await expect(prepare('abc', { storage, restore })).rejects.toThrow('killed while creating');
+  expect((await host.disk.volumesIn(`${storage.directory}/.replaced`)).map((name) => name[0])).toEqual(expected);
 });
 
 it('rejects an unfinished restore when the list lacks the member that holds its marker', async () => {

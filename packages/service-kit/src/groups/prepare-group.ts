@@ -18,6 +18,7 @@ import { announce, askPresences, type Presence } from './presence.ts';
 import { foreignStore } from './record-errors.ts';
 import { RecordKeeper } from './record-keeper.ts';
 import type { RecordOptions } from './record-plan.ts';
+import { keepUsedStores } from './used-stores.ts';
 
 /** The argument of `prepareGroup`. */
 export interface GroupPlan extends GroupName {
@@ -292,6 +293,7 @@ class Preparation implements PreparedGroup {
     const { volumes, record } = this.#plan;
     if (creation !== undefined && (await haveRun(volumes, locations, creation, record !== undefined)))
       return await removeMarker(disk, first);
+    if (restoreOf(creation?.origin) !== undefined) await keepUsedStores(this.#host, volumes, locations);
     if (creation === undefined && (await storesIn(this.#host, this.#directory as string)).length === 0) {
       // An interrupted creation deletes these paths, so they must not hold other files.
       for (const location of locations) if (await disk.exists(location.path)) throw this.#taken(location);
