@@ -7,16 +7,13 @@
 import type { BareKernel, Timer } from '@troupe/actors/host';
 import { Defaults } from '@troupe/actors/internal';
 import { isEnforced } from '../safeguards.ts';
-import type { OtherSystems, Presence } from '../store/entity-store.ts';
+import { ANNOUNCE_PERIOD, type OtherSystems, type Presence, RECONNECT_TIME } from '../store/entity-store.ts';
 import { storeError } from '../store/errors.ts';
 import { sleep } from '../waiting.ts';
 
-/** The time between two announcements, and the time for which one counts, in milliseconds. */
-const PERIOD = 3_000;
-const EXPIRY = 5 * PERIOD;
-const POLL = PERIOD / 10;
-/** The time in which the running systems announce themselves to a server that has restarted. */
-const RECONNECT_TIME = PERIOD + 1_000;
+/** The time for which an announcement counts, in milliseconds. */
+const EXPIRY = 5 * ANNOUNCE_PERIOD;
+const POLL = ANNOUNCE_PERIOD / 10;
 /** How long the loss of a shard stays in the health report, in milliseconds. */
 const REPORT_DURATION = 60_000;
 const REMEDY =
@@ -120,7 +117,7 @@ export class Contention {
 
   private async announce(presence: Presence): Promise<void> {
     await this.update(presence);
-    this.timer = this.kernel.timers.after(PERIOD, () => void this.start());
+    this.timer = this.kernel.timers.after(ANNOUNCE_PERIOD, () => void this.start());
   }
 
   private async update(presence: Presence): Promise<void> {

@@ -207,6 +207,11 @@ export interface OtherSystems {
   readonly listAge: number;
 }
 
+/** The time between two announcements of a system, in milliseconds. */
+export const ANNOUNCE_PERIOD = 3_000;
+/** The time in which the running systems announce themselves to a server that has restarted. */
+export const RECONNECT_TIME: number = ANNOUNCE_PERIOD + 1_000;
+
 /** @internal Lets the systems on a shared store find each other. */
 export interface Presence {
   /** Records that this system is running, and counts the others that have done so within `expiry` milliseconds. */

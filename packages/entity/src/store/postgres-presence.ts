@@ -12,15 +12,21 @@ import { randomUUID } from 'node:crypto';
 import type { OtherSystems, Presence } from './entity-store.ts';
 import { prepareTables, type Query } from './postgres-tables.ts';
 
+const IS_OF_THIS_SERVER = 'seen_at >= pg_postmaster_start_time()';
+
+/** Returns the SQL expression for `OtherSystems.listAge`. */
+export function listAgeOf(table: string): string {
+  const intactSince = `SELECT CASE WHEN ${IS_OF_THIS_SERVER} THEN started_at ELSE pg_postmaster_start_time() END
+    FROM ${table}_systems WHERE id = ''`;
+  return `coalesce(abs(extract(epoch FROM now() - (${intactSince}))) * 1000, 0)::float8`;
+}
+
 export async function openPresence(query: Query, table: string): Promise<Presence> {
   await prepareTables(query, table, 'systems');
   const id = randomUUID();
   const systems = `${table}_systems`;
   const counts = `abs(extract(epoch FROM now() - seen_at)) * 1000 < $3
     AND EXISTS (SELECT FROM pg_stat_get_activity(listed.pid))`;
-  const isOfThisServer = 'seen_at >= pg_postmaster_start_time()';
-  const intactSince = `SELECT CASE WHEN ${isOfThisServer} THEN started_at ELSE pg_postmaster_start_time() END
-    FROM ${systems} WHERE id = ''`;
   const text = `WITH own AS (
       INSERT INTO ${systems} VALUES ($1, $2, pg_backend_pid(), coalesce($4::timestamptz, now()), now())
       ON CONFLICT (id) DO UPDATE SET pid = excluded.pid, seen_at = excluded.seen_at RETURNING started_at),
@@ -29,8 +35,8 @@ export async function openPresence(query: Query, table: string): Promise<Presenc
     SELECT count(*)::integer,
       coalesce(bool_or(cluster IS NOT NULL OR (listed.started_at, id) < (own.started_at, $1)), false) AS "havePriority",
       $4 IS NOT NULL AND NOT EXISTS (
-        SELECT FROM ${systems} AS listed WHERE id = $1 AND ${isOfThisServer} AND ${counts}) AS "hasLapsed",
-      coalesce(abs(extract(epoch FROM now() - (${intactSince}))) * 1000, 0)::float8 AS "listAge",
+        SELECT FROM ${systems} AS listed WHERE id = $1 AND ${IS_OF_THIS_SERVER} AND ${counts}) AS "hasLapsed",
+      ${listAgeOf(table)} AS "listAge",
       (SELECT to_json(started_at) #>> '{}' FROM own) AS "startedAt"
     FROM ${systems} AS listed, own
     WHERE id <> $1 AND (cluster = $2) IS NOT TRUE AND ${counts}`;

@@ -51,6 +51,13 @@ async function mustBeStopped({ host }: RestoreTarget, connections: Connections, 
     await using reader = await PostgresReader.open(connections, table);
     return reader.kind !== 'durable' && (await reader.isInUse());
   };
+  let delay: number;
+  {
+    await using reader = await PostgresReader.open(connections, table);
+    if (reader.kind === 'durable') return;
+    delay = await reader.reconnectDelay();
+  }
+  if (delay > 0) await host.sleep(delay);
   for (const end = host.now() + TAKE_OVER.wait; await isRunning(); await host.sleep(TAKE_OVER.poll))
     if (host.now() >= end)
       throw storeError(

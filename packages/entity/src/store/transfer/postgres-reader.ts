@@ -5,10 +5,11 @@ import { threshold } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
 import { namespaceOf, type ServiceKind } from '../../namespaces.ts';
 import { epochKey, itemKey, nextKey, withFloat } from '../embedded-rows.ts';
-import type { EntityId, Item } from '../entity-store.ts';
+import { type EntityId, type Item, RECONNECT_TIME } from '../entity-store.ts';
 import { otherFormat } from '../errors.ts';
 import { decodeIdentity, IDENTITY } from '../identity.ts';
 import { DIRECT } from '../postgres-intake.ts';
+import { listAgeOf } from '../postgres-presence.ts';
 import { findStore, type Query } from '../postgres-tables.ts';
 import { textBytes, textOf } from '../text-bytes.ts';
 import { begin, type Transaction } from './postgres-transaction.ts';
@@ -91,6 +92,13 @@ export class PostgresReader implements StoreReader {
     const text = `SELECT FROM ${this.table}_systems AS other
       WHERE seen_at > now() - interval '15 seconds' AND EXISTS (SELECT FROM pg_stat_get_activity(other.pid))`;
     return (await this.query(text)).length > 0;
+  }
+
+  /** For how many more milliseconds a restart of the server may hide systems from `isInUse`. Only a new reader sees them. */
+  async reconnectDelay(): Promise<number> {
+    if (!(await this.hasGroup('systems_format'))) return 0;
+    const [{ age }] = (await this.query(`SELECT ${listAgeOf(this.table)} AS age`)) as [{ age: number }];
+    return Math.max(0, Math.ceil(RECONNECT_TIME - age));
   }
 
   async types(): Promise<string[]> {

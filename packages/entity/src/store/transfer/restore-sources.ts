@@ -119,7 +119,14 @@ function storeSource({ host, needsChecksums }: RestoreTarget, source: StoreSourc
   const file =
     'directory' in source ? source.directory : `the PostgreSQL store ${source.postgres.table ?? TABLE_DEFAULT}`;
   const counters = new RestoredCounters({ createdAt: host.wall() });
+  async function reconnectDelay(): Promise<number> {
+    if ('directory' in source) return 0;
+    await using reader = (await readSource(host, source)) as PostgresReader;
+    return await reader.reconnectDelay();
+  }
   async function open(): Promise<StoreReader> {
+    const delay = await reconnectDelay();
+    if (delay > 0) await host.sleep(delay);
     const reader = await readSource(host, source);
     try {
       if (!(reader instanceof PostgresReader && (await reader.isInUse()))) return reader;

@@ -34,6 +34,8 @@ export interface Backend {
   source?(path: string): StoreSource;
   /** Makes some calls fail. The store must work afterwards. */
   fail?(site: Site, calls: StoreCalls, system: System): Promise<void>;
+  /** Forgets which systems are running, as a server does after a crash. */
+  forgetSystems?(site: Site): Promise<unknown>;
   /** Counts the items of a closed store, including those of erased entities. */
   countItems?(site: Site): Promise<number>;
   /** Gives a closed store the format of a later release. */

@@ -73,6 +73,7 @@ function postgres(run: Run): Backend {
         link.fault = undefined;
       }
     },
+    forgetSystems: ({ path }) => link.query(`TRUNCATE ${path}_systems`),
     countItems: async ({ path }) =>
       (await link.query(`SELECT FROM ${path}_items UNION ALL SELECT FROM ${path}_dropped`)).length,
     async raiseFormat(site) {

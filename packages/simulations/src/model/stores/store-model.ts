@@ -70,6 +70,8 @@ export class StoreModel implements Model {
     }
     if (!this.#isLeftOpen) return;
     this.#isLeftOpen = false;
+    // A connection that is still closing would never report its end.
+    for (const backend of new Set(this.#backends)) await backend.verifyClosed?.();
     run.note('power loss');
     run.world.kill('a', { powerLoss: true });
     await run.resume();
@@ -331,19 +333,21 @@ export class StoreModel implements Model {
   async #intrude(site: Site, store: OpenEntityStore): Promise<void> {
     const code = store.isExclusive ? 'TROUPE_STORAGE_LOCKED' : 'TROUPE_ENTITY_STORE_IN_USE';
     const copies = [this.#copyOf(site)];
-    await store.presence?.announce(undefined, 15_000);
+    const announce = () => store.presence?.announce(undefined, 15_000);
+    const rejects = async (label: string, opened: Site, more: object): Promise<void> => {
+      const isHidden = site.backend.forgetSystems && this.#run.deal('hidden', [true, true, false]);
+      await (isHidden ? site.backend.forgetSystems?.(site) : announce());
+      const reconnecting = isHidden && this.#run.world.sleep(3_000).then(announce);
+      await Promise.all([this.#rejects(label, this.#open(opened, more), code), reconnecting]);
+    };
     const target = this.#newSite(
       site.kind,
       copies,
       this.#backends.filter(({ name }) => name === 'directory'),
     );
-    await this.#rejects('a copy of a running store', this.#open(target, restoreOf(copies)), code);
+    await rejects('a copy of a running store', target, restoreOf(copies));
     if (site.kind !== 'durable')
-      await this.#rejects(
-        'a take-over of a running store',
-        this.#open({ ...site, kind: 'durable' }, { takeOver: true }),
-        code,
-      );
+      await rejects('a take-over of a running store', { ...site, kind: 'durable' }, { takeOver: true });
     for (const copy of this.#sites)
       if (
         copy.kind === copy.creator &&
