@@ -33,6 +33,7 @@ export {
   callStaging,
   expectItems,
   hasIntake,
+  isRelayed,
   peekInbox,
   prepareIntakes,
   waitsForHost,

@@ -4,6 +4,9 @@
  *
  * A message that may have ended its thread is run only after its attempt has been saved. It is then retried with backoff,
  * and finally set aside.
+ *
+ * A queue postpones a message that must follow those of its relay. To avoid a deadlock, the relay's messages pass a
+ * postponed one, and have their own capacity.
  */
 
 import { actorError } from '@troupe/actors';
@@ -13,7 +16,7 @@ import { memoryFull } from '@troupe/service-kit/internal';
 import { digestOfEncoded } from '../data/payload-digest.ts';
 import type { Extras, InboxRow } from '../data/record.ts';
 import { entityError, nameOf } from '../errors.ts';
-import { namespaceOf } from '../namespaces.ts';
+import { namespaceOf, qualified, RELAY_NAME } from '../namespaces.ts';
 import { type Delivery, type DurableSend, Outcome, type Receipt, type SetAsideCommand } from '../routing/protocol.ts';
 import { Marks, senderOf } from './marks.ts';
 import { RECOVERY_DELAY } from './outbox.ts';
@@ -32,6 +35,11 @@ const BLOCKED_DELAY = 10_000;
 /** The delay before a message or a reminder is run again after a failure that was not its own. */
 export const BLAMELESS_DELAY = 1_000;
 
+const QUEUE_RELAYS = `${qualified('queue', RELAY_NAME)}/`;
+
+const isRelay = (sender: string): boolean => sender.startsWith(QUEUE_RELAYS);
+const isAtCapacity = (count: number, bytes: number): boolean =>
+  count >= CAPACITY.messages.value || bytes >= CAPACITY.bytes;
 const sizeOf = ([from, kind, , , payload, context]: InboxRow): number => messageSize(from, kind, payload, context);
 
 export class Inbox {
@@ -78,6 +86,11 @@ export class Inbox {
   /** The number of saved attempts of the first message. Attempts are saved only after an interruption. */
   get attempts(): number {
     return this.messages[0]?.[2] ?? 0;
+  }
+
+  /** Whether the first message is from a queue's relay. */
+  get isFirstRelayed(): boolean {
+    return isRelay(this.messages[0]?.[0] ?? '');
   }
 
   /** Accepts a message without waiting for the running handler, unless the inbox is full. */
@@ -129,7 +142,16 @@ export class Inbox {
   }
 
   private get isFull(): boolean {
-    return this.messages.length >= CAPACITY.messages.value || this.bytes >= CAPACITY.bytes;
+    return isAtCapacity(this.messages.length, this.bytes);
+  }
+
+  private isFullFor(sender: string): boolean {
+    if (!this.isFull || !isRelay(sender)) return this.isFull;
+    const relayed = this.messages.filter(([from]) => isRelay(from));
+    return isAtCapacity(
+      relayed.length,
+      relayed.reduce((sum, row) => sum + sizeOf(row), 0),
+    );
   }
 
   private admit(work: Work, message: Delivery | DurableSend): void {
@@ -145,7 +167,8 @@ export class Inbox {
       const marks = (this.marks ??= new Marks({}));
       if (marks.shouldPrune) void marks.prune((senders) => activation.surroundings.findDone(senders, activation.id));
       const sender = senderOf(message);
-      const receipt = marks.check(sender, message) ?? (this.isFull || this.lacksMemory ? 'retry' : undefined);
+      const receipt =
+        marks.check(sender, message) ?? (this.isFullFor(message.from) || this.lacksMemory ? 'retry' : undefined);
       if (receipt !== undefined) return answer(receipt);
       marks.set(sender, message.sequence);
     } else if (earlier !== undefined) return answer('accepted');
@@ -232,11 +255,13 @@ export class Inbox {
     return true;
   }
 
-  /** Keeps a message first in the inbox, without counting an attempt. */
+  /** Postpones the first message, without counting an attempt. Only the messages of a queue's relay pass it. */
   private retryAfter([from, kind, attempts, , payload, context]: InboxRow, delay: number): void {
     this.messages[0] = [from, kind, attempts, this.activation.now() + delay, payload, context];
     this.turns--;
     this.activation.contents.onActivity();
+    this.messages.sort(([a], [b]) => Number(isRelay(b)) - Number(isRelay(a)));
+    this.schedule();
   }
 
   private shift(message: InboxRow): void {

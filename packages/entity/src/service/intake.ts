@@ -59,6 +59,10 @@ export function peekInbox(ctx: EntityContext, count: number): unknown[] {
   return activation.contents.inbox?.peek(count).map((payload) => activation.decode(payload)) ?? [];
 }
 
+/** Whether the reliable message that a queue is handling is from its relay. */
+export const isRelayed = (ctx: EntityContext): boolean =>
+  (activationOf(ctx) as Activation).contents.inbox?.isFirstRelayed === true;
+
 /** Whether new work must go to a host, as in release 0.3. It then logs a warning if there is none. */
 export function waitsForHost(kernel: BareKernel, namespace: Namespace, type: string): boolean {
   const defaults = kernel.use(Defaults);

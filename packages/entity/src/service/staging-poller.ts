@@ -2,6 +2,7 @@
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
+import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
 import { routerFor } from '../routing/router.ts';
 import { type Batch, type Progress, relayOf } from '../sharding/relay-entity.ts';
@@ -102,7 +103,7 @@ export class StagingPoller {
       await work();
       this.failures.delete(type);
     } catch (err) {
-      if (!this.failures.has(type) && !this.isStopped)
+      if (!this.failures.has(type) && !this.isStopped && !isTroupeError(err, 'TROUPE_STOPPED'))
         this.kernel.host.log.warn({ type, err }, 'messages from PostgreSQL were not delivered, and will be retried');
       this.failures.set(type, err);
     }

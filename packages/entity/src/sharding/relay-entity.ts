@@ -10,11 +10,10 @@ import type { Activation } from '../activation/activation.ts';
 import { activationOf, hasOutboxRoom, tellReliably } from '../activation/handler-access.ts';
 import type { EntityContext } from '../definition/context.ts';
 import { defineEntityIn, type EntityType } from '../definition/define-entity.ts';
-import { namespaceOf, qualified } from '../namespaces.ts';
+import { namespaceOf, qualified, RELAY_NAME } from '../namespaces.ts';
 import { otherFormat } from '../store/errors.ts';
 import type { Forwarded, StagedId, StagedRow } from '../store/postgres-staging.ts';
 
-const NAME = 'troupe.relay';
 export const STAGED_FORMAT = 1;
 
 /** The stored form of a staged message. */
@@ -46,7 +45,7 @@ export interface Batch extends Pick<Progress, 'epoch' | 'batches'> {
 }
 
 /** Returns the type of the relay for a receiving type, whose name is the relay's key. */
-export const relayOf = (type: string): string => qualified(namespaceOf(type), NAME);
+export const relayOf = (type: string): string => qualified(namespaceOf(type), RELAY_NAME);
 
 function progress(state: State, _none: undefined, ctx: EntityContext): Progress {
   const { shard, epoch } = activationOf(ctx) as Activation;
@@ -79,7 +78,7 @@ function isSendingTo(_state: State, key: string, ctx: EntityContext): boolean {
 
 const RELAYS = (['queue', 'workflow'] as const).map((namespace) => {
   const spec = { init: (): State => ({ batches: 0, ids: [] }), on: { progress, forward, isSendingTo } };
-  return defineEntityIn(namespace, { url: 'troupe:relay' }, NAME, spec) as unknown as EntityType;
+  return defineEntityIn(namespace, { url: 'troupe:relay' }, RELAY_NAME, spec) as unknown as EntityType;
 });
 
 /** Returns the types together with the relays that they need. */

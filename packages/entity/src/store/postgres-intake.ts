@@ -10,6 +10,7 @@
 import { DURABLY, quoted, sqlStateOf } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
 import { pack } from 'msgpackr';
+import { qualified, RELAY_NAME } from '../namespaces.ts';
 import { NEW_COLLECTION } from './postgres-statements.ts';
 import type { Query } from './postgres-tables.ts';
 import { textBytes, textOf } from './text-bytes.ts';
@@ -23,7 +24,7 @@ export const INTAKE_MARKER = '.';
 /** Follows the type of a staged row that `collect` moves to the intake. No relay reads such a row. */
 export const DIRECT = ' direct';
 
-const RELAY = 'queue:troupe.relay';
+const RELAY = qualified('queue', RELAY_NAME);
 const MOVES_MAX = threshold('entity.postgres-intake.movesMax', 256, [1, 2, 5]);
 
 /** An item that is written with a message. Its value is `head`, followed by the digits of the message's id. */
@@ -145,10 +146,10 @@ export class Intake {
   }
 
   /**
-   * Like `collect`, but first writes the items that do not exist. Every batch is then either before the returned position,
+   * Like `collectAll`, but first writes the items that do not exist. Every batch is then either before the returned position,
    * or finds them. They need not be durable, because a restart of the server ends the owner's lease.
    */
-  async reserve(type: string, keys: readonly string[], value: Uint8Array): Promise<number> {
+  async reserve(type: string, keys: readonly string[], value: Uint8Array): Promise<number | undefined> {
     const [row] = await this.locked<Omit<Head, 'type'>>(
       type,
       `, ${this.backlogOf(type)} AS backlog`,
@@ -157,6 +158,7 @@ export class Intake {
         ON CONFLICT DO NOTHING)
       SELECT position::float8, backlog, set_config('synchronous_commit', 'off', true) FROM tail`,
     );
+    if (row?.backlog === 'relay') return undefined;
     return row === undefined || row.backlog === 'direct' ? await this.moveStaged(type) : row.position;
   }
 

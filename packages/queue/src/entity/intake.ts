@@ -9,6 +9,7 @@ import {
   hasIntake,
   INTAKE_MARKER,
   INTAKE_PREFIX,
+  isRelayed,
   messageOfStaged,
   peekInbox,
 } from '@troupe/entity/internal';
@@ -29,6 +30,8 @@ const REMINDER = '';
 /** The position that the next `count` reliable messages of an activation must follow. */
 interface Barrier {
   readonly position: number;
+  /** Whether they must also follow messages that were staged beside release 0.3. */
+  readonly isBehindRelay: boolean;
   count: number;
 }
 
@@ -89,6 +92,10 @@ export async function takeEarlier(
     let barrier = barriers.get(activation);
     if (barrier === undefined || barrier.count <= 0)
       barriers.set(activation, (barrier = await newBarrier(settings, ctx)));
+    if (barrier.isBehindRelay && !mayOvertake && !isRelayed(ctx)) {
+      barriers.delete(activation);
+      throw stillReading(settings);
+    }
     const { position } = barrier;
     const hasReached = (): boolean => (state.intake?.position ?? 0) >= position;
     isBehind = !hasReached() && (await takeIntake(settings, state, position, ctx)) && !hasReached();
@@ -96,19 +103,24 @@ export async function takeEarlier(
     if (deduplicationId !== undefined) ctx.items.delete(noteKey(deduplicationId));
   }
   if (!isBehind || mayOvertake) return;
-  const text = `'${settings.name}' is still reading earlier messages from its store.`;
-  throw createError('TROUPE_ENTITY_STORE_UNAVAILABLE', text);
+  throw stillReading(settings);
 }
+
+const stillReading = ({ name }: Settings): Error =>
+  createError('TROUPE_ENTITY_STORE_UNAVAILABLE', `'${name}' is still reading earlier messages from its store.`);
 
 /** Finds the end of the intake, and reserves the deduplication ids of the next reliable messages. */
 async function newBarrier({ name }: Settings, ctx: EntityContext): Promise<Barrier> {
   const [kernel, type] = [kernelOf(ctx), `queue:${name}`];
   const next = peekInbox(ctx, BARRIER_MESSAGES.value) as NewMessage[];
   const keys = next.flatMap(({ deduplicationId: id }) => (id === undefined ? [] : noteKey(id)));
-  const position = await (keys.length > 0 && clusterSupports(kernel, '0.4')
+  const collect = (): Promise<number> => callStaging(kernel, 'queue', 'collect', type);
+  // Beside release 0.3, the relay may never run out of messages.
+  if (!clusterSupports(kernel, '0.4')) return { position: await collect(), isBehindRelay: false, count: next.length };
+  const position = await (keys.length > 0
     ? callStaging(kernel, 'queue', 'reserve', type, keys, encodeValue('item', null))
-    : callStaging(kernel, 'queue', 'collect', type));
-  return { position, count: next.length };
+    : callStaging(kernel, 'queue', 'collectAll', type));
+  return { position: position ?? (await collect()), isBehindRelay: position === undefined, count: next.length };
 }
 
 export function messagesOf(key: string, value: IntakeValue): AppendedMessage[] {

@@ -62,6 +62,8 @@ class IntakeModel implements Model<Member> {
 
   expectsLog(text: string): boolean {
     if (text.includes('were not delivered')) this.#pollerWarnings++;
+    // A small inbox rejects an entity's jobs while they wait for the relay.
+    if (text.includes('will be resent')) return true;
     return /conflicting id|failed on request|defaults|Calls are waiting|still reading earlier/.test(text);
   }
 
@@ -400,6 +402,24 @@ class IntakeModel implements Model<Member> {
     if (!isSlow && run.oneIn(2, 'read first')) await this.#in(CLIENT, (member) => work.verifyJobs(member));
     await this.#enqueue(CLIENT, 'handle');
     await this.#drain(5_000);
+    await this.#commitLate();
+  }
+
+  /** A transaction that began beside an earlier release commits. An entity's later jobs may fill the queue's inbox. */
+  async #commitLate(): Promise<void> {
+    const work = this.#work;
+    // Elsewhere, a small inbox would delay duplicates beyond their window.
+    redrawThresholds(this.#run, /^entity\.inbox|^queue\.intake/);
+    await this.#in(CLIENT, async (member) => {
+      await work.transact(async (transaction) => {
+        this.#isMixed = true;
+        for (const { payload, options } of this.#run.several(4, () => work.add()))
+          await member.app.queues.enqueue(Jobs, payload, { ...options, transaction });
+        this.#isMixed = false;
+      });
+      await work.sendNew(member);
+    });
+    await this.#drain(10_000);
   }
 
   /** With the defaults of 0.3, new work waits for a host. */

@@ -108,6 +108,13 @@ export class StagedWork {
     }
   }
 
+  /** Sends jobs from an entity that may wait for longer than the deduplication window, so none is a duplicate. */
+  async sendNew({ system }: Member): Promise<void> {
+    const run = this.#run;
+    const draw = () => run.pick('options', [{}, undefined, { orderingKey: 'k', deduplicationId: `${run.nextId()}` }]);
+    await system.entity(Sender, '').ask.submit([...run.several(6, () => this.add(draw())), this.add()]);
+  }
+
   /** Sends one job from an entity and through a handle at about the same time. Either may be the duplicate. */
   async race({ system, app }: Member): Promise<void> {
     const job = this.add({ deduplicationId: `race ${this.#run.nextId()}` });
