@@ -55,7 +55,9 @@ export class AttemptRules {
     if (status === 'terminated' && cancelledAt === Infinity) return;
     if (status !== (cancelledAt < Infinity ? 'cancelled' : phase === 'step' ? 'completed' : 'failed'))
       yield `it is ${status}`;
-    if (status !== 'cancelled' && last?.outcome !== 'success') yield 'it has ended without a successful attempt';
+    // A shard can return to a process that has kept an unsaved result, after another process has repeated the attempt.
+    const hasResult = attempts.some(({ outcome, number }) => outcome === 'success' && number === last?.number);
+    if (status !== 'cancelled' && !hasResult) yield 'it has ended without a successful attempt';
     if (status !== 'cancelled' || last === undefined) return;
     if (undoneAt < last.endedAt) yield 'the compensation begins before its step is aborted';
     if (undoneAt > this.deadline(Math.max(cancelledAt, last.endedAt))) yield 'the compensation is late';

@@ -95,6 +95,7 @@ class CrashModel extends RecoveryModel {
     const [{ run }, { parked }] = [this, this.#suspects];
     await run.call<Host>('retry', async ({ workflows }) => {
       const listed = await workflows.list({ workflow: Work, status: 'parked' });
+      this.#suspects.onParkedRuns(listed);
       run.expect(
         'the parked runs',
         listed.map(({ id, error }) => `${id} ${error?.code}`),

@@ -111,6 +111,8 @@ export class ReferenceRun {
 
   /** Applies a change, and then does all that the run can do now. */
   change(apply?: () => void): void {
+    // The change replaces the timer, so the queue would not see the two as concurrent.
+    ambiguousIf(this.#wake?.action && this.#wake.at === this.now, 'a run changes as its timer fires');
     this.postponed = undefined;
     apply?.();
     while (this.isActive && (this.ending || !this.waitsForSlot) && proceed(this)) this.busyAt = this.now;
@@ -238,6 +240,7 @@ export class ReferenceRun {
     ambiguousIf(this.postponed && inFlight > 0, 'a postponed run checks its attempts');
     const timed = this.pending.filter((each) => isTimer(each) || (isAttempted(each) && inFlight < LIMITS.inFlight));
     this.#wake = queue.at(this.postponed?.until ?? Math.min(...timed.map(({ dueAt }) => dueAt)), () => {
+      this.#wake = undefined;
       queue.access(this.id);
       this.change();
     });
