@@ -343,14 +343,18 @@ class ClientsModel implements Model<Client> {
   async #takeBack(): Promise<void> {
     const ledger = this.#ledger;
     const { now } = ledger;
+    // Unlike a process that has exited, this one could fetch a job between two pages, and would lose that job too.
+    const mayFetch = ledger.inState('waiting').some(({ key, due }) => key === undefined && due[0] < now + SLACK);
     for (const attempt of [...ledger.attempts].filter(({ job }) => job.key === undefined)) {
       ledger.lose(attempt, now, now + RENEWAL);
       attempt.aborts.push([RELEASED, now, now + RENEWAL]);
     }
     ledger.onEvent();
-    await this.#inMain(async ({ system }) => {
+    await this.#inMain(async ({ system, queues }) => {
       const { ask } = ledger.queue.entity.refOn(system.kernel as never, '');
+      if (mayFetch) await queues.pause(ledger.queue);
       for (const process of await ask.holders()) while (await ask.recover(process));
+      if (mayFetch) await queues.resume(ledger.queue).then(() => ledger.onEvent());
     });
   }
 
