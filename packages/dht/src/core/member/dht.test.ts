@@ -5,6 +5,7 @@ import { Cluster } from '../cluster.fixture.ts';
 import { hashEntry } from '../data/entry.ts';
 import type { Context, Operation, Result } from '../data/operations.ts';
 import type { ListReply, ScanReply, SyncReport, TransferProgress } from '../messages/requests.ts';
+import { HELD_MAX } from '../state/journal.ts';
 import { dht } from './dht.ts';
 
 const put = (key: string, value: string, more = {}): Operation => ({ kind: 'put', key, value, ...more });
@@ -363,4 +364,22 @@ it('gives versions with equal stamps different hashes, whichever start of a memb
     return hashEntry(0, [1, network.state(id).nextId, '']);
   });
   expect(new Set(hashes).size).toBe(hashes.length);
+});
+
+it('acknowledges a reserved write, and declines new requests, while too many replies wait for the disk', () => {
+  const cluster = new Cluster({ members: 1, settings: { durable: true } });
+  const { network, ring } = cluster;
+  const id = network.ids[0] as NodeId;
+  const reserve = { kind: 'reserve', epoch: ring.epoch, token: 0 } as const;
+  const fetch = { kind: 'fetch', epoch: ring.epoch, keys: ['a'], compared: [], large: false, durable: true } as const;
+  const write = { stamp: 1, writer: 1, now: 0, counted: 0, options: null, offsets: [0], keys: ['a'], values: ['1'] };
+  for (const reply of [cluster.ask(id, reserve), cluster.ask(id, reserve)]) {
+    if (reply.kind === 'reserved') network.request(id, { kind: 'store', reservation: reply.reservation, ...write });
+    if (network.state(id).journal.writing?.held.length === 1)
+      for (let i = 0; i < HELD_MAX.value; i++) network.request(id, fetch);
+  }
+  network.request(id, reserve);
+  network.run(5);
+  const kinds = network.log.flatMap((seen) => (seen.kind === 'reply' ? [seen.reply.kind] : []));
+  expect(kinds.filter((kind) => kind !== 'fetched')).toEqual(['declined', 'declined', 'stored', 'stored']);
 });

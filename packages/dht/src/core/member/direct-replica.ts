@@ -29,7 +29,7 @@ import {
 import { partitionOf } from '../ring/placement.ts';
 import { mayServe } from '../state/admission.ts';
 import { currentEntry } from '../state/expiry.ts';
-import { mergeKey, replyWhenDurable } from '../state/journal.ts';
+import { isBacklogged, mergeKey, replyWhenDurable } from '../state/journal.ts';
 import { quorumOf } from '../state/quorum.ts';
 import type { Step } from '../state/state.ts';
 import { openBatch, runBatch } from './coordinator.ts';
@@ -39,7 +39,8 @@ export const BATCHES_MAX: Threshold = threshold('dht.direct-replica.batchesMax',
 
 export function onFetch(step: Step, id: RequestId | null, request: FetchRequest): void {
   const { state, out } = step;
-  if (!serves(step, request.epoch, true)) return decline(step, id, request.epoch);
+  if (!serves(step, request.epoch, true) || (request.durable && isBacklogged(state)))
+    return decline(step, id, request.epoch);
   const hasSiblings = state.view.ring.layout.conflicts === 'siblings';
   const values: (Value | Result | null)[] = [];
   const versions: number[] = [];
@@ -65,7 +66,7 @@ export function onReserve(step: Step, id: RequestId | null, { epoch, token }: Re
   const { state, out, now, rules } = step;
   const canStore =
     state.journal.failure === null && state.batches.size < BATCHES_MAX.value && !state.full.includes(state.self);
-  if (!canStore || !serves(step, epoch, false)) return decline(step, id, epoch);
+  if (!canStore || isBacklogged(state) || !serves(step, epoch, false)) return decline(step, id, epoch);
   const reservation = openBatch(step, token, epoch).id;
   out.reply(id, { kind: 'reserved', reservation, stamp: rules.stamp(state.clock, now), now });
 }

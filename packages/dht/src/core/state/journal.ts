@@ -13,7 +13,10 @@ import { type Body, type DhtMessage, MESSAGE_VERSION } from '../messages/message
 import type { DhtReply } from '../messages/requests.ts';
 import type { Changes, DhtState, Held, Step } from './state.ts';
 
-/** Further replies are dropped. Their recipients resend their requests. */
+/**
+ * Further messages to members are dropped, because members resend their requests. A client sends a write only once, so
+ * its reply is always held. `isBacklogged` limits those replies.
+ */
 export const HELD_MAX: Threshold = threshold('dht.journal.heldMax', 16_384, [4, 16]);
 
 export function noChanges(): Changes {
@@ -64,11 +67,16 @@ export function replyWhenDurable(step: Step, request: RequestId | null, reply: D
   hold(step, { request, reply });
 }
 
+/** Whether so many acknowledgements wait for the disk that clients must not begin requests that add more. */
+export function isBacklogged({ journal: { open, writing } }: DhtState): boolean {
+  return ((isEmpty(open) ? writing : open)?.held.length ?? 0) >= HELD_MAX.value;
+}
+
 function hold(step: Step, held: Held): void {
   const { open, writing } = step.state.journal;
   const changes = isEmpty(open) ? writing : open;
   if (changes === null) release(step, held);
-  else if (changes.held.length < HELD_MAX.value) changes.held.push(held);
+  else if ('reply' in held || changes.held.length < HELD_MAX.value) changes.held.push(held);
   else step.out.ignore('reply dropped while the disk is stalled');
 }
 

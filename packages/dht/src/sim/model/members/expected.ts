@@ -204,7 +204,13 @@ export class Expected {
   acknowledges(property: string, effect: Effect): void {
     const record = this.#hasUnsaved ? this.#unsaved : this.#saving;
     if (record === undefined) this.emits(property, effect);
-    else if (record.waiting.length < HELD_MAX.value) record.waiting.push(effect);
+    else if (effect.envelope === undefined || !this.isBacklogged) record.waiting.push(effect);
+  }
+
+  /** A backlogged member drops messages to peers and declines new direct requests. It never drops a client's reply. */
+  get isBacklogged(): boolean {
+    const record = this.#hasUnsaved ? this.#unsaved : this.#saving;
+    return record !== undefined && record.waiting.length >= HELD_MAX.value;
   }
 
   onDiskResult(failure: string | null): void {

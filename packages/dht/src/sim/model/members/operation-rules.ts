@@ -66,7 +66,7 @@ export class OperationRules {
     const member = this.#member;
     const isUnable =
       member.diskFailure !== null || member.full.has(member.self) || this.batches.size >= BATCHES_MAX.value;
-    if (isUnable || declines(member, epoch, false))
+    if (isUnable || member.isBacklogged || declines(member, epoch, false))
       return member.replies(PROPERTY, request, { kind: 'declined', ring: member.ringAfter(epoch) });
     this.#open(id, undefined, token, epoch);
     member.replies(PROPERTY, request, { kind: 'reserved', reservation: id, stamp: nextStamp(member), now: member.now });

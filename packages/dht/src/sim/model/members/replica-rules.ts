@@ -73,7 +73,7 @@ export function onFetch(
   to: RequestId | null,
   { epoch, keys, compared, large, durable }: FetchRequest,
 ): void {
-  if (declines(member, epoch, true))
+  if (declines(member, epoch, true) || (durable && member.isBacklogged))
     return member.replies(PROPERTIES.replica, to, { kind: 'declined', ring: member.ringAfter(epoch) });
   const { layout } = member.ring;
   const entries: (Entry | null)[] = [];
