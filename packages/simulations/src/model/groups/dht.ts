@@ -3,7 +3,7 @@ import type { System } from '@troupe/actors';
 import * as dht from '@troupe/dht/service';
 import type { Placement } from '../../stack/workload.ts';
 import { KeyModel } from '../dht/keys.ts';
-import type { Run } from '../run.ts';
+import { codeOf, type Run } from '../run.ts';
 import type { Subject } from './subject.ts';
 
 export class DhtSubject implements Subject<dht.DhtStore> {
@@ -34,12 +34,31 @@ export class DhtSubject implements Subject<dht.DhtStore> {
     });
   }
 
-  operate(store: dht.DhtStore, system: System): Promise<void> {
-    return this.#keys.operate(store, system);
+  operate(store: dht.DhtStore, system: System, down?: string): Promise<void> {
+    return this.#keys.operate(down === undefined ? store : repeatingLostWrites(store, down), system);
   }
 
   async verify(store: dht.DhtStore): Promise<void> {
     await this.#keys.verify(store);
     await store.rebalanced();
   }
+}
+
+/**
+ * Until a crashed process is evicted, a client may choose its member as the coordinator of a write. The client cannot
+ * know the outcome, but the model knows that the write had no effect. One repetition must succeed.
+ */
+function repeatingLostWrites(store: dht.DhtStore, down: string): dht.DhtStore {
+  const isLost = (error: Error): boolean =>
+    codeOf(error) === 'TROUPE_DHT_OUTCOME_UNKNOWN' && error.message.startsWith(`Member '${down}' did not reply`);
+  return new Proxy(store, {
+    get(target, name) {
+      const method = Reflect.get(target, name);
+      if (typeof method !== 'function') return method;
+      const call = method.bind(target);
+      if (name !== 'put' && name !== 'delete' && name !== 'update') return call;
+      return (...args: unknown[]) =>
+        call(...args).catch((error: Error) => (isLost(error) ? call(...args) : Promise.reject(error)));
+    },
+  });
 }

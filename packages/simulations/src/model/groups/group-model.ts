@@ -50,6 +50,8 @@ export class GroupModel implements Model<Member> {
   #lost: string[] = [];
   /** The member from which the next start recovers the group. */
   #survivor: string | undefined;
+  /** The processes whose last start has recovered the group from their own files. */
+  readonly #recovered = new Set<string>();
   #joins = false;
 
   constructor(run: Run, subject: Subject) {
@@ -86,6 +88,8 @@ export class GroupModel implements Model<Member> {
       ? { processes: this.#founders, node: this.#nodeOf(name) }
       : { nodes: Object.fromEntries(this.#members.map((member) => [member, this.#nodeOf(member)])) };
     const options = { ...placement, storage };
+    if (this.#isCluster && this.#survivor === name) this.#recovered.add(name);
+    else this.#recovered.delete(name);
     return (
       (this.#survivor && this.#subject.recover?.(system, options, this.#survivor)) ||
       this.#subject.start(system, options)
@@ -123,10 +127,10 @@ export class GroupModel implements Model<Member> {
     return this.#hasWorkers && member === 'b' ? 'n1' : 'main';
   }
 
-  async #operate(): Promise<void> {
+  async #operate(down?: string): Promise<void> {
     const run = this.#run;
     for (let left = run.choose('operations', OPERATIONS_MAX); left >= 0; left--)
-      await run.call<Member>('operate', ({ handle, system }) => this.#subject.operate(handle, system));
+      await run.call<Member>('operate', ({ handle, system }) => this.#subject.operate(handle, system, down));
   }
 
   async #restartAll(): Promise<void> {
@@ -144,6 +148,8 @@ export class GroupModel implements Model<Member> {
 
   async #recover(survivor: string): Promise<void> {
     const run = this.#run;
+    // A process recovers again only after it has started without the option.
+    if (this.#recovered.has(survivor)) await this.#restartAll().then(() => this.finish());
     // The survivor needs time to store the last writes.
     await run.world.sleep(4 * POLL_TICKS);
     await run.halt();
@@ -165,7 +171,7 @@ export class GroupModel implements Model<Member> {
     run.note('a member is away');
     this.#absent = member;
     await run.world.sleep(4 * POLL_TICKS);
-    if (this.#subject.toleratesLoss) await this.#operate();
+    if (this.#subject.toleratesLoss) await this.#operate(member);
     this.#absent = undefined;
     await run.resume([member]);
   }
@@ -230,7 +236,7 @@ export class GroupModel implements Model<Member> {
     if (isDown) await run.halt([member]).then(() => run.world.sleep(4 * POLL_TICKS));
     await Promise.all([
       run.call<Member>('a member is removed', async ({ handle }) => await handle.removeMember?.(member)),
-      this.#operate(),
+      this.#operate(isDown ? member : undefined),
     ]);
     if (this.#isCluster && !isDown) await run.halt([member]);
   }

@@ -23,8 +23,8 @@ export interface Subject<Handle extends GroupHandle = GroupHandle> {
   start(system: System, placement: Placement): Promise<Handle>;
   /** Starts a group whose other members have lost the folder `raft`. */
   recover?(system: System, placement: Placement, survivor: string): Promise<Handle>;
-  /** Performs one random operation. */
-  operate(handle: Handle, system: System): Promise<void>;
+  /** Performs one random operation. `down` is a member whose process has stopped, which others may not know yet. */
+  operate(handle: Handle, system: System, down?: string): Promise<void>;
   /** Compares the state of every member with the model. */
   verify(handle: Handle, members: readonly string[]): Promise<void>;
   onRestore?(): void;

@@ -87,11 +87,12 @@ class ThreadFounder {
       // From here on, a failure concerns a member and not the creation.
       if (method === 'readFile' && path.endsWith('/origin')) process.fault &&= { ...process.fault, skips: Infinity };
     };
-    site.note('a start on threads', { ...options, fault: process.fault, found: await drive.disk.list('/data') });
+    const found = await drive.disk.list('/data');
+    site.note('a start on threads', { ...options, fault: process.fault, found });
     const outcome = await service.start();
     await obstacle?.remove();
     if (hasFault && process.fault === undefined && outcome.code !== 'ok')
-      return run.expect('whether the start can be repeated', /created|ok/.test(await this.#predict(options)), true);
+      return run.expect('whether the start can be repeated', await this.#canRepeat(options, found), true);
     const isCreated = process.logged(/^(created|restored) a/).length > 0;
     run.expect(
       'a start',
@@ -102,6 +103,23 @@ class ThreadFounder {
     if (service.loaded.size > 0) await this.#expectComplete(service, isCreated);
     await (run.oneIn(2, 'power loss') ? process.kill(true) : service.close());
     if (run.oneIn(2, 'release 0.2')) await this.#leaveAsOldRelease();
+  }
+
+  /**
+   * A power loss before a start has written its marker can bring back stores that an earlier creation had removed. That
+   * creation is then the one to repeat.
+   *
+   * @param found The content of the directory before the start.
+   */
+  async #canRepeat(options: Options, found: readonly string[]): Promise<boolean> {
+    const succeeds = async (start: Options): Promise<boolean> => /^(created|ok)$/.test(await this.#predict(start));
+    if (await succeeds(options)) return true;
+    if (await readMarker(this.#drive, options.members.toSorted()[0] as string)) return false;
+    for (const name of await this.#drive.disk.list('/data')) {
+      const creator = this.#creators.get(name);
+      if (creator !== undefined && !found.includes(name) && (await succeeds(creator))) return true;
+    }
+    return false;
   }
 
   /** Release 0.2 keeps no record of the group, so only the data shows that its members have run. */
