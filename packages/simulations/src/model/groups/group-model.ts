@@ -156,7 +156,10 @@ export class GroupModel implements Model<Member> {
     run.note('the group is recovered');
     this.#lost = this.#members.filter((member) => member !== survivor).map((member) => `raft/${member}`);
     this.#survivor = survivor;
-    await run.resume();
+    // The survivor must start first, because it rejects a recovery while it sees another voter.
+    const first = this.#isCluster ? [survivor] : [];
+    await run.resume(first);
+    await run.resume(this.processes.filter((process) => !first.includes(process)));
     [this.#lost, this.#survivor] = [[], undefined];
   }
 
