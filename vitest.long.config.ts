@@ -45,9 +45,25 @@ const STRESS = [
   'test/threads/{closing,compute,ends}.long.test.ts',
 ];
 
+/** Slow tests of details. CI still runs the main tests of their packages. */
+const DETAILS = [
+  'examples/playground/browser.long.test.ts',
+  'examples/webhooks/move.long.test.ts',
+  'packages/cli/src/bench-module.long.test.ts',
+  'packages/clocks/src/logical-clocks.long.test.ts',
+  'packages/codec/src/encode/tree-code.long.test.ts',
+  'packages/raft/src/service/{inline,key-value-store}.long.test.ts',
+  'packages/sim/src/run/simulate.long.test.ts',
+  'test/actors/ask-chains.long.test.ts',
+  'test/raft/fail-over.long.test.ts',
+  'test/services/groups/processes.long.test.ts',
+  'test/snapshot/going-on.long.test.ts',
+  'test/threads/{open-at-the-end,recovery,redelivery}.long.test.ts',
+];
+
 function shortForm() {
   for (const [name, size] of Object.entries(SHORT_SIZES)) process.env[name] ??= size;
-  return testConfig('*.long.test.ts', [...SEED_RUNS, ...STRESS], { isLong: true });
+  return testConfig('*.long.test.ts', [...SEED_RUNS, ...STRESS, ...DETAILS], { isLong: true });
 }
 
 function fullForm() {

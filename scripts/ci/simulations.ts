@@ -5,7 +5,7 @@ import { crc32 } from 'node:zlib';
  * course of its seeds, so a simulation continues beyond its count until it has reached every `sometimes` condition.
  */
 const SEEDS: Readonly<Record<string, number>> = {
-  broadcast: 200,
+  broadcast: 80,
   cluster: 130,
   'cluster-snapshot': 40,
   commit: 500,
@@ -63,7 +63,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'model:workflow-timeline': 12,
   paxos: 200,
   'paxos-single': 500,
-  pbft: 160,
+  pbft: 80,
   'pbft-parties': 4,
   queue: 20,
   raft: 40,

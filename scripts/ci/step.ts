@@ -121,18 +121,21 @@ function run({ command, timeoutSeconds, env, isBackground }: Step, output: Outpu
   });
 }
 
-let reportedTicks = 0;
+/** Returns the CPU seconds of all child processes that have ended. Only Linux reports them. */
+function cpuTimeOfChildren(): number {
+  if (process.platform !== 'linux') return 0;
+  const fields = readFileSync('/proc/self/stat', 'utf8').replace(/^.*\) /, '');
+  const [user, system] = fields.split(' ').slice(13);
+  return (Number(user) + Number(system)) / 100;
+}
 
-/** Describes the CPU time of the child processes that have ended since the last call. Only Linux reports it. */
+let reportedCpuTime = cpuTimeOfChildren();
+
+/** Describes the CPU time of the child processes that have ended since the last call. */
 function describeCpuTime(): string {
-  if (process.platform !== 'linux') return '';
-  const [user, system] = readFileSync('/proc/self/stat', 'utf8')
-    .replace(/^.*\) /, '')
-    .split(' ')
-    .slice(13);
-  const ticks = Number(user) + Number(system) - reportedTicks;
-  reportedTicks += ticks;
-  return `, ${Math.round(ticks / 100)} CPU s`;
+  const seconds = cpuTimeOfChildren() - reportedCpuTime;
+  reportedCpuTime += seconds;
+  return seconds < 1 ? '' : `, ${Math.round(seconds)} CPU s`;
 }
 
 /** Each step is a session. With autogroups, Linux shares CPU time equally between sessions, whatever `nice` requests. */

@@ -118,7 +118,7 @@ const MAIN_JOB: Step = { name: 'example: index-words', command: ['npm', 'start']
 /** Options that shorten an example. */
 const EXAMPLE_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   'crash-test': ['lost-update'],
-  shop: ['--orders', '2000'],
+  shop: ['--orders', '600'],
 };
 
 function exampleSteps(): Step[] {

@@ -51,7 +51,7 @@ test.each([
 test.each([
   ['esbuild with external packages', esbuild({ format: 'esm', packages: 'external' })],
   ['Vite SSR with external packages', vite({})],
-])('%s: the bundle runs without sources', async (name, script) => {
+])('%s: the bundle runs without sources', { tags: 'full' }, async (name, script) => {
   const project = await bundle(name, script);
   for (const path of Object.keys(WITH_RAFT)) writeFileSync(join(project.folder, path), 'throw new Error();');
   expect(await project.run('node', 'dist/main.js')).toBe(OUTPUT);

@@ -14,7 +14,7 @@ const TESTS = `
   vitest.afterAll(() => system[Symbol.asyncDispose]());
   keyvTestSuite(vitest, Keyv, () => keyvStore(cache));`;
 
-test("the cache passes Keyv's test suite", async () => {
+test("the cache passes Keyv's test suite", { tags: 'full' }, async () => {
   const project = new Project(join(inject('installed'), 'keyv'), { 'keyv.test.js': TESTS });
   await project.run(...NPM_INSTALL, '--ignore-scripts', '@keyv/test-suite@2.1.2', 'keyv@5.6.0');
   const report = await project.run('node', 'node_modules/vitest/vitest.mjs', 'run', '--testTimeout=120000');

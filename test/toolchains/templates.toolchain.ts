@@ -24,7 +24,7 @@ const TEMPLATES = [
   },
 ] as const;
 
-test.each(TEMPLATES)(
+test.each(TEMPLATES.filter(({ template }) => !IS_SHORT || template === 'durable'))(
   'the template $template installs and passes its scripts',
   async ({ template, output, mistake }) => {
     const troupe = join(inject('installed'), 'node_modules/.bin/troupe');

@@ -9,7 +9,7 @@ test.each(['module', 'commonjs'])('tsx runs a project of type %s', async (type) 
   expect(await project(`tsx-${type}`, files).run('node', tool('tsx/dist/cli.mjs'), 'src/main.ts')).toBe(OUTPUT);
 });
 
-test("tsx runs Troupe's own actors in a CommonJS project", async () => {
+test("tsx runs Troupe's own actors in a CommonJS project", { tags: 'full' }, async () => {
   const raft = project('tsx-raft', { ...WITH_RAFT, 'package.json': '{}' });
   expect(await raft.run('node', '--import', 'tsx', 'src/main.ts', '--no-url')).toBe(OUTPUT);
 });
