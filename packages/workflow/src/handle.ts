@@ -17,7 +17,7 @@ import { type BeginOptions, limitsOf, type SendOptions } from './call-options.ts
 import { deleteRun } from './deletion.ts';
 import { nameOf, unknownWorkflow, workflowError } from './errors.ts';
 import type { AnyWorkflow, Workflow } from './flow.ts';
-import { entriesOf, type HistoryEntry } from './history.ts';
+import { consistentPrefix, entriesOf, type HistoryEntry } from './history.ts';
 import { generationOf, readTurns } from './items.ts';
 import { BYTES_MAX, encode, mustBeId, mustBeName } from './limits.ts';
 import { type ListOptions, listRuns } from './listing.ts';
@@ -208,7 +208,7 @@ export class Workflows extends EntityServiceHandle {
       );
     const turns = await readTurns(range, (bytes) => this.#decode(bytes));
     if (turns.length === 0) throw notFound(this.#nameOf(workflow), id);
-    return entriesOf(turns).map(({ index: _index, needsCompensation: _needs, bytes, ...entry }) => ({
+    return entriesOf(consistentPrefix(turns)).map(({ index: _index, needsCompensation: _needs, bytes, ...entry }) => ({
       ...entry,
       ...(bytes && { value: this.#decode(bytes) }),
       ...(entry.status === 'pending' && endedAt !== undefined && { status: 'abandoned' }),

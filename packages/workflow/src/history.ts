@@ -127,6 +127,21 @@ export type Entry = { -readonly [K in keyof HistoryEntry]: HistoryEntry[K] } & {
   needsCompensation?: boolean | undefined;
 };
 
+/**
+ * A running workflow can add decisions to a turn whose page has already been read. Returns the turns before the first
+ * one that depends on such decisions.
+ */
+export function consistentPrefix(turns: readonly Turn[]): readonly Turn[] {
+  let [calls, hasGap] = [0, false];
+  for (const [index, { input, decisions }] of turns.entries()) {
+    if ((input.type === 'outcome' && input.index >= calls) || (hasGap && decisions !== undefined))
+      return turns.slice(0, index);
+    calls += decisions?.commands.length ?? 0;
+    hasGap ||= decisions === undefined;
+  }
+  return turns;
+}
+
 /** Folds turns into operations, in the order in which they began. */
 export function entriesOf(turns: readonly Turn[]): Entry[] {
   const operations: Entry[] = [];
