@@ -171,7 +171,7 @@ export const BEHAVIOURS = {
     values: { '0.2': 'kept', '0.3': 'lent', '0.4': 'ordered' },
     current:
       'Each event of a run goes to the oldest pending wait with its name, in the order in which events were saved.',
-    risk: 'The next wait gets the event of a wait that lost a `Promise.race`, even if a callback has seen it. If the loser loses again, it can keep the next event. Early events with different names can overtake each other.',
+    risk: 'The next wait gets the event of a wait that lost a `Promise.race`, even if a callback has seen it. A wait that loses a second race can consume the next event. Early events with different names can overtake each other.',
     earlier: 'A wait that lost a `Promise.race` keeps the event that it receives.',
   },
   unreadEventStartsRun: {
