@@ -8,10 +8,9 @@ import { dirname, join } from 'node:path';
 import type { Disk } from '@troupe/actors';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
 import type { Volume } from '@troupe/storage';
-import { serviceError } from '../errors.ts';
 import { readText, removeDurably, writeDurably } from '../volumes/durable-file.ts';
 import type { StoreLocation } from '../volumes/location.ts';
-import { readOrigin, restoreOf, restoreTimeOf } from '../volumes/origin.ts';
+import { readOrigin, restoreOf } from '../volumes/origin.ts';
 import type { Volumes } from '../volumes/volumes.ts';
 import { RECORD_FILE } from './record-file.ts';
 
@@ -57,11 +56,11 @@ export function removeMarker(disk: Disk, location: StoreLocation): Promise<void>
 
 /**
  * Whether a member has run on one of these stores, which must then never be created again. Before release 0.3, a member
- * left no record of the group, so only its data shows that it has run. For a restore with a time, see `keepUsedStores`.
+ * left no record of the group, so only its data shows that it has run. For a restore, see `keepUsedStores`.
  *
  * @param locations The first one has the marker.
- * @param beginEmpty Whether a new store is known to have no log entries or blobs, unless it is restored.
- * @throws (rejects) TROUPE_RESTORE_MISMATCH if the stores do not show it, TROUPE_STORAGE_…
+ * @param beginEmpty Whether a new store is known to have no log entries or blobs.
+ * @throws (rejects) TROUPE_STORAGE_…
  */
 export async function haveRun(
   volumes: Volumes,
@@ -70,15 +69,11 @@ export async function haveRun(
   beginEmpty: boolean,
 ): Promise<boolean> {
   if (await haveRecord(volumes.disk, locations)) return true;
-  if (restoreTimeOf(origin) !== undefined) return false;
+  if (restoreOf(origin) !== undefined) return false;
   const filled: (boolean | undefined)[] = [];
   for (const location of locations) filled.push(await hasData(volumes, location));
   // A creation that writes data begins with the first store.
-  if (restoreOf(origin) === undefined) return filled.includes(true) && (beginEmpty || filled[0] === false);
-  if (!filled.includes(true, 1)) return false;
-  const path = fileOf(locations[0] as StoreLocation);
-  const message = `Cannot repeat the restore that Troupe 0.2 began in ${dirname(path)}: some members may have run on its stores since. If they have, remove ${path} to keep their data. Otherwise remove the directory.`;
-  throw serviceError('TROUPE_RESTORE_MISMATCH', message, { path });
+  return filled.includes(true) && (beginEmpty || filled[0] === false);
 }
 
 /** Returns undefined for a store that is missing or incomplete. */

@@ -70,11 +70,20 @@ it.each<[string, string, Partial<GroupPlan>, string]>([
   ['keeps the stores on which release 0.2 has run', 'bc', {}, 'kept'],
   ['keeps them if the first member has run too', 'abc', { record: {} }, 'kept'],
   ['repeats a creation that writes its own data', 'ab', {}, 'killed while creating'],
-  ['asks whether a restore of release 0.2 has run', 'abc', { restore: { file: 'backup', id: 'one' } }, 'may have run'],
 ])('%s', async (_name, withData, plan, expected) => {
   await using system = testSystem();
   const prepare = await interruptCreation(clientHost(system), plan, withData);
   expect(await prepare('abc', plan).then(() => 'kept', String)).toContain(expected);
+});
+
+it('repeats a restore that release 0.2 began, and keeps every store with data', async () => {
+  await using system = testSystem();
+  const host = clientHost(system);
+  const plan = { storage: { directory: testDirectory() }, restore: { file: 'backup', id: 'one' } };
+  const prepare = await interruptCreation(host, plan, 'ab');
+  await expect(prepare('abc', plan)).rejects.toThrow('killed while creating');
+  const kept = await host.disk.volumesIn(`${plan.storage.directory}/.replaced`);
+  expect(kept.map((name) => name[0]).sort()).toEqual(['a', 'b']);
 });
 
 it.each<[string, StoreBatch, string[]]>([

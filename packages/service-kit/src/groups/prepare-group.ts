@@ -293,7 +293,8 @@ class Preparation implements PreparedGroup {
     const { volumes, record } = this.#plan;
     if (creation !== undefined && (await haveRun(volumes, locations, creation, record !== undefined)))
       return await removeMarker(disk, first);
-    if (restoreOf(creation?.origin) !== undefined) await keepUsedStores(this.#host, volumes, locations);
+    if (restoreOf(creation?.origin) !== undefined)
+      await keepUsedStores(this.#host, volumes, locations, creation?.origin);
     if (creation === undefined && (await storesIn(this.#host, this.#directory as string)).length === 0) {
       // An interrupted creation deletes these paths, so they must not hold other files.
       for (const location of locations) if (await disk.exists(location.path)) throw this.#taken(location);

@@ -6,13 +6,13 @@ import { dirname, join } from 'node:path';
 import type { LogStore, Volume } from '@troupe/storage';
 import type { ClientHost } from '../client-host.ts';
 import type { StoreLocation } from '../volumes/location.ts';
-import { readOrigin } from '../volumes/origin.ts';
+import { readOrigin, restoreTimeOf } from '../volumes/origin.ts';
 import type { Volumes } from '../volumes/volumes.ts';
 import { hasData, unlessIncomplete } from './creation-marker.ts';
 
 /**
  * Moves the stores whose data the first store lacks to `.replaced`. That is no error, because a backup may have different
- * data for each member.
+ * data for each member. If release 0.2 began the restore, its origin has no time, and every store with data is moved.
  *
  * @throws (rejects) TROUPE_STORAGE_…
  */
@@ -20,10 +20,11 @@ export async function keepUsedStores(
   host: ClientHost,
   volumes: Volumes,
   locations: readonly StoreLocation[],
+  origin: string | undefined,
 ): Promise<void> {
   const { disk } = host;
-  const [first, ...others] = locations as [StoreLocation, ...StoreLocation[]];
-  for (const location of others) {
+  const first = restoreTimeOf(origin) === undefined ? undefined : locations[0];
+  for (const location of locations.filter((each) => each !== first)) {
     if (!(await disk.exists(location.path)) || (await isRedundant(volumes, location, first))) continue;
     const directory = join(dirname(location.path), '.replaced');
     const path = join(directory, `${location.self}-${Math.floor(host.wall())}`);
@@ -37,10 +38,10 @@ export async function keepUsedStores(
   }
 }
 
-async function isRedundant(volumes: Volumes, location: StoreLocation, first: StoreLocation): Promise<boolean> {
+async function isRedundant(volumes: Volumes, location: StoreLocation, first?: StoreLocation): Promise<boolean> {
   // A store gets its origin before its data, so an unreadable one with an origin may have data.
   const mayHaveData = (await hasData(volumes, location)) ?? (await readOrigin(location, volumes.disk)) !== undefined;
-  if (!mayHaveData) return true;
+  if (!mayHaveData || first === undefined) return !mayHaveData;
   const compare = (part: Volume): Promise<boolean> =>
     volumes.use(first, undefined, (whole) =>
       part.stores().every((name) => whole.stores().includes(name) && isPrefix(part.open(name), whole.open(name))),
