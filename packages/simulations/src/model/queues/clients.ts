@@ -394,7 +394,10 @@ class ClientsModel implements Model<Client> {
         topology === 'cluster' ? 'a/main' : thread,
         isRecognized && lost.length > 0 ? SUSPECT_DELAY + SLACK : 0,
       );
-    if (lost.length > 0) await this.#wait(end + RENEWAL - ledger.now);
+    while (lost.length > 0 && ledger.now < end + RENEWAL) {
+      if (!isRecognized) ledger.postponeWhileFull(lost);
+      await this.#wait(SLACK);
+    }
     if (topology === 'cluster') await run.resume(['b']).then(() => this.#consume(thread));
   }
 

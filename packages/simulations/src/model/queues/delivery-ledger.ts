@@ -161,6 +161,12 @@ export class DeliveryLedger<C extends Slots = Slots> {
     }
   }
 
+  /** The backoff after an expired lease begins at the next exchange. While all consumers are full, that can be a renewal. */
+  postponeWhileFull(lost: readonly Attempt[]): void {
+    if (this.consumers.values().every((each) => this.#isFull(each)))
+      for (const { job } of lost) job.due = [job.due[0], Math.max(job.due[1], this.now + BACKOFF + 2 * SLACK)];
+  }
+
   async handle(consumer: Slots, host: ClientHost, message: DeliveredMessage<string>): Promise<void> {
     const [run, { now }, { signal }] = [this.#run, this, message];
     const job = this.#take(consumer, message);
@@ -200,14 +206,13 @@ export class DeliveryLedger<C extends Slots = Slots> {
     return this.inState('waiting').filter((job) => free.some((consumer) => this.#mayTake(consumer, job)));
   }
 
-  #mayTake(consumer: Slots, job: Job): boolean {
+  #isFull(consumer: Slots): boolean {
     const own = this.attemptsOf([consumer]);
-    if (
-      consumer.isClosing ||
-      own.length >= consumer.concurrency ||
-      own.some(({ crashes }) => crashes === CRASHES_MAX - 1)
-    )
-      return false;
+    return own.length >= consumer.concurrency || own.some(({ crashes }) => crashes === CRASHES_MAX - 1);
+  }
+
+  #mayTake(consumer: Slots, job: Job): boolean {
+    if (consumer.isClosing || this.#isFull(consumer)) return false;
     const hasSuspect = this.attempts
       .values()
       .some((each) => each.consumer.thread === consumer.thread && each.crashes >= SUSPECT_CRASHES);
