@@ -65,6 +65,16 @@ it('a client without a host names the cause, and waits for the next host', async
   });
 });
 
+it('health reports no shard without an owner once a move has ended', async () => {
+  await simulate(['host-1', 'host-2'], async (world) => {
+    await world.stop('host-2');
+    await world.start('host-2');
+    await world.sleep(500);
+    const { parts } = await world.call('host-1', ({ system }) => system.health());
+    expect(parts.find(({ type }) => type === 'shards')).toMatchObject({ state: 'ok' });
+  });
+});
+
 it.each([[['host']], [['host-1', 'host-2']]])(
   'no call of a client fails while %j restart under new names',
   async (hosts) => {

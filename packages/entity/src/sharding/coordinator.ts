@@ -245,6 +245,11 @@ export class Coordinator implements Coordinating, KernelListener {
     return { hosts, borrowed, failure: this.failure ?? (hasNoHost ? this.local.failure : undefined) };
   }
 
+  /** Asks the peers which shards they serve now, and waits at most `timeout` milliseconds for their answers. */
+  async refreshRoutes(timeout: number): Promise<void> {
+    if (this.peers !== undefined) await within(this.kernel, timeout, this.peers.refreshAgain());
+  }
+
   /** Whether a host that is not leaving lists a type. A host of release 0.3 is assumed to. */
   hasHostFor(type: string): boolean {
     const lists = ({ isLeaving, catalogue }: Member): boolean =>

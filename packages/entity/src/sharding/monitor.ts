@@ -65,16 +65,25 @@ export function monitorStore(
 /** Reports contention, shards without an owner, and work without a host. Other processes can be the cause, so they only degrade this one. */
 export function monitorShards(
   lifetime: Lifetime,
-  coordinator: { readonly contention: Contention; readonly placement: Placement; routes(): RouteTable },
+  coordinator: {
+    readonly contention: Contention;
+    readonly placement: Placement;
+    routes(): RouteTable;
+    refreshRoutes(timeout: number): Promise<void>;
+  },
   kind: ServiceKind,
 ): void {
   const labels = { kind, name: lifetime.name };
-  addCheck(lifetime, kind, () => {
-    const { hosts, waitReason, failure = waitReason } = coordinator.routes();
+  addCheck(lifetime, kind, async ({ timeout }): Promise<Findings> => {
+    let routes = coordinator.routes();
+    // The last statuses of the peers may date from the middle of a move.
+    if (countUnowned(routes) > 0) {
+      await coordinator.refreshRoutes(timeout / 2);
+      routes = coordinator.routes();
+    }
+    const { waitReason, failure = waitReason } = routes;
     const { problem, claimsOnDemand } = coordinator.contention;
-    const value = claimsOnDemand
-      ? 0
-      : SHARDS - new Set(hosts.flatMap(({ leases }) => leases.map(([shard]) => shard))).size;
+    const value = claimsOnDemand ? 0 : countUnowned(routes);
     const why = failure === undefined ? '' : ` ${plainError(failure).message}`;
     const reason = value === 0 ? 'Every shard has an owner.' : `${value} of ${SHARDS} shards have no owner.${why}`;
     return {
@@ -91,6 +100,9 @@ export function monitorShards(
     return { parts: unmet.size === 0 ? [] : [{ type: 'definitions', ...labels, state: 'degraded', reason }] };
   });
 }
+
+const countUnowned = ({ hosts }: RouteTable): number =>
+  SHARDS - new Set(hosts.flatMap(({ leases }) => leases.map(([shard]) => shard))).size;
 
 /** Limits the wait for a read. Callers share the read in flight, so that reads of a store that hangs do not pile up. */
 function limited<T>({ host }: Lifetime, read: () => Promise<T>): (timeout: number) => Promise<T> {
