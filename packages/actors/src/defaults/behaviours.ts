@@ -109,8 +109,8 @@ export const BEHAVIOURS = {
   },
   cronListsFireOnce: {
     values: FROM_0_4,
-    current: 'When the clocks change, each time in a cron list or range fires once.',
-    risk: 'When the clocks change, a cron list or range such as `30 1,2 * * *` can repeat or skip a time.',
+    current: 'When the clocks change, each fixed cron time fires once.',
+    risk: 'When the clocks change, a cron list or range can repeat or skip a time. Times just before midnight can be skipped too.',
   },
   waitsForCode: {
     values: FROM_0_4,

@@ -11,6 +11,8 @@ const CHANGES = [
   ['Europe/Berlin', '2024-10-27T01:00Z', 2, 1],
   ['America/New_York', '2024-03-10T07:00Z', -5, -4],
   ['America/New_York', '2024-11-03T06:00Z', -4, -5],
+  ['America/Nuuk', '2024-03-31T01:00Z', -2, -1],
+  ['America/Nuuk', '2024-10-27T01:00Z', -1, -2],
   ['America/Santiago', '2024-04-07T03:00Z', -3, -4],
   ['America/Santiago', '2024-09-08T04:00Z', -4, -3],
   ['Australia/Lord_Howe', '2024-04-06T15:00Z', 11, 10.5],
@@ -53,6 +55,17 @@ it('fires once for each listed time when the clocks change, and follows the cloc
     expect(firings(`${minutes} ${hours ?? '*'} * * *`, timeZone, start, end)).toEqual([...expected]);
   });
   fc.assert(property, { numRuns: 150 });
+});
+
+it.each(['30 23 * * SAT', '0 30 23 30 3 * 2024'])('fires %s at midnight if the clocks skip to that', (cron) => {
+  const change = Date.parse('2024-03-31T01:00Z');
+  expect(firings(cron, 'America/Nuuk', change - 2 * DAY, change + DAY)).toEqual([change]);
+});
+
+it('skips that time under the earlier defaults, with a warning', () => {
+  const [change, warn] = [Date.parse('2024-03-31T01:00Z'), vi.fn()];
+  expect(firings('30 23 * * *', 'America/Nuuk', change - HOUR, change + HOUR, defaultsOf(undefined, warn))).toEqual([]);
+  expect(warn).toHaveBeenCalledOnce();
 });
 
 it('repeats a listed time under the earlier defaults, and warns only then', () => {

@@ -3,9 +3,9 @@
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { Defaults } from '@troupe/actors/internal';
 import { pauseAfter } from '@troupe/protocol/internal';
-import { Cron } from 'croner';
 import type { Reminder } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
+import { nextMatch } from './cron.ts';
 
 /** The schedule of a reminder that repeats at times of the calendar. */
 export interface CronSchedule {
@@ -13,8 +13,8 @@ export interface CronSchedule {
   readonly cron: string;
   /**
    * An IANA time zone, such as `Europe/Berlin`. When its clocks change, a repeated time fires once, and a skipped time
-   * fires at the change if that is on the same day. A time of day with `*` or `/` fires whenever the clock matches it.
-   * Before `defaults: '0.4'`, so does a list or range of times.
+   * fires at the change. A time of day with `*` or `/` fires whenever the clock matches it.
+   * Before `defaults: '0.4'`, so does a list or range of times, and a time is skipped if the clocks move to the next day.
    *
    * @default 'UTC'
    */
@@ -188,25 +188,4 @@ function parseCron(
   }
   if (dueAt === undefined) throw optionInvalid('cron', 'an expression that matches a future time', cron);
   return [dueAt, [cron, timeZone]];
-}
-
-/**
- * Without a callback, croner sets no timer. Its `nextRun` reads the real clock, which a simulation rejects, and passes it
- * to this internal method. The version of croner is therefore pinned.
- */
-function nextMatch(
-  [expression, timezone]: NonNullable<Reminder[7]>,
-  after: number,
-  defaults: Defaults,
-): number | undefined {
-  const next = (fixedTimeRule: 'no-wildcard' | 'single-value'): number | undefined => {
-    const options = { timezone, fixedTimeRule };
-    const cron = new Cron(expression, options) as unknown as { _nextTarget(after: Date, now: Date): Date | null };
-    return cron._nextTarget(new Date(after), new Date(after))?.getTime();
-  };
-  const listed = next('no-wildcard');
-  if (defaults.get('cronListsFireOnce') || timezone === 'UTC') return listed;
-  const matching = next('single-value');
-  if (matching !== listed) defaults.warn('cronListsFireOnce', { cron: expression, timeZone: timezone });
-  return matching;
 }
