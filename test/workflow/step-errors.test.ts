@@ -1,7 +1,7 @@
 import { registerClass } from 'troupe';
 import { type StepAttempt, StepRejection, type Workflows } from 'troupe/workflow';
 import { describe, expect, it, vi } from 'vitest';
-import { define, setUp, setUpUnder } from './fixtures/kit.ts';
+import { define, never, setUp, setUpUnder } from './fixtures/kit.ts';
 
 class CardDeclined extends Error {
   status = 402;
@@ -59,6 +59,7 @@ describe.each(['0.3', '0.4'] as const)('a step that outlasts a failed save under
     ['is not repeated', 1, async () => {}],
     ['is repeated if it has seen its signal', 2, async ({ signal }) => signal.throwIfAborted()],
     ['is repeated if its sleep was aborted', 2, async ({ ctx }) => ctx.sleep(1)],
+    ['is repeated if its heartbeat was rejected', 2, ({ heartbeat }) => heartbeat()],
     ['is repeated if its call was rejected', 2, async (_attempt, workflows) => workflows.get('W', 'other')],
   ])('%s', async (_name, expectedStarts, finish) => {
     let starts = 0;
@@ -66,6 +67,7 @@ describe.each(['0.3', '0.4'] as const)('a step that outlasts a failed save under
     const body = define((flow) =>
       flow.step('charge', async (attempt): Promise<string> => {
         starts++;
+        await attempt.heartbeat('begun');
         await reply.promise;
         return await finish(attempt, kit.workflows).then(
           () => 'whole',
@@ -84,6 +86,49 @@ describe.each(['0.3', '0.4'] as const)('a step that outlasts a failed save under
     await kit.system.advance(60_000);
     expect([await kit.result(), starts]).toEqual(['whole', expectedStarts]);
   });
+});
+
+it.each([
+  ['immediately', 0],
+  ['while its next attempt waits', 2_500],
+])('does not repeat a suspect that outlasts a failed save, and ends %s', async (_name, delay) => {
+  const reply = Promise.withResolvers<string>();
+  const charge = vi
+    .fn(() => reply.promise)
+    .mockImplementationOnce(never)
+    .mockImplementationOnce(never);
+  const kit = await setUpUnder(
+    '0.4',
+    define((flow) => flow.step('charge', () => charge())),
+  );
+  await kit.begin();
+  for (const starts of [1, 2, 3]) {
+    while (charge.mock.calls.length < starts) await kit.system.advance(100);
+    kit.disk.failsSave = true;
+    await kit.settle(kit.workflows.send('W', 'r', 'note', undefined, { timeout: 40 }), 50);
+    kit.disk.failsSave = false;
+  }
+  await kit.system.advance(delay);
+  reply.resolve('paid');
+  expect([await kit.result(60_000), charge.mock.calls.length]).toEqual(['paid', 3]);
+});
+
+it('repeats a step that ends early because its checkpoint was not saved', async () => {
+  let starts = 0;
+  const copy = ({ heartbeat }: StepAttempt): Promise<string> => {
+    kit.disk.failsSave = starts++ === 0;
+    return heartbeat('half').then(
+      () => 'whole',
+      () => 'partial',
+    );
+  };
+  const kit = await setUpUnder(
+    '0.4',
+    define((flow) => flow.step('copy', copy)),
+  );
+  await kit.begin();
+  kit.disk.failsSave = false;
+  expect(await kit.result(60_000)).toBe('whole');
 });
 
 it('does not repeat a compensation that outlasts a failed save', async () => {

@@ -2,6 +2,7 @@ export {
   codeWaitsOf,
   detachBackground,
   epochOf,
+  internalSignalOf,
   isAbandoned,
   lastingWorkOf,
   mayBeAffected,

@@ -55,6 +55,9 @@ export const isAbandoned = (ctx: Pick<BackgroundContext, 'signal'>): boolean => 
 /** Whether the work of a context has used its signal, or was blocked after it had been given up. */
 export const mayBeAffected = (ctx: BackgroundContext): boolean => gateOf(ctx).mayBeAffected;
 
+/** Returns `ctx.signal` for a service's own waits, without an effect on `mayBeAffected`. */
+export const internalSignalOf = (ctx: BackgroundContext): AbortSignal => gateOf(ctx).internalSignal;
+
 /** Like `ctx.signal.throwIfAborted()`, but creates the signal only if it has aborted. */
 export function throwIfAborted(ctx: BackgroundContext): void {
   if (gateOf(ctx).isAborted) ctx.signal.throwIfAborted();

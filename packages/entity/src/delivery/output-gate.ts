@@ -31,6 +31,7 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
   private readonly callers: readonly string[] | undefined;
   private name: string | undefined = undefined;
   private hasWarned = false;
+  private isSignalInternal = false;
 
   constructor(activation: Owner, isHolding: boolean, callers?: readonly string[]) {
     super(activation.kernel);
@@ -48,6 +49,21 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
   /** The handlers that wait for an ask of this one. */
   get chain(): readonly string[] {
     return [...(this.callers?.slice(1 - CHAIN_MAX) ?? []), this.token];
+  }
+
+  override get signal(): AbortSignal {
+    this.isSignalInternal = false;
+    return super.signal;
+  }
+
+  /** The signal, for a service's own waits. Reading it does not count as a use by the application's code. */
+  get internalSignal(): AbortSignal {
+    this.isSignalInternal = !this.mayBeAffected;
+    return super.signal;
+  }
+
+  override get mayBeAffected(): boolean {
+    return this.isSignalInternal ? this.wasBlocked : super.mayBeAffected;
   }
 
   /** Sends now, after the save, or never. */

@@ -4,7 +4,14 @@ import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports, Defaults, TimeSlice } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
-import { isAbandoned, isTroupeFailure, lastingWorkOf, mayBeAffected, throwIfAborted } from '@troupe/entity/internal';
+import {
+  internalSignalOf,
+  isAbandoned,
+  isTroupeFailure,
+  lastingWorkOf,
+  mayBeAffected,
+  throwIfAborted,
+} from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { JITTER_STEPS, pauseAfter, retryDelay } from '@troupe/protocol/internal';
 import {
@@ -183,7 +190,7 @@ export class Attempt {
     const { index, failures, isHeld } = this.pending;
     const node = this.kernel.use(WorkflowNode);
     const id = `${workflow}/${startedAt}/${generation}/${index}/${failures}/${task.key}`;
-    const report = node.unsavedResult(id) ?? (await (isHeld ? this.callAsSuspect(task) : this.call(task)));
+    const report = node.unsavedResult(id) ?? (await (isHeld ? this.callAsSuspect(task, id) : this.call(task)));
     this.isDone = true;
     // A step may return early when it is aborted. A later attempt must not take that for its result.
     if (report.error !== undefined || !hasOnlyLostShard(task)) throwIfAborted(task);
@@ -200,15 +207,17 @@ export class Attempt {
   }
 
   /** A stopping host neither starts a suspect nor waits for its turn. */
-  private callAsSuspect(task: BackgroundContext): Promise<AttemptReport> {
+  private callAsSuspect(task: BackgroundContext, id: string): Promise<AttemptReport> {
     const { index, progress } = this.pending;
     const lasting = lastingWorkOf(task);
     lasting.running.delete(this);
-    return this.kernel.use(WorkflowNode).runSuspect(progress?.crashes ?? 0, task.signal, async (isAlone) => {
+    const node = this.kernel.use(WorkflowNode);
+    return node.runSuspect(progress?.crashes ?? 0, internalSignalOf(task), async (isAlone) => {
       while (lasting.isFinishing) await task.sleep(HELD_DELAY);
       lasting.running.add(this);
       await runRef(this.kernel, this.run.workflow, task.key).ask.admit({ index, isAlone }, UNLIMITED);
-      return await this.call(task);
+      // The previous attempt may have succeeded during the wait.
+      return node.unsavedResult(id) ?? (await this.call(task));
     });
   }
 
@@ -305,7 +314,7 @@ export class Attempt {
     if (this.timeLeft > 0) this.kernel.use(TimeSlice).endCall();
     this.heartbeatAt = this.elapsed;
     // A timer that calls it after the abort must not throw.
-    if (task.signal.aborted) return handled(Promise.reject(task.signal.reason));
+    if (internalSignalOf(task).aborted) return handled(Promise.reject(task.signal.reason));
     if (checkpoint === undefined || this.isDone) return Promise.resolve();
     const isQueued = this.checkpoint !== undefined;
     this.checkpoint = encode(`the checkpoint of '${this.pending.name}'`, checkpoint, BYTES_MAX.progress);
@@ -316,8 +325,11 @@ export class Attempt {
       try {
         await runRef(this.kernel, this.run.workflow, task.key).ask.checkpoint(message, {
           ...UNLIMITED,
-          signal: task.signal,
+          signal: internalSignalOf(task),
         });
+      } catch (error) {
+        // The step may end early because of this error, so this must count as a use of its signal.
+        throw task.signal.aborted ? task.signal.reason : error;
       } finally {
         this.heartbeatAt = this.elapsed;
         if (this.checkpoint === undefined) this.saving = undefined;

@@ -16,7 +16,7 @@ export interface Plan {
   /** How the first attempts fail. */
   readonly troubles: readonly Trouble[];
   readonly hasOwnAttempts: boolean;
-  /** Whether its attempts use neither their signal nor their context, and so never notice an abort. */
+  /** Whether its attempts only send a first heartbeat, and so never notice an abort. */
   readonly ignoresSignal: boolean;
 }
 
@@ -90,6 +90,7 @@ async function perform(job: Job, context: StepAttempt): Promise<string> {
     attempt.outcome ?? Object.assign(attempt, { outcome, endedAt: world.now });
   job.attempts.push(attempt);
   if (job.ignoresSignal) {
+    void context.heartbeat();
     await world.sleep(job.ticks);
     end('success');
     return job.id;
