@@ -7,7 +7,7 @@ import { loadSubjects } from '../subjects/registry.ts';
 import type { Subject } from '../subjects/subject.ts';
 import { SUITES } from '../workloads/suites.ts';
 import { describeMachine } from './machine.ts';
-import { type Effort, FULL, figure, quickEffort } from './measure.ts';
+import { type Effort, FULL, figure, quickEffort, SMOKE } from './measure.ts';
 import { type Options, parseOptions, USAGE } from './options.ts';
 import { heats, type Job, plan } from './plan.ts';
 import { Progress } from './progress.ts';
@@ -82,7 +82,7 @@ async function measureAll(
       progress.show(`${suite} ${job.workload.name} ${heat.map(({ subject }) => subject.name).join(', ')}`);
       // Change the effort only between workloads, so that subjects that are compared get the same.
       if (options.quick && job.workload !== all[done - 1]?.workload)
-        effort = quickEffort((done + 1) / all.length, performance.now() - started);
+        effort = options.smoke ? SMOKE : quickEffort((done + 1) / all.length, performance.now() - started);
       const turns = new Turns();
       await Promise.all(heat.map((each) => measureOne(each, world.run(each, effort, turns), findings)));
     }

@@ -37,6 +37,10 @@ const HASTY: Effort = {
   samples: 2,
   draws: 2,
 };
+
+/** Shows that a workload runs. Its figure means nothing. */
+export const SMOKE: Effort = { ...HASTY, samples: 1, draws: 1 };
+
 /** The measuring budget within a quick suite's 90 seconds. The rest is for startup, shutdown and overhead. */
 const QUICK_SUITE_MILLISECONDS = 78_000;
 

@@ -10,6 +10,7 @@ describe('the options', () => {
       subjects: [],
       workloads: [],
       quick: false,
+      smoke: false,
       headline: false,
       first: false,
       json: undefined,

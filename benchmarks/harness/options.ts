@@ -7,6 +7,7 @@ export interface Options {
   readonly subjects: readonly string[];
   readonly workloads: readonly string[];
   readonly quick: boolean;
+  readonly smoke: boolean;
   readonly headline: boolean;
   readonly first: boolean;
   readonly json: string | undefined;
@@ -23,6 +24,7 @@ Suites: ${SUITE_NAMES.join(', ')} (default: all)
 
 Options:
   --quick            few, short samples: at most 90 seconds a suite
+  --smoke            one sample of one subject for each workload, only to check that it runs
   --headline         only the workloads and subjects of the README's table
   --first            only the first workload of each suite
   --subject NAME     only this subject (may be repeated, or separated by commas);
@@ -41,6 +43,7 @@ export function parseOptions(argv: readonly string[]): Options {
     allowPositionals: true,
     options: {
       quick: { type: 'boolean', default: false },
+      smoke: { type: 'boolean', default: false },
       headline: { type: 'boolean', default: false },
       first: { type: 'boolean', default: false },
       json: { type: 'string' },
@@ -58,7 +61,8 @@ export function parseOptions(argv: readonly string[]): Options {
     suites,
     subjects: separated(values.subject),
     workloads: separated(values.workload),
-    quick: values.quick,
+    quick: values.quick || values.smoke,
+    smoke: values.smoke,
     headline: values.headline,
     first: values.first,
     json: values.json,

@@ -35,6 +35,10 @@ describe('the plan', () => {
     expect(planned('--first', '--subject', 'nact')).toEqual(['ping-pong nact']);
   });
 
+  test('has one subject for each workload with --smoke', () => {
+    expect(planned('--smoke', '--subject', 'troupe')).toEqual(['ping-pong troupe', 'counting troupe']);
+  });
+
   test('orders jobs by workload, so that compared subjects run close together', () => {
     expect(planned('local')).toEqual([
       'ping-pong troupe',

@@ -54,7 +54,7 @@ export function plan(options: Options, subjects: readonly Subject[]): readonly J
     throw new Error(
       `Expected a subject that has the workload ${options.workloads.join()}, got ${options.subjects.join()}`,
     );
-  return chosen;
+  return options.smoke ? heats(chosen).map(([job]) => job) : chosen;
 }
 
 /** Groups the jobs whose processes exist at the same time: the subjects of one workload, which take turns. */
