@@ -47,18 +47,23 @@ const STRESS = [
 
 /** Slow tests of details. CI still runs the main tests of their packages. */
 const DETAILS = [
-  'examples/playground/browser.long.test.ts',
-  'examples/webhooks/move.long.test.ts',
-  'packages/cli/src/bench-module.long.test.ts',
+  'examples/own-protocol/server.long.test.ts',
+  'examples/webhooks/{deployment,move}.long.test.ts',
+  'examples/{conversation,playground}/browser.long.test.ts',
+  'packages/cli/src/{bench-module,check}.long.test.ts',
   'packages/clocks/src/logical-clocks.long.test.ts',
   'packages/codec/src/encode/tree-code.long.test.ts',
-  'packages/raft/src/service/{inline,key-value-store}.long.test.ts',
+  'packages/raft/src/service/{inline,key-value-store,votes}.long.test.ts',
   'packages/sim/src/run/simulate.long.test.ts',
-  'test/actors/ask-chains.long.test.ts',
-  'test/raft/fail-over.long.test.ts',
+  'packages/threads/src/runtime/node-inspector.long.test.ts',
+  'test/actors/cores/detectors.long.test.ts',
+  'test/actors/{ask-chains,left-running}.long.test.ts',
+  'test/cluster/inspector.long.test.ts',
+  'test/durable/postgres-connections.long.test.ts',
+  'test/raft/{fail-over,quiescence}.long.test.ts',
   'test/services/groups/processes.long.test.ts',
   'test/snapshot/going-on.long.test.ts',
-  'test/threads/{open-at-the-end,recovery,redelivery}.long.test.ts',
+  'test/threads/{accounting,open-at-the-end,recovery,redelivery}.long.test.ts',
 ];
 
 function shortForm() {

@@ -32,6 +32,9 @@ import {
 /** Workspace members that are not published. */
 const MEMBERS = ['benchmarks', 'examples', 'test'];
 
+/** Checkers repeat much of each other's work, and CI has no idle CPU core for them. */
+const CHECKERS = process.env['CI'] === undefined ? [] : ['--checkers', '1'];
+
 /** A check is a list of commands that must succeed, or a function that returns its findings. */
 export type Check =
   | { readonly name: string; readonly commands: readonly (readonly [program: string, ...args: string[]])[] }
@@ -41,8 +44,8 @@ export const CHECKS: readonly Check[] = [
   {
     name: 'types',
     commands: [
-      ['tsc', '-b'],
-      ['tsc', '-p', 'tsconfig.check.json'],
+      ['tsc', '-b', ...CHECKERS],
+      ['tsc', '-p', 'tsconfig.check.json', ...CHECKERS],
       ['tsc', '-p', 'packages/inspector/page'],
     ],
   },

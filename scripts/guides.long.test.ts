@@ -26,13 +26,13 @@ it('the workflow runs each step once, and prints its result', () => {
   ]);
 });
 
-it('the LangGraph agent keeps its thread between runs', () => {
+it('the LangGraph agent keeps its thread between runs', { tags: 'full' }, () => {
   for (const name of Object.keys(process.env)) if (/^LANG(CHAIN|SMITH)_/.test(name)) vi.stubEnv(name, undefined);
   const run = programsOf('docs/guides/langgraph.md');
   expect([...run(['main.ts']), ...run(['main.ts'])]).toEqual(['Messages so far: 1', 'Messages so far: 3']);
 });
 
-it('the durable shop keeps its data between runs', () => {
+it('the durable shop keeps its data between runs', { tags: 'full' }, () => {
   const run = programsOf('docs/guides/durable.md');
   expect([...run(['main.ts']), ...run(['main.ts'])]).toEqual([
     'Thank you for order ann-1.',
@@ -54,7 +54,7 @@ it('the test in the tutorial passes', () => {
   expect(programsOf('docs/tutorial/testing.md')(['--test-reporter=tap', 'watchdog.test.ts'])).toContain('# pass 1');
 });
 
-it('the simulator finds the bug in the lock', () => {
+it('the simulator finds the bug in the lock', { tags: 'full' }, () => {
   const run = programsOf('docs/guides/simulation.md');
   expect(run([TROUPE, 'sim', './lock-simulation.ts', '--workers', '1'], 1).join('\n')).toContain('one holder');
 });
@@ -94,7 +94,7 @@ it('the benchmark of the guide passes its check', { tags: 'full' }, () => {
   });
 });
 
-it('the explorer finds two owners', () => {
+it('the explorer finds two owners', { tags: 'full' }, () => {
   expect(programsOf('docs/guides/exploration.md')([TROUPE, 'explore', './claim.ts'], 1).join('\n')).toContain(
     'one owner',
   );

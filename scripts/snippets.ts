@@ -81,7 +81,9 @@ const TSCONFIG = {
 
 async function compile(folder: string): Promise<string> {
   const tsc = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
-  const run = promisify(execFile)(process.execPath, [tsc, '-p', join(folder, 'tsconfig.json')], { cwd: ROOT });
+  // Each further checker would check the packages' types again.
+  const args = [tsc, '-p', join(folder, 'tsconfig.json'), '--checkers', '1'];
+  const run = promisify(execFile)(process.execPath, args, { cwd: ROOT });
   return run.then(
     () => '',
     (error: { stdout?: string; message: string }) => error.stdout || error.message,

@@ -2,7 +2,7 @@
  * A step of CI. Runs seeds of `stack` and `standalone` for each service, and checks that they find every injected bug.
  * All seeds share this thread, because starting and warming up a simulator costs more than a few seeds.
  *
- * No seed is picked in advance. A service's seeds continue until its `sometimes` conditions are reached, and they
+ * No seed has to keep its course. A service's seeds continue until its `sometimes` conditions are reached, and they
  * include the seeds that find its bugs. Arguments such as `stack` or `stack:cache` select simulations.
  */
 import { guardCores } from '../../packages/sim/src/guards/core-code.ts';

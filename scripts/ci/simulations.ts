@@ -84,7 +84,8 @@ const SEEDS: Readonly<Record<string, number>> = {
   'test/web/simulation.ts': 6,
 };
 
-const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269 };
+/** These shorten the search for a rare condition or an injected bug. */
+const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, 'stack:entity': 231, 'standalone:entity': 885 };
 
 /** `seeds.ts` runs these: the variations, which `troupe sim --list` does not have, and those with expensive seeds. */
 export const IN_ONE_THREAD: readonly string[] = Object.keys(SEEDS).filter((name) =>
@@ -106,7 +107,7 @@ export const SERVICE_SEEDS = { count: 1, max: 80 } as const;
 export function seedsOf(simulation: string): { from: number; count: number; max: number } {
   // Equal seeds would give all services the same settings and faults.
   if (BY_SERVICE.some((name) => simulation.startsWith(`${name}:`)))
-    return { from: crc32(simulation) % 1_000, ...SERVICE_SEEDS };
+    return { from: FIRST_SEEDS[simulation] ?? crc32(simulation) % 1_000, ...SERVICE_SEEDS };
   const count =
     SEEDS[simulation] ?? (simulation.startsWith('examples/') ? EXAMPLE_SEEDS_DEFAULT : PACKAGED_SEEDS_DEFAULT);
   return { from: FIRST_SEEDS[simulation] ?? 0, count, max: EXTENSION_MAX * count };

@@ -85,7 +85,9 @@ describe('the steps of CI', () => {
       'example: operations',
       'benchmark: cluster',
     ]);
-    expect(names).toEqual(expect.arrayContaining(['troupe explore raft', 'long tests', 'example: bank']));
+    expect(names).toEqual(
+      expect.arrayContaining(['troupe explore raft --max-states 65000', 'long tests', 'example: bank']),
+    );
     // A step that waits in real time could time out at a low priority.
     const background = steps.filter((step) => step.isBackground).map((step) => step.name);
     expect(background).toEqual(names.filter((name) => /^(verify:|troupe|build|pack,) /.test(name)));

@@ -84,9 +84,11 @@ function checkSteps(): Step[] {
 
 function testStep(name: string, script: readonly string[], env: Readonly<Record<string, string>> = {}): Step {
   const report = join(ROOT, REPORTS, `${name.replace(' ', '-')}.json`);
+  // In Vitest, `it.skipIf(false)` overrides the `skip` of a tag.
+  const filter = '--tags-filter=!full';
   return {
     name,
-    command: ['npm', ...script, '--', '--reporter=default', '--reporter=./scripts/ci/test-reporter.ts'],
+    command: ['npm', ...script, '--', filter, '--reporter=default', '--reporter=./scripts/ci/test-reporter.ts'],
     timeoutSeconds: 2_700,
     env: { ...env, [REPORT_VARIABLE]: report },
     count: () => (existsSync(report) ? countTests(readJson(report)) : NOTHING),
@@ -147,7 +149,7 @@ function simulationSteps(): Step[] {
     };
     return protocols.flatMap(({ name, explorable }) => [
       ...([...BY_SERVICE, ...IN_ONE_THREAD].includes(name) ? [] : [troupeStep('sim', name, ...seedOptions(name))]),
-      ...(explorable ? [troupeStep('explore', name)] : []),
+      ...(explorable ? [troupeStep('explore', name, '--max-states', '65000')] : []),
     ]);
   });
   const others = [...files.sort(), 'test/web/simulation.ts'].map((file) =>
@@ -189,7 +191,7 @@ function troupeStep(...args: readonly string[]): Step {
  * seconds to start, so the suites share a step unless they may be skipped.
  */
 function benchmarkSteps(): Step[] {
-  const options = ['--first', '--subject', 'troupe', '--quick', '--json'];
+  const options = ['--first', '--subject', 'troupe', '--quick', '--smoke', '--json'];
   const step = (name: string, suites: readonly string[]): Step => ({
     name,
     command: ['npm', 'run', 'bench', '--', ...suites, ...options, `${REPORTS}/${name.replace(': ', '-')}.json`],

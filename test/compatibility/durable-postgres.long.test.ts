@@ -11,7 +11,7 @@ const KEYS = Array.from({ length: 16 }, (_, index) => `${index}`);
 
 it.skipIf(!hasPostgres || !hasCommit(RELEASE))(
   'durable: hosts of two releases share entities and runs, while each of them joins and leaves',
-  { timeout: 300_000, tags: 'full' },
+  { timeout: 300_000 },
   async () => {
     await using server = await startPostgres();
     using release = checkOut(RELEASE, 'packages');

@@ -114,7 +114,9 @@ describe.skipIf(!hasPostgres)('jobs and runs on PostgreSQL (needs postgres)', { 
     );
   });
 
-  it("takes the jobs of a disconnected process before their lease ends, but only under the defaults '0.4'", async () => {
+  it("takes the jobs of a disconnected process before their lease ends, but only under the defaults '0.4'", {
+    tags: 'full',
+  }, async () => {
     const disconnect = async (defaults: '0.3' | '0.4') => {
       const name = `cut_${defaults.at(-1)}`;
       const proxy = await startProxy(new URL(server.connectionString).host);

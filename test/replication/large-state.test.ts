@@ -5,6 +5,7 @@ import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
+import { sweep } from '../repetitions.ts';
 import { mainOf, simulate, use, type World } from '../services/fixtures/simulated.ts';
 import type { Any, Subject } from '../services/fixtures/subjects.ts';
 import { allUp } from '../simulate.ts';
@@ -44,7 +45,7 @@ async function backUpWithLoss(handle: Any, system: Any): Promise<number> {
   return copied;
 }
 
-describe.each([
+const PROTOCOLS = [
   { id: 'raft', start: raft.start, position: 'lastApplied', options: { machine: RaftLarge, processes: THREE } },
   { id: 'paxos', start: paxos.start, position: 'chosen', options: { machine: PaxosLarge, processes: THREE } },
   {
@@ -53,7 +54,9 @@ describe.each([
     position: 'lastExecuted',
     options: { machine: PbftLarge, processes: FOUR, keys: pbft.generateKeys({ nodes: FOUR }) },
   },
-])('$id with a large state', ({ start, position, options }) => {
+];
+
+describe.each(sweep(PROTOCOLS))('$id with a large state', ({ start, position, options }) => {
   const { processes } = options;
   const main = (more = {}) => mainOf({ start } as unknown as Subject, { ...options, ...more });
   const startAll = (world: World, more = {}) => Promise.all(processes.map((name) => world.upgrade(name, main(more))));

@@ -22,6 +22,7 @@ import * as saga from 'troupe/saga';
 import { openVolume } from 'troupe/storage';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { testDirectory } from '../directories.ts';
+import { sweep } from '../repetitions.ts';
 import {
   all,
   forEachService,
@@ -32,7 +33,17 @@ import {
   recordingLogger,
   replicatedOnDisk,
 } from './fixtures/scenarios.ts';
-import { Abandoned, type Any, abandoned, Caller, Holding, NAME, type Subject, Writer } from './fixtures/subjects.ts';
+import {
+  Abandoned,
+  type Any,
+  abandoned,
+  Caller,
+  Holding,
+  NAME,
+  SUBJECTS,
+  type Subject,
+  Writer,
+} from './fixtures/subjects.ts';
 
 function newDirectory(): string {
   const root = testDirectory();
@@ -208,8 +219,16 @@ describe('shared handles', () => {
   });
 });
 
+let scenarios = 0;
+
+/** Each scenario opens several stores, so in `npm test` the services take turns. */
+const forServicesInTurn: typeof forEachService = (scenario, applies, run) => {
+  const chosen = sweep(Object.values(SUBJECTS).filter(applies), scenarios++);
+  forEachService(scenario, (subject) => chosen.includes(subject), run);
+};
+
 describe('starting and stopping', () => {
-  forEachService(
+  forServicesInTurn(
     'serves an entity again after it was closed and started',
     ({ hasEntities }) => !hasEntities,
     async (subject, id) => {
@@ -226,7 +245,7 @@ describe('starting and stopping', () => {
     },
   );
 
-  forEachService(
+  forServicesInTurn(
     'stores no member of a first start that names an unknown node, and accepts a mount point',
     onDisk,
     async (subject) => {
@@ -246,7 +265,7 @@ describe('starting and stopping', () => {
     },
   );
 
-  forEachService('a drain stops it after an actor that was spawned earlier', all, async (subject, id) => {
+  forServicesInTurn('a drain stops it after an actor that was spawned earlier', all, async (subject, id) => {
     const directory = newDirectory();
     const system = await newSystem();
     const writer = await system.spawn(Writer, [id, 'written']);
@@ -259,7 +278,7 @@ describe('starting and stopping', () => {
     if (onDisk(subject)) await expectToReopen(subject, directory, receipts[10]);
   });
 
-  forEachService('rejects a second instance on the same data, and keeps the first', onDisk, async (subject) => {
+  forServicesInTurn('rejects a second instance on the same data, and keeps the first', onDisk, async (subject) => {
     const directory = newDirectory();
     const [first, second] = [await newSystem(), await newSystem()];
     const service = await start(subject, first, { directory, create: true });
@@ -273,7 +292,7 @@ describe('starting and stopping', () => {
     expect(await subject.holds(next, receipt, second)).toBe(true);
   });
 
-  forEachService('never starts empty in silence', onDisk, async (subject) => {
+  forServicesInTurn('never starts empty in silence', onDisk, async (subject) => {
     const system = await newSystem();
     const empty = newDirectory();
     await expect(start(subject, system, { directory: empty, create: false })).rejects.toMatchObject({
@@ -292,7 +311,7 @@ describe('starting and stopping', () => {
     expect((await expectToReopen(subject, directory, receipt)).some(isCreation)).toBe(false);
   });
 
-  forEachService(
+  forServicesInTurn(
     'builds inside a private directory with stray files, and survives compaction',
     onDisk,
     async (subject) => {
@@ -309,7 +328,7 @@ describe('starting and stopping', () => {
     },
   );
 
-  forEachService('restores a backup into a mount point', onDisk, async (subject) => {
+  forServicesInTurn('restores a backup into a mount point', onDisk, async (subject) => {
     const original = newDirectory();
     const { directory, expectKept } = operatorsDirectory();
     const restore = join(dirname(original), 'backup');
@@ -322,7 +341,7 @@ describe('starting and stopping', () => {
     await expectToReopen(subject, directory, receipt);
   });
 
-  forEachService('does not replace lost volumes with empty ones', replicatedOnDisk, async (subject) => {
+  forServicesInTurn('does not replace lost volumes with empty ones', replicatedOnDisk, async (subject) => {
     const { directory, receipt } = await stored(subject);
     const system = await newSystem();
     const volumes = globSync('**/a', { cwd: directory }).filter((path) =>
@@ -345,7 +364,7 @@ describe('starting and stopping', () => {
   // The DHT starts its stored members, and logs the other names.
   const needsEveryStore = (subject: Subject): boolean => replicatedOnDisk(subject) && subject.lostMember !== 'refilled';
 
-  forEachService('rejects a longer member list, and keeps its data', needsEveryStore, async (subject) => {
+  forServicesInTurn('rejects a longer member list, and keeps its data', needsEveryStore, async (subject) => {
     const { directory, receipt } = await stored(subject);
     const longer = onNodes(subject, ['main'], membersOf(subject, 1));
     await expect(start(subject, await newSystem(), { directory, create: true }, longer)).rejects.toMatchObject(

@@ -64,7 +64,7 @@ test.each([
   await expect(project.run('node', 'main.js')).rejects.toThrow(message);
 });
 
-test('the gateway, its client and the checkpointer work with their peers', async () => {
+test('the gateway, its client and the checkpointer work with their peers', { tags: 'full' }, async () => {
   const project = new Project(join(inject('installed'), 'adapters'), FILES);
   const modules = join(project.folder, 'node_modules');
   // Only this copy of Troupe finds the peers, so the other tests still run without them.

@@ -31,7 +31,7 @@ async function bundle(name: string, script: string, sources = WITH_RAFT): Promis
   return project;
 }
 
-test.each([
+const BUNDLES = [
   [
     'esbuild, ES modules',
     esbuild({ format: 'esm', splitting: true, minify: true, entryNames: 'app/[name]' }),
@@ -41,12 +41,19 @@ test.each([
   ['Vite SSR', vite({ noExternal: true }), 'main.js'],
   ['webpack, CommonJS', webpack({ output: { filename: '[name].cjs', clean: true } }), 'main.cjs'],
   ['webpack, ES modules', webpack({ output: { module: true }, experiments: { outputModule: true } }), 'main.mjs'],
-])('%s: the bundle runs without sources and node_modules', async (name, script, main) => {
-  const { folder } = await bundle(name, script);
-  const deployed = new Project(join(inject('outside'), name), {});
-  cpSync(join(folder, 'dist'), deployed.folder, { recursive: true });
-  expect(await deployed.run('node', main)).toBe(OUTPUT);
-});
+] as const;
+
+const IS_SHORT = process.env['TROUPE_LONG'] === 'short';
+
+test.each(BUNDLES.filter(([name]) => !IS_SHORT || !name.endsWith('CommonJS')))(
+  '%s: the bundle runs without sources and node_modules',
+  async (name, script, main) => {
+    const { folder } = await bundle(name, script);
+    const deployed = new Project(join(inject('outside'), name), {});
+    cpSync(join(folder, 'dist'), deployed.folder, { recursive: true });
+    expect(await deployed.run('node', main)).toBe(OUTPUT);
+  },
+);
 
 test.each([
   ['esbuild with external packages', esbuild({ format: 'esm', packages: 'external' })],
@@ -84,10 +91,14 @@ const CLUSTER = {
 test.runIf(hasNatsServer()).each([
   ['cluster, esbuild', esbuild({ format: 'esm' })],
   ['cluster, Vite SSR', vite({ noExternal: true })],
-])('%s: the definitions and tracing modules survive bundling (needs nats-server)', async (name, script) => {
-  await using broker = await startNats();
-  const { folder } = await bundle(name, script, CLUSTER);
-  const deployed = new Project(join(inject('outside'), name), {});
-  cpSync(join(folder, 'dist'), deployed.folder, { recursive: true });
-  expect(await deployed.run('node', 'main.js', ...broker.urls)).toBe('traced\n42\n');
-});
+])(
+  '%s: the definitions and tracing modules survive bundling (needs nats-server)',
+  { tags: 'full' },
+  async (name, script) => {
+    await using broker = await startNats();
+    const { folder } = await bundle(name, script, CLUSTER);
+    const deployed = new Project(join(inject('outside'), name), {});
+    cpSync(join(folder, 'dist'), deployed.folder, { recursive: true });
+    expect(await deployed.run('node', 'main.js', ...broker.urls)).toBe('traced\n42\n');
+  },
+);

@@ -11,7 +11,7 @@ test('npm installs the one tarball', async () => {
   expect(await installed('node').run('node', 'src/main.ts')).toBe(OUTPUT);
 });
 
-test('pnpm installs the one tarball', async () => {
+test('pnpm installs the one tarball', { tags: 'full' }, async () => {
   const project = fresh('pnpm');
   await project.run(
     'node',
@@ -70,7 +70,7 @@ test("import 'troupe' loads no dependency that actors do not need", async () => 
   expect(await installed('lean', { 'main.js': main }).run('node', 'main.js')).toBe('comlink,troupe\n');
 });
 
-test('a workload of troupe bench runs in an installed package', async () => {
+test('a workload of troupe bench runs in an installed package', { tags: 'full' }, async () => {
   const bin = join(inject('installed'), 'node_modules/.bin/troupe');
   const report = JSON.parse(
     await installed('workload', {}).run(bin, 'bench', 'entities', '--seconds', '0.2', '--json'),

@@ -116,7 +116,7 @@ describe('troupe sim', () => {
     );
   });
 
-  test('sends the logs of the original and the shrunk run to stderr', async () => {
+  test('sends the logs of the original and the shrunk run to stderr', { tags: 'full' }, async () => {
     const path = await module(
       'logging.mjs',
       `const step = (state, event, out) => { console.log(event.kind); core.step(state, event, out); };
@@ -219,7 +219,7 @@ describe('troupe sim', () => {
     expect(code).toBe(2);
   });
 
-  test('prints the stack trace of an error once', async () => {
+  test('prints the stack trace of an error once', { tags: 'full' }, async () => {
     const step = "step: function faultyStep() { throw new Error('not today'); }";
     const path = await module('stack.mjs', `export default { ...simulation, core: { ...core, ${step} } };`);
     const { code, stdout, stderr } = await sim(path, '--seeds', '1');
@@ -235,14 +235,14 @@ describe('troupe sim', () => {
     expect(await sim('snapshot', '--replay', file)).toMatchObject({ code: 1 });
   });
 
-  test('prints the replay command for a mistake in the definition that a run detects', async () => {
+  test('prints the replay command for a mistake in the definition that a run detects', { tags: 'full' }, async () => {
     const path = await module('vague.mjs', 'export default { ...simulation, always: { vague: () => undefined } };');
     const { code, stderr } = await sim(path, '--from', '7', '--seeds', '1');
     expect(stderr).toMatch(/returned undefined.*Replay: npx troupe sim .*vague.mjs --seed 7\n/s);
     expect(code).toBe(2);
   });
 
-  test('reports an error during setup, with its seed, and exits with code 2', async () => {
+  test('reports an error during setup, with its seed, and exits with code 2', { tags: 'full' }, async () => {
     const bad = "(self, nodes, choose) => { if (choose('size', 2) === 1) throw new Error('too large'); }";
     const path = await module('unbegun.mjs', `export default { ...simulation, always: {}, options: ${bad} };`);
     const { code, stdout } = await sim(path, '--seeds', '20', '--workers', '1');
@@ -252,7 +252,7 @@ describe('troupe sim', () => {
     expect(await sim(path, '--seed', seed)).toMatchObject({ code: 2 });
   });
 
-  test('reports a handler that hangs, and that no schedule was written', async () => {
+  test('reports a handler that hangs, and that no schedule was written', { tags: 'full' }, async () => {
     const path = await module(
       'endless.mjs',
       'export default { ...simulation, always: { small: ({ nodes }) => { while (nodes[0].state.n > 1); return true; } } };',
@@ -267,7 +267,7 @@ describe('troupe sim', () => {
   });
 });
 
-test('stops at --seconds, and exits with 0 only if a seed has finished', async () => {
+test('stops at --seconds, and exits with 0 only if a seed has finished', { tags: 'full' }, async () => {
   const { code, stdout } = await troupe(['sim', 'commit', '--seconds', '1', '--json']);
   const report = JSON.parse(stdout);
   expect(report).toMatchObject({ simulation: 'commit', violations: 0 });
@@ -280,7 +280,7 @@ describe('a run without a violation', () => {
     return { code, ...JSON.parse(stdout) };
   };
 
-  test('fails if --seconds ends before any seed', async () => {
+  test('fails if --seconds ends before any seed', { tags: 'full' }, async () => {
     const path = await module(
       'slow.mjs',
       'await new Promise((go) => setTimeout(go, 1_100)); export default simulation;',
@@ -321,7 +321,7 @@ describe('a run without a violation', () => {
     expect(await upTo(seeds)).toMatchObject({ code: 1, seeds, inconclusive: 'never-reached' });
   });
 
-  test('reports the operations that the clients of cores or actors complete', async () => {
+  test('reports the operations that the clients of cores or actors complete', { tags: 'full' }, async () => {
     const cores = await module(
       'cores.mjs',
       'export default { ...simulation, always: {}, clients(world) { world.completed(); world.completed(); } };',
@@ -340,7 +340,7 @@ describe('a run without a violation', () => {
     });
   });
 
-  test('reports replies if the clients of cores count no operations', async () => {
+  test('reports replies if the clients of cores count no operations', { tags: 'full' }, async () => {
     const path = await module(
       'replies.mjs',
       `const step = (_, event, out) => { if (event.kind === 'request') out.reply(event.id, null); };
