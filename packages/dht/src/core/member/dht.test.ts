@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { Cluster } from '../cluster.fixture.ts';
 import { hashEntry } from '../data/entry.ts';
 import type { Context, Operation, Result } from '../data/operations.ts';
-import type { ListReply, ScanReply, SyncReport, TransferProgress } from '../messages/requests.ts';
+import type { DhtRequest, ListReply, ScanReply, SyncReport, TransferProgress } from '../messages/requests.ts';
 import { HELD_MAX } from '../state/journal.ts';
 import { dht } from './dht.ts';
 
@@ -222,6 +222,24 @@ describe('failures', () => {
     cluster.isolate();
     cluster.run(500);
     expect([total('tombstones'), total('keys')]).toEqual([0, 0]);
+  });
+
+  it.each<[string, DhtRequest]>([
+    ['anti-entropy', { kind: 'repair' }],
+    ['read repair', { kind: 'batch', operations: [get('key-0', { r: 3 })], token: 0, epoch: 0 }],
+  ])('does not copy a purged tombstone back from a slow member by %s', (_, request) => {
+    const cluster = filled(new Cluster({ members: 3, settings: { purgeTicks: 200 } }), 1);
+    const { network } = cluster;
+    const tombstones = (): number[] => network.ids.map((id) => network.state(id).store.tombstones.size);
+    network.connected = (from, to) => to !== 'n3' || network.state(from).purge?.phase !== 'remove';
+    cluster.one('n1', { kind: 'delete', key: 'key-0' });
+    cluster.run(250);
+    cluster.ask('n2', request);
+    cluster.run(5);
+    expect(tombstones()).toEqual([0, 0, 1]);
+    network.connected = () => true;
+    cluster.run(30);
+    expect(tombstones()).toEqual([0, 0, 0]);
   });
 
   it('keeps acknowledged writes when every member restarts from its records', () => {

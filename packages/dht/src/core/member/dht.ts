@@ -95,6 +95,7 @@ function init(options: DhtOptions, durable: DhtDurable | undefined): DhtState {
     handoff: null,
     handoffCursor: 0,
     purge: null,
+    purged: new Map(),
     unacknowledgedPurge: null,
     due: { antiEntropy: 0, purge: 0, proposal: 0 },
     isIdle: false,

@@ -35,6 +35,7 @@ export function adoptRing(step: Step, ring: Ring): void {
   state.full = state.full.filter((id) => id === state.self || state.view.active.includes(id));
   state.generation = 0;
   state.purge = null;
+  state.purged.clear();
   state.unacknowledgedPurge = null;
   state.handoff = null;
   metaChanged(state);

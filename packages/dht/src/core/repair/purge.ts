@@ -9,14 +9,17 @@
  * 2. `mark`: owners store the tombstones. From this generation on, no new message carries an older version to a fallback.
  * 3. `clean`: fallbacks apply the tombstones to their hints, and drop messages from before `mark`.
  * 4. `remove`: members remove the tombstones, and drop messages from before `clean`.
+ *
+ * Members receive `remove` at different times, so repairs would copy the tombstones back from a slow member in every
+ * cycle. A member therefore ignores them for the rest of the generation, which has the effect of a repeated `remove`.
  */
 import type { NodeId } from '@troupe/protocol';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
-import { covers, type Entry, entryBytes, isTombstone, mergeEntries } from '../data/entry.ts';
+import { type Entry, entryBytes, mergeEntries } from '../data/entry.ts';
 import { getEntry } from '../data/merkle-store.ts';
 import { type BodyOf, PURGE_PHASES } from '../messages/messages.ts';
 import { partitionOf } from '../ring/placement.ts';
-import { mergeKey, metaChanged, removeKey, sendWhenDurable } from '../state/journal.ts';
+import { isPurged, mergeKey, metaChanged, removeKey, sendWhenDurable } from '../state/journal.ts';
 import { intervalOf } from '../state/quiescence.ts';
 import type { DhtState, Purge, Step } from '../state/state.ts';
 import { takeChunk } from './handoff.ts';
@@ -38,9 +41,7 @@ export function onPurge(step: Step, from: NodeId, generation: number, body: Body
   const { state } = step;
   const { view } = state;
   if (from !== view.active[0] || generation < state.generation) return;
-  if (generation > state.generation) metaChanged(state);
-  state.generation = generation;
-  applyPhase(state, body);
+  enterPhase(state, generation, body);
   state.unacknowledgedPurge = { leader: from, id: body.id, phase: body.phase };
 }
 
@@ -75,9 +76,7 @@ export function onPurged(step: Step, from: NodeId, { id, keys, entries }: BodyOf
     return;
   }
   Object.assign(purge, { id: state.nextId++, phase, waiting: state.view.active });
-  state.generation++;
-  metaChanged(state);
-  applyPhase(state, bodyOf(purge));
+  enterPhase(state, state.generation + 1, bodyOf(purge));
   transmit(step, purge);
 }
 
@@ -101,14 +100,22 @@ function bodyOf({ id, phase, tombstones }: Purge): BodyOf<'purge'> {
   return { kind: 'purge', id, phase, keys: [...listed.keys()], entries: [...listed.values()] };
 }
 
-function applyPhase(state: DhtState, { phase, keys, entries }: BodyOf<'purge'>): void {
+function enterPhase(state: DhtState, generation: number, { phase, keys, entries }: BodyOf<'purge'>): void {
   const { holds, ring } = state.view;
+  if (generation > state.generation) {
+    state.generation = generation;
+    state.purged.clear();
+    metaChanged(state);
+  }
   for (const [i, key] of keys.entries()) {
     const tombstone = entries[i] as Entry;
     const stored = getEntry(state.store, key);
     if (phase !== 'remove') {
       if (stored !== null || holds[partitionOf(ring.layout, key)]) mergeKey(state, key, tombstone);
-    } else if (stored !== null && isTombstone(stored) && covers(tombstone, stored)) {
+      continue;
+    }
+    state.purged.set(key, tombstone);
+    if (stored !== null && isPurged(state, key, stored)) {
       removeKey(state, key);
       state.counters.tombstonesPurged++;
     }

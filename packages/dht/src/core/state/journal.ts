@@ -7,7 +7,7 @@
 import { hashKey } from '@troupe/hash-ring';
 import type { NodeId, RequestId } from '@troupe/protocol';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
-import { type Entry, mergeEntries } from '../data/entry.ts';
+import { covers, type Entry, isTombstone, mergeEntries } from '../data/entry.ts';
 import { getEntry, setEntry } from '../data/merkle-store.ts';
 import { type Body, type DhtMessage, MESSAGE_VERSION } from '../messages/messages.ts';
 import type { DhtReply } from '../messages/requests.ts';
@@ -33,12 +33,17 @@ export function mergeKey(
 ): boolean {
   const ours = getEntry(state.store, key, hash);
   const merged = merge(ours, entry);
-  if (merged === ours) return false;
+  if (merged === ours || (ours === null && isPurged(state, key, entry))) return false;
   setEntry(state.store, key, merged, hash);
   state.accessed?.changed.push(key);
   state.hasChanged = true;
   if (state.settings.durable) state.journal.open.keys.add(key);
   return true;
+}
+
+/** Returns whether an entry is a tombstone that the purge of this generation removes. */
+export function isPurged({ purged }: DhtState, key: string, entry: Entry): boolean {
+  return isTombstone(entry) && covers(purged.get(key) ?? null, entry);
 }
 
 export function removeKey(state: DhtState, key: string): void {

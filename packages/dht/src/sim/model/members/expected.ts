@@ -55,6 +55,8 @@ export class Expected {
   readonly entries = new Map<string, Entry>();
   readonly hints = new Set<string>();
   readonly tombstones = new Set<string>();
+  /** The tombstones that were purged in this generation. No repair brings them back. */
+  readonly purged = new Map<string, Entry>();
   readonly expiring = new Set<string>();
   readonly actors = new Map<string, string>();
   readonly full = new Set<NodeId>();
@@ -147,6 +149,8 @@ export class Expected {
     const old = this.entries.get(key);
     const merged = join(old, entry);
     if (same(old, merged)) return false;
+    const purged = this.purged.get(key);
+    if (old === undefined && isDeleted(entry) && same(purged, join(purged, entry))) return false;
     check(PROPERTIES.sync, 'a new version has a new hash', hashEntry(0, merged) !== (old && hashEntry(0, old)), merged);
     this.#change(key, merged);
     this.hasActivity = true;

@@ -28,6 +28,7 @@ export class PurgeRules {
   }
 
   onNewRing(): void {
+    this.#member.purged.clear();
     this.led = undefined;
     this.#unanswered = undefined;
   }
@@ -97,12 +98,18 @@ export class PurgeRules {
 
   #enter(generation: number, body: BodyOf<'purge'>): void {
     const member = this.#member;
-    if (generation !== member.generation) member.savesMeta();
+    if (generation !== member.generation) {
+      member.savesMeta();
+      member.purged.clear();
+    }
     member.generation = generation;
     for (const [key, tombstone] of rowsOf(body)) {
       if (body.phase !== 'remove') {
         if (member.holds(key) || member.hints.has(key)) member.merge(key, tombstone);
-      } else if (member.tombstones.has(key) && member.discard(key, tombstone)) member.count('tombstonesPurged');
+      } else {
+        member.purged.set(key, tombstone);
+        if (member.tombstones.has(key) && member.discard(key, tombstone)) member.count('tombstonesPurged');
+      }
     }
   }
 }

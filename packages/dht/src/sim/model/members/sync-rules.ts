@@ -110,11 +110,10 @@ export class SyncRules {
 
   #receive({ purpose, found, remaining }: Comparison, peer: NodeId, chunk: BodyOf<'chunk'>): void {
     const member = this.#member;
-    const missing = rowsOf(chunk).filter((row) => member.lacks(...row));
-    for (const [key, entry] of missing) {
+    const missing = rowsOf(chunk).filter((row) => (purpose === 'check' ? member.lacks(...row) : member.merge(...row)));
+    for (const [key] of missing) {
       found.push({ key, peer });
       if (purpose === 'check') continue;
-      member.merge(key, entry);
       if (purpose === 'transfer') this.progress.keys++;
       else member.count('antiEntropyRepairs');
     }
