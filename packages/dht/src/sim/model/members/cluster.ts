@@ -36,7 +36,13 @@ export class Cluster {
   constructor(run: Run) {
     this.run = run;
     this.ids = [...'abcdef'].slice(0, run.pick('nodes', [3, 2, 4, 5, 5, 6])) as NodeId[];
-    this.history = { started: new Map(), acknowledged: new Map(), ids: new Set(), reach: run.reach };
+    this.history = {
+      started: new Map(),
+      acknowledged: new Map(),
+      ids: new Set(),
+      firstIds: new Map(),
+      reach: run.reach,
+    };
     const layout = {
       store: 'model',
       n: run.pick('replicas', [3, 3, 2, 2, 1, 4]),

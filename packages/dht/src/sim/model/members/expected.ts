@@ -36,6 +36,8 @@ export interface History {
   started: Map<string, Entry>;
   acknowledged: Map<string, Entry>;
   readonly ids: Set<string>;
+  /** The first id of each start, by the hash of a version that has this id as its writer. */
+  readonly firstIds: Map<number, number>;
   reach(condition: string): void;
 }
 
@@ -138,6 +140,15 @@ export class Expected {
   mustBeNew(property: string, id: number | string): void {
     check(property, 'an id is new', !this.history.ids.has(`${this.self} ${id}`), id);
     this.history.ids.add(`${this.self} ${id}`);
+  }
+
+  /** Ids serve as writers. If two starts count through the same hashes, repairs mistake their versions for equal ones. */
+  mustHaveOwnHashes(): void {
+    const { firstIds } = this.history;
+    const { nextId } = this.actual;
+    const hash = hashEntry(0, [0, nextId, '']);
+    expect(PROPERTIES.sync, 'The writer with this hash', firstIds.get(hash) ?? nextId, nextId);
+    firstIds.set(hash, nextId);
   }
 
   lacks(key: string, entry: Entry): boolean {

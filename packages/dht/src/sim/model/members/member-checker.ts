@@ -75,6 +75,7 @@ export class MemberChecker {
     const { incarnation } = member.actual;
     const isRight = meta === null ? incarnation > 0 === isRestart : incarnation === meta.incarnation;
     check(PROPERTIES.ring, 'only a loss of data changes the incarnation', isRight, incarnation);
+    member.mustHaveOwnHashes();
     if (meta === null) member.savesMeta();
     member.useRing(member.ring);
     this.#sync.progress.epoch = member.ring.epoch;
