@@ -242,6 +242,16 @@ describe('failures', () => {
     expect(tombstones()).toEqual([0, 0, 0]);
   });
 
+  it('purges at the normal interval while only other members than the leader have tombstones', () => {
+    const cluster = new Cluster({ members: 2, layout: { n: 1 }, settings: { purgeTicks: 20 } });
+    const key = keys(20).find((each) => cluster.replicasOf(each).owners[0] === 'n2') as string;
+    for (let round = 0; round < 10; round++) {
+      cluster.one('n2', { kind: 'delete', key });
+      cluster.run(100);
+      expect(cluster.status('n2').counters.tombstonesPurged).toBe(round + 1);
+    }
+  });
+
   it('keeps acknowledged writes when every member restarts from its records', () => {
     const cluster = filled(new Cluster(), 40);
     for (const id of cluster.network.ids) cluster.network.crash(id);

@@ -60,6 +60,8 @@ export function onPurged(step: Step, from: NodeId, { id, keys, entries }: BodyOf
   const { state, rules } = step;
   const { purge, settings } = state;
   if (purge?.id !== id || !purge.waiting.includes(from)) return;
+  // The leader must not slow down while other members have tombstones, even if it owns none of their keys.
+  if (keys.length > 0) state.hasChanged = true;
   if (purge.phase === 'collect' && purge.bytes < CHUNKS_MAX.value * settings.chunkBytes) {
     for (const [i, key] of keys.entries()) {
       purge.tombstones.set(key, mergeEntries(purge.tombstones.get(key) ?? null, entries[i] as Entry));

@@ -80,7 +80,7 @@ export interface DhtState {
   isIdle: boolean;
   /** Whether the timer is set only for the next periodic work, so that any change must set it again. */
   isAsleep: boolean;
-  /** Whether a key has changed, or has differed from a peer's, since the last tick. */
+  /** Whether a key has changed, has differed from a peer's, or was collected for a purge since the last tick. */
   hasChanged: boolean;
   changedAt: number;
   isQuiescent: boolean;

@@ -80,7 +80,7 @@ export class Expected {
   generation: number;
   isOutdated = false;
   diskFailure: string | null = null;
-  /** Whether a key has changed or differed from a peer's since the last tick. */
+  /** Whether a key has changed, has differed from a peer's, or was collected for a purge since the last tick. */
   hasActivity = true;
   now = 0;
   /** The effects of the current step that no rule has claimed yet. */

@@ -65,6 +65,7 @@ export class PurgeRules {
     const { led } = this;
     const { chunkBytes } = this.#member.settings;
     if (led?.body.id !== answer.id || !led.waiting.delete(from)) return;
+    this.#member.hasActivity ||= answer.keys.length > 0;
     if (sum(this.#collected, rowSize) < CHUNKS_MAX.value * chunkBytes) this.#collected.push(...rowsOf(answer));
     if (led.waiting.size > 0) return;
     const next = NEXT[led.body.phase];
