@@ -2,6 +2,8 @@
 import { RecordKeeper } from '@troupe/service-kit/internal';
 import { defineRaft, keyValue } from 'troupe/raft';
 import { describe, expect, it, vi } from 'vitest';
+import { AdminRequests } from '../../packages/raft/src/service/client/admin-requests.ts';
+import { raftError } from '../../packages/raft/src/service/errors.ts';
 import { sweep } from '../repetitions.ts';
 import { onNodes } from '../services/fixtures/scenarios.ts';
 import { holds, mainOf, simulate, startError, use, type World, writeTwice } from '../services/fixtures/simulated.ts';
@@ -38,6 +40,26 @@ const inGroup = (run: (world: World) => Promise<void>, names = processes, start 
       await call(world, 'a', 'transferLeadership', 'a');
     await run(world);
   });
+
+it('continues the join of a start after changes with an unknown outcome', () =>
+  inGroup(
+    async (world) => {
+      const { leader } = AdminRequests.prototype;
+      using requests = vi.spyOn(AdminRequests.prototype, 'leader');
+      requests.mockImplementation(async function (this: AdminRequests, request, options) {
+        const reply = await leader.call(this, request, options);
+        if (reply.kind !== 'membership-changed') return reply;
+        throw raftError('TROUPE_RAFT_OUTCOME_UNKNOWN', 'The leader changed.', {});
+      });
+      world.kill('c');
+      world.disk('c').wipe();
+      await world.start('c');
+      expect(await startError(world, 'c')).toBeUndefined();
+      expect((await call(world, 'c', 'listMembers')).get('c')).toBe('voter');
+    },
+    processes,
+    mainOf(subject, { processes, storage: join }),
+  ));
 
 it('keeps a member running that meets only a member with the store of another group', () =>
   inGroup(async (world) => {

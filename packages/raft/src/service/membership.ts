@@ -221,6 +221,6 @@ export class Membership {
 /** Rethrows the error of a join that has already started or added its member, and so has had an effect. */
 function unfinished(error: unknown): never {
   if (!isTroupeError(error) || error.kind === 'failed') throw error;
-  const message = `${error.message} The join is not finished. Call handle.join again.`;
+  const message = `${error.message} The join is not finished. Repeating the call continues it.`;
   throw new TroupeError(error.code, message, { data: error.data, cause: error, kind: 'outcome-unknown' });
 }

@@ -1,7 +1,7 @@
 /** Starts the members of a Raft group, on the nodes of a system or one in each of several processes. */
 
 import { optionInvalid, System } from '@troupe/actors';
-import { type NodeId, TroupeError } from '@troupe/protocol';
+import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
 import { GroupEvents } from '@troupe/replication';
 import {
   acceptInvitations,
@@ -215,7 +215,6 @@ async function joinAtStart(
   member: NodeId,
   reason: JoinReason,
 ): Promise<void> {
-  const limit = { timeout: CHANGE_TIMEOUT };
   await record.mustAdmit();
   if (record.intentOf(member) === 'removed')
     host.log.warn(
@@ -223,8 +222,15 @@ async function joinAtStart(
       'a member that was removed joins its group again, because of storage.join or addMember',
     );
   host.log.warn({ name, member }, 'a member has no usable store, and joins its group');
-  if (reason === 'lost') await memberGroup.remove(member, limit, true);
-  await memberGroup.add(member, limit);
+  if (reason === 'lost') await memberGroup.remove(member, { timeout: CHANGE_TIMEOUT }, true);
+  // A change of leader leaves the outcome unknown, and the caller has no handle with which to continue the join.
+  for (const deadline = host.now() + CHANGE_TIMEOUT; ; ) {
+    try {
+      return await memberGroup.add(member, { timeout: Math.max(0, deadline - host.now()) });
+    } catch (error) {
+      if (!isTroupeError(error, 'TROUPE_RAFT_OUTCOME_UNKNOWN') || host.now() >= deadline) throw error;
+    }
+  }
 }
 
 /** Starts members, and returns their statuses once they have loaded their stores. */

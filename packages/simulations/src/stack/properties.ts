@@ -52,12 +52,16 @@ export function propertiesOf(
 }
 
 /** A start may fail if the broker or other processes are unreachable, a thread crashes or the disk fails. It is then repeated. */
-function isExpected({ process, reason, error }: ProcessExit, { startErrors, rejections, replaced }: Run): boolean {
+function isExpected({ process, reason, error }: ProcessExit, run: Run): boolean {
+  const { startErrors, rejections, replaced, changesMembers } = run;
   if (reason !== 'failed') return reason !== 'completed';
   if (!isTroupeError(error) || !startErrors.has(error)) return false;
   if (rejections.has(error)) return true;
   if (process === replaced && error.kind === 'outcome-unknown') return true;
-  return ['unavailable', 'timeout'].includes(error.kind) || START_FAILURES.includes(error.code);
+  // A start also finishes an interrupted replacement. The same failures then have an unknown outcome.
+  const { kind, code } =
+    changesMembers && error.kind === 'outcome-unknown' && isTroupeError(error.cause) ? error.cause : error;
+  return ['unavailable', 'timeout'].includes(kind) || START_FAILURES.includes(code);
 }
 
 function promisesOf(workload: Workload): ProcessProperties<Run> {
