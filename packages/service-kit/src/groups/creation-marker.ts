@@ -69,21 +69,33 @@ export async function haveRun(
   beginEmpty: boolean,
 ): Promise<boolean> {
   if (await haveRecord(volumes.disk, locations)) return true;
-  if (restoreOf(origin) !== undefined) return false;
+  if (restoreOf(origin) !== undefined) return await haveOtherData(volumes, locations, origin);
   const filled: (boolean | undefined)[] = [];
   for (const location of locations) filled.push(await hasData(volumes, location));
   // A creation that writes data begins with the first store.
   return filled.includes(true) && (beginEmpty || filled[0] === false);
 }
 
-/** Returns undefined for a store that is missing or incomplete. */
+/** A start with another list of members may have created stores beside the marker of a restore. */
+async function haveOtherData(volumes: Volumes, locations: readonly StoreLocation[], origin: string): Promise<boolean> {
+  for (const location of locations) {
+    if (!(await hasData(volumes, location))) continue;
+    if (restoreOf((await readOrigin(location, volumes.disk)) ?? origin) !== restoreOf(origin)) return true;
+  }
+  return false;
+}
+
+/** Returns undefined for a store that is missing or incomplete, and true for that of another group, which it cannot open. */
 export function hasData(volumes: Volumes, location: StoreLocation): Promise<boolean | undefined> {
   const inspect = (volume: Volume): boolean =>
     volume.stores().some((name) => {
       const store = volume.open(name);
       return store.lastIndex > 0 || store.blobs().length > 0;
     });
-  return unlessIncomplete(volumes.use(location, undefined, inspect));
+  const read = volumes.use(location, undefined, inspect);
+  return unlessIncomplete(
+    read.catch((error: unknown) => isTroupeError(error, volumes.errors.foreign) || Promise.reject(error)),
+  );
 }
 
 /** Resolves with undefined if the read fails because a store is missing or incomplete. */

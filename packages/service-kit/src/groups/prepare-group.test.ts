@@ -7,6 +7,7 @@ import { RestoredCounters } from '../backup/restored-counters.ts';
 import { type ClientHost, clientHost } from '../client-host.ts';
 import { locationOf } from '../volumes/location.ts';
 import { type VolumeErrors, Volumes } from '../volumes/volumes.ts';
+import { removeMarker, writeMarker } from './creation-marker.ts';
 import { placementOf } from './placement.ts';
 import { type GroupPlan, prepareGroup } from './prepare-group.ts';
 import { askPresences, type PresenceRef } from './presence.ts';
@@ -40,7 +41,7 @@ async function interruptCreation(host: ClientHost, first: Partial<GroupPlan>, wi
       group: 'g',
       placement: placementOf(host, { nodes: Object.fromEntries([...nodes].map((self) => [self, host.node])) }),
       storage,
-      volumes: new Volumes({} as VolumeErrors),
+      volumes: new Volumes({ foreign: 'TROUPE_STORAGE_OWNER' } as VolumeErrors),
       async createStores(locations, origin, volumes) {
         await volumes.createAll(locations, undefined, origin, (volume, { self }) => {
           if (withData.includes(self))
@@ -74,6 +75,29 @@ it.each<[string, string, Partial<GroupPlan>, string]>([
   await using system = testSystem();
   const prepare = await interruptCreation(clientHost(system), plan, withData);
   expect(await prepare('abc', plan).then(() => 'kept', String)).toContain(expected);
+});
+
+it.each<[string, string, Partial<GroupPlan>]>([
+  ['a restore', 'old@one@1', { restore: { file: 'backup', id: 'one' } }],
+  ['another group', 'old', { group: 'h', record: {} }],
+])('keeps the stores that were created beside the marker of %s', async (_name, origin, plan) => {
+  await using system = testSystem();
+  const [host, storage] = [clientHost(system), { directory: testDirectory(), create: true }];
+  const prepare = await interruptCreation(host, { storage }, 'abc');
+  const locate = (self: string) => locationOf(storage.directory, 'g', nodeId(self));
+  await removeMarker(host.disk, locate('a'));
+  await writeMarker(host.disk, locate('b'), { group: plan.group ?? 'g', members: [nodeId('b'), nodeId('c')], origin });
+  expect(await prepare('bc', { ...plan, storage }).then(() => 'kept', String)).toMatch(/kept|other data/);
+});
+
+it('makes the removal of a marker durable although a store is missing', async () => {
+  await using system = testSystem();
+  const [host, directory] = [clientHost(system), testDirectory()];
+  const prepare = await interruptCreation(host, { storage: { directory, create: true } });
+  await host.disk.remove(`${directory}/a.creating`);
+  using sync = vi.spyOn(host.disk, 'syncDirectory');
+  await using _group = await prepare('abd', { storage: { directory } });
+  expect(sync).toHaveBeenCalledWith(directory);
 });
 
 it('repeats a restore that release 0.2 began, and keeps every store with data', async () => {

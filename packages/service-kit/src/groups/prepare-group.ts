@@ -310,9 +310,11 @@ class Preparation implements PreparedGroup {
     const [first] = locations as [StoreLocation];
     const creation = await readMarker(disk, first);
     if (creation !== undefined) this.#mustResumeRestore(creation);
-    for (const { path } of locations) if (!(await disk.exists(path))) return;
-    if (creation !== undefined) await removeMarker(disk, first);
-    else await disk.syncDirectory(this.#directory as string);
+    const found: boolean[] = [];
+    for (const { path } of locations) found.push(await disk.exists(path));
+    if (creation !== undefined && !found.includes(false)) await removeMarker(disk, first);
+    // A group may run without some of its stores.
+    if (creation === undefined && found.includes(true)) await disk.syncDirectory(this.#directory as string);
   }
 
   async #begin(location: StoreLocation): Promise<Creation> {

@@ -182,7 +182,8 @@ export class Service {
 const idOf = ({ name }: { readonly name: string | undefined }): NodeId => name?.split('/')[1] as NodeId;
 
 /** The content of a volume is the name of its only store. */
-const write = (volume: Volume, content: string): void => void volume.open(content, { create: true });
+const write = (volume: Volume, content: string): void =>
+  void volume.open(content, { create: true }).write({ append: { from: 1, entries: [Uint8Array.of(0)] } });
 
 /** Runs members of other groups in some processes. They would reject or mislead the group if it listened to them. */
 export async function addOtherGroups(site: Site): Promise<void> {

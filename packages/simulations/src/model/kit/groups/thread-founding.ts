@@ -45,6 +45,10 @@ class ThreadFounder {
   readonly #served = new Set<string>();
   /** The members whose stores have data from release 0.2. */
   readonly #written = new Set<string>();
+  /** The stores of an unfinished restore on which release 0.2 has run. They may be moved aside, but not deleted. */
+  readonly #changed = new Set<string>();
+  /** The origins of the restores that release 0.2 has begun. */
+  readonly #untimed = new Set<string | undefined>();
   /** The options of the start that has created each store. */
   readonly #creators = new Map<string | undefined, Options>();
 
@@ -79,9 +83,10 @@ class ThreadFounder {
     process.onDisk = (method, path, argument) => {
       run.expect(
         `whether ${path} is deleted after it has served`,
-        method === 'remove' && this.#served.has(path),
+        method === 'remove' && (this.#served.has(path) || this.#changed.has(path)),
         false,
       );
+      if (method === 'rename') this.#changed.delete(path);
       if (method === 'openVolume' && 'create' in (argument as object))
         this.#creators.set(path.split('/').at(-1), options);
       // From here on, a failure concerns a member and not the creation.
@@ -91,8 +96,12 @@ class ThreadFounder {
     site.note('a start on threads', { ...options, fault: process.fault, found });
     const outcome = await service.start();
     await obstacle?.remove();
-    if (hasFault && process.fault === undefined && outcome.code !== 'ok')
+    // These stores are named after the time, which does not advance here.
+    for (const name of await drive.disk.list('/data/.replaced')) await drive.put(`/data/.replaced/${name}`, undefined);
+    if (hasFault && process.fault === undefined && outcome.code !== 'ok') {
+      await this.#varyLeftovers(options.members.toSorted());
       return run.expect('whether the start can be repeated', await this.#canRepeat(options, found), true);
+    }
     const isCreated = process.logged(/^(created|restored) a/).length > 0;
     run.expect(
       'a start',
@@ -122,23 +131,56 @@ class ThreadFounder {
     return false;
   }
 
+  /** Adds the states of an interrupted creation that this release cannot reach on a simulated disk. */
+  async #varyLeftovers(members: readonly NodeId[]): Promise<void> {
+    const [{ run }, drive] = [this.#site, this.#drive];
+    const marker = await readMarker(drive, members[0] as string);
+    if (marker === undefined || this.#served.size + this.#changed.size > 0) return;
+    const stores = (await drive.disk.volumesIn('/data')).filter((name) => members.includes(name as NodeId));
+    // A real disk removes a store one file at a time.
+    if (run.oneIn(5, 'partly removed')) for (const self of stores) await drive.put(`/data/${self}/data.mdb`, undefined);
+    else if (restoreIn(marker.origin) !== undefined) await this.#useUnfinishedRestore(marker, stores as NodeId[]);
+  }
+
+  /** Release 0.2 runs the stores that have no marker. If it began the restore, a power loss may have brought the marker back. */
+  async #useUnfinishedRestore(marker: Marker, stores: readonly NodeId[]): Promise<void> {
+    const [{ run }, drive, first] = [this.#site, this.#drive, marker.members.toSorted()[0]];
+    const origin = run.oneIn(3, 'begun by release 0.2') ? marker.origin.split('@', 2).join('@') : marker.origin;
+    if (origin !== marker.origin) {
+      this.#untimed.add(origin);
+      await drive.put(`/data/${first}.creating`, JSON.stringify({ ...marker, origin }));
+    }
+    for (const self of stores) {
+      if ((await this.#originOf(self)) !== marker.origin) continue;
+      if (origin !== marker.origin) await drive.put(`/data/${self}/origin`, origin);
+      const canRun = self === first ? this.#untimed.has(origin) : (await readMarker(drive, self)) === undefined;
+      if (!canRun || run.oneIn(4, 'unused')) continue;
+      await this.#addData(self, marker.group);
+      this.#changed.add(`/data/${self}`);
+    }
+  }
+
   /** Release 0.2 keeps no record of the group, so only the data shows that its members have run. */
   async #leaveAsOldRelease(): Promise<void> {
-    const bytes = Uint8Array.of(1);
-    const batch = this.#site.run.pick('data', [
-      { append: { from: 1, entries: [bytes] } },
-      { chunks: [{ blob: 'snapshot', index: 0, bytes }] },
-    ]);
-    for (const self of NAMES.filter((each) => this.#served.has(`/data/${each}`))) {
+    for (const self of (await this.#drive.disk.volumesIn('/data')) as NodeId[]) {
       const { group = GROUP.group, restore } = this.#creators.get(self) as Options;
       if (restore !== undefined) continue;
-      await volumes.on(this.#drive.disk).use({ path: `/data/${self}`, cluster: group, self }, undefined, (volume) => {
-        volume.open('log', { create: !this.#written.has(self) }).write(batch);
-        return volume.sync();
-      });
+      // A start that failed may have left a record too.
       await this.#drive.put(`/data/${self}/group.json`, undefined);
+      if (!this.#served.has(`/data/${self}`)) continue;
+      await this.#addData(self, group);
       this.#written.add(self);
     }
+  }
+
+  async #addData(self: NodeId, cluster: string): Promise<void> {
+    await volumes.on(this.#drive.disk).use({ path: `/data/${self}`, cluster, self }, undefined, (volume) => {
+      const [[name], bytes] = [volume.stores(), Uint8Array.of(1)];
+      const store = volume.open(name ?? 'log', { create: name === undefined });
+      const append = { from: store.lastIndex + 1, entries: [bytes] };
+      store.write(this.#site.run.pick('data', [{ append }, { chunks: [{ blob: 'snapshot', index: 0, bytes }] }]));
+      return volume.sync();
+    });
   }
 
   #drawOptions(): Options {
@@ -192,7 +234,8 @@ class ThreadFounder {
     const records = await Promise.all(own.map((self) => this.#drive.disk.exists(`/data/${self}/group.json`)));
     const hasRun = records.includes(true) || own.some((self) => this.#written.has(self));
     if (mayCreate && !marker && stores.length === 0 && present.length > 0) return CODES.exists;
-    if (mayCreate && (marker ? !hasRun : stores.length === 0)) return node ? 'TROUPE_NODE_UNKNOWN' : 'created';
+    const isNew = marker ? !hasRun && !(await this.#haveOtherData(own, marker)) : stores.length === 0;
+    if (mayCreate && isNew) return node ? 'TROUPE_NODE_UNKNOWN' : 'created';
     if (restore === undefined && create && own.length === 0) return 'other members';
     if (!hasRun && (await this.#areBeingRestored(present))) return 'an unfinished restore';
     return await this.#predictOpening(options, own, marker !== undefined && present.length < members.length);
@@ -212,6 +255,20 @@ class ThreadFounder {
     );
     if (codes.filter((code) => !code).length < (quorum ?? Infinity)) return codes.find(Boolean) || 'ok';
     return codes.includes(CODES.foreign) ? CODES.foreign : (isUnfinished && codes.find(Boolean)) || 'ok';
+  }
+
+  /** A start with another list of members may have created these stores after the marker was written. */
+  async #haveOtherData(stores: readonly NodeId[], { group: cluster, origin }: Marker): Promise<boolean> {
+    for (const self of stores) {
+      const restore = restoreIn(origin);
+      if (restore !== undefined && restoreIn((await this.#originOf(self)) ?? origin) === restore) continue;
+      const isFilled = await volumes
+        .on(this.#drive.disk)
+        .use({ path: `/data/${self}`, cluster, self }, undefined, (volume) => volume.stores().length > 0)
+        .catch(({ code }) => code === CODES.foreign);
+      if (isFilled) return true;
+    }
+    return false;
   }
 
   /** The marker of a restore may belong to a member that this start does not list. */
@@ -254,10 +311,11 @@ class ThreadFounder {
     if (isCreated) run.expect('the origins', [origins.size, origins.has(undefined)], [1, false]);
     for (const [self, content] of loaded) {
       const restore = this.#creators.get(self)?.restore;
+      const time = this.#untimed.has(await this.#originOf(self)) ? undefined : EPOCH;
       run.expect(
         'the content of a store',
         content,
-        restore ? `${restore}-${EPOCH}` : this.#written.has(self) ? 'log' : '',
+        restore ? `${restore}-${time}` : this.#written.has(self) ? 'log' : '',
       );
       this.#served.add(`/data/${self}`);
     }
