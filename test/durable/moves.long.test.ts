@@ -123,6 +123,43 @@ describe.skipIf(!hasPostgres)('moves on PostgreSQL (needs postgres)', { timeout:
     await expect.poll(() => app.workflows.list({ limit: 1_000 }), PATIENT).toHaveLength(orders);
   });
 
+  it('finds a running service that has not yet reconnected to a restarted server', { tags: 'full' }, async () => {
+    const storage = on('restarted');
+    const outcomeOf = async (begin: (other: System) => Promise<unknown>): Promise<string> => {
+      await using other = await newSystem();
+      return await begin(other).then(
+        () => 'started',
+        ({ code }) => code,
+      );
+    };
+    const share = (other: System) => entity.start(other, { entities: SHOP.entities, storage });
+    const takeOver = (other: System) => start(other, { ...SHOP, storage: { ...storage, takeOver: true } });
+    const restore = (other: System) =>
+      start(other, { ...SHOP, storage: { ...on('restarted_copy'), restore: storage } });
+    const announced = `SELECT FROM restarted_systems WHERE id <> '' AND seen_at > now() - interval '0.3 seconds'`;
+    let orders = 0;
+    {
+      await using system = await newSystem();
+      await share(system);
+      for (const end of [server.stop, server.kill])
+        for (const begin of [share, takeOver, restore]) {
+          // A restart just after an announcement hides the service for longest.
+          await expect.poll(async () => (await pool.query(announced)).rowCount, PATIENT).toBe(1);
+          await end();
+          await server.restart();
+          expect(await outcomeOf(begin), `${begin.name} after ${end.name}`).toBe('TROUPE_ENTITY_STORE_IN_USE');
+          expect(await system.entity(Cart, 'ann').ask.checkOut(HOUR)).toBe(`ann-${++orders}`);
+        }
+    }
+    await server.kill();
+    await server.restart();
+    for (const begin of [restore, takeOver]) {
+      await using system = await newSystem();
+      await begin(system);
+      expect(await system.entity(Cart, 'ann').ask.checkOut(HOUR)).toBe(`ann-${orders + 1}`);
+    }
+  });
+
   it('does not create a store that it should take over', async () => {
     await using system = await newSystem();
     const starting = start(system, { ...SHOP, storage: { ...on('mistyped'), takeOver: true } });

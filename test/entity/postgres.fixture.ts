@@ -23,6 +23,8 @@ export interface Postgres extends AsyncDisposable {
   readonly connectionString: string;
   /** Ends the server without a clean shutdown, as a crash would. */
   kill(): Promise<void>;
+  /** Shuts the server down cleanly, which keeps its unlogged tables. */
+  stop(): Promise<void>;
   /** @param settings Such as `fsync=off`. */
   restart(...settings: string[]): Promise<void>;
 }
@@ -87,13 +89,15 @@ export async function startPostgres(): Promise<Postgres> {
     server = spawn(join(bin ?? '', 'postgres'), args, { ...options, stdio: ['ignore', 'ignore', 'pipe'] });
     return logged(server, 'ready to accept connections');
   };
-  const kill = async (): Promise<void> => {
-    if (server?.kill('SIGQUIT')) await once(server, 'exit');
+  const end = async (signal: NodeJS.Signals): Promise<void> => {
+    if (server?.kill(signal)) await once(server, 'exit');
   };
+  const kill = (): Promise<void> => end('SIGQUIT');
   await restart();
   return {
     connectionString: `postgres://test@127.0.0.1:${port}/postgres`,
     kill,
+    stop: () => end('SIGINT'),
     restart,
     async [Symbol.asyncDispose]() {
       await kill();
