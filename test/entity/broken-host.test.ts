@@ -1,4 +1,4 @@
-/** Tests a definition whose only host has lost its store. All times are virtual. */
+/** Tests a host that has lost its store. All times are virtual. */
 
 import { createSystem } from 'troupe';
 import { defineEntity, type EntityStore, openEntityStore, start } from 'troupe/entity';
@@ -10,33 +10,57 @@ import { allUp, simulateProcesses } from '../simulate.ts';
 const spec = { init: () => ({ count: 0 }), on: { add: (state: { count: number }) => ++state.count } };
 const Common = defineEntity(import.meta, 'Common', spec);
 const Rare = defineEntity(import.meta, 'Rare', spec);
+const Added = defineEntity(import.meta, 'Added', spec);
 
-it('keeps the calls waiting until the host has its store again', { timeout: 60_000 }, async () => {
+/** Only `b` lists `Rare`. Each of its writes first awaits `fault`. */
+async function hosts(ofA: (typeof Common)[], fault: () => unknown) {
   const database = await openEntityStore(undefined as never, 'memory');
-  let cutOff: string | undefined;
   async function main({ name, sleep }: SimulatedProcess) {
     const system = await createSystem({
       nodes: 'inline',
       cluster: nats({ servers: 'nats.invalid', name: 'shop', process: name }),
     });
-    const travel = () => sleep(1).then(() => name === cutOff && Promise.reject(new Error('connection reset')));
+    const travel = () => sleep(1).then(() => name === 'b' && fault());
     const storage: EntityStore = {
       ...database,
       claim: (shards) => travel().then(() => database.claim(shards)),
       save: (changes) => travel().then(() => database.save(changes)),
     };
-    await start(system, { entities: name === 'a' ? [Common] : [Common, Rare], storage });
+    await start(system, { entities: name === 'a' ? ofA : [Common, Rare], storage });
     return system;
   }
-  await simulateProcesses({ processes: { a: main, b: main } }, async (world) => {
+  return { processes: { a: main, b: main } };
+}
+
+it('keeps the calls waiting until the host has its store again', { timeout: 60_000 }, async () => {
+  let isCutOff = false;
+  const fault = () => isCutOff && Promise.reject(new Error('connection reset'));
+  await simulateProcesses(await hosts([Common], fault), async (world) => {
     const add = (timeout: number) =>
       world.call('a', (system) => system.entity(Rare, '').ask.add(undefined, { timeout })).catch(({ code }) => code);
     await allUp(world);
     await world.sleep(3_000);
-    cutOff = 'b';
+    isCutOff = true;
     expect(await add(500)).toBe('TROUPE_ENTITY_STORE_UNAVAILABLE');
     await world.sleep(6_000);
-    world.after(2_000, () => (cutOff = undefined));
+    world.after(2_000, () => (isCutOff = false));
     expect(await Promise.all([add(500), world.sleep(50).then(() => add(5_000))])).toEqual(['TROUPE_ASK_TIMEOUT', 1]);
+  });
+});
+
+it('gives up the shards that it was claiming again when its store hung', async () => {
+  let hang: Promise<void> | undefined;
+  await simulateProcesses(await hosts([Common, Added], () => hang), async (world) => {
+    await allUp(world);
+    await world.stop('a');
+    await world.sleep(2_000);
+    hang = world.sleep(10_000);
+    // `b` needs new claims to lend `Added`.
+    await world.start('a');
+    const counts = await world.call('a', (system) =>
+      Promise.all(Array.from('abcdefgh', (key) => system.entity(Common, key).ask.add(undefined, { timeout: 7_000 }))),
+    );
+    expect(new Set(counts)).toEqual(new Set([1]));
+    await hang;
   });
 });

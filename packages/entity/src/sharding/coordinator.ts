@@ -110,7 +110,10 @@ export class Coordinator implements Coordinating, KernelListener {
     this.handovers = new Handovers(kernel, this.local, peers, lending, settings.handoffTimeout);
     // A Raft store is lost to all hosts together, or with the broker.
     if (!this.isClient && store.group === undefined)
-      this.storeWatch = new StoreWatch(kernel, store, () => void this.notifyPeers());
+      this.storeWatch = new StoreWatch(kernel, store, () => {
+        if (this.storeWatch?.isLost) this.handovers?.cancelOwnReservations();
+        void this.notifyPeers();
+      });
   }
 
   /** Which host should run what, according to the last statuses. */
@@ -372,6 +375,8 @@ export class Coordinator implements Coordinating, KernelListener {
     await this.take(wanted.filter(({ owner }) => owner === undefined).map(({ shard }) => shard));
     if (!this.member.cannotHost && (await handovers?.lending.accept())) this.reminders.expect(RULES.scanAfterClaim());
     this.failure = undefined;
+    // A claim could hang, and would keep its shards from the hosts that reach the store.
+    if (this.storeWatch?.isLost) return;
     const outdated = handovers?.lending.outdated(this.placement) ?? [];
     const leaving = outdated.length > 0 ? outdated : local.misplaced().slice(0, MOVES_MAX.value);
     const reclaim = (shards: readonly number[]): Promise<readonly number[]> => this.reclaim(shards);
@@ -440,8 +445,9 @@ export class Coordinator implements Coordinating, KernelListener {
     if (this.isClient) return;
     const timeLeft = this.departure.budget(timeout);
     this.local.drain(node);
+    const canClaim = (): boolean => this.phase === 'running' && this.failure === undefined && !this.storeWatch?.isLost;
     do await this.inTurn(() => this.round());
-    while (this.phase === 'running' && this.failure === undefined && this.local.on(node).length > 0);
+    while (canClaim() && this.local.on(node).length > 0);
     await Promise.all([
       this.local.broadcast({ op: 'entity-reroute' }),
       this.notifyPeers(),

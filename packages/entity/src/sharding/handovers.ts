@@ -103,12 +103,18 @@ export class Handovers {
   async reserve<T>(to: string, shards: readonly number[], move: (free: readonly number[]) => Promise<T>): Promise<T> {
     const { local, reserved } = this;
     const free = shards.filter((shard) => !reserved.has(shard));
-    for (const shard of free.filter(local.owns)) reserved.set(shard, { to, lease: local.leaseOf(shard) });
+    const moves = new Map(free.filter(local.owns).map((shard) => [shard, { to, lease: local.leaseOf(shard) }]));
+    for (const [shard, each] of moves) reserved.set(shard, each);
     try {
       return await move(free);
     } finally {
-      for (const shard of free) reserved.delete(shard);
+      for (const [shard, each] of moves) if (reserved.get(shard) === each) reserved.delete(shard);
     }
+  }
+
+  /** Lets the peers take the shards that this process is claiming again. Without its store, that claim may never end. */
+  cancelOwnReservations(): void {
+    for (const [shard, { to }] of this.reserved) if (to === this.peers.process) this.reserved.delete(shard);
   }
 
   /** Like that of `LocalShards`, but it first recalls the loans. Their calls then wait, so all these shards are released. */
