@@ -25,6 +25,8 @@ const RECOVERY_TICKS = 70_000;
 const UNREPORTED_TICKS = 25_000;
 
 const DATA_LOSS = /lost every replica|being rebuilt/;
+/** The workload 'stalled consumer' blocks this handler until the operator has finished, and checks that it then catches up. */
+const INTENDED_STALL = /^The handler 'take' of \w+\/Consumer#/;
 
 interface Report {
   readonly isHealthy: boolean;
@@ -36,7 +38,9 @@ export async function healthOf(world: World, process: string): Promise<Report> {
     process,
     async (application) => {
       const { isHealthy, parts } = await application.health();
-      return { isHealthy, reasons: parts.flatMap(({ state, reason }) => (state === 'ok' ? [] : [reason])).join(' ') };
+      const reasons = parts.flatMap(({ state, reason }) => (state === 'ok' ? [] : [reason]));
+      const isOnlyStalled = reasons.length > 0 && reasons.every((reason) => INTENDED_STALL.test(reason));
+      return { isHealthy: isHealthy || isOnlyStalled, reasons: reasons.join(' ') };
     },
     { label: 'health', timeout: 3_000 },
   );

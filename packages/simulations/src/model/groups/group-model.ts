@@ -31,6 +31,7 @@ const LOGGED_AFTER: Readonly<Record<string, RegExp>> = {
   'a thread crashes': /node exited/,
   'a store is lost': new RegExp(`a member are missing|STORE_MISSING|rebuilt the store|${OF_MEMBERSHIP.source}`),
   'the group is recovered': new RegExp(`recovered a store|${OF_MEMBERSHIP.source}`),
+  'a restore is interrupted': /moving a store of an interrupted restore aside/,
   'a member is added': OF_MEMBERSHIP,
 };
 
@@ -199,6 +200,7 @@ export class GroupModel implements Model<Member> {
     this.#subject.onRestore?.();
     for (let kills = run.choose('interruptions', 3); kills > 0; kills--) {
       await Promise.race([run.resume(), world.sleep(run.choose('interrupted after', START_TICKS))]);
+      run.note('a restore is interrupted');
       for (const process of this.processes) world.kill(process, { powerLoss: true });
     }
     await run.resume();

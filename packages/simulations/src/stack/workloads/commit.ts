@@ -94,7 +94,7 @@ export const commitWorkload = defineWorkload({
   processes: THREE,
   hasResource: true,
   // Participants vote no, and each lives in one process.
-  plannedErrors: ['TROUPE_COMMIT_ABORTED'],
+  plannedErrors: ['TROUPE_COMMIT_ABORTED', 'TROUPE_COMMIT_PARTICIPANT_UNKNOWN'],
   async start(system, placement): Promise<CommitCaller['handle']> {
     await raft.start(system, { machine: Journal, ...placement, storage: { directory: 'data/journal', create: true } });
     const { node, nodes } = placement;

@@ -1,6 +1,8 @@
 /** Entities on a Raft store: counters with request ids, collections, reminders, reliable messages, streams and passivation. */
+
 import { type Call, defineModel, ILLEGAL } from '@troupe/check';
 import * as entity from '@troupe/entity';
+import { isTroupeError } from '@troupe/protocol';
 import { backup, changeMembers } from '../administration.ts';
 import { CallHistory } from '../call-history.ts';
 import { onlineBackupOperations } from '../online-backup.ts';
@@ -46,7 +48,8 @@ const operations = {
       for await (const count of owner.entity(Counter, key).stream.counts(undefined, { signal }))
         if (counts.push(count) === 2) break;
     } catch (error) {
-      if (error !== signal.reason) throw error;
+      // A stream ends when its entity moves, even in a planned restart.
+      if (error !== signal.reason && !isTroupeError(error, 'TROUPE_ENTITY_MOVED')) throw error;
     }
     return counts;
   },
