@@ -49,6 +49,12 @@ const RECORD_BYTES = {
 const PAGE = { limit: threshold('entity.set-aside.pageLimit', 256, [1, 2]), bytes: 2 ** 21 } as const;
 const TEXT_MAX = 1_024;
 
+/** A restore raises epochs beyond eight digits. Their prefix sorts after all digits, and before the keys of events. */
+function sortable(part: number): string {
+  const digits = part.toString(36);
+  return digits.length > 8 ? `z~${digits.padStart(11, '0')}` : digits.padStart(8, '0');
+}
+
 export class SetAside {
   count: number;
   private readonly inRecord: Map<string, Uint8Array>;
@@ -74,7 +80,7 @@ export class SetAside {
       code === undefined ? code : cut(code),
     ];
     const bytes = pack(row);
-    const id = sequence.map((part) => part.toString(36).padStart(8, '0')).join('-');
+    const id = sequence.map(sortable).join('-');
     const used = this.inRecord.values().reduce((sum, { length }) => sum + id.length + length, bytes.length);
     const { collection } = this;
     if (used <= (collection ? RECORD_BYTES.withCollection.value : RECORD_BYTES.alone)) this.inRecord.set(id, bytes);
