@@ -1,12 +1,13 @@
 /**
  * A system snapshot names each definition by its module URL, so moving one of Troupe's modules can break old snapshots.
- * `record/snapshots.ts` shows what each snapshot holds. The release itself cannot read from a restored DHT or cache,
+ * `record/snapshots.ts` shows what each snapshot holds. Release 0565a5db itself cannot read from a restored DHT or cache,
  * and snapshots do not cover entities, so only their definitions are checked.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSystem, type System, type SystemSnapshot } from 'troupe';
 import * as commit from 'troupe/commit';
+import * as dht from 'troupe/dht';
 import * as lock from 'troupe/lock';
 import * as membership from 'troupe/membership';
 import * as paxos from 'troupe/paxos';
@@ -78,6 +79,16 @@ describe.each(releasesFrom('0565a5db'))('a system snapshot of release %s', (rele
     await cluster.until(() => cluster.holder('web')?.id === 'b');
     expect(cluster.member('b')).toMatchObject({ role: 'web' });
   });
+
+  if (release !== '0565a5db')
+    it('restores a DHT', async () => {
+      await using system = await restore('dht');
+      await using store = await dht.attach(system);
+      expect(await store.get('a')).toBe(1);
+      await store.delete('missing');
+      await store.put('b', 2);
+      expect([await store.get('a'), await store.get('b')]).toEqual([1, 2]);
+    });
 
   it('restores a system with a cache', async () => {
     await using system = await restore('cache');

@@ -1,9 +1,18 @@
 /** The actors of a store, and the names and topics by which clients find them. */
-import { type CoreProtocol, defineActor, defineCore, defineTopic, type Ref, type Topic } from '@troupe/actors';
+import {
+  type Context,
+  type CoreProtocol,
+  defineActor,
+  defineCore,
+  defineTopic,
+  type Ref,
+  type Topic,
+} from '@troupe/actors';
 import { type NodeId, ticks } from '@troupe/protocol';
 import type { RaftDefinition, RaftHandle } from '@troupe/raft/service';
 import { defineRaft } from '@troupe/raft/service';
 import type { GroupName } from '@troupe/service-kit';
+import type { DhtState } from '../core/state/state.ts';
 import {
   type ControlCommand,
   type ControlQuery,
@@ -47,9 +56,17 @@ export type MemberRef = Ref<CoreProtocol<Dht>>;
 
 const member = withReadTable(withMemoryGuard(dht));
 
+function onStart(state: DhtState, ctx: Context): void {
+  // The system snapshots of earlier releases lack these fields. The memory guard needs only the changes of the size.
+  state.full ??= [];
+  state.purged ??= new Map();
+  state.store.bytes ??= 0;
+  guardMemory(state, ctx);
+}
+
 /** One member. Its options also hold `volume`, which the core ignores. */
 export const DhtMember = defineCore(import.meta, 'DhtMember', member, {
-  onStart: guardMemory,
+  onStart,
   onStop: closeReadTable,
   startsAlone: true,
   storage: ({ options }, { disk }) =>
@@ -60,7 +77,7 @@ const { fold: _fold, ...withoutRecords } = member;
 
 /** A member in memory, on a thread. It has no storage of its own, so a system snapshot records and restores its keys. */
 export const DhtMemoryMember = defineCore(import.meta, 'DhtMemoryMember', withoutRecords, {
-  onStart: guardMemory,
+  onStart,
   onStop: closeReadTable,
   startsAlone: true,
 });

@@ -71,7 +71,7 @@ export interface DhtState {
   /** The purge cycle in progress, on the member that leads purges. */
   purge: Purge | null;
   /** The tombstones of this generation's `remove` phase. If a restart lets one return, the next cycle removes it. */
-  readonly purged: Map<string, Entry>;
+  purged: Map<string, Entry>;
   /** A purge phase to acknowledge once the batches of earlier generations have finished. */
   unacknowledgedPurge: { readonly leader: NodeId; readonly id: number; readonly phase: PurgePhase } | null;
   /** The times at which periodic work is next due. */
