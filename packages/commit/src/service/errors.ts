@@ -11,7 +11,7 @@ export const COMMIT_ERRORS = {
   TROUPE_COMMIT_SPLIT:
     'Participants reached different outcomes, because three-phase commit met a partition, a participant lost its log, or PostgreSQL lost a prepared transaction. Repair those in `data.participants` by hand.',
   TROUPE_COMMIT_PARTICIPANT_UNKNOWN:
-    'A transaction names a participant that was not started. Nothing was sent. Check the name against `participants`.',
+    'A transaction names a participant that was not started. Nothing was sent. Check the name against `participants`. If the participant may only be down, the kind is `not-running`.',
   TROUPE_COMMIT_VALUE_INVALID:
     'A payload, key or value is too large or is not plain data. Nothing was sent. Use smaller, plain data.',
   TROUPE_COMMIT_HOOK_TIMEOUT:
