@@ -1,9 +1,8 @@
 /** An operator's mistakes with the members of a Raft group. The shipped code runs in simulated processes. */
 import { RecordKeeper } from '@troupe/service-kit/internal';
+import { TroupeError } from 'troupe';
 import { defineRaft, keyValue } from 'troupe/raft';
 import { describe, expect, it, vi } from 'vitest';
-import { AdminRequests } from '../../packages/raft/src/service/client/admin-requests.ts';
-import { raftError } from '../../packages/raft/src/service/errors.ts';
 import { sweep } from '../repetitions.ts';
 import { onNodes } from '../services/fixtures/scenarios.ts';
 import { holds, mainOf, simulate, startError, use, type World, writeTwice } from '../services/fixtures/simulated.ts';
@@ -44,18 +43,21 @@ const inGroup = (run: (world: World) => Promise<void>, names = processes, start 
 it('continues the join of a start after changes with an unknown outcome', () =>
   inGroup(
     async (world) => {
-      const { leader } = AdminRequests.prototype;
-      using requests = vi.spyOn(AdminRequests.prototype, 'leader');
-      requests.mockImplementation(async function (this: AdminRequests, request, options) {
+      let admin: Any;
+      await world.call('a', ({ handle }) => void (admin = Object.getPrototypeOf(handle.membership.admin)));
+      const { leader } = admin;
+      using requests = vi.spyOn(admin, 'leader');
+      requests.mockImplementation(async function (this: unknown, request, options) {
         const reply = await leader.call(this, request, options);
         if (reply.kind !== 'membership-changed') return reply;
-        throw raftError('TROUPE_RAFT_OUTCOME_UNKNOWN', 'The leader changed.', {});
+        throw new TroupeError('TROUPE_RAFT_OUTCOME_UNKNOWN', 'The leader changed.');
       });
       world.kill('c');
       world.disk('c').wipe();
       await world.start('c');
       expect(await startError(world, 'c')).toBeUndefined();
       expect((await call(world, 'c', 'listMembers')).get('c')).toBe('voter');
+      expect(requests.mock.settledResults.map(({ type }) => type)).toContain('rejected');
     },
     processes,
     mainOf(subject, { processes, storage: join }),

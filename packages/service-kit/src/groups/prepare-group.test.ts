@@ -41,7 +41,7 @@ async function interruptCreation(host: ClientHost, first: Partial<GroupPlan>, wi
       group: 'g',
       placement: placementOf(host, { nodes: Object.fromEntries([...nodes].map((self) => [self, host.node])) }),
       storage,
-      volumes: new Volumes({ foreign: 'TROUPE_STORAGE_OWNER' } as VolumeErrors),
+      volumes: new Volumes({ foreign: 'TROUPE_STORAGE_OWNER' } as unknown as VolumeErrors),
       async createStores(locations, origin, volumes) {
         await volumes.createAll(locations, undefined, origin, (volume, { self }) => {
           if (withData.includes(self))
