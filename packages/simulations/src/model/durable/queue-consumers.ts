@@ -67,7 +67,7 @@ export async function drain(
       seen = changes;
     if (reference.isPaused) return;
     run.expect('the messages that idle consumers have left', reference.inState('ready'), []);
-    reference.heldKeys.clear();
+    reference.passTombstones();
   };
   await untilIdle();
   await meanwhile();

@@ -70,7 +70,7 @@ export class ReferenceQueue {
   /** In the order in which they were added. */
   readonly messages: Set<Message> = new Set();
   /** A cancelled message can hold its ordering key until a consumer has passed it. */
-  readonly heldKeys: Set<string | undefined> = new Set();
+  #tombstones: { readonly key: string; readonly ahead: readonly Message[] }[] = [];
   isPaused = false;
   completed = 0;
   retried = 0;
@@ -84,13 +84,26 @@ export class ReferenceQueue {
   add(fields: Pick<Message, 'job' | 'key' | 'priority' | 'dueAt' | 'error'> & Partial<Message>): Message {
     const message = { deliveries: 0, ...fields, attempts: 0, isActive: false, isInOrder: false };
     this.messages.add(message);
-    message.isInOrder = this.stateOf(message) === 'ready' && !this.heldKeys.has(message.key);
+    message.isInOrder = this.stateOf(message) === 'ready' && !this.#mayBeHeld(message);
     return message;
   }
 
   cancel(message: Message): void {
+    const { key, error } = message;
+    const chain = [...this.messages].filter((each) => each.key === key);
+    const ahead = error === undefined ? chain.slice(0, chain.indexOf(message)) : [];
     this.messages.delete(message);
-    if (message.key !== undefined) this.heldKeys.add(message.key);
+    if (key !== undefined) this.#tombstones.push({ key, ahead });
+  }
+
+  /** Idle consumers have passed every cancelled message, unless an earlier message of its key still blocks it. */
+  passTombstones(): void {
+    const isLive = (message: Message): boolean => this.messages.has(message) && message.error === undefined;
+    this.#tombstones = this.#tombstones.filter(({ ahead }) => ahead.some(isLive));
+  }
+
+  #mayBeHeld(message: Message): boolean {
+    return this.#tombstones.some(({ key, ahead }) => key === message.key && !ahead.includes(message));
   }
 
   stateOf(message: Message): queue.MessageState {
@@ -110,9 +123,7 @@ export class ReferenceQueue {
     const exact = this.stateOf(message);
     if (exact !== 'ready' && exact !== 'delayed') return state === exact;
     return (
-      state === exact ||
-      (state === 'delayed' && message.dueAt > 0) ||
-      (state === 'blocked' && this.heldKeys.has(message.key))
+      state === exact || (state === 'delayed' && message.dueAt > 0) || (state === 'blocked' && this.#mayBeHeld(message))
     );
   }
 
