@@ -60,7 +60,7 @@ function onCrash(run: Run, pending: Pending): void {
   const progress = afterCrash({ ...FIRST_PROGRESS, ...pending.progress });
   if (progress !== null) pending.progress = { spent: 0, crashes: progress.crashes, isAlone: false };
   else if (pending.kind === 'compensation' || run.state.ending === undefined) {
-    const message = `'${pending.name}' was running alone when its thread ended repeatedly. Fix it, and retry the run.`;
+    const message = `'${pending.name}' was running alone when its thread ended repeatedly, or its store kept failing. Check the log, fix the cause, and retry the run.`;
     run.park(storeError(workflowError('TROUPE_WORKFLOW_STEP_CRASHED', message), pending.name));
   }
 }
