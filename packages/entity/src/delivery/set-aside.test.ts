@@ -7,4 +7,6 @@ it('gives later messages greater ids, also after a restore has raised the epoch'
     messages.add(['', 'pay', 0, 0, new Uint8Array(), undefined], new Error('failed'), 0, [epoch, 1]),
   );
   expect(ids.toSorted()).toEqual(ids);
+  // The handles of every release reject other ids.
+  for (const id of ids) expect(id).toMatch(/^[\w-]{1,64}$/);
 });

@@ -49,10 +49,10 @@ const RECORD_BYTES = {
 const PAGE = { limit: threshold('entity.set-aside.pageLimit', 256, [1, 2]), bytes: 2 ** 21 } as const;
 const TEXT_MAX = 1_024;
 
-/** A restore raises epochs beyond eight digits. Their prefix sorts after all digits, and before the keys of events. */
+/** A restore raises epochs beyond eight digits. Their prefix sorts last, in characters that handles accept in an id. */
 function sortable(part: number): string {
   const digits = part.toString(36);
-  return digits.length > 8 ? `z~${digits.padStart(11, '0')}` : digits.padStart(8, '0');
+  return digits.length > 8 ? `zzzzzzzz${digits.padStart(11, '0')}` : digits.padStart(8, '0');
 }
 
 export class SetAside {
