@@ -4,6 +4,7 @@ import { isTroupeError } from '@troupe/protocol';
 import * as raft from '@troupe/raft/service';
 import * as saga from '@troupe/saga/service';
 import { clientHost } from '@troupe/service-kit';
+import { watchInterruption } from './saga-interruptions.ts';
 
 /** The steps of an order. `pay` and `pack` run in parallel. */
 export const STEPS = ['reserve', 'pay', 'pack', 'ship'] as const;
@@ -116,6 +117,7 @@ function stepOf(step: string) {
       const { failure } = attempt.data;
       if (step === 'ship' && attempt.data.isSlow) await waitForCourier(attempt);
       if (failure?.step === step && failure.isRejection) throw new saga.StepRejection('rejected');
+      watchInterruption(`${attempt.id}/${step}#${attempt.attempt}`, attempt.signal);
       if (!(await send('apply', step, attempt))) throw new saga.StepRejection('already compensated');
       if (failure?.step === step) throw new Error('failed after taking effect');
       return `${attempt.epoch}.${attempt.attempt}`;

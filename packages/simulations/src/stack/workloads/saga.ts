@@ -15,6 +15,7 @@ import {
   STEPS,
   STOPPING,
 } from './saga-definitions.ts';
+import { interruptions } from './saga-interruptions.ts';
 
 type SagaCaller = Caller<saga.SagaHandle<Order, object>>;
 type Start = readonly [id: number, order: Omit<Order, 'note'>];
@@ -37,6 +38,7 @@ class SagaHistory {
   isPlanned = false;
   final: readonly Summary[] = [];
   accounts: Readonly<Record<string, Account>> = {};
+  interrupted: readonly string[] = [];
 }
 
 function summaryOf({ id, status, results, failure }: saga.SagaInfo<Order, object>): Summary {
@@ -92,8 +94,10 @@ export const sagaWorkload = defineWorkload({
       for (const { id, status } of all) if (status === 'failed') await handle.retry(id, options);
       return all;
     },
-    accounts: async ({ owner, options }: SagaCaller, _: null) =>
-      await (await raft.attach(owner, { machine: Ledger })).read(null, options),
+    accounts: async ({ owner, options }: SagaCaller, _: null) => ({
+      interrupted: [...interruptions()],
+      accounts: await (await raft.attach(owner, { machine: Ledger })).read(null, options),
+    }),
   },
   history: () => new SagaHistory(),
   async operate(client, history) {
@@ -137,7 +141,7 @@ export const sagaWorkload = defineWorkload({
     const sweep = () => client.until('sweep', null, (all) => all.every(isFinished));
     do {
       history.final = await sweep();
-      history.accounts = await client.until('accounts', null);
+      Object.assign(history, await client.until('accounts', null));
     } while ((await sweep()).length !== history.final.length);
     for (const { status } of history.final) client.reach(`a saga is ${status}`);
     if (history.final.some(({ failure }) => failure === 'TROUPE_SAGA_CANCELLED')) client.reach('a saga is cancelled');
@@ -156,8 +160,12 @@ export const sagaWorkload = defineWorkload({
       }
       return true;
     },
-    'no step runs twice during planned events': ({ isPlanned, accounts }) => {
-      const wrong = Object.entries(accounts).find(([, { attempts }]) => new Set(attempts).size < attempts.length);
+    // The exception is an attempt in flight when its orchestrator stops: it is aborted, and the successor repeats it.
+    'no step runs twice during planned events': ({ isPlanned, accounts, interrupted }) => {
+      const count = (list: readonly string[], item: string) => list.filter((each) => each === item).length;
+      const wrong = Object.entries(accounts).find(([id, { attempts }]) =>
+        attempts.some((attempt) => count(attempts, attempt) > 1 + count(interrupted, `${id}/${attempt}`)),
+      );
       return !isPlanned || wrong === undefined || `saga ${wrong[0]} has run ${wrong[1].attempts}`;
     },
     // The attempt that uses the courier is its step's last, so counting it would undo the saga.
