@@ -57,10 +57,8 @@ export type MemberRef = Ref<CoreProtocol<Dht>>;
 const member = withReadTable(withMemoryGuard(dht));
 
 function onStart(state: DhtState, ctx: Context): void {
-  // The system snapshots of earlier releases lack these fields. The memory guard needs only the changes of the size.
-  state.full ??= [];
+  // The system snapshots of earlier releases lack this field.
   state.purged ??= new Map();
-  state.store.bytes ??= 0;
   guardMemory(state, ctx);
 }
 

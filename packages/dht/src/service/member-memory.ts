@@ -14,6 +14,9 @@ const SAMPLE_BYTES = threshold('dht.member-memory.sampleBytes', 2 ** 16, [1, 64,
 const guards = new WeakMap<DhtState, MemoryGuard>();
 
 export function guardMemory(state: DhtState, ctx: Context): void {
+  // The system snapshots of earlier releases lack these fields. The guard needs only the changes of the size.
+  state.full ??= [];
+  state.store.bytes ??= 0;
   state.sampleAtBytes = 0;
   guards.set(state, new MemoryGuard(ctx, () => Math.max(0, state.store.bytes)));
 }
