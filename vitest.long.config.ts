@@ -49,7 +49,7 @@ const STRESS = [
 const DETAILS = [
   'examples/own-protocol/server.long.test.ts',
   'examples/webhooks/{deployment,move}.long.test.ts',
-  'examples/{conversation,playground}/browser.long.test.ts',
+  'examples/{chat,conversation,playground}/browser.long.test.ts',
   'packages/cli/src/{bench-module,check}.long.test.ts',
   'packages/clocks/src/logical-clocks.long.test.ts',
   'packages/codec/src/encode/tree-code.long.test.ts',
@@ -62,8 +62,9 @@ const DETAILS = [
   'test/durable/postgres-connections.long.test.ts',
   'test/raft/{fail-over,quiescence}.long.test.ts',
   'test/services/groups/processes.long.test.ts',
+  'test/sim/node/{command,guards}.long.test.ts',
   'test/snapshot/going-on.long.test.ts',
-  'test/threads/{accounting,open-at-the-end,recovery,redelivery}.long.test.ts',
+  'test/threads/{accounting,open-at-the-end,recovery,redelivery,watchdog}.long.test.ts',
 ];
 
 function shortForm() {

@@ -11,6 +11,6 @@ export function repetitions(full: number): number {
 }
 
 /** Returns all points of a sweep, such as the times of a kill, or every third one in `npm test`. */
-export function sweep<T>(points: readonly T[], offset = 0): readonly T[] {
-  return IS_FULL ? points : points.filter((_, index) => index % 3 === offset % 3);
+export function sweep<T>(points: readonly T[]): readonly T[] {
+  return IS_FULL ? points : points.filter((_, index) => index % 3 === 0);
 }

@@ -2,7 +2,7 @@ import { RandomChooser, runProcesses } from 'troupe/sim';
 import { expect, it } from 'vitest';
 import simulation, { bugs } from './simulation.ts';
 
-it('finds the double delivery, and passes the same seed repeatably without it', async () => {
+it('finds the double delivery, and passes the same seed repeatably without it', { tags: 'full' }, async () => {
   const planted = bugs[0]?.inject() ?? simulation;
   let seed = 0;
   let violation: unknown;

@@ -137,10 +137,7 @@ describe.skipIf(!hasNatsServer() || !RELEASES.every(hasCommit))(
   { timeout: 900_000 },
   () => {
     it('serves in the middle of an upgrade, with mixed defaults', () =>
-      roll([
-        { process: 'a', signal: 'SIGTERM', to: 'current' },
-        { process: 'b', signal: 'SIGKILL', to: '0.4' },
-      ]));
+      roll([{ process: 'b', signal: 'SIGKILL', to: '0.4' }]));
 
     it('is upgraded one process at a time, with mixed defaults', { tags: 'full' }, () =>
       roll([

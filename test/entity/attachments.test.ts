@@ -107,7 +107,7 @@ describe('tells that do not fit in the record', () => {
     expect([await writer.ask.add(0), await system.entity(Reader, '0').ask.pages()]).toEqual([0, []]);
   });
 
-  it('still arrive beyond the 256 MiB that one handler can save', async () => {
+  it('still arrive beyond the 256 MiB that one handler can save', { tags: 'full' }, async () => {
     const { writer, pages, after } = await setUp();
     expect(await after(10_000, writer.ask.send({ pages: range(68), bytes: 4_000_000 }))).toBeUndefined();
     expect((await pages()).toSorted((a, b) => a - b)).toEqual(range(68));

@@ -79,7 +79,7 @@ it('stores the start of a growing list once, and again if the thread was deleted
   }
 });
 
-it('pages a long thread and many writes, and lists nothing to find the latest', async () => {
+it('pages a long thread and many writes, and lists nothing to find the latest', { tags: 'full' }, async () => {
   const { saver, disk } = await open();
   const steps = Array.from({ length: 1_100 }, (_, step) => step);
   const configs = await Promise.all(steps.map((step) => put(saver, step, step)));

@@ -57,7 +57,7 @@ describe('a PBFT handle', () => {
     await expect(handle.propose('list', { timeout: -1 })).rejects.toMatchObject(code('TROUPE_OPTION_INVALID'));
   });
 
-  it('repeats the queries whose answers do not fit in one reply', async () => {
+  it('repeats the queries whose answers do not fit in one reply', { tags: 'full' }, async () => {
     await using handle = await pbft.start(system, options);
     const answers = await Promise.all([9 << 20, 9 << 20].map((bytes) => handle.read(bytes, { timeout: 120_000 })));
     expect(answers.map((answer) => (answer as Uint8Array).length)).toEqual([9 << 20, 9 << 20]);

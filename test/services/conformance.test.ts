@@ -22,7 +22,6 @@ import * as saga from 'troupe/saga';
 import { openVolume } from 'troupe/storage';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { testDirectory } from '../directories.ts';
-import { sweep } from '../repetitions.ts';
 import {
   all,
   forEachService,
@@ -33,17 +32,7 @@ import {
   recordingLogger,
   replicatedOnDisk,
 } from './fixtures/scenarios.ts';
-import {
-  Abandoned,
-  type Any,
-  abandoned,
-  Caller,
-  Holding,
-  NAME,
-  SUBJECTS,
-  type Subject,
-  Writer,
-} from './fixtures/subjects.ts';
+import { Abandoned, type Any, abandoned, Caller, Holding, NAME, type Subject, Writer } from './fixtures/subjects.ts';
 
 function newDirectory(): string {
   const root = testDirectory();
@@ -219,16 +208,8 @@ describe('shared handles', () => {
   });
 });
 
-let scenarios = 0;
-
-/** Each scenario opens several stores, so in `npm test` the services take turns. */
-const forServicesInTurn: typeof forEachService = (scenario, applies, run) => {
-  const chosen = sweep(Object.values(SUBJECTS).filter(applies), scenarios++);
-  forEachService(scenario, (subject) => chosen.includes(subject), run);
-};
-
 describe('starting and stopping', () => {
-  forServicesInTurn(
+  forEachService(
     'serves an entity again after it was closed and started',
     ({ hasEntities }) => !hasEntities,
     async (subject, id) => {
@@ -245,7 +226,7 @@ describe('starting and stopping', () => {
     },
   );
 
-  forServicesInTurn(
+  forEachService(
     'stores no member of a first start that names an unknown node, and accepts a mount point',
     onDisk,
     async (subject) => {
@@ -265,7 +246,7 @@ describe('starting and stopping', () => {
     },
   );
 
-  forServicesInTurn('a drain stops it after an actor that was spawned earlier', all, async (subject, id) => {
+  forEachService('a drain stops it after an actor that was spawned earlier', all, async (subject, id) => {
     const directory = newDirectory();
     const system = await newSystem();
     const writer = await system.spawn(Writer, [id, 'written']);
@@ -278,7 +259,7 @@ describe('starting and stopping', () => {
     if (onDisk(subject)) await expectToReopen(subject, directory, receipts[10]);
   });
 
-  forServicesInTurn('rejects a second instance on the same data, and keeps the first', onDisk, async (subject) => {
+  forEachService('rejects a second instance on the same data, and keeps the first', onDisk, async (subject) => {
     const directory = newDirectory();
     const [first, second] = [await newSystem(), await newSystem()];
     const service = await start(subject, first, { directory, create: true });
@@ -292,7 +273,7 @@ describe('starting and stopping', () => {
     expect(await subject.holds(next, receipt, second)).toBe(true);
   });
 
-  forServicesInTurn('never starts empty in silence', onDisk, async (subject) => {
+  forEachService('never starts empty in silence', onDisk, async (subject) => {
     const system = await newSystem();
     const empty = newDirectory();
     await expect(start(subject, system, { directory: empty, create: false })).rejects.toMatchObject({
@@ -311,7 +292,7 @@ describe('starting and stopping', () => {
     expect((await expectToReopen(subject, directory, receipt)).some(isCreation)).toBe(false);
   });
 
-  forServicesInTurn(
+  forEachService(
     'builds inside a private directory with stray files, and survives compaction',
     onDisk,
     async (subject) => {
@@ -328,7 +309,7 @@ describe('starting and stopping', () => {
     },
   );
 
-  forServicesInTurn('restores a backup into a mount point', onDisk, async (subject) => {
+  forEachService('restores a backup into a mount point', onDisk, async (subject) => {
     const original = newDirectory();
     const { directory, expectKept } = operatorsDirectory();
     const restore = join(dirname(original), 'backup');
@@ -341,7 +322,7 @@ describe('starting and stopping', () => {
     await expectToReopen(subject, directory, receipt);
   });
 
-  forServicesInTurn('does not replace lost volumes with empty ones', replicatedOnDisk, async (subject) => {
+  forEachService('does not replace lost volumes with empty ones', replicatedOnDisk, async (subject) => {
     const { directory, receipt } = await stored(subject);
     const system = await newSystem();
     const volumes = globSync('**/a', { cwd: directory }).filter((path) =>
@@ -364,7 +345,7 @@ describe('starting and stopping', () => {
   // The DHT starts its stored members, and logs the other names.
   const needsEveryStore = (subject: Subject): boolean => replicatedOnDisk(subject) && subject.lostMember !== 'refilled';
 
-  forServicesInTurn('rejects a longer member list, and keeps its data', needsEveryStore, async (subject) => {
+  forEachService('rejects a longer member list, and keeps its data', needsEveryStore, async (subject) => {
     const { directory, receipt } = await stored(subject);
     const longer = onNodes(subject, ['main'], membersOf(subject, 1));
     await expect(start(subject, await newSystem(), { directory, create: true }, longer)).rejects.toMatchObject(

@@ -16,7 +16,7 @@ test('histories of a correct register are linearizable with any share of pending
   );
 });
 
-test('longer histories get the same verdict as the unoptimized search', () => {
+test('longer histories get the same verdict as the unoptimized search', { tags: 'full' }, () => {
   const verdicts = { ok: 0, illegal: 0, unknown: 0 };
   fc.assert(
     fc.property(playedHistory(8), (history) => {

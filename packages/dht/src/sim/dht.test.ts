@@ -42,7 +42,7 @@ const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string
 };
 
 describe('the DHT simulation', { timeout: 60_000 }, () => {
-  it('keeps every promise and reaches every situation in a few seeds', async () => {
+  it('keeps every promise and reaches every situation in a few seeds', { tags: 'full' }, async () => {
     const runnable = coreRunnable(loaded.simulation);
     const reached = new Set<string>();
     for (let seed = 0; seed < 200 && (seed < repetitions(20) || reached.size < SITUATIONS.length); seed++) {

@@ -69,7 +69,9 @@ function seen(simulation: Simulation<Generated, Told>, reduction: boolean) {
 }
 
 describe(`${CORES} generated cores`, () => {
-  it('have the same states as in a naive search, and reduction keeps all node states and terminal states', () => {
+  it('have the same states as in a naive search, and reduction keeps all node states and terminal states', {
+    tags: 'full',
+  }, () => {
     let [compared, reduced] = [0, 0];
     for (let seed = 0; seed < CORES; seed++) {
       const simulation = generate(seed);

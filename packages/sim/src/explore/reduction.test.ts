@@ -122,7 +122,7 @@ describe('partial-order reduction', () => {
     expect(verdict).toBe('holds');
   });
 
-  it('keeps all node and observer states when it only drops spent messages', () => {
+  it('keeps all node and observer states when it only drops spent messages', { tags: 'full' }, () => {
     // A node ignores a word that it already knows, until a crash makes it forget.
     for (const faults of [{}, { drops: 1 }, { duplicates: 1 }, { crashes: 1 }, { crashes: 1, drops: 1, copies: 1 }]) {
       const simulation = spread(true, 3, ['a', 'b']);

@@ -80,7 +80,7 @@ describe('a space-time diagram as a page', () => {
       expect(text).not.toMatch(/<img|<script>alert|\u202e/);
   });
 
-  it('limits its size for any trace', () => {
+  it('limits its size for any trace', { tags: 'full' }, () => {
     const many = Array.from({ length: PAGE_EVENTS_MAX + 500 }, (_, id) => {
       const node = id % 2 === 0 ? 'n1' : 'n2';
       return [
