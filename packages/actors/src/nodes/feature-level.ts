@@ -3,7 +3,7 @@
 import type { RemoteNodes } from './remote-nodes.ts';
 
 /** A release that adds a message or a format takes the next level. Release 0.2 announces none, which counts as 0. */
-const LEVELS = { '0.3': 1, '0.4': 2 } as const;
+const LEVELS = { '0.3': 1, '0.4': 2, '0.5': 3 } as const;
 
 /** The feature level that this process announces to its cluster. */
 export const FEATURE_LEVEL: number = Math.max(...Object.values(LEVELS));
