@@ -28,6 +28,8 @@ const OWN_PROCESS = [
   'test/codec/libraries.test.ts',
   'test/sim/{sim-test,processes/tickets}.test.ts',
   'test/threads/documents.test.ts',
+  // They mutate the services' modules as these load.
+  'packages/{entity,queue,workflow,durable}/src/sim/{entity,queue,workflow,durable}.test.ts',
   // They load libraries that keep timers and connections between calls.
   'examples/webhooks/*.test.ts',
   'test/sim/node/*.test.ts',

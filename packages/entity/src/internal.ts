@@ -29,7 +29,6 @@ export { shardOfId } from './routing/placement.ts';
 export type { Delivery } from './routing/protocol.ts';
 export { routerFor } from './routing/router.ts';
 export type { StreamReader } from './routing/stream-reader.ts';
-export { RULES } from './rules.ts';
 export {
   callStaging,
   expectItems,

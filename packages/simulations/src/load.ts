@@ -114,6 +114,14 @@ async function importModule(path: string): Promise<UserModule> {
   }
 }
 
+/** Lets a bug of a built-in simulation mutate modules. Call it before the simulation is loaded. */
+export async function prepareBug(simulation: string, id: string): Promise<void> {
+  const [name = ''] = simulation.split(':');
+  if (!Object.hasOwn(SIMULATIONS, name)) return;
+  const bugs: readonly { readonly id: string; prepare?(): void }[] = await packagedBugs(name);
+  bugs.find((bug) => bug.id === id)?.prepare?.();
+}
+
 /** In the repository, the bugs of a simulation are in `NAME.bug.ts` beside it. */
 async function packagedBugs(name: string): Promise<AnyBugs> {
   if (!import.meta.url.endsWith('.ts')) return [];

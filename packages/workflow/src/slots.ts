@@ -12,7 +12,6 @@ import { threshold } from '@troupe/protocol/internal';
 import { storeError } from './errors.ts';
 import { payloadOf, type Turn } from './history.ts';
 import type { Definition } from './options.ts';
-import { RULES } from './rules.ts';
 import type { Run } from './run/run.ts';
 import { type HeldSlot, runRef } from './run-state.ts';
 
@@ -79,8 +78,7 @@ function grant(state: SlotsState, { id, startedAt }: Waiter, ctx: EntityContext)
 }
 
 async function grantNext(state: SlotsState, ctx: EntityContext): Promise<void> {
-  const due = (): number =>
-    Math.min(RULES.freeSlots(state.limit, state.held), state.tail - state.head, GRANTS_MAX.value);
+  const due = (): number => Math.min(state.limit - state.held, state.tail - state.head, GRANTS_MAX.value);
   const { head } = state;
   const range = { from: itemKey(head), limit: due() };
   for (const [key, waiter] of due() > 0 && hasOutboxRoom(ctx)

@@ -1,26 +1,20 @@
 /** Injected bugs, which the simulator must find. */
 
-import { currentProcess } from '@troupe/actors/host';
-import { RULES } from '@troupe/entity/internal';
-import { main } from './application.ts';
-import simulation from './durable.ts';
+import { type MutationBug, mutationBug } from '@troupe/test/mutations';
+import type durable from './durable.ts';
 
 interface Bug {
   readonly id: string;
   readonly what: string;
-  readonly inject: () => typeof simulation;
+  readonly prepare?: () => void;
+  readonly inject: (simulation: typeof durable) => typeof durable;
 }
-
-/** The simulated processes that have the second bug. All other code keeps the original rule. */
-const faulty = new WeakSet<object>();
-const launcher = (): object => currentProcess()?.launcher as object;
-const { collectionOffset } = RULES;
 
 export const bugs: readonly Bug[] = [
   {
     id: 'durable-1',
     what: 'entities, queues and workflows are backed up at different moments',
-    inject: () => ({
+    inject: (simulation) => ({
       ...simulation,
       run(world) {
         world.observed.isAlwaysLive = true;
@@ -28,16 +22,23 @@ export const bugs: readonly Bug[] = [
       },
     }),
   },
+  mutationBug('durable-2', 'a merge gives the collections of two stores the same numbers', {
+    'entity/src/store/restore.ts': ['this.offset = «this.latest»', '0'],
+  }),
+];
+
+/** The bugs of `durable:upkeep`, each with a part of its violation's message. */
+export const upkeepBugs: readonly (MutationBug & { readonly message: string })[] = [
   {
-    id: 'durable-2',
-    what: 'a merge gives the collections of two stores the same numbers',
-    inject() {
-      RULES.collectionOffset = (latest) => (faulty.has(launcher()) ? 0 : collectionOffset(latest));
-      const faultyMain: typeof main = (process) => {
-        faulty.add(launcher());
-        return main(process);
-      };
-      return { ...simulation, processes: { a: faultyMain } };
-    },
+    ...mutationBug('upkeep-1', 'a migrated state is not saved', {
+      'entity/src/activation/migration.ts': ["isEnforced(kernel, 'savesMigrations')", 'false'],
+    }),
+    message: 'had the tokens',
+  },
+  {
+    ...mutationBug('upkeep-2', 'a migration skips an item', {
+      'entity/src/activation/migration.ts': ['(page[count - 1] as Item)[0]', "page[count - 1][0] + '\\0'"],
+    }),
+    message: 'has had the versions',
   },
 ];

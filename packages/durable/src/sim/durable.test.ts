@@ -1,7 +1,10 @@
 import { RandomChooser, runProcesses } from '@troupe/sim';
 import { expect, it } from 'vitest';
-import { bugs } from './durable.bug.ts';
-import simulation from './durable.ts';
+import { bugs, upkeepBugs } from './durable.bug.ts';
+
+for (const bug of [...bugs, ...upkeepBugs]) bug.prepare?.();
+const { default: simulation } = await import('./durable.ts');
+const { upkeep } = await import('./upkeep.ts');
 
 const SEEDS_MAX = 50;
 
@@ -20,8 +23,17 @@ const merging = (original: typeof simulation): typeof simulation => ({
 it.each(bugs)('the durable simulation finds $id: $what', { timeout: 120_000 }, async ({ inject }) => {
   let seed = 0;
   while (
-    !(await runProcesses(merging(inject()), new RandomChooser(seed))).violation?.property.startsWith('every order')
+    !(await runProcesses(merging(inject(simulation)), new RandomChooser(seed))).violation?.property.startsWith(
+      'every order',
+    )
   )
     expect(++seed).toBeLessThan(SEEDS_MAX);
   expect((await runProcesses(merging(simulation), new RandomChooser(seed))).violation).toBeUndefined();
+});
+
+it.each(upkeepBugs)('the upkeep simulation finds that $what', async ({ inject, message }) => {
+  let seed = 0;
+  while (!(await runProcesses(inject(upkeep), new RandomChooser(seed))).violation?.message.includes(message))
+    expect(++seed).toBeLessThan(2 * SEEDS_MAX);
+  expect((await runProcesses(upkeep, new RandomChooser(seed))).violation).toBeUndefined();
 });

@@ -19,7 +19,6 @@ import type { Work } from '../delivery/work.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { Outcome } from '../routing/protocol.ts';
-import { RULES } from '../rules.ts';
 import { isEnforced } from '../safeguards.ts';
 import type { EntityChange } from '../store/entity-store.ts';
 import { holdsAttachments } from '../store/legacy/implied-types.ts';
@@ -112,7 +111,7 @@ export class Contents {
   load(record: Uint8Array | undefined): Promise<void> | undefined {
     const extras = record && this.restore(record);
     this.storeHoldsAttachments = holdsAttachments(this.activation.surroundings, extras?.attachments !== undefined);
-    if (RULES.checksRevision(this.activation.surroundings.isExclusive)) this.expected = endOf(record);
+    if (!this.activation.surroundings.isExclusive) this.expected = endOf(record);
     if (this.isBlank) this.state = this.initialState();
     this.savedState = this.state;
     const hasLog = extras?.hasItems === true && this.activation.type.eventLog !== undefined;

@@ -12,7 +12,6 @@ import type { ItemVersions } from '../data/record.ts';
 import { convertItem } from '../definition/conversions.ts';
 import type { Work } from '../delivery/work.ts';
 import { type Command, Outcome } from '../routing/protocol.ts';
-import { RULES } from '../rules.ts';
 import { isEnforced } from '../safeguards.ts';
 import { type Item, itemSize } from '../store/entity-store.ts';
 import type { Activation } from './activation.ts';
@@ -38,7 +37,7 @@ export class Migration {
     const { activation } = this;
     const { type, kernel } = activation;
     const mustSave = type.migrateItem !== undefined || activation.arrived.some(isSweep);
-    if (!mustSave && !(isEnforced(kernel, 'savesMigrations') && RULES.savesMigration())) return;
+    if (!mustSave && !isEnforced(kernel, 'savesMigrations')) return;
     do {
       if (this.remaining.length > 0) await this.convertPage();
       if (activation.isClosed) return;
@@ -70,7 +69,7 @@ export class Migration {
     }
     for (const [key, value] of changed) activation.collection().write(key, value);
     const isLast = count === page.length && count < limit && read < PAGE.bytes;
-    this.remaining = isLast ? [] : rangesFrom(remaining, RULES.resumesMigrationAt((page[count - 1] as Item)[0]));
+    this.remaining = isLast ? [] : rangesFrom(remaining, `${(page[count - 1] as Item)[0]}\0`);
   }
 }
 

@@ -15,7 +15,6 @@ import { compareSequences as compare, type Extras, escapeId, type Sequence } fro
 import { NAMESPACES, namespaceOf } from '../namespaces.ts';
 import { shardOfId } from '../routing/placement.ts';
 import type { Delivery, Receipt } from '../routing/protocol.ts';
-import { RULES } from '../rules.ts';
 import { SHARDS } from '../store/entity-store.ts';
 
 /** Marks are dropped when there are this many more than after the last attempt. The newest ones stay, a third as many. */
@@ -82,7 +81,7 @@ export class Marks {
   /** Returns undefined if the message is the next one from its sender. */
   check(from: string, { sequence, previous }: Delivery): Receipt | undefined {
     const mark = this.marks.get(from)?.sequence;
-    if (mark !== undefined && RULES.isDuplicate(compare(sequence, mark), 0)) return 'accepted';
+    if (mark !== undefined && compare(sequence, mark) <= 0) return 'accepted';
     if (previous !== undefined && (mark === undefined || compare(previous, mark) > 0)) return 'retry';
     if (mark !== undefined) return undefined;
     const floor = this.floors.get(floorOf(from));

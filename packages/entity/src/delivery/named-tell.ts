@@ -4,9 +4,8 @@ import { type AnyRef, type EntitySource, isRef, optionInvalid } from '@troupe/ac
 import { type ActorRef, EntityAddress } from '@troupe/actors/host';
 import { Caller } from '@troupe/service-kit/internal';
 import { entityError } from '../errors.ts';
-import { RULES } from '../rules.ts';
 import { ATTACHED_MAX } from './outgoing.ts';
-import { type OutputGate, ownerGate } from './output-gate.ts';
+import type { OutputGate } from './output-gate.ts';
 import { post, tellUnsaved, usesOutbox } from './tells.ts';
 
 /** An actor, or a router. */
@@ -28,7 +27,7 @@ const prototypes = new WeakMap<readonly string[], object>();
 export function namedTell(gate: OutputGate, receiver: unknown, key: string | undefined): object {
   const target = targetOf(gate, receiver, key);
   const { ambient } = Caller;
-  const pending: PendingTell = { gate: RULES.ownerOfTell(gate, ownerGate(ambient)), target, ambient, isSent: false };
+  const pending: PendingTell = { gate, target, ambient, isSent: false };
   const kinds = target instanceof EntityAddress ? target.definition.kinds : actorOf(target)?.interface.kinds;
   // A router learns its kinds from the routee that it chooses.
   if (kinds === undefined)

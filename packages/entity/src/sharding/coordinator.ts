@@ -21,7 +21,6 @@ import type {
   StuckHandler,
   Terms,
 } from '../routing/protocol.ts';
-import { RULES } from '../rules.ts';
 import type { EntityChange, OpenEntityStore } from '../store/entity-store.ts';
 import { within } from '../waiting.ts';
 import type { PeerProtocol, PeerRef, PeerRequest, PeerStatus } from './actors.ts';
@@ -373,7 +372,7 @@ export class Coordinator implements Coordinating, KernelListener {
     await handovers?.dropReplaced();
     const wanted = handovers?.wanted(this.placement) ?? this.wantedAlone();
     await this.take(wanted.filter(({ owner }) => owner === undefined).map(({ shard }) => shard));
-    if (!this.member.cannotHost && (await handovers?.lending.accept())) this.reminders.expect(RULES.scanAfterClaim());
+    if (!this.member.cannotHost && (await handovers?.lending.accept())) this.reminders.expect(0);
     this.failure = undefined;
     // A claim could hang, and would keep its shards from the hosts that reach the store.
     if (this.storeWatch?.isLost) return;
@@ -431,7 +430,7 @@ export class Coordinator implements Coordinating, KernelListener {
     if (!(await local.assign(leases, this.store.identity, peers === undefined ? () => ({}) : termsOf)))
       this.queueRound();
     if (leases.some(([shard]) => local.owned.get(shard)?.lent !== undefined)) void this.notifyPeers();
-    this.reminders.expect(RULES.scanAfterClaim());
+    this.reminders.expect(0);
   }
 
   private async notifyPeers(): Promise<void> {

@@ -17,7 +17,6 @@ import { namespaceOf } from '../namespaces.ts';
 import { packChanges } from '../routing/packed-changes.ts';
 import { type CoordinatorMessage, type Lease, Outcome } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
-import { RULES } from '../rules.ts';
 import { type EntityChange, itemSize } from '../store/entity-store.ts';
 import { Progress } from '../waiting.ts';
 
@@ -80,8 +79,8 @@ export class Saver {
 
   add(activation: Activation): void {
     const { type, contents, isSaving } = activation;
-    const needsStore = type.durable && (contents.isDirty || isSaving || RULES.confirmsEpoch(this.isExclusive));
-    if (!RULES.holdsOutput(needsStore)) this.release(activation, contents.state, activation.outputs.splice(0));
+    const needsStore = type.durable && (contents.isDirty || isSaving || !this.isExclusive);
+    if (!needsStore) this.release(activation, contents.state, activation.outputs.splice(0));
     // An entity that is in a batch is added again afterwards.
     if (!needsStore || isSaving) return;
     const pipeline = contents.isDirty ? this.writes : this.reads;
@@ -130,8 +129,7 @@ export class Saver {
       } catch (error) {
         this.failures++;
         // The save may still commit, so the shards must be claimed and loaded again.
-        if (RULES.losesShardAfterFailedSave())
-          for (const { activation } of entries) this.lose([activation.shard, activation.epoch], error);
+        for (const { activation } of entries) this.lose([activation.shard, activation.epoch], error);
       }
       for (const { activation, state, outputs } of entries) {
         if (!activation.isSaving) continue;
@@ -195,7 +193,7 @@ export class Saver {
         writes.push(entry);
       }
     }
-    const reads = RULES.confirmsEpoch(this.isExclusive) ? entries.filter(({ change }) => change === undefined) : [];
+    const reads = !this.isExclusive ? entries.filter(({ change }) => change === undefined) : [];
     const { coordinator } = routerFor(this.kernel, (entries[0] as Entry).activation.type.name);
     const shards = reads.map(({ activation }) => activation.shard);
     const [fenced, epochs] = (await Promise.all([

@@ -1,10 +1,12 @@
 import { RandomChooser, runProcesses } from '@troupe/sim';
 import { describe, expect, it } from 'vitest';
-import { DEPLOYMENTS } from './application.ts';
 import { bugs } from './entity.bug.ts';
-import simulation from './entity.ts';
-import { JOURNAL_PROPERTIES, readJournals, useJournal } from './journals.ts';
-import { Run } from './run.ts';
+
+for (const bug of bugs) bug.prepare();
+const { default: simulation } = await import('./entity.ts');
+const { DEPLOYMENTS } = await import('./application.ts');
+const { JOURNAL_PROPERTIES, readJournals, useJournal } = await import('./journals.ts');
+const { Run } = await import('./run.ts');
 
 const SINGLE = 'one process with a directory';
 const TWO_SYSTEMS = 'two systems on one store';
@@ -86,7 +88,7 @@ describe('the entity simulation', { timeout: 120_000 }, () => {
     const [first, deployment] = FOUND_AT[id] ?? [0, SINGLE];
     const scenario = (tested: typeof simulation) => withScenario(tested, SCENARIOS[id]);
     let seed = first;
-    while ((await runIn(deployment, scenario(inject()), seed)).violation?.kind !== 'finally')
+    while ((await runIn(deployment, scenario(inject(simulation)), seed)).violation?.kind !== 'finally')
       expect(++seed).toBeLessThan(first + SEEDS_MAX);
     expect((await runIn(deployment, scenario(simulation), seed)).violation).toBeUndefined();
   });

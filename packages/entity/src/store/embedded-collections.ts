@@ -5,9 +5,8 @@
 
 import { threshold } from '@troupe/protocol/internal';
 import type { DiskTable, Table, TableChange } from '@troupe/storage';
-import { RULES } from '../rules.ts';
 import { afterNumber, entityKey, itemKey, nextKey, numbered, numberOf, Tag } from './embedded-rows.ts';
-import { type EntityChange, type Item, type ItemId, type ItemRange, pageOf } from './entity-store.ts';
+import { clearsItems, type EntityChange, type Item, type ItemId, type ItemRange, pageOf } from './entity-store.ts';
 import { otherFormat } from './errors.ts';
 import { textOf } from './text-bytes.ts';
 
@@ -67,7 +66,7 @@ export class CollectionWriter {
 
   /** @param entity The result of `entityKey`. @param name The same as text. */
   write(entity: Buffer, name: string, change: EntityChange): void {
-    const clears = RULES.clearsItems(change);
+    const clears = clearsItems(change);
     const items = change.record === undefined ? [] : (change.items ?? []);
     if (!clears && items.length === 0) return;
     const { rows, numbers } = this;

@@ -13,7 +13,6 @@
  * An id is the length of the type in one byte, the type and the key. Numbers and text are big-endian.
  */
 
-import { RULES } from '../rules.ts';
 import type { DueEntity, EntityId } from './entity-store.ts';
 import { textBytesAfter, textOf } from './text-bytes.ts';
 
@@ -25,7 +24,7 @@ export const FLOAT_BYTES = 8;
 export const epochKey = (shard: number): Buffer => Buffer.from([Tag.Epoch, shard]);
 
 export function entityKey({ type, key }: EntityId): Buffer {
-  const bytes = textBytesAfter(2, RULES.storedId(type + key));
+  const bytes = textBytesAfter(2, type + key);
   bytes[0] = Tag.Entity;
   bytes[1] = type.length;
   return bytes;

@@ -16,7 +16,6 @@ import {
 } from '@troupe/service-kit';
 import type { Table, TableChange } from '@troupe/storage';
 import { DEFAULT_NAMES, type ServiceKind } from '../namespaces.ts';
-import { RULES } from '../rules.ts';
 import { CollectionWriter, checkCollections, hasDropped, listItems, loadItem } from './embedded-collections.ts';
 import { DUE_MAX, dueKey, dueOf, entityKey, epochKey, FLOAT_BYTES, nextKey, Tag, withFloat } from './embedded-rows.ts';
 import {
@@ -172,7 +171,7 @@ class EmbeddedStore implements OpenEntityStore {
     return this.enqueue((batch) => {
       const fenced: number[] = [];
       for (const [index, change] of changes.entries())
-        if (RULES.acceptsEpoch(change.epoch, batch.epochs[change.shard] as number)) addRows(batch, change);
+        if (change.epoch === batch.epochs[change.shard]) addRows(batch, change);
         else fenced.push(index);
       return fenced;
     });

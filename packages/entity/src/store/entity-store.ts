@@ -218,3 +218,7 @@ export interface Presence {
   announce(cluster: string | undefined, expiry: number): Promise<OtherSystems>;
   withdraw(): Promise<void>;
 }
+
+/** Whether a store empties the entity's collection before it writes this change. */
+export const clearsItems = (change: { readonly record: unknown; readonly clearItems?: boolean | undefined }): boolean =>
+  change.record === undefined || change.clearItems === true;

@@ -1,8 +1,8 @@
 /** The contents of an entity store in memory. The memory store holds one, and the Raft store replicates one. */
 
-import { RULES } from '../rules.ts';
 import { DueIndex } from './due-index.ts';
 import {
+  clearsItems,
   type DueEntity,
   type EntityChange,
   type EntityId,
@@ -68,10 +68,7 @@ export class EntityTables {
   save(changes: readonly EntityChange[], checksVersions = false): number[] {
     const fenced: number[] = [];
     for (const [index, change] of changes.entries())
-      if (
-        RULES.acceptsEpoch(change.epoch, this.data.epochs[change.shard] as number) &&
-        (!checksVersions || this.isExpected(change))
-      )
+      if (change.epoch === this.data.epochs[change.shard] && (!checksVersions || this.isExpected(change)))
         this.write(change);
       else fenced.push(index);
     return fenced;
@@ -116,7 +113,7 @@ export class EntityTables {
     }
     // Copy the record, because it may be a view of a much larger buffer.
     setOrdered(rows, key, record && { shard, record: new Uint8Array(record), dueAt });
-    if (RULES.clearsItems(change) && this.data.collections.delete(nameOf(change))) this.resize(nameOf(change), 0);
+    if (clearsItems(change) && this.data.collections.delete(nameOf(change))) this.resize(nameOf(change), 0);
     if (record !== undefined && change.items?.length) this.writeItems(change);
   }
 

@@ -6,8 +6,8 @@ import type { PostgresConnectionOptions } from '@troupe/postgres';
 import { byteaArray, Connections, mustBeTableName, sqlStateOf } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
-import { RULES } from '../rules.ts';
 import {
+  clearsItems,
   type EntityChange,
   type EntityId,
   type EntityStore,
@@ -248,7 +248,7 @@ function itemWrites(db: Database, log: Logger): Pick<EntityStore, 'save' | 'clos
   let sweeping: Promise<void> | undefined = sweep();
   return {
     async save(changes) {
-      const cleared = changes.flatMap((change, index) => (RULES.clearsItems(change) ? [index + 1] : []));
+      const cleared = changes.flatMap((change, index) => (clearsItems(change) ? [index + 1] : []));
       const items = changes.flatMap(({ record, items = [] }, index) =>
         record === undefined ? [] : items.map(([key, value]) => ({ position: index + 1, key, value })),
       );

@@ -7,7 +7,6 @@
 import { STATE } from '@troupe/replication';
 import { type ClientHost, createError, type RestorePlan } from '@troupe/service-kit';
 import { combinedPlan, type RestoredCounters } from '@troupe/service-kit/internal';
-import { RULES } from '../rules.ts';
 import { afterNumber, entityKey, epochKey, numbered, numberOf, Tag, withFloat } from './embedded-rows.ts';
 import { type OpenEntityStore, SHARDS, type StoreIdentity } from './entity-store.ts';
 import { otherFormat } from './errors.ts';
@@ -120,7 +119,7 @@ class Merger {
 
   beginSource(): void {
     this.identity = undefined;
-    this.offset = RULES.collectionOffset(this.latest);
+    this.offset = this.latest;
   }
 
   take(row: Row): Row[] {

@@ -15,7 +15,6 @@ import { firstOf, type QueueRef } from '../entity/queue-entity.ts';
 import { queueError } from '../errors.ts';
 import { type Join, MOVES_MAX, type Outcome, type Reply } from '../lanes/dispatch.ts';
 import { isLastTrial } from '../lanes/lane.ts';
-import { RULES } from '../rules.ts';
 import { type DeliveredMessage, Delivery } from './delivery.ts';
 import { describeFailure, failureOf } from './failure.ts';
 import { LeaseWatchdog } from './lease-watchdog.ts';
@@ -214,7 +213,7 @@ export class RunningConsumer<T> implements Consumer {
       reply = await this.ref.ask.exchange(request, limits);
     } finally {
       this.hasSuspect = this.suspect !== undefined;
-      if (RULES.forgetsOutcomes(reply !== undefined)) {
+      if (reply !== undefined) {
         this.completed.splice(0, completed.length);
         this.outcomes.splice(0, outcomes.length);
       }

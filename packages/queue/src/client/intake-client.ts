@@ -29,7 +29,6 @@ import type { NewMessage } from '../data/new-message.ts';
 import type { Admitted } from '../entity/admission.ts';
 import { type QueueRef, type QueueStats, statsOf } from '../entity/queue-entity.ts';
 import { unconfirmed } from '../errors.ts';
-import { RULES } from '../rules.ts';
 
 /** The age at which a producer reads the queue's depth again, in milliseconds. */
 const REFRESH_AFTER = threshold('queue.intake-client.refreshAfter', 1_000, [1, 20]);
@@ -227,7 +226,7 @@ export class IntakeClient {
       if (message.deduplicationId === undefined) continue;
       const [item, note] = [items.get(KEYS.id(message.deduplicationId)), items.get(noteKey(message.deduplicationId))];
       const remembered = item && (decodeOn(kernel, 'queue', item) as RememberedId);
-      const isExpired = remembered !== undefined && !RULES.remembersId(remembered[2], now);
+      const isExpired = remembered !== undefined && remembered[2] <= now;
       if (isExpired) {
         found.ignored.push(item as Uint8Array);
         found.expiredIds.set(message, remembered[0]);

@@ -23,7 +23,6 @@ import type { NewMessage } from '../data/new-message.ts';
 import { storeError } from '../data/stored-error.ts';
 import { idConflict } from '../errors.ts';
 import { Lane } from '../lanes/lane.ts';
-import { RULES } from '../rules.ts';
 
 /** The most messages in one call. */
 export const BATCH_MAX: Threshold = threshold('queue.admission.batchMax', 256, [1, 2, 5]);
@@ -61,7 +60,7 @@ interface Known {
 export const findFullLane = ({ lanes, maxDepth }: Settings, state: State): string | undefined =>
   lanes.keys().find((name) => {
     const lane = state.lanes.get(name);
-    return lane !== undefined && RULES.isFull(depthOf(lane), maxDepth);
+    return lane !== undefined && depthOf(lane) >= maxDepth;
   });
 
 /** Stores the messages of a producer, in order, as far as they fit. */
@@ -185,7 +184,7 @@ class Admission {
   findEarlier({ deduplicationId, digest, expiredId }: NewMessage): number | undefined {
     if (deduplicationId === undefined) return undefined;
     const earlier = this.known.get(KEYS.id(deduplicationId)) as RememberedId | undefined;
-    if (earlier === undefined || earlier[0] === expiredId || !RULES.remembersId(earlier[2], this.now)) return undefined;
+    if (earlier === undefined || earlier[0] === expiredId || earlier[2] <= this.now) return undefined;
     return earlier[1] === digest ? -earlier[0] : 0;
   }
 

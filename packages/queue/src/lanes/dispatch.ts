@@ -10,7 +10,6 @@ import { assert } from '@troupe/protocol';
 import { RECOVERY_TIMING, type Threshold, threshold } from '@troupe/protocol/internal';
 import { activeIn, type Entry, type LaneState, type Lease, type State } from '../data/format.ts';
 import { withPayloads } from '../data/payloads.ts';
-import { RULES } from '../rules.ts';
 import { type Failure, isLastTrial, type Lane } from './lane.ts';
 import { peekRanked, takeRanked } from './priorities.ts';
 
@@ -110,7 +109,7 @@ export async function exchange(state: State, lane: Lane, request: Exchange, ctx:
   const vacant = ACTIVE_MAX - activeIn(lane.state) - held.size;
   const allowed = Math.min(vacant, allowance(lane));
   const canTakeSuspect = wantsSuspect && !held.values().some((position) => position < 0);
-  const isOpen = RULES.delivers(lane.state.isPaused);
+  const isOpen = !lane.state.isPaused;
   const { positions, entries } = await take(
     lane,
     isOpen ? Math.min(wanted, allowed, DELIVERIES_MAX.value) : 0,
@@ -176,7 +175,7 @@ function recoverExpired(lane: Lane): Promise<void>[] {
 
 /** Returns how many deliveries the rate limit allows now. */
 function allowance({ state, settings: { rateLimit }, now }: Lane): number {
-  state.grants = state.grants.filter(([until]) => rateLimit !== undefined && RULES.countsDelivery(until, now));
+  state.grants = state.grants.filter(([until]) => rateLimit !== undefined && until > now);
   // The period may have been longer before a restart.
   if (rateLimit !== undefined)
     for (const each of state.grants) each[0] = Math.min(each[0], countedUntil(rateLimit.per, now));

@@ -30,7 +30,6 @@ import {
 import { LaneItems } from '../data/lane-items.ts';
 import { dropPayload } from '../data/payloads.ts';
 import { QUEUE_ERRORS } from '../errors.ts';
-import { RULES } from '../rules.ts';
 
 /** A failed attempt, as its consumer reports it. */
 export interface Failure {
@@ -129,8 +128,9 @@ export class Lane {
     const isDead = isFinal || entry.attempts >= this.settings.retry.attempts;
     if (isDead) this.bury(entry, error);
     else this.retry(entry, entry.attempts, delay);
-    if (isDead) this.state.depth--;
-    if (RULES.unblocksKey(isDead)) await this.unblock(entry);
+    if (!isDead) return;
+    this.state.depth--;
+    await this.unblock(entry);
   }
 
   /** Takes back a message whose consumer has disappeared. Only a suspect that ran without other suspects can be blamed. */
@@ -148,7 +148,7 @@ export class Lane {
   async release(position: number): Promise<void> {
     const entry = await this.remove(position);
     if (entry === undefined) return;
-    this.schedule({ ...entry, attempts: RULES.attemptsAfterRelease(entry.attempts) });
+    this.schedule(entry);
   }
 
   /** Stores a dead letter. */
@@ -172,7 +172,7 @@ export class Lane {
     if (!isRequeued) await dropPayload(entry, this.ctx);
     else {
       const chain = entry.key === undefined ? undefined : await this.items.get<Chain>(KEYS.chain(this.name, entry.key));
-      this.add({ ...entry, attempts: 0, crashes: 0, deferrals: 0, dueAt: this.now }, RULES.chainOfRequeued(chain));
+      this.add({ ...entry, attempts: 0, crashes: 0, deferrals: 0, dueAt: this.now }, chain);
     }
     return true;
   }

@@ -19,7 +19,6 @@ import {
   type State,
 } from '../data/format.ts';
 import { withPayloads } from '../data/payloads.ts';
-import { RULES } from '../rules.ts';
 import type { Lane } from './lane.ts';
 
 const PAGE_MAX = threshold('queue.lookup.pageMax', 1_000, [1, 2, 5]);
@@ -141,7 +140,7 @@ export function checkLocators(state: State): void {
 export async function find(lane: Lane, target: number | string, ctx: EntityContext): Promise<Found | undefined> {
   if (typeof target === 'string') {
     const known = await ctx.items.get<RememberedId>(KEYS.id(target));
-    return known && RULES.remembersId(known[2], lane.now) ? await find(lane, known[0], ctx) : undefined;
+    return known && lane.now < known[2] ? await find(lane, known[0], ctx) : undefined;
   }
   const located = await ctx.items.get<string>(KEYS.locator(lane.name, target));
   const key = located ?? KEYS.dead(lane.name, target);

@@ -1,7 +1,9 @@
 import { RandomChooser, runProcesses } from '@troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { bugs } from './queue.bug.ts';
-import simulation from './queue.ts';
+
+for (const bug of bugs) bug.prepare();
+const { default: simulation } = await import('./queue.ts');
 
 /** The first seed finds the bug. Later ones are tried if a change to the runtime alters the course of that run. */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: RegExp]>> = {
@@ -20,7 +22,7 @@ describe('the queue simulation', { timeout: 120_000 }, () => {
   it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
     const [first, property] = FOUND_AT[id] ?? [0, /^$/];
     let seed = first;
-    while (!property.test((await runProcesses(inject(), new RandomChooser(seed))).violation?.property ?? ''))
+    while (!property.test((await runProcesses(inject(simulation), new RandomChooser(seed))).violation?.property ?? ''))
       expect(++seed).toBeLessThan(first + SEEDS_MAX);
     expect((await runProcesses(simulation, new RandomChooser(seed))).violation).toBeUndefined();
   });

@@ -7,7 +7,6 @@
  */
 
 import { workflowError } from '../errors.ts';
-import { RULES } from '../rules.ts';
 import { duplicateWait, type Event, type Inbox, insertInOrder } from './inbox.ts';
 import type { Operation, Operations } from './operations.ts';
 
@@ -25,7 +24,7 @@ export class OrderedEvents implements Inbox {
   }
 
   addEvent(name: string, event: Event): void {
-    if (RULES.keepsEarlyEvent() || this.waits.size > 0) this.takeBack(name, event);
+    this.takeBack(name, event);
   }
 
   addWait(wait: Operation): void {
@@ -48,7 +47,7 @@ export class OrderedEvents implements Inbox {
     const { observers, hasCallback, command } = wait;
     if (observers > 0 || hasTimedOut(wait)) return;
     if (hasCallback) this.losers.set(command.name, (this.losers.get(command.name) ?? new Set()).add(wait));
-    else if (RULES.takesBackEvent()) this.operations.withdraw(wait);
+    else this.operations.withdraw(wait);
   }
 
   takeBack(name: string, event: Event): void {

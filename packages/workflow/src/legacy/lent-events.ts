@@ -12,7 +12,6 @@
 import type { Surroundings } from '../execution/execution.ts';
 import { duplicateWait, type Event, type Inbox, insertInOrder } from '../execution/inbox.ts';
 import type { Operation, Operations } from '../execution/operations.ts';
-import { RULES } from '../rules.ts';
 import type { TurnMarks } from './turn-marks.ts';
 
 interface LentEvent extends Event {
@@ -47,7 +46,7 @@ export class LentEvents implements Inbox {
 
   addEvent(name: string, event: Event): void {
     const channel = this.channelOf(name);
-    if (channel.waits.size > 0 || RULES.keepsEarlyEvent()) channel.events.push(event);
+    channel.events.push(event);
     this.match(channel);
   }
 
@@ -105,7 +104,7 @@ export class LentEvents implements Inbox {
       const [event, first] = [events[0] as LentEvent, waits.values().next().value as Operation];
       const observed = waits.values().find(({ observers }) => observers > 0);
       if (observed !== undefined && event.borrower !== undefined) {
-        if (RULES.takesBackEvent() && this.passesOver(event.borrower)) operations.withdraw(event.borrower);
+        if (this.passesOver(event.borrower)) operations.withdraw(event.borrower);
         else event.borrower.event = void events.shift();
       } else if (observed !== undefined && (observed === first || this.passesOver(first, false)))
         operations.receive(observed, events.shift() as Event);

@@ -7,7 +7,6 @@ import { storeError, workflowError } from '../errors.ts';
 import type { Execution } from '../execution/execution.ts';
 import type { StepAttempt } from '../flow.ts';
 import { counterpart, type Entry, entriesOf, type Turn } from '../history.ts';
-import { RULES } from '../rules.ts';
 import type { Pending } from '../run-state.ts';
 import type { AttemptPlan } from './attempt.ts';
 import type { Run } from './run.ts';
@@ -21,7 +20,7 @@ export function compensate(run: Run, turns: Turn[]): void {
     if (each.kind !== 'compensation' && !isInFlight(each) && !(each.child && each.starts > 0))
       giveUp(run, each, undefined);
   if (state.pending.length > 0) return;
-  const next = RULES.nextToUndo(undoable(run, turns).filter(({ index }) => (index as number) < ending.undoneFrom));
+  const next = undoable(run, turns).findLast(({ index }) => (index as number) < ending.undoneFrom);
   if (next === undefined) return run.finish(undefined);
   ending.undoneFrom = next.index as number;
   const index = counterpart(ending.undoneFrom);

@@ -8,7 +8,6 @@ import { assertDefined } from '@troupe/protocol';
 import type { Execution } from '../execution/execution.ts';
 import { bytesOf, type EventInput, payloadOf, type Turn } from '../history.ts';
 import { deleteValue, INPUT_KEY, OUTPUT_KEY, prefixOf, sizeOfTurn, turnKey } from '../items.ts';
-import { RULES } from '../rules.ts';
 import type { RunState } from '../run-state.ts';
 import type { Run } from './run.ts';
 import { giveUp } from './steps.ts';
@@ -26,7 +25,7 @@ export function unreadEvents({ state, memory }: Run, execution: Execution): numb
 
 export function endGeneration(run: Run, execution: Execution, input: Uint8Array): void {
   const { state } = run;
-  const events = RULES.carriesEvents() ? unreadEvents(run, execution) : [];
+  const events = unreadEvents(run, execution);
   for (const each of [...state.pending]) giveUp(run, each, undefined);
   state.next = { input, events, copied: 0 };
 }

@@ -8,7 +8,6 @@ import { type EventInput, entriesOf } from '../history.ts';
 import { readTurns, turnRange } from '../items.ts';
 import { encodeThrown } from '../limits.ts';
 import { type Definition, isUnexpected } from '../options.ts';
-import { RULES } from '../rules.ts';
 import type { RunState } from '../run-state.ts';
 import { unreadEvents } from './continuation.ts';
 import type { Run } from './run.ts';
@@ -42,7 +41,7 @@ export function settleUnreadEvents(run: Run): void {
   const first = events.findIndex(({ begin }) => begin !== undefined);
   const input = events[first]?.begin;
   // A next run would replace the output that the parent has yet to fetch.
-  if (input !== undefined && state.status !== 'cancelled' && !awaitsFetch(state) && RULES.startsNextRun())
+  if (input !== undefined && state.status !== 'cancelled' && !awaitsFetch(state))
     state.next = { input, events: unread.splice(first), copied: 0, isNewRun: true };
   if (unread.length === 0) return;
   reportUnread(

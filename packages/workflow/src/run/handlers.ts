@@ -9,7 +9,6 @@ import { bytesOf } from '../history.ts';
 import { checkpointKey, OUTPUT_KEY, readValues, turnRange } from '../items.ts';
 import { encode } from '../limits.ts';
 import type { Definition } from '../options.ts';
-import { RULES } from '../rules.ts';
 import { rulesForNewRun } from '../run-rules.ts';
 import { hasOutcome, notFound, type Parent, type RunProtocol, type RunState, runRef } from '../run-state.ts';
 import { idConflict, mustHaveInput } from '../same-input.ts';
@@ -90,9 +89,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
     },
     on: {
       begin: (state, message: Payload<'begin'>, ctx: Context) =>
-        RULES.isRepeatedStart(state.turns > 0)
-          ? beginAgain(name, state, message, ctx)
-          : change(state, ctx, (run) => begin(run, message)),
+        state.turns > 0 ? beginAgain(name, state, message, ctx) : change(state, ctx, (run) => begin(run, message)),
       event(state, { name: event, value, input }: Payload<'event'>, ctx: Context) {
         if (state.turns === 0 && input === undefined) throw notFound(name, ctx.key);
         if (state.next === undefined && (state.endedAt !== undefined || state.ending !== undefined))

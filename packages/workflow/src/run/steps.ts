@@ -7,7 +7,6 @@ import { afterCrash, FIRST_PROGRESS, isSuspect, RECOVERY_TIMING, threshold } fro
 import { storeError, workflowError } from '../errors.ts';
 import type { RunError } from '../history.ts';
 import { BYTES_MAX } from '../limits.ts';
-import { RULES } from '../rules.ts';
 import { type AttemptReport, isAttempted, type Pending, type Renewal, type RunState } from '../run-state.ts';
 import { Attempt, type AttemptPlan, HELD_DELAY } from './attempt.ts';
 import { LEASE, RENEW_BELOW } from './detached.ts';
@@ -132,7 +131,7 @@ export function nextAttemptTime({ state: { pending } }: Run): number {
 export function nextCheckTime(run: Run, scheduled: number | undefined): number {
   const { state, now } = run;
   let next = Infinity;
-  for (const { index, leasedUntil = now } of RULES.setsWatchdog() ? state.pending.filter(isInFlight) : []) {
+  for (const { index, leasedUntil = now } of state.pending.filter(isInFlight)) {
     const { elapsed = 0, timeLeft = leasedUntil - now } = run.attempts.get(index) ?? {};
     const watchdog = now + Math.min(Math.max(elapsed, WATCHDOG.min), WATCHDOG.max);
     // Keeping the scheduled time saves a write to the store's index.
@@ -151,7 +150,7 @@ export function abandon(run: Run, { index }: Pending, reason: unknown): void {
 /** Ends an operation without its result. */
 export function giveUp(run: Run, pending: Pending, reason: unknown, error?: RunError): void {
   abandon(run, pending, reason);
-  const hasNoEffect = !RULES.mayHaveEffect(pending.starts, false);
+  const hasNoEffect = pending.starts === 0;
   run.settle({ type: 'outcome', index: pending.index, attempts: 0, hasNoEffect, error });
 }
 
@@ -190,7 +189,8 @@ function onReport(run: Run, report: AttemptReport): void {
   if (error === undefined) return run.settle({ type: 'outcome', index, value, attempts });
   delete pending.leasedUntil;
   if (pending.kind === 'step' && ((retryIn === undefined && !isUncounted) || run.state.ending !== undefined)) {
-    const hasNoEffect = !RULES.mayHaveEffect(pending.starts, isRejected);
+    // A rejection vouches only for its own attempt. An earlier one may have taken effect before it was interrupted.
+    const hasNoEffect = pending.starts <= (isRejected ? 1 : 0);
     return run.settle({ type: 'outcome', index, error, thrown, attempts, hasNoEffect, isRejected, isUnstorable });
   }
   if (isUncounted && retryIn !== undefined && pending.error?.code !== error.code)

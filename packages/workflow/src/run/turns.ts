@@ -13,7 +13,6 @@ import { SEEN_TWICE } from '../legacy/lent-events.ts';
 import { versionFor } from '../legacy/turn-marks.ts';
 import { BYTES_MAX, encode, PENDING_MAX } from '../limits.ts';
 import { isUnexpected } from '../options.ts';
-import { RULES } from '../rules.ts';
 import { identityOf, type Pending, runRef, typeOf } from '../run-state.ts';
 import { endChildren } from './children.ts';
 import { endGeneration } from './continuation.ts';
@@ -30,7 +29,7 @@ const RANDOM_STEPS = 2 ** 30;
 /** Returns the run's execution, after it has been given all recorded turns. */
 export async function replay(run: Run, turns: readonly Turn[]): Promise<Execution> {
   const execution = (run.memory.execution ??= newExecution(run));
-  for (const turn of RULES.replayOrder(turns.slice(execution.turns, run.state.applied)))
+  for (const turn of turns.slice(execution.turns, run.state.applied))
     if (execution.problem === undefined) await execution.replay(turn);
   return execution;
 }
@@ -170,8 +169,8 @@ function record(run: Run, turn: Turn, decisions: Decisions): void {
   const size = sizeOfDecisions(decisions);
   turn.decisions = decisions;
   run.written += size;
-  if (RULES.storesDecisionsApart(state.applied, run.saved))
-    putValue(ctx.items, decisionsKey(state.generation, state.applied), decisions, size);
+  // The decisions of a turn that is already stored need an item of their own.
+  if (state.applied < run.saved) putValue(ctx.items, decisionsKey(state.generation, state.applied), decisions, size);
   state.applied++;
 }
 

@@ -1,36 +1,67 @@
-/** Injected bugs, which the simulator must find. Each replaces one of the rules that the shipped code calls. */
+/** Injected bugs, which the simulator must find. */
 
-import { currentProcess } from '@troupe/actors/host';
-import type { SimulatedProcess } from '@troupe/sim';
+import { type MutationBug, mutationBug } from '@troupe/test/mutations';
 import type { Turn } from '../history.ts';
-import { RULES, type Rules } from '../rules.ts';
-import type { Observer } from './observer.ts';
-import simulation, { main } from './workflow.ts';
 
-interface Bug {
-  readonly id: string;
-  readonly what: string;
-  readonly inject: () => typeof simulation;
-}
-
-export const bugs: readonly Bug[] = [
-  bug('workflow-1', 'a replay delivers results in the order of the calls', { replayOrder: inOrderOfCalls as never }),
-  bug('workflow-2', 'an event that arrives before its wait is dropped', { keepsEarlyEvent: () => false }),
-  bug('workflow-3', 'a step that failed or was aborted is not compensated', { mayHaveEffect: () => false }),
-  bug('workflow-4', 'compensation begins with the earliest step', { nextToUndo: (steps) => steps[0] }),
-  bug('workflow-5', 'no reminder resumes a step after a crash', { setsWatchdog: () => false }),
-  bug('workflow-6', 'a repeated start is recorded again', { isRepeatedStart: () => false }),
-  bug('workflow-7', 'the decisions of the last turn before a retry are not stored', {
-    storesDecisionsApart: (turn, saved) => turn < saved - 1,
+export const bugs: readonly MutationBug[] = [
+  mutationBug('workflow-1', 'a replay delivers results in the order of the calls', {
+    'workflow/src/run/turns.ts': [
+      'turns.slice(execution.turns, run.state.applied)',
+      'inOrderOfCalls(turns.slice(execution.turns, run.state.applied))',
+      "import { inOrderOfCalls } from '../sim/workflow.bug.ts';",
+    ],
   }),
-  bug('workflow-8', 'a wait that has lost a race keeps its event', { takesBackEvent: () => false }),
-  bug('workflow-9', 'continue-as-new drops the unused events', { carriesEvents: () => false }),
-  bug('workflow-10', 'a concurrency limit admits one run too many', { freeSlots: (limit, held) => limit - held + 1 }),
-  bug('workflow-11', 'an event that arrives during the last step is dropped', { startsNextRun: () => false }),
+  mutationBug('workflow-2', 'an event that arrives before its wait is dropped', {
+    'workflow/src/execution/ordered-events.ts': [
+      'void {\n    \u00abthis.takeBack(name, event)\u00bb',
+      'this.waits.size > 0 && this.takeBack(name, event)',
+    ],
+    'workflow/src/legacy/lent-events.ts': [
+      'channel.events.push(event)',
+      'channel.waits.size > 0 && channel.events.push(event)',
+    ],
+  }),
+  mutationBug('workflow-3', 'a step that failed or was aborted is not compensated', {
+    'workflow/src/run/steps.ts': ['pending.starts <= (isRejected ? 1 : 0)', 'true'],
+  }),
+  mutationBug('workflow-4', 'compensation begins with the earliest step', {
+    'workflow/src/run/compensation.ts': [
+      '\u00abundoable(run, turns)\u00bb.findLast',
+      'undoable(run, turns).toReversed()',
+    ],
+  }),
+  mutationBug('workflow-5', 'no reminder resumes a step after a crash', {
+    'workflow/src/run/steps.ts': ['leasedUntil = now } of \u00abstate.pending.filter(isInFlight)\u00bb', '[]'],
+  }),
+  mutationBug('workflow-6', 'a repeated start is recorded again', {
+    'workflow/src/run/handlers.ts': [
+      'beginAgain(name, state, message, ctx)',
+      'change(state, ctx, (run) => begin(run, message))',
+    ],
+  }),
+  mutationBug('workflow-7', 'the decisions of the last turn before a retry are not stored', {
+    'workflow/src/run/turns.ts': ['state.applied < run.saved', 'state.applied < run.saved - 1'],
+  }),
+  mutationBug('workflow-8', 'a wait that has lost a race keeps its event', {
+    'workflow/src/execution/ordered-events.ts': ['else \u00abthis.operations.withdraw(wait)\u00bb', 'undefined'],
+    'workflow/src/legacy/lent-events.ts': ['this.passesOver(event.borrower)', 'false'],
+  }),
+  mutationBug('workflow-9', 'continue-as-new drops the unused events', {
+    'workflow/src/run/continuation.ts': ['events = \u00abunreadEvents(run, execution)\u00bb', '[]'],
+  }),
+  mutationBug('workflow-10', 'a concurrency limit admits one run too many', {
+    'workflow/src/slots.ts': ['state.limit - state.held', 'state.limit - state.held + 1'],
+  }),
+  mutationBug('workflow-11', 'an event that arrives during the last step is dropped', {
+    'workflow/src/run/ending.ts': [
+      "input !== undefined && state.status !== 'cancelled' && !awaitsFetch(state)",
+      'false',
+    ],
+  }),
 ];
 
 /** Swaps the inputs of neighbouring turns whose operations ended out of order. */
-function inOrderOfCalls(recorded: readonly Turn[]): Turn[] {
+export function inOrderOfCalls(recorded: readonly Turn[]): Turn[] {
   const turns = [...recorded];
   for (let at = 1; at < turns.length; at++) {
     const [a, b] = [turns[at - 1] as Turn, turns[at] as Turn];
@@ -38,23 +69,4 @@ function inOrderOfCalls(recorded: readonly Turn[]): Turn[] {
       turns.splice(at - 1, 2, { ...a, input: b.input }, { ...b, input: a.input });
   }
   return turns;
-}
-
-/** The rules of the simulated processes that have a bug. All other code keeps the original ones. */
-const faulty = new WeakMap<object, Partial<Rules>>();
-const original = { ...RULES };
-
-function bug(id: string, what: string, rules: Partial<Rules>): Bug {
-  const faultyMain = (process: SimulatedProcess<Observer>): ReturnType<typeof main> => {
-    faulty.set(currentProcess()?.launcher as object, rules);
-    return main(process);
-  };
-  const inject = (): typeof simulation => {
-    for (const name of Object.keys(rules) as (keyof Rules)[])
-      Object.defineProperty(RULES, name, {
-        get: () => faulty.get(currentProcess()?.launcher as object)?.[name] ?? original[name],
-      });
-    return { ...simulation, processes: { a: faultyMain, b: faultyMain } };
-  };
-  return { id, what, inject };
 }

@@ -1,7 +1,9 @@
 import { RandomChooser, runProcesses } from '@troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { bugs } from './workflow.bug.ts';
-import simulation from './workflow.ts';
+
+for (const bug of bugs) bug.prepare();
+const { default: simulation } = await import('./workflow.ts');
 
 /** The seed that finds each bug, if it is not 0. Later ones are tried if a change to the runtime alters the course of that run. */
 const FOUND_AT: Readonly<Record<string, number>> = {
@@ -17,7 +19,7 @@ describe('the workflow simulation', { timeout: 120_000 }, () => {
   it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
     const first = FOUND_AT[id] ?? 0;
     let seed = first;
-    while ((await runProcesses(inject(), new RandomChooser(seed))).violation?.kind !== 'finally')
+    while ((await runProcesses(inject(simulation), new RandomChooser(seed))).violation?.kind !== 'finally')
       expect(++seed).toBeLessThan(first + SEEDS_MAX);
     expect((await runProcesses(simulation, new RandomChooser(seed))).violation).toBeUndefined();
   });
