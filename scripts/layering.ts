@@ -110,7 +110,7 @@ class PackageCheck {
     const name = packageOf(specifier);
     const sibling = this.#input.packages.find((other) => other.manifest.name === name);
     if (sibling?.id === this.#pack.id) return ['imports itself by name: use a relative path'];
-    if (FOR_TESTS.includes(name) && path.endsWith('.test.ts')) return [checkEntry(sibling, specifier)];
+    if (FOR_TESTS.includes(name) && /\.(test|bug)\.ts$/.test(path)) return [checkEntry(sibling, specifier)];
     if (!isTest) this.#imported.add(name);
     const { architecture } = this.#input;
     const entry = sibling?.manifest.exports?.[`.${specifier.slice(name.length)}`] ?? './src/index.ts';
