@@ -210,6 +210,8 @@ class PackageCheck {
 
 /** Private members have no layer, but must declare their dependencies and import them by public name. */
 function checkMember({ folder, manifest }: Member, source: SourceFile, { packages, tools }: LayeringInput): Finding[] {
+  // The models of components test the private modules of packages.
+  if (source.path.startsWith('test/simulations/')) return [];
   const problemOf = (what: string): string | undefined => {
     if (isRelative(what)) {
       const isWithin = posix.join(posix.dirname(source.path), what).startsWith(`${folder}/`);

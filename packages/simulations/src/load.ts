@@ -7,7 +7,14 @@ import { existsSync, globSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { TroupeError } from '@troupe/protocol';
-import { type AnyActorSimulation, type AnySimulation, SIMULATION_NAMES, SIMULATIONS } from './registry.ts';
+import { COMPONENT_MODELS, findModel } from './component-models.ts';
+import {
+  type AnyActorSimulation,
+  type AnySimulation,
+  SIMULATION_NAMES,
+  SIMULATIONS,
+  type SimulationModule,
+} from './registry.ts';
 
 interface Loaded<S> {
   readonly simulation: S;
@@ -44,17 +51,7 @@ export async function loadAnySimulation(nameOrFile: string): Promise<LoadedSimul
   const [name = ''] = nameOrFile.split(':');
   const packaged = Object.hasOwn(SIMULATIONS, name) && !looksLikeFile(nameOrFile) ? SIMULATIONS[name] : undefined;
   if (packaged !== undefined) {
-    const { default: whole, focused = [], onDemand = {} } = await packaged();
-    const simulation =
-      name === nameOrFile
-        ? whole
-        : (focused.find((each) => each.name === nameOrFile) ??
-          (await onDemand[nameOrFile]?.(nameOrFile).catch(explainMissingDriver)));
-    if (simulation === undefined)
-      throw wrong(
-        `one of ${[name, ...focused.map((each) => each.name), ...Object.keys(onDemand)].join(', ')}`,
-        `'${nameOrFile}'`,
-      );
+    const simulation = (await componentModel(nameOrFile)) ?? (await variantOf(await packaged(), name, nameOrFile));
     return loadedOf(checked(simulation, nameOrFile), await packagedBugs(name));
   }
   if (!looksLikeFile(nameOrFile)) {
@@ -64,6 +61,24 @@ export async function loadAnySimulation(nameOrFile: string): Promise<LoadedSimul
   if (!existsSync(path)) throw wrong('a module that exists', path);
   const module = await importModule(path);
   return loadedOf(checked(module.default, path), checkedBugs(module.bugs, path));
+}
+
+async function componentModel(name: string): Promise<unknown> {
+  const { path, substitute } = findModel(name);
+  if (path !== undefined) return (await importModule(path)).default;
+  // A seed count that was chosen for the model need not reach the conditions of its substitute.
+  return substitute && { ...(await loadAnySimulation(substitute)).simulation, name, sometimes: {} };
+}
+
+async function variantOf(module: SimulationModule, name: string, variant: string): Promise<unknown> {
+  const { default: whole, focused = [], onDemand = {} } = module;
+  if (variant === name) return whole;
+  const simulation =
+    focused.find((each) => each.name === variant) ?? (await onDemand[variant]?.(variant).catch(explainMissingDriver));
+  if (simulation !== undefined) return simulation;
+  const models = COMPONENT_MODELS.filter((each) => each.startsWith(`${name}:`));
+  const known = new Set([name, ...focused.map((each) => each.name), ...Object.keys(onDemand), ...models]);
+  throw wrong(`one of ${[...known].join(', ')}`, `'${variant}'`);
 }
 
 /** Assumes, without checking, that the bugs match the kind of simulation. */

@@ -8,7 +8,7 @@ export type AnySimulation = Simulation<AnyShape, unknown>;
 /** The simulation of any system of actors, in one process or in several. */
 export type AnyActorSimulation = ActorSimulation<unknown> | ProcessSimulation<Record<string, unknown>, unknown>;
 
-interface SimulationModule {
+export interface SimulationModule {
   readonly default: unknown;
   /** Variants for one service or one variation, each named `SIMULATION:VARIANT`. */
   readonly focused?: readonly { readonly name: string }[];
@@ -33,10 +33,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   'durable-fifo': () => import('@troupe/broadcast/sim/durable-fifo'),
   'durable-leadership': () => import('@troupe/broadcast/sim/durable-leadership'),
   'durable-total-order': () => import('@troupe/broadcast/sim/durable-total-order'),
-  entity: async () => ({
-    ...(await checkingLog(import('@troupe/entity/sim'))),
-    onDemand: { 'entity:sharding': async () => (await import('@troupe/entity/sim/sharding')).default },
-  }),
+  entity: () => checkingLog(import('@troupe/entity/sim')),
   lock: () => import('@troupe/lock/sim'),
   membership: () => import('@troupe/membership/sim'),
   model: () => import('./model/models.ts'),

@@ -1,10 +1,9 @@
-import { coreRunnable, processRunnable, RandomChooser } from '@troupe/sim';
+import { coreRunnable, RandomChooser } from '@troupe/sim';
 import { injectBug, loadSimulation } from '@troupe/simulations';
 import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
 import type { Level, Result } from '../index.ts';
 import { bugs } from './dht.bug.ts';
-import { focused } from './dht.ts';
 import { CHECKS, type Logged, REGISTER } from './history.ts';
 import { SITUATIONS } from './observer.ts';
 
@@ -60,12 +59,6 @@ describe('the DHT simulation', { timeout: 60_000 }, () => {
     );
     expect(violation?.property).toBe(property);
   });
-});
-
-it.each(focused)('$name matches its reference model', { timeout: 60_000 }, async (simulation) => {
-  const runnable = 'processes' in simulation ? processRunnable(simulation) : coreRunnable(simulation);
-  for (let seed = 0; seed < repetitions(4); seed++)
-    expect((await runnable.run(new RandomChooser(seed))).violation, `seed ${seed}`).toBeUndefined();
 });
 
 describe('the check of each level', () => {

@@ -6,28 +6,20 @@
 
 import { fingerprint, type NodeId, ticks } from '@troupe/protocol';
 import { machineOf } from '@troupe/raft';
-import { type DrawOption, defineSimulation, type View } from '@troupe/sim';
+import { type DrawOption, defineSimulation, type ProcessSimulation, type Simulation, type View } from '@troupe/sim';
 import { WELL_FORMED } from '@troupe/sim/internal';
 import { controlMachine, createRing, dht, placementOf } from '../index.ts';
 import { SAFETY_TICKS, useStore } from './clients.ts';
 import { CHECKS } from './history.ts';
-import client from './model/client/client.ts';
-import control from './model/control/control.ts';
-import members from './model/members/members.ts';
 import { memberOf, type Node, nodeOf } from './node.ts';
 import { type DhtObserved, observer, SITUATIONS } from './observer.ts';
 import { isSloppy, VOTERS } from './remote.ts';
-import components from './service/components.ts';
 import { STRONG_PREFIX } from './session.ts';
 import { withSharedMemory } from './shared-memory.ts';
 
 type DhtView = View<Node, DhtObserved>;
 
-/** The simulations of single parts against reference models, such as `troupe sim dht:members`. */
-export const focused = [members, client, control, components];
-
-/** The simulation of the DHT that `troupe sim dht` runs. */
-export default defineSimulation<Node, DhtObserved>({
+const simulation: Simulation<Node, DhtObserved> = defineSimulation<Node, DhtObserved>({
   name: 'dht',
   variesThresholds: true,
   core: nodeOf(withSharedMemory(dht)),
@@ -62,6 +54,21 @@ export default defineSimulation<Node, DhtObserved>({
         : 'the members do not report that they have converged, or a value does not expire',
   },
 });
+
+/** The simulation of the DHT that `troupe sim dht` runs. */
+export default simulation;
+
+/**
+ * The same simulation under the names of the models of the DHT's parts, which are not published.
+ *
+ * @deprecated Use the default export.
+ */
+export const focused: (Simulation<Node, DhtObserved> | ProcessSimulation<Record<string, unknown>, unknown>)[] = [
+  'members',
+  'client',
+  'control',
+  'components',
+].map((part) => ({ ...simulation, name: `dht:${part}`, sometimes: {} }));
 
 function options(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): Node['Options'] {
   const pick = <T>(label: string, values: readonly T[]): T => values[draw(label, values.length)] as T;

@@ -30,39 +30,8 @@ export const focused: readonly ModelSimulation[] = Object.entries(MODELS).map(([
   modelSimulation(`model:${name}`, ...each),
 );
 
-/** The models of one part of a service. */
-const MODULES: Readonly<Record<string, () => Promise<{ readonly default: unknown }>>> = {
-  'model:entity-runtime': () => import('./entity-runtime/entity-runtime.ts'),
-  'model:hosts': () => import('./hosts/hosts.ts'),
-  'model:workers': () => import('./hosts/workers.ts'),
-  'model:runtime': () => import('./hosts/runtime.ts'),
-  'model:stores': () => import('./stores/stores.ts'),
-  'model:queue-lanes': () => import('./queues/lanes.ts'),
-  'model:queue-clients': () => import('./queues/clients.ts'),
-  'model:workflow-timeline': () => import('./timeline/simulation.ts'),
-  'model:workflow-batches': () => import('./timeline/batches.ts'),
-  'model:workflow-crashes': () => import('./recovery/crashes.ts'),
-  'model:workflow-moves': () => import('./recovery/moves.ts'),
-  'model:dht-files': () => import('./dht/file-events.ts'),
-  'model:dht-handles': () => import('./dht/handles.ts'),
-  'model:dht-members': () => import('./dht/member-changes.ts'),
-  'model:dht-processes': () => import('./dht/process-changes.ts'),
-  'model:dht-disks': () => import('./dht/process-disks.ts'),
-  'model:dht-threads': () => import('./dht/thread-faults.ts'),
-  'model:replica-client': () => import('./replication/client-simulation.ts'),
-  'model:replica-member': () => import('./replication/member-simulation.ts'),
-  'model:handles': () => import('./services/handle-simulation.ts'),
-  'model:defined-service': () => import('./services/service-simulation.ts'),
-  'model:groups': () => import('./kit/groups/simulation.ts'),
-  'model:volumes': () => import('./kit/stores/simulation.ts'),
-  'model:postgres-stores': () => import('./stores/postgres-stores.ts'),
-  'model:postgres-intake': () => import('./queues/intake.ts'),
-  'model:postgres-tables': () => import('./hosts/shared-tables.ts'),
-};
-
-/** Those on PostgreSQL need the packages `pg` and `@electric-sql/pglite`, and take seconds to load. */
+/** The model on PostgreSQL needs the packages `pg` and `@electric-sql/pglite`, and takes seconds to load. */
 export const onDemand = {
-  ...Object.fromEntries(Object.entries(MODULES).map(([name, load]) => [name, async () => (await load()).default])),
   async 'model:postgres'(name: string): Promise<ModelSimulation> {
     const partsOf = (run: Run) => [new QueuePart(run), new EntityPart(run), new WorkflowPart(run)];
     const { onPostgres } = await import('./durable/postgres.ts');

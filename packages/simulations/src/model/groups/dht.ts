@@ -2,8 +2,8 @@
 import type { System } from '@troupe/actors';
 import * as dht from '@troupe/dht/service';
 import type { Placement } from '../../stack/workload.ts';
-import { KeyModel } from '../dht/keys.ts';
 import { codeOf, type Run } from '../run.ts';
+import { KeyModel } from './dht-keys.ts';
 import type { Subject } from './subject.ts';
 
 export class DhtSubject implements Subject<dht.DhtStore> {

@@ -1,0 +1,108 @@
+/** Changes the state from code that cannot save it. Each such change is reported once, and is not saved. */
+import type { BackgroundContext } from '@troupe/entity';
+import { collect } from '../../../packages/simulations/src/model/run.ts';
+import type { Harness, Workload } from './harness.ts';
+import { type Code, Programmable } from './programmable.ts';
+
+interface State {
+  value: unknown;
+}
+
+type Change = (state: State) => void;
+
+const IDLE = 400;
+const REJECTED = ['read', 'async read', 'stream'] as const;
+const REPORTED = ['open stream', 'closing stream', 'background', 'passivated', 'erased', 'late', 'last'] as const;
+type Site = (typeof REJECTED | typeof REPORTED)[number];
+
+export class StateIsolation implements Workload {
+  readonly steps: number = 42;
+  readonly expectedLogs: RegExp = /changed the state|Pass defaults/;
+  readonly operations: Workload['operations'] = {
+    'change a copy of the state': [13, () => this.#change()],
+    'change the defaults': [1, () => this.#changeDefaults()],
+  };
+  readonly #harness: Harness;
+  readonly #entity: Programmable<State>;
+  readonly #onPassivated = new Map<string, Change>();
+  #hasWarned = false;
+
+  constructor(harness: Harness) {
+    this.#harness = harness;
+    const passivated = (state: State, _reason: string, { key }: BackgroundContext): void =>
+      this.#onPassivated.get(key)?.(state);
+    this.#entity = new Programmable<State>(harness, 'Guarded', {
+      init: () => ({ value: 0 }),
+      idle: IDLE,
+      hooks: { passivated },
+    });
+  }
+
+  #changeDefaults(): Promise<void> {
+    this.#harness.defaults = this.#harness.run.deal('defaults', ['0.4', '0.3', undefined]);
+    this.#hasWarned = false;
+    return this.#harness.crash();
+  }
+
+  async #change(): Promise<void> {
+    const harness = this.#harness;
+    const { run, hasLatestDefaults, defaults } = harness;
+    const [key, site] = [`${run.nextId()}`, run.deal('site', [...REJECTED, ...REPORTED])];
+    // The earlier defaults save a late change with the next handler.
+    const leaks = site === 'late' && !hasLatestDefaults;
+    const value = run.deal(`value for ${site}`, [0, 1, leaks ? 2 : () => {}]);
+    const reply = await this.#perform(key, site, (state) => void (state.value = value));
+    await harness.sleep(2 * IDLE);
+    const isRejected = value !== 0 && hasLatestDefaults && REJECTED.some((each) => each === site);
+    const warns = value !== 0 && defaults === undefined && !this.#hasWarned && /read|stream|late|last/.test(site);
+    this.#hasWarned ||= warns;
+    run.expect(
+      'whether the defaults are reported',
+      harness.logs.some((text) => text.includes('own copy of the state')),
+      warns,
+    );
+    run.expect(
+      `the reply, the warnings and the state after a change in ${site}`,
+      [reply, harness.countLogs(/changed the state/), this.#entity.saved(key)?.value ?? 0],
+      [isRejected ? 'TROUPE_ENTITY_READ_ONLY' : undefined, Number(value !== 0), leaks ? value : 0],
+    );
+  }
+
+  async #perform(key: string, site: Site, change: Change): Promise<unknown> {
+    const [harness, entity] = [this.#harness, this.#entity];
+    const later: Code<State> = (state, ctx) => ctx.sleep(5).then(() => change(state));
+    switch (site) {
+      case 'read':
+      case 'async read':
+        return await entity.read(key, site === 'read' ? change : later);
+      case 'background':
+        return await entity.write(key, (state, ctx) => ctx.background('work', () => change(state)));
+      case 'passivated':
+        return await entity.write(key, () => void this.#onPassivated.set(key, change));
+      case 'erased':
+        return await entity.write(key, (state, ctx) => ctx.erase() ?? change(state));
+      case 'late':
+      case 'last':
+        await entity.write(key, (...args) => void later(...args));
+        return site === 'late' ? await harness.sleep(IDLE / 2).then(() => entity.write(key, () => {})) : undefined;
+      default:
+        return await harness.outcome(this.#stream(key, site, change));
+    }
+  }
+
+  async #stream(key: string, site: Site, change: Change): Promise<void> {
+    const code: Code<State> = async function* (state) {
+      try {
+        yield* [1, 2];
+        if (site !== 'closing stream') change(state);
+        yield 3;
+      } finally {
+        if (site === 'closing stream') change(state);
+        if (site === 'open stream') await new Promise(() => {});
+      }
+    };
+    const stream = this.#entity.ref(key).stream.values(this.#entity.payload(code));
+    if (site === 'stream') await collect(stream);
+    else for await (const value of stream) if (value === 3) break;
+  }
+}
