@@ -22,6 +22,7 @@ export function coresText(report: ExplorationReport): string {
   const lines = [
     `${name}: ${count(states)} states, ${count(transitions)} transitions, depth ${depth}, ${count(terminals)} terminal states`,
     `${seconds.toFixed(2)} s, ${count(statesPerSecond)} states/s`,
+    ...exploredLines(report),
     ...Object.entries(report.reached).map(([label, steps]) => `reached after ${steps} steps: ${titleOf(name, label)}`),
     ...report.neverHeld.map((label) => `${neverIn(report.verdict)}: ${titleOf(name, label)}`),
     ...Object.entries(report.undecided).map(([property, why]) => `not decided: ${titleOf(name, property)} (${why})`),
@@ -36,10 +37,25 @@ export function coresText(report: ExplorationReport): string {
   return `${lines.join('\n')}\n`;
 }
 
-function verdictOf({ verdict, bound, violation }: ExplorationReport): string {
+function exploredLines({ explored }: ExplorationReport): string[] {
+  if (explored === undefined) return [];
+  const { nodes, requests, timeouts, clockTicks, faults, fifo } = explored;
+  const allowed = Object.entries(faults).flatMap(([fault, most]) => (most > 0 ? [`${fault} up to ${most}`] : []));
+  const firings = timeouts === null ? 'any number of times' : `up to ${plural(timeouts, 'time')} in all`;
+  return [
+    `explored: ${plural(nodes, 'member')}, ${plural(requests.length, 'call')}, messages in ${fifo ? 'FIFO' : 'any'} order`,
+    ...requests.map((request) => `  call: ${request}`),
+    `  timers: ${timeouts === 0 ? 'never fire' : `fire ${firings}`}${clockTicks > 0 ? `, within ${plural(clockTicks, 'tick')}` : ''}`,
+    `  faults: ${allowed.join(', ') || 'none'}`,
+  ];
+}
+
+const plural = (value: number, noun: string): string => `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
+
+function verdictOf({ verdict, bound, violation, explored }: ExplorationReport): string {
   switch (verdict) {
     case 'holds':
-      return 'holds: in every state';
+      return `holds: in every state${explored ? ' of this configuration. More members, calls, timers or faults may still break it.' : ''}`;
     case 'vacuous':
       return 'VACUOUS: no violation, but a "sometimes" condition was never reached';
     case 'not exhaustive':

@@ -14,8 +14,8 @@ import { actorsText, coresText, progressText } from './explore-text.ts';
 const HELP = `Usage: troupe explore PROTOCOL|MODULE [--bug ID] [--symmetry|--reduction] [--max-states N] [--max-depth N] [--json]
 
 Model-checks a small configuration by breadth-first search. Tries every order of deliveries, timeouts and writes, and
-every fault that the simulation's "exploration" settings allow. Prints the number of states and, if a property is
-violated, the shortest trace to the violation. A step that runs for more than ${EXPLORE_SANDBOX_DEFAULTS.stallMilliseconds / 1_000} s or needs more than
+every fault that the simulation's "exploration" settings allow. Prints that configuration, the number of states
+and the shortest trace to any violation. A step that runs for more than ${EXPLORE_SANDBOX_DEFAULTS.stallMilliseconds / 1_000} s or needs more than
 ${EXPLORE_SANDBOX_DEFAULTS.heapMegabytes} MB of heap is stopped and reported.
 
 Actors cannot be cloned, so a system of actors is rerun from the start for each combination of message order, timers,

@@ -1,8 +1,8 @@
-import type { CoreShape } from '@troupe/protocol';
+import { type CoreShape, nodeId, preview } from '@troupe/protocol';
 import { checkExploration } from '../definition.ts';
 import { simError } from '../errors.ts';
 import { coreCode, guardCores } from '../guards/core-code.ts';
-import type { Simulation } from '../simulation.ts';
+import type { Exploration, Simulation } from '../simulation.ts';
 import { CoreSpace } from './core-space.ts';
 import type { ExplorationReport, ExploreOptions } from './report.ts';
 import { search } from './search.ts';
@@ -44,9 +44,24 @@ export function explore<S extends CoreShape, O>(
   const lower = guardCores();
   const unwatch = coreCode.watch();
   try {
-    return search(name, new CoreSpace(simulation, exploration, options), bounds);
+    const report = search(name, new CoreSpace(simulation, exploration, options), bounds);
+    return { ...report, explored: summaryOf(exploration) };
   } finally {
     unwatch();
     lower();
   }
+}
+
+function summaryOf<S extends CoreShape, O>(exploration: Exploration<S, O>): NonNullable<ExplorationReport['explored']> {
+  const { nodes, timeouts = null, clock, fifo = false } = exploration;
+  const { drops = 0, duplicates = 0, crashes = 0, persistFailures = 0 } = exploration;
+  const requests = exploration.requests?.(Array.from({ length: nodes }, (_, index) => nodeId(`n${index + 1}`))) ?? [];
+  return {
+    nodes,
+    requests: requests.map(({ node, request }) => `${preview(request)} at ${node}`),
+    timeouts,
+    clockTicks: clock === undefined ? 0 : clock.step * clock.steps,
+    faults: { drops, duplicates, crashes, persistFailures },
+    fifo,
+  };
 }

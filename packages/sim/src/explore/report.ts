@@ -85,6 +85,21 @@ export interface ExplorationReport {
    * - `not exhaustive`: no violation was found before the search hit a limit. Unexplored states may have one.
    */
   readonly verdict: 'holds' | 'violated' | 'vacuous' | 'not exhaustive';
+  /** The configuration to which the verdict applies. `exploreModel` has none. */
+  readonly explored?: {
+    /** The number of nodes. */
+    readonly nodes: number;
+    /** Each client request and its node, as text. */
+    readonly requests: readonly string[];
+    /** How often timers could fire, or null if there was no limit. */
+    readonly timeouts: number | null;
+    /** How far the clocks could advance, in ticks. */
+    readonly clockTicks: number;
+    /** How often each fault could happen. */
+    readonly faults: Readonly<Record<'drops' | 'duplicates' | 'crashes' | 'persistFailures', number>>;
+    /** Whether the messages between two nodes arrived in order. */
+    readonly fifo: boolean;
+  };
   /** The limit that stopped the search, if any. */
   readonly bound?: Bound;
   /** The violation, if one was found. */
