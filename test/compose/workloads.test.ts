@@ -63,6 +63,29 @@ it('a protocol cannot pass by rejecting calls', async () => {
   expect(await violationOf(simulation(unreadable, SET), 3)).toContain('answers in the end');
 });
 
+it('a simulation finds a handler that hangs while the others answer', async () => {
+  const locked = protocol({
+    init: () => ({ owner: null as string | null, value: null as unknown }),
+    reads: { get: (state) => state.value },
+    writes: {
+      lock: (state, id: string) => (state.owner ??= id) === id,
+      set: (state, value: unknown) => void (state.value = value),
+    },
+    on: {
+      *write({ at, id, sleep }, value: unknown) {
+        while (!(yield* at(0).lock(id))) yield* sleep(200);
+        yield* at(0).set(value);
+      },
+      read: ({ at }) => at(0).get(),
+    },
+  });
+  // With the longer time, the writes end in a timeout.
+  for (const settleTicks of [2_000, 12_000])
+    expect(await violationOf(simulation(locked, REGISTER, { needsAll: true, settleTicks }), 1)).toContain(
+      'write at n2',
+    );
+});
+
 it('an exploration tells total order from FIFO order', async () => {
   expect((await explore(simulation(bank, BANK))).verdict).toBe('holds');
   expect((await explore(simulation(replicated(bank.definition, durableFifo()), BANK))).verdict).toBe('violated');

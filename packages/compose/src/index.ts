@@ -4,6 +4,7 @@ export type {
   MemberCallOptions,
   MemberCalls,
   OneWayCalls,
+  PartCalls,
   ProtocolContext,
   ProtocolDefinition,
   ProtocolOptions,

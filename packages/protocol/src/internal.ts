@@ -4,6 +4,7 @@ export { isTransient, nextPause, type PauseRange, pauseAfter } from './backoff.t
 export { CRASH_STOPPED } from './crash-stop.ts';
 export { ForwardingPort, needsCopies, needsNoCopies, RecordCopyingPort } from './hand-over.ts';
 export { drawNonce, NONCE } from './nonce.ts';
+export { recoveryOf } from './part-recovery.ts';
 export { problemIn, reportProblem } from './problem.ts';
 export { isBuiltIn, localPrototypeOf } from './realms.ts';
 export {

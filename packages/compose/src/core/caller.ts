@@ -7,10 +7,11 @@ import {
   type Ticks,
   TroupeError,
 } from '@troupe/protocol';
-import { discard, resume } from './execution.ts';
+import { discard, nameOf, resume } from './execution.ts';
 import { type HandlerRequest, has, unknownHandler } from './handlers.ts';
 import { enqueue } from './messages.ts';
 import { failed, type HandlerReply, timedOut } from './outcome.ts';
+import { stepPart } from './parts.ts';
 import type { Action, Answers, MemberState, Round, Step, Task } from './state.ts';
 import { reportUnawaited } from './unawaited.ts';
 
@@ -69,10 +70,16 @@ function advance(step: Step, task: Task): void {
   const wait = resume(step, task);
   if (!('members' in wait)) return endTask(step, task, wait);
   const sequence = step.state.nextSequence++;
-  const { handler, payload, members, size, timeout } = wait;
+  const { handler, payload, members, size, timeout, part } = wait;
   task.round = sequence;
   step.state.rounds.set(sequence, { task: task.number, wait, replies: new Map(), failures: 0, age: 0 });
-  enqueue(step, members, { sequence, handler, payload, isOneWay: false });
+  if (part === undefined) enqueue(step, members, { sequence, handler, payload, isOneWay: false });
+  else {
+    const { now } = step;
+    // The part stops working on the call when this task has stopped waiting.
+    const left = Math.max(0, Math.min(timeout, task.startedAt + task.timeout - now));
+    stepPart(step, part, { kind: 'request', now, id: sequence, request: { handler, payload, timeout: left } });
+  }
   if (size === 0 || timeout !== Infinity) step.out.setTimer(sequence, (size === 0 ? 0 : timeout) as Ticks);
 }
 
@@ -109,9 +116,14 @@ function resultsOf({ wait, replies }: Round): unknown[] {
 export function onRoundTimeout(step: Step, sequence: number): void {
   const round = step.state.rounds.get(sequence);
   if (round === undefined) return;
-  const { handler, members, size, timeout } = round.wait;
+  const { members, size, timeout } = round.wait;
   const needsNoAnswer = members.length === 0 || size === 0;
-  endRound(step, sequence, round, needsNoAnswer ? { value: [] } : timedOut(handler, timeout, missingIn(round)));
+  endRound(
+    step,
+    sequence,
+    round,
+    needsNoAnswer ? { value: [] } : timedOut(nameOf(round.wait), timeout, missingIn(round)),
+  );
 }
 
 function endRound(step: Step, sequence: number, round: Round, reply: HandlerReply): void {
@@ -148,7 +160,7 @@ export function oldestCallTo({ oldest, rounds, nextSequence }: MemberState, memb
   let sequence = oldest.get(member) ?? 0;
   for (; sequence < nextSequence; sequence++) {
     const round = rounds.get(sequence);
-    if (round !== undefined && awaits(round, member)) break;
+    if (round !== undefined && needsSending(round, member)) break;
   }
   oldest.set(member, sequence);
   return sequence;
@@ -156,4 +168,6 @@ export function oldestCallTo({ oldest, rounds, nextSequence }: MemberState, memb
 
 const awaits = ({ wait, replies }: Round, member: NodeId): boolean =>
   !replies.has(member) && wait.members.includes(member);
-const missingIn = (round: Round): NodeId[] => round.wait.members.filter((member) => awaits(round, member));
+/** A part receives a call once, and retransmits by itself. */
+const needsSending = (round: Round, member: NodeId): boolean => round.wait.part === undefined && awaits(round, member);
+const missingIn = (round: Round): NodeId[] => round.wait.members.filter((member) => needsSending(round, member));

@@ -4,7 +4,7 @@ import type { MemberCallOptions, ProtocolContext, Waiting } from './definition.t
 import { type AnyTable, isObject } from './handlers.ts';
 import { enqueue } from './messages.ts';
 import { copy, errorOf, type HandlerReply } from './outcome.ts';
-import type { Step, Task, Wait } from './state.ts';
+import type { Part, Step, Task, Wait } from './state.ts';
 
 /** The execution that a context belongs to. */
 export interface Runner {
@@ -23,6 +23,8 @@ export class Context implements Api {
 
   constructor(runner: Runner) {
     this.#runner = runner;
+    const { parts } = runner.step.program;
+    for (const name in parts) Reflect.set(this, name, this.#partCalls(name, parts[name] as Part));
   }
 
   get self(): NodeId {
@@ -118,9 +120,22 @@ export class Context implements Api {
     );
   }
 
-  #methods<Calls>(call: (handler: string, payload: unknown, options?: MemberCallOptions) => unknown): Calls {
+  #partCalls(part: string, { definition: { on, reads, writes } }: Part): unknown {
+    const members = [this.self];
+    return this.#methods(
+      (handler, payload, options) =>
+        this.#wait({ handler, payload: copy(payload), members, size: 1, timeout: timeoutOf(options), part }, true),
+      // The reads of a `protocol` are for its members only.
+      writes === undefined ? { ...on, ...reads } : on,
+    );
+  }
+
+  #methods<Calls>(
+    call: (handler: string, payload: unknown, options?: MemberCallOptions) => unknown,
+    handlers: AnyTable = this.#runner.step.program.handlers,
+  ): Calls {
     const methods: Record<string, unknown> = {};
-    for (const handler in this.#runner.step.program.handlers)
+    for (const handler in handlers)
       methods[handler] = (payload: unknown, options?: MemberCallOptions) => call(handler, payload, options);
     return methods as Calls;
   }

@@ -1,6 +1,6 @@
 /** The types that the author of a protocol works with. */
 import type { NodeId } from '@troupe/protocol';
-import type { ArgumentsOf, HandlerTable, PayloadOf, ResultOf } from './handlers.ts';
+import type { ArgumentsOf, HandlerTable, None, PayloadOf, ResultOf } from './handlers.ts';
 
 /** The members of a protocol. */
 export interface Group {
@@ -47,6 +47,13 @@ export type OneWayCalls<Handlers> = {
   readonly [K in keyof Handlers]: (...call: ArgumentsOf<PayloadOf<Handlers[K]>, never>) => void;
 };
 
+/** Calls the protocols in `uses`, by name. Each has the handlers that its clients can call. */
+export type PartCalls<Uses> = {
+  readonly [K in keyof Uses]: Uses[K] extends { readonly definition: infer D extends { on: unknown; reads: unknown } }
+    ? MemberCalls<D extends { writes: unknown } ? D['on'] : D['on'] & D['reads']>
+    : never;
+};
+
 /** The first argument of a protocol's generators. A call is retransmitted until it ends, and writes at most once at each member. */
 export interface ProtocolContext<Handlers> extends Group {
   /** The members other than this one. */
@@ -74,31 +81,40 @@ export interface ProtocolContext<Handlers> extends Group {
 }
 
 /** A generator that every member runs periodically. */
-export interface ProtocolTimer<Handlers> {
+export interface ProtocolTimer<Handlers, Uses = None> {
   /** The ticks before the first run, and between the end of a run and the next one. */
   readonly every: number;
   /** If it throws anything but a timeout or a `Refusal`, that is logged, and health is degraded until a run succeeds. */
-  readonly run: (context: ProtocolContext<Handlers>) => Waiting<unknown>;
+  readonly run: (context: ProtocolContext<Handlers> & PartCalls<Uses>) => Waiting<unknown>;
 }
 
 /** The argument of `protocol`. Write the fields in this order, so that their types are inferred. */
-export interface ProtocolDefinition<State, Reads, Writes, On> {
+export interface ProtocolDefinition<State, Reads, Writes, On, Uses = None> {
   /** The name in traces and reports. @default 'protocol' */
   readonly name?: string;
-  /** Returns a new member's state, as plain data. */
+  /**
+   * Results of `protocol` or `replicated`, which run on the same members. Generators find them in their context. The
+   * names identify their stored data.
+   */
+  readonly uses?: Uses & Record<string, { readonly definition: { readonly on: unknown } }>;
+  /** Returns a new member's state, as plain data. A protocol without `reads` and `writes` can omit it. */
   readonly init: (group: Group) => State;
   /** Handlers that members call, and that do not change the state. */
   readonly reads?: Reads & HandlerTable<NoInfer<State>, [CallContext]>;
   /** Handlers that members call to change the state. They run again to recover it, so they must be deterministic. */
   readonly writes?: Writes & HandlerTable<NoInfer<State>, [CallContext]>;
   /** Generators that answer clients. They must be deterministic, and a crash ends them. */
-  // biome-ignore lint/suspicious/noExplicitAny: each handler declares its own payload.
-  readonly on: On & Record<string, (context: ProtocolContext<Reads & Writes>, payload: any) => Waiting<unknown>>;
+  readonly on: On &
+    Record<
+      string,
+      // biome-ignore lint/suspicious/noExplicitAny: each handler declares its own payload.
+      (context: ProtocolContext<Reads & Writes> & PartCalls<NoInfer<Uses>>, payload: any) => Waiting<unknown>
+    >;
   /** Periodic work, by name. */
-  readonly timers?: Record<string, ProtocolTimer<Reads & Writes>>;
+  readonly timers?: Record<string, ProtocolTimer<Reads & Writes, NoInfer<Uses>>>;
   /**
    * Returns the state of a member that has lost its store, from the states of all others. It must keep every promise
-   * that the member may have made. Without it, `storage.join` is rejected.
+   * that the member may have made. Without it, `storage.join` is rejected. A protocol without `init` needs none.
    */
   readonly rebuild?: (others: State[], group: Group) => NoInfer<State>;
 }

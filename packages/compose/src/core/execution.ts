@@ -6,9 +6,9 @@ import { fingerprint, preview, TroupeError } from '@troupe/protocol';
 import { Context, type Runner } from './context.ts';
 import type { Waiting } from './definition.ts';
 import { composeError } from './errors.ts';
-import { mustBe } from './handlers.ts';
+import { has, mustBe } from './handlers.ts';
 import { copy, failed, type HandlerReply } from './outcome.ts';
-import type { Action, Step, Task, Wait } from './state.ts';
+import type { Action, Part, Program, Step, Task, Wait } from './state.ts';
 
 /** Bounds a task's history, and ends a loop of calls that never leaves its member. */
 const ACTIONS_MAX = 10_000;
@@ -53,10 +53,13 @@ class Execution implements Runner {
       return this.#run();
     } catch (error) {
       const missed = this.task.history[this.#position];
-      return failed(
+      const reply = failed(
         this.#mistake ?? (missed ? this.#differs(missed, `an exception (${error})`) : error),
         this.task.handler,
       );
+      const isMisleading =
+        promisesNoEffect(reply) && this.task.history.some((action) => mayHaveWritten(step.program, action));
+      return isMisleading ? { error: { ...reply.error, kind: 'failed' } } : reply;
     }
   }
 
@@ -118,7 +121,7 @@ class Execution implements Runner {
 
   #mustHaveWaited(): void {
     if (this.#created !== undefined)
-      throw this.#invalid(`did not wait for '${this.#created.handler}'. Put yield* before it, or use tell`);
+      throw this.#invalid(`did not wait for '${nameOf(this.#created)}'. Put yield* before it, or use tell`);
   }
 
   #invalid(problem: string): TroupeError {
@@ -135,5 +138,17 @@ class Execution implements Runner {
   }
 }
 
+export const nameOf = ({ part, handler }: Wait): string => (part === undefined ? handler : `${part}.${handler}`);
+
+/** These kinds tell a client that its request had no effect. */
+const promisesNoEffect = (reply: HandlerReply | null): boolean =>
+  reply !== null && 'error' in reply && (reply.error.kind === 'invalid' || reply.error.kind === 'overloaded');
+
+function mayHaveWritten({ writes, parts }: Program, { input, reply }: Action): boolean {
+  if (!('handler' in input)) return input[0] === 'tell';
+  if (input.part === undefined) return has(writes, input.handler);
+  return has((parts[input.part] as Part).definition.on, input.handler) && !promisesNoEffect(reply);
+}
+
 const textOf = (input: Action['input']): string =>
-  'handler' in input ? `${input.handler}(${preview(input.payload)}) at [${input.members}]` : preview(input);
+  'handler' in input ? `${nameOf(input)}(${preview(input.payload)}) at [${input.members}]` : preview(input);

@@ -1,5 +1,13 @@
 /** The result of a handler as plain data, which can be sent, stored and compared between replicas. */
-import { clonePlain, type ErrorCode, type ErrorKind, isTroupeError, preview, TroupeError } from '@troupe/protocol';
+import {
+  classNamed,
+  clonePlain,
+  type ErrorCode,
+  type ErrorKind,
+  isTroupeError,
+  preview,
+  TroupeError,
+} from '@troupe/protocol';
 import { plainCopy } from '@troupe/state-machine';
 
 /** The fields of the `TroupeError` that a failed handler gives its caller. */
@@ -42,8 +50,13 @@ export function timedOut(handler: string, timeout: number, missing: Iterable<str
   return { error: { code: 'TROUPE_PROTOCOL_TIMEOUT', kind: 'outcome-unknown', message, data: { handler, members } } };
 }
 
-export const errorOf = ({ code, kind, message, data }: HandlerFailure): TroupeError =>
-  new TroupeError(code, message, { kind, data: copy(data) });
+export function errorOf({ code, kind, message, data }: HandlerFailure): TroupeError {
+  // A core cannot import the package that defines Refusal.
+  const refusal = code === 'TROUPE_REFUSED' ? classNamed('troupe:Refusal') : undefined;
+  return refusal === undefined
+    ? new TroupeError(code, message, { kind, data: copy(data) })
+    : new (refusal.type as unknown as new (message: string, data: object) => TroupeError)(message, copy(data));
+}
 
 const EXPECTED: readonly string[] = ['TROUPE_REFUSED', 'TROUPE_PROTOCOL_TIMEOUT', 'TROUPE_SERVICE_OVERLOADED'];
 

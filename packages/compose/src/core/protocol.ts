@@ -4,12 +4,15 @@ import { copyValue, needsNoCopies } from '@troupe/protocol/internal';
 import { beginIncarnation, fold, initialStore, onCalls, rebuiltStore, write } from './callee.ts';
 import { oldestCallTo, onAnswers, onPeriod, onRequest, onRoundTimeout, startQueued, startTask } from './caller.ts';
 import type { Group, ProtocolDefinition, ProtocolOptions } from './definition.ts';
-import { checkFields, checkHandlers, type Defined, mustBe, mustHaveFormat, type None } from './handlers.ts';
+import { checkFields, checkHandlers, type Defined, isObject, mustBe, mustHaveFormat, type None } from './handlers.ts';
 import { isMessage, pagesOf } from './messages.ts';
+import { checkParts, routeToPart, stepPart } from './parts.ts';
 import type { Call, Calls, Member, MemberState, Program, Protocol, Step, Stored } from './state.ts';
+import { type OwnCore, withStoredParts } from './stored-parts.ts';
 
 const FIELDS = {
   name: 'string',
+  uses: 'object',
   init: 'function',
   reads: 'object',
   writes: 'object',
@@ -17,6 +20,12 @@ const FIELDS = {
   timers: 'object',
   rebuild: 'function',
 };
+
+/** @internal */
+type WithOptionalInit<Definition extends { init: unknown }> = Omit<Definition, 'init'> &
+  Partial<Pick<Definition, 'init'>>;
+
+const noState = (): object => ({});
 
 /**
  * Defines a protocol whose members each keep a durable state and call each other. It returns a core (a sans-I/O protocol
@@ -39,12 +48,21 @@ const FIELDS = {
  * });
  * ```
  */
-export function protocol<State extends object, On, Reads = None, Writes = None>(
-  definition: ProtocolDefinition<State, Reads, Writes, On>,
+export function protocol<State extends object, On, Reads = None, Writes = None, Uses = None>(
+  given: WithOptionalInit<ProtocolDefinition<State, Reads, Writes, On, Uses>>,
 ): Core<Protocol<State, On>> &
-  Defined<ProtocolDefinition<State, Reads, Writes, On>, { reads: Reads; writes: Writes; on: On }> {
+  Defined<ProtocolDefinition<State, Reads, Writes, On, Uses>, { uses: Uses; reads: Reads; writes: Writes; on: On }> {
+  const isStateless = isObject(given) && (given.init ?? given.reads ?? given.writes) === undefined;
+  const definition = (isStateless ? { ...given, init: noState } : given) as ProtocolDefinition<
+    State,
+    Reads,
+    Writes,
+    On
+  >;
   checkFields('protocol', definition, FIELDS);
-  const { name = 'protocol', init, reads = {}, writes = {}, on, timers = {}, rebuild } = definition;
+  const { name = 'protocol', uses = {}, init, reads = {}, writes = {}, on, timers = {} } = definition;
+  const { rebuild = Object.is(init, noState) && Object.keys(writes).length === 0 ? noState : undefined } = definition;
+  const parts = checkParts(uses as Program['parts']);
   checkHandlers([reads, writes], false);
   checkHandlers([on], true);
   for (const [key, timer] of Object.entries(timers)) {
@@ -55,8 +73,8 @@ export function protocol<State extends object, On, Reads = None, Writes = None>(
     );
     checkHandlers([{ [`timers.${key}.run`]: timer.run }], true);
   }
-  const program = { writes, handlers: { ...reads, ...writes }, on, timers } as unknown as Program;
-  const core: Core<Member> = {
+  const program = { parts, writes, handlers: { ...reads, ...writes }, on, timers } as unknown as Program;
+  const core: OwnCore = {
     name,
     rejectsOlderCopy: true,
     init: (options, durable) =>
@@ -67,7 +85,7 @@ export function protocol<State extends object, On, Reads = None, Writes = None>(
     fold: (durable, record) => fold(program.writes, durable, record),
     step(state, event, out) {
       const step: Step = { program, state, now: event.now, out, outbox: new Map(), answers: [] };
-      dispatch(step, event);
+      if (state.parts === undefined || !routeToPart(step, event)) dispatch(step, event);
       flush(step);
     },
   };
@@ -77,7 +95,10 @@ export function protocol<State extends object, On, Reads = None, Writes = None>(
       const states = others.map(({ data }) => data as State);
       return rebuiltStore(groupOf(options), rebuild(states, groupOf(options)), others);
     };
-  return needsNoCopies({ ...core, definition: { ...definition, reads, writes } }) as never;
+  return needsNoCopies({
+    ...withStoredParts(core, parts),
+    definition: { ...definition, uses, reads, writes },
+  }) as never;
 }
 
 function groupOf({ self, nodes }: Group): Group {
@@ -114,6 +135,7 @@ function dispatch(step: Step, event: Event<Member>): void {
   switch (event.kind) {
     case 'start':
       for (const [name, { every }] of Object.entries(step.program.timers)) out.setTimer(`every ${name}`, every);
+      for (const name in step.program.parts) stepPart(step, name, event);
       return beginIncarnation(step);
     case 'request':
       return onRequest(step, event);

@@ -1,5 +1,5 @@
 /** The state, messages and records of a core from `protocol`. */
-import type { Effects, NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
+import type { AnyShape, Core, Effects, NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
 import type { Group, ProtocolOptions } from './definition.ts';
 import type { AnyTable, Guarded, HandlerRequest, RequestsOf } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
@@ -70,6 +70,8 @@ export interface Wait {
   readonly members: readonly NodeId[];
   readonly size: number;
   readonly timeout: number;
+  /** The part that is called. Its reply counts as the answer of this member. */
+  readonly part?: string;
 }
 
 /** @internal One thing that a generator did, and its result. */
@@ -123,6 +125,8 @@ export interface MemberState<State = unknown> extends Stored<State> {
   writing: { readonly record: LogRecord; readonly held: Held } | null;
   /** The timers and one-way handlers whose last run failed. */
   readonly failing: Set<string>;
+  /** The states of the protocols in `uses`, if there are any. */
+  parts?: Readonly<Record<string, unknown>>;
 }
 
 /** @internal */
@@ -143,8 +147,19 @@ export type Member<State = unknown, Request = HandlerRequest> = Shape<{
 /** The shape of the core that `protocol` returns. A member's state is `state.data`. */
 export type Protocol<State, On> = Member<State, RequestsOf<On>>;
 
+/** A core from `protocol` or `replicated`. Only the definition of the former has `writes`. */
+export interface Part extends Core<AnyShape> {
+  readonly definition: {
+    readonly uses?: Program['parts'];
+    readonly on: AnyTable;
+    readonly reads: AnyTable;
+    readonly writes?: AnyTable;
+  };
+}
+
 /** A validated definition. */
 export interface Program {
+  readonly parts: Readonly<Record<string, Part>>;
   readonly writes: AnyTable;
   /** The reads and the writes. */
   readonly handlers: AnyTable;

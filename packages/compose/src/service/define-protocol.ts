@@ -14,8 +14,11 @@ import type { HandlerReply } from '../core/outcome.ts';
 import { findTable } from '../core/replicated.ts';
 import { type Asking, type ProtocolService, type Send, withAsk } from './ask.ts';
 
-/** @internal */
-export type HandlerShape = GroupShape & { Request: HandlerRequest; Reply: HandlerReply };
+/** @internal An operator such as `withSnapshots` adds requests and replies of its own. */
+export type HandlerShape<Other = { readonly kind: string }> = GroupShape & {
+  Request: HandlerRequest | Other;
+  Reply: HandlerReply | Other;
+};
 
 /**
  * Defines a service that runs a core from `protocol`, on threads or across processes, in memory or on disk. It is
@@ -37,7 +40,7 @@ export function defineProtocol<S extends HandlerShape, Details = undefined>(
 > {
   mustBeObject('the settings of defineProtocol', settings);
   const reads = findTable(core)?.reads ?? {};
-  const isReadOnly = (request: HandlerRequest): boolean => has(reads, request?.handler);
+  const isReadOnly = (request: unknown): boolean => has(reads, (request as HandlerRequest)?.handler);
   const service = defineService<S, Details>(meta, name, core as never, { isReadOnly, ...settings });
   const { tickMilliseconds = 1 } = settings;
   const send: Send<CoreHandle<AnyShape, Details>> = (handle, { handler, payload }, options?: CoreRequestOptions) => {

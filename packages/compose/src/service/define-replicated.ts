@@ -25,15 +25,20 @@ export type Replication = 'raft' | 'paxos' | 'pbft' | 'broadcast';
 /** @internal */
 type OnMachine<Handle, Start, Attach, Request> = ProtocolService<
   Handle & Asking<Request, RequestOptions>,
-  Omit<Start, 'machine'>,
-  Omit<Attach, 'machine'>
+  Start extends unknown ? Omit<Start, 'machine'> : never,
+  Attach extends unknown ? Omit<Attach, 'machine'> : never
 >;
 
 /** @internal */
 interface Services<S extends HandlerShape, C = S['Request'], R = HandlerReply> {
   raft: OnMachine<raft.RaftHandle<C, C, R, R>, raft.StartOptions<C, C, R, R>, raft.AttachOptions<C, C, R, R>, C>;
   paxos: OnMachine<paxos.PaxosHandle<C, C, R, R>, paxos.StartOptions<C, C, R, R>, paxos.AttachOptions<C, C, R, R>, C>;
-  pbft: OnMachine<pbft.PbftHandle<C, C, R, R>, pbft.StartOptions<C, C, R, R>, pbft.AttachOptions<C, C, R, R>, C>;
+  pbft: OnMachine<
+    pbft.PbftHandle<C, C, R, R>,
+    pbft.StartOptions<C, C, R, R> | pbft.PartyStartOptions<C, C, R, R>,
+    pbft.AttachOptions<C, C, R, R> | pbft.PartyOptions<C, C, R, R>,
+    C
+  >;
   broadcast: ProtocolService<
     CoreHandle<S, unknown> & Asking<C, CoreRequestOptions>,
     ServiceStartOptions<S>,

@@ -8,6 +8,7 @@ import { type CallsOf, type ClientHistory, newHistory, noteCall } from '@troupe/
 import { type HandlerRequest, mustBe } from '../core/handlers.ts';
 import { defectIn, type HandlerReply } from '../core/outcome.ts';
 import { findTable } from '../core/replicated.ts';
+import type { Part } from '../core/state.ts';
 import type { HandlerShape } from '../service/define-protocol.ts';
 import { handlersOf, type Workload } from './workload.ts';
 
@@ -19,14 +20,21 @@ export interface WorkloadOptions {
   readonly needsAll?: boolean;
   /** Overrides single limits of `DURABILITY_FAULTS`. */
   readonly faults?: SomeFaults;
-  /** The time without faults before the final calls, and the time that those get. @default 2000 */
+  /** The time without faults before the final calls, and the time that each later call gets. @default 2000 */
   readonly settleTicks?: number;
 }
 
 /** What the observer of `simulation` records. */
 export interface WorkloadHistory extends ClientHistory {
-  /** The calls that end the run, with their replies once they have arrived. */
+  /** The final calls of the last handler, with their replies once they have arrived. */
   readonly finals: Map<RequestId, HandlerReply | null>;
+  /** The calls of the other handlers, which follow the final calls and test only progress. */
+  probes?: {
+    /** The number of earlier events. */
+    readonly from: number;
+    /** The handler and the member of each call that has no reply, or that timed out. */
+    readonly unanswered: Map<RequestId, string>;
+  };
   /** The message of the first failure other than a timeout or a `Refusal`. */
   defect: string | null;
 }
@@ -38,15 +46,15 @@ const CALLS_PER_CLIENT = 16;
 const CLIENT_TIMEOUT = 300;
 const KEYS = ['a', 'b'] as const;
 /** Total order needs a leader. The explorer branches on every possible election timeout, so that is short. */
-const ONE_ELECTION = {
-  timeouts: 1,
+const SHORT_ELECTIONS = {
   fifo: true,
   instead: { options: (self: NodeId, nodes: readonly NodeId[]) => ({ self, nodes, electionTimeoutTicks: 2 }) },
 };
 
 /**
  * Creates a simulation of a core from `protocol` or `replicated`. Clients call random members under crashes, power losses,
- * disk faults and partitions. The results must pass the workload's check, and every member must answer in the end.
+ * disk faults and partitions. The results must pass the workload's check, and in the end every handler must
+ * answer at every running member.
  *
  * Make it a module's default export, for `troupe sim` and `troupe explore`. Spread it to replace any field.
  *
@@ -66,6 +74,8 @@ export function simulation<S extends HandlerShape>(
   if (!Number.isSafeInteger(settleTicks) || settleTicks < 1)
     throw optionInvalid('settleTicks', 'a positive integer', settleTicks);
   const finalAt = SAFETY_TICKS + settleTicks;
+  const schedule = { finalAt, probeAt: finalAt + settleTicks };
+  const elections = tablesIn(core);
   const requestOf: RequestOf = (index, n, key) => {
     const handler = handlers.at(index) as string;
     return { handler, payload: workload.calls[handler]?.(n, key) };
@@ -86,14 +96,14 @@ export function simulation<S extends HandlerShape>(
       disks: { ...DURABILITY_FAULTS.disks, ...faults?.disks },
     },
     safetyTicks: SAFETY_TICKS,
-    livenessTicks: 2 * settleTicks,
-    clients: (world) => startClients(world, requestOf, handlers.length, finalAt),
-    observer: observerOf(finalAt, callsOf(workload)),
+    livenessTicks: (handlers.length > 1 ? 3 : 2) * settleTicks,
+    clients: (world) => startClients(world, requestOf, handlers.length, schedule),
+    observer: observerOf(schedule, callsOf(workload)),
     always: { 'no handler fails': ({ observed }) => observed.defect ?? true },
     finally: {
-      [workload.property]: ({ observed: { events, finals } }) =>
+      [workload.property]: ({ observed: { events, finals, probes } }) =>
         workload.check(
-          historyOf(events),
+          historyOf(events.slice(0, probes?.from)),
           [...finals.values()].flatMap((reply) => (reply !== null && 'value' in reply ? [reply.value] : [])),
         ),
       'every running member answers in the end': ({ observed }) =>
@@ -101,11 +111,15 @@ export function simulation<S extends HandlerShape>(
           .values()
           .every((reply) => reply !== null && ('value' in reply || (!workload.isEventual && isRefusal(reply)))) ||
         'A call got no result after the faults had ended. If the protocol needs all members, pass needsAll: true.',
+      'every handler answers in the end': ({ observed: { probes } }) =>
+        !probes?.unanswered.size ||
+        `These calls got no result after the faults had ended: ${[...probes.unanswered.values()].join(', ')}. Look for a deadlock. If the protocol needs all members, pass needsAll: true.`,
     },
     sometimes: { 'a call succeeds': ({ observed }) => observed.events.some(({ type }) => type === 'ok') },
     exploration: {
       nodes: 2,
-      ...(findTable(core) === undefined ? { timeouts: 0 } : ONE_ELECTION),
+      timeouts: elections,
+      ...(elections > 0 && SHORT_ELECTIONS),
       requests: (members) =>
         members.map((node, index) => ({ node, request: requestOf(index % handlers.length, index + 1, KEYS[0]) })),
     },
@@ -113,9 +127,20 @@ export function simulation<S extends HandlerShape>(
   return built as never;
 }
 
+function tablesIn(core: object): number {
+  if (findTable(core) !== undefined) return 1;
+  return Object.values((core as Partial<Part>).definition?.uses ?? {}).reduce((sum, part) => sum + tablesIn(part), 0);
+}
+
+/** The probes come last, because their writes could repair a divergence that the final calls must see. */
+interface Schedule {
+  readonly finalAt: number;
+  readonly probeAt: number;
+}
+
 type RequestOf = (handler: number, n: number, key: string) => HandlerRequest;
 
-function startClients(world: ClientWorld<AnyShape>, requestOf: RequestOf, handlers: number, finalAt: number): void {
+function startClients(world: ClientWorld<AnyShape>, requestOf: RequestOf, handlers: number, schedule: Schedule): void {
   let n = 0;
   const call = (left: number): void => {
     if (left === 0 || world.now >= SAFETY_TICKS) return;
@@ -136,13 +161,18 @@ function startClients(world: ClientWorld<AnyShape>, requestOf: RequestOf, handle
   const begin = world.choose('begin', 200);
   for (let client = 0; client < CLIENTS; client++)
     world.after(begin + world.choose('first call', 20), () => call(CALLS_PER_CLIENT));
-  for (const [index, node] of world.nodes.entries())
-    world.after(finalAt, () => world.request(node, requestOf(-1, ++n, KEYS[index % KEYS.length] as string)));
+  for (const [index, node] of world.nodes.entries()) {
+    const key = KEYS[index % KEYS.length] as string;
+    for (let handler = 0; handler < handlers; handler++)
+      world.after(handler === handlers - 1 ? schedule.finalAt : schedule.probeAt, () =>
+        world.request(node, requestOf(handler, ++n, key)),
+      );
+  }
 }
 
 const isRefusal = (reply: HandlerReply): boolean => 'error' in reply && reply.error.code === 'TROUPE_REFUSED';
 
-const callsOf = ({ refusalOutput }: Workload): CallsOf<HandlerShape> => ({
+const callsOf = ({ refusalOutput }: Workload): CallsOf<HandlerShape<never>> => ({
   call: ({ handler, payload }) => ({ f: handler, ...(payload !== undefined && { value: payload }) }),
   answer(reply) {
     if ('value' in reply) return { type: 'ok', output: reply.value ?? null };
@@ -152,14 +182,22 @@ const callsOf = ({ refusalOutput }: Workload): CallsOf<HandlerShape> => ({
   },
 });
 
-function observerOf(finalAt: number, calls: CallsOf<HandlerShape>): Observer<AnyShape, WorkloadHistory> {
+function observerOf(
+  { finalAt, probeAt }: Schedule,
+  calls: CallsOf<HandlerShape<never>>,
+): Observer<AnyShape, WorkloadHistory> {
   return {
     init: () => ({ ...newHistory(), finals: new Map(), defect: null }),
     on(history, occurrence, now) {
-      noteCall<HandlerShape>(history, occurrence, calls);
-      if (occurrence.kind === 'request' && now >= finalAt) history.finals.set(occurrence.id, null);
+      if (occurrence.kind === 'request' && now >= probeAt) {
+        history.probes ??= { from: history.events.length, unanswered: new Map() };
+        history.probes.unanswered.set(occurrence.id, `${occurrence.request.handler} at ${occurrence.node}`);
+      } else if (occurrence.kind === 'request' && now >= finalAt) history.finals.set(occurrence.id, null);
+      noteCall<HandlerShape<never>>(history, occurrence, calls);
       if (occurrence.kind !== 'reply') return;
-      if (history.finals.has(occurrence.id)) history.finals.set(occurrence.id, occurrence.reply);
+      if (occurrence.reply.error?.code !== 'TROUPE_PROTOCOL_TIMEOUT') history.probes?.unanswered.delete(occurrence.id);
+      if (history.probes === undefined && history.finals.has(occurrence.id))
+        history.finals.set(occurrence.id, occurrence.reply);
       history.defect ??= defectIn(occurrence.reply) ?? null;
     },
   };

@@ -17,7 +17,7 @@ export interface Workload {
   readonly property: string;
   /**
    * By handler: returns a payload, from a unique positive integer and a key. A benchmark measures the first handler.
-   * A simulation calls all, and ends with a call of the last one at every member.
+   * A simulation calls all, and the final calls use the last one at every member. Then every handler must answer once more.
    */
   readonly calls: Readonly<Record<string, (n: number, key: string) => unknown>>;
   /** Whether members only converge. In a simulation, every member is then up in the end. @default false */
@@ -28,7 +28,7 @@ export interface Workload {
    * Checks a simulated run. Returns true, or else false or an explanation.
    *
    * @param history has the handler as `f` and the payload as `value`. A result of undefined appears as null.
-   * @param finals the results of the calls that end the run. An exploration has none.
+   * @param finals the results of the final calls. An exploration has none.
    */
   readonly check: (history: History<Call, unknown>, finals: readonly unknown[]) => boolean | string;
   /** Checks a benchmark, whose history is too long for `check`. Without it, the results are not verified. */
