@@ -26,7 +26,7 @@ export interface LayeringInput {
   readonly tools: readonly string[];
 }
 
-/** A test may start a system, load a simulation and use the shared set-up. Fixtures may not, because they are compiled with their package. */
+/** A test or an injected bug may start a system, load a simulation and use the shared set-up. Fixtures may not, because they are compiled with their package. */
 const FOR_TESTS: readonly string[] = ['troupe', '@troupe/simulations', '@troupe/test'];
 
 export function checkLayering(input: LayeringInput): Finding[] {
