@@ -15,7 +15,7 @@ export interface Gap extends Mutation {
   readonly isReached: boolean;
 }
 
-function seedsFor(mutations: readonly Mutation[]): Seed[] {
+export function seedsFor(mutations: readonly Mutation[]): Seed[] {
   const counts = new Map(
     mutations.flatMap(({ file, searches }) =>
       searches ? Object.entries(searches) : simulationsOf(file).map((name) => [name, seedsOf(name).count] as const),

@@ -6,6 +6,7 @@ import { RandomChooser } from '../../packages/sim/src/choices/random-chooser.ts'
 import { COMPILE_CACHE } from '../run-tool.ts';
 import { readPackages } from '../workspace.ts';
 import { describeGaps, findGaps } from './gaps.ts';
+import { findAlarms } from './harmless.ts';
 import { type Mutation, mutationsOf } from './mutations.ts';
 import { begin, type Failure, type Mutant, type Progress, Search } from './search.ts';
 import { isTarget, simulationsOf } from './targets.ts';
@@ -18,14 +19,16 @@ Applies one mutation at a time to the services, and runs the related simulations
   --sample N           the number of random mutations (default: 10, or all with --gaps)
   --seed S             selects the sample (default: 0)
   --file FILE          applies known mutations instead, from a JSON list of { id, file, old, new }
+  --harmless           applies all changes of --file at once, and lists the seeds that fail
   --simulation NAME=N  runs N seeds of this simulation or module instead of CI's, and can be repeated
   --gaps               runs each seed only once, and lists the mutations that would change no value
   --results FILE       saves the results after each seed, and resumes from them
   --workers N          the seeds that run concurrently (default: one for each CPU core)
   --list               prints the mutations in the form that --file reads, and runs nothing
-  --json               prints JSON with the lists "caught" and "survived", or "gaps"
+  --json               prints JSON with the lists "caught" and "survived", "gaps" or "alarms"
 
-Exits with 1 if a known mutation survives, and with 2 after an error or if a seed fails without a mutation.`;
+Exits with 1 if a known mutation survives or a harmless change fails a seed. Exits with 2 after an error, or if a seed
+fails without a mutation.`;
 
 function readKnown(path: string): Mutation[] {
   const list: unknown = JSON.parse(readFileSync(path, 'utf8'));
@@ -80,6 +83,16 @@ interface Settings {
   readonly results?: string;
 }
 
+async function printAlarms(changes: readonly Mutation[], { workers, json }: Settings): Promise<void> {
+  const alarms = await findAlarms(changes, workers, ({ simulation, seed }, count) =>
+    console.error(`${simulation}, seed ${seed}: ${count} alarms`),
+  );
+  const lines = alarms.map(({ simulation, seed, failure }) => `${simulation}, seed ${seed}: ${failure}`);
+  if (json === true) console.log(JSON.stringify({ alarms }, null, 2));
+  else console.log([...lines, `alarms: ${alarms.length}, with ${changes.length} changes`].join('\n'));
+  if (alarms.length > 0) process.exitCode = 1;
+}
+
 /** Returns the seeds that fail without a mutation. */
 async function printGaps(mutations: readonly Mutation[], { workers, json }: Settings): Promise<Failure[]> {
   const { gaps, broken } = await findGaps(mutations, workers, ({ simulation, seed }, left) =>
@@ -122,6 +135,7 @@ async function main(): Promise<void> {
       file: text,
       simulation: { ...text, multiple: true },
       gaps: flag,
+      harmless: flag,
       results: text,
       workers: text,
       list: flag,
@@ -132,6 +146,8 @@ async function main(): Promise<void> {
   if (values.help === true) return console.log(USAGE);
   const { sample, seed = '0', workers = `${availableParallelism()}`, file: known, gaps = false } = values;
   if (gaps && values.results !== undefined) throw new Error('--gaps cannot resume. Leave out --results.');
+  if (values.harmless === true && (known === undefined || gaps || values.results !== undefined))
+    throw new Error('--harmless needs --file, and cannot be combined with --gaps or --results.');
   const isSelected = ({ id, file }: Mutation): boolean =>
     positionals.length === 0 || positionals.some((filter) => id.includes(filter) || file.includes(filter));
   const count = gaps && sample === undefined ? Infinity : integer('sample', sample ?? '10', 1);
@@ -145,6 +161,7 @@ async function main(): Promise<void> {
   if (unlisted) throw new Error(`No simulation is listed for ${unlisted.file}. Add one to targets.ts.`);
   Object.assign(process.env, COMPILE_CACHE);
   const settings = { ...values, workers: integer('workers', workers, 1) };
+  if (values.harmless === true) return await printAlarms(mutations, settings);
   for (const broken of await (gaps ? printGaps : printMutants)(mutations, settings)) {
     console.error(`Seed ${broken.seed} of ${broken.simulation} fails without a mutation: ${broken.failure}`);
     process.exitCode = 2;

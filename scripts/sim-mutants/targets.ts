@@ -7,7 +7,6 @@ const both = (...services: string[]): string[] => services.flatMap((name) => [`s
 /** By package, with the simulation that is most likely to catch a mistake first. */
 const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
   entity: [
-    'entity:sharding',
     ...models('entity-runtime', 'hosts', 'workers', 'runtime', 'stores', 'entity', 'queue', 'workflow'),
     ...models('queue-clients', 'workflow-crashes', 'workflow-moves'),
     ...models('postgres', 'postgres-stores', 'postgres-intake', 'postgres-tables'),
@@ -29,7 +28,7 @@ const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
     ...both('queue'),
   ],
   workflow: [
-    ...models('workflow-timeline', 'workflow-batches', 'workflow-crashes', 'workflow-moves', 'workflow', 'postgres'),
+    ...models('workflow-timeline', 'workflow-crashes', 'workflow-moves', 'workflow', 'postgres'),
     'workflow:programs',
     'deployment',
     'workflow',

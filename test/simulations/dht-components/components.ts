@@ -3,19 +3,24 @@
  * store hides most of their mistakes: a read that misses shared memory is sent as a message, and requests are retried.
  */
 import { defineProcessSimulation } from '@troupe/sim';
-import { catchUp, rebalancer, reconcileLoop } from './control-loops.ts';
 import { crdts, crdtWriters } from './crdts.ts';
-import { lastReplicas, memoryGuard, processVoters } from './members.ts';
+import { lastReplicas } from './last-replicas.ts';
 import { publisher, readTable } from './read-tables.ts';
-import { quorumReader, readBudget, tableRegistry } from './readers.ts';
+import { quorumReader, tableRegistry } from './readers.ts';
+import { rebalancer } from './rebalancer.ts';
 import { recordLog } from './records.ts';
-import { batchSender, memberRefs, usageReports } from './senders.ts';
 import { Trial } from './trial.ts';
 
 const MODELS: readonly ((trial: Trial) => void | Promise<void>)[] = [
-  ...[readTable, publisher, quorumReader, readBudget, tableRegistry, recordLog, crdts, crdtWriters],
-  ...[batchSender, memberRefs, usageReports, rebalancer, reconcileLoop, catchUp],
-  ...[processVoters, lastReplicas, memoryGuard],
+  readTable,
+  publisher,
+  quorumReader,
+  tableRegistry,
+  recordLog,
+  crdts,
+  crdtWriters,
+  rebalancer,
+  lastReplicas,
 ];
 
 export default defineProcessSimulation<Record<string, unknown>, Trial>({

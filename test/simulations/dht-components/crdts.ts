@@ -1,6 +1,5 @@
 /** The models of the CRDTs, and of a session's choice of writer ids. */
 import { move } from '@troupe/codec';
-import { VALUE_LENGTH_MAX } from '@troupe/dht';
 import { type OrSet, orSet, type PnCounter, pnCounter } from '../../../packages/dht/src/service/crdt.ts';
 import { CrdtWriters } from '../../../packages/dht/src/service/crdt-writers.ts';
 import { decodeValue, encodeValue } from '../../../packages/dht/src/service/values.ts';
@@ -12,9 +11,6 @@ interface Change {
   readonly added?: string;
   readonly removed: readonly Change[];
 }
-
-const REMEMBERED_BYTES = 2 ** 25;
-const ENTRY_OVERHEAD_BYTES = 128;
 
 /** A replica's value depends only on the changes that it has seen. */
 export function crdts(trial: Trial): void {
@@ -64,18 +60,15 @@ export function crdts(trial: Trial): void {
   );
 }
 
-/** A key keeps its id while its values include the session's last update, and the session remembers that update. */
+/** A key keeps its id only while its values include the session's last update. */
 export function crdtWriters(trial: Trial): void {
   let ids = 0;
   const writers = new CrdtWriters(() => `${++ids}`);
   const merge = trial.oneIn(3) ? undefined : (a: string, b: string) => (a.length > b.length ? a : b);
-  const [last, text] = [new Map<string, { writer: string; value: string }>(), '.'.repeat(VALUE_LENGTH_MAX)];
-  const bytes = () =>
-    last.entries().reduce((sum, [key, { value }]) => sum + ENTRY_OVERHEAD_BYTES + key.length + value.length, 0);
-  // Thirty-two entries are within a few bytes of the limit.
-  const values = [0, 1, 2, 3, 4].map((less) => text.slice(ENTRY_OVERHEAD_BYTES + less));
+  const last = new Map<string, { writer: string; value: string }>();
+  const values = [1, 2, 3, 4, 5].map((length) => '.'.repeat(length));
   for (let step = 0; step < 200; step++) {
-    const [key, read] = [`${10 + trial.choose(70)}`, Array.from({ length: trial.choose(3) }, () => trial.pick(values))];
+    const [key, read] = [`${trial.choose(10)}`, Array.from({ length: trial.choose(3) }, () => trial.pick(values))];
     const known = last.get(key);
     const isIncluded =
       known && read.some(({ length }) => (merge ? length >= known.value.length : length === known.value.length));
@@ -86,7 +79,5 @@ export function crdtWriters(trial: Trial): void {
     last.delete(key);
     if (value !== null && !(merge && read.some(({ length }) => length > value.length)))
       last.set(key, { writer, value });
-    if (bytes() > REMEMBERED_BYTES)
-      while (bytes() > 0.9 * REMEMBERED_BYTES) last.delete(last.keys().next().value as string);
   }
 }

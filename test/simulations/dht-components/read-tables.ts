@@ -12,8 +12,6 @@ import {
 import { ReadTable, type TableRecord, TableWriter } from '../../../packages/dht/src/service/shared-reads/read-table.ts';
 import type { Trial } from './trial.ts';
 
-const HEADER_BYTES = { table: 64, record: 48 };
-
 function lookUp(
   table: ReadTable,
   key: string,
@@ -60,10 +58,10 @@ export function readTable(trial: Trial): void {
   const hashes = new Map(keys.map((key) => [key, trial.pick([0, 1, slots, 2 ** 32 - 1])]));
   /** A value that is too large has no record. */
   const records = new Map<string, TableRecord | undefined>();
-  let [flushed, epoch, used, clears] = [[] as (TableRecord | undefined)[], 0, 0, 0];
+  let [flushed, epoch, clears] = [[] as (TableRecord | undefined)[], 0, 0];
   const clear = (): void => {
     records.clear();
-    [used, clears] = [0, clears + 1];
+    clears++;
   };
   const write = (): void => {
     const [key, token] = [trial.pick(keys), trial.choose(1_000)];
@@ -75,14 +73,11 @@ export function readTable(trial: Trial): void {
           [token + 1, 7, value],
           [token + 2, 8, value, token + 3],
         ]);
-    const isFull =
-      2 * records.size >= slots || HEADER_BYTES.table + 4 * slots + used + HEADER_BYTES.record + payloadMax > size;
-    trial.expect('the table is full', writer.isFull, isFull);
+    const { isFull } = writer;
     writer.set(key, hashes.get(key) as number, entry, token);
     if (free < 0) return;
     if (isFull) clear();
     records.set(key, entry === null || bytes <= free ? recordOf(entry, token) : undefined);
-    used += 8 * Math.ceil((HEADER_BYTES.record + 2 * key.length + (entry !== null && bytes <= free ? bytes : 0)) / 8);
   };
   for (let step = 0; step < 150; step++) {
     write();

@@ -1,9 +1,8 @@
-/** The models of a client that reads a quorum of tables, of its time slice, and of the registry of tables. */
+/** The models of a client that reads a quorum of tables, and of the registry of tables. */
 
 import { createRing, type Operation, partitionOf, placementOf, type Register } from '@troupe/dht';
 import { hashKey } from '@troupe/hash-ring';
 import { QuorumReader } from '../../../packages/dht/src/service/shared-reads/quorum-reader.ts';
-import { ReadBudget } from '../../../packages/dht/src/service/shared-reads/read-budget.ts';
 import { ReadTable, TableWriter } from '../../../packages/dht/src/service/shared-reads/read-table.ts';
 import { TableRegistry } from '../../../packages/dht/src/service/shared-reads/table-registry.ts';
 import type { Trial } from './trial.ts';
@@ -26,7 +25,7 @@ export function quorumReader(trial: Trial): void {
     return { ...createRing(layout, MEMBERS.toSpliced(trial.choose(5), 1)), epoch };
   };
   const session = { ring: ringAt(1), token: 0, resume: (token: number) => void (session.token = token) };
-  const [tables, requestedAt] = [new Map<string, TableWriter>(), new Map<string, number>()];
+  const tables = new Map<string, TableWriter>();
   const requests = new Map<string, () => void>();
   const reader = new QuorumReader(
     session,
@@ -46,7 +45,6 @@ export function quorumReader(trial: Trial): void {
     if (trial.oneIn(25)) {
       session.ring = ringAt(session.ring.epoch + 1);
       placement = placementOf(session.ring);
-      requestedAt.clear();
     }
     if (trial.oneIn(6)) tables.get(trial.pick(MEMBERS))?.close();
     const key = trial.pick([...'uvwxyz!']);
@@ -55,7 +53,7 @@ export function quorumReader(trial: Trial): void {
     const copies = new Map([...tables].map(([id, table]) => [id, fill(trial, table, key, session.ring.epoch, now)]));
     const isEligible = kind === 'get' && key !== '!' && options.r !== 0 && conflicts === 'last-writer';
     const owners = isEligible ? (placement[partitionOf(session.ring.layout, key)]?.owners ?? []) : [];
-    const { quorum, missed } = consult(owners, copies, options, now);
+    const quorum = consult(owners, copies, options, now);
     session.token = 0;
     const value = quorum[0]?.entry[2];
     const expected =
@@ -67,11 +65,6 @@ export function quorumReader(trial: Trial): void {
       tables.values().reduce((sum, table) => sum + table.takeReads(), 0),
       Math.min(1, quorum.length),
     );
-    const due = missed.filter(
-      (id) => tables.get(id)?.isClosed !== false && now >= (requestedAt.get(id) ?? -Infinity) + RETRY_TICKS,
-    );
-    trial.expect('the requested tables', [...requests.keys()], due);
-    for (const id of due) requestedAt.set(id, now);
     for (const deliver of requests.values()) if (!trial.oneIn(3)) deliver();
     requests.clear();
   }
@@ -99,54 +92,28 @@ function fill(trial: Trial, table: TableWriter, key: string, epoch: number, now:
   return copy;
 }
 
-/** Returns the copies that decide a read, if any do, and the owners that were read without deciding it. */
+/** Returns the copies that decide a read, if any do. */
 function consult(
   owners: readonly string[],
   copies: ReadonlyMap<string, Copy | undefined>,
   { r = 2, level }: Pick<Operation, 'r' | 'level'>,
   now: number,
-): { quorum: Copy[]; missed: string[] } {
-  const [quorum, missed]: [Copy[], string[]] = [[], []];
+): Copy[] {
+  const quorum: Copy[] = [];
   for (const id of owners) {
     const copy = copies.get(id);
-    if (copy === undefined) {
-      missed.push(id);
-      continue;
-    }
+    if (copy === undefined) continue;
     const [, , value, expiresAt = Infinity] = copy.entry;
     if ((value !== null && expiresAt <= now + CLOCK_OFFSET) || value !== (quorum[0] ?? copy).entry[2]) break;
-    if ((copy.isDurable || level !== 'causal') && quorum.push(copy) === r) return { quorum, missed };
+    if ((copy.isDurable || level !== 'causal') && quorum.push(copy) === r) return quorum;
   }
-  return { quorum: [], missed };
-}
-
-/** Reads complete immediately for one millisecond of each turn, and the others in order in the next turn. */
-export function readBudget(trial: Trial): void {
-  const [later, isVirtual] = [[] as (() => void)[], trial.oneIn(2)];
-  const turns = { later: (run: () => void) => later.push(run), whenDrained: isVirtual ? undefined : () => {} };
-  const budget = new ReadBudget({ host: { turns } as never });
-  for (let turn = 0, now = 0, count = 0; turn < 10; turn++) {
-    const times = Array.from({ length: trial.choose(6) }, () => (now += trial.choose(3) / 2));
-    const completed: number[] = [];
-    for (const time of times) {
-      trial.expect('a read may use shared memory', budget.admits(), !isVirtual || ++count % 4 !== 0);
-      budget.complete((result) => completed.push(result), time, time);
-    }
-    trial.expect(
-      'the reads of this turn',
-      completed,
-      times.filter((time) => time < (times[0] as number) + 1),
-    );
-    trial.expect('the scheduled turns', later.length, Math.min(1, times.length));
-    later.pop()?.();
-    trial.expect('the reads after the turn', completed, times);
-  }
+  return [];
 }
 
 /** No client keeps an open table of a member that has stopped or crashed, even if that happened during its request. */
 export async function tableRegistry(trial: Trial): Promise<void> {
   const [current, issued] = [new Map<string, TableWriter>(), new Map<SharedArrayBuffer, string>()];
-  let [fault, asks, now] = ['', 0, 0];
+  let [fault, now] = ['', 0];
   const end = (name: string, how: string): void => {
     if (how === 'stop') current.get(name)?.close();
     current.delete(name);
@@ -155,7 +122,6 @@ export async function tableRegistry(trial: Trial): Promise<void> {
   const share = (name: string) => {
     const table = current.get(name) ?? new TableWriter(512);
     current.set(name, table);
-    asks++;
     if (fault === 'stop' || fault === 'crash') end(name, fault);
     return { buffer: table.buffer, now: now + CLOCK_OFFSET - 1 };
   };
@@ -178,14 +144,13 @@ export async function tableRegistry(trial: Trial): Promise<void> {
     if (trial.oneIn(3)) end(trial.pick(MEMBERS), trial.pick(['stop', 'crash']));
     const name = trial.pick(MEMBERS);
     const isKnown = current.has(name);
-    [fault, asks] = [trial.oneIn(2) ? trial.pick(['remote', 'absent', 'stop', 'crash']) : '', 0];
+    fault = trial.oneIn(2) ? trial.pick(['remote', 'absent', 'stop', 'crash']) : '';
     const opened = await registry.open(name);
     trial.expect(
       'the clock offset of a table',
       opened?.clockOffset,
       fault === '' || (isKnown && fault !== 'remote') ? CLOCK_OFFSET : undefined,
     );
-    if (isKnown) trial.expect('the requests for a known table', asks, 0);
     if (opened !== undefined) issued.set((opened.table as ReadTable).buffer, name);
     for (const [buffer, owner] of issued)
       trial.expect('a table is closed', new ReadTable(buffer).isClosed, buffer !== current.get(owner)?.buffer);

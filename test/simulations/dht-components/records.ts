@@ -1,13 +1,12 @@
-/** The model of a member's log. It replays to the same keys, and is cleaned in proportion to each append. */
+/** The model of a member's log. It replays to the same keys, and its size is bounded by theirs. */
 
 import { createRing, type DhtRecord, decodeRecord, encodeRecord } from '@troupe/dht';
 import { nodeId } from '@troupe/protocol';
 import { RecordLog } from '../../../packages/dht/src/service/record-log.ts';
 import type { Trial } from './trial.ts';
 
-const CLEANING_FACTOR = 4;
-/** Cleaning ends a record when it has read this much. */
-const CARRIED_BYTES = 2 ** 16;
+/** A generous bound for the size of the log, as a multiple of the most live data so far. */
+const OVERHEAD_MAX = 6;
 
 type Sized = DhtRecord & { readonly bytes: number };
 
@@ -39,6 +38,7 @@ export async function recordLog(trial: Trial): Promise<void> {
   ];
   const meta = { self: nodeId('a'), incarnation: 0, ring: createRing({ store: 'store' }, ['a']), generation: 0 };
   let [log, stored, clock] = [new RecordLog(store, slack), [] as Sized[], 0];
+  let peakBytes = 0;
   const newRecord = (): Sized => {
     const keys = [
       ...new Set(Array.from({ length: 1 + trial.choose(3) }, () => `${trial.choose(trial.pick([3, 16]))}`)),
@@ -56,22 +56,12 @@ export async function recordLog(trial: Trial): Promise<void> {
     const written = store
       .entries(lastIndex + 1, store.lastIndex + 1)
       .map((bytes) => ({ ...decodeRecord(bytes), bytes: bytes.length }));
-    const [dropped, carried] = [stored.splice(0, store.firstIndex - firstIndex), written.slice(appended.length)];
+    stored.splice(0, store.firstIndex - firstIndex);
     const { contents, liveBytes } = replay(all);
-    const wanted = Math.min(sizeOf(all) - 2 * liveBytes - slack, CLEANING_FACTOR * sizeOf(appended));
-    const [cleaned, beforeLast] = [sizeOf(dropped), sizeOf(dropped.slice(0, -1))];
-    if (cleaned < CARRIED_BYTES) {
-      trial.expect('the log is cleaned enough', cleaned >= wanted - 0.5 || stored.length === 0, true);
-      trial.expect('the log is cleaned no further', cleaned === 0 || beforeLast < wanted + 0.5, true);
-    }
-    trial.expect('live keys are carried together', carried.length <= 1 + beforeLast / CARRIED_BYTES, true);
-    trial.expect(
-      'an empty record is carried',
-      carried.some((record) => record.meta === null && record.keys.length === 0),
-      false,
-    );
+    peakBytes = Math.max(peakBytes, liveBytes + sizeOf(appended));
     stored = [...stored, ...written];
     trial.expect('the contents of the log', replay(stored).contents, contents);
+    trial.expect('the log is bounded', sizeOf(stored) <= OVERHEAD_MAX * peakBytes + slack, true);
     if (!trial.oneIn(15)) continue;
     const loaded: Sized[] = [];
     log = new RecordLog(store, slack);

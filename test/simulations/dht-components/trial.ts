@@ -1,29 +1,10 @@
-/** The choices, the clock and the first mismatch of one run of the simulation of the service's components. */
+/** The choices and the first mismatch of one run of the simulation of the service's components. */
 import { inspect, isDeepStrictEqual } from 'node:util';
-import type { ClientHost } from '@troupe/service-kit';
 import type { ProcessWorld } from '@troupe/sim';
 
 export class Trial {
   declare world: ProcessWorld<Record<string, unknown>, Trial>;
   mismatch: string | undefined = undefined;
-
-  /** The part of a client's host that deals with time. */
-  get host(): ClientHost {
-    const { world } = this;
-    const sleep = (delay: number) => world.sleep(Math.ceil(delay));
-    const host: Partial<ClientHost> = {
-      now: () => world.now,
-      sleep,
-      soon: (run) => void Promise.resolve().then(run),
-      detached: (body) => body(),
-      after(delay, fire) {
-        let isCancelled = false;
-        void sleep(delay).then(() => isCancelled || fire());
-        return () => void (isCancelled = true);
-      },
-    };
-    return host as ClientHost;
-  }
 
   choose(n: number): number {
     return this.world.choose('number', n);

@@ -7,7 +7,6 @@ import { StoreEpisode } from './store-client.ts';
 
 export default episodeSimulation('model:replica-client', {
   dispatch: [9, (run) => new DispatchEpisode(run).play()],
-  flood: [1, (run) => new DispatchEpisode(run).flood()],
   sessions: [6, (run) => new SessionEpisode(run).play()],
   blocks: [5, blockEpisode],
   definitions: [1, definitionEpisode],

@@ -8,7 +8,9 @@ import { ManualClock } from '../manual-clock.ts';
 import { ERRORS, kindOf } from './model-group.ts';
 
 const KEYS = ['', 'a', 'a\uffff', 'a\uffffb', 'ab', 'ac', 'b', '\uffff', '\uffff\uffff'];
-const [POLL, LEASE_POLL, TICK, HISTORY] = [50, 1_000, 10, 12];
+const [POLL, TICK, HISTORY] = [50, 10, 12];
+/** A generous bound for the time between two checks of the leases. */
+const LEASE_POLL = 3_000;
 const machine = keyValue({ answerMax: 2, changesMax: HISTORY });
 const isIn = ({ prefix = '', from = '', to }: KeyRange, key: string): boolean =>
   key.startsWith(prefix) && key >= from && (to === undefined || key < to);

@@ -27,12 +27,9 @@ export interface PlannedCall {
   perform(service: Service): Promise<unknown>;
 }
 
-const [NOT_FOUND, FINISHED, NOT_FINISHED, UNAVAILABLE] = [
-  'NOT_FOUND',
-  'FINISHED',
-  'NOT_FINISHED',
-  'FEATURE_UNAVAILABLE',
-].map((name) => `TROUPE_WORKFLOW_${name}`);
+const [NOT_FOUND, FINISHED, NOT_FINISHED] = ['NOT_FOUND', 'FINISHED', 'NOT_FINISHED'].map(
+  (name) => `TROUPE_WORKFLOW_${name}`,
+);
 
 const COMMON = [
   'begin',
@@ -54,7 +51,6 @@ type Kind = (typeof COMMON)[number] | 'schedule';
 const FAVOURITES: Partial<Record<Theme, readonly Kind[]>> = {
   events: new Array(10).fill('send'),
   races: new Array(6).fill('send'),
-  batches: ['begin', 'begin', 'begin', 'begin'],
   changes: ['retry'],
   limits: ['begin', 'stop'],
   children: ['delete', 'stop'],
@@ -93,7 +89,6 @@ export class Client {
   }
 
   begin(): void {
-    if (!this.#canBegin) return this.read();
     const [id, input] = [this.#freeId(), this.#newInput()];
     this.#reference.create(id, input).change();
     if (this.#run.oneIn(4, 'run')) this.#waitFor(id, 'run', input);
@@ -117,22 +112,16 @@ export class Client {
     const [id] = this.#target(({ ended, ending, parked }) => !ended && !ending && !parked);
     const name = run.pick('event', EVENTS);
     const generation = this.#reference.runs.get(id)?.generation;
-    // Release 0.2 does not keep the request ids of different events apart.
-    const requestId = this.#reference.deployment.level > 0 && run.oneIn(3, 'request id') ? 'request' : undefined;
+    const requestId = run.oneIn(3, 'request id') ? 'request' : undefined;
     const earlier = requestId && this.#reference.runs.get(id)?.requests;
     const value =
       requestId ??
       `e${run.nextId()}${run.oneIn(40, 'large event') ? `+${LIMITS.input + run.choose('surplus', 2)}` : ''}`;
-    const begin = earlier?.has(name)
-      ? earlier.get(name)
-      : this.#canBegin && run.oneIn(5, 'with begin')
-        ? this.#newInput()
-        : undefined;
+    const begin = earlier?.has(name) ? earlier.get(name) : run.oneIn(5, 'with begin') ? this.#newInput() : undefined;
 
     const options = { ...(requestId && { requestId }), ...(begin && { begin: { input: inputOf(begin) } }) };
     const predict = (): string | undefined => {
       const reference = this.#reference;
-      if (begin && reference.deployment.level === 0) return UNAVAILABLE;
       if (sizeOf(value) > LIMITS.input) return 'TROUPE_WORKFLOW_TOO_LARGE';
       const existing = reference.runs.get(id);
       const target = existing ?? (begin && reference.create(id, begin));
@@ -141,7 +130,7 @@ export class Client {
       if (target.ended || target.ending) return FINISHED;
       if (requestId) target.requests.set(name, begin);
       target.fireTimers();
-      target.add({ type: 'event', name, value, begin: existing?.format === 3 ? begin : undefined });
+      target.add({ type: 'event', name, value, begin: existing && begin });
       return void target.change();
     };
     this.#call(`send ${name} to ${id}`, predict(), (workflows) =>
@@ -187,8 +176,7 @@ export class Client {
   delete(): void {
     const [id, target] = this.#target(({ isFetched, parent }) => isFetched && !parent?.run.ended);
     const isNeeded = target?.isFetched && target.parent?.run.pending.includes(target.parent.pending);
-    const isUpgraded = this.#reference.deployment.level === 2;
-    const expected = isUpgraded ? !!target && (target.ended && !isNeeded ? true : NOT_FINISHED) : UNAVAILABLE;
+    const expected = !!target && (target.ended && !isNeeded ? true : NOT_FINISHED);
     if (target && expected === true) this.#reference.delete(target);
     this.#call(`delete ${id}`, expected, (workflows) => workflows.delete(this.#name, id, { timeout: 50 }));
   }
@@ -229,8 +217,6 @@ export class Client {
     const [run, { schedules, deployment, queue }] = [this.#run, this.#reference];
     const name = run.pick('schedule', ['daily', 'daily', 'hourly']);
     const overlap = run.deal('overlap', [undefined, 'skip', 'allow', 'queue', 'replace']);
-    if (deployment.level === 0)
-      return this.#call('schedules', UNAVAILABLE, (workflows) => workflows.schedules(this.#name));
     if (overlap === undefined)
       this.#call('unschedule', schedules.remove(name), (workflows) => workflows.unschedule(this.#name, name));
     else {
@@ -254,7 +240,7 @@ export class Client {
   /** Waits for a run until its end, a timeout, an abort or the stop of the service. */
   #waitFor(id: string, method: 'run' | 'result' | 'watch', input?: Input): void {
     const [reference, name] = [this.#reference, this.#name];
-    const { queue, runs, deployment } = reference;
+    const { queue, runs } = reference;
     const subject = `${method} ${id} (${this.#run.nextId()})`;
     const limit = this.#run.pick('limit', [undefined, undefined, 'TIMEOUT', 'CANCELLED']);
     const timeout = 1 + this.#run.choose('timeout', 2_000);
@@ -263,7 +249,6 @@ export class Client {
     queue.at(end, () => this.#waiting.has(subject) && queue.access(id));
     let last: unknown;
     this.#waiting.set(subject, () => {
-      if (method === 'watch' && deployment.level === 0) return UNAVAILABLE;
       if (target === undefined) return NOT_FOUND;
       if (queue.now >= end)
         return `TROUPE_SERVICE_${limit}${limit === 'CANCELLED' ? ' < aborted' : ''}${method === 'run' ? ` with ${id}` : ''}`;
@@ -308,11 +293,6 @@ export class Client {
     const ids = [...schedules.all].map(([name, { next }]) => scheduledId(name, next?.at as number));
     for (let index = 0; index <= runs.size; index++) ids.push(`r${index}.`);
     return ids.find((id) => !runs.has(id)) as string;
-  }
-
-  /** A batch is expensive, so its workflow has only two. */
-  get #canBegin(): boolean {
-    return this.#generator.batches < 2;
   }
 
   #newInput(): Input {

@@ -7,7 +7,6 @@ import {
   type Changing,
   DEPLOYMENTS,
   type Deployment,
-  hasLatestRules,
   type Input,
   type Instruction,
   type Join,
@@ -28,7 +27,6 @@ const THEMES = {
   versions: ['sleep', 'sleep', 'step'],
   limits: ['step', 'sleep', 'wait', 'child'],
   schedules: ['step', 'sleep', 'sleep', 'wait'],
-  batches: ['step', 'sleep', 'random'],
 } as const;
 export type Theme = keyof typeof THEMES;
 
@@ -58,23 +56,26 @@ const SIZES = [LIMITS.input, LIMITS.input + 1, 300_000, 999_990, 1_100_000, 2_00
 export class Generator {
   readonly programs: Instruction[][] = [];
   readonly theme: Theme;
-  /** Only the first one has steps, which are expensive. */
-  batches = 0;
   readonly #run: Run;
   #names = 0;
+  #limits: Pick<Settings, 'retention' | 'limit' | 'limitPerKey'> | undefined;
 
   constructor(run: Run, theme: Theme) {
     this.#run = run;
     this.theme = theme;
   }
 
+  /** The limits stay the same, because the manual does not specify when a change applies. */
   settings(): Settings {
     const run = this.#run;
     const isLimited = this.theme === 'limits';
-    return {
+    this.#limits ??= {
       retention: run.pick('retention', [Infinity, 60_000, 9_000, 1_500]),
       limit: isLimited ? run.pick('limit', [1, 2, 3, Infinity]) : Infinity,
       limitPerKey: isLimited ? run.pick('limit per key', [1, 2, Infinity]) : Infinity,
+    };
+    return {
+      ...this.#limits,
       invalidTenant: run.pick('invalid tenant', [undefined, undefined, 'r']),
       parkOnError: run.pick('parkOnError', [undefined, undefined, true, false]),
     };
@@ -87,11 +88,10 @@ export class Generator {
     const rounds = run.several(depth > 0 || this.theme === 'limits' ? 2 : 5, () => {
       const calls = run.several(3, () => this.#call(deployment, depth));
       variables.push(...calls.filter(({ kind }) => kind !== 'random'));
-      const join = (): Instruction => this.#join(variables.slice(-5), deployment);
+      const join = (): Instruction => this.#join(variables.slice(-5));
       const joins = variables.length === 0 ? [] : run.several(this.#racesOften ? 5 : 2, join);
       return [...calls, ...this.#change(deployment), ...this.#pause(deployment), ...joins];
     });
-    if (this.theme === 'batches' && depth === 0) rounds.splice(0, rounds.length, this.#batch(deployment));
     if (run.oneIn(4, 'call before the end')) rounds.push([this.#call(deployment, depth)]);
     const program = this.programs.push([...rounds.flat(), ...this.#ending(deployment, depth)]) - 1;
     return { program, tenant: run.pick('tenant', ['p', 'p', 'q', 'r']), shape: newShape(run) };
@@ -166,20 +166,16 @@ export class Generator {
     };
   }
 
-  #join(variables: readonly Call[], deployment: Deployment): Instruction {
+  #join(variables: readonly Call[]): Instruction {
     const run = this.#run;
     const left = [...variables];
     const drawn = [...run.several(3, () => 0), 0].flatMap(() => left.splice(run.choose('member', left.length || 1), 1));
     if (run.oneIn(12, 'observer')) return { kind: 'observe', variable: drawn[0]?.variable as string };
     const others: Join['by'][] = this.theme === 'races' ? ['flow.race'] : ['await', 'all', 'all', 'allSettled'];
-    // The reference lacks the earlier rules for a wait that loses a native race.
-    if (hasLatestRules(deployment) || drawn.every(({ kind }) => kind !== 'wait')) others.push('race', 'race', 'any');
-    const by = run.pick('join', ['await', 'flow.race', 'flow.race', ...others]);
+    const by = run.pick('join', ['await', 'flow.race', 'flow.race', 'race', 'race', 'any', ...others]);
     const members = drawn.slice(0, by === 'await' ? 1 : undefined).map(({ variable }) => ({
       variable,
-      callback: run.oneIn(this.theme === 'races' ? 3 : 4, 'has callback')
-        ? run.pick('callback', CALLBACKS.slice(0, hasLatestRules(deployment) ? 4 : 2))
-        : undefined,
+      callback: run.oneIn(this.theme === 'races' ? 3 : 4, 'has callback') ? run.pick('callback', CALLBACKS) : undefined,
     }));
     const escapes = run.oneIn(this.theme === 'steps' ? 2 : 6, 'error escapes');
     return { kind: 'join', by, members, onError: escapes ? run.pick('escape', ['throw', 'throw', 'wrap']) : 'catch' };
@@ -214,41 +210,6 @@ export class Generator {
     const from = deployment.index + this.#run.choose('first deployment', 2);
     const isRollback = this.#run.oneIn(3, 'absent once');
     return { absentIn: ALL.filter((index) => (index === from) === isRollback) };
-  }
-
-  /** Returns about as many calls as a limit allows, and some code that waits for them. */
-  #batch(deployment: Deployment): Instruction[] {
-    const run = this.#run;
-    const [kind, limit, nameLength = 0] =
-      this.batches++ > 0
-        ? (['sleep', LIMITS.pending] as const)
-        : run.deal('batch', [
-            ['step', LIMITS.pending],
-            ['step', LIMITS.pending],
-            ['step', LIMITS.inFlight],
-            ['step', run.pick('long names', [2_800, 5_300]), 120],
-          ]);
-    const behaviour = {
-      outcome: 'result',
-      pauses: [300 + this.#ticks(300)],
-      savesCheckpoints: false,
-      ignoresAbort: false,
-    } as const;
-    const action = { behaviours: [behaviour], attempts: 1, backoff: 1 };
-    const length = limit + run.deal(`surplus of ${kind}s`, kind === 'step' ? [0, 1, 60, 300] : [-2, -1, -1, 0]);
-    const calls = Array.from({ length }, (_, index): Call => {
-      const variable = this.#name();
-      if (kind === 'sleep') return { kind, variable, name: '', ticks: 100_000 };
-      const undo = index % 250 === 0 ? action : undefined;
-      return { kind, variable, name: variable.padEnd(nameLength, '€'), action, undo, result: 'done', isBatched: true };
-    });
-    const sleep = (): Call => ({ kind: 'sleep', variable: this.#name(), name: '', ticks: this.#ticks(120) });
-    const join = (by: Join['by'], members: Call[]): Join => ({ kind: 'join', by, members, onError: 'catch' });
-    const [first, ...later] = [sleep(), sleep(), sleep(), sleep(), this.#call(deployment, 2, 'step')] as const;
-    const losers = calls.filter((_, index) => index % 20 === 0);
-    const race = join(run.deal('race of a batch', ['flow.race', 'race']), [first, ...losers]);
-    const awaitsAll = kind === 'step' && nameLength === 0 && run.deal('awaits the batch', [true, false]);
-    return [...calls, first, race, ...later, join('allSettled', awaitsAll ? [...calls, ...later] : later.slice(0, 3))];
   }
 
   #value(odds: number): string {

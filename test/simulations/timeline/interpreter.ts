@@ -87,7 +87,7 @@ class Interpreter {
       else if (each.kind === 'return') return expand(each.output);
       else if (each.kind === 'continue') return await this.#flow.continueAsNew(inputOf(each.input));
       else if (each.kind !== 'await other') this.#perform(each);
-      else if (this.#deployment.level > 0) this.#note(String(await this.#environment.sleep(OTHER_TICKS)));
+      else this.#note(String(await this.#environment.sleep(OTHER_TICKS)));
     }
     return undefined;
   }

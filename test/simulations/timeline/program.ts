@@ -35,8 +35,6 @@ export interface Call extends Changing {
   readonly action?: Work;
   readonly undo?: (Work & Changing) | undefined;
   readonly result?: string;
-  /** Set for one of many steps that end together, in any order. */
-  readonly isBatched?: boolean;
   readonly child?: { readonly input: Input; readonly id: string | undefined; readonly isDetached: boolean };
 }
 
@@ -72,9 +70,6 @@ export interface Input {
 
 export interface Deployment {
   readonly index: number;
-  readonly defaults: '0.3' | '0.4';
-  /** The feature level of the oldest process: 0 for release 0.2, 1 for 0.3, and 2 for 0.4. */
-  readonly level: number;
   /** Whether the store can have an index by status. */
   readonly acceptsAnyType: boolean;
 }
@@ -93,18 +88,10 @@ export const DEPLOYMENTS = 6;
 /** How long `await other` waits. */
 export const OTHER_TICKS = 3;
 /** The limits that the manual lists. */
-export const LIMITS: Readonly<Record<'input' | 'result' | 'pending' | 'inFlight' | 'calls', number>> = {
-  input: 2 ** 18,
-  result: 2 ** 22 + 2 ** 10,
-  pending: 1_000,
-  inFlight: 256,
-  calls: 2 ** 21,
-};
+export const LIMITS: Readonly<Record<'input' | 'result', number>> = { input: 2 ** 18, result: 2 ** 22 + 2 ** 10 };
 
 export const isPresent = (part: Changing | undefined, { index }: Deployment): boolean =>
   part !== undefined && !part.absentIn?.includes(index);
-
-export const hasLatestRules = ({ defaults, level }: Deployment): boolean => defaults === '0.4' && level === 2;
 
 export const isCall = (instruction: Instruction): instruction is Call =>
   'variable' in instruction && 'name' in instruction;

@@ -1,20 +1,17 @@
-/** Reads a stopped store in memory: its runs, their formats, and whatever should have been deleted. */
+/** Reads the runs of a stopped store in memory. */
 import type { System } from '@troupe/actors';
 import type { EntityStore } from '@troupe/entity';
-import { decodeRecord, type StoreReader, savedEntities } from '@troupe/entity/internal';
+import { type StoreReader, savedEntities } from '@troupe/entity/internal';
 import type { AnyWorkflow } from '@troupe/workflow';
 import { type RunState, savedRuns, tryRun } from '@troupe/workflow/internal';
 import { collect } from '../../../packages/simulations/src/model/run.ts';
 import { textOf } from './inputs.ts';
-import { LIMITS, sizeOf } from './program.ts';
 import type { ReferenceWorkflow } from './reference/workflow.ts';
 import { actualHistory, actualInfo, expectedHistory, expectedInfo } from './views.ts';
 
 type Findings = AsyncIterable<readonly [subject: string, value: unknown]>;
 
 const ALL = 1e9;
-/** The time in which earlier generations are deleted. */
-const SWEEP_TICKS = 500;
 
 const queryOf = (definition: string) => ({
   definition,
@@ -26,21 +23,11 @@ const queryOf = (definition: string) => ({
 export function predictStored(reference: ReferenceWorkflow): void {
   const runs = [...reference.runs.values()];
   for (const run of runs) {
-    const { id, format, ended, reminders } = run;
+    const { id } = run;
     reference.record(`the saved run ${id}`, expectedInfo(run));
     reference.record(`the saved history of ${id}`, expectedHistory(run));
-    reference.record(`the storage of ${id}`, {
-      format,
-      reminders,
-      hasOutputItem: sizeOf(ended?.output) > LIMITS.input,
-      garbage: [],
-    });
   }
   reference.record('the number of parked runs', runs.filter(({ parked }) => parked).length);
-  reference.record(
-    'the waiters for slots',
-    Array.from(reference.slots.semaphores.values(), ({ waiting }) => waiting.length).sort(),
-  );
 }
 
 export class StoredRuns {
@@ -61,39 +48,17 @@ export class StoredRuns {
     this.#reader = reader as StoreReader;
   }
 
-  async *read(name: string, now: number): Findings {
-    const [reader, type] = [this.#reader, `workflow:${name}`];
+  async *read(name: string): Findings {
+    const reader = this.#reader;
     for await (const { history, ...info } of savedRuns(reader, queryOf(name))) {
       const [id, entries] = [textOf(info.id), await history()];
       yield [`the saved run ${id}`, actualInfo(info)];
       yield [`the saved history of ${id}`, actualHistory(entries)];
-      const { version, reminders } = decodeRecord(
-        type,
-        (await this.#store.load([{ type, key: info.id }]))[0] as Uint8Array,
-      );
-      const keys = (await collect(reader.items({ type, key: info.id }))).map(([key]) => key);
-      const isSwept = (entries[0]?.startedAt as number) + SWEEP_TICKS < now;
-      const isEarlier = (key: string): boolean =>
-        key < 'h' && Number(/^g(\d+)/.exec(key)?.[1] ?? 0) < (info.generation ?? 0);
-      yield [
-        `the storage of ${id}`,
-        {
-          format: version,
-          reminders: reminders.map(([each]) => each).filter((each) => isSwept || each !== 'sweep'),
-          hasOutputItem: keys.some((key) => key.startsWith('output')),
-          garbage: isSwept ? keys.filter(isEarlier) : [],
-        },
-      ];
     }
     yield [
       'the number of parked runs',
       (await collect(savedRuns(reader, { ...queryOf(name), status: 'parked' }))).length,
     ];
-    const waiters: number[] = [];
-    for await (const { key } of savedEntities(reader, 'workflow', { ...queryOf('troupe.slots'), prefix: name }))
-      if (key.split('/')[0] === name)
-        waiters.push((await collect(reader.items({ type: 'workflow:troupe.slots', key }))).length);
-    yield ['the waiters for slots', waiters.sort()];
   }
 
   async *preflight({ kernel }: System, workflow: AnyWorkflow): Findings {

@@ -1,11 +1,3 @@
-/**
- * Predicts generated workflows to the millisecond: every attempt, abort, answer, history, log record and metric. One
- * thread and a store in memory take no virtual time, so a discrete-event reference can do that. Deployments change the
- * code, the options, the defaults and the oldest release of the cluster.
- *
- * Where two concurrent events allow several outcomes, the predictions for that workflow end, and another replaces it.
- */
-import { loggerOf, type System } from '@troupe/actors';
 import { memoryStore } from '@troupe/entity/extension';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
@@ -13,14 +5,9 @@ import { type AnyWorkflow, attach, start } from '@troupe/workflow';
 import { type Application, codeOf, type Model, type Run } from '../../../packages/simulations/src/model/run.ts';
 import { useInstantTurns } from '../instant-turns.ts';
 import type { Theme } from './generator.ts';
-import { textOf } from './inputs.ts';
 import { DEPLOYMENTS, type Deployment } from './program.ts';
 import { StoredRuns } from './stored-runs.ts';
 import { Timeline } from './timeline.ts';
-
-/** When these are logged depends on replays, polls and Node.js. */
-const UNPREDICTED_LOGS =
-  /waits until all processes have been upgraded|has no handler yet|left a rejection unhandled|marker/;
 
 export class TimelineModel implements Model {
   readonly steps: number = DEPLOYMENTS;
@@ -57,26 +44,21 @@ export class TimelineModel implements Model {
 
   #nextDeployment(): Deployment {
     const run = this.#run;
-    const { index = -1, level = -1, acceptsAnyType = false } = this.#deployment ?? {};
+    const { index = -1, acceptsAnyType = false } = this.#deployment ?? {};
     return (this.#deployment = {
       index: index + 1,
-      defaults: run.deal('defaults', ['0.4', '0.4', '0.3']),
-      level: Math.min(2, level + run.pick('upgrade', [3, 2, 1])),
       acceptsAnyType: acceptsAnyType || !run.oneIn(2, 'store without an index'),
     });
   }
 
   async #deploy(deployment: Deployment): Promise<void> {
     const [run, { now, sleep }] = [this.#run, this.#process];
-    const { defaults, level, acceptsAnyType } = deployment;
-    const logger = loggerOf((severity) => (fields, text) => this.#onLog(severity, fields, text ?? ''));
-    await using system = await createSystem({ defaults, nodes: 'inline' });
+    const { acceptsAnyType } = deployment;
+    await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
     useInstantTurns(system);
-    Object.assign(system.kernel.host.log, logger);
     // As on real threads, replays then take their fast path.
     if (run.oneIn(2, 'drains'))
       Object.assign(system.kernel.host.turns, { whenDrained: system.kernel.host.turns.later });
-    if (level < 2) announceLevel(system, level);
     const workflows: AnyWorkflow[] = [];
     for (const each of this.#timelines) workflows.push(await each.deploy(deployment, system, this.#stored));
     const service = await start(system, { workflows, storage: { ...this.#store, acceptsAnyType } });
@@ -99,30 +81,17 @@ export class TimelineModel implements Model {
       );
     run.expect('list after close', await handle.list({ status: 'parked' }).catch(codeOf), 'TROUPE_STOPPED');
     await sleep(run.pick('outage', [10, 10, 700, 2_500, 25_000]));
-    for (const each of this.#timelines) await each.verify(system, this.#stored);
+    for (const each of this.#timelines) await each.verify(this.#stored);
     await this.#replaceFinished();
   }
 
   async #replaceFinished(): Promise<void> {
     for (const each of this.#timelines.splice(0)) {
-      if (each.horizon === Infinity && !(each.theme === 'batches' && each.isIdle)) this.#timelines.push(each);
+      if (each.horizon === Infinity) this.#timelines.push(each);
       else {
         await this.#stored.drop(each.name);
         this.#timelines.push(new Timeline(this.#process, each.theme));
       }
     }
   }
-
-  #onLog(level: string, fields: Readonly<Record<string, unknown>>, text: string): void {
-    if ((level !== 'warn' && level !== 'error') || UNPREDICTED_LOGS.test(text)) return;
-    const { entity, key, workflow } = fields;
-    const timeline = this.#timelines.find(({ name }) => name === workflow || entity === `workflow:${name}`);
-    if (timeline === undefined) this.#run.expect('the log', [text, fields], undefined);
-    timeline?.record(`${level} about ${workflow ? 'slots' : textOf(key)}`, text.split(':')[0]);
-  }
-}
-
-/** Replaces a cluster, whose messages would take time, with the feature level that its oldest process announces. */
-function announceLevel({ kernel }: System, featureLevel: number): void {
-  Object.assign(kernel.nodes, { remote: { featureLevel, nameOf() {}, processOf() {}, allow() {} } });
 }

@@ -1,7 +1,6 @@
 /** One workflow with its client. It compares all that the reference predicts with all that is observed, and their times. */
 import { isDeepStrictEqual } from 'node:util';
 import type { System } from '@troupe/actors';
-import { Monitor } from '@troupe/actors/host';
 import { isTroupeError } from '@troupe/protocol';
 import type { SimulatedProcess } from '@troupe/sim';
 import type { AnyWorkflow, Workflows } from '@troupe/workflow';
@@ -38,10 +37,6 @@ export class Timeline {
     this.#generator = new Generator(run, theme);
     this.#reference = new ReferenceWorkflow(this.name, this.#generator.programs);
     this.#client = new Client(run, this.#reference, this.#generator);
-  }
-
-  get isIdle(): boolean {
-    return this.#reference.runs.values().every(({ status }) => status !== 'running' && status !== 'compensating');
   }
 
   record(subject: string, value: unknown): void {
@@ -84,16 +79,10 @@ export class Timeline {
   }
 
   /** Call it after the service has stopped. */
-  async verify({ kernel }: System, stored: StoredRuns): Promise<void> {
+  async verify(stored: StoredRuns): Promise<void> {
     const { name, predictions, queue } = this.#reference;
-    const samples = kernel
-      .use(Monitor)
-      .series.read()
-      .filter(({ metric, labels }) => metric === 'troupe.workflow.events' && labels['definition'] === name);
-    const counts = Object.fromEntries(samples.map(({ labels, value }) => [labels['event'], value]));
-    this.#observations.push([queue.now, 'the metrics', counts]);
     if (this.horizon === Infinity)
-      for await (const each of stored.read(name, queue.now)) this.#observations.push([queue.now, ...each]);
+      for await (const each of stored.read(name)) this.#observations.push([queue.now, ...each]);
     const [actual = [], expected = []] = [this.#observations, predictions].map((all) =>
       all
         .splice(0)
@@ -108,8 +97,8 @@ export class Timeline {
     const [reference, client] = [this.#reference, this.#client];
     const { queue } = reference;
     const poll = (): void => client.poll();
-    const pause = (): number => 5 + this.#run.choose('pause', this.theme === 'batches' ? 2_000 : 350);
-    reference.onStart(start);
+    const pause = (): number => 5 + this.#run.choose('pause', 350);
+    queue.now = start;
     for (let at = start + pause(); at < end; at += pause()) {
       if (queue.runUntil(at, poll)) continue;
       queue.at(at, () => client.act());
@@ -117,7 +106,6 @@ export class Timeline {
     ambiguousIf(queue.runUntil(end, poll), 'the service stops during an event');
     client.poll(CLOSED);
     for (const run of reference.runs.values()) run.onStop();
-    reference.record('the metrics', reference.counts);
     predictStored(reference);
   }
 

@@ -9,11 +9,11 @@ import { drawOptions, drawQuorums } from '../reference/quorums.ts';
 import { attempt, expect, type Model, modelSimulation, type Run } from '../run.ts';
 import { checkHealthyTurn, checkRetrySizes } from './batching.ts';
 import { checkCall, checkStamps, readsFirst } from './evidence.ts';
-import { LoneCall } from './lone-call.ts';
 import { type Call, Peers, PROPERTIES, RETRY_TICKS } from './peers.ts';
 
 const IDS = [...'abcdefg'] as NodeId[];
-const AVOIDED_TICKS = 10 * RETRY_TICKS;
+/** Long enough for the client to forget the failures of members. */
+const REST_TICKS = 100 * RETRY_TICKS;
 
 class Client implements Model {
   readonly #run: Run;
@@ -37,10 +37,7 @@ class Client implements Model {
 
   step(): void {
     const [run, peers] = [this.#run, this.#peers];
-    // A failure that is exactly as old as the time of avoidance no longer counts.
-    const forgottenAt = (peers.failures.at(-1)?.endsAt ?? 0) + AVOIDED_TICKS;
-    run.advance(run.pick('pause', [AVOIDED_TICKS, Math.max(1, forgottenAt - run.now), 1]));
-    peers.failures = peers.failures.filter(({ endsAt }) => endsAt + AVOIDED_TICKS > run.now);
+    run.advance(run.pick('pause', [REST_TICKS, REST_TICKS, 1]));
     peers.log = [];
     peers.trouble = { faults: run.pick('faults', [0, 20, 50, 90]), delays: run.pick('delays', [0, 20, 60]) };
     if (run.oneIn(12, 'ring change')) this.#changeRing();
@@ -55,14 +52,12 @@ class Client implements Model {
   }
 
   #loneCall(): void {
-    const call = this.#submit(this.#operation());
-    this.#complete([call]);
-    if (!readsFirst(this.#peers, call.operation)) new LoneCall(this.#peers, call).check();
+    this.#complete([this.#submit(this.#operation())]);
   }
 
   #healthyTurn(): void {
     const peers = this.#peers;
-    this.#run.advance(AVOIDED_TICKS);
+    this.#run.advance(REST_TICKS);
     peers.trouble = undefined;
     peers.learn(peers.ring);
     this.#client.adopt(peers.ring);

@@ -3,7 +3,6 @@ import type { Operation, Result } from '@troupe/dht';
 import { failed, UNAVAILABLE, UNKNOWN } from '../reference/grammar.ts';
 import { demandOf, isMet } from '../reference/quorums.ts';
 import { check, expect, same, sum } from '../run.ts';
-import { resultIn } from './lone-call.ts';
 import {
   type Call,
   type Exchange,
@@ -142,4 +141,11 @@ export function checkStamps(peers: Peers): void {
       writes,
     );
   }
+}
+
+/** Returns what an exchange with a coordinator means for one of its operations. */
+function resultIn({ reply }: Exchange, { kind }: Operation, index: number): Result {
+  if (reply.kind === 'batch') return reply.results[index] as Result;
+  if (reply.kind === 'failed') return reply;
+  return failed(reply.kind === 'no-reply' && kind !== 'get' ? UNKNOWN : UNAVAILABLE);
 }

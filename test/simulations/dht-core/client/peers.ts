@@ -21,8 +21,7 @@ export const PROPERTIES = {
   results: 'every call ends once, with a result that the replies justify',
   effects: 'a write is sent again only if it had no effect',
   requests: 'requests carry the operations, the newest ring and the session token',
-  course: 'a lone call asks the right members at the right times',
-  batching: 'healthy members get few, bounded requests in order',
+  batching: 'calls to healthy members succeed, in bounded requests and in order',
 } as const;
 
 export const RETRY_TICKS = 1_000;
@@ -72,9 +71,8 @@ export class Peers {
   readonly host: DhtClientHost;
   /** The exchanges of the current episode. */
   log: Exchange[] = [];
-  /** When the client has learned of each ring, and of each failure of a member. */
+  /** When the client has learned of each ring. */
   readonly rings: { readonly ring: Ring; readonly at: number }[];
-  failures: Exchange[] = [];
   /** The store's ring, which the client may not know yet. */
   ring: Ring;
   token = 0;
@@ -124,7 +122,6 @@ export class Peers {
     run.after(latency, () => {
       if ('token' in reply) this.token = Math.max(this.token, reply.token);
       if ('ring' in reply && reply.ring !== null) this.learn(reply.ring);
-      if (!isAnswered(exchange) || reply.kind === 'failed') this.failures.push(exchange);
       done((isAnswered(exchange) ? reply : reply.kind) as DirectOutcome);
     });
   }

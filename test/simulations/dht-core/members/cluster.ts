@@ -5,7 +5,7 @@ import { controlMachine, createRing, PARTITION_STRATEGIES } from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
 import { drawQuorums } from '../reference/quorums.ts';
 import type { Run } from '../run.ts';
-import type { History } from './expected.ts';
+import { History } from './history.ts';
 import { Host } from './host.ts';
 
 export const RETRY_TICKS = 10;
@@ -22,7 +22,7 @@ export class Cluster {
   readonly run: Run;
   readonly ids: readonly NodeId[];
   readonly hosts = new Map<NodeId, Host>();
-  readonly history: History;
+  readonly history = new History();
   readonly timing: Pick<DhtSettings, 'retryTicks' | 'timeoutTicks' | 'antiEntropyTicks' | 'purgeTicks'>;
   /** Every message so far, by kind. */
   readonly sent = new Map<string, Packet[]>();
@@ -37,13 +37,6 @@ export class Cluster {
   constructor(run: Run) {
     this.run = run;
     this.ids = [...'abcdef'].slice(0, run.pick('nodes', [3, 2, 4, 5, 5, 6])) as NodeId[];
-    this.history = {
-      started: new Map(),
-      acknowledged: new Map(),
-      ids: new Set(),
-      firstIds: new Map(),
-      reach: run.reach,
-    };
     const layout = {
       store: 'model',
       n: run.pick('replicas', [3, 3, 2, 2, 1, 4]),

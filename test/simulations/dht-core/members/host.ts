@@ -1,28 +1,43 @@
-/** Runs a real member with a simulated timer and disk, and passes each of its steps to the checker. */
+/** Runs a real member with a simulated timer and disk, and records the writes that it coordinates. */
 
-import type { Dht, DhtDurable, DhtMessage, DhtOptions, DhtRecord, DhtReply, DhtRequest } from '@troupe/dht';
+import type {
+  Dht,
+  DhtDurable,
+  DhtMessage,
+  DhtOptions,
+  DhtRecord,
+  DhtReply,
+  DhtRequest,
+  DhtState,
+  Entry,
+  Result,
+} from '@troupe/dht';
 import { dht } from '@troupe/dht';
+import { hashKey } from '@troupe/hash-ring';
 import type { Effects, Event, NodeId, RequestId } from '@troupe/protocol';
+import { HASH_MODULUS, hashEntry } from '../../../../packages/dht/src/core/data/entry.ts';
+import { entriesOf } from '../../../../packages/dht/src/core/data/merkle-store.ts';
 import { foldRecord } from '../../../../packages/dht/src/core/data/records.ts';
 import { setOwnMemory } from '../../../../packages/dht/src/core/state/memory.ts';
 import { RULES } from '../../../../packages/dht/src/core/state/rules.ts';
+import { type Row, rowsOf } from '../reference/versions.ts';
 import { expect } from '../run.ts';
 import type { Cluster } from './cluster.ts';
-import { Expected } from './expected.ts';
-import { MemberChecker } from './member-checker.ts';
 import { PROPERTIES } from './properties.ts';
 
 /** One incarnation. */
 export class Host {
-  readonly member: Expected;
+  readonly state: DhtState;
   readonly options: DhtOptions;
   readonly disk: DhtDurable;
   diskHealth: 'good' | 'slow' | 'failing' = 'good';
   isUp = true;
   readonly #cluster: Cluster;
-  readonly #checker: MemberChecker;
+  /** The entries that it has sent, by the id of their batch and their index in it. */
+  readonly #writes = new Map<string, Row>();
   readonly #out: Effects<Dht>;
   readonly #clockOffset: number;
+  readonly #unanswered = new Map<RequestId, DhtRequest>();
   readonly #callers = new Map<RequestId | null, (reply: DhtReply) => void>();
   #tickAt = Infinity;
   #ignored = 0;
@@ -33,33 +48,64 @@ export class Host {
     const state = dht.init({ ...options, restarted: isRestart && isNewProcess }, disk.meta === null ? undefined : disk);
     this.options = options;
     this.disk = disk;
-    this.member = new Expected(state, options.ring, disk, history);
+    this.state = state;
     this.#cluster = cluster;
-    this.#checker = new MemberChecker(this.member, { ring: options.ring, meta: disk.meta, isRestart });
     this.#clockOffset = run.pick('clock offset', [0, 0, 3, 40]);
     this.#out = this.#effects() as Effects<Dht>;
     this.#step({ kind: 'start', now: this.#now, restarted: isRestart && !isNewProcess });
+    history.onMemberStarted(state.nextId);
+  }
+
+  get entries(): Map<string, Entry> {
+    return new Map(this.state.store.leaves.flatMap((leaf) => [...(leaf?.entries ?? [])]));
+  }
+
+  get isFull(): boolean {
+    return this.state.memoryProblem !== undefined;
+  }
+
+  get unanswered(): DhtRequest[] {
+    return [...this.#unanswered.values()];
+  }
+
+  /** Recomputes the hashes that the store maintains incrementally. */
+  auditHashes(): void {
+    const { store } = this.state;
+    const roots = store.roots.map((_, partition) =>
+      entriesOf(store, partition).reduce(
+        (hash, [key, entry]) => (hash + hashEntry(hashKey(key), entry)) % HASH_MODULUS,
+        0,
+      ),
+    );
+    expect(PROPERTIES.store, 'The roots', store.roots, roots);
   }
 
   receive(from: NodeId, message: DhtMessage): void {
     this.#step({ kind: 'message', now: this.#now, from, message });
   }
 
-  /** Delivers a message that the member must count as ignored. The checker does not learn of it. */
+  /** Delivers a message that the member must count as ignored. */
   mustIgnore(from: NodeId, message: DhtMessage): void {
-    const { actual } = this.member;
     this.#ignored = 0;
-    actual.accessed = { changed: [], fetched: [] };
-    dht.step(actual, { kind: 'message', now: this.#now, from, message }, this.#out);
-    expect(PROPERTIES.input, 'The number of ignored messages', [this.#ignored, message], [1, message]);
-    this.member.endStep(false);
+    this.receive(from, message);
+    expect(
+      PROPERTIES.input,
+      'The number of ignored messages, and the changed keys',
+      [this.#ignored, this.state.accessed?.changed, message],
+      [1, [], message],
+    );
   }
 
   /** Returns the reply if it is immediate. */
   ask(request: DhtRequest, onReply?: (reply: DhtReply) => void): DhtReply | undefined {
     const id = this.#cluster.run.nextId() as RequestId;
     let immediate: DhtReply | undefined;
+    const batchId = this.state.nextId;
+    this.#unanswered.set(id, request);
     this.#callers.set(id, (reply) => {
+      this.#unanswered.delete(id);
+      if (reply.kind === 'batch')
+        this.#onResults(request.kind === 'store' ? request.reservation : batchId, reply.results);
       immediate = reply;
       onReply?.(reply);
     });
@@ -68,11 +114,10 @@ export class Host {
   }
 
   setMemory(isFull: boolean): void {
-    const { actual: state, self } = this.member;
+    const { state } = this;
     if (!this.isUp) return;
     setOwnMemory({ state, out: this.#out, now: this.#now, rules: RULES }, isFull);
     state.memoryProblem = isFull ? 'The heap is full.' : undefined;
-    this.#checker.onMemory(self, isFull);
     this.ask({ kind: 'status' });
   }
 
@@ -82,31 +127,44 @@ export class Host {
 
   #step(event: Event<Dht>): void {
     if (!this.isUp) return;
-    const { actual } = this.member;
-    const { nextId } = actual;
-    actual.accessed = { changed: [], fetched: [] };
-    dht.step(actual, event, this.#out);
-    this.#checker.check(event, nextId, this.#tickAt);
+    this.state.accessed = { changed: [], fetched: [] };
+    dht.step(this.state, event, this.#out);
+  }
+
+  #onSend({ body }: DhtMessage): void {
+    if (body.kind !== 'write') return;
+    for (const [at, row] of rowsOf(body).entries()) {
+      this.#writes.set(`${body.id} ${body.indexes[at]}`, row);
+      this.#cluster.history.onStarted(...row);
+    }
+  }
+
+  #onResults(batchId: number, results: readonly Result[]): void {
+    const { run, history } = this.#cluster;
+    for (const [index, result] of results.entries()) {
+      const row = this.#writes.get(`${batchId} ${index}`);
+      if (result.kind === 'failed') run.reach(result.code);
+      if (result.kind !== 'written' || row === undefined) continue;
+      run.reach('a write is acknowledged');
+      history.onAcknowledged(...row);
+    }
   }
 
   #effects(): Partial<Effects<Dht>> {
     const cluster = this.#cluster;
-    const { effects, self } = this.member;
+    const { self } = this.state;
     return {
       send: (to, message) => {
-        effects.push({ to, body: message.body, envelope: message });
+        this.#onSend(message);
         cluster.send(self, to, message);
       },
       reply: (to, body) => {
-        effects.push({ to, body });
         this.#callers.get(to)?.(body);
       },
       indicate: (body) => {
-        effects.push({ to: 'host', body });
         if (body.kind === 'propose') cluster.run.after(cluster.delay(), () => cluster.commit(body.command, this));
       },
       persist: (_, body) => {
-        effects.push({ to: 'disk', body });
         cluster.run.after(this.diskHealth === 'slow' ? 25 : 1, () => this.#write(body));
       },
       setTimer: (timer, delay) => {

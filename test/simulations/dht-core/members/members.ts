@@ -1,14 +1,14 @@
 /**
- * Real members under generated requests, faults and ring changes. Every step of every member is checked against the
- * rules in this folder. Fault-free periods then check what the rules must achieve together.
+ * Real members under generated requests, faults and ring changes. After each fault-free period, the replicas must
+ * have converged on the acknowledged writes.
  */
 
-import type { DhtDurable, Entry } from '@troupe/dht';
+import type { DhtDurable } from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
 import { MEMORY_FULL, PARTITIONED, UNKNOWN } from '../reference/grammar.ts';
-import { among, except, replicasOf } from '../reference/quorums.ts';
-import { expiresAt, join, liveValues } from '../reference/versions.ts';
-import { check, expect, type Model, modelSimulation, type Run, same } from '../run.ts';
+import { except, replicasOf } from '../reference/quorums.ts';
+import { isDeleted } from '../reference/versions.ts';
+import { check, type Model, modelSimulation, type Run, same } from '../run.ts';
 import { Cluster, emptyDisk, RETRY_TICKS } from './cluster.ts';
 import type { Host } from './host.ts';
 import { PROPERTIES } from './properties.ts';
@@ -42,7 +42,7 @@ class Members implements Model {
     else
       this.#requests[run.oneIn(6, 'rare') ? run.pick('request', RARE_REQUESTS) : run.pick('request', REQUESTS)](host);
     run.advance(run.pick('pause', [0, 0, 1, 1, 2, 4, 10, 25]));
-    if (run.oneIn(25, 'ring change')) this.#changeRing(this.#cluster.host().member.self, host);
+    if (run.oneIn(25, 'ring change')) this.#changeRing(this.#cluster.host().state.self, host);
     if (run.oneIn(40, 'repair')) this.#heal();
     if (!run.oneIn(80, 'fault-free period')) return;
     this.finish();
@@ -64,7 +64,7 @@ class Members implements Model {
         cluster.timing,
       ]);
       for (const host of cluster.hosts.values()) {
-        if (host.member.ring !== cluster.ring) host.ask({ kind: 'ring', ring: cluster.ring });
+        if (host.state.view.ring !== cluster.ring) host.ask({ kind: 'ring', ring: cluster.ring });
         if (host.options.pacedTransfers && cluster.ring.next !== null) host.ask({ kind: 'transfer' });
       }
       this.#run.advance(RETRY_TICKS);
@@ -74,13 +74,13 @@ class Members implements Model {
 
   #fault(host: Host): void {
     const [run, cluster] = [this.#run, this.#cluster];
-    const { self } = host.member;
+    const { self } = host.state;
     const some = (): NodeId[] => run.several(3, () => run.pick('member', cluster.ids));
     run.pick<() => unknown>('fault', [
       () => (cluster.network = run.pick('network', ['good', 'slow', 'erratic', 'erratic'])),
       () => (cluster.isolated = some().slice(1)),
       () => (host.diskHealth = run.pick('disk', ['slow', 'failing'])),
-      () => host.setMemory(!host.member.full.has(self)),
+      () => host.setMemory(!host.isFull),
       () => host.ask({ kind: 'suspect', members: some() }),
       () => this.#detectFailures(),
       () => (host.isUp = false),
@@ -129,7 +129,7 @@ class Members implements Model {
       if (!this.#copies.has(id)) this.#copies.set(id, { ...host.disk, entries: new Map(host.disk.entries) });
       host.diskHealth = 'good';
       if (!host.isUp) cluster.start(id, host.disk);
-      else if (host.member.full.has(id)) host.setMemory(false);
+      else if (host.isFull) host.setMemory(false);
     }
     this.#detectFailures();
   }
@@ -138,15 +138,18 @@ class Members implements Model {
     const cluster = this.#cluster;
     const { ring } = cluster;
     if (ring.next !== null) return 'the transition has not ended';
-    for (const { id } of ring.members) {
-      const { member } = cluster.host(id);
-      if (member.ring !== ring || member.me === undefined || member.isOutdated) return `${id} does not serve`;
-      if (member.actual.batches.size > 0) return `${id} has operations`;
-      if (member.hints.size > 0) return `${id} has hints`;
-      if (member.tombstones.size > 0) return `${id} has tombstones`;
-      for (const [key, entry] of member.entries)
-        if (replicasOf(ring, key).owners.some((owner) => !same(cluster.host(owner).member.entries.get(key), entry)))
-          return `the replicas of ${key} differ`;
+    const stores = new Map(ring.members.map(({ id }) => [id, cluster.host(id).entries]));
+    for (const [id, entries] of stores) {
+      const { state, unanswered } = cluster.host(id);
+      if (state.view.ring !== ring || state.view.me === null || state.isOutdated) return `${id} does not serve`;
+      if (state.batches.size > 0) return `${id} has operations`;
+      if (unanswered.length > 0) return `${id} has not answered a '${unanswered[0]?.kind}' request`;
+      for (const [key, entry] of entries) {
+        const { owners } = replicasOf(ring, key);
+        if (!owners.includes(id)) return `${id} has hints`;
+        if (isDeleted(entry)) return `${id} has tombstones`;
+        if (owners.some((owner) => !same(stores.get(owner)?.get(key), entry))) return `the replicas of ${key} differ`;
+      }
     }
     return undefined;
   }
@@ -154,23 +157,13 @@ class Members implements Model {
   #audit(): void {
     const cluster = this.#cluster;
     const { history, ring } = cluster;
-    const stored = new Map(ring.members.flatMap(({ id }) => [...cluster.host(id).member.entries]));
-    for (const host of cluster.hosts.values()) host.ask({ kind: 'status' });
-    if (cluster.hasLostData) history.acknowledged.clear();
-    cluster.hasLostData = false;
-    for (const [key, acknowledged] of history.acknowledged) {
-      const entry = stored.get(key);
-      const values = liveValues(entry);
-      expect(
-        PROPERTIES.history,
-        `The replaced values of ${key}`,
-        except(values, liveValues(join(entry, acknowledged))),
-        [],
-      );
-      const newest = history.started.get(key) as Entry;
-      const promised = expiresAt(newest) < Infinity ? [] : among(liveValues(acknowledged), liveValues(newest));
-      expect(PROPERTIES.history, `The lost values of ${key}`, except(promised, values), []);
+    for (const host of cluster.hosts.values()) {
+      host.auditHashes();
+      for (const [name, count] of Object.entries(host.state.counters)) if (count > 0) this.#run.reach(name);
     }
+    if (cluster.hasLostData) history.onDataLoss();
+    cluster.hasLostData = false;
+    history.audit(new Map(ring.members.flatMap(({ id }) => [...cluster.host(id).entries])));
   }
 }
 
@@ -190,7 +183,6 @@ export default modelSimulation({
     'TROUPE_DHT_TOO_MANY_SIBLINGS',
     'a direct write is stored',
     'a direct write crosses a ring change',
-    'an older copy is detected',
-    'a member slows down',
+    'a write is acknowledged',
   ],
 });

@@ -1,22 +1,32 @@
-/** Generates the requests of clients and operators, and bad input. The checker predicts every reply. */
+/** Generates the requests of clients and operators, and bad input. */
 
-import { type Context, type DhtRequest, dht, type Entry, type ListReply, type Operation } from '@troupe/dht';
+import {
+  type Context,
+  type DhtReply,
+  type DhtRequest,
+  dht,
+  type Entry,
+  type ListReply,
+  type Operation,
+} from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
 import { mergePages } from '../../../../packages/dht/src/core/member/scan.ts';
 import type { StoreRequest } from '../../../../packages/dht/src/core/messages/direct-requests.ts';
 import { type Cursor, isDhtMessage } from '../../../../packages/dht/src/core/messages/messages.ts';
 import { damaged, LONG_TEXTS } from '../reference/damage.ts';
-import { messageRule, rejectionOf, WRONG_RING } from '../reference/grammar.ts';
-import { drawOptions } from '../reference/quorums.ts';
+import { failed, messageRule, rejectionOf, WRONG_RING } from '../reference/grammar.ts';
+import { drawOptions, replicasOf } from '../reference/quorums.ts';
 import { isDeleted, join } from '../reference/versions.ts';
 import { attempt, check, expect, type Run } from '../run.ts';
 import { requestRejection } from './admission-rules.ts';
 import type { Cluster } from './cluster.ts';
 import type { Host } from './host.ts';
 import { PROPERTIES } from './properties.ts';
-import { positionsAfter } from './replica-rules.ts';
 
 const PREFIXES = ['', '', 'k', 'k1'];
+
+const liveKeys = (entries: ReadonlyMap<string, Entry>, prefix: string): string[] =>
+  [...entries].flatMap(([key, entry]) => (key.startsWith(prefix) && !isDeleted(entry) ? [key] : [])).sort();
 
 export class Requests {
   readonly #cluster: Cluster;
@@ -52,8 +62,12 @@ export class Requests {
     const run = this.#run;
     const reply = host.ask(this.#noted({ kind: 'reserve', epoch: this.#epoch(host), token: this.#token() }));
     if (reply?.kind !== 'reserved') return;
-    const keys = run.several(5, () => this.#key()).filter((key) => host.member.holds(key));
-    const options = () => ({ ...drawOptions(run, host.member.ring.layout.n), ttl: this.#ttl() });
+    const {
+      self,
+      view: { ring },
+    } = host.state;
+    const keys = run.several(5, () => this.#key()).filter((key) => replicasOf(ring, key).holders.includes(self));
+    const options = () => ({ ...drawOptions(run, ring.layout.n), ttl: this.#ttl() });
     const store: StoreRequest = {
       ...reply,
       kind: 'store',
@@ -64,7 +78,26 @@ export class Requests {
       options: run.oneIn(2, 'options') ? keys.map(options) : null,
       counted: run.choose('counted', keys.length + 1),
     };
-    run.several(2, () => run.after(run.pick('write delay', [0, 5, 30, 31, 90]), () => host.ask(this.#noted(store))));
+    for (const [at, key] of keys.entries()) {
+      const [stamp, value, ttl] = [
+        store.stamp + (store.offsets[at] as number),
+        store.values[at] ?? null,
+        store.options?.[at]?.ttl,
+      ];
+      this.#cluster.history.onStarted(
+        key,
+        ttl === undefined || value === null
+          ? [stamp, store.writer, value]
+          : [stamp, store.writer, value, store.now + ttl],
+      );
+    }
+    const onReply = ({ kind }: DhtReply): void => {
+      if (kind === 'stored') run.reach('a direct write is stored');
+      if (kind === 'batch') run.reach('a direct write crosses a ring change');
+    };
+    run.several(2, () =>
+      run.after(run.pick('write delay', [0, 5, 30, 31, 90]), () => host.ask(this.#noted(store), onReply)),
+    );
   }
 
   administer(host: Host): void {
@@ -75,10 +108,15 @@ export class Requests {
 
   scan(host: Host): void {
     const range = { limit: this.#run.pick('limit', [100, 1, 3]), prefix: this.#run.pick('prefix', PREFIXES) };
+    if (!host.isUp) return;
+    const scanned: string[] = [];
     for (let cursor: number | null = 0; cursor !== null; ) {
       const reply = host.ask(this.#noted({ kind: 'scan', cursor, ...range }));
-      cursor = reply?.kind === 'scan' ? reply.cursor : null;
+      check(PROPERTIES.scans, 'a scan is answered', reply?.kind === 'scan', reply);
+      scanned.push(...reply.items.map(({ key }) => key));
+      cursor = reply.cursor;
     }
+    expect(PROPERTIES.scans, 'The scanned keys', scanned.sort(), liveKeys(host.entries, range.prefix));
   }
 
   /** Merges the pages of all members, which need not agree. */
@@ -86,10 +124,10 @@ export class Requests {
     const run = this.#run;
     const { layout, epoch } = this.#cluster.ring;
     const hosts = [...this.#cluster.hosts.values()].filter(({ isUp }) => isUp);
-    const members = hosts.map(({ member }) => member).filter(({ isOutdated }) => !isOutdated);
+    const members = hosts.filter(({ state }) => !state.isOutdated);
     const [limit, prefix] = [run.pick('limit', [100, 2, 4]), run.pick('prefix', PREFIXES)];
     const range = { limit, prefix, epoch: epoch - run.choose('epoch', 2), withValues: run.oneIn(2, 'with values') };
-    const spansPurge = members.some((a) => members.some((b) => a.generation >= b.generation + 2));
+    const spansPurge = members.some((a) => members.some((b) => a.state.generation >= b.state.generation + 2));
     const listed: string[] = [];
     for (let cursor: Cursor | null = [0, null], left = this.#keys.length; cursor !== null; left--) {
       const request = this.#noted({ kind: 'list', cursor, ...range });
@@ -108,13 +146,7 @@ export class Requests {
     const merged = new Map<string, Entry>();
     for (const { entries } of members)
       for (const [key, entry] of entries) merged.set(key, join(merged.get(key), entry));
-    const live = merged.keys().filter((key) => key.startsWith(prefix) && !isDeleted(merged.get(key) as Entry));
-    expect(
-      PROPERTIES.scans,
-      'The listed keys',
-      listed,
-      positionsAfter(layout, live, [0, null]).map(([, key]) => key),
-    );
+    expect(PROPERTIES.scans, 'The listed keys', listed.sort(), liveKeys(merged, prefix));
   }
 
   badRequests(host: Host): void {
@@ -124,8 +156,11 @@ export class Requests {
       { kind: 'suspect', members: ids },
     ];
     const original = this.#run.pick('request', [...others, ...this.#latest.values()]);
-    for (const request of damaged(this.#run, original, original.kind === 'store' ? LONG_TEXTS : []))
-      if (requestRejection(ring.layout, request) !== undefined) host.ask(request);
+    for (const request of damaged(this.#run, original, original.kind === 'store' ? LONG_TEXTS : [])) {
+      const code = requestRejection(ring.layout, request);
+      if (code !== undefined && host.isUp)
+        expect(PROPERTIES.input, 'The reply', [host.ask(request), request], [failed(code), request]);
+    }
   }
 
   /** Repeats an earlier message: unchanged, damaged, from another store, and from a sender that may not send it. */
@@ -207,10 +242,10 @@ export class Requests {
   }
 
   #token(): number {
-    return this.#run.oneIn(8, 'token') ? this.#cluster.host().member.clock + this.#run.pick('lead', [0, 50_000]) : 0;
+    return this.#run.oneIn(8, 'token') ? this.#cluster.host().state.clock + this.#run.pick('lead', [0, 50_000]) : 0;
   }
 
-  #epoch({ member }: Host): number {
-    return member.ring.epoch + this.#run.pick('epoch', [0, 0, 0, 0, 0, -1, 1]);
+  #epoch({ state }: Host): number {
+    return state.view.ring.epoch + this.#run.pick('epoch', [0, 0, 0, 0, 0, -1, 1]);
   }
 }

@@ -44,8 +44,8 @@ export class ReferenceAttempt {
 
   #pause(index: number): void {
     const run = this.#run;
-    const { queue, deployment } = run.workflow;
-    const { ticks = Infinity, heartbeatTimeout = Infinity, isBatched } = this.#call;
+    const { queue } = run.workflow;
+    const { ticks = Infinity, heartbeatTimeout = Infinity } = this.#call;
     const { pauses, savesCheckpoints, failsDuringSave } = this.#behaviour;
     const [end, deadline] = [
       run.now + (pauses[index] as number),
@@ -54,13 +54,12 @@ export class ReferenceAttempt {
     this.#next = queue.at(Math.min(end, deadline), () => {
       this.#next = undefined;
       ambiguousIf(end === deadline, 'an attempt ends at its timeout');
-      queue.access(run.id, isBatched ? 'batch' : undefined);
+      queue.access(run.id);
       if (end > deadline) return run.change(() => this.#timeOut());
       const isLast = index + 1 === pauses.length;
-      if ((isLast ? failsDuringSave : savesCheckpoints) && deployment.level > 0) {
+      if (isLast ? failsDuringSave : savesCheckpoints)
         run.checkpoints.set(this.#pending.index, `${this.#pending.failures + 1}.${index + 1}`);
-        run.useNewFormat();
-      }
+
       if (isLast) run.change(() => this.#end());
       else this.#pause(index + 1);
     });
@@ -75,15 +74,12 @@ export class ReferenceAttempt {
   #end(): void {
     const [run, { outcome }] = [this.#run, this.#behaviour];
     const { index, kind, name: step, failures } = this.#pending;
-    const { level } = run.workflow.deployment;
     const [code, value] = [ERRORS[outcome], kind === 'step' ? this.#call.result : undefined];
     this.#pending.attempt = undefined;
-    const isWhole = outcome === 'error' && level > 0;
+    const isWhole = outcome === 'error';
     if (code !== undefined) return this.#fail({ code, step, isWhole });
     if (kind === 'step' && outcome === 'unstorable') return this.#fail({ code: 'TROUPE_VALUE_REFUSED', step }, true);
-    if (sizeOf(value) > (level > 0 ? LIMITS.result : LIMITS.input)) return this.#fail(failure('TOO_LARGE', step), true);
-    if (sizeOf(value) > LIMITS.input) run.useNewFormat();
-    run.workflow.count('attempt-succeeded');
+    if (sizeOf(value) > LIMITS.result) return this.#fail(failure('TOO_LARGE', step), true);
     run.settle({ index, value, attempts: failures + 1 });
   }
 
@@ -92,7 +88,6 @@ export class ReferenceAttempt {
     const [isRejected, isMistake] = [error.code === REJECTED, error.code === ERRORS['calls flow']];
     const attempts = isMistake ? pending.failures : ++pending.failures;
     const isFinal = !isMistake && (isRejected || isUnstorable || attempts >= this.#work.attempts);
-    run.workflow.count(isMistake ? 'attempt-postponed' : 'attempt-failed');
     if (pending.kind === 'step' && (isFinal || run.ending))
       return run.settle({
         index: pending.index,

@@ -15,7 +15,6 @@ import { isOpen, type Operation, Promises } from './promises.ts';
 export interface Context {
   readonly programs: readonly (readonly Instruction[])[];
   readonly deployment: Deployment;
-  readonly hasOrderedEvents: boolean;
   childId(name: string): string;
   onAwaitsOther(): void;
 }
@@ -37,7 +36,7 @@ const PROBLEMS: Partial<Record<Statement['kind'], Failure>> = {
 };
 
 export class ReferenceFunction {
-  readonly promises: Promises;
+  readonly promises: Promises = new Promises();
   readonly trace: string[] = [];
   turns = 0;
   /** The reason to park the run. */
@@ -53,7 +52,6 @@ export class ReferenceFunction {
 
   constructor(context: Context) {
     this.#context = context;
-    this.promises = new Promises(!context.hasOrderedEvents);
   }
 
   /** Detached children begin before the function's result counts. */
@@ -84,7 +82,7 @@ export class ReferenceFunction {
 
   apply({ at, input, decisions: recorded }: Turn, time: number, isReplay = false): Decisions {
     const { promises } = this;
-    const made: Decisions = { time, calls: [], versions: new Map(), changes: new Map(), usesNewFeature: time !== at };
+    const made: Decisions = { time, calls: [], versions: new Map(), changes: new Map() };
     this.#turn = { made, recorded, isReplay };
     const arrival = { at: (promises.arrivedAt = Math.max(promises.arrivedAt, at)), turn: this.turns++ };
     const operation = input.type === 'outcome' ? promises.all[input.index] : undefined;
@@ -92,10 +90,6 @@ export class ReferenceFunction {
     else if (input.type === 'event') promises.addEvent({ ...arrival, event: input.name, value: input.value });
     else if (operation && !operation.result)
       Object.assign(operation, { result: { ...input, ...arrival }, isWithdrawn: false });
-    ambiguousIf(
-      this.#end && input.type === 'event' && !this.#context.hasOrderedEvents,
-      'a late event under earlier rules',
-    );
     do this.#end ??= this.#body?.next().value ?? undefined;
     while (!this.#end && !this.problem && promises.deliver());
     promises.endTurn(made);
@@ -112,9 +106,7 @@ export class ReferenceFunction {
       if (isCall(each)) this.#call(each);
       else if (each.kind === 'join') {
         const operations = each.members.map(({ variable }) => this.#variables.get(variable) as Operation);
-        this.#turn.made.usesNewFeature ||= each.by === 'flow.race';
         const { value, error } = yield* this.promises.join(each, operations);
-        this.#turn.made.usesNewFeature ||= each.by === 'flow.race';
         const source = operations.find(({ result }) => result?.error === error)?.result?.turn;
         if (error && each.onError !== 'catch')
           return { error: each.onError === 'wrap' ? { code: 'WRAPPED', cause: error } : error, source };
@@ -137,14 +129,13 @@ export class ReferenceFunction {
     if (kind === 'bug' || kind === 'reject') return { error: { code: kind === 'bug' ? 'BUG' : REJECTED } };
     if (kind === 'return') return { output: statement.output };
     if (kind === 'continue') {
-      this.#turn.made.usesNewFeature = true;
       if (!this.promises.stranded.some(({ result }) => result)) return { next: statement.input };
       this.problem = failure('WAIT_DUPLICATE');
     } else if (kind === 'observe') this.promises.observe(this.#variables.get(statement.variable) as Operation);
     else if (kind === 'version') {
       if (this.#version(statement.name, statement.latest[deployment.index] as number) > 0)
         this.#call(statement.guarded);
-    } else if (kind === 'await other' && deployment.level > 0) {
+    } else if (kind === 'await other') {
       this.awaitsOther = true;
       this.#context.onAwaitsOther();
     } else this.problem = PROBLEMS[kind];
@@ -178,7 +169,6 @@ export class ReferenceFunction {
     const recorded = expected ?? { kind, name, variable, childId, hasUndo: this.#hasUndo(call) };
     const operation = { index: this.promises.all.length, call, recorded, dueAt: made.time + ticks };
     made.calls.push(recorded);
-    made.usesNewFeature ||= child?.isDetached === true;
     this.#variables.set(variable, operation);
     if (!this.promises.add(operation)) this.problem = failure('WAIT_DUPLICATE');
   }

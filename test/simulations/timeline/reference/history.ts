@@ -59,8 +59,6 @@ export interface Decisions {
   readonly versions: Map<string, number>;
   /** The new status of sleeps and waits, and the steps and children that have lost a race. */
   readonly changes: Map<number, 'completed' | 'abandoned' | 'pending' | 'aborted'>;
-  /** Whether release 0.2 could not replay the turn. */
-  usesNewFeature: boolean;
 }
 
 export interface Turn {

@@ -29,7 +29,6 @@ export function proceed(run: ReferenceRun): boolean {
   const mayHaveStarted = run.ending ? [] : runTurns(run, current);
   if (run.generation === generation) {
     run.applied = Math.max(run.applied, applied);
-    if (!current.problem) run.outdatedSince = undefined;
     if (run.ending) compensate(run, current);
     if (run.isActive && run.generation === generation) startWork(run, current);
   }
@@ -37,7 +36,7 @@ export function proceed(run: ReferenceRun): boolean {
     mayHaveStarted.some(({ dueAt }) => dueAt <= run.now),
     'work may start between two turns',
   );
-  return run.function === undefined && !run.postponed;
+  return run.function === undefined;
 }
 
 /** Predicts what the check before a deployment reports. */
@@ -57,13 +56,11 @@ export function preflight(run: ReferenceRun): string | undefined {
 }
 
 function replayed(run: ReferenceRun, onAwaitsOther: () => void): ReferenceFunction {
-  const { id, generation, origin, workflow } = run;
+  const { id, workflow } = run;
   const made = new ReferenceFunction({
     programs: workflow.programs,
     deployment: workflow.deployment,
-    hasOrderedEvents: run.format === 3,
-    childId: (name) =>
-      origin.defaults === '0.4' ? `${id}/${name}~` : `${id}${generation ? `#${generation}` : ''}/${name}`,
+    childId: (name) => `${id}/${name}~`,
     onAwaitsOther,
   });
   made.replay(run.turns.slice(0, run.applied));
@@ -91,10 +88,9 @@ function runTurns(run: ReferenceRun, current: ReferenceFunction): Pending[] {
     if (turn === undefined) return due;
     if (count > 0) run.busyAt = run.now;
     if (count > 0 || isNew) due.push(...startable(run));
-    const isCurrent = run.format > 1 || (run.now - turn.at > 1_000 && run.workflow.deployment.level > 0);
-    const decisions = current.apply(turn, turn.decisions?.time ?? (isCurrent ? run.now : turn.at));
+    const decisions = current.apply(turn, turn.decisions?.time ?? run.now);
     if (current.problem) break;
-    if (!isAccepted(run, current, turn, decisions)) {
+    if (!isAccepted(run, current, turn)) {
       run.function = undefined;
       return due;
     }
@@ -107,17 +103,15 @@ function runTurns(run: ReferenceRun, current: ReferenceFunction): Pending[] {
   return due;
 }
 
-const parksOn = ({ workflow, origin }: ReferenceRun, error: Failure): boolean =>
-  (workflow.settings.parkOnError ?? origin.defaults === '0.4') && !isExpected(error);
+const parksOn = ({ workflow }: ReferenceRun, error: Failure): boolean =>
+  (workflow.settings.parkOnError ?? true) && !isExpected(error);
 
-const isWork = ({ kind }: { readonly kind: string }): boolean => kind === 'step' || kind === 'child';
-
-function isAccepted(run: ReferenceRun, current: ReferenceFunction, turn: Turn, decisions: Decisions): boolean {
+function isAccepted(run: ReferenceRun, current: ReferenceFunction, turn: Turn): boolean {
   const { error, output, source = -1 } = current.end ?? {};
   const cause = run.turns[source]?.input as Outcome | undefined;
   if (error && (cause?.isUnstorable || parksOn(run, error))) {
     if (cause !== turn.input || !cause.attempts || run.applied >= run.retried.turns) run.park(error);
-    else if (run.useNewFormat()) {
+    else {
       ambiguousIf(turn.decisions, 'a recorded turn is annulled');
       turn.isVoid = true;
       run.applied++;
@@ -125,16 +119,9 @@ function isAccepted(run: ReferenceRun, current: ReferenceFunction, turn: Turn, d
     }
     return false;
   }
-  const all = decisions.calls.length === 0 ? [] : [...run.pending, ...decisions.calls];
-  const timers =
-    all.filter(isTimer).length - [...decisions.changes.values()].filter((each) => each === 'abandoned').length;
-  const bytes = decisions.calls.reduce((sum, { name }) => sum + 48 + Buffer.byteLength(name), 0);
-  if (output === undefined ? timers > LIMITS.pending || bytes > LIMITS.calls : sizeOf(output) > LIMITS.result) {
-    run.park(failure('TOO_LARGE'));
-    return false;
-  }
-  const isLarge = sizeOf(output) > LIMITS.input || all.filter(isWork).length > LIMITS.pending;
-  return !(decisions.usesNewFeature || isLarge) || run.useNewFormat();
+  if (sizeOf(output) <= LIMITS.result) return true;
+  run.park(failure('TOO_LARGE'));
+  return false;
 }
 
 function record(
@@ -147,37 +134,28 @@ function record(
   turn.decisions = decisions;
   run.applied++;
   if (trace.length > 0) run.progress = [...trace];
-  let free = run.backlog.length > 0 ? 0 : LIMITS.pending - run.pending.filter(isWork).length;
   for (const each of added.filter(({ call }) => call.kind !== 'random'))
-    if (isTimer(each.call)) run.pending.push(pendingOf(each, run.now + (each.call.ticks ?? Infinity)));
-    else if (free-- > 0) run.pending.push(pendingOf(each, 0));
-    else run.backlog.push(each.index);
+    run.pending.push(pendingOf(each, isTimer(each.call) ? run.now + (each.call.ticks ?? Infinity) : 0));
   for (const [index, change] of decisions.changes) {
     const [operation, pending] = [all[index] as Operation, run.pending.find((each) => each.index === index)];
-    if (change === 'aborted') abort(run, index, pending);
+    if (change === 'aborted') abort(run, pending);
     else if (change !== 'pending') run.pending = run.pending.filter((each) => each !== pending);
     else if (pending === undefined) run.pending.push(pendingOf(operation, operation.dueAt));
   }
 }
 
-function abort(run: ReferenceRun, index: number, pending: Pending | undefined): void {
+function abort(run: ReferenceRun, pending: Pending | undefined): void {
   const error = failure('CANCELLED');
   if (pending?.childId && pending.starts > 0) run.workflow.stopChild(pending, 'cancelled');
   else if (pending) run.giveUp(pending, error, error);
-  else if (run.backlog.includes(index)) run.settle({ index, error, hasNoEffect: true });
-  run.backlog = run.backlog.filter((each) => each !== index);
 }
 
 function end(run: ReferenceRun, { error, next, output }: End): void {
-  if (error !== undefined) {
-    run.log(isExpected(error) ? 'warn' : 'error', 'a run has failed, and its steps are compensated');
-    return run.unwind('failed', error);
-  }
+  if (error !== undefined) return run.unwind('failed', error);
   for (const each of run.pending) run.workflow.stopChild(each, 'cancelled');
   if (next === undefined) return run.finish(output);
   for (const { attempt } of run.pending.splice(0)) attempt?.abort();
   run.beginGeneration(next, run.unread);
-  run.workflow.count('continued');
 }
 
 const undoable = (run: ReferenceRun, current: ReferenceFunction): Entry[] =>
@@ -199,15 +177,11 @@ function compensate(run: ReferenceRun, current: ReferenceFunction): void {
 }
 
 function startable({ pending, now }: ReferenceRun): Pending[] {
-  let free = LIMITS.inFlight - pending.filter(({ attempt }) => attempt).length;
-  return pending.filter((each) => each.dueAt <= now && !isTimer(each) && (each.childId || free-- > 0));
+  return pending.filter((each) => each.dueAt <= now && !isTimer(each));
 }
 
 function startWork(run: ReferenceRun, current: ReferenceFunction): void {
   const { all } = current.promises;
-  if (!run.ending && run.backlog.length > 0)
-    for (const index of run.backlog.splice(0, LIMITS.pending - run.pending.filter(isWork).length))
-      run.pending.push(pendingOf(all[index] as Operation, 0));
   for (const pending of startable(run)) {
     const { index, kind, name } = pending;
     if (kind === 'compensation' && !current.canUndo(~index)) {

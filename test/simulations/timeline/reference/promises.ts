@@ -1,6 +1,5 @@
 /** Predicts the promises of `flow`: which wait gets which event, who wins a race, and what happens to the losers. */
-import { type Call, type Join, LIMITS } from '../program.ts';
-import { ambiguousIf } from './event-queue.ts';
+import type { Call, Join } from '../program.ts';
 import type { Decisions, Failure, RecordedCall } from './history.ts';
 
 export interface Result {
@@ -46,16 +45,9 @@ export class Promises {
   readonly all: Operation[] = [];
   /** The arrival time of the latest input. */
   arrivedAt = 0;
-  /** Under earlier defaults, a wait takes a buffered event as soon as it is called. */
-  readonly #isEager: boolean;
   readonly #waits: Operation[] = [];
   readonly #events: Result[] = [];
   readonly #changed = new Set<Operation>();
-  readonly #takenBack = new Set<Operation>();
-
-  constructor(isEager: boolean) {
-    this.#isEager = isEager;
-  }
 
   /** The turns of the events that no code has awaited. */
   get unread(): number[] {
@@ -76,7 +68,6 @@ export class Promises {
     if (operation.call.kind !== 'wait') return true;
     const rivals = [...this.stranded, ...this.#waits.filter((wait) => wait.isOld && isOpen(wait))];
     this.#waits.push(operation);
-    this.#deliverEagerly();
     return !rivals.some(({ call }) => call.name === operation.call.name);
   }
 
@@ -88,9 +79,8 @@ export class Promises {
   /** Gives the oldest event that has a wait to its oldest wait. Returns whether there was one. */
   deliver(): boolean {
     for (const [index, event] of this.#events.entries()) {
-      const [wait, rival] = this.#waits.filter((each) => isOpen(each) && each.call.name === event.event);
+      const wait = this.#waits.find((each) => isOpen(each) && each.call.name === event.event);
       if (wait === undefined) continue;
-      ambiguousIf(this.#isEager && rival, 'two waits under earlier rules');
       this.#events.splice(index, 1);
       this.#changed.add(wait);
       wait.result = event;
@@ -106,23 +96,12 @@ export class Promises {
     this.#changed.add(operation);
     if (operation.call.kind === 'sleep' && operation.dueAt <= this.arrivedAt)
       operation.result = { at: operation.dueAt, turn: -1 };
-    this.#deliverEagerly();
   }
 
   /** Yields while the function waits. */
   *join({ by, members }: Join, operations: readonly Operation[]): Generator<void, Pick<Result, 'value' | 'error'>> {
     for (const [index, each] of operations.entries()) {
       if (members[index]?.callback) each.hasCallback = true;
-      ambiguousIf(
-        this.#isEager &&
-          this.#takenBack.has(each) &&
-          (members[index]?.callback || (by !== 'await' && by !== 'flow.race')),
-        'a wait is reused after it has returned its event under earlier rules',
-      );
-      ambiguousIf(
-        this.#isEager && /both|finally/.test(members[index]?.callback ?? ''),
-        'two callbacks under earlier rules',
-      );
       this.observe(each);
     }
     const delays = new Map(
@@ -137,11 +116,6 @@ export class Promises {
   }
 
   endTurn(decisions: Decisions): void {
-    if (decisions.calls.some(isTimer) && this.all.filter(isOpen).length > LIMITS.pending)
-      for (const loser of this.all.filter((each) => isOpen(each) && each.observers === 0 && isTimer(each.call))) {
-        this.#withdraw(loser);
-        decisions.usesNewFeature = true;
-      }
     for (const { index, call, isWithdrawn, result, observers } of this.#changed)
       if (isTimer(call)) decisions.changes.set(index, isWithdrawn ? 'abandoned' : result ? 'completed' : 'pending');
       else if (observers === 0) decisions.changes.set(index, 'aborted');
@@ -154,7 +128,6 @@ export class Promises {
     if (!first || this.#events.some((event) => isAwaited(event) && compare(event, first) < 0)) return undefined;
     for (const loser of members.filter(({ result }) => result !== first)) {
       if (--(loser.observers as number) > 0 || loser.call.child?.isDetached || hasTimedOut(loser)) continue;
-      ambiguousIf(this.#isEager && loser.isSeen, 'an event is lent');
       if (!isTimer(loser.call)) this.#changed.add(loser);
       else if (!loser.isSeen) this.#withdraw(loser);
     }
@@ -174,7 +147,6 @@ export class Promises {
     }
     for (const loser of members.filter((each) => each !== winner && by !== 'all')) {
       if (--(loser.observers as number) > 0 || loser.call.kind !== 'wait' || hasTimedOut(loser)) continue;
-      ambiguousIf(this.#isEager, 'an event is lent');
       if (!loser.hasCallback) this.#withdraw(loser);
     }
     return winner.result;
@@ -184,13 +156,6 @@ export class Promises {
     const { result } = operation;
     Object.assign(operation, { isWithdrawn: true, result: undefined });
     this.#changed.add(operation);
-    if (result === undefined) return;
-    this.#takenBack.add(operation);
-    this.addEvent(result);
-    ambiguousIf(this.#isEager && this.deliver(), 'an event is lent');
-  }
-
-  #deliverEagerly(): void {
-    if (this.#isEager) this.deliver();
+    if (result !== undefined) this.addEvent(result);
   }
 }

@@ -1,6 +1,6 @@
 /** Predicts the state of one run, and its reactions to messages and timers. */
 import type { PendingOperation, RunStatus } from '@troupe/workflow';
-import { type Deployment, hasLatestRules, type Input, LIMITS, sizeOf } from '../program.ts';
+import { type Input, LIMITS, sizeOf } from '../program.ts';
 import type { ReferenceAttempt } from './attempt.ts';
 import { ambiguousIf, type QueuedEvent } from './event-queue.ts';
 import { AWAITS_OTHER, type ReferenceFunction } from './function.ts';
@@ -30,36 +30,25 @@ export class ReferenceRun {
   readonly workflow: ReferenceWorkflow;
   readonly id: string;
   readonly firstInput: Input;
-  /** The deployment whose defaults the run keeps. */
-  readonly origin: Deployment;
   /** The events that were sent with the request id, by name, with their `begin`. */
   readonly requests: Map<string, Input | undefined> = new Map();
   readonly checkpoints: Map<number, string> = new Map();
   startedAt: number;
   generation = 0;
-  /** The version of the stored format. */
-  format: number;
   turns: Turn[] = [];
   applied = 0;
   pending: Pending[] = [];
-  /** The indexes of the steps and children that do not fit in `pending`. */
-  backlog: number[] = [];
   function: ReferenceFunction | undefined;
   progress: readonly string[] | undefined;
   parent: { readonly run: ReferenceRun; readonly pending: Pending } | undefined;
   schedule: string | undefined;
   slots: { readonly needed: string[]; readonly held: string[] } | undefined;
-  /** The slots that its ancestors hold. */
-  heldAbove: readonly (readonly [slot: string, id: string])[] = [];
   parked: Failure | undefined;
   ending: { readonly status: Ending; readonly error: Failure; undoneFrom: number } | undefined;
   ended: { readonly at: number; readonly output: string | undefined; readonly unread: number } | undefined;
   expiry: QueuedEvent | undefined;
   /** The number of turns at the last retry, and whether the function may add calls to the last applied one. */
   retried = { turns: 0, reopens: false };
-  /** Set while the run waits for newer code, or for the upgrade of its cluster. */
-  postponed: { readonly until: number; readonly needs: 'code' | 'upgrade' } | undefined;
-  outdatedSince: number | undefined;
   /** The last instant in which the function had several turns, between which other messages may be handled. */
   busyAt: number | undefined;
   #wake: QueuedEvent | undefined;
@@ -68,11 +57,8 @@ export class ReferenceRun {
     this.workflow = workflow;
     this.id = id;
     this.firstInput = input;
-    this.origin = workflow.deployment;
     this.startedAt = this.now;
-    this.format = hasLatestRules(this.origin) ? 3 : 1;
     this.add({ type: 'start', input });
-    workflow.count('started');
   }
 
   get now(): number {
@@ -86,7 +72,7 @@ export class ReferenceRun {
   }
 
   get isActive(): boolean {
-    return !this.ended && !this.parked && this.postponed?.needs !== 'code';
+    return !this.ended && !this.parked;
   }
 
   get waitsForSlot(): boolean {
@@ -104,24 +90,14 @@ export class ReferenceRun {
     return { ...failure(this.status.toUpperCase()), cause };
   }
 
-  /** A run that has nothing to do at a certain time has no reminder. */
-  get reminders(): string[] {
-    return this.expiry ? ['expire'] : this.#wake?.action && this.#wake.at < Infinity ? ['wake'] : [];
-  }
-
   /** Applies a change, and then does all that the run can do now. */
   change(apply?: () => void): void {
     // The change replaces the timer, so the queue would not see the two as concurrent.
     ambiguousIf(this.#wake?.action && this.#wake.at === this.now, 'a run changes as its timer fires');
-    this.postponed = undefined;
     apply?.();
     while (this.isActive && (this.ending || !this.waitsForSlot) && proceed(this)) this.busyAt = this.now;
     this.retried.reopens = false;
     this.#setTimer();
-  }
-
-  log(level: string, text: string): void {
-    this.workflow.record(`${level} about ${this.id}`, text);
   }
 
   add(input: Turn['input']): void {
@@ -144,25 +120,12 @@ export class ReferenceRun {
       this.settle({ index, error: kind === 'wait' ? failure('EVENT_TIMEOUT', name) : undefined });
   }
 
-  /** Returns false if the run must wait until the cluster has no process of release 0.2. */
-  useNewFormat(): boolean {
-    if (this.workflow.deployment.level > 0) this.format = Math.max(this.format, 2);
-    else this.postponed = { until: this.now + 30_000, needs: 'upgrade' };
-    return this.format > 1;
-  }
-
   park(error: Failure): void {
     const isOutdated = this.function?.problem && this.function.isOutdated;
     this.function = undefined;
     if (!this.isActive) return;
-    if (isOutdated && this.workflow.deployment.defaults === '0.4') {
-      const waited = this.now - (this.outdatedSince ??= this.now);
-      this.postponed = { until: this.now + Math.ceil(Math.min(Math.max(waited / 4, 1_000), 30_000)), needs: 'code' };
-      return;
-    }
+    ambiguousIf(isOutdated, 'a run waits for newer code, and tries again at an unspecified time');
     this.parked = error;
-    this.workflow.count('parked');
-    this.log('error', 'a run is parked');
   }
 
   retry(): void {
@@ -173,7 +136,7 @@ export class ReferenceRun {
 
   unwind(status: Ending, error: Failure = failure(status.toUpperCase())): void {
     if (!this.ending || status === 'terminated') {
-      this.ending = { status, error, undoneFrom: this.backlog[0] ?? Infinity };
+      this.ending = { status, error, undoneFrom: Infinity };
       this.parked = undefined;
       for (const each of this.pending) this.workflow.stopChild(each, status === 'terminated' ? status : 'cancelled');
     }
@@ -195,15 +158,12 @@ export class ReferenceRun {
     const first = unread.findIndex(({ input }) => canRestart && (input as SentEvent).begin);
     const [starter, ...later] = first < 0 ? [] : unread.splice(first);
     this.ended = { ...this.ended, unread: this.status === 'terminated' ? this.#unreceived : unread.length };
-    if (this.ended.unread > 0) this.log('warn', 'a run has ended without reading some events');
     workflow.onEnded(this);
     if (starter === undefined) return workflow.retain(this);
     this.ended = this.ending = this.progress = this.parent = this.schedule = this.slots = undefined;
-    this.heldAbove = [];
     this.startedAt = this.now;
     const { begin, ...event } = starter.input as SentEvent;
     this.beginGeneration(begin as Input, [{ ...starter, input: event }, ...later]);
-    workflow.count('started');
   }
 
   beginGeneration(input: Input, events: readonly Turn[]): void {
@@ -212,7 +172,6 @@ export class ReferenceRun {
     this.applied = 0;
     this.retried = { turns: 0, reopens: false };
     this.function = undefined;
-    this.backlog = [];
     this.checkpoints.clear();
   }
 
@@ -236,10 +195,8 @@ export class ReferenceRun {
     const { queue } = this.workflow;
     delete this.#wake?.action;
     if (this.ended || this.parked) return;
-    const inFlight = this.pending.filter(({ attempt }) => attempt).length;
-    ambiguousIf(this.postponed && inFlight > 0, 'a postponed run checks its attempts');
-    const timed = this.pending.filter((each) => isTimer(each) || (isAttempted(each) && inFlight < LIMITS.inFlight));
-    this.#wake = queue.at(this.postponed?.until ?? Math.min(...timed.map(({ dueAt }) => dueAt)), () => {
+    const timed = this.pending.filter((each) => isTimer(each) || isAttempted(each));
+    this.#wake = queue.at(Math.min(...timed.map(({ dueAt }) => dueAt)), () => {
       this.#wake = undefined;
       queue.access(this.id);
       this.change();

@@ -61,13 +61,11 @@ export class ReferenceSchedules {
     const { queue, runs } = this.#workflow;
     const {
       running,
-      queuedAt,
       declared: { name, overlap },
     } = schedule;
     queue.access(`schedule ${name}`);
     this.#plan(schedule);
     if (running === undefined || overlap === 'allow') return this.#begin(schedule, at);
-    if (overlap === 'skip' || queuedAt !== undefined) this.#workflow.count('schedule-skipped');
     if (overlap !== 'skip') schedule.queuedAt = at;
     if (overlap === 'replace')
       queue.send(() => {
@@ -86,7 +84,7 @@ export class ReferenceSchedules {
       workflow.queue.access(id);
       if (workflow.runs.has(id)) return this.onEnded(name, id);
       const run = Object.assign(workflow.create(id, input), { schedule: name });
-      run.change(() => run.useNewFormat());
+      run.change();
     });
   }
 }

@@ -5,9 +5,7 @@ import type { ReferenceWorkflow } from './workflow.ts';
 
 interface Semaphore {
   held: number;
-  /** `holders` are the ancestors of the run that hold one of these slots. */
-  readonly waiting: { readonly run: ReferenceRun; readonly holders: readonly string[] }[];
-  isDeadlocked: boolean;
+  readonly waiting: ReferenceRun[];
 }
 
 export class ReferenceSlots {
@@ -25,17 +23,13 @@ export class ReferenceSlots {
     const needed = [tenant, ''].filter((slot) => this.#limitOf(slot) < Infinity);
     if (needed.length === 0) return true;
     if (needed[0] === this.#workflow.settings.invalidTenant) run.park({ code: 'TROUPE_OPTION_INVALID' });
-    else if (run.useNewFormat()) run.slots = { needed, held: [] };
+    else run.slots = { needed, held: [] };
     this.#acquireNext(run);
     return false;
   }
 
   release(slot: string): void {
     this.#update(slot, (semaphore) => semaphore.held--);
-  }
-
-  applyLimits(): void {
-    for (const [slot, { waiting }] of this.semaphores) if (waiting.length > 0) this.#update(slot, () => {});
   }
 
   #limitOf(slot: string): number {
@@ -45,33 +39,23 @@ export class ReferenceSlots {
   #acquireNext(run: ReferenceRun): void {
     const slot = run.slots?.needed[0];
     if (slot === undefined) return;
-    const holders = run.heldAbove.flatMap(([held, id]) => (held === slot ? [id] : []));
     this.#update(slot, ({ waiting, held }) => {
       this.#workflow.queue.access(`order of ${slot}`, held + waiting.length < this.#limitOf(slot) ? 'free' : undefined);
-      waiting.push({ run, holders });
+      waiting.push(run);
     });
   }
 
   #update(slot: string, change: (semaphore: Semaphore) => void): void {
     const { queue } = this.#workflow;
     queue.send(() => {
-      const semaphore = this.semaphores.get(slot) ?? { held: 0, waiting: [], isDeadlocked: false };
+      const semaphore = this.semaphores.get(slot) ?? { held: 0, waiting: [] };
       const { waiting } = semaphore;
       this.semaphores.set(slot, semaphore);
       change(semaphore);
-      queue.access(`deadlock of ${slot}`, waiting.some(({ holders }) => holders.length > 0) ? undefined : 'none');
-      for (const { run } of waiting.splice(0, this.#limitOf(slot) - semaphore.held)) {
+      for (const run of waiting.splice(0, this.#limitOf(slot) - semaphore.held)) {
         semaphore.held++;
         queue.send(() => this.#grant(run, slot));
       }
-      if (semaphore.held === 0) return void this.semaphores.delete(slot);
-      const isDeadlocked = new Set(waiting.flatMap(({ holders }) => holders)).size >= semaphore.held;
-      if (isDeadlocked && !semaphore.isDeadlocked)
-        this.#workflow.record(
-          'error about slots',
-          'every slot of a concurrency limit is held by a run whose child needs one',
-        );
-      semaphore.isDeadlocked = isDeadlocked;
     });
   }
 

@@ -1,15 +1,13 @@
 /** Predicts the runs of one workflow, the messages between them, and their retention. */
-import { type Call, type Deployment, hasLatestRules, type Input, type Instruction, type Settings } from '../program.ts';
+import type { Call, Deployment, Input, Instruction, Settings } from '../program.ts';
 import { ambiguousIf, EventQueue } from './event-queue.ts';
-import { type Failure, failure, reduced } from './history.ts';
+import { type Failure, failure } from './history.ts';
 import { type Pending, ReferenceRun } from './run.ts';
 import { ReferenceSchedules } from './schedules.ts';
 import { ReferenceSlots } from './slots.ts';
 
 export type Observation = readonly [at: number, subject: string, value: unknown];
 
-/** The delay after which a start applies changed limits and a lower retention. */
-const UPKEEP_TICKS = 1_000;
 const WEEK = 7 * 24 * 3_600_000;
 
 export class ReferenceWorkflow {
@@ -21,12 +19,8 @@ export class ReferenceWorkflow {
   readonly schedules: ReferenceSchedules = new ReferenceSchedules(this);
   readonly starts: Map<string, number> = new Map();
   readonly predictions: Observation[] = [];
-  /** The metric `troupe.workflow.events`. */
-  counts: Record<string, number> = {};
   declare deployment: Deployment;
   declare settings: Settings;
-  /** The retention at the last start that could lower it. */
-  #retention = Infinity;
 
   constructor(name: string, programs: ReferenceWorkflow['programs']) {
     this.name = name;
@@ -35,21 +29,6 @@ export class ReferenceWorkflow {
 
   record(subject: string, value: unknown): void {
     this.predictions.push([this.queue.now, subject, value]);
-  }
-
-  count(event: string): void {
-    this.counts[event] = (this.counts[event] ?? 0) + 1;
-  }
-
-  onStart(now: number): void {
-    this.counts = {};
-    this.queue.now = now;
-    this.queue.at(now + UPKEEP_TICKS, () => {
-      this.slots.applyLimits();
-      if (!hasLatestRules(this.deployment) || !this.deployment.acceptsAnyType) return;
-      if (this.settings.retention < this.#retention) for (const run of this.runs.values()) this.retain(run);
-      this.#retention = this.settings.retention;
-    });
   }
 
   create(id: string, input: Input): ReferenceRun {
@@ -74,14 +53,13 @@ export class ReferenceWorkflow {
   beginChild(parent: ReferenceRun, pending: Pending, { child }: Call): void {
     const { input, isDetached } = child as NonNullable<Call['child']>;
     const id = pending.childId as string;
-    const heldAbove = [...parent.heldAbove, ...(parent.slots?.held ?? []).map((slot) => [slot, parent.id] as const)];
     this.queue.send(() => {
       this.queue.access(id);
       ambiguousIf(id.includes('~') && this.runs.has(id), 'two children differ only in their random suffix');
       if (this.runs.has(id)) return this.#answer(parent, pending, undefined, failure('ID_CONFLICT'));
       const run = this.create(id, input);
       if (isDetached) this.#answer(parent, pending, id);
-      else Object.assign(run, { parent: { run: parent, pending }, heldAbove });
+      else run.parent = { run: parent, pending };
       run.change();
     });
   }
@@ -100,8 +78,7 @@ export class ReferenceWorkflow {
 
   onEnded(run: ReferenceRun): void {
     const { status, parent, ended, schedule } = run;
-    this.count(status);
-    const error = status === 'completed' ? undefined : this.deployment.level > 0 ? run.failure : reduced(run.failure);
+    const error = status === 'completed' ? undefined : run.failure;
     if (parent) this.#answer(parent.run, parent.pending, ended?.output, error, run.isFetched);
     for (const slot of run.slots?.held ?? []) this.slots.release(slot);
     if (schedule !== undefined) this.schedules.onEnded(schedule, run.id);
@@ -116,7 +93,7 @@ export class ReferenceWorkflow {
       ambiguousIf(parent.busyAt === parent.now, 'a child ends between two turns');
       parent.change(() => {
         parent.fireTimers();
-        if (isFetched && parent.useNewFormat()) pending.unfetched = value;
+        if (isFetched) pending.unfetched = value;
         else
           parent.settle({
             index: pending.index,
