@@ -9,7 +9,7 @@ const NAMES = ['ann', 'bob', 'ann', 'eve', 'bob'];
 const headers = { authorization: 'ann' };
 
 it.each(['option', 'global'])('runs each call and retry as the user that the %s fetch adds', async (kind) => {
-  const { url, gateway, ann, signal } = await serve({}, undefined, '0.4');
+  const { url, gateway, ann, signal } = await serve();
   const users = new AsyncLocalStorage<string>();
   let requests = 0;
   const send = async (request: Request): Promise<Response> => {

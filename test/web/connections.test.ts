@@ -6,7 +6,7 @@ import { allUp, simulateProcesses } from '../simulate.ts';
 import { type Api, startApi } from './api.fixture.ts';
 
 async function server() {
-  const api = await startApi(await createSystem({ nodes: 1 }), { directory: 'data' });
+  const api = await startApi(await createSystem({ defaults: '0.4', nodes: 1 }), { directory: 'data' });
   createServer(api.gateway.handle).listen(3000);
   return api;
 }

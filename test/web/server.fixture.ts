@@ -13,7 +13,7 @@ type Mount = (gateway: Api) => RequestListener | Promise<RequestListener>;
 export async function serve(
   limits: GatewayLimits = {},
   mount: Mount = (gateway) => gateway.handle,
-  defaults: '0.3' | '0.4' = '0.3',
+  defaults: '0.3' | '0.4' = '0.4',
 ) {
   const errors: unknown[] = [];
   const ignore = (): void => {};

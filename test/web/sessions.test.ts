@@ -203,7 +203,7 @@ it('fails a call whose authorize hangs, and then runs the later calls to its key
 });
 
 it('reports a gap to a live follow that a later call has overtaken while its check failed', async () => {
-  const { ann, faults } = await serve({ callTimeout: 40 }, undefined, '0.4');
+  const { ann, faults } = await serve({ callTimeout: 40 });
   faults.authorize.push(new Error('The database is down.'));
   const { ask, follow } = ann.room('a');
   expect(await Promise.all([follow.tokens().next(), ask.say('x')].map(codeOf))).toEqual(['TROUPE_WEB_STREAM_GAP', '1']);
@@ -211,7 +211,7 @@ it('reports a gap to a live follow that a later call has overtaken while its che
 
 it('reports a gap if only the answer to a later call arrived before the session was lost', async () => {
   let current: Api;
-  const served = await serve({}, () => (request, response) => current.handle(request, response), '0.4');
+  const served = await serve({}, () => (request, response) => current.handle(request, response));
   current = served.gateway;
   const { ask, follow } = served
     .clientOf('ann', {
@@ -235,7 +235,7 @@ it('reports a gap if only the answer to a later call arrived before the session 
 });
 
 it('reports a gap to a live follow that returns to its first session from another replica', async () => {
-  const { curl } = await serve({}, undefined, '0.4');
+  const { curl } = await serve();
   const follow = { id: 1, verb: 'follow', group: 'room', name: 'tokens', key: 'a', input: [[], []] };
   const send = (serial: number, isRepeat: boolean) => {
     const frame = { session: 's', serial, received: 0, operations: [{ ...follow, isRepeat }], closed: [], paused: [] };

@@ -81,7 +81,7 @@ export interface StreamRoute extends Guard {
 
 export type RouteTable = ReadonlyMap<string, ReadonlyMap<string, CallRoute | StreamRoute>>;
 
-const KEY_LENGTH_MAX = 256;
+export const KEY_LENGTH_MAX = 256;
 
 export function guardOf(target: string, authorize: unknown, [schema, toPayload]: readonly unknown[] = []): Guard {
   if (typeof authorize !== 'function') throw optionInvalid('authorize', 'a function', authorize);

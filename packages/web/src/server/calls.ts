@@ -1,6 +1,15 @@
+import type { Logger } from '@troupe/actors';
+import { isTroupeError } from '@troupe/protocol';
 import type { CallRequest } from '../contract.ts';
 import { invalid, webError } from '../errors.ts';
-import { type Admitted, admit, type CallRoute, type GatewayUser, scopedId } from '../routes/route.ts';
+import {
+  type Admitted,
+  admit,
+  type CallRoute,
+  type CallSettings,
+  type GatewayUser,
+  scopedId,
+} from '../routes/route.ts';
 import type { Limits } from './options.ts';
 
 const REQUEST_ID_MAX = 256;
@@ -12,17 +21,41 @@ export class Calls {
   readonly #limits: Limits;
   /** Browsers and proxies resend a request by themselves if its connection is reset, without setting `isRepeat`. */
   readonly #recent = new Set<string>();
+  readonly #slowRoutes = new Set<string>();
+  readonly #log: Logger;
 
-  constructor(limits: Limits) {
+  constructor(limits: Limits, log: Logger) {
+    this.#log = log;
     this.#limits = limits;
   }
 
   async run(route: CallRoute, group: string, name: string, user: GatewayUser, request: CallRequest): Promise<unknown> {
     const { key, input } = request;
-    const { depth, callTimeout: timeout } = this.#limits;
-    const admitted = await admit(route, { user, key, name }, input, depth);
-    if (request.requestId === undefined) return await route.call(admitted, { timeout });
-    return await route.call(admitted, { timeout, requestId: this.idOf(route, group, admitted, request) });
+    const admitted = await admit(route, { user, key, name }, input, this.#limits.depth);
+    const settings = request.requestId === undefined ? {} : { requestId: this.idOf(route, group, admitted, request) };
+    return await this.attempt(route, `${group}.${name}`, admitted, settings);
+  }
+
+  /** Sends a call once. A route's first timeout is logged, because its retries may never finish either. */
+  async attempt(
+    route: CallRoute,
+    label: string,
+    admitted: Admitted,
+    settings: Omit<CallSettings, 'timeout'>,
+  ): Promise<unknown> {
+    const { callTimeout } = this.#limits;
+    try {
+      return await route.call(admitted, { timeout: callTimeout, ...settings });
+    } catch (error) {
+      if (isTroupeError(error, 'TROUPE_ASK_TIMEOUT') && !this.#slowRoutes.has(label)) {
+        this.#slowRoutes.add(label);
+        this.#log.warn(
+          { route: label, callTimeout },
+          'a gateway call timed out, and each retry may start its handler again; raise limits.callTimeout or use a workflow',
+        );
+      }
+      throw error;
+    }
   }
 
   /** Returns the id that the service stores. @throws TROUPE_WEB_OUTCOME_UNKNOWN if the call must not be repeated */

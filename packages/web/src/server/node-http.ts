@@ -72,8 +72,11 @@ export async function send(
           resume = resolve;
         });
     }
-    response.end(() => request.httpVersionMajor === 1 && responder.isClosed && socket.destroySoon());
-  } catch {
+    // Middleware such as express-session replaces `end` with a function that takes no callback.
+    response.once('finish', () => request.httpVersionMajor === 1 && responder.isClosed && socket.destroySoon());
+    response.end();
+  } catch (error) {
+    responder.logFailure(error, 'response');
     response.destroy();
   } finally {
     if (typeof body !== 'string') body.feed.close();

@@ -3,18 +3,19 @@
 import { type AnyRouter, ORPCError, os } from '@orpc/server';
 import type { Logger } from '@troupe/actors';
 import type { CallRequest, Failure, StreamRequest } from '../contract.ts';
-import type { CallRoute, GatewayUser, RouteTable, StreamRoute } from '../routes/route.ts';
+import type { CallRoute, RouteTable, StreamRoute } from '../routes/route.ts';
 import { parseJson } from './body.ts';
 import type { Calls } from './calls.ts';
 import { failureOf, statusOf } from './failures.ts';
 import type { Feed } from './feed.ts';
 import { operationOf } from './openapi.ts';
 import type { GatewayRequest } from './options.ts';
+import type { Caller } from './revocations.ts';
 import type { Streams } from './streams.ts';
 
 export interface RequestContext {
   readonly request: GatewayRequest;
-  readonly user: GatewayUser;
+  readonly caller: Caller;
   /** Set by a procedure that streams. */
   feed: Feed | undefined;
 }
@@ -52,13 +53,13 @@ export function routersOf(
   const rpcCall = (group: string, name: string, route: CallRoute): AnyRouter =>
     base.handler(({ context, input }) =>
       reporting(`${group}.${name}`, route.isIdempotent, async () => [
-        await calls.run(route, group, name, context.user, (input ?? {}) as CallRequest),
+        await calls.run(route, group, name, context.caller.user, (input ?? {}) as CallRequest),
       ]),
     );
 
   const subscribe = base.handler(({ context, input }) =>
     reporting('subscribe', true, () => {
-      context.feed = streams.openAll(context.user, input as StreamRequest[]);
+      context.feed = streams.openAll(context.caller, input as StreamRequest[]);
       return context.feed.batches();
     }),
   );
@@ -73,16 +74,16 @@ export function routersOf(
       })
       .handler(({ context, input: parts, lastEventId }) => {
         const { params, body } = parts as { params: { key: string }; body: unknown };
-        const [{ key }, { user, request }] = [params, context];
+        const [{ key }, { caller, request }] = [params, context];
         if (route.verb === 'ask') {
           const call = plainCallOf(request, key, body);
           const isSafe = isSafeToRetry(route, call);
-          return reporting(`${group}.${name}`, isSafe, () => calls.run(route, group, name, user, call));
+          return reporting(`${group}.${name}`, isSafe, () => calls.run(route, group, name, caller.user, call));
         }
         return reporting(`${group}.${name}`, true, async () => {
           const input = parseJson(request.url.searchParams.get('input') ?? '');
           const cursor = lastEventId || undefined;
-          context.feed = await streams.open(user, { verb: route.verb, group, name, key, input, cursor });
+          context.feed = await streams.open(caller, { verb: route.verb, group, name, key, input, cursor });
           return context.feed.batches();
         });
       });

@@ -1,13 +1,17 @@
 /** What each user, and all users together, may take of one gateway. */
 
+import { assert } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
 import { webError } from '../errors.ts';
 import type { Limits } from './options.ts';
 
 /** The memory that a call takes besides its body, in bytes. */
 const CALL_OVERHEAD = 2_048;
+/** The updates that sessions keep for their clients, in characters. */
+const BUFFERED_MAX = { total: 2 ** 26, user: 2 ** 24 } as const;
 
 export class Quotas {
+  readonly buffered: BufferedBytes = new BufferedBytes();
   readonly streams: StreamQuota;
   readonly waiting: WaitingBytes;
   readonly rate: CallRate;
@@ -29,9 +33,25 @@ class Usage {
 
   add(userId: string, amount: number): void {
     const own = this.of(userId) + amount;
+    assert(own >= 0, 'a user to release no more than was taken');
     this.total += amount;
     if (own === 0) this.#byUser.delete(userId);
     else this.#byUser.set(userId, own);
+  }
+}
+
+export class BufferedBytes {
+  onExceeded: () => void = () => {};
+  readonly #usage = new Usage();
+
+  /** The share of the user's budget or of the gateway's that is in use, whichever is larger. */
+  load(userId: string): number {
+    return Math.max(this.#usage.of(userId) / BUFFERED_MAX.user, this.#usage.total / BUFFERED_MAX.total);
+  }
+
+  add(userId: string, bytes: number): void {
+    this.#usage.add(userId, bytes);
+    if (bytes > 0 && this.load(userId) > 1) this.onExceeded();
   }
 }
 

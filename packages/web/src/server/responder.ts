@@ -14,12 +14,13 @@ import { Exchanges, isSmallFrame } from '../session/exchanges.ts';
 import { Sockets } from '../session/sockets.ts';
 import { readBody } from './body.ts';
 import { Calls } from './calls.ts';
-import { failureOf, isTokenError, statusOf } from './failures.ts';
+import { failureOf, isTokenError, logFailure, statusOf } from './failures.ts';
 import type { Feed } from './feed.ts';
 import type { GatewayRequest, Settings } from './options.ts';
 import { checkOrigin } from './origins.ts';
 import { isSafeToRetry, plainCallOf, type RequestContext, routersOf, toOrpcError } from './procedures.ts';
 import { Quotas } from './quotas.ts';
+import { type Caller, Revocations } from './revocations.ts';
 import { Streams } from './streams.ts';
 
 export interface Inbound extends GatewayRequest {
@@ -50,6 +51,7 @@ export class Responder {
   readonly #streams: Streams;
   readonly #exchanges: Exchanges;
   readonly #quotas: Quotas;
+  readonly #revocations = new Revocations();
   readonly #table: RouteTable;
   readonly #host: ClientHost;
   readonly #settings: Settings;
@@ -59,12 +61,12 @@ export class Responder {
 
   constructor(host: ClientHost, settings: Settings, table: RouteTable) {
     const { limits } = settings;
-    const [calls, quotas] = [new Calls(limits), new Quotas(host, limits)];
+    const [calls, quotas] = [new Calls(limits, host.log), new Quotas(host, limits)];
     this.#calls = calls;
     this.#quotas = quotas;
     this.#table = table;
-    this.#streams = new Streams(host, table, limits, quotas.streams);
-    this.#exchanges = new Exchanges({ host, table, limits, calls, quotas });
+    this.#streams = new Streams(host, table, limits, quotas.streams, this.#revocations);
+    this.#exchanges = new Exchanges({ host, table, limits, calls, quotas }, this.#revocations);
     this.sockets = new Sockets(host, limits, this.#exchanges, (request) => this.#authenticate(request));
     this.#host = host;
     this.#settings = settings;
@@ -99,8 +101,9 @@ export class Responder {
   }
 
   disconnect(userId: string): void {
+    this.#revocations.add(userId);
     this.#streams.disconnect(userId);
-    this.#exchanges.sessions.disconnect(userId);
+    this.#exchanges.disconnect(userId);
     this.sockets.disconnect(userId);
   }
 
@@ -108,6 +111,10 @@ export class Responder {
     this.#streams.close();
     this.#exchanges.close();
     this.sockets.close();
+  }
+
+  logFailure(error: unknown, route: string): void {
+    logFailure(error, this.#host.log, route);
   }
 
   openapi(): Promise<object> {
@@ -138,21 +145,21 @@ export class Responder {
     const { method, url, headers } = request;
     const { prefix, limits } = this.#settings;
     if (this.isClosed) throw stopping();
-    const user = await this.#authenticate(request);
+    const caller = { epoch: this.#revocations.epoch, user: await this.#authenticate(request) };
     const isSession = url.pathname === this.sessionPath;
     if (method === 'GET' && url.pathname === `${prefix}/openapi.json`) return json(200, await this.openapi());
-    if (method === 'GET' && isSession && this.sockets.accept(request, user)) return json(200, null);
+    if (method === 'GET' && isSession && this.sockets.accept(request, caller)) return json(200, null);
     // oRPC would accept a GET, which a link can trigger.
     if (isRpc && method !== 'POST') throw notFound();
-    if (method !== 'POST') return await this.#callProcedure(request, user, undefined, isRpc);
-    const reservation = this.#quotas.waiting.reserve(user.id);
+    if (method !== 'POST') return await this.#callProcedure(request, caller, undefined, isRpc);
+    const reservation = this.#quotas.waiting.reserve(caller.user.id);
     try {
       const reserve = (bytes: number): unknown => (isSession && isSmallFrame(bytes)) || reservation.growTo(bytes);
       const body = await readBody(headers, request.read, limits.bodyBytes, reserve);
-      if (!isSession) return await this.#post(request, user, body, isRpc);
+      if (!isSession) return await this.#post(request, caller, body, isRpc);
       // The session counts the calls of a frame by itself.
       reservation.release();
-      const link = await this.#exchanges.open(user, body, this.sockets.isAvailable);
+      const link = await this.#exchanges.open(caller, body, this.sockets.isAvailable);
       return eventStream(link, link.messages('data: ', '\n\n'));
     } finally {
       reservation.release();
@@ -160,14 +167,14 @@ export class Responder {
   }
 
   /** Answers a plain call directly, which saves the time of oRPC's handler. Other requests go to that handler. */
-  async #post(request: Inbound, user: GatewayUser, body: unknown, isRpc: boolean): Promise<Outbound> {
+  async #post(request: Inbound, caller: Caller, body: unknown, isRpc: boolean): Promise<Outbound> {
     const path = request.url.pathname.slice(this.#settings.prefix.length);
     const [, group = '', key = '', name = ''] = SIMPLE_PATH.exec(path) ?? [];
     const route = this.#table.get(group)?.get(name);
-    if (route?.verb !== 'ask') return await this.#callProcedure(request, user, body, isRpc);
+    if (route?.verb !== 'ask') return await this.#callProcedure(request, caller, body, isRpc);
     const call = plainCallOf(request, key, body);
     try {
-      return json(200, jsonSerializer.serialize(await this.#calls.run(route, group, name, user, call))[0]);
+      return json(200, jsonSerializer.serialize(await this.#calls.run(route, group, name, caller.user, call))[0]);
     } catch (error) {
       const failure = failureOf(error, this.#host.log, `${group}.${name}`);
       const isRetryable = failure.isRetryable && isSafeToRetry(route, call);
@@ -175,10 +182,10 @@ export class Responder {
     }
   }
 
-  async #callProcedure(request: Inbound, user: GatewayUser, body: unknown, isRpc: boolean): Promise<Outbound> {
+  async #callProcedure(request: Inbound, caller: Caller, body: unknown, isRpc: boolean): Promise<Outbound> {
     const { method, url, headers } = request;
     const { prefix } = this.#settings;
-    const context: RequestContext = { request, user, feed: undefined };
+    const context: RequestContext = { request, caller, feed: undefined };
     const { response } = await (isRpc ? this.#rpc : this.#plain).handle(
       { method, url, headers, body: async () => body, signal: undefined },
       { context, prefix: (isRpc ? prefix + RPC_PATH : prefix) as `/${string}` },

@@ -8,6 +8,7 @@ import { failureOf } from './failures.ts';
 import { Feed } from './feed.ts';
 import type { Limits } from './options.ts';
 import { type StreamQuota, tooManyStreams } from './quotas.ts';
+import type { Caller, Revocations } from './revocations.ts';
 import { admitStream, readSource } from './source.ts';
 
 interface Stream {
@@ -23,8 +24,10 @@ export class Streams {
   readonly #limits: Limits;
   readonly #byUser = new Map<string, Set<Stream>>();
   readonly #quota: StreamQuota;
+  readonly #revocations: Revocations;
 
-  constructor(host: ClientHost, table: RouteTable, limits: Limits, quota: StreamQuota) {
+  constructor(host: ClientHost, table: RouteTable, limits: Limits, quota: StreamQuota, revocations: Revocations) {
+    this.#revocations = revocations;
     this.#quota = quota;
     this.#host = host;
     this.#table = table;
@@ -32,27 +35,27 @@ export class Streams {
   }
 
   /** Opens streams on one connection. Each fails without affecting the others. */
-  openAll(user: GatewayUser, requests: readonly StreamRequest[]): Feed {
+  openAll(caller: Caller, requests: readonly StreamRequest[]): Feed {
     if (!Array.isArray(requests) || !requests.every(isWellFormed)) throw invalid('Expected a list of streams.');
     if (requests.length > this.#limits.streamsPerUser) throw tooManyStreams(this.#limits.streamsPerUser);
-    const feed = this.#newFeed();
+    const feed = this.#newFeed(caller);
     for (const [index, request] of requests.entries()) {
       const stream = { feed, index, signal: feed.add(index) };
       void this.#run(stream, request, async () => {
-        this.#register(user, stream);
-        return await this.#admit(user, request);
+        this.#register(caller.user, stream);
+        return await this.#admit(caller.user, request);
       });
     }
     return feed;
   }
 
   /** Opens one stream. It rejects if the stream is not allowed, so that the response has an error status. */
-  async open(user: GatewayUser, request: StreamRequest): Promise<Feed> {
-    const feed = this.#newFeed();
+  async open(caller: Caller, request: StreamRequest): Promise<Feed> {
+    const feed = this.#newFeed(caller);
     const stream = { feed, index: 0, signal: feed.add(0) };
     try {
-      this.#register(user, stream);
-      const admitted = await this.#admit(user, request);
+      this.#register(caller.user, stream);
+      const admitted = await this.#admit(caller.user, request);
       void this.#run(stream, request, async () => admitted);
       return feed;
     } catch (error) {
@@ -74,7 +77,8 @@ export class Streams {
       }
   }
 
-  #newFeed(): Feed {
+  #newFeed(caller: Caller): Feed {
+    this.#revocations.mustBeCurrent(caller);
     if (this.isClosed) throw stopping();
     return new Feed(this.#host, this.#limits.stallTimeout);
   }

@@ -5,6 +5,7 @@
 
 import { type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { Writable } from 'node:stream';
 import { optionInvalid } from '@troupe/actors';
 import { SOCKET_PROTOCOL } from '../contract.ts';
 import type { WebSocket } from '../session/sockets.ts';
@@ -18,6 +19,11 @@ type WebSocketServer = new (
   handleUpgrade(request: IncomingMessage, socket: Socket, head: Buffer, onOpen: (socket: WebSocket) => void): void;
 };
 
+/** Node.js records here which response is writing to a connection. */
+type HttpSocket = Socket & { readonly _httpMessage?: ServerResponse | null };
+/** The listener of a gateway has `isOwn`, so that several gateways can share a server. */
+type Listener = { readonly isOwn?: (request: IncomingMessage) => boolean };
+
 export function listenForUpgrades(responder: Responder, server: Server, Sockets: WebSocketServer): void {
   if (typeof server?.listenerCount !== 'function') throw optionInvalid('the server', 'one from node:http', server);
   if (typeof Sockets?.prototype?.handleUpgrade !== 'function')
@@ -26,32 +32,63 @@ export function listenForUpgrades(responder: Responder, server: Server, Sockets:
   const handshakes = new Sockets({
     noServer: true,
     clientTracking: false,
+    autoPong: false,
     maxPayload: sockets.messageBytesMax,
     handleProtocols: () => SOCKET_PROTOCOL,
   });
-  const isOwn = (request: IncomingMessage): boolean => urlOf(request).pathname === responder.sessionPath;
-  const isAlone = (): boolean => server.listenerCount('upgrade') === 1;
+  const isOwn = (request: IncomingMessage): boolean =>
+    isHandshake(request) && urlOf(request).pathname === responder.sessionPath;
+  const hasListener = (request: IncomingMessage): boolean =>
+    server.listeners('upgrade').some((listener) => (listener as Listener).isOwn?.(request) ?? true);
   const selector = server as { shouldUpgradeCallback?: (request: IncomingMessage) => boolean };
   const { shouldUpgradeCallback: shouldUpgrade } = selector;
   // Without a listener, Node.js serves other upgrades, such as those to h2c, as ordinary requests. That must not change.
   selector.shouldUpgradeCallback = (request) =>
-    isOwn(request) || (!isAlone() && shouldUpgrade?.call(server, request) !== false);
-  sockets.isAvailable = true;
-  server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
-    if (!isOwn(request)) return void (isAlone() && socket.destroy());
-    const response = new ServerResponse(request);
-    response.shouldKeepAlive = false;
-    response.assignSocket(socket);
-    const end = (): void => socket.destroySoon();
-    response.once('finish', end);
+    isOwn(request) || (hasListener(request) && shouldUpgrade?.call(server, request) !== false);
+
+  function onUpgrade(request: IncomingMessage, socket: HttpSocket, head: Buffer): void {
     socket.on('error', () => socket.destroy());
+    if (!isOwn(request)) return void (hasListener(request) || socket.destroy());
+    // The connection's previous response has not ended, so no status can be sent.
+    if (socket._httpMessage) return socket.destroySoon();
     const forget = sockets.expect(request.headers['sec-websocket-key'], (onOpen) => {
-      response.off('finish', end).detachSocket(socket);
+      finishOnClose(socket);
       handshakes.handleUpgrade(request, socket, head, onOpen);
     });
     socket.once('close', forget);
     restoreAuthorization(request);
-    server.emit('request', request, response);
+    const { bytesWritten } = socket;
+    queueMicrotask(() => {
+      // Another listener has answered the upgrade, or is routing it as @fastify/websocket does.
+      if (socket._httpMessage || !socket.writable || socket.bytesWritten !== bytesWritten) return;
+      try {
+        const response = new ServerResponse(request);
+        response.shouldKeepAlive = false;
+        response.once('finish', () => socket.destroySoon()).assignSocket(socket);
+        server.emit('request', request, response);
+      } catch (error) {
+        responder.logFailure(error, 'upgrade');
+        socket.destroy();
+      }
+    });
+  }
+  sockets.isAvailable = true;
+  server.prependListener('upgrade', Object.assign(onUpgrade, { isOwn }));
+}
+
+const isHandshake = ({ method, headers }: IncomingMessage): boolean =>
+  method === 'GET' &&
+  headers.upgrade?.toLowerCase() === 'websocket' &&
+  headers.host !== undefined &&
+  (headers['transfer-encoding'] ?? headers['content-length'] ?? '0') === '0';
+
+/** Takes a connection from its response. Middleware sees that response finish when the connection closes. */
+function finishOnClose(socket: HttpSocket): void {
+  const response = socket._httpMessage;
+  response?.detachSocket(socket);
+  socket.once('close', () => {
+    const sink = new Writable({ write: (_chunk, _encoding, done) => done() });
+    response?.once('finish', () => sink.destroy()).assignSocket(sink as Socket);
   });
 }
 
@@ -59,6 +96,9 @@ export function listenForUpgrades(responder: Responder, server: Server, Sockets:
 function restoreAuthorization({ headers, rawHeaders }: IncomingMessage): void {
   const [, encoded] = headers['sec-websocket-protocol']?.split(`${SOCKET_PROTOCOL}.`) ?? [];
   if (encoded === undefined || headers.authorization !== undefined) return;
-  headers.authorization = Buffer.from(encoded, 'hex').toString('latin1');
-  rawHeaders.push('authorization', headers.authorization);
+  const authorization = Buffer.from(encoded, 'hex').toString('latin1');
+  // Middleware relies on the HTTP parser to keep control characters out of headers.
+  if (/[^\t -~\x80-\xff]/.test(authorization)) return;
+  headers.authorization = authorization;
+  rawHeaders.push('authorization', authorization);
 }

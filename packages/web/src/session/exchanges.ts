@@ -3,9 +3,10 @@
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
 import { type Encoded, FRAME_OPERATIONS_MAX, type Frame, type Message, type Operation } from '../contract.ts';
-import { invalid, notFound, stopping, webError } from '../errors.ts';
-import { type Admitted, admit, type GatewayUser, scopedId } from '../routes/route.ts';
+import { invalid, notFound, stopping, unauthenticated, webError } from '../errors.ts';
+import { type Admitted, admit, type GatewayUser, KEY_LENGTH_MAX, scopedId } from '../routes/route.ts';
 import { failureOf } from '../server/failures.ts';
+import type { Caller, Revocations } from '../server/revocations.ts';
 import { admitStream, RETRY, serializer } from '../server/source.ts';
 import { Homes } from './homes.ts';
 import { Link } from './link.ts';
@@ -19,35 +20,40 @@ const TIMEOUT_MAX = 300_000;
 export const isSmallFrame = (bytes: number): boolean => bytes <= 4_096;
 
 export class Exchanges {
-  readonly sessions: Sessions;
+  readonly #sessions: Sessions;
+  readonly #revocations: Revocations;
   readonly #surroundings: Surroundings;
   readonly #homes: Homes;
-  /** The open links, and whether each is to a session of this gateway. */
-  readonly #links = new Map<Link, boolean>();
+  /** The open links: whether each is to a session of this gateway, and its user if it carries streams. */
+  readonly #links = new Map<Link, { readonly isOwn: boolean; readonly reader: string | undefined }>();
   #isClosed = false;
 
-  constructor(surroundings: Surroundings) {
+  constructor(surroundings: Surroundings, revocations: Revocations) {
+    this.#revocations = revocations;
     this.#surroundings = surroundings;
-    this.sessions = new Sessions(surroundings);
-    this.#homes = new Homes(surroundings.host, this.sessions);
+    this.#sessions = new Sessions(surroundings);
+    this.#homes = new Homes(surroundings.host, this.#sessions);
   }
 
   /** @throws (rejects) TROUPE_WEB_REQUEST_INVALID, TROUPE_WEB_TOO_LARGE, TROUPE_WEB_UNAVAILABLE */
-  async open(user: GatewayUser, body: unknown, canUpgrade: boolean): Promise<Link> {
+  async open(caller: Caller, body: unknown, canUpgrade: boolean): Promise<Link> {
     const { host, limits } = this.#surroundings;
+    const { user } = caller;
     const frame = frameOf(body);
     const { home: homeId = this.#homes.id } = frame;
     const home = await this.#homes.find(homeId);
     if (this.#isClosed) throw stopping();
+    this.#revocations.mustBeCurrent(caller);
+    const revokedAt = this.#revocations.lastOf(user.id);
     const isOwner = frame.owner === undefined || frame.owner === scopedId(user);
-    const attached = isOwner ? await home?.attach(user.id, frame) : undefined;
+    const attached = isOwner ? await home?.attach(user.id, frame, `${this.#homes.id} ${revokedAt}`) : undefined;
     if (home === undefined || attached === undefined) {
       const first: Message = home === undefined ? { isLost: true, isHomeUnknown: true } : { isLost: true };
       return new Link(host, { first, read: (deliver) => deliver(undefined), close() {} }, limits.stallTimeout);
     }
-    const { accepted, retryAfter, window, unchecked } = attached;
+    const { accepted, retryAfter, window, unchecked, hasStreams = true } = attached;
     const address = { userId: user.id, session: frame.session, link: attached.link };
-    const own = home === this.sessions ? this.sessions.sessionOf(address) : undefined;
+    const own = home === this.#sessions ? this.#sessions.sessionOf(address) : undefined;
     const link: Link = new Link(
       host,
       {
@@ -61,8 +67,9 @@ export class Exchanges {
       },
       limits.stallTimeout,
     );
-    this.#links.set(link, own !== undefined);
-    if (this.#isClosed) link.fail(failureOf(stopping(), host.log, 'session'));
+    this.#links.set(link, { isOwn: own !== undefined, reader: hasStreams ? user.id : undefined });
+    if (hasStreams && this.#revocations.lastOf(user.id) > revokedAt) this.#fail(link, unauthenticated());
+    if (this.#isClosed) this.#fail(link, stopping());
     for (const operation of unchecked)
       this.#check(home, address, user, operation).catch((error: unknown) =>
         link.fail({ ...failureOf(error, host.log, 'session'), isRetryable: true }),
@@ -70,15 +77,25 @@ export class Exchanges {
     return link;
   }
 
+  disconnect(userId: string): void {
+    this.#sessions.disconnect(userId);
+    for (const [link, { isOwn, reader }] of this.#links)
+      if (!isOwn && reader === userId) this.#fail(link, unauthenticated());
+  }
+
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#homes.close();
-    this.sessions.close();
-    for (const [link, isOwn] of this.#links) {
-      if (!isOwn) link.fail(failureOf(stopping(), this.#surroundings.host.log, 'session'));
+    this.#sessions.close();
+    for (const [link, { isOwn }] of this.#links) {
+      if (!isOwn) this.#fail(link, stopping());
       link.shortenStallTimeout();
     }
+  }
+
+  #fail(link: Link, error: Error): void {
+    link.fail(failureOf(error, this.#surroundings.host.log, 'session'));
   }
 
   async #check(home: Home, address: Address, user: GatewayUser, operation: Operation<string>): Promise<void> {
@@ -191,7 +208,8 @@ function operationOf(given: Operation | null): Operation<string> {
       verb,
       group,
       name,
-      key,
+      // Both fail their check, but the session would keep the long key until the client has confirmed that.
+      key: key.length > KEY_LENGTH_MAX ? '' : key,
       input: JSON.stringify(input),
       isRepeat: isRepeat === true,
       cursor,

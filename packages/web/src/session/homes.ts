@@ -8,7 +8,7 @@ import { type Context, type Definition, defineActor, type Ref, type System } fro
 import { deferReply } from '@troupe/actors/host';
 import { isTroupeError } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
-import { type Frame, HEARTBEAT } from '../contract.ts';
+import { HEARTBEAT } from '../contract.ts';
 import type { Batch } from './outbox.ts';
 import type { Admission, Attached } from './session.ts';
 import type { Address, Home, Sessions } from './sessions.ts';
@@ -22,7 +22,8 @@ class LocalHomes {
 }
 
 interface Protocol {
-  attach(args: readonly [userId: string, frame: Frame<string>]): Attached | undefined;
+  /** Release 0.4 sends no grantor, and ignores one. */
+  attach(args: Parameters<Home['attach']>): Attached | undefined;
   admit(args: readonly [Address, id: number, Admission]): void;
   read(address: Address): Batch | undefined;
   detach(address: Address): void;
@@ -40,8 +41,8 @@ export const SessionHome: Definition<[id: string], { id: string }, Protocol> = d
     // Each session has few calls in flight, and a call that is dropped would end it.
     mailbox: { capacity: 2 ** 24 },
     on: {
-      attach: ({ id }, [userId, frame]: readonly [string, Frame<string>], ctx): Attached | undefined =>
-        sessionsOf(id, ctx)?.attach(userId, frame),
+      attach: ({ id }, args: Parameters<Home['attach']>, ctx): Attached | undefined =>
+        sessionsOf(id, ctx)?.attach(...args),
       admit: ({ id }, args: readonly [Address, number, Admission], ctx): void => sessionsOf(id, ctx)?.admit(...args),
       read({ id }, address: Address, ctx): Batch | undefined {
         const reply = deferReply(ctx);
@@ -98,9 +99,9 @@ export class Homes {
     const options = { timeout: TIMEOUT };
     const ignore = (): undefined => undefined;
     return {
-      attach: (userId, frame) =>
+      attach: (...args) =>
         host
-          .detached(() => ask.attach([userId, frame], options))
+          .detached(() => ask.attach(args, options))
           .catch((error: unknown) => {
             // This gateway's own stop says nothing about the session.
             if (isTroupeError(error, 'TROUPE_STOPPED')) throw error;

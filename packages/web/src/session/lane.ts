@@ -16,6 +16,7 @@ import { nextPause } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
 import type { Failure, Item } from '../contract.ts';
 import type { Admitted, CallRoute } from '../routes/route.ts';
+import type { Calls } from '../server/calls.ts';
 import { failureOf } from '../server/failures.ts';
 import { pause, RETRY } from '../server/source.ts';
 
@@ -27,8 +28,6 @@ export interface Call {
   readonly label: string;
   readonly admitted: Admitted;
   readonly requestId: string;
-  /** The timeout of one attempt, in milliseconds. */
-  readonly timeout: number;
   readonly deadline: number;
   /** Prevents further attempts. */
   readonly signal: AbortSignal;
@@ -48,11 +47,13 @@ export class Lane {
   /** The operations that have not finished, or whose answers must still be confirmed. */
   size = 0;
   readonly #host: ClientHost;
+  readonly #calls: Calls;
   #lastSent: Promise<void> | undefined = undefined;
   /** The last call that can change the entity, until it has finished. */
   #lastWrite: Write | undefined = undefined;
 
-  constructor(host: ClientHost) {
+  constructor(host: ClientHost, calls: Calls) {
+    this.#calls = calls;
     this.#host = host;
   }
 
@@ -90,19 +91,23 @@ export class Lane {
   }
 
   async #retry(call: Call, earlier: Write | undefined, write: Write | undefined): Promise<Item | undefined> {
-    const { route, admitted, requestId, timeout, signal, onSent } = call;
+    const { route, label, admitted, requestId, signal, onSent } = call;
     const host = this.#host;
     let mayHaveEffect = false;
     for (let delay = 0; !signal.aborted; earlier = undefined) {
       let failure: Failure | undefined;
       let isSlow = false;
       try {
-        const reply = await route.call(admitted, { timeout, requestId, after: write && earlier?.id, onSent });
+        const reply = await this.#calls.attempt(route, label, admitted, {
+          requestId,
+          after: write && earlier?.id,
+          onSent,
+        });
         // A read that has overtaken a write is repeated.
         if (write !== undefined || !earlier?.isRetrying) return { value: [reply], isDone: true };
       } catch (error) {
         isSlow = isTroupeError(error, 'TROUPE_ASK_TIMEOUT');
-        if (!isTroupeError(error, 'TROUPE_ENTITY_OUT_OF_ORDER')) failure = failureOf(error, host.log, call.label);
+        if (!isTroupeError(error, 'TROUPE_ENTITY_OUT_OF_ORDER')) failure = failureOf(error, host.log, label);
       }
       if (failure !== undefined) {
         mayHaveEffect ||= failure.kind === 'outcome-unknown';

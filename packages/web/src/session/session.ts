@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
 import { type Failure, type Frame, HEARTBEAT, type Item, type Operation } from '../contract.ts';
@@ -13,14 +14,17 @@ import type { Calls } from '../server/calls.ts';
 import { failureOf } from '../server/failures.ts';
 import type { Limits } from '../server/options.ts';
 import type { Quotas } from '../server/quotas.ts';
-import { readSource, serialize } from '../server/source.ts';
+import { readSource, type Serialized, type Sink, serialize } from '../server/source.ts';
 import { type Call, Lane } from './lane.ts';
 import { type Batch, Outbox, WINDOW } from './outbox.ts';
+import { Permission } from './permission.ts';
 
 /** How long a session waits for its client to come back, in milliseconds. */
 const LINGER = 60_000;
 /** When a client sends again what a limit has kept out, at the earliest, in milliseconds. */
 const RETRY_AFTER_MIN = threshold('web.session.retryAfterMin', 100, [50]);
+/** A call is checked once, whichever replica carries its answer. */
+const ANY_GRANTOR = '*';
 const MUST_CONFIRM = { mustConfirm: true } as const;
 
 /** The parts of a gateway that its sessions share. */
@@ -47,18 +51,25 @@ export interface Attached {
   readonly accepted: number;
   readonly retryAfter: number | undefined;
   readonly window: number;
+  /** Release 0.4 does not report it. */
+  readonly hasStreams?: boolean;
   /** The operations that wait for an `Admission`. */
   readonly unchecked: readonly Operation<string>[];
 }
 
 interface Entry {
   operation: Operation<string>;
-  readonly controller: AbortController;
+  /** Prevents further attempts of a call, or stops the current source of a stream. */
+  controller: AbortController;
   /** Resolves with the payload, unless the entry ends first. */
   readonly admitted: PromiseWithResolvers<readonly [unknown] | undefined>;
   payload: readonly [unknown] | undefined;
-  /** When its admission was asked for. A stream delivers nothing until that is given. */
-  uncheckedSince: number | undefined;
+  readonly permission: Permission;
+  isPaused: boolean;
+  /** Where the stream stands after the updates that the client has confirmed. */
+  cursor: string | undefined;
+  /** Whether it is an open view or log, which can continue from `cursor`. */
+  isResumable: boolean;
   cancelExpiry: (() => void) | undefined;
   release: (() => void) | undefined;
   /** Set if a repeat of the call would run again. Resolves when the client will not repeat it. */
@@ -73,8 +84,11 @@ export class Session {
   readonly #lanes = new Map<string, Lane>();
   /** The answers that later operations wait for the client to confirm, by the id of the call, oldest first. */
   readonly #unconfirmed = new Map<number, { readonly serial: number; readonly resolve: () => void }>();
-  readonly outbox: Outbox = new Outbox(() => this.isIdle);
-  #paused: ReadonlySet<number> = new Set();
+  readonly outbox: Outbox;
+  /** The grantor that carries the link. See `Permission`. */
+  #grantor = '';
+  /** Whether the last link was lost, and not ended on purpose. */
+  #isCut = false;
   #serial = 0;
   #accepted = 0;
   #usedAt = 0;
@@ -88,6 +102,7 @@ export class Session {
     this.#surroundings = surroundings;
     this.userId = userId;
     this.#onEnd = onEnd;
+    this.outbox = new Outbox(this, surroundings.quotas.buffered);
     this.#cancelTick = surroundings.host.after(HEARTBEAT, () => this.#tick());
   }
 
@@ -95,51 +110,61 @@ export class Session {
     return this.#entries.size === 0;
   }
 
-  /** Returns undefined if the frame is late, or the session cannot continue from it. */
-  attach(frame: Frame<string>): Attached | undefined {
-    const { host } = this.#surroundings;
+  maySend(id: number): boolean {
+    return this.#entries.get(id)?.permission.isGranted(this.#grantor) ?? true;
+  }
+
+  /** Whether the session can continue from this frame. A browser or a proxy may send the last frame again. */
+  canAttach({ serial, received }: Frame<string>): boolean {
+    return !this.#isClosing && serial >= this.#serial && this.outbox.canContinue(received);
+  }
+
+  attach(frame: Frame<string>, grantor: string): Attached {
+    assert(this.canAttach(frame), 'an open session and a frame that is not late', { serial: frame.serial });
+    const { host, limits } = this.#surroundings;
     const { outbox } = this;
-    if (this.#isClosing || frame.serial < this.#serial || !outbox.canContinue(frame.received)) return undefined;
     const now = (this.#usedAt = host.now());
-    // A browser or a proxy may send the same frame again.
-    this.#serial = frame.serial;
-    outbox.attach(frame.received);
+    this.#grantor = grantor;
+    if (frame.isResumed || this.#isCut)
+      for (const entry of this.#entries.values()) if (!isRunningCall(entry)) revoke(entry);
+    this.#isCut = false;
+    this.#continueFrom(frame);
     this.#cancelHold?.();
     this.#cancelHold = frame.hold === undefined ? undefined : host.after(frame.hold, () => outbox.end());
-    this.#paused = new Set(frame.paused);
     for (const id of frame.closed) this.#abort(this.#entries.get(id));
     this.#confirm(frame.received, frame.closed);
     let retryAfter: number | undefined;
     for (const operation of frame.operations)
-      if (operation.id <= this.#accepted) this.#onResent(operation);
+      if (!(operation.id > this.#accepted)) this.#onResent(operation);
       else if ((retryAfter = this.#accept(operation)) !== undefined) break;
-    const unchecked: Operation<string>[] = [];
-    for (const entry of this.#entries.values()) {
-      const isOpenStream = entry.operation.verb !== 'ask' && entry.payload !== undefined;
-      if (frame.isResumed && (isOpenStream || entry.uncheckedSince !== undefined)) this.#suspend(entry);
-      if (!this.#isOverdue(entry, now)) continue;
-      entry.uncheckedSince = now;
-      unchecked.push(entry.operation);
-    }
+    const paused = new Set(frame.paused);
+    for (const [id, entry] of this.#entries) entry.isPaused = paused.has(id);
+    const unchecked = this.#unchecked(now).map((entry) => {
+      entry.permission.beginCheck(this.#grantorOf(entry), outbox.link, now + 2 * limits.callTimeout);
+      return entry.operation;
+    });
     this.#wakeStreams();
-    return { link: outbox.link, accepted: this.#accepted, retryAfter, window: WINDOW.value, unchecked };
+    const hasStreams = this.#entries.values().some(isStream);
+    return { link: outbox.link, accepted: this.#accepted, retryAfter, window: WINDOW.value, hasStreams, unchecked };
   }
 
-  admit(id: number, admission: Admission): void {
+  admit(link: number, id: number, admission: Admission): void {
     const entry = this.#entries.get(id);
-    // A check that began before the stream was revoked does not count.
-    if (entry?.uncheckedSince === undefined || entry.uncheckedSince === -Infinity) return;
-    if (admission.failure !== undefined) return this.#finish(entry, { error: admission.failure });
+    const grantor = entry?.permission.checkerOn(link);
+    if (entry === undefined || grantor === undefined) return;
+    if (admission.failure !== undefined) return this.#deny(entry, admission.failure);
     const { action, payload, expiresAt } = admission;
     const { host, table } = this.#surroundings;
     if (action !== table.get(entry.operation.group)?.get(entry.operation.name)?.action)
-      return this.#finish(entry, { error: this.#failure(notFound()) });
+      return this.#deny(entry, this.#failure(notFound()));
     // The payload can depend on the user's credentials. The client opens the stream again with the new one.
     if (entry.payload !== undefined && !isDeepStrictEqual(entry.payload[0], payload))
-      return this.#finish(entry, { error: this.#failure(lost()) });
-    entry.uncheckedSince = undefined;
+      return this.#deny(entry, this.#failure(lost()));
+    entry.permission.grant(grantor);
+    if (entry.payload !== undefined) this.outbox.wake();
     entry.admitted.resolve((entry.payload = [payload]));
-    if (entry.operation.verb !== 'ask' && expiresAt !== Infinity)
+    entry.cancelExpiry?.();
+    if (isStream(entry) && expiresAt !== Infinity)
       entry.cancelExpiry = host.after(Math.max(0, expiresAt - host.wall()), () => this.revoke());
     this.#wakeStreams();
   }
@@ -149,22 +174,48 @@ export class Session {
     this.outbox.read(link, deliver);
   }
 
+  /** Called when the link is lost. Only handlers' streams go on, because their values cannot be read again. */
+  cut(): void {
+    this.#isCut = true;
+    for (const { isResumable, controller } of this.#entries.values()) if (isResumable) controller.abort();
+    this.outbox.drop((id) => this.#entries.get(id)?.isResumable === true);
+    this.#wakeStreams();
+  }
+
   /** Holds the streams until the client has come back with credentials that allow them. */
   revoke(): void {
-    const streams = [...this.#entries.values()].filter(({ operation }) => operation.verb !== 'ask');
-    for (const entry of streams) this.#suspend(entry);
+    const streams = [...this.#entries.values()].filter(isStream);
+    for (const entry of streams) revoke(entry);
     if (streams.length > 0) this.outbox.end(this.#failure(unauthenticated()));
   }
 
   /** Ends the streams, and starts no further attempt. The link ends when the calls in flight have their answers. */
   close(): void {
+    assert(!this.#isClosing, 'a session to close once');
     this.#isClosing = true;
+    this.outbox.release();
     this.#cancelTick();
     this.#cancelHold?.();
     for (const entry of this.#entries.values()) this.#abort(entry);
     this.#confirm(Infinity, []);
     if (this.isIdle) this.outbox.end(this.#failure(stopping()));
     this.#onEnd();
+  }
+
+  /** Moves the outbox and the cursors to what the client has received. */
+  #continueFrom({ serial, received, isResumed }: Frame<string>): void {
+    // A client that still had a link may have received more since it sent the frame. Only its own cursors are then right.
+    const isExact = isResumed && serial > this.#serial;
+    const { confirmed, missed } = this.outbox.attach(received);
+    this.#serial = serial;
+    for (const { id, isValue, cursor } of confirmed) {
+      const entry = this.#entries.get(id);
+      if (entry !== undefined && isValue) entry.cursor = cursor;
+    }
+    for (const { id } of isExact ? [] : missed) {
+      const entry = this.#entries.get(id);
+      if (entry !== undefined) this.#finish(entry, { error: this.#failure(lost()) });
+    }
   }
 
   /**
@@ -183,8 +234,11 @@ export class Session {
   #accept(operation: Operation<string>): number | undefined {
     const { quotas, limits } = this.#surroundings;
     const reservation = quotas.waiting.reserve(this.userId);
-    const isCall = operation.verb === 'ask';
-    const fits = this.outbox.size < limits.waitingBytesPerUser && reservation.tryGrowTo(operation.input.length);
+    const { id, input, cursor, requestId } = operation;
+    assert(!this.#entries.has(id), 'an operation to be accepted once', { id });
+    const { size, isFull } = this.outbox;
+    const mustConfirm = size >= limits.waitingBytesPerUser || (isFull && quotas.buffered.load(this.userId) > 1);
+    const fits = !mustConfirm && reservation.tryGrowTo(input.length + (cursor?.length ?? 0) + (requestId?.length ?? 0));
     const wait = fits ? quotas.rate.take(this.userId) : RETRY_AFTER_MIN.value;
     if (wait > 0) {
       reservation.release();
@@ -195,24 +249,27 @@ export class Session {
       controller: new AbortController(),
       admitted: Promise.withResolvers(),
       payload: undefined,
-      uncheckedSince: -Infinity,
+      permission: new Permission(),
+      isPaused: false,
+      cursor,
+      isResumable: false,
       cancelExpiry: undefined,
       release: reservation.release,
       confirmed: undefined,
     };
-    this.#entries.set((this.#accepted = operation.id), entry);
-    if (!isCall) void entry.admitted.promise.then(reservation.release);
+    this.#entries.set((this.#accepted = id), entry);
+    if (isStream(entry)) void entry.admitted.promise.then(reservation.release);
     void this.#run(entry);
     return undefined;
   }
 
   async #run(entry: Entry): Promise<void> {
-    const { host, table, quotas } = this.#surroundings;
+    const { host, table, quotas, calls } = this.#surroundings;
     const { verb, group, name, key, timeout = 0 } = entry.operation;
     const deadline = host.now() + timeout;
     const route = table.get(group)?.get(name);
     const laneKey = `${route?.target}\n${key}`;
-    const lane = this.#lanes.get(laneKey) ?? new Lane(host);
+    const lane = this.#lanes.get(laneKey) ?? new Lane(host, calls);
     this.#lanes.set(laneKey, lane);
     lane.size++;
     try {
@@ -223,7 +280,7 @@ export class Session {
         const admitted = { user: { id: this.userId }, key, name, payload: payload?.[0] };
         if (payload === undefined || entry.controller.signal.aborted) this.#finish(entry, undefined);
         else if (route.verb === 'ask') await this.#call(entry, lane, route, admitted, deadline, onSent);
-        else this.#finish(entry, await this.#stream(entry, route, admitted, onSent));
+        else await this.#stream(entry, route, admitted, onSent);
         onSent(entry.confirmed);
       });
     } catch (error) {
@@ -236,6 +293,7 @@ export class Session {
   /** Waits without the entry, whose input no longer counts towards the budget. */
   async #leave(laneKey: string, lane: Lane, confirmed: Promise<void> | undefined): Promise<void> {
     if (confirmed !== undefined) await confirmed;
+    assert(this.#lanes.get(laneKey) === lane, 'a key to keep its lane while it has operations');
     if (--lane.size === 0) this.#lanes.delete(laneKey);
   }
 
@@ -247,7 +305,8 @@ export class Session {
     deadline: number,
     onSent: () => void,
   ): Promise<void> {
-    const { calls, limits } = this.#surroundings;
+    assert(entry.permission.isGranted(ANY_GRANTOR), 'a call to be authorized before it runs');
+    const { calls } = this.#surroundings;
     const { operation } = entry;
     const { signal } = entry.controller;
     const requestId = calls.idOf(route, operation.group, admitted, operation);
@@ -256,57 +315,78 @@ export class Session {
       this.#finish(entry, answer);
       return entry.confirmed;
     };
-    return lane.call({
-      route,
-      label,
-      admitted,
-      requestId,
-      timeout: limits.callTimeout,
-      deadline,
-      signal,
-      onSent,
-      onAnswer,
-    });
+    return lane.call({ route, label, admitted, requestId, deadline, signal, onSent, onAnswer });
   }
 
-  async #stream(entry: Entry, route: StreamRoute, admitted: Admitted, onSent: () => void): Promise<Item | undefined> {
+  async #stream(entry: Entry, route: StreamRoute, admitted: Admitted, onSent: () => void): Promise<void> {
     const { host, limits } = this.#surroundings;
-    const { id, cursor, isRepeat } = entry.operation;
-    const { signal } = entry.controller;
+    const { id, isRepeat, group, name } = entry.operation;
     const reportsGaps = host.defaults.get('gatewayReportsGaps');
     if (isRepeat && route.isLive && (reportsGaps || route.verb === 'stream')) throw reportsGaps ? gap() : lost();
-    const mustWait = (): boolean =>
-      !signal.aborted && (this.outbox.isFull || entry.uncheckedSince !== undefined || this.#paused.has(id));
-    const pushLater = async (text: string): Promise<void> => {
-      while (mustWait()) await (this.#changed ??= Promise.withResolvers()).promise;
-      if (!signal.aborted) this.outbox.push(id, text);
-    };
-    let [isOpen, isOvertaken] = [false, false];
+    let isOvertaken = false;
     // A source that cannot be opened must not block the calls to its key permanently.
     const cancelTimer = host.after(limits.callTimeout, () => {
       isOvertaken = true;
       onSent();
     });
-    await readSource(host, route, admitted, {
-      signal,
-      cursor,
-      reportsGaps,
-      push: (_item, { text }) => {
-        if (!isOpen) {
-          if (isOvertaken && route.isLive && reportsGaps) throw gap();
-          isOpen = true;
-          cancelTimer();
-          onSent();
-        }
-        return mustWait() ? pushLater(text) : void this.outbox.push(id, text);
-      },
-    }).finally(cancelTimer);
-    return signal.aborted ? undefined : { isDone: true };
+    let isOpen = false;
+    const push: Sink['push'] = ({ value }, serialized) => {
+      if (value !== undefined) return this.#pushValue(entry, serialized);
+      if (isOpen || entry.controller.signal.aborted) return undefined;
+      if (isOvertaken && route.isLive && reportsGaps) throw gap();
+      isOpen = true;
+      cancelTimer();
+      onSent();
+      entry.cursor = serialized.cursor ?? entry.cursor;
+      entry.isResumable = !route.isLive;
+      if (entry.isResumable && this.#isCut) entry.controller.abort();
+      return void this.outbox.push(id, serialized.text);
+    };
+    for (; this.#entries.has(id); entry.controller = new AbortController()) {
+      const { signal } = entry.controller;
+      const last = await readSource(host, route, admitted, { signal, cursor: entry.cursor, reportsGaps, push }).then(
+        (): Item => ({ isDone: true }),
+        (error: unknown): Item => ({ error: this.#failure(error, `${group}.${name}`) }),
+      );
+      cancelTimer();
+      onSent();
+      // A stream ends only on an open link, because the next link must still check the values that it has buffered.
+      while (this.#entries.has(id) && !(this.maySend(id) && (signal.aborted ? !this.#isCut : !this.outbox.hasEnded)))
+        await this.#nextChange();
+      if (!signal.aborted) this.#finish(entry, last);
+    }
+  }
+
+  /** Returns a promise if the value must wait. It then already counts towards the budget. */
+  #pushValue(entry: Entry, value: Serialized): Promise<void> | undefined {
+    const { id } = entry.operation;
+    if (entry.controller.signal.aborted) return undefined;
+    assert(this.#entries.has(id) && !(entry.isResumable && this.#isCut), 'no value from a stream that was stopped');
+    if (this.#mustWait(entry)) return this.#pushLater(entry, value);
+    return void this.outbox.push(id, value.text, true, value.cursor);
+  }
+
+  async #pushLater(entry: Entry, value: Serialized): Promise<void> {
+    this.outbox.charge(value.text.length);
+    while (!entry.controller.signal.aborted && this.#mustWait(entry)) await this.#nextChange();
+    this.outbox.charge(-value.text.length);
+    await this.#pushValue(entry, value);
+  }
+
+  #mustWait({ isPaused, permission }: Entry): boolean {
+    return isPaused || this.outbox.isFull || !permission.isGranted(this.#grantor);
+  }
+
+  /** One replica's denial outweighs the grants of others. */
+  #deny(entry: Entry, error: Failure): void {
+    revoke(entry);
+    this.#finish(entry, { error });
   }
 
   /** Ends an entry, with its last update if it has one. */
   #finish(entry: Entry, last: Item | undefined): void {
     const { id, verb, group, name } = entry.operation;
+    if (isStream(entry) && !this.maySend(id)) this.outbox.drop((each) => each === id);
     if (!this.#entries.delete(id)) return;
     const flags =
       verb === 'ask' && last?.error !== undefined && !entry.controller.signal.aborted ? MUST_CONFIRM : undefined;
@@ -321,7 +401,7 @@ export class Session {
       );
     entry.release?.();
     // The entry may still wait in its lane, outside the budget.
-    entry.operation = { ...entry.operation, input: '' };
+    entry.operation = { ...entry.operation, input: '', requestId: undefined, cursor: undefined };
     entry.cancelExpiry?.();
     entry.admitted.resolve(undefined);
     if (verb !== 'ask') {
@@ -345,17 +425,17 @@ export class Session {
   /** A call that may be in flight stays until its attempt has ended. */
   #abort(entry: Entry | undefined): void {
     entry?.controller.abort();
-    if (entry !== undefined && (entry.operation.verb !== 'ask' || entry.payload === undefined))
-      this.#finish(entry, undefined);
+    if (entry !== undefined && !isRunningCall(entry)) this.#finish(entry, undefined);
   }
 
-  #suspend(entry: Entry): void {
-    entry.cancelExpiry?.();
-    entry.uncheckedSince = -Infinity;
+  #grantorOf(entry: Entry): string {
+    return isStream(entry) ? this.#grantor : ANY_GRANTOR;
   }
 
-  #isOverdue({ uncheckedSince = Infinity }: Entry, now: number): boolean {
-    return now - uncheckedSince > 2 * this.#surroundings.limits.callTimeout;
+  #unchecked(now: number): Entry[] {
+    return [...this.#entries.values()].filter(
+      (each) => each.permission.phase(this.#grantorOf(each), now) === 'unchecked',
+    );
   }
 
   #tick(): void {
@@ -364,8 +444,12 @@ export class Session {
     if (now - this.#usedAt >= LINGER) return this.close();
     this.#cancelTick = host.after(HEARTBEAT, () => this.#tick());
     // The gateway that was checking an operation may be gone. The client's next frame has it checked again.
-    if (this.#entries.values().some((entry) => this.#isOverdue(entry, now))) this.outbox.end(this.#failure(lost()));
+    if (this.#unchecked(now).length > 0) this.outbox.end(this.#failure(lost()));
     this.outbox.wake();
+  }
+
+  #nextChange(): Promise<void> {
+    return (this.#changed ??= Promise.withResolvers()).promise;
   }
 
   #wakeStreams(): void {
@@ -376,6 +460,14 @@ export class Session {
   #failure(error: unknown, route = 'session'): Failure {
     return failureOf(error, this.#surroundings.host.log, route);
   }
+}
+
+const isStream = ({ operation }: Entry): boolean => operation.verb !== 'ask';
+const isRunningCall = (entry: Entry): boolean => !isStream(entry) && entry.payload !== undefined;
+
+function revoke({ permission, cancelExpiry }: Entry): void {
+  cancelExpiry?.();
+  permission.revoke();
 }
 
 const lost = (): Error => webError('TROUPE_WEB_UNAVAILABLE', 'The stream lost its connection. Open it again.');

@@ -10,6 +10,8 @@ const IDLE_BYTES_MAX = threshold('web.sessions.idleBytesMax', 2 ** 24, [0, 2 ** 
 const SESSION_OVERHEAD = 4_096;
 /** A tab that polls counts as closed when it has sent no frame for this many milliseconds. */
 const POLL_GAP_MAX = 5_000;
+/** The least time between two searches for sessions to end, in milliseconds. */
+const TRIM_DELAY = 10;
 
 /** Names a link: the response to one frame. */
 export interface Address {
@@ -21,7 +23,7 @@ export interface Address {
 /** The gateway that has a session. */
 export interface Home {
   /** Resolves with undefined if the session does not exist. */
-  attach(userId: string, frame: Frame<string>): Attached | undefined | Promise<Attached | undefined>;
+  attach(userId: string, frame: Frame<string>, grantor?: string): Attached | undefined | Promise<Attached | undefined>;
   admit(address: Address, id: number, admission: Admission): unknown;
   read(address: Address): Promise<Batch> | undefined | Promise<Batch | undefined>;
   detach(address: Address): unknown;
@@ -34,9 +36,13 @@ export class Sessions implements Home {
   readonly #unlinked = new Map<Session, number>();
   readonly #idle = new Map<Session, number>();
   #idleBytes = 0;
+  #cancelTrim: (() => void) | undefined = undefined;
 
   constructor(surroundings: Surroundings) {
     this.#surroundings = surroundings;
+    surroundings.quotas.buffered.onExceeded = () => {
+      this.#cancelTrim ??= surroundings.host.after(TRIM_DELAY, () => this.#trim());
+    };
     // A page that has been closed or reloaded must not keep its successor from opening streams.
     surroundings.quotas.streams.reclaim = (userId) => {
       const now = surroundings.host.now();
@@ -47,34 +53,33 @@ export class Sessions implements Home {
     };
   }
 
-  attach(userId: string, frame: Frame<string>): Attached | undefined {
-    const known = this.#byUser.get(userId)?.get(frame.session);
-    const session = known ?? (frame.home === undefined ? this.#create(userId, frame.session) : undefined);
-    if (session === undefined) return undefined;
+  attach(userId: string, frame: Frame<string>, grantor = ''): Attached | undefined {
+    const isFirst = frame.home === undefined && frame.received === 0;
+    const session =
+      this.#byUser.get(userId)?.get(frame.session) ?? (isFirst ? this.#create(userId, frame.session) : undefined);
+    if (!session?.canAttach(frame)) return undefined;
     // It must not be reclaimed for the sake of its own new streams.
     this.#unlist(session);
-    const attached = session.attach(frame);
-    if (attached === undefined && known === undefined) session.close();
-    return attached;
+    return session.attach(frame, grantor);
   }
 
   admit(address: Address, id: number, admission: Admission): void {
-    this.#find(address)?.admit(id, admission);
+    this.sessionOf(address)?.admit(address.link, id, admission);
   }
 
   read(address: Address): Promise<Batch> | undefined {
-    const session = this.#find(address);
+    const session = this.sessionOf(address);
     return session && new Promise((resolve) => session.read(address.link, resolve));
   }
 
   /** Returns the session itself, which answers the calls in flight even after it has been closed. */
-  sessionOf(address: Address): Session | undefined {
-    return this.#find(address);
+  sessionOf({ userId, session }: Address): Session | undefined {
+    return this.#byUser.get(userId)?.get(session);
   }
 
   detach(address: Address): void {
-    const session = this.#find(address);
-    if (session?.outbox.link !== address.link) return;
+    const session = this.sessionOf(address);
+    if (session === undefined || session.outbox.link !== address.link) return;
     const { outbox } = session;
     this.#unlist(session);
     if (session.isIdle) {
@@ -84,6 +89,7 @@ export class Sessions implements Home {
     } else {
       const isPolling = outbox.hasEnded && !outbox.hasFailed;
       this.#unlinked.set(session, this.#surroundings.host.now() + (isPolling ? POLL_GAP_MAX : 0));
+      if (!isPolling) session.cut();
     }
     outbox.end();
     for (const oldest of this.#idle.keys()) {
@@ -97,11 +103,18 @@ export class Sessions implements Home {
   }
 
   close(): void {
+    this.#cancelTrim?.();
     for (const sessions of this.#byUser.values()) for (const session of sessions.values()) session.close();
   }
 
-  #find({ userId, session }: Address): Session | undefined {
-    return this.#byUser.get(userId)?.get(session);
+  /** Ends sessions without a connection, oldest first, until the buffers fit their budget. */
+  #trim(): void {
+    const { host, quotas } = this.#surroundings;
+    this.#cancelTrim = undefined;
+    for (const session of [...this.#idle.keys(), ...this.#unlinked.keys()]) {
+      const isPolling = (this.#unlinked.get(session) ?? -Infinity) > host.now();
+      if (!isPolling && quotas.buffered.load(session.userId) > 1) session.close();
+    }
   }
 
   #create(userId: string, id: string): Session {

@@ -1,25 +1,26 @@
-/** Carries the frames and messages of sessions on WebSockets, through oRPC's adapter. */
+/** Carries the frames and messages of sessions on WebSockets, in the envelopes of oRPC's adapter. */
 
-import { os } from '@orpc/server';
-import { RPCHandler } from '@orpc/server/websocket';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
 import { type Message, SOCKET_AGE_MAX } from '../contract.ts';
-import { webError } from '../errors.ts';
+import { invalid, webError } from '../errors.ts';
 import type { GatewayUser } from '../routes/route.ts';
 import { parseJson } from '../server/body.ts';
 import { failureOf } from '../server/failures.ts';
 import type { GatewayRequest, Limits } from '../server/options.ts';
+import type { Caller } from '../server/revocations.ts';
 import type { Exchanges } from './exchanges.ts';
 import type { Link } from './link.ts';
 
 /** The part of a socket of `ws` that the gateway uses. */
 export interface WebSocket {
   readonly bufferedAmount: number;
-  send(data: unknown): void;
+  send(data: string, onSent?: () => void): void;
+  pong(data: Buffer): void;
   close(): void;
   terminate(): void;
-  on(event: 'message', listener: (data: Buffer) => void): void;
+  on(event: 'message' | 'ping', listener: (data: Buffer) => void): void;
   on(event: 'close' | 'error', listener: () => void): void;
 }
 
@@ -28,7 +29,9 @@ type Handshake = (onOpen: (socket: WebSocket) => void) => void;
 interface Connection {
   readonly socket: WebSocket;
   readonly request: GatewayRequest;
-  readonly userId: string;
+  readonly caller: Caller;
+  /** Restores the async context that the application's middleware gave the upgrade. */
+  readonly inContext: <T>(work: () => T) => T;
   readonly links: Set<Link>;
   /** The frames whose responses have not ended. */
   frames: number;
@@ -38,8 +41,7 @@ interface Connection {
 
 /** A client has one frame in flight, and the responses that it has replaced end promptly. */
 const FRAMES_MAX = threshold('web.sockets.framesMax', 8, [1, 2]);
-/** A socket that has this many unsent bytes takes no frame, which could make it send them again. */
-const UNSENT_MAX = threshold('web.sockets.unsentMax', 2 ** 25, [0]);
+const ID_LENGTH_MAX = 64;
 /** How long a closing socket may take to send what it has, in milliseconds. */
 const CLOSE_TIMEOUT = 1_000;
 
@@ -53,11 +55,6 @@ export class Sockets {
   /** The upgrades that are on their way through the application's guards, by their `Sec-WebSocket-Key`. */
   readonly #expected = new Map<string | undefined, Handshake>();
   readonly #connections = new Set<Connection>();
-  readonly #handler = new RPCHandler<{ connection: Connection }>({
-    session: os
-      .$context<{ connection: Connection }>()
-      .handler(({ context, input, signal }) => this.#respond(context.connection, mustBeText(input), signal)),
-  });
 
   constructor(
     host: ClientHost,
@@ -83,16 +80,17 @@ export class Sockets {
   }
 
   /** Completes the handshake, if the request is an upgrade. */
-  accept(request: GatewayRequest, { id: userId }: GatewayUser): boolean {
+  accept(request: GatewayRequest, caller: Caller): boolean {
     const key = request.headers['sec-websocket-key'];
     const handshake = this.#expected.get(key);
     this.#expected.delete(key);
-    handshake?.((socket) => this.#serve({ socket, request, userId, links: new Set(), frames: 0, isRetired: false }));
+    const rest = { request, caller, inContext: AsyncLocalStorage.snapshot(), frames: 0, isRetired: false };
+    handshake?.((socket) => this.#serve({ socket, links: new Set(), ...rest }));
     return handshake !== undefined;
   }
 
   disconnect(userId: string): void {
-    for (const connection of this.#connections) if (connection.userId === userId) this.#retire(connection);
+    for (const connection of this.#connections) if (connection.caller.user.id === userId) this.#retire(connection);
   }
 
   close(): void {
@@ -105,19 +103,19 @@ export class Sockets {
     const cancelTimer = this.#host.after(2 * SOCKET_AGE_MAX, () => this.#retire(connection));
     this.#connections.add(connection);
     socket.on('error', () => socket.terminate());
+    // Automatic answers would pile up for a peer that does not read.
+    socket.on('ping', (data) => socket.bufferedAmount === 0 && socket.pong(data));
     socket.on('message', (data) => {
-      const isOverrun = connection.frames >= FRAMES_MAX.value || socket.bufferedAmount > UNSENT_MAX.value;
-      if (isOverrun) return socket.terminate();
+      if (connection.frames >= FRAMES_MAX.value) return socket.terminate();
       connection.frames++;
-      this.#handler
-        .message(socket as never, data.toString(), { context: { connection } })
+      connection
+        .inContext(() => this.#respond(connection, data))
         .catch(() => socket.terminate())
         .finally(() => --connection.frames === 0 && connection.isRetired && this.#retire(connection));
     });
     socket.on('close', () => {
       cancelTimer();
       this.#connections.delete(connection);
-      this.#handler.close(socket as never);
       for (const link of connection.links) link.close();
     });
     if (!this.isAvailable) this.#retire(connection);
@@ -136,28 +134,36 @@ export class Sockets {
     });
   }
 
-  async *#respond(connection: Connection, text: string, signal: AbortSignal | undefined): AsyncGenerator<string> {
+  /** Rejects if the data is not a frame in an envelope. */
+  async #respond(connection: Connection, data: Buffer): Promise<void> {
+    const { i: id, p: request } = JSON.parse(data.toString());
+    if (typeof id !== 'string' || id.length > ID_LENGTH_MAX || typeof request.b.json !== 'string')
+      throw invalid('Expected a frame.');
+    const send = (event: object): Promise<void> =>
+      new Promise((resolve) => connection.socket.send(JSON.stringify({ i: id, t: 3, p: event }), resolve));
+    connection.socket.send(JSON.stringify({ i: id, p: { h: { 'content-type': 'text/event-stream' } } }));
+    for await (const json of this.#messages(connection, request.b.json)) await send({ e: 'message', d: { json } });
+    await send({ e: 'done' });
+  }
+
+  async *#messages(connection: Connection, text: string): AsyncGenerator<string> {
     let link: Link;
     try {
       if (connection.isRetired || Buffer.byteLength(text) > this.#limits.bodyBytes)
         throw webError('TROUPE_WEB_UNAVAILABLE', 'The socket does not take this frame. Send it as a request.');
-      link = await this.#exchanges.open(await this.#authenticate(connection.request), parseJson(text), true);
+      const user = await this.#authenticate(connection.request);
+      link = await this.#exchanges.open({ ...connection.caller, user }, parseJson(text), true);
     } catch (error) {
       yield JSON.stringify({ error: failureOf(error, this.#host.log, 'session') } satisfies Message);
       return;
     }
     connection.links.add(link);
+    link.onStall = () => connection.socket.terminate();
     try {
-      if (!signal?.aborted) yield* link.messages('', '');
+      if (this.#connections.has(connection)) yield* link.messages('', '');
     } finally {
       connection.links.delete(link);
       link.close();
     }
   }
-}
-
-/** oRPC would also pass on a file, or a stream of the client's that it buffers without a limit. */
-function mustBeText(input: unknown): string {
-  if (typeof input === 'string') return input;
-  throw webError('TROUPE_WEB_REQUEST_INVALID', 'Expected a frame.');
 }
