@@ -1,5 +1,5 @@
 /**
- * Runs five protocols on three threads. Each has a simulation with a planted mistake:
+ * Runs seven protocols on three threads. Each has a simulation with a planted mistake:
  *
  *     npx troupe sim ./examples/protocols/abd.sim.ts --seeds 1000
  *     npx troupe sim ./examples/protocols/abd.sim.ts --seeds 1000 --bug no-write-back
@@ -12,6 +12,8 @@ import { Chain } from './chain.ts';
 import { Gossip } from './gossip.ts';
 import { RaftLog } from './log.ts';
 import { Paxos } from './paxos.ts';
+import { Shards } from './shards.ts';
+import { TwoPhase } from './two-phase.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
 const options = { nodes, storage: 'memory' } as const;
@@ -43,3 +45,14 @@ await using paxos = await Paxos.start(system, options);
 const chosen = new Set(await Promise.all(nodes.map((member) => paxos.ask.propose(member, { member }))));
 assert.equal(chosen.size, 1);
 console.log('Paxos: three proposers agree on', ...chosen);
+
+await using sharded = await Shards.start(system, options);
+await sharded.ask.put({ key: 'colour', value: 'red' });
+await sharded.ask.move('colour');
+assert.equal(await sharded.ask.get('colour'), 'red');
+console.log('Shards: the value has moved to the other table');
+
+await using bank = await TwoPhase.start(system, options);
+await assert.rejects(bank.ask.transfer(-101), /Insufficient funds/);
+assert.deepEqual(await bank.ask.transfer(30), { east: 70, west: 130 });
+console.log('Two-phase commit: one transfer has aborted, and one has committed');

@@ -9,16 +9,18 @@ async function firstViolated(simulation: never, seeds: number): Promise<string |
 }
 
 describe.each([
-  ['abd', 'the register is linearizable'],
-  ['chain', 'the store is linearizable'],
-  ['gossip', 'the counter converges to the sum'],
-  ['log', 'the logs are linearizable'],
-  ['paxos', 'one proposed value is chosen'],
-])('%s', async (name, property) => {
+  ['abd', 'the register is linearizable', 30],
+  ['chain', 'the store is linearizable', 30],
+  ['gossip', 'the counter converges to the sum', 30],
+  ['log', 'the logs are linearizable', 30],
+  ['paxos', 'one proposed value is chosen', 30],
+  ['shards', 'the history is linearizable', 10],
+  ['two-phase', 'the history is linearizable', 10],
+])('%s', async (name, property, seeds) => {
   const { default: simulation, bugs } = await import(`./${name}.sim.ts`);
 
   it('passes its workload', async () => {
-    expect(await firstViolated(simulation as never, 30)).toBeUndefined();
+    expect(await firstViolated(simulation as never, seeds)).toBeUndefined();
   });
 
   it('fails it with the planted mistake', async () => {
