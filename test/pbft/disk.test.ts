@@ -21,7 +21,7 @@ async function bootstrapped() {
 describe('a PBFT group on disk', () => {
   it('keeps its state across restarts, and refills a replaced store', async () => {
     const stores = await bootstrapped();
-    await using system = await createSystem({ logLevel: 'fatal' });
+    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
     let length = 0;
     for (let run = 0; run < 3; run++) {
       await using handle = await pbft.start(system, stores.options);
@@ -39,7 +39,7 @@ describe('a PBFT group on disk', () => {
 
   it('rejects other keys, another machine, another group and a second bootstrap', async () => {
     const stores = await bootstrapped();
-    await using system = await createSystem({ logLevel: 'fatal' });
+    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
     {
       await using handle = await pbft.start(system, stores.options);
       await handle.propose({ append: 'kept' }, patiently);

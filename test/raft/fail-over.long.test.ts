@@ -15,7 +15,11 @@ const KILLS = 4;
 it('a leader whose thread has ended is replaced immediately', async () => {
   const directory = testDirectory();
   await bootstrap({ cluster: 'Patient', nodes: NODES, directory });
-  await using system = await createSystem({ nodes: NODES.map((name) => ({ name })), logLevel: 'fatal' });
+  await using system = await createSystem({
+    defaults: '0.4',
+    nodes: NODES.map((name) => ({ name })),
+    logLevel: 'fatal',
+  });
   await using handle = await start(system, { machine: Patient, nodes: NODES, storage: { directory } });
   await handle.propose({ kind: 'put', key: 'kill', value: 'none' }, { timeout: 60_000 });
   // A watcher receives every change exactly once, whichever member sends it.

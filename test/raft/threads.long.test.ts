@@ -21,7 +21,7 @@ beforeEach(async () => {
   directory = testDirectory();
   await bootstrap({ cluster: 'Ledger', nodes: FIRST, directory });
   // Keeps the default watchdog timeout. A shorter one would kill threads that are only waiting for a CPU core.
-  system = await createSystem({ nodes: 4, logLevel: 'fatal' });
+  system = await createSystem({ defaults: '0.4', nodes: 4, logLevel: 'fatal' });
   handle = await start(system, { machine: Ledger, nodes: FIRST, storage: { directory } });
 });
 afterEach(async () => {
@@ -248,7 +248,7 @@ describe('a cluster on threads', () => {
     tags: 'full',
   }, async () => {
     const ended: unknown[] = [];
-    await using second = await createSystem({ nodes: FIRST.length, logLevel: 'fatal' });
+    await using second = await createSystem({ defaults: '0.4', nodes: FIRST.length, logLevel: 'fatal' });
     second.onEvent((event) => event.type === 'node-down' && ended.push(event));
     const options = { machine: Ledger, nodes: FIRST, storage: { directory } };
     await expect(start(second, options)).rejects.toMatchObject({ code: 'TROUPE_STORAGE_LOCKED' });
@@ -261,7 +261,7 @@ describe('a cluster in memory', () => {
   it('keeps reading although a follower hangs and its lane is full', { tags: 'full' }, async () => {
     // Longer than a read may take.
     const nodes = FIRST.map((name) => ({ name, hangTimeout: 60_000 }));
-    await using patient = await createSystem({ nodes, ringBytes: 1 << 16, logLevel: 'fatal' });
+    await using patient = await createSystem({ defaults: '0.4', nodes, ringBytes: 1 << 16, logLevel: 'fatal' });
     await using kept = await start(patient, { machine: Ledger, nodes: FIRST, storage: 'memory', cluster: 'patient' });
     await kept.propose(1);
     const node = FIRST.find((id) => id !== kept.leader) as string;

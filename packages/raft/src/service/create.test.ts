@@ -17,7 +17,7 @@ const marker = (members: string[]) =>
   writeFile(join(directory, 'a.creating'), JSON.stringify({ version: 1, group: Store.name, members, origin: 'o' }));
 
 beforeEach(async () => {
-  system = await createSystem({ logLevel: 'fatal' });
+  system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
   directory = testDirectory();
 });
 afterEach(async () => {

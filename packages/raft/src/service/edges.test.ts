@@ -28,7 +28,7 @@ const WAIT = { timeout: 60_000 };
 
 let system: System;
 beforeEach(async () => {
-  system = await createSystem({ logLevel: 'fatal' });
+  system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
 });
 afterEach(async () => {
   await system[Symbol.asyncDispose]();
@@ -59,7 +59,13 @@ it('a start with an outdated list of members logs the missing and the removed on
   const logger = loggerOf((level) => (fields) => void (level === 'warn' && warnings.push(fields)));
   // Disables the slow-handler warnings that a busy machine would cause.
   const never = Number.POSITIVE_INFINITY;
-  await using logged = await createSystem({ logger, handleSigterm: false, slowMessage: never, slowHandler: never });
+  await using logged = await createSystem({
+    defaults: '0.4',
+    logger,
+    handleSigterm: false,
+    slowMessage: never,
+    slowHandler: never,
+  });
   const openVolume = Stateless.settings.openVolume as OpenVolume;
   const options = { machine: Stateless, nodes: three, storage: { directory: 'changed' }, cluster: 'changed' };
   await bootstrap({ cluster: 'changed', nodes, directory: 'changed', openVolume });

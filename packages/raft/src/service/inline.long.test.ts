@@ -23,7 +23,7 @@ const put = (key: string, value: unknown): KeyValueCommand => ({ kind: 'put', ke
 
 let system: System;
 beforeEach(async () => {
-  system = await createSystem({ logLevel: 'fatal' });
+  system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
 });
 afterEach(async () => {
   await system[Symbol.asyncDispose]();
@@ -356,7 +356,7 @@ describe('a handle rejects', () => {
   });
 
   it('calls pending when the system ends', async () => {
-    const ended = await createSystem({ logLevel: 'fatal' });
+    const ended = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
     const handle = await startLed(ended, { machine: Store, nodes: three, storage: 'memory' });
     await handle.propose(put('a', 1));
     for (const id of handle.nodes.slice(1)) await ended.stop((await ended.whereis(`Store/${id}`)) as MemberRef);
@@ -488,7 +488,7 @@ describe('a cluster on disk', () => {
 
   it('is locked against a second user in the same process until the first stops', async () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
-    await using other = await createSystem({ logLevel: 'fatal' });
+    await using other = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
     {
       await using handle = await onDisk();
       await handle.propose(put('a', 1));
@@ -508,7 +508,7 @@ describe('a cluster on disk', () => {
     const { openVolume } = OnMemoryDisk.settings;
     if (openVolume === undefined) throw new Error('unreachable');
     await bootstrap({ cluster: 'OnMemoryDisk', nodes, directory, openVolume });
-    await using other = await createSystem({ logLevel: 'fatal' });
+    await using other = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
     const options = { machine: OnMemoryDisk, nodes: three, storage: { directory } };
     const acknowledged: string[] = [];
     const write = async (handle: KeyValueHandle, key: string, timeout?: number) => {

@@ -8,7 +8,7 @@ import { start } from './start.ts';
 
 let system: System;
 beforeEach(async () => {
-  system = await createSystem({ logLevel: 'fatal' });
+  system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
 });
 afterEach(async () => {
   await system[Symbol.asyncDispose]();
