@@ -5,28 +5,33 @@ import { Etcd3 } from 'etcd3';
 import pg from 'pg';
 import { createSystem } from 'troupe';
 import * as lock from 'troupe/lock';
+import * as pbft from 'troupe/pbft';
+import * as raft from 'troupe/raft';
 import { openTable } from 'troupe/storage';
 import { describe, expect, it } from 'vitest';
 import { hasPostgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { isInstalled, startServers } from '../lock/servers.fixture.ts';
 import { until } from '../until.ts';
+import { Store } from './fixtures/definitions.ts';
 import { releasesFrom } from './fixtures/releases.ts';
 import { unpackSample } from './fixtures/samples.ts';
 import { quietSystem, RICH_VALUE, startPaxos } from './fixtures/services.ts';
-import { STORES_SINCE } from './fixtures/stores/catalogue.ts';
+import { defaultsOf, STORES_SINCE } from './fixtures/stores/catalogue.ts';
 import { Mail } from './fixtures/stores/definitions.ts';
 import { DURABLE } from './fixtures/stores/durable.ts';
+import { checkIntake } from './fixtures/stores/intake.ts';
 import { MARKERS } from './fixtures/stores/markers.ts';
+import { startParties, writeRoster } from './fixtures/stores/parties.ts';
 import { startOnPostgres } from './fixtures/stores/postgres-cluster.ts';
 import { becomes, drain, type Form } from './fixtures/stores/stores.ts';
 
-const SETS = (['2e47acb2', '4a16bb55'] as const).flatMap((first) =>
+const SETS = (['2e47acb2', '4a16bb55', '8e3a9c64'] as const).flatMap((first) =>
   releasesFrom(first).map((release) => [release, first] as const),
 );
 
-async function loadDump(connectionString: string, sample: string, statements = ''): Promise<void> {
+async function loadDump(connectionString: string, directory: string, statements = ''): Promise<void> {
   const pool = new pg.Pool({ connectionString });
-  await pool.query(readFileSync(join(sample, 'data/dump.sql'), 'utf8') + statements).finally(() => pool.end());
+  await pool.query(readFileSync(join(directory, 'dump.sql'), 'utf8') + statements).finally(() => pool.end());
 }
 
 describe.each(SETS)('release %s, with the stores added in %s', (release, first) => {
@@ -35,7 +40,7 @@ describe.each(SETS)('release %s, with the stores added in %s', (release, first) 
   for (const form of ['killed', 'backup', 'restored'] as const)
     it.each(storesIn(form))(`opens %s (${form})`, async (name, store) => {
       using sample = unpackSample(release, `${name}-${form}`);
-      await using system = await quietSystem();
+      await using system = await quietSystem(defaultsOf(name));
       const restore = form === 'killed' ? {} : { restore: join(sample.path, 'backup') };
       await store.check(await store.start(system, { directory: join(sample.path, 'data'), ...restore }), system);
     });
@@ -43,17 +48,18 @@ describe.each(SETS)('release %s, with the stores added in %s', (release, first) 
   it.skipIf(!hasPostgres)('opens collections, queues and workflows in one database (needs PostgreSQL)', async () => {
     await using server = await startPostgres();
     const postgres = { connectionString: server.connectionString };
-    await using system = await quietSystem();
+    await using system = await quietSystem(first === '8e3a9c64' ? '0.4' : undefined);
     for (const [name, store] of storesIn('postgres')) {
       using sample = unpackSample(release, `${name}-postgres`);
-      await loadDump(server.connectionString, sample.path);
+      await loadDump(server.connectionString, join(sample.path, 'data'));
       await store.check(await store.start(system, { postgres } as never), system);
     }
   });
 });
 
 describe.each(releasesFrom('2e47acb2'))('release %s', (release) => {
-  it.each(Object.entries(MARKERS))('finishes a %s that was killed', async (name, { paths: [marker], finish }) => {
+  const markers = Object.entries(MARKERS).filter(([, { since }]) => !since || releasesFrom(since).includes(release));
+  it.each(markers)('finishes a %s that was killed', async (name, { paths: [marker], finish }) => {
     using sample = unpackSample(release, `${name}-marker`);
     const directory = join(sample.path, 'data');
     expect(existsSync(join(directory, marker))).toBe(true);
@@ -103,12 +109,63 @@ describe.each(releasesFrom('4a16bb55'))('release %s', (release) => {
     await using owned = new AsyncDisposableStack();
     const { connectionString } = owned.use(await startPostgres());
     // The longest TTL is 24 days, and the sample gets older than that.
-    await loadDump(connectionString, sample.path, 'UPDATE troupe_locks_claims SET expires_at = 2 * expires_at');
+    await loadDump(
+      connectionString,
+      join(sample.path, 'data'),
+      'UPDATE troupe_locks_claims SET expires_at = 2 * expires_at',
+    );
     const { locks, app } = await startOnPostgres(owned, connectionString);
     const token = Number(readFileSync(join(sample.path, 'data/token'), 'utf8'));
     expect(await locks.info('held')).toMatchObject({ owner: 'ann', token });
     expect((await locks.lock('new')).token).toBeGreaterThan(token);
     await becomes(async () => (await app.queues.stats(Mail)).ready, 1);
     expect(await drain(app.queues, Mail)).toEqual([RICH_VALUE]);
+  });
+});
+
+describe.each(releasesFrom('8e3a9c64'))('release %s', (release) => {
+  it.skipIf(!hasPostgres).each(['original', 'restored'])(
+    'runs the queue and workflow intake of the %s database (needs PostgreSQL)',
+    async (dump) => {
+      using sample = unpackSample(release, 'intake-closed');
+      await using server = await startPostgres();
+      const { connectionString } = server;
+      await loadDump(connectionString, join(sample.path, 'data', dump));
+      const restore = dump === 'restored' && { restore: join(sample.path, 'data/backup') };
+      await checkIntake({ postgres: { connectionString }, ...restore });
+    },
+  );
+
+  it.each(['new-directory', 'restored-directory'])(
+    'runs the queue and workflow intake of a backup in a %s',
+    async (name) => {
+      using sample = unpackSample(release, 'intake-closed');
+      await checkIntake({ directory: join(sample.path, 'data', name), restore: join(sample.path, 'data/backup') });
+    },
+  );
+
+  it.each(['stores', 'backup'] as const)('starts pbft parties from their roster, keys and %s', async (from) => {
+    using sample = unpackSample(release, 'parties-killed');
+    await using owned = new AsyncDisposableStack();
+    using store = new pbft.KeyValueStore(await startParties(owned, join(sample.path, 'data'), from));
+    expect([await store.get('first'), await store.get('last')]).toMatchObject([{ value: RICH_VALUE }, { value: 10 }]);
+  });
+
+  it('makes the same pbft roster from the public entries of the parties', async () => {
+    using sample = unpackSample(release, 'parties-killed');
+    const read = (file: string) => pbft.readRoster(join(sample.path, 'data', file));
+    writeRoster(join(sample.path, 'data'), 'new.json');
+    expect(await read('new.json')).toEqual(await read('roster-of-stores.json'));
+  });
+
+  it('raises the revisions of a raft store that was restored and has not run', async () => {
+    using sample = unpackSample(release, 'raft-restore-closed');
+    await using system = await quietSystem('0.4');
+    const storage = { directory: join(sample.path, 'data') };
+    const handle = await raft.start(system, { machine: Store, name: 'restored', nodes: { n1: 'main' }, storage });
+    using store = new raft.KeyValueStore(handle);
+    await store.put('b', 1);
+    expect(await store.get('a')).toMatchObject({ value: RICH_VALUE, revision: 1 });
+    expect((await store.get('b'))?.revision).toBeGreaterThan(10 ** 12);
   });
 });

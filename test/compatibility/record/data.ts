@@ -81,8 +81,17 @@ function history(): string {
 
 const BOTH_ENDINGS = ['paxos', 'pbft', 'dht', 'transactions', 'commit', 'locks', 'saga-local', 'entities-embedded'];
 const SERVICE_SAMPLES = {
-  closed: [...BOTH_ENDINGS, 'entities-postgres', 'cluster', 'token-offset', 'older-copy', 'postgres-cluster'],
-  killed: [...BOTH_ENDINGS, 'raft-creation', 'saga-replicated', 'entities-raft', 'table'],
+  closed: [
+    ...BOTH_ENDINGS,
+    'entities-postgres',
+    'cluster',
+    'token-offset',
+    'older-copy',
+    'postgres-cluster',
+    'intake',
+    'raft-restore',
+  ],
+  killed: [...BOTH_ENDINGS, 'raft-creation', 'saga-replicated', 'entities-raft', 'table', 'parties'],
 };
 
 /** Keeps a sample that exists, so that samples can be added later. */

@@ -12,12 +12,15 @@ import * as lock from 'troupe/lock';
 import { startNats } from 'troupe/nats/testing';
 import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
+import * as raft from 'troupe/raft';
 import { openTable } from 'troupe/storage';
 import { startPostgres } from '../../entity/postgres.fixture.ts';
 import { startServers } from '../../lock/servers.fixture.ts';
 import { Account } from '../fixtures/service-definitions.ts';
 import * as services from '../fixtures/services.ts';
 import { Mail } from '../fixtures/stores/definitions.ts';
+import { recordIntake } from '../fixtures/stores/intake.ts';
+import { recordParties } from '../fixtures/stores/parties.ts';
 import { startOnPostgres } from '../fixtures/stores/postgres-cluster.ts';
 import { dumpPostgres } from './postgres-dump.ts';
 
@@ -156,6 +159,18 @@ const WRITERS: Record<string, () => Promise<unknown>> = {
     await client.query('COMMIT');
     dumpPostgres(connectionString, directory);
     writeFileSync(join(directory, 'token'), String(token));
+  },
+  intake: () => recordIntake(directory),
+  parties: () => recordParties(owned, directory),
+  /** The restored stores have not run, so they still hold the request to raise their counters. */
+  async 'raft-restore'() {
+    const [original, backup] = [join(directory, '../original'), join(directory, '../backup')];
+    const handle = await services.startRaft(system, original);
+    await handle.propose({ kind: 'put', key: 'a', value: RICH_VALUE });
+    await handle.backup(backup);
+    await handle.close();
+    rmSync(original, { recursive: true });
+    await raft.restore(backup, { name: 'restored', nodes: ['n1'], directory, defaults: '0.4' });
   },
   async cluster() {
     const broker = owned.use(await startNats());
