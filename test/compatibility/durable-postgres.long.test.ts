@@ -3,18 +3,17 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { hasPostgres, startPostgres } from '../entity/postgres.fixture.ts';
-import { checkOut, hasCommit } from './fixtures/releases.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from './fixtures/releases.ts';
 import { ROOT } from './fixtures/troupe.ts';
 
-const RELEASE = '4a16bb55';
 const KEYS = Array.from({ length: 16 }, (_, index) => `${index}`);
 
-it.skipIf(!hasPostgres || !hasCommit(RELEASE))(
+it.skipIf(!hasPostgres || !hasCommit(PREVIOUS_RELEASE))(
   'durable: hosts of two releases share entities and runs, while each of them joins and leaves',
   { timeout: 300_000 },
   async () => {
     await using server = await startPostgres();
-    using release = checkOut(RELEASE, 'packages');
+    using release = checkOut(PREVIOUS_RELEASE, 'packages');
     async function startHost(root: string, name: string): Promise<ChildProcess> {
       const program = join(root, 'test/compatibility/fixtures/postgres-durable-host.ts');
       const host = fork(program, [server.connectionString, name], { execArgv: [] });

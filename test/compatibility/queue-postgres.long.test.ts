@@ -9,18 +9,17 @@ import { defineQueue, start } from 'troupe/queue';
 import { expect, it, onTestFinished } from 'vitest';
 import { hasPostgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { until } from '../until.ts';
-import { checkOut, hasCommit } from './fixtures/releases.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from './fixtures/releases.ts';
 
-const RELEASE = '4a16bb55';
 const Jobs = defineQueue<number>(import.meta, 'Jobs');
 
-it.skipIf(!hasPostgres || !hasCommit(RELEASE))(
+it.skipIf(!hasPostgres || !hasCommit(PREVIOUS_RELEASE))(
   'queue: runs each job once while a cluster on PostgreSQL is upgraded, rolled back and upgraded again',
   { timeout: 300_000, tags: 'full' },
   async () => {
     await using server = await startPostgres();
     const { connectionString } = server;
-    using release = checkOut(RELEASE, 'packages');
+    using release = checkOut(PREVIOUS_RELEASE, 'packages');
     const seen: unknown[] = [];
     async function startOld(): Promise<AsyncDisposable> {
       const program = join(release.path, 'test/compatibility/fixtures/postgres-queue-worker.ts');
@@ -57,29 +56,26 @@ it.skipIf(!hasPostgres || !hasCommit(RELEASE))(
     await send();
     await until(async () => seen.length >= sent && (await web.queues.stats(Jobs)).depth === 0);
     await old[Symbol.asyncDispose]();
-    // The earlier release counts until its name returns. From then on, an enqueue needs no host.
+    // The earlier release counts until its name returns.
     {
       await using _upgraded = await open('host');
       await send();
-      await until(() => clusterSupports(web.system, '0.4'));
+      await until(() => clusterSupports(web.system, '0.5'));
     }
     const later = (payload: number) =>
       web.queues.enqueue(Jobs, payload, { deduplicationId: `${payload}`, delay: 3_600_000, timeout: 60_000 });
     const ids = [(await later(10)).id, (await later(11)).id];
     await send();
-    // After a rollback, the jobs that the earlier release cannot read are reported until the next upgrade.
     {
       await using _old = await startOld();
-      await until(() => seen.length >= sent - 1);
-      await until(async () => JSON.stringify(await web.system.health()).includes('Finish the upgrade'));
-      ids.push((await later(11)).id, (await later(12)).id);
-      // The earlier release counts upwards, so it would reach any higher id.
-      expect(ids).toEqual([...new Set(ids)].sort((a, b) => a - b));
+      await until(() => seen.length >= sent);
+      expect(await later(11)).toMatchObject({ id: ids[1], isDuplicate: true });
+      ids.push((await later(12)).id);
     }
     await using worker = await open('host');
-    await until(() => clusterSupports(worker.system, '0.4'));
+    await until(() => clusterSupports(worker.system, '0.5'));
     const found = await Promise.all(ids.map((id) => worker.queues.get(Jobs, id)));
-    expect(found.map((job) => job?.payload)).toEqual([10, 11, 11, 12]);
+    expect(found.map((job) => job?.payload)).toEqual([10, 11, 12]);
     worker.queues.consume(Jobs, ({ payload }) => void seen.push(payload));
     await until(async () => seen.length >= sent && (await web.queues.stats(Jobs)).depth === 3);
     expect(await worker.queues.purge(Jobs)).toBe(3);

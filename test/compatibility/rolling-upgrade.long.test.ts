@@ -1,4 +1,4 @@
-/** Four processes of a release, taken from Git, are replaced with this checkout one at a time, under load. */
+/** Four processes of the previous release, taken from Git, are replaced with this checkout one at a time, under load. */
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,24 +6,23 @@ import { pathToFileURL } from 'node:url';
 import { hasNatsServer, startNats } from 'troupe/nats/testing';
 import * as pbft from 'troupe/pbft';
 import { describe, expect, it, onTestFailed, vi } from 'vitest';
-import { checkOut, hasCommit, RELEASES } from './fixtures/releases.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from './fixtures/releases.ts';
 import { Child } from './fixtures/rolling/child.ts';
 import { PROCESSES } from './fixtures/rolling/definitions.ts';
 import { Load, SERVICES } from './fixtures/rolling/load.ts';
 import { ROOT } from './fixtures/troupe.ts';
 
-const RELEASE = RELEASES.at(-1) as string;
-
 interface Step {
   readonly process: string;
   readonly signal: 'SIGTERM' | 'SIGKILL';
-  /** `'0.4'` is the current code with those defaults. */
-  readonly to: 'current' | 'released' | '0.4';
+  readonly to: 'current' | 'released';
+  /** @default '0.4' */
+  readonly defaults?: '0.3';
 }
 
 /** Restarts every process, and kills one of them. */
-const allTo = (to: Step['to'], killed: string): Step[] =>
-  PROCESSES.map((process) => ({ process, signal: process === killed ? 'SIGKILL' : 'SIGTERM', to }));
+const allTo = (to: Step['to'], killed: string, more: Partial<Step> = {}): Step[] =>
+  PROCESSES.map((process) => ({ process, signal: process === killed ? 'SIGKILL' : 'SIGTERM', to, ...more }));
 
 type Running = ReadonlyMap<string, Child>;
 
@@ -67,8 +66,8 @@ async function expectNewFormats(running: Running, isOn: boolean): Promise<void> 
 }
 
 /** Starts all processes on the release, and restarts one in each step. */
-async function roll(steps: readonly Step[], commit = RELEASE): Promise<void> {
-  using release = checkOut(commit);
+async function roll(steps: readonly Step[]): Promise<void> {
+  using release = checkOut(PREVIOUS_RELEASE);
   using data = mkdtempDisposableSync(join(tmpdir(), 'upgrade-'));
   await using broker = await startNats();
   await pbft.writeKeys(join(data.path, 'keys'), pbft.generateKeys({ nodes: PROCESSES }));
@@ -77,9 +76,8 @@ async function roll(steps: readonly Step[], commit = RELEASE): Promise<void> {
   const running = new Map<string, Child>();
   await using children = new AsyncDisposableStack();
 
-  async function start(name: string, to: Step['to']): Promise<Child> {
+  async function start(name: string, to: Step['to'], defaults: '0.3' | '0.4' = '0.4'): Promise<Child> {
     const root = to === 'released' ? release.path : ROOT;
-    const defaults = to === '0.4' ? to : undefined;
     const child = new Child(root, defaults, [name, broker.urls.join(), data.path], (text) =>
       log.push(`${name}: ${text}`),
     );
@@ -95,7 +93,7 @@ async function roll(steps: readonly Step[], commit = RELEASE): Promise<void> {
   await using load = new Load(running);
   await expectProgress(load);
   const diary: string[] = [];
-  for (const { process, signal, to } of steps) {
+  for (const { process, signal, to, defaults } of steps) {
     const entry = `step ${diary.length + 1}: ${process} to the ${to} code`;
     await eventually(() => latest.call('beginDiary', entry, steps.length - diary.length));
     diary.push(entry);
@@ -106,7 +104,7 @@ async function roll(steps: readonly Step[], commit = RELEASE): Promise<void> {
     // Each quorum now needs all three remaining processes, whatever their releases.
     if (signal === 'SIGKILL') await expectProgress(load);
     if ([stopping, ...running.values()].some(({ root }) => root !== ROOT)) await expectNewFormats(running, false);
-    latest = await start(process, to);
+    latest = await start(process, to, defaults);
     await Promise.all([
       expectProgress(load),
       expectAppliedOnce(load, latest),
@@ -132,33 +130,22 @@ async function roll(steps: readonly Step[], commit = RELEASE): Promise<void> {
   );
 }
 
-describe.skipIf(!hasNatsServer() || !RELEASES.every(hasCommit))(
+describe.skipIf(!hasNatsServer() || !hasCommit(PREVIOUS_RELEASE))(
   'a cluster under load (needs nats-server and the Git history)',
   { timeout: 900_000 },
   () => {
-    it('serves in the middle of an upgrade, with mixed defaults', () =>
-      roll([{ process: 'b', signal: 'SIGKILL', to: '0.4' }]));
+    it('serves in the middle of an upgrade', () => roll([{ process: 'b', signal: 'SIGKILL', to: 'current' }]));
 
-    it('is upgraded one process at a time, with mixed defaults', { tags: 'full' }, () =>
-      roll([
-        { process: 'a', signal: 'SIGTERM', to: 'current' },
-        { process: 'b', signal: 'SIGKILL', to: '0.4' },
-        { process: 'c', signal: 'SIGTERM', to: 'current' },
-        { process: 'd', signal: 'SIGTERM', to: '0.4' },
-        { process: 'b', signal: 'SIGTERM', to: 'current' },
-      ]),
+    it('is upgraded one process at a time', { tags: 'full' }, () => roll(allTo('current', 'b')));
+
+    it('changes to the defaults of 0.3 while it is upgraded, and changes back', { tags: 'full' }, () =>
+      roll([...allTo('current', 'c', { defaults: '0.3' }), ...allTo('current', 'a')]),
     );
-
-    it('is upgraded, changes to the defaults of 0.4, and changes back', { tags: 'full' }, () =>
-      roll([...allTo('current', 'b'), ...allTo('0.4', 'c'), ...allTo('current', 'a')]),
-    );
-
-    it('is upgraded from release 0.2', { tags: 'full' }, () => roll(allTo('current', 'b'), '2e47acb2'));
 
     it('is rolled back from the middle of an upgrade', { tags: 'full' }, () =>
       roll([
         { process: 'a', signal: 'SIGTERM', to: 'current' },
-        { process: 'b', signal: 'SIGTERM', to: '0.4' },
+        { process: 'b', signal: 'SIGTERM', to: 'current', defaults: '0.3' },
         { process: 'a', signal: 'SIGKILL', to: 'released' },
         { process: 'b', signal: 'SIGTERM', to: 'released' },
       ]),

@@ -8,6 +8,9 @@ const LEVELS = { '0.3': 1, '0.4': 2, '0.5': 3 } as const;
 /** The feature level that this process announces to its cluster. */
 export const FEATURE_LEVEL: number = Math.max(...Object.values(LEVELS));
 
+/** The level of the previous release. A process with a lower level cannot share a cluster with this one. */
+export const FEATURE_LEVEL_MIN: number = FEATURE_LEVEL - 1;
+
 interface HasNodes {
   readonly nodes: { readonly remote: RemoteNodes | undefined };
 }

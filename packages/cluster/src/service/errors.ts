@@ -13,7 +13,7 @@ export const CLUSTER_ERRORS = {
   TROUPE_CLUSTER_MISMATCH:
     'A process of another cluster uses the subjects of this one. Check the subject mappings, imports and exports of the NATS account.',
   TROUPE_CLUSTER_VERSION:
-    'The processes of a cluster use incompatible versions of the wire format. Stop all processes of one release of Troupe before you start the other, or choose another cluster name.',
+    'The processes of a cluster run incompatible releases of Troupe. Upgrade one release at a time, or stop all processes of one release before you start the other.',
   TROUPE_CLUSTER_FORBIDDEN:
     "The operation is not allowed between processes. Add the actor's definition to the definitions option of its process. Stop and link actors only within a process.",
 } as const satisfies Record<`TROUPE_${string}`, string>;

@@ -199,7 +199,6 @@ export class Controller {
 
   async leave(id: string): Promise<void> {
     await this.joined(id);
-    await this.#voters?.mustHaveSuccessor(this.#ring, id);
     await this.submit({ kind: 'leave', id });
   }
 

@@ -2,13 +2,11 @@
  * Keeps the voters of a store across processes among its members. The group has as many voters as `processes` lists, up to
  * five. Further members only fill vacancies, so a process that comes and goes never weakens the majority.
  */
-import { clusterSupports } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
 import { CHANGE_TIMEOUT, type ClientHost, findMembers } from '@troupe/service-kit';
 import { activeMembers, findMember, type Ring } from '../index.ts';
 import { type ControlHandle, groupName } from './actors.ts';
 import { VOTERS_MAX } from './control-group.ts';
-import { dhtError } from './errors.ts';
 import type { StoreSettings } from './options.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
@@ -76,15 +74,6 @@ export class ProcessVoters {
     return (await this.#raft.memberGroup.list({})).has(id);
   }
 
-  /** @throws (rejects) TROUPE_DHT_INVALID if the only voter would leave, and no member may take its vote */
-  async mustHaveSuccessor(ring: Ring, id: string): Promise<void> {
-    const others = (ring.next ?? ring.members).flatMap((member) => (member.id === id ? [] : [member.id]));
-    if (others.length === 0 || this.#ranked(others).length > 0) return;
-    if ((await this.#raft.memberGroup.list({})).keys().some((voter) => voter !== id)) return;
-    const message = `Member '${id}' is the store's only voter, and cannot pass on its vote while the cluster has processes of Troupe 0.2. Finish the upgrade first.`;
-    throw dhtError('TROUPE_DHT_INVALID', message, { id });
-  }
-
   /**
    * Two processes can fill the same vacancy, as when a founder returns while its successor is being added. The last in
    * rank then gives up its vote. A restart with a shorter list does not shrink the group below its founding size.
@@ -94,10 +83,10 @@ export class ProcessVoters {
     return this.#ranked(voters).slice(Math.min(VOTERS_MAX, listed)).at(-1) === this.#self;
   }
 
-  /** Listed processes come first. A process of release 0.2 votes only if it is listed. */
+  /** Listed processes come first. */
   #ranked(ids: readonly NodeId[]): NodeId[] {
     const listed = ids.filter((id) => findMember(this.#settings.firstRing.members, id) !== undefined);
-    return clusterSupports(this.#host.owner, '0.3') ? [...new Set([...listed, ...ids])] : listed;
+    return [...new Set([...listed, ...ids])];
   }
 
   async #remove(id: string): Promise<void> {

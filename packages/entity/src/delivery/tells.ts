@@ -2,9 +2,8 @@
 
 import { optionInvalid } from '@troupe/actors';
 import type { EntityAddress } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import { threshold } from '@troupe/protocol/internal';
-import { encodeValue, tooLarge } from '../data/values.ts';
+import { encodeValue } from '../data/values.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { type Request, routerFor } from '../routing/router.ts';
@@ -12,7 +11,7 @@ import { isEnforced } from '../safeguards.ts';
 import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from './outgoing.ts';
 import type { OutputGate } from './output-gate.ts';
 
-/** Beyond this size, the tells of one handler go to an attachment if the store and the cluster allow it. */
+/** Beyond this size, the tells of one handler go to an attachment if the store allows it. */
 const INLINE_BYTES_MAX = threshold('entity.tells.inlineBytesMax', HANDLER_MESSAGE_BYTES_MAX, [1, 1, 128]);
 
 /** Whether a tell goes from a running handler of a durable entity to a durable entity of the same system. */
@@ -48,12 +47,10 @@ export function post(
   const bytes = gate.messageBytes + message.size;
   const index = gate.messages?.length ?? 0;
   if (bytes > HANDLER_MESSAGE_BYTES_MAX || payload.length > MESSAGE_BYTES_MAX) {
-    if (!clusterSupports(kernel, '0.3')) return tooLarge('the tells of one handler', HANDLER_MESSAGE_BYTES_MAX);
     if (!contents.canAttach) return needsAnyType(gate);
     if (bytes > ATTACHED_MAX.bytes || index >= ATTACHED_MAX.messages) return tooManyTells(gate);
     gate.needsAttachment = true;
-  } else if (bytes > INLINE_BYTES_MAX.value)
-    gate.needsAttachment ||= contents.canAttach && clusterSupports(kernel, '0.3');
+  } else if (bytes > INLINE_BYTES_MAX.value) gate.needsAttachment ||= contents.canAttach;
   gate.messageBytes = bytes;
   (gate.messages ??= []).push(message);
   // Writing an attachment reorders the tells to different receivers.

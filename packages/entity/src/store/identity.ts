@@ -4,7 +4,6 @@
  */
 
 import { hash } from 'node:crypto';
-import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { type ClientHost, createError } from '@troupe/service-kit';
 import type { DiskTable } from '@troupe/storage';
@@ -76,10 +75,10 @@ function takenOver(former: StoreIdentity, name: string): StoreIdentity {
   return { ...former, id, kind: 'durable', name, merged: { [former.kind]: former.id } };
 }
 
-/** Earlier releases send messages without an id, so a store that one of them uses has the empty id. */
+/** Releases before 0.3 sent messages without an id, so a store that one of them has used gets the empty id. */
 async function newId(host: ClientHost, store: OpenEntityStore): Promise<string> {
   const epochs = await store.epochs(Array.from({ length: SHARDS }, (_, shard) => shard));
-  const isNew = epochs.every((epoch) => epoch === 0) && clusterSupports(host.owner, '0.3');
+  const isNew = epochs.every((epoch) => epoch === 0);
   return isNew ? host.randomId().slice(-ID_LENGTH) : '';
 }
 

@@ -1,7 +1,6 @@
 /** An entity store in a Raft group. Every member keeps all records in memory, and its log on its own storage. */
 
 import type { System } from '@troupe/actors';
-import { clusterSupports } from '@troupe/actors/internal';
 import { threshold } from '@troupe/protocol/internal';
 import { defineRaft, type RaftDefinition, start } from '@troupe/raft/service';
 import { machineBackup } from '@troupe/replication';
@@ -147,7 +146,7 @@ export async function raftStore(
         const [epoch = 0] = await read<readonly number[]>({ kind: 'epochs', shards: [0] });
         const change = { ...IDENTITY, shard: 0, epoch, record: encodeIdentity(proposed), dueAt: undefined };
         // A member of 0.2 ignores the flag. While there is one, all processes propose the same, empty id.
-        await propose({ kind: 'save', changes: [change], ifAbsent: clusterSupports(system, '0.3') });
+        await propose({ kind: 'save', changes: [change], ifAbsent: true });
       }
     },
     claim: (shards) => propose({ kind: 'claim', shards }),

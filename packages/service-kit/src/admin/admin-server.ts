@@ -32,7 +32,8 @@ export type AdminRequest =
       readonly kind: 'backup';
       readonly service: string;
       readonly timeout: number | undefined;
-      readonly mayRestart?: boolean;
+      /** Only release 0.4 reads it. */
+      readonly mayRestart?: true;
     }
   | { readonly kind: 'compare'; readonly service: string; readonly timeout?: undefined }
   | { readonly kind: 'backup-next' | 'backup-end'; readonly id: number }
@@ -133,7 +134,7 @@ function serverOf(
     const limits = timeout === undefined ? {} : { timeout };
     if (request.kind === 'backup') {
       log.info({ service }, 'an administrator takes a backup');
-      return downloads.begin((options) => handle.backupChunks({ ...options, ...limits }), request.mayRestart);
+      return downloads.begin((options) => handle.backupChunks({ ...options, ...limits }));
     }
     if (request.kind === 'compare') return await compare(handle);
     const { method, member } = request;

@@ -22,8 +22,6 @@ const IDLE_MAX = 60_000;
 interface Download {
   readonly chunks: AsyncGenerator<Uint8Array, unknown>;
   readonly ending: AbortController;
-  /** False for a client of release 0.2. */
-  readonly mayRestart: boolean;
   copied: number;
   /** The part of the last chunk that has not been sent. */
   rest: Uint8Array;
@@ -41,10 +39,10 @@ export class BackupDownloads {
   }
 
   /** Returns the id of a new download. */
-  begin(open: (options: BackupOptions) => Download['chunks'], mayRestart = false): number {
+  begin(open: (options: BackupOptions) => Download['chunks']): number {
     const ending = new AbortController();
     const chunks = open({ signal: ending.signal, onProgress: ({ bytes }) => (download.copied = bytes) });
-    const download: Download = { chunks, ending, mayRestart, copied: 0, rest: new Uint8Array() };
+    const download: Download = { chunks, ending, copied: 0, rest: new Uint8Array() };
     this.#downloads.set(++this.#lastId, download);
     this.#renew(this.#lastId, download);
     return this.#lastId;
@@ -65,7 +63,8 @@ export class BackupDownloads {
           const step = await Promise.race([(download.reading ??= download.chunks.next()), late.promise]);
           if (step === undefined) break;
           download.reading = undefined;
-          if (step.value === RESTART) return restartOf(download);
+          if (step.value === RESTART)
+            return { data: new Uint8Array(), copied: download.copied, isLast, restarts: true };
           if (step.done === true) isLast = true;
           else download.rest = step.value;
         }
@@ -96,9 +95,4 @@ export class BackupDownloads {
     download.cancelExpiry?.();
     download.cancelExpiry = this.#host.after(IDLE_MAX, () => this.end(id));
   }
-}
-
-function restartOf({ mayRestart, copied }: Download): DownloadPage {
-  if (mayRestart) return { data: new Uint8Array(), copied, isLast: false, restarts: true };
-  throw serviceError('TROUPE_SERVICE_UNAVAILABLE', 'A member lost its copy of the state. Repeat the backup.');
 }

@@ -27,7 +27,7 @@ export type Member = Shape<
       /** Present if the member may be rebuilt. True once its core has found the store to be an older copy. */
       isOlderCopy?: boolean;
     };
-    /** `readsLeft` means that the caller knows the reply `LEFT`. Release 0.2 would take it for the core's. */
+    /** Release 0.4 sends the reply `LEFT` only to a request with `readsLeft`. */
     Request:
       | { readonly kind: 'status' }
       | CopyRequest
@@ -109,7 +109,7 @@ export function memberCore(
       const { now, id, request } = event;
       if (request.kind === 'request') {
         const inner = { kind: 'request', now, id, request: request.request } as const;
-        if (!state.hasLeft || !request.readsLeft) return core.step(state.core, inner, out as never);
+        if (!state.hasLeft) return core.step(state.core, inner, out as never);
         const watch = new CrashStopWatch(out as never, id);
         core.step(state.core, inner, watch);
         for (const reply of watch.isIgnored ? [{ kind: LEFT }] : watch.replies) out.reply(id, reply);

@@ -1,6 +1,5 @@
 /** The checks and the creation of stores that come before any member of a group is spawned. */
 import { actorError, optionInvalid } from '@troupe/actors';
-import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
 import { holdsOtherData, type RestoreId, unfinishedRestore } from '../backup/restore.ts';
 import type { ClientHost } from '../client-host.ts';
@@ -320,10 +319,8 @@ class Preparation implements PreparedGroup {
   async #begin(location: StoreLocation): Promise<Creation> {
     // A mistyped node must fail the start before it becomes a stored member.
     for (const node of this.#plan.placement.local.values()) this.#host.isUp(node);
-    const { restore, placement } = this.#plan;
-    // Release 0.2 ignores the time, and would begin with other counters.
-    const isTimed = !placement.isClustered || clusterSupports(this.#host.owner, '0.3');
-    const time = isTimed ? await restore?.counters?.chooseTime(this.#host) : undefined;
+    const { restore } = this.#plan;
+    const time = await restore?.counters?.chooseTime(this.#host);
     const origin = newOrigin(this.#host.randomId(), restore?.id, time);
     const creation = { group: this.#plan.group, members: this.#plan.placement.members, origin };
     await writeMarker(this.#host.disk, location, creation);

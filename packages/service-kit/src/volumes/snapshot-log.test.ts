@@ -21,22 +21,21 @@ const summary = (snapshot: Snapshot | undefined) => [snapshot?.data.length, snap
 
 function setUp() {
   const store = new MemoryDisk().open('a', { owner: 'a', create: true }).open('log', { create: true });
-  const open = (isUpgraded = true) =>
-    new SnapshotLog(core, store, layout, foreign, { nextTurn: async () => {}, isUpgraded: () => isUpgraded });
+  const open = () => new SnapshotLog(core, store, layout, foreign, { nextTurn: async () => {} });
   return { store, open, loadAsBefore: () => new RecordLog(core, store, { foreign }).load() };
 }
 
-it('uses blobs only while all processes are upgraded, and keeps only the latest', async () => {
+it('reads a large snapshot that release 0.2 stored in the log, and keeps only the latest blob', async () => {
   const { store, open, loadAsBefore } = setUp();
-  await open(false).append(large(1));
+  await new RecordLog(core, store, { foreign }).append(large(1));
   expect(summary(loadAsBefore())).toEqual([SIZE, 1]);
   expect(summary(await open().load())).toEqual([SIZE, 1]);
   for (const byte of [2, 3]) await open().append(large(byte));
   expect([store.blobs().length, store.lastIndex - store.firstIndex]).toEqual([1, 0]);
   expect(summary(await open().load())).toEqual([SIZE, 3]);
   expect(loadAsBefore).toThrow('format version 2');
-  await open(false).append(large(4));
-  expect([store.blobs(), summary(loadAsBefore())]).toEqual([[], [SIZE, 4]]);
+  await open().append([{ data: Uint8Array.of(4) }]);
+  expect([store.blobs(), summary(loadAsBefore())]).toEqual([[], [1, 4]]);
 });
 
 it.each([

@@ -68,7 +68,7 @@ export class SnapshotLog<S extends CoreShape> {
     const large: StoredSnapshot[] = [];
     const copy = <T extends Snapshot>(snapshot: T): T => {
       const { data } = snapshot;
-      const isInline = data.length <= CHUNK_BYTES.value || !this.#host.isUpgraded();
+      const isInline = data.length <= CHUNK_BYTES.value;
       const stored = { ...snapshot, data: isInline ? layout.bytesBetween(data, 0, data.length) : data };
       if (!isInline) large.push(stored);
       return stored;

@@ -1,10 +1,11 @@
-import { FEATURE_LEVEL } from '@troupe/actors/internal';
+import { FEATURE_LEVEL, FEATURE_LEVEL_MIN } from '@troupe/actors/internal';
 import { describe, expect, it } from 'vitest';
 import { ABSENCE_MAX, FeatureLevels } from './feature-levels.ts';
 
 /** `b2` is the second incarnation of the process `b`. */
 const id = (incarnation: string) => ({ process: incarnation.charAt(0), incarnation });
 const CURRENT = { level: FEATURE_LEVEL, lowest: FEATURE_LEVEL };
+const PREVIOUS = { level: FEATURE_LEVEL_MIN, lowest: FEATURE_LEVEL_MIN };
 
 function lowestAfter(levels: FeatureLevels, elapsed: number, ...present: string[]): number {
   levels.update(new Set(present), elapsed);
@@ -12,10 +13,16 @@ function lowestAfter(levels: FeatureLevels, elapsed: number, ...present: string[
 }
 
 describe('the feature level of a cluster', () => {
-  it.each([{}, { level: 'high', lowest: -1 }])('drops with the first heartbeat that has the fields %j', (fields) => {
+  it('drops with the first heartbeat of the previous release', () => {
     const a = new FeatureLevels(id('a1'));
-    a.onHeartbeat(id('b1'), fields);
-    expect(a.lowest).toBe(0);
+    a.onHeartbeat(id('b1'), PREVIOUS);
+    expect(a.lowest).toBe(FEATURE_LEVEL_MIN);
+  });
+
+  it.each([[undefined], [['high']], [[1]]])('ignores the members of a stored view with the levels %j', (levels) => {
+    const a = new FeatureLevels(id('a1'));
+    a.onView([id('b1')], levels);
+    expect([a.lowest, lowestAfter(a, 1, 'a1')]).toEqual([FEATURE_LEVEL, FEATURE_LEVEL]);
   });
 
   it('does not exceed the level of this process', () => {
@@ -29,17 +36,17 @@ describe('the feature level of a cluster', () => {
     a.onView([id('b1')], [FEATURE_LEVEL]);
     expect(a.lowest).toBe(FEATURE_LEVEL);
     const members = ['a1', 'b1', 'c1'];
-    a.onView(members.map(id), undefined);
-    expect(lowestAfter(a, 2 * ABSENCE_MAX, ...members)).toBe(0);
-    expect(a.of(members.map(id))).toEqual([FEATURE_LEVEL, FEATURE_LEVEL, 0]);
+    a.onView(members.map(id), Array(3).fill(FEATURE_LEVEL_MIN));
+    expect(lowestAfter(a, 2 * ABSENCE_MAX, ...members)).toBe(FEATURE_LEVEL_MIN);
+    expect(a.of(members.map(id))).toEqual([FEATURE_LEVEL, FEATURE_LEVEL, FEATURE_LEVEL_MIN]);
   });
 
   it('rises when the name of an earlier release returns upgraded', () => {
     const a = new FeatureLevels(id('a1'));
-    a.onHeartbeat(id('b1'), {});
-    expect(lowestAfter(a, 1, 'a1')).toBe(0);
-    a.onHeartbeat(id('b2'), {});
-    expect(lowestAfter(a, 1, 'a1', 'b2')).toBe(0);
+    a.onHeartbeat(id('b1'), PREVIOUS);
+    expect(lowestAfter(a, 1, 'a1')).toBe(FEATURE_LEVEL_MIN);
+    a.onHeartbeat(id('b2'), PREVIOUS);
+    expect(lowestAfter(a, 1, 'a1', 'b2')).toBe(FEATURE_LEVEL_MIN);
     a.onHeartbeat(id('b3'), CURRENT);
     expect(lowestAfter(a, 1, 'a1', 'b3')).toBe(FEATURE_LEVEL);
   });
@@ -52,8 +59,8 @@ describe('the feature level of a cluster', () => {
       c.onHeartbeat(id('a1'), a.announced);
       return [first, lowestAfter(c, elapsed, 'a1', 'c1')];
     };
-    a.onHeartbeat(id('b1'), {});
-    expect(exchange(ABSENCE_MAX - 1)).toEqual([0, 0]);
+    a.onHeartbeat(id('b1'), PREVIOUS);
+    expect(exchange(ABSENCE_MAX - 1)).toEqual([FEATURE_LEVEL_MIN, FEATURE_LEVEL_MIN]);
     expect(exchange(1)).toEqual([FEATURE_LEVEL, FEATURE_LEVEL]);
   });
 });

@@ -2,7 +2,7 @@
  * Tracks the lowest feature level among the processes of a cluster, for `clusterSupports`.
  *
  * Heartbeats carry the sender's level. Stored views carry the levels of their members, which covers a member that is
- * down. Release 0.2 ignores both fields and writes neither, so a missing level is 0.
+ * down. A member that is older than the previous release does not count: it has stopped, or is being rejected.
  *
  * An earlier release that has left the view may be restarting or cut off. It counts until its name returns, or for
  * `ABSENCE_MAX`. A process that starts meanwhile learns of it from `lowest` in the heartbeats of the others. That field
@@ -10,8 +10,9 @@
  */
 
 import { isCount } from '@troupe/actors';
-import { FEATURE_LEVEL } from '@troupe/actors/internal';
+import { FEATURE_LEVEL, FEATURE_LEVEL_MIN } from '@troupe/actors/internal';
 import { type Member, PROCESSES_MAX } from '../../core/membership.ts';
+import { clusterError } from '../errors.ts';
 import type { Fields } from './records.ts';
 
 /** How long an absent process of an earlier release is expected back, in milliseconds. */
@@ -28,7 +29,20 @@ interface Known {
   absentFor: number;
 }
 
+/** Release 0.2 announces no level. */
 const levelFrom = (value: unknown): number => (isCount(value) ? value : 0);
+
+/** Whether an unvalidated level is that of a release before the previous one. */
+export const isTooOld = (level: unknown): boolean => levelFrom(level) < FEATURE_LEVEL_MIN;
+
+export function tooOld(cluster: string, process: string, level: unknown): Error {
+  const [release, previous, own] = [levelFrom(level), FEATURE_LEVEL_MIN, FEATURE_LEVEL].map((each) => `0.${each + 2}`);
+  return clusterError(
+    'TROUPE_CLUSTER_VERSION',
+    `The process '${process}' of cluster '${cluster}' runs Troupe ${release}, which cannot share a cluster with ${own}. Upgrade every process to ${previous} first, or stop all processes before you start ${own}.`,
+    { cluster, process, release },
+  );
+}
 
 export class FeatureLevels {
   /** The fields for the heartbeats of this process. */
@@ -85,6 +99,7 @@ export class FeatureLevels {
   }
 
   private lowerTo({ level, lowest }: Known): void {
+    if (isTooOld(level)) return;
     this.announced.lowest = Math.min(this.announced.lowest, level);
     this.lowest = Math.min(this.lowest, level, lowest);
   }

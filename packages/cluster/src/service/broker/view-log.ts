@@ -3,7 +3,7 @@
 import type { BrokerConnection, BrokerStream } from '@troupe/actors';
 import type { LogEntry } from '../../core/membership.ts';
 import type { Settings } from '../settings.ts';
-import type { FeatureLevels } from './feature-levels.ts';
+import { type FeatureLevels, isTooOld } from './feature-levels.ts';
 import { decodeRecord, encodeRecord, VIEW_VERSION, viewOf, WIRE_VERSION } from './records.ts';
 import { subjectsOf } from './subjects.ts';
 
@@ -13,7 +13,7 @@ const EMPTY: LogEntry = { position: 0, view: { number: 0, members: [] } };
 
 /** Reads and appends the views of one cluster. */
 export class ViewLog {
-  /** Whether the view that was last read has members, and a process of another wire version wrote it. */
+  /** Whether the view that was last read has members whose release cannot share a cluster with this one. */
   hasForeignMembers = false;
   private readonly cluster: string;
   private readonly stream: BrokerStream;
@@ -42,8 +42,10 @@ export class ViewLog {
     if (last === undefined) return EMPTY;
     const record = decodeRecord(this.cluster, last.data, VIEW_VERSION);
     const view = viewOf(record);
-    this.levels?.onView(view.members, record['levels']);
-    this.hasForeignMembers = view.members.length > 0 && record['writer'] !== WIRE_VERSION;
+    const { levels, writer } = record;
+    this.levels?.onView(view.members, levels);
+    const isForeign = writer !== WIRE_VERSION || !Array.isArray(levels) || levels.some(isTooOld);
+    this.hasForeignMembers = view.members.length > 0 && isForeign;
     return { position: last.position, view };
   }
 

@@ -3,8 +3,8 @@
 import { type BrokerConnection, type Kernel, plainError } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import * as core from '../../core/membership.ts';
-import { FeatureLevels } from '../broker/feature-levels.ts';
-import { decodeRecord, encodeRecord, type Fields, heartbeatOf } from '../broker/records.ts';
+import { FeatureLevels, isTooOld, tooOld } from '../broker/feature-levels.ts';
+import { decodeRecord, encodeRecord, type Fields, heartbeatOf, WIRE_VERSION } from '../broker/records.ts';
 import { type Subjects, subjectsOf } from '../broker/subjects.ts';
 import { ViewLog } from '../broker/view-log.ts';
 import { ClusterTimers } from '../node/cluster-timers.ts';
@@ -45,7 +45,7 @@ export class MembershipDriver {
   private readonly effects: core.MembershipEffects;
   private readonly events: MembershipEvents;
   private readonly timers: ClusterTimers;
-  /** Set after meeting a process or a view of another cluster or wire version. */
+  /** Set after meeting a process or a view of another cluster, or of an incompatible release. */
   private incompatibility: Error | undefined = undefined;
   /** When this process last answered the heartbeat of such a process. */
   private answeredAt = Number.NEGATIVE_INFINITY;
@@ -159,6 +159,7 @@ export class MembershipDriver {
     try {
       const record = decodeRecord(this.settings.name, bytes);
       const heartbeat = heartbeatOf(record);
+      if (isTooOld(record['level'])) return this.reject(heartbeat, record['level']);
       // Lower the level before any node learns of the sender.
       this.levels.onHeartbeat(heartbeat, record);
       this.reportLevel();
@@ -174,6 +175,17 @@ export class MembershipDriver {
     }
   }
 
+  /** The sender never becomes a peer. Of the two processes, the one that is starting fails. */
+  private reject({ process, incarnation, isLast }: core.Heartbeat, level: unknown): void {
+    if (isLast) return;
+    const { name } = this.settings;
+    this.incompatibility = tooOld(name, process, level);
+    if (!this.hasGreeted) return;
+    this.kernel.refusals.add('a heartbeat', { err: this.incompatibility });
+    // Those releases accept any level. Only a wire version that they do not know makes their start fail.
+    this.connection.publish(this.subjects.heartbeatsFor(incarnation), encodeRecord(name, {}, WIRE_VERSION + 1));
+  }
+
   private isIncompatible(error: unknown): boolean {
     if (!isTroupeError(error, 'TROUPE_CLUSTER_VERSION') && !isTroupeError(error, 'TROUPE_CLUSTER_MISMATCH'))
       return false;
@@ -184,7 +196,9 @@ export class MembershipDriver {
   /** Waits for a heartbeat of another release, so that a process that fails to start does not change its view. */
   private async findsForeignProcess(): Promise<boolean> {
     const left = this.startedAt + FOREIGN_GREETING_TIMEOUT - this.timers.now();
-    return left > 0 && (await this.timers.pollUntil(() => this.incompatibility !== undefined, left));
+    return (
+      !this.hasGreeted && left > 0 && (await this.timers.pollUntil(() => this.incompatibility !== undefined, left))
+    );
   }
 
   private publish(heartbeat: core.Heartbeat, to: string | undefined): void {

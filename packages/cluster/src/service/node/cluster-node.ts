@@ -5,7 +5,6 @@
 
 import { type AnyDefinition, FrameType, type Kernel, type NodeNetwork, type Transport } from '@troupe/actors';
 import { type Channel, REMOTE_FIRST, type RemoteNodes } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import { confirmAlive, tick } from '../../core/association.ts';
 import { decodeRecord, encodeRecord, type Fields } from '../broker/records.ts';
 import type { Settings } from '../settings.ts';
@@ -224,7 +223,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
   tick(): void {
     const { kernel, setup, peers } = this;
     const hasHeartbeats = kernel.index === 0 && setup.settings.evictAfter <= 2 * setup.settings.peerTimeout;
-    const slowdown = hasHeartbeats && clusterSupports(kernel, '0.4') ? peers.size / FULL_RATE_PEERS : 1;
+    const slowdown = hasHeartbeats ? peers.size / FULL_RATE_PEERS : 1;
     for (const [index, link] of this.links) {
       if (link.association.status !== 'down' || this.linkSetup.isPeer(link))
         tick(link.association, link, link.id.endsWith('.0') ? slowdown : 1);

@@ -3,7 +3,6 @@
 import type { ClusterMember, Kernel } from '@troupe/actors';
 import type { Channel } from '@troupe/actors/host';
 import type { ClusterSnapshots, Enlistment } from '@troupe/actors/internal';
-import { isTroupeError } from '@troupe/protocol';
 import type { Addresses } from './addresses.ts';
 import type { ClusterNode } from './cluster-node.ts';
 
@@ -60,9 +59,8 @@ export class SnapshotMembers implements ClusterSnapshots {
     try {
       const nodes = (await this.channel.call(main, { op: 'cluster-snapshot-nodes' })) as unknown[];
       return nodes.map((node) => this.addresses.decodeNode(node));
-    } catch (error) {
-      // This is the answer of release 0.2.
-      return isTroupeError(error, 'TROUPE_CLUSTER_FORBIDDEN') ? [] : undefined;
+    } catch {
+      return undefined;
     }
   }
 }
