@@ -11,7 +11,8 @@ import type { Copier } from './copier.ts';
 export function copyRare(copier: Copier, kind: Kind, value: object): object {
   if (kind === Kind.Shared) return copier.keepsMarks ? value : (value as Shared<object>).value;
   if (kind === Kind.Moved) {
-    const buffer = copyMoved(copier, value as Moved);
+    const { view } = value as Moved;
+    const buffer = view === undefined ? copyMoved(copier, value as Moved) : copyMovedView(copier, value as Moved, view);
     return copier.keepsMarks ? new Moved(buffer as ArrayBuffer) : buffer;
   }
   // A sparse array was already numbered before it was found to be sparse.
@@ -61,6 +62,18 @@ function copyMoved(copier: Copier, { buffer }: Moved): object {
   copier.moves ??= new Map();
   copier.moves.set(buffer, taken);
   return copier.made(taken ?? buffer);
+}
+
+function copyMovedView(copier: Copier, moved: Moved, view: ArrayBufferView): object {
+  const { rules, moves } = copier;
+  // In the second pass, the view is already detached.
+  const kind = moves?.get(moved.buffer) === undefined ? rules.movableView(view) : rules.kindOf(view);
+  const before = copier.before(view);
+  if (before !== undefined) return moves?.has(moved.buffer) ? before : rejectLateMove();
+  const parts = kind === Kind.NodeBuffer ? undefined : copier.viewParts(view);
+  const number = copier.reserve();
+  const buffer = copyMoved(copier, moved) as ArrayBuffer;
+  return copier.fill(number, parts ? new parts.view(buffer, 0, parts.length) : (NodeBuffer?.from(buffer) as object));
 }
 
 function copySparse(copier: Copier, value: readonly unknown[]): object {

@@ -4,7 +4,7 @@ import { Ext } from '../bytes/wire.ts';
 import { takeErrorApart } from '../values/error-parts.ts';
 import { takeInstanceApart } from '../values/instances.ts';
 import { isSharedMemory, Kind } from '../values/kinds.ts';
-import type { Moved, Shared } from '../values/marks.ts';
+import { Moved, type Shared } from '../values/marks.ts';
 import { checkSize, elementsOf, rejectLateMove } from '../values/rules.ts';
 import { ENCODED, EntryStep } from '../values/value-path.ts';
 import type { Encoder } from './encoder.ts';
@@ -53,11 +53,14 @@ function encodeReference(encoder: Encoder, value: object, at: number): number {
 }
 
 /** The underlying ArrayBuffer gets the number, so that views of it in the same value still refer to it. */
-function encodeMoved(encoder: Encoder, { buffer }: Moved, at: number): number {
+function encodeMoved(encoder: Encoder, { buffer, view }: Moved, at: number): number {
   encoder.rules.movable(buffer);
-  const pointed = encoder.meet(buffer, at);
+  const kind = view && encoder.rules.movableView(view);
+  const pointed = encoder.meet(view ?? buffer, at);
   if (pointed !== -1) return encoder.transfers.includes(buffer) ? pointed : rejectLateMove();
+  if (view !== undefined && kind !== Kind.NodeBuffer) return encodeView(encoder, view, at, new Moved(buffer));
   encoder.memory.note(buffer, 0, buffer.byteLength);
+  if (view !== undefined) return encodeAttached(encoder, encoder.transfer(buffer), 0, buffer.byteLength, at);
   const start = encoder.out.openExt(Ext.Moved, at);
   return encoder.out.closeExt(start, encoder.out.number(encoder.transfer(buffer), start));
 }
@@ -158,7 +161,7 @@ function encodeBuffer(encoder: Encoder, value: ArrayBuffer, at: number): number 
   return attached === -1 ? encoder.out.binary(bytes, at) : encoder.out.numberExt(Ext.Moved, attached, at);
 }
 
-function encodeView(encoder: Encoder, value: ArrayBufferView, at: number): number {
+function encodeView(encoder: Encoder, value: ArrayBufferView, at: number, buffer: object = value.buffer): number {
   const { out, rules } = encoder;
   const { number, length } = rules.viewParts(value);
   const start = out.openExt(Ext.View, at);
@@ -167,7 +170,7 @@ function encodeView(encoder: Encoder, value: ArrayBufferView, at: number): numbe
   end = out.number(length, end);
   const level = encoder.enter();
   encoder.steps[level] = 'buffer';
-  end = encoder.write(value.buffer, end);
+  end = encoder.write(buffer, end);
   encoder.depth = level;
   return out.closeExt(start, end);
 }

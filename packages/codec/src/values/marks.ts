@@ -12,9 +12,12 @@ export class Shared<T> {
 /** The wrapper that `move` returns. */
 export class Moved {
   readonly buffer: ArrayBuffer;
+  /** The typed array that arrives in place of the buffer. */
+  readonly view?: ArrayBufferView | undefined;
 
-  constructor(buffer: ArrayBuffer) {
-    this.buffer = buffer;
+  constructor(value: ArrayBuffer | ArrayBufferView) {
+    this.view = ArrayBuffer.isView(value) ? value : undefined;
+    this.buffer = (this.view?.buffer ?? value) as ArrayBuffer;
   }
 }
 
@@ -32,11 +35,12 @@ export function share<T>(value: T): T {
 
 /**
  * Marks a buffer to be transferred instead of copied. Sending it detaches the sender's buffer, whose length becomes 0.
+ * A typed array or a `Buffer` must cover its whole `ArrayBuffer`.
  *
  * @returns A wrapper to put anywhere in a message. It is typed as the buffer that arrives, but has no other use.
  * @example
  * const message = { pixels: move(new ArrayBuffer(1024)) };
  */
-export function move(buffer: ArrayBuffer): ArrayBuffer {
-  return new Moved(buffer) as unknown as ArrayBuffer;
+export function move<T extends ArrayBuffer | ArrayBufferView = ArrayBuffer>(buffer: T): T {
+  return new Moved(buffer) as unknown as T;
 }

@@ -129,7 +129,8 @@ const REFUSED: readonly [name: string, make: () => unknown, path: string, got: R
     'value.buffer',
     /that the message has already copied/,
   ],
-  ['something else moved', () => ({ a: move(new Uint8Array(1) as never) }), 'value.a', /no ArrayBuffer/],
+  ['something else moved', () => ({ a: move([1] as never) }), 'value.a', /no ArrayBuffer/],
+  ['a moved part of a buffer', () => ({ a: move(new Uint8Array(2).subarray(1)) }), 'value.a', /a part of its/],
   ['what only looks like a Map', () => Object.create(Map.prototype), 'value', /only looks like a Map/],
   ['what only looks like a Uint8Array', () => Object.create(Uint8Array.prototype), 'value', /only looks like/],
   [

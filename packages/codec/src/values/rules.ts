@@ -151,9 +151,21 @@ export class ValueRules {
   /** Validates the argument of `move`. @throws Refusal */
   movable(value: ArrayBuffer): void {
     if (this.kindOf(value) !== Kind.ArrayBuffer) {
-      throw new Refusal('something moved that is no ArrayBuffer', 'Move the ArrayBuffer itself: `move(view.buffer)`.');
+      throw new Refusal('something moved that is no ArrayBuffer', 'Move an ArrayBuffer, or a typed array on one.');
     }
     this.arrayBuffer(value);
+  }
+
+  /** Checks a view that is to be moved, and returns its kind. @throws Refusal */
+  movableView(view: ArrayBufferView): Kind {
+    if (view.byteLength !== view.buffer.byteLength)
+      throw new Refusal(
+        'a moved view of a part of its ArrayBuffer',
+        'Send it without `move`, which would detach the other parts too.',
+      );
+    const kind = this.kindOf(view);
+    if (kind === Kind.NodeBuffer) this.nodeBuffer(view as Uint8Array);
+    return kind;
   }
 
   /** Checks a buffer that is to be copied, moved or shared. @throws Refusal */
