@@ -27,6 +27,15 @@ export class RoundRobin implements Picker {
     this.turn = at + 1;
     return candidates[at] as C;
   }
+
+  /** Returns the next available candidate, without inspecting those after it. */
+  next<C extends Candidate>(candidates: readonly C[], isAvailable: (candidate: C) => boolean): C | undefined {
+    for (let left = candidates.length; left > 0; left--) {
+      const candidate = this.pick(candidates);
+      if (isAvailable(candidate)) return candidate;
+    }
+    return undefined;
+  }
 }
 
 export class Random implements Picker {

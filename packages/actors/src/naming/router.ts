@@ -172,11 +172,16 @@ function identityOf({ kernel: { nodes }, nodeIndex, id, name, node }: ActorRef):
   return nodes.isRemote(nodeIndex) ? `${node}/${id}` : `${owner}/${node}/${id}`;
 }
 
+const isAlive = (routee: Routee): boolean => routee.isAlive;
+
 class RouterTable {
   private readonly kernel: Kernel;
   private readonly routing: Routing;
   private readonly picker: Picker | undefined;
   private known = new Map<ActorRef, Routee>();
+  /** The values of `known`. */
+  private list: readonly Routee[] = [];
+  private hasWarnedOfKey = false;
   private readonly isList: boolean;
   /** Resolves when the routees change, or when the router or system closes. */
   private change = Promise.withResolvers<void>();
@@ -211,7 +216,7 @@ class RouterTable {
     for (let alive = this.alive().length; alive < count; alive = this.alive().length) {
       if (this.kernel.nodes.isClosed) throw systemStopped();
       if (this.isClosed) throw tooFew(count, alive, 'the router is closed. Create a new one.');
-      const away = [...this.known.values()].filter(({ mayComeBack }) => mayComeBack);
+      const away = this.list.filter(({ mayComeBack }) => mayComeBack);
       if (this.isList && alive + away.length < count)
         throw tooFew(count, alive, 'the others in the list have stopped. Find out why they stopped.');
       const back = away.map(({ ref }) => this.kernel.nodes.whenUp(ref.nodeIndex).catch(() => {}));
@@ -222,6 +227,7 @@ class RouterTable {
   /** @internal Replaces the routees, keeping the depth estimates of those that remain. */
   learn(refs: readonly ActorRef[]): void {
     this.known = new Map(refs.map((ref) => [ref, this.known.get(ref) ?? new Routee(ref)]));
+    this.list = [...this.known.values()];
     this.changed();
   }
 
@@ -240,14 +246,29 @@ class RouterTable {
   }
 
   private alive(): Routee[] {
-    return [...this.known.values()].filter(({ isAlive }) => isAlive);
+    return this.list.filter(isAlive);
   }
 
   private pick(kind: string, payload: unknown): Routee {
+    const next = this.picker instanceof RoundRobin ? this.picker.next(this.list, isAlive) : undefined;
+    if (next !== undefined) return next;
     const alive = this.alive();
     if (alive.length === 0) throw this.none(kind);
-    const key = typeof this.routing === 'object' ? String(this.routing.key(payload as never, kind)) : undefined;
+    const key = typeof this.routing === 'object' ? this.keyOf(this.routing, kind, payload) : undefined;
     return (this.picker as Picker).pick(alive, key);
+  }
+
+  private keyOf(routing: ConsistentHashing, kind: string, payload: unknown): string {
+    const key = routing.key(payload as never, kind);
+    const text = String(key);
+    if (!this.hasWarnedOfKey && (key === undefined || key === null || text === '[object Object]')) {
+      this.hasWarnedOfKey = true;
+      this.kernel.host.log.warn(
+        { kind, key: text },
+        "a router's key function returned no string or number, so all such messages go to one actor",
+      );
+    }
+    return text;
   }
 
   private tellOne(kind: string, payload: unknown): void {
