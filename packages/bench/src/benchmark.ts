@@ -1,4 +1,4 @@
-import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { type DefaultsRelease, mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 
 /** The argument of a benchmark's `setup`. */
 export interface BenchmarkSetup {
@@ -40,6 +40,8 @@ export interface BenchmarkTotals {
 export interface Benchmark<Subject = unknown> {
   /** Describes one operation in reports, such as "a write to the register". */
   readonly operation?: string;
+  /** The `defaults` of the system that `setup` receives. Choose those of your program. @default '0.3' */
+  readonly defaults?: DefaultsRelease;
   /** The default of `--nodes`. @default 3 */
   readonly nodes?: number;
   /** The default of `--concurrency`. @default 64 */
@@ -67,6 +69,7 @@ const BRAND = Symbol.for('troupe.benchmark');
  * import { defineBenchmark } from 'troupe/bench';
  *
  * export default defineBenchmark({
+ *   defaults: '0.4',
  *   setup: () => ({ calls: 0 }),
  *   run: (counter) => counter.calls++,
  *   check: (counter, { operations }) => counter.calls === operations,
@@ -75,7 +78,15 @@ const BRAND = Symbol.for('troupe.benchmark');
  */
 export function defineBenchmark<Subject>(benchmark: Benchmark<Subject>): Benchmark<Subject> {
   mustBeObject('the argument of defineBenchmark', benchmark);
-  mustHaveOnly('defineBenchmark', benchmark, ['operation', 'nodes', 'concurrency', 'setup', 'run', 'check']);
+  mustHaveOnly('defineBenchmark', benchmark, [
+    'operation',
+    'defaults',
+    'nodes',
+    'concurrency',
+    'setup',
+    'run',
+    'check',
+  ]);
   const { operation = '', setup, run, check = run } = benchmark;
   if (typeof operation !== 'string') throw optionInvalid('operation', 'a string', operation);
   for (const [name, value] of Object.entries({ setup, run, check }))

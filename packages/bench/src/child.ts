@@ -63,7 +63,9 @@ async function measure(benchmark: Benchmark, settings: Settings): Promise<Result
   const report = (phase: Phase, line?: string): void => send({ kind: 'progress', title, phase, line });
   const nodes = Array.from({ length: settings.nodes }, (_, index) => `n${index + 1}`);
   const payload = randomBytes(job.payload).toString('base64url').slice(0, job.payload);
-  const system = cleanup.use(await createSystem({ nodes: nodes.length, logLevel: 'error', handleSigterm: false }));
+  const options = { nodes: nodes.length, logLevel: 'error', handleSigterm: false } as const;
+  const { defaults } = benchmark;
+  const system = cleanup.use(await createSystem(defaults === undefined ? options : { ...options, defaults }));
   const storage = directory === undefined ? 'memory' : ({ directory, create: true } as const);
   report('setup', 'Starting');
   const subject = await benchmark.setup({ system, nodes, storage, concurrency, payload, cleanup });
