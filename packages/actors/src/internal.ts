@@ -8,7 +8,7 @@ export type { BehaviourName, BehaviourValue } from './defaults/behaviours.ts';
 export { behaviourIn, checkDefaults, Defaults, warningOnce } from './defaults/defaults.ts';
 export { TimeSlice } from './dispatch/time-slice.ts';
 export type { MemoryGauge, MemoryReading } from './host/memory.ts';
-export { CALL_ALLOWANCE, CHECKS_CLOCK, IGNORED_ALLOWANCE } from './kernel/stats.ts';
+export { CALL_ALLOWANCE, CHECKS_CLOCK, IGNORED_ALLOWANCE, IS_UNRESPONSIVE } from './kernel/stats.ts';
 export { NAME_SLOTS_BYTES } from './naming/name-cache.ts';
 export { clusterSupports, FEATURE_LEVEL, FEATURE_LEVEL_MIN } from './nodes/feature-level.ts';
 export type { ClusterSnapshots, Enlistment } from './nodes/remote-nodes.ts';

@@ -175,9 +175,9 @@ export class Context extends Incarnation {
     ...args: SpawnArguments<A>
   ): Promise<OwnedRef<P>> {
     if (this.revoked) return this.rejected(revoked());
-    return this.cell.kernel.spawning.spawn(this.cell, definition as AnyDefinition, args[0], args[1]) as Promise<
-      OwnedRef<P>
-    >;
+    const { current, spawning } = this.cell.kernel;
+    const spawned = spawning.spawn(this.cell, definition as AnyDefinition, args[0], args[1]);
+    return current.yielding(spawned) as Promise<OwnedRef<P>>;
   }
 
   /** Stops this actor after the current handler finishes. Resolves immediately. */
@@ -200,7 +200,7 @@ export class Context extends Incarnation {
         // If the request fails, the node has exited and the actor is gone anyway.
         kernel.stop(ref, this).catch(() => {});
       // No `waitFor` for a local actor: its own flags show a snapshot that it is stopping.
-      else if (ref.cell !== undefined) await kernel.stop(ref, this);
+      else if (ref.cell !== undefined) await kernel.current.yielding(kernel.stop(ref, this));
       else await this.waitFor(kernel.stop(ref, this));
     } catch (error) {
       return this.rejected(error);

@@ -8,7 +8,7 @@ import { Cell, Flag, type Origin } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import { Defaults } from '../defaults/defaults.ts';
 import type { Kernel } from '../kernel/kernel.ts';
-import { Stat } from '../kernel/stats.ts';
+import { IS_UNRESPONSIVE, Stat } from '../kernel/stats.ts';
 import { type Incarnation, Run } from '../lifecycle/incarnation.ts';
 import type { ActorRef } from '../send/ref.ts';
 import type { Interceptor } from './interceptor.ts';
@@ -107,13 +107,23 @@ export class CurrentActor {
    * Otherwise a loop that catches the error and retries would starve timers, I/O and signals.
    */
   pace<T>(rejected: Promise<T>): Promise<T> {
-    const { stats, host } = this.kernel;
-    const turn = stats[Stat.Turns] as number;
+    const turn = this.kernel.stats[Stat.Turns] as number;
     // A loop that causes turns is paced by the dispatcher. Turns stop while the dispatcher waits for the event loop.
     this.rejections = turn === this.rejectionsTurn ? this.rejections + 1 : 1;
     this.rejectionsTurn = turn;
-    if (this.rejections % IMMEDIATE_REJECTIONS_MAX !== 0) return rejected;
-    return rejected.finally(() => new Promise<void>((resolve) => host.turns.later(resolve)));
+    return this.rejections % IMMEDIATE_REJECTIONS_MAX === 0 ? this.afterEventLoop(rejected) : this.yielding(rejected);
+  }
+
+  /**
+   * Wraps a promise for user code that may settle without a turn of the event loop. While the watchdog waits for an
+   * answer, it settles only after such a turn. A loop that awaits it therefore does not count as hung.
+   */
+  yielding<T>(promise: Promise<T>): Promise<T> {
+    return this.kernel.stats[IS_UNRESPONSIVE] === 0 ? promise : this.afterEventLoop(promise);
+  }
+
+  private afterEventLoop<T>(promise: Promise<T>): Promise<T> {
+    return promise.finally(() => new Promise<void>((resolve) => this.kernel.host.turns.later(resolve)));
   }
 
   /**

@@ -81,6 +81,8 @@ export const CALL_ALLOWANCE: number = STAT_COUNT - 2;
 export const CHECKS_CLOCK: number = STAT_COUNT - 3;
 /** Takes the place of `CALL_ALLOWANCE` under defaults that ignore the timeouts. It only causes a warning. */
 export const IGNORED_ALLOWANCE: number = STAT_COUNT - 4;
+/** The index of a flag that the watchdog sets while the node has not answered its ping. See `CurrentActor.yielding`. */
+export const IS_UNRESPONSIVE: number = STAT_COUNT - 5;
 const NAMES = Object.keys(Stat) as (keyof typeof Stat)[];
 
 /** A node's raw counters, indexed by `Stat`. */

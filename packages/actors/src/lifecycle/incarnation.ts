@@ -191,7 +191,7 @@ export class Incarnation {
   async waitFor<T>(begun: Promise<T>): Promise<T> {
     this.began(begun);
     try {
-      return await begun;
+      return await this.cell.kernel.current.yielding(begun);
     } catch (error) {
       this.cell.kernel.current.blame(this, error);
       throw error;

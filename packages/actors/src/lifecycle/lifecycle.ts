@@ -253,6 +253,8 @@ export class Lifecycle {
   private init(cell: Cell): void {
     const { kernel } = this;
     const init = cell.type.spec.init as (argument: unknown) => unknown;
+    // For the watchdog, each init is a call of its own. The main node and simulated nodes have no watchdog.
+    if (kernel.index !== 0 && kernel.host.turns.whenDrained !== undefined) (kernel.stats[Stat.Heartbeat] as number)++;
     try {
       const state = kernel.current.as(cell, init, kernel.copy(cell.argument, 'argument'));
       rejectPromise(cell, state);

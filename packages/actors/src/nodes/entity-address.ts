@@ -83,7 +83,7 @@ export class EntityAddress {
   }
 
   room(): Promise<void> {
-    return methods().room(this);
+    return this.#kernel.current.yielding(methods().room(this));
   }
 
   toData(): readonly unknown[] {

@@ -56,7 +56,12 @@ export class Observers {
     (stats[Stat.SlowMessages] as number)++;
     const fields = { milliseconds, messages, measured, handler };
     const text = measured === 'busy' ? 'a slow message blocked its node' : 'a slow handler blocked its actor';
-    host.log.warn({ actor: cell.toString(), ...fields, milliseconds: Math.round(milliseconds) }, text);
+    // A protocol's member waits for its store in this hook, which is not the user's code.
+    const isOpening = cell.type.core !== undefined && handler === 'hooks.started';
+    host.log[isOpening ? 'debug' : 'warn'](
+      { actor: cell.toString(), ...fields, milliseconds: Math.round(milliseconds) },
+      text,
+    );
     this.tell({ type: 'slow', actor: cell.ref, ...fields });
   }
 

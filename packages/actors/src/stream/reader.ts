@@ -113,7 +113,7 @@ export class StreamReader {
     if (this.items.length > 0) {
       const value = this.items.shift();
       this.replenish();
-      return Promise.resolve({ done: false, value });
+      return this.kernel.current.yielding(Promise.resolve({ done: false, value }));
     }
     if (this.isOver) return this.closed();
     return new Promise((resolve, reject) => this.waiting.push({ resolve, reject, iterator }));

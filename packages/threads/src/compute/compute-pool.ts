@@ -5,8 +5,9 @@
  * rules as messages.
  */
 
+import { EventEmitter } from 'node:events';
 import { performance } from 'node:perf_hooks';
-import { setImmediate } from 'node:timers';
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import {
   actorError,
   type ComputePool,
@@ -23,10 +24,12 @@ import { Defaults } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import type { Piscina } from 'piscina';
 import { safeLogger } from '../host/log.ts';
+import { LOAD_TIMEOUT } from '../host/node-thread.ts';
 import { keepGenericWrappers } from '../runtime/generic-wrappers.ts';
 import { isCommonJs } from '../runtime/import-module.ts';
 import type { BatchOrder } from './batch-memory.ts';
 import type { LateErrorReport } from './late-errors.ts';
+import { newStartFlag, type StartFlag, withdraw } from './start-flag.ts';
 import { TaskScheduler } from './task-scheduler.ts';
 
 /** Options for the pool of threads that runs compute tasks. */
@@ -56,6 +59,11 @@ const IDLE = 10_000;
 /** Without batches, a warning follows this many tasks that kept others waiting and were mostly a round trip. */
 const QUICK_TASKS_MAX = 1_000;
 const QUICK_TASK: Milliseconds = 1;
+/**
+ * How long a cancelled task may still run while others wait. A new thread gets the oldest task, which is the next to
+ * time out. If that always ended the thread, the pool would never catch up.
+ */
+const CANCEL_GRACE: Milliseconds = 250;
 
 type PoolOwnerOptions = Partial<KernelOptions> & { readonly compute?: ComputePoolOptions };
 
@@ -79,6 +87,7 @@ export class PiscinaPool implements ComputePool {
   private threads: Promise<Threads> | undefined = undefined;
   /** Replaced threads, which only finish their orders. */
   private readonly retired = new Set<Threads>();
+  private readonly spareFlags: StartFlag[] = [];
   private isClosed = false;
   private quickTasks = 0;
 
@@ -129,10 +138,7 @@ export class PiscinaPool implements ComputePool {
       threads = await (this.threads ??= this.startThreads());
       threads.orders++;
       if (this.isClosed) throw stopped();
-      return await threads.pool.run(order, {
-        signal,
-        transferList: 'moved' in order ? order.moved.filter(isArrayBuffer) : [],
-      });
+      return await this.post(threads.pool, order, signal);
     } catch (thrown) {
       if (this.isClosed) throw stopped();
       if (signal.aborted || isTroupeError(thrown)) throw thrown;
@@ -145,6 +151,34 @@ export class PiscinaPool implements ComputePool {
       );
     } finally {
       if (threads !== undefined && --threads.orders === 0 && threads.isRetired) void this.destroy(threads);
+    }
+  }
+
+  /** Loading is not part of a task, so a task that is cancelled before it starts does not cost its thread. */
+  private async post(
+    pool: Piscina,
+    order: WorkOrder | BatchOrder,
+    signal: AbortSignal,
+  ): Promise<WorkBytes | undefined> {
+    signal.throwIfAborted();
+    const flag = this.spareFlags.pop()?.fill(0) ?? newStartFlag();
+    // piscina also takes an emitter as the signal that terminates a thread, which is cheaper than an AbortSignal.
+    const termination = new EventEmitter();
+    const terminate = (): void => void termination.emit('abort');
+    let timer: NodeJS.Timeout | undefined;
+    signal.onabort = () => {
+      if (withdraw(flag)) timer = setTimeout(terminate, LOAD_TIMEOUT);
+      else if (this.scheduler.hasQueuedTasks) timer = setTimeout(terminate, CANCEL_GRACE);
+      else terminate();
+    };
+    try {
+      const transferList = 'moved' in order ? order.moved.filter(isArrayBuffer) : [];
+      const result = await pool.run({ ...order, flag }, { signal: termination, transferList });
+      this.spareFlags.push(flag);
+      return result;
+    } finally {
+      signal.onabort = null;
+      clearTimeout(timer);
     }
   }
 

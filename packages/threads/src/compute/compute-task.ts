@@ -5,8 +5,9 @@ import * as util from 'node:util';
 import { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from '@troupe/actors';
 import { valueInspector } from '@troupe/codec';
 import { becomeNodeThread, loadModule } from '../host/node-thread.ts';
-import { BatchMemory, type BatchOrder } from './batch-memory.ts';
+import { BatchMemory } from './batch-memory.ts';
 import { LateErrors } from './late-errors.ts';
+import { type PostedOrder, type StartFlag, start } from './start-flag.ts';
 
 const lateErrors = new LateErrors();
 becomeNodeThread('compute', (reason) => lateErrors.report(reason));
@@ -18,25 +19,28 @@ const BATCH_TIME = 4;
 const loadedUrls = new Set<string>();
 
 /** Runs a task or a batch. A result that the batch's memory cannot take is returned, and ends the batch. */
-export async function work(order: WorkOrder | BatchOrder): Promise<WorkBytes | undefined> {
-  if ('bytes' in order) return await runTask(order);
+export async function work(order: PostedOrder): Promise<WorkBytes | undefined> {
+  if ('bytes' in order) return await runTask(order, order.flag);
   const { url, name } = order;
   const memory = new BatchMemory(order.memory);
   const endsAt = performance.now() + BATCH_TIME;
   for (let index = 0; ; index++) {
     const bytes = memory.claim(index);
     if (bytes === undefined) return undefined;
-    const result = await runTask({ url, name, bytes, moved: [] });
-    if (result.moved.length > 0 || !memory.finish(index, result.bytes)) return result;
+    const result = await runTask({ url, name, bytes, moved: [] }, order.flag);
+    if (result === undefined || result.moved.length > 0 || !memory.finish(index, result.bytes)) return result;
     if (performance.now() > endsAt) return undefined;
   }
 }
 
-const runTask = (order: WorkOrder): Promise<WorkBytes> => lateErrors.run(order.name, () => loadAndRun(order));
+/** Resolves with `undefined` if the task was cancelled before it started. */
+const runTask = (order: WorkOrder, flag: StartFlag): Promise<WorkBytes | undefined> =>
+  lateErrors.run(order.name, () => loadAndRun(order, flag));
 
-async function loadAndRun(order: WorkOrder): Promise<WorkBytes> {
+async function loadAndRun(order: WorkOrder, flag: StartFlag): Promise<WorkBytes | undefined> {
   try {
     if (!loadedUrls.has(order.url)) await loadModule(order.url).then(() => loadedUrls.add(order.url));
+    if (!start(flag)) return undefined;
     const result = await runWork(order, inspector);
     return result.moved.length === 0 ? result : await withTransfers(result);
   } catch (error) {

@@ -5,11 +5,11 @@
  * task's module would import a second copy of Troupe. A dynamic import always loads the ES module.
  */
 
-import type { WorkBytes, WorkOrder } from '@troupe/actors';
-import type { BatchOrder } from './batch-memory.ts';
+import type { WorkBytes } from '@troupe/actors';
+import type { PostedOrder } from './start-flag.ts';
 
 const loading = import('./compute-task.ts');
 
-export async function work(order: WorkOrder | BatchOrder): Promise<WorkBytes | undefined> {
+export async function work(order: PostedOrder): Promise<WorkBytes | undefined> {
   return (await loading).work(order);
 }

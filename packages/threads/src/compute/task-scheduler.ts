@@ -66,6 +66,10 @@ export class TaskScheduler {
     return Math.max(0, this.unsettled - this.threads);
   }
 
+  get hasQueuedTasks(): boolean {
+    return this.queue.size > 0;
+  }
+
   add(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();

@@ -19,7 +19,13 @@ import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from 'node:timers';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, Stat, type StatsBlock, statsBlock } from '@troupe/actors';
-import { BLOCKING_ALLOWANCE, CALL_ALLOWANCE, CHECKS_CLOCK, IGNORED_ALLOWANCE } from '@troupe/actors/internal';
+import {
+  BLOCKING_ALLOWANCE,
+  CALL_ALLOWANCE,
+  CHECKS_CLOCK,
+  IGNORED_ALLOWANCE,
+  IS_UNRESPONSIVE,
+} from '@troupe/actors/internal';
 
 /** The interval between checks while a node has work, in milliseconds. */
 const POLL_MILLISECONDS = 100;
@@ -122,7 +128,9 @@ export class Watchdog {
     const isOff = now - this.dueAt > STALL || process.getBuiltinModule('node:inspector').url() !== undefined;
     let delay = IDLE_POLL_MAX;
     this.watched.forEach((watched, node) => {
-      if (watched.beat !== beatOf(watched)) this.pingIfWorking(watched, now);
+      const hasAnswered = watched.beat !== beatOf(watched);
+      watched.stats[IS_UNRESPONSIVE] = hasAnswered ? 0 : 1;
+      if (hasAnswered) this.pingIfWorking(watched, now);
       else if (isOff) this.begin(watched, now);
       else if (now - watched.since >= limitOf(watched)) void this.checkUnresponsive(node, watched, now);
       else if (now - watched.since >= limitOf(watched) / 2) void probeOnce(watched);
