@@ -79,6 +79,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'examples/shop/simulation.ts': 4,
   'examples/crash-test/simulation.ts': 10,
   'examples/webhooks/simulation.ts': 5,
+  'test/durable/comparison/simulation.ts': 12,
   'test/web/simulation.ts': 6,
 };
 

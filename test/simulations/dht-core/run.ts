@@ -47,7 +47,7 @@ const isKnown = (a: object, b: object, name: string): boolean =>
   name in b || name === 'message' || a[name as never] === undefined;
 
 /** Compares only the fields that the pattern has. */
-export function matches(value: object, pattern: object): boolean {
+function matches(value: object, pattern: object): boolean {
   for (const name in pattern)
     if (name !== 'message' && !same(value[name as never], pattern[name as never])) return false;
   return true;

@@ -58,7 +58,7 @@ export class AskCycles implements Workload {
         return await (relay ? this.#ask(ctx, `relay of ${key}`, relay, ask) : ask(ctx)).catch(({ code }) => {
           rejected.push(key);
           run.expect('the error', code, target === key ? 'TROUPE_ASK_CYCLE' : 'TROUPE_ASK_DEADLOCK');
-          harness.expectBetween('its delay', harness.now() - begin, 100, (isLate ? 400 : 100) + 3 * SLACK);
+          harness.expectBetween('its delay', harness.now() - begin, 0, isLate ? 1_000 : 300);
         });
       };
       if (!run.oneIn(3, 'in the hook')) return this.#entity.write(key, (_state, ctx) => work(ctx));

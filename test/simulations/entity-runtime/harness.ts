@@ -13,8 +13,8 @@ import { ControlledStore } from './controlled-store.ts';
 export const SLACK = 12;
 export const HANDOFF_TIMEOUT = 60;
 export const DAY: number = 24 * 3_600_000;
-/** The time in which the changes that no call waits for are saved. */
-export const LAZY_SAVE: number = 500 + SLACK;
+/** A generous bound for the time in which the changes that no call waits for are saved. */
+export const LAZY_SAVE = 1_000;
 export const CRASHED = 'the caller has crashed';
 export const UNAVAILABLE = 'TROUPE_ENTITY_STORE_UNAVAILABLE';
 

@@ -187,14 +187,14 @@ export class Inboxes implements Workload {
     await entity.write(SENDER.key, (_state, ctx) => ctx.tell(entity.ref(key)).write(message(0, 0)));
     const [first, ...rest] = await this.#list(key);
     await entities.discard(entity.definition, key, first?.id as string);
-    await harness.sleep(9_000);
+    await harness.sleep();
     const { inbox } = store.rows.get(`Mailbox/${key}`)?.extras ?? {};
     run.expect(
       'a blocked entity',
       [entity.saved(key), rest.length, inbox?.length],
       [undefined, 1, 1 + expected.length],
     );
-    await harness.sleep(5_000);
+    await harness.sleep(60_000);
     run.expect('the messages after the block', entity.saved(key)?.applied, [...expected, 0]);
   }
 }

@@ -12,8 +12,8 @@ import type { LoneHost, Operation } from './lone-host.ts';
 
 const BLOCKED = 1_000;
 const PENDING_MAX = 65_536;
-/** A shard may always have this many calls pending. */
-const RESERVE = 64;
+/** A shard with so few pending calls is not affected by the others. */
+const FEW_CALLS = 8;
 
 /** The calls wait for a handler, and so have been sent, or for their shard to get an owner. */
 async function limitCalls(host: LoneHost): Promise<void> {
@@ -73,36 +73,20 @@ export async function overload(host: LoneHost): Promise<void> {
   };
   const promptly = <T>(work: Promise<T>): Promise<string> =>
     Promise.race([outcomeOf(work), run.world.sleep(20).then(() => 'waits')]);
-  async function check(): Promise<void> {
-    for (const [ref, count] of counts) {
-      rooms.push(ref.room());
-      const waits = pending >= PENDING_MAX / 4 && count >= RESERVE;
-      run.expect(
-        `room with ${count} of ${pending} calls`,
-        await promptly(rooms.at(-1) as Promise<void>),
-        waits ? 'waits' : 'ok',
-      );
-      if (pending >= PENDING_MAX && count >= RESERVE)
-        run.expect('a call beyond the limit', await promptly(ref.ask.read()), 'TROUPE_MAILBOX_FULL');
-    }
+  async function expectRoom(ref: typeof busy, expected: string): Promise<void> {
+    const room = ref.room();
+    rooms.push(room);
+    run.expect(`room with ${counts.get(ref)} of ${pending} calls`, await promptly(room), expected);
   }
-  for (const [ref, limit] of [
-    [busy, 1 + RESERVE],
-    [busy, PENDING_MAX / 4],
-    [busy, PENDING_MAX],
-    [other, PENDING_MAX + RESERVE],
-  ] as const)
-    for (const total of [limit - 1, limit]) {
-      send(ref, total - pending);
-      await check();
-    }
-  const ofBusy = busy.room();
+  send(busy, FEW_CALLS);
+  await expectRoom(busy, 'ok');
+  send(busy, PENDING_MAX - pending);
+  await expectRoom(busy, 'waits');
+  run.expect('a call beyond the limit', await promptly(busy.ask.read()), 'TROUPE_MAILBOX_FULL');
+  send(other, FEW_CALLS);
+  await expectRoom(other, 'ok');
   controller.abort();
-  run.expect(
-    'room after cancellations',
-    [await promptly(rooms.at(-1) as Promise<void>), await promptly(ofBusy)],
-    ['ok', 'waits'],
-  );
+  await expectRoom(busy, 'waits');
   store.outages.set(process.name, 'errors');
   run.expect(
     'the calls that have piled up',

@@ -16,8 +16,8 @@ import { EVICT_AFTER, type Fleet, type Member, refOf, type Target } from './flee
 import { change, type Event, join, oneOf, problemsOf, ROUND, stop } from './operator.ts';
 import { WatchedStore } from './store.ts';
 
-/** The time in which a host gives up a store that fails, in ticks. */
-const STORE_TIMEOUT = 4_500;
+/** A generous bound for the time in which a host gives up a store that fails, in ticks. */
+const STORE_TIMEOUT = 6_000;
 const ABSENCE = 3 * EVICT_AFTER;
 
 async function clientOf(fleet: Fleet): Promise<Member> {

@@ -6,8 +6,8 @@ import { calls, longHandlers, reminders, steps, streams } from './loads.ts';
 
 export type Event = (fleet: Fleet) => Promise<unknown>;
 
-/** The time in which a process notices a change of which it was not notified, in ticks. */
-export const ROUND = 1_200;
+/** A bound for the time in which a process notices a change of which it was not notified, in ticks. */
+export const ROUND = 1_500;
 const MEMBERS_MAX = 4;
 
 /** Performs an action under load. The fleet's members must already be as they will be afterwards. */

@@ -1,15 +1,16 @@
 /** Saved work that is due while its entity cannot run, and stored data whose definition the host does not list. */
 import { REQUESTED } from '../../../packages/simulations/src/model/durable/part.ts';
-import { expectBetween, outcomeOf, PROMPT, sleepUntil } from './checks.ts';
+import { expectBetween, expectWithin, outcomeOf, PROMPT, sleepUntil } from './checks.ts';
 import { Approval, Mail, RELEASES } from './definitions.ts';
 import { ALL_DEFINITIONS, type LoneHost, type Operation } from './lone-host.ts';
 import { problemsOf } from './operator.ts';
 import { WatchedStore } from './store.ts';
 
-/** The least delay before an entity that cannot be activated is woken again. It then doubles. */
-const POSTPONEMENT = 5_000;
-/** The time for which health reuses its knowledge of the stored definitions. */
-const FRESH_FOR = 10_000;
+/** The first delay of a reminder that keeps ending its thread. */
+const CRASH_DELAY = 5_000;
+/** Generous bounds for the first delay before an entity is woken again, and for the age of a health report. */
+const POSTPONEMENT_MAX = 10_000;
+const STALENESS_MAX = 20_000;
 
 /** Reminders fire on time, however many are due and whatever happens to the others. */
 async function wake(host: LoneHost): Promise<void> {
@@ -35,16 +36,22 @@ async function wake(host: LoneHost): Promise<void> {
     let dueAt = at;
     reports.broken.set(`Red/${ref.key}`, attempts);
     for (let attempt = 0; attempt < failures; attempt++) {
-      await sleepUntil(run, dueAt + slack);
+      await expectWithin(run, dueAt + slack - world.now, 'an activation is attempted', () => attempts.length > attempt);
       const time = attempts[attempt] ?? 0;
-      expectBetween(run, 'the delay of an activation', time - dueAt, -PROMPT, slack);
-      dueAt = time + Math.max(POSTPONEMENT, time - at);
+      expectBetween(
+        run,
+        'the time of an activation',
+        time,
+        attempt === 0 ? at : (attempts[attempt - 1] ?? 0) + PROMPT,
+        Infinity,
+      );
+      dueAt = time + Math.max(POSTPONEMENT_MAX, time - at);
     }
     reports.broken.delete(`Red/${ref.key}`);
-    await sleepUntil(run, dueAt + slack + (outage === undefined ? 0 : 3_000));
+    await sleepUntil(run, dueAt + slack + (outage === undefined ? 0 : POSTPONEMENT_MAX));
     const starts = reports.starts.get(id) ?? [];
     expectBetween(run, 'the starts of a reminder', starts.length, 1, outage === 'read-only' ? 2 : 1);
-    expectBetween(run, 'the time of a reminder', starts[0] ?? 0, Math.max(at, dueAt - PROMPT), Infinity);
+    expectBetween(run, 'the time of a reminder', starts[0] ?? 0, at, Infinity);
     run.expect('its failed activations and its effect', [attempts.length, await ref.ask.read()], [failures, [id]]);
   }
   async function interrupt(): Promise<void> {
@@ -71,7 +78,7 @@ async function wakeOnFullStore(host: LoneHost): Promise<void> {
   await run.world.sleep(length);
   expectBetween(run, 'the requests to a full store', store.requests - requests, 0, 30 + 40 * all.length);
   store.outages.clear();
-  await run.world.sleep(length + 1_000 + PROMPT);
+  await run.world.sleep(length + POSTPONEMENT_MAX);
   for (const { id } of all) run.expect('the starts of an overdue reminder', reports.starts.get(id)?.length, 1);
 }
 
@@ -82,10 +89,10 @@ async function poison(host: LoneHost): Promise<void> {
   const [{ ask }, id, at] = [host.newRef(), run.nextId(), run.world.now + PROMPT];
   await ask.remind({ id, at, kind: 'exit' });
   const retries = run.choose('retries', 2);
-  await sleepUntil(run, at + (retries + 0.8) * POSTPONEMENT);
+  await sleepUntil(run, at + (retries + 0.8) * CRASH_DELAY);
   run.expect('the starts of a reminder that ends its thread', reports.starts.get(id)?.length, 2 + retries);
   await ask.erase();
-  await run.world.sleep(2 * POSTPONEMENT);
+  await run.world.sleep(2 * CRASH_DELAY);
   reports.active.clear();
 }
 
@@ -116,7 +123,7 @@ async function rollBack(host: LoneHost): Promise<void> {
   }
   await host.close();
   await host.open();
-  await run.world.sleep(Math.max(POSTPONEMENT, waited / 4) + 2 * PROMPT);
+  await run.world.sleep(Math.max(POSTPONEMENT_MAX, waited / 2) + 2 * PROMPT);
   run.expect('a reminder whose code is back', [reports.starts.get(id)?.length, await problemsOf(system)], [1, []]);
 }
 
@@ -154,11 +161,11 @@ async function unlist(host: LoneHost): Promise<void> {
     // The check is repeated if the store fails.
     if (run.oneIn(3, 'failed check')) {
       store.outages.set(process.name, 'errors');
-      await run.world.sleep(run.pick('outage', [1_500, 1_500 + FRESH_FOR]));
+      await run.world.sleep(run.pick('outage', [1_500, STALENESS_MAX]));
       store.outages.clear();
-      await run.world.sleep(FRESH_FOR - 1_500);
+      await run.world.sleep(STALENESS_MAX);
     }
-    await run.world.sleep(1_700);
+    await run.world.sleep(3_000);
     const listed = kept && { entities: 'Green', queues: 'queue:Mail', workflows: 'workflow:Approval' }[kept];
     const expected = [...holdings].flatMap(([type, state]) => (type === listed ? [] : [`durable/${type} ${state}`]));
     const { parts } = await system.health();

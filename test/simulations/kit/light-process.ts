@@ -1,5 +1,7 @@
 /** A `ClientHost` with its own name, disk, clock and log. It lists the resources that it holds, and can be killed. */
+
 import { actorError, type SpawnOptions } from '@troupe/actors';
+import { FEATURE_LEVEL } from '@troupe/actors/internal';
 import { type Cancel, type ClientHost, clientHost, type ShutdownPhase } from '@troupe/service-kit';
 import { codeOf } from '../../../packages/simulations/src/model/run.ts';
 import { type DiskFault, type DiskUser, type Drive, never } from './drive.ts';
@@ -28,8 +30,7 @@ export class LightProcess implements DiskUser {
   readonly healthChecks: Set<() => { readonly parts?: readonly { readonly reason: string }[] }> = new Set();
   /** The spawn argument of each running actor that has a name. */
   readonly named: Map<string, unknown> = new Map();
-  /** The feature level of the cluster. 0 means that a process runs release 0.2. */
-  featureLevel = 2;
+  readonly featureLevel: number = FEATURE_LEVEL;
   wall: number = EPOCH;
   isDead = false;
   fault: DiskFault | undefined = undefined;
@@ -217,7 +218,6 @@ export class LightProcess implements DiskUser {
   /** Carries a request to a presence actor, and its reply. */
   async #describe(offer: Offer, argument: unknown, timeout: number): Promise<unknown> {
     const site = this.#site;
-    site.requests++;
     const isReachable = site.connects(this.name, offer.process.name);
     await this.#pause(isReachable ? LATENCY.request : timeout);
     if (!isReachable || !offer.isAllowed || !site.offers.has(offer)) throw new Error('The process does not answer.');

@@ -38,8 +38,6 @@ export class Site {
   >;
   /** A process that exchanges no messages with the others. Their receptionists may still list it. */
   isolated: { readonly name: string; readonly isListed: boolean } | undefined = undefined;
-  /** The number of requests that processes have sent. */
-  requests = 0;
   readonly #drives = new Map<string, Drive>();
 
   constructor(run: Run, system: System) {

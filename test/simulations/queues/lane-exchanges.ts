@@ -62,11 +62,9 @@ export class PlayedConsumer {
     const lost = request.kept.filter((position) => !lane.leases.get(consumer)?.messages.has(position));
     const held = lane.settle((this.#last = request));
     const cancelled = [...held].filter(([, { isCancelled }]) => isCancelled).map(([position]) => position);
-    lane.grants = lane.grants
-      .filter((until) => until > lane.now && lane.grantEnd > 0)
-      .map((until) => Math.min(until, lane.grantEnd));
-    const allowed = (lane.source.settings.rateLimit?.max ?? Infinity) - lane.grants.length;
+    const { least, most } = lane.allowance();
     const reply = await ref.ask.exchange(request);
+    const allowed = reply.isThrottled ? Math.max(least, Math.min(most, reply.positions.length)) : most;
     this.#deliver(
       reply,
       held,
@@ -171,7 +169,7 @@ export class PlayedConsumer {
     );
     for (const [index, message] of expected.entries()) {
       message.state = 'active';
-      lane.grants.push(lane.grantEnd);
+      lane.grants.push(lane.newGrant);
       for (const map of [held, this.#received]) map.set(positions[index] as number, message);
       if (message.crashes === CRASHES_MAX - 1) run.reached.add('a suspect runs alone');
     }
@@ -183,7 +181,12 @@ export class PlayedConsumer {
     const { now } = lane;
     if (lane.isPaused) return run.expect('the delay in a pause', [reply.delay, reply.isThrottled], [Infinity, false]);
     run.expect('whether a consumer is throttled', reply.isThrottled, isThrottled);
-    if (isThrottled) return run.expect('the delay of the rate limit', reply.delay, (lane.grants[0] as number) - now);
+    if (isThrottled)
+      return run.expect(
+        'whether the delay fits the rate limit',
+        reply.delay > 0 && now + reply.delay <= lane.newGrant.latest,
+        true,
+      );
     const suspectAt = lane.timed(true)[0]?.dueAt ?? Infinity;
     if (suspectAt <= now + SUSPECT_DELAY) run.expect('whether a suspect is announced', reply.hasSuspects, true);
     const dueAt = lane.inState('ready').length > 0 ? 0 : lane.nextDue(consumer);

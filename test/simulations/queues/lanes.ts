@@ -1,5 +1,5 @@
 /**
- * Calls the entity of a topic as its producers, consumers and operators do, and predicts each reply to the millisecond.
+ * Calls the entity of a topic as its producers, consumers and operators do, and predicts each reply.
  * Consumers crash and repeat requests, the clock is set back, and the service restarts with other settings.
  */
 import type { EntityItemChange } from '@troupe/entity';
@@ -296,7 +296,10 @@ class LanesModel implements Model {
   /** It often stops at a deadline, or just before. */
   async #moveClock(lane: ReferenceLane): Promise<void> {
     const [run, topic] = [this.#run, this.#topic];
-    const deadlines = [...lane.inState('delayed').map(({ dueAt }) => dueAt), ...lane.grants.slice(0, 1)];
+    const deadlines = [
+      ...lane.inState('delayed').map(({ dueAt }) => dueAt),
+      ...lane.grants.slice(0, 1).map(({ earliest }) => earliest),
+    ];
     for (const { expiresAt } of [...lane.leases.values(), ...topic.remembered.values()]) deadlines.push(expiresAt);
     const steps = deadlines
       .filter((time) => time > topic.now)

@@ -35,6 +35,11 @@ export interface Lease extends Pick<Exchange, 'thread' | 'incarnation'> {
   canExtend: boolean;
 }
 
+interface Grant {
+  readonly earliest: number;
+  readonly latest: number;
+}
+
 export const isSuspect = ({ crashes }: Message): boolean => crashes >= SUSPECT_CRASHES;
 
 export const byDelivery = (a: Message, b: Message): number =>
@@ -47,8 +52,8 @@ export class ReferenceLane {
   readonly leases: Map<number, Lease> = new Map();
   /** A consumer may still be woken when a cancelled message would have been due. */
   readonly cancelledTimes: Set<number> = new Set();
-  /** For each recent delivery, the time until which the rate limit counts it. */
-  grants: number[] = [];
+  /** For each recent delivery, the bounds on the time until which the rate limit counts it. */
+  grants: Grant[] = [];
   now = 0;
   turn = 0;
   completed = 0;
@@ -137,10 +142,22 @@ export class ReferenceLane {
     return count;
   }
 
-  /** The rate limit counts a delivery for one period from the end of its slot, which is a 16th of the period. */
-  get grantEnd(): number {
+  /** The rate limit counts a delivery for one period, or a little longer. */
+  get newGrant(): Grant {
     const { per = 0 } = this.source.settings.rateLimit ?? {};
-    return per && Math.ceil(this.now / (per / 16)) * (per / 16) + per;
+    return { earliest: this.now + per, latest: this.now + 1.25 * per };
+  }
+
+  /** Forgets the expired grants, and returns the bounds on the deliveries that the rate limit allows now. */
+  allowance(): { readonly least: number; readonly most: number } {
+    const [{ now, newGrant }, { max = Infinity } = {}] = [this, this.source.settings.rateLimit];
+    this.grants = this.grants
+      .map(({ earliest, latest }) => ({
+        earliest: earliest > now ? Math.min(earliest, newGrant.earliest) : -Infinity,
+        latest: Math.min(latest, newGrant.latest),
+      }))
+      .filter(({ latest }) => latest > now);
+    return { least: max - this.grants.length, most: max - this.grants.filter(({ earliest }) => earliest > now).length };
   }
 
   /** Returns when a delay, or the lease of another consumer, ends. */

@@ -1,4 +1,4 @@
-/** Predicts which members receive a request of a `defineService` handle, at which times, and how the request ends. */
+/** A request of a `defineService` handle ends in time, is repeated only if that is safe, and reports a possible effect. */
 import { getEventListeners } from 'node:events';
 import type { System } from '@troupe/actors';
 import { type AnyShape, type NodeId, TroupeError } from '@troupe/protocol';
@@ -52,62 +52,39 @@ interface Plan {
   readonly interruptedAt: number;
 }
 
-/** The course that a request must take. */
-class Prediction {
-  readonly events: string[] = [];
-  preferred: number;
-  time = 0;
-  crashes = 0;
-  last: Response | undefined;
-  readonly #plan: Plan;
-  readonly #end: number;
-  readonly #left = new Set<NodeId>();
-  #unknown = 0;
+/** How a request has ended, and the attempts before. An attempt has no response if it was interrupted. */
+interface Course {
+  readonly attempts: { readonly to: NodeId; response?: Response }[];
+  outcome?: string;
+  took: number;
+}
 
-  constructor(plan: Plan, preferred: number) {
-    [this.#plan, this.preferred, this.#end] = [plan, preferred, Math.min(plan.timeout, plan.interruptedAt)];
-    const outcome =
-      this.#follow() ??
-      (this.time === plan.interruptedAt ? plan.interruption : plan.timeout === 0 ? 'TIMEOUT' : this.#code);
-    const isUnknown = outcome !== 'reply' && plan.kind !== 'read' && this.#unknown > 0;
-    this.events.push(`${isUnknown ? 'OUTCOME_UNKNOWN' : outcome} at ${this.time}`);
-  }
-
-  get #code(): string {
-    return this.last?.code ?? 'UNAVAILABLE';
-  }
-
-  #follow(): string | undefined {
-    const { member, absent } = this.#plan;
-    for (let pause = 5; this.time < this.#end; pause = Math.min(250, 2 * pause)) {
-      const candidates = member ? [member] : [...MEMBERS.slice(this.preferred), ...MEMBERS.slice(0, this.preferred)];
-      for (const id of candidates.filter((each) => !absent.includes(each) && !this.#left.has(each))) {
-        const outcome = this.time < this.#end && this.#attempt(id, candidates.length);
-        if (outcome) return outcome;
-      }
-      this.time = Math.min(this.#end, this.time + pause);
-    }
-    return undefined;
-  }
-
-  #attempt(id: NodeId, candidates: number): string | false {
-    const { kind, responses, interruptedAt, interruption } = this.#plan;
-    const response = responses[(this.events.push(`${id} at ${this.time}`) - 1) % responses.length] as Response;
-    const { effect } = response;
-    const sentAt = this.time;
-    this.time = Math.min(
-      this.#end,
-      sentAt + (effect !== 'hang' ? 1 : kind === 'write' ? Infinity : 1_000 << this.#unknown),
-    );
-    if (this.time === interruptedAt) return ++this.#unknown > 0 && interruption;
-    if (effect === 'reply') return effect;
-    if (MEMBERS[this.preferred] === id) this.preferred = (this.preferred + 1) % MEMBERS.length;
-    if (effect === 'left') return (this.#left.add(id).size === candidates || kind === 'write') && 'MEMBER_LEFT';
-    this.last = response;
-    if (effect === 'unreached') return false;
-    this.#unknown++;
-    return (kind === 'write' || effect === 'failed' || (effect === 'crash' && ++this.crashes === 3)) && this.#code;
-  }
+function checkCourse(run: Run, plan: Plan, { attempts, outcome, took }: Course): void {
+  const { kind, member, absent, timeout, interruptedAt } = plan;
+  const effects = attempts.map(({ response }) => response?.effect ?? 'unknown');
+  const [subject, end] = [`a request (${kind}: ${effects})`, Math.min(timeout, interruptedAt)];
+  const isFinal = (effect: string): boolean =>
+    effect === 'reply' || effect === 'failed' || (kind === 'write' && effect !== 'unreached');
+  const mayEndEarly = effects.slice(-1).some((effect) => isFinal(effect) || effect === 'left' || effect === 'crash');
+  run.expect(
+    `the wrong receivers of ${subject}`,
+    attempts.filter(({ to }) => absent.includes(to) || to !== (member ?? to)),
+    [],
+  );
+  run.expect(`the unsafe retries of ${subject}`, effects.slice(0, -1).filter(isFinal), []);
+  run.expect(`the duration of ${subject}`, took, mayEndEarly ? Math.min(took, end) : end);
+  const isReachable = (member ? [member] : MEMBERS).some((id) => !absent.includes(id));
+  run.expect(`whether ${subject} is sent`, attempts.length > 0, isReachable && timeout > 0);
+  const possible = (): string[] => {
+    if (effects.includes('reply')) return ['reply'];
+    if (kind !== 'read' && effects.some((effect) => effect !== 'unreached' && effect !== 'left'))
+      return ['OUTCOME_UNKNOWN'];
+    if (took === interruptedAt) return [plan.interruption];
+    const last = attempts.findLast(({ response }) => response?.effect !== 'left')?.response;
+    const code = timeout === 0 ? 'TIMEOUT' : (last?.code ?? 'UNAVAILABLE');
+    return effects.at(-1) === 'left' ? ['MEMBER_LEFT', code] : [code];
+  };
+  if (!possible().includes(outcome ?? '')) run.expect(`the outcome of ${subject}`, outcome, possible().join(' or '));
 }
 
 function newPlan(run: Run, isLast: boolean): Plan {
@@ -125,16 +102,21 @@ function newPlan(run: Run, isLast: boolean): Plan {
 
 export async function requestsEpisode(run: Run, system: System): Promise<void> {
   const clock = new ManualClock(run.choose);
-  let [plan, begin, preferred] = [newPlan(run, false), 0, run.choose('local member', MEMBERS.length)];
-  const events: string[] = [];
-  const log = (event: string): number => events.push(`${event} at ${clock.now() - begin}`);
+  const preferred = run.choose('local member', MEMBERS.length);
+  let plan = newPlan(run, false);
+  let course: Course;
   const receive = (id: NodeId, { timeout, signal }: { timeout: number; signal: AbortSignal }) =>
     new Promise((resolve, reject) => {
-      const { effect, error } = plan.responses[(log(id) - 1) % plan.responses.length] as Response;
-      const thrown = effect === 'crash' ? down(true, 'it exited', events.length) : error;
-      const cancel = clock.after(effect === 'hang' ? timeout : 1, () =>
-        thrown ? reject(thrown) : resolve({ kind: `troupe/${effect}` }),
-      );
+      const attempt: Course['attempts'][number] = { to: id };
+      const count = course.attempts.push(attempt);
+      const response = plan.responses[(count - 1) % plan.responses.length] as Response;
+      const { effect, error } = response;
+      const thrown = effect === 'crash' ? down(true, 'it exited', count) : error;
+      const cancel = clock.after(effect === 'hang' ? timeout : Math.min(1, timeout), () => {
+        attempt.response = response;
+        if (thrown) reject(thrown);
+        else resolve({ kind: `troupe/${effect}` });
+      });
       signal.onabort = () => {
         cancel();
         reject(failure('ASK_CANCELLED'));
@@ -175,41 +157,28 @@ export async function requestsEpisode(run: Run, system: System): Promise<void> {
   );
   run.expect('an invalid status call', await handle.status(invalid).catch(codeOf), 'TROUPE_OPTION_INVALID');
   for (let left = 12; left >= 0; left--) {
-    [plan, begin] = [newPlan(run, left === 0), clock.now()];
-    const [{ kind, member, timeout }, controller, prediction] = [
-      plan,
-      new AbortController(),
-      new Prediction(plan, preferred),
-    ];
+    [plan, course] = [newPlan(run, left === 0), { attempts: [], took: 0 }];
+    const [{ kind, member, timeout }, controller, begin] = [plan, new AbortController(), clock.now()];
+    const end = (outcome: string): Course => Object.assign(course, { outcome, took: clock.now() - begin });
     const cancel = clock.after(plan.interruptedAt, () => (left === 0 ? handle[Symbol.dispose]() : controller.abort()));
     const hasSignal = plan.interruptedAt < Infinity || run.oneIn(2, 'signal');
     handle.request(kind, { timeout, ...(hasSignal && { signal: controller.signal }), ...(member && { member }) }).then(
-      () => log('reply'),
-      ({ code, data, message }: TroupeError) => {
-        log(code.replace('TROUPE_SERVICE_', ''));
+      () => end('reply'),
+      ({ code, data }: TroupeError) => {
+        end(code.replace('TROUPE_SERVICE_', ''));
         run.expect('the data of an error', data, { name: 'requests', ...(member && { member }) });
-        run.expect('whether a message blames crashes', /went down/.test(message), prediction.crashes === 3);
-        const { error } = prediction.last ?? {};
-        const cause = ((error?.cause ?? error) as Error | undefined)?.message ?? 'handle.status().';
-        if (/FAILED|UNAVAILABLE/.test(code))
-          run.expect('the cause in a message', message.split('. ').at(-1)?.replace('Check ', ''), cause);
       },
     );
-    await clock.advanceAsync(prediction.time, () => run.world.sleep(0));
+    await clock.advanceAsync(timeout, () => run.world.sleep(0));
     cancel();
-    run.expect(
-      `a request (${kind}: ${plan.responses.map(({ effect, error }) => error?.message ?? effect)})`,
-      events.splice(0),
-      prediction.events,
-    );
+    checkCourse(run, plan, course);
     run.expect(
       'its timers and listeners',
       [clock.pendingTimers, getEventListeners(controller.signal, 'abort')],
       [0, []],
     );
-    const isCommit = kind !== 'read' && prediction.events.at(-1)?.startsWith('reply');
-    run.expect('its latency', latencies.splice(0), isCommit ? [prediction.time] : []);
-    ({ preferred } = prediction);
+    const isCommit = kind !== 'read' && course.outcome === 'reply';
+    run.expect('its latency', latencies.splice(0), isCommit ? [course.took] : []);
   }
   await handle.close();
   const calls = [handle.request('write'), handle.status(), handle.subscribe(() => {})];

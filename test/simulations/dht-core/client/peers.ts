@@ -25,7 +25,7 @@ export const PROPERTIES = {
 } as const;
 
 export const RETRY_TICKS = 1_000;
-export const HEALTHY_LATENCY = 10;
+const HEALTHY_LATENCY = 10;
 
 type Request = BatchRequest | DirectRequest;
 type Reply = Exclude<DirectOutcome, string> | { readonly kind: 'not-sent' | 'no-reply' };
@@ -55,7 +55,7 @@ export interface Call {
 export const ofKind = <Kind extends Request['kind']>(log: readonly Exchange[], kind: Kind): Exchange<Kind>[] =>
   log.filter(({ request }) => request.kind === kind) as never;
 export const membersOf = (log: readonly Pick<Exchange, 'member'>[]): NodeId[] => log.map(({ member }) => member);
-export const isAnswered = ({ reply }: Exchange): boolean => reply.kind !== 'not-sent' && reply.kind !== 'no-reply';
+const isAnswered = ({ reply }: Exchange): boolean => reply.kind !== 'not-sent' && reply.kind !== 'no-reply';
 export const isTurnedAway = ({ reply }: Exchange): boolean => ['not-sent', 'declined', 'failed'].includes(reply.kind);
 
 /** Returns the version that a replica has reported for a key. */

@@ -30,7 +30,7 @@ export interface Demand {
 
 const placements = new WeakMap<Ring, Replicas[]>();
 
-export function placed(ring: Ring): Replicas[] {
+function placed(ring: Ring): Replicas[] {
   if (!placements.has(ring)) placements.set(ring, placementOf(ring));
   return placements.get(ring) as Replicas[];
 }
@@ -68,14 +68,6 @@ export function demandOf(ring: Ring, settings: Settings, operation: Operation, d
 export function isMet({ groups, fallbacks, isSloppy }: Demand, answered: readonly NodeId[]): boolean {
   const hints = isSloppy ? among(fallbacks, answered).length : 0;
   return groups.every(({ members, needed }) => among(members, answered).length + hints >= needed);
-}
-
-/** A read asks the local replica, and then as few of the most preferred owners as it needs. */
-export function firstAsked({ groups, holders }: Demand, local: NodeId | undefined, down: readonly NodeId[]): NodeId[] {
-  const asked = holders.filter((id) => id === local);
-  for (const { members, needed } of groups)
-    for (const id of except(members, [...down, ...asked])) if (among(members, asked).length < needed) asked.push(id);
-  return asked;
 }
 
 export function drawQuorums(run: Run, n: number): Settings {

@@ -1,5 +1,5 @@
 /** The meaning and the size of entries, without the code that members use. */
-import type { Column, Context, Entry, Layout, Register, Result, Value } from '@troupe/dht';
+import type { Column, Entry, Register, Value } from '@troupe/dht';
 import { sum } from '../run.ts';
 
 export type Row = readonly [key: string, entry: Entry];
@@ -35,30 +35,12 @@ export const isDeleted = (entry: Entry): boolean =>
 export const expiresAt = (entry: Entry): number =>
   isStamped(entry) && entry[2] !== null ? (entry[3] ?? Infinity) : Infinity;
 
-export function asOf(now: number, entry: Entry): Entry {
-  return isStamped(entry) && expiresAt(entry) <= now ? [entry[0], entry[1], null, expiresAt(entry)] : entry;
-}
-
-export function replacing(context: Context | null | undefined): Entry {
-  return (context ?? []).map(([actor, count]): Column => [actor, count, []]);
-}
-
-export function readOf({ conflicts }: Layout, entry: Entry | null): Result {
-  const context: Context | null =
-    conflicts === 'siblings' ? ((entry ?? []) as Column[]).map(([actor, count]) => [actor, count]) : null;
-  return { kind: 'read', values: liveValues(entry), context };
-}
-
-export function sizeOf(entry: Entry | null): number {
+function sizeOf(entry: Entry | null): number {
   const actors = entry === null || isStamped(entry) ? 0 : sum(entry, ([actor]) => actor.length);
   return 24 + actors + sum(liveValues(entry), (value) => value.length);
 }
 
 export const rowSize = ([key, entry]: readonly [string, Entry | null]): number => key.length + sizeOf(entry);
-
-export function columnsOf(rows: readonly Row[]): { keys: string[]; entries: Entry[] } {
-  return { keys: rows.map(([key]) => key), entries: rows.map(([, entry]) => entry) };
-}
 
 export function rowsOf({ keys, entries }: { keys: readonly string[]; entries: readonly Entry[] }): Row[] {
   return keys.map((key, i) => [key, entries[i] as Entry]);
@@ -78,6 +60,3 @@ export function chunksOf<T>(items: readonly T[], limit: number, measure: (item: 
   }
   return chunks;
 }
-
-/** The additional wait for data in transit. */
-export const allowance = (bytes: number, retryTicks: number): number => Math.min(bytes >> 10, 10 * retryTicks);

@@ -11,7 +11,8 @@ import { addOtherGroups, GROUP, type Options, OTHER_MACHINE, Service } from './s
 import { isSameList, MISMATCH, markerConflict, readMarker, restoreIn } from './thread-founding.ts';
 
 const TIMEOUT = 60_000;
-const WARNING = 2_000;
+/** A founder that has waited this long must have logged it. */
+const LONG_WAIT = TIMEOUT / 2;
 
 interface Founder {
   readonly self: NodeId;
@@ -34,7 +35,6 @@ class ClusterFounding {
   readonly #site: Site;
   readonly #intended: Options;
   readonly #up = new Map<NodeId, Founder>();
-  readonly #featureLevel: number;
 
   constructor(site: Site) {
     const { run } = site;
@@ -47,7 +47,6 @@ class ClusterFounding {
     ]);
     this.#site = site;
     this.#intended = { members: NAMES.slice(0, run.pick('members', [2, 3, 3])), ...storage };
-    this.#featureLevel = run.pick('feature level', [1, 1, 0]);
   }
 
   async step(): Promise<void> {
@@ -61,7 +60,7 @@ class ClusterFounding {
       await founder.service.process.kill(run.oneIn(2, 'power loss'));
       if (run.oneIn(2, 'disk lost')) site.drive(self).wipe();
     } else if (founder.phase !== 'running') {
-      founder.waited = Math.max(founder.waited, run.pick('wait', [0, WARNING - 1, WARNING, TIMEOUT - 1, TIMEOUT]));
+      founder.waited = Math.max(founder.waited, run.pick('wait', [0, 0, LONG_WAIT, TIMEOUT - 1, TIMEOUT]));
       if (run.oneIn(3, 'former group')) await this.#reportFormerGroup(founder);
       await this.#advance(founder, undefined);
     }
@@ -81,7 +80,7 @@ class ClusterFounding {
       { members: [...members, 'z' as NodeId] },
       { members: members.with(members.indexOf(self) - 1, 'z' as NodeId) },
       { members: members.toReversed() },
-      this.#featureLevel === 0 ? { isOldRelease: true } : hasStore ? {} : { machine: `of ${self}` },
+      hasStore ? {} : { machine: `of ${self}` },
       ...(isInMemory
         ? []
         : [{ restore: 'two' }, { restore: undefined, create: true }, { restore: undefined, create: false }]),
@@ -131,7 +130,6 @@ class ClusterFounding {
       return Promise.race([(starting ??= service.start()), paused.promise]);
     };
     const founder: Founder = { self, service, phase: 'empty', origin: undefined, waited: 0, resume };
-    service.process.featureLevel = this.#featureLevel;
     service.process.wall += this.#site.run.choose('clock', 3);
     service.process.host.now = () => EPOCH + founder.waited;
     service.process.host.sleep = () => {
@@ -162,7 +160,7 @@ class ClusterFounding {
     if (outcome !== undefined && outcome.code !== 'ok') return void this.#up.delete(self);
     const origin = await this.#storedOrigin(self);
     if (outcome === undefined)
-      run.expect('the warnings', process.logged(/is waiting/).length, Number(founder.waited >= WARNING));
+      run.expect('whether it has warned', process.logged(/is waiting/).length > 0, founder.waited >= LONG_WAIT);
     if (phase !== 'running' && !options.isInMemory) this.#expectOrigin(founder, phase, origin);
     founder.origin = origin;
     run.expect(
@@ -192,11 +190,9 @@ class ClusterFounding {
   }
 
   #enter(founder: Founder, phase: Founder['phase']): string {
-    const { machine, isOldRelease } = founder.service.options;
-    const others = this.#othersOf(founder)
-      .map(({ service }) => service.options)
-      .filter((each) => !each.isOldRelease);
-    if (!isOldRelease && others.length > 0 && others.every((each) => each.machine !== machine)) return OTHER_MACHINE;
+    const { machine } = founder.service.options;
+    const others = this.#othersOf(founder).map(({ service }) => service.options);
+    if (others.length > 0 && others.every((each) => each.machine !== machine)) return OTHER_MACHINE;
     founder.phase = phase;
     return this.#predict(founder);
   }
@@ -205,8 +201,7 @@ class ClusterFounding {
   #expectOrigin(founder: Founder, before: Founder['phase'], origin: string | undefined): void {
     const [{ run }, { options, process, loaded }, others] = [this.#site, founder.service, this.#othersOf(founder)];
     const timeIn = (text: string | undefined): number => Number(text?.split('@')[2] ?? 0);
-    const ownTime =
-      before === 'ready' ? timeIn(founder.origin) : options.restore && this.#featureLevel > 0 ? process.wall : 0;
+    const ownTime = before === 'ready' ? timeIn(founder.origin) : options.restore ? process.wall : 0;
     if (founder.phase === 'ready')
       run.expect('a proposal', [restoreIn(origin), timeIn(origin)], [options.restore, ownTime]);
     if (founder.phase !== 'running') return;

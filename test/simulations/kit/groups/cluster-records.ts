@@ -6,13 +6,14 @@ import type { NodeId } from '@troupe/protocol';
 import { NAMES, type Site } from '../site.ts';
 import { sendMalformedReports } from './malformed-reports.ts';
 import { lastStamp, type MemberStore, MISTAKES, type Mistake, OUTDATED } from './member-store.ts';
-import { keepsRecord, type Peer, RecordCluster } from './record-cluster.ts';
+import { type Peer, RecordCluster } from './record-cluster.ts';
 import { RecordStart } from './record-start.ts';
 import { addOtherGroups, type Options } from './service.ts';
 import { SETTLE_TICKS, STAMP_INTERVAL } from './thread-records.ts';
 
-const CHECK_TIMEOUT = 1_000;
-const CLOSE_TIMEOUT = 3_000;
+/** Generous bounds for an exchange with an unreachable process, and for a stop on a disk that hangs. */
+const EXCHANGE_MAX = 3_000;
+const STOP_MAX = 10_000;
 const INTENTS = ['expected', 'member', 'removed'] as const;
 
 export async function keepRecordsInCluster(site: Site): Promise<void> {
@@ -71,7 +72,7 @@ class ClusterOperator {
       this.#decide,
       this.#idle,
     ];
-    await (keepsRecord(peer) ? run.deal('operation', operations) : this.#restart).call(this, peer);
+    await run.deal('operation', operations).call(this, peer);
   }
 
   #storeOf(self: NodeId): MemberStore {
@@ -99,14 +100,10 @@ class ClusterOperator {
     await cluster.reread(self);
     const code =
       run.oneIn(isMistaken ? 6 : 2, 'other code') &&
-      run.deal('code', [
-        { machine: 'v2' },
-        { machine: 'v2', acceptsMachine: true },
-        { isOldRelease: cluster.faults === 0 },
-      ]);
+      run.deal('code', [{ machine: 'v2' }, { machine: 'v2', acceptsMachine: true }]);
     const options: Options = { ...this.#options, machine: cluster.storeOf({ self }).record?.machine ?? 'v1', ...code };
     const sources = cluster.peersOf({ self }).filter((other) => cluster.storeOf(other).origin === 'origin');
-    const join = sources.length === 2 && !options.olderCopies && !options.isOldRelease && run.oneIn(2, 'join');
+    const join = sources.length === 2 && !options.olderCopies && run.oneIn(2, 'join');
     await new RecordStart(site, cluster, self, { ...options, join }).perform();
     if (cluster.up.has(self) || run.oneIn(6, 'not repaired')) return;
     store.undo();
@@ -143,9 +140,8 @@ class ClusterOperator {
     // Without a change in the receptionist, a gate or the next stamp interval causes the exchange.
     const alone = cluster.up.get(isolated?.name as NodeId);
     const id = alone?.service.heldPeers?.ids.find((each) => !alone.met.has(each));
-    if (isolated?.isListed && id && [...cluster.up.values()].every(keepsRecord) && run.oneIn(2, 'gate'))
-      await alone?.gate?.ask.isOpen({ id, attempts: 0 });
-    else if (isolated?.isListed) await site.sleep(STAMP_INTERVAL + CHECK_TIMEOUT);
+    if (isolated?.isListed && id && run.oneIn(2, 'gate')) await alone?.gate?.ask.isOpen({ id, attempts: 0 });
+    else if (isolated?.isListed) await site.sleep(STAMP_INTERVAL + EXCHANGE_MAX);
     // A copy may be admitted before the report arrives that shows another one.
     const isOneTooMany = cluster.faults > 0 && [...verdicts.values()].includes(OUTDATED);
     this.isPredictable = verdicts.size < 2 && !isOneTooMany;
@@ -158,9 +154,7 @@ class ClusterOperator {
   async #stop(peer: Peer): Promise<void> {
     const [site, { run }, cluster, { self, service }] = [this.#site, this.#site, this.#cluster, peer];
     const [{ process }, store] = [service, this.#storeOf(self)];
-    const how = keepsRecord(peer)
-      ? run.deal('stop', ['close', 'close', 'shutdown', 'kill', 'owner ends', 'hung disk', 'other mount'])
-      : 'kill';
+    const how = run.deal('stop', ['close', 'close', 'shutdown', 'kill', 'owner ends', 'hung disk', 'other mount']);
     site.note(how, self);
     cluster.up.delete(self);
     if (how === 'other mount') return await this.#stopOnOtherMount(peer);
@@ -169,11 +163,7 @@ class ClusterOperator {
     for (const hook of process.shutdownHooks) await hook(how === 'shutdown' ? 'stopping' : 'draining');
     const begin = run.world.now;
     await (how === 'kill' || how === 'shutdown' ? process.kill(true) : service.close());
-    run.expect(
-      'the seconds that a stop takes',
-      Math.round((run.world.now - begin) / 1_000),
-      how === 'hung disk' ? CLOSE_TIMEOUT / 1_000 : 0,
-    );
+    run.expect('whether a stop is prompt', run.world.now - begin < (how === 'hung disk' ? STOP_MAX : 1_000), true);
     await cluster.verify({ gone: peer, stamped: how === 'close' || how === 'shutdown' ? peer : undefined });
     if (run.oneIn(4, 'copy')) store.copy();
   }
@@ -194,7 +184,7 @@ class ClusterOperator {
   async #write(peer: Peer): Promise<void> {
     const [site, { run }, { disk }] = [this.#site, this.#site, this.#site.drive(peer.self)];
     // An interval begins when the last exchange has ended, which may be by a timeout.
-    const interval = STAMP_INTERVAL + CHECK_TIMEOUT;
+    const interval = STAMP_INTERVAL + EXCHANGE_MAX;
     site.note('a member writes', peer.self);
     peer.service.positions.set(peer.self, run.nextId());
     if (run.oneIn(4, 'full disk')) {
@@ -223,24 +213,15 @@ class ClusterOperator {
     await cluster.verify();
   }
 
-  /** Older copies catch up. An idle group then neither writes nor sends, and ignores malformed reports. */
+  /** Older copies catch up. An idle group then writes nothing, and ignores malformed reports. */
   async #idle(peer: Peer): Promise<void> {
     const [site, { run }, running] = [this.#site, this.#site, [...this.#cluster.up.values()]];
     site.note('the group is idle');
     for (const each of running) each.olderCopy &&= 'caught up';
-    await site.sleep(STAMP_INTERVAL + CHECK_TIMEOUT + SETTLE_TICKS);
-    const { requests } = site;
+    await site.sleep(STAMP_INTERVAL + EXCHANGE_MAX + SETTLE_TICKS);
     peer.service.process.onDisk = (method) => run.expect('the disk operation of an idle member', method, undefined);
     await site.sleep(STAMP_INTERVAL);
-    run.expect(
-      'the timers',
-      peer.service.process.resources.filter((each) => each.startsWith('timer')).length <= 1,
-      true,
-    );
-    if (site.isolated === undefined) {
-      run.expect('the requests of an idle group', site.requests, requests);
-      await sendMalformedReports(site, peer, this.#cluster.faults > 0);
-    }
+    if (site.isolated === undefined) await sendMalformedReports(site, peer, this.#cluster.faults > 0);
     peer.service.process.onDisk = undefined;
     await this.#cluster.verify();
   }

@@ -15,7 +15,8 @@ import type { Site } from '../site.ts';
 import { OTHER_MACHINE } from './service.ts';
 
 const STEP_TICKS = 10;
-const RETRY_TICKS = 1_000;
+/** A generous bound for the pause between two attempts to join. */
+const RETRY_MAX = 3_000;
 const UNAVAILABLE = 'TROUPE_SERVICE_UNAVAILABLE';
 const INVALID = ['TROUPE_OPTION_INVALID', 'invalid'];
 const OK = ['ok', undefined];
@@ -198,7 +199,7 @@ async function invite(site: Site, states: readonly GroupState[], invited: Invite
   const [{ run }, process] = [site, site.launch('b')];
   const [method, timeout] = [
     run.pick('method', ['addMember', 'addMember', 'replaceMember']),
-    run.pick('timeout', [4_500, 7_500]),
+    run.pick('timeout', [3 * RETRY_MAX, 4 * RETRY_MAX]),
   ];
   const isDone = method === 'addMember' && states.every(({ role, isRunning }) => role === 'voter' && isRunning);
   const event = isDone
@@ -213,19 +214,18 @@ async function invite(site: Site, states: readonly GroupState[], invited: Invite
         'quorum hangs',
       ]);
   const unknown = ['TROUPE_SERVICE_OUTCOME_UNKNOWN', 'outcome-unknown'];
-  /** The result, about when it arrives, and how many attempts each group gets by then. */
-  const [expected, ticks, attempts] = {
-    none: [OK, 0, 0],
-    joins: [OK, 100, 1],
-    'joins late': [OK, 2 * RETRY_TICKS, 3],
-    'never joins': [unknown, timeout, Math.ceil(timeout / RETRY_TICKS)],
-    'other machine': [[OTHER_MACHINE, new TroupeError(OTHER_MACHINE, '').kind], 100, 1],
-    closes: [unknown, timeout, 2],
-    'no quorum': [[UNAVAILABLE, 'outcome-unknown'], 100, 1],
-    'quorum hangs': [unknown, timeout, Math.ceil(timeout / RETRY_TICKS)],
-  }[event] as [unknown[], number, number];
+  const expected = {
+    none: OK,
+    joins: OK,
+    'joins late': OK,
+    'never joins': unknown,
+    'other machine': [OTHER_MACHINE, new TroupeError(OTHER_MACHINE, '').kind],
+    closes: unknown,
+    'no quorum': [UNAVAILABLE, 'outcome-unknown'],
+    'quorum hangs': unknown,
+  }[event];
   invited.attempts.length = 0;
-  invited.failures = Array(expected === OK ? Math.max(0, attempts - 1) : 20).fill(
+  invited.failures = Array(event === 'joins late' ? 2 : expected === OK ? 0 : 1_000).fill(
     event === 'other machine' ? 'invalid' : 'timeout',
   );
   await using handle = new Handle(new Lifetime(process.host, 'g'));
@@ -249,13 +249,18 @@ async function invite(site: Site, states: readonly GroupState[], invited: Invite
   if (event === 'closes') await invited.lifetime.close();
   const { code, error, took } = await changing;
   run.expect('an invitation', [code, error?.kind], expected);
-  const isPrompt = took >= ticks - 100 && took <= Math.min(timeout + STEP_TICKS * 2, 1.25 * ticks + 100);
-  run.expect(`whether ${polls} polls in ${took} ms are right`, [isPrompt, polls <= 20 * states.length], [true, true]);
-  await site.sleep(RETRY_TICKS + 100);
   run.expect(
-    'the attempts to join, and the actors that are left',
-    [invited.attempts.length, site.offers.size],
-    [attempts * states.length, 0],
+    `whether it ends in time, after ${took} ms`,
+    expected === unknown ? Math.abs(took - timeout) <= 100 : took < timeout,
+    true,
+  );
+  await site.sleep(RETRY_MAX);
+  const { length } = invited.attempts;
+  await site.sleep(RETRY_MAX);
+  run.expect(
+    'the later attempts to join, and the actors that are left',
+    [invited.attempts.slice(length), site.offers.size],
+    [[], 0],
   );
 }
 

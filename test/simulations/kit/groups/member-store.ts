@@ -11,7 +11,6 @@ import { CORRUPT } from './service.ts';
 export type Stamp = GroupRecord['runs'][number];
 
 export const OUTDATED = 'TROUPE_GROUP_STORE_OUTDATED';
-const RUNS_MAX = 32;
 
 /** The files of a store at one moment. */
 export interface Stored {
@@ -54,10 +53,11 @@ export function expectStamped(
   const all = [...old.filter((each) => each.run !== last?.run), last];
   const count = (old.at(-1)?.count ?? before.record?.base ?? 0) + 1;
   run.expect(`the new stamp of ${after.self}`, [last?.count, last?.position], [count, position]);
+  run.expect('whether the history has become shorter', runs.length < old.length, false);
   run.expect(
     'the history',
     [base, runs],
-    [all.at(-RUNS_MAX - 1)?.count ?? before.record?.base ?? 0, all.slice(-RUNS_MAX)],
+    [all.at(-runs.length - 1)?.count ?? before.record?.base ?? 0, all.slice(-runs.length)],
   );
 }
 

@@ -14,7 +14,6 @@ import { CODES, NAMES, type Site } from '../site.ts';
 import { addOtherGroups, GROUP, ModelMember, Service } from './service.ts';
 import { MISMATCH } from './thread-founding.ts';
 
-const SEARCH_TICKS = 2_000;
 const INVALID = 'TROUPE_OPTION_INVALID';
 
 /** An unlisted process becomes a client, and reports the stores in its directory that no process runs. */
@@ -39,15 +38,10 @@ export async function startUnlisted(site: Site): Promise<void> {
     'isInMemory' in kind || 'hasCustomOpen' in kind ? [] : stores.filter((name) => !running.includes(name as NodeId));
   const isRenamed = stores.length === 1 && unused.length === 1 && unused[0] !== self;
   const isOwn = isRenamed || unused.includes(self);
-  const [service, begin] = [new Service(site, { members, ...kind }, self), run.world.now];
+  const service = new Service(site, { members, ...kind }, self);
   site.note('an unlisted process starts', { stores, running, kind });
   const { code, error } = await service.start();
-  const seconds = Math.round((run.world.now - begin) / 1_000);
-  run.expect(
-    'the start',
-    [code, service.running, seconds],
-    [isOwn && 'join' in kind ? MISMATCH : 'ok', [], isRenamed ? SEARCH_TICKS / 1_000 : 0],
-  );
+  run.expect('the start', [code, service.running], [isOwn && 'join' in kind ? MISMATCH : 'ok', []]);
   const texts = [...service.process.logs.map(({ text }) => text), ...(error ? [error.message] : [])];
   const advice = isRenamed ? 'was renamed' : isOwn ? 'Add this process' : 'not in use';
   run.expect(

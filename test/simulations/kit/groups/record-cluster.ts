@@ -18,8 +18,8 @@ import type { Options, Service } from './service.ts';
 import { SETTLE_TICKS } from './thread-records.ts';
 
 export const ADMITTED = 'admitted';
-/** A gate opens without a report after this many attempts. */
-export const GATE_ATTEMPTS = 600;
+/** A gate stays closed at first, but opens without a report long before this many attempts. */
+export const GATE_ATTEMPTS = 100_000;
 const HEALTH_TIMEOUT = 100;
 
 export interface Peer {
@@ -43,8 +43,6 @@ export interface Change {
   readonly gone?: Peer | undefined;
   readonly verdicts?: ReadonlyMap<Peer, string>;
 }
-
-export const keepsRecord = ({ options }: Peer): boolean => options.isOldRelease !== true;
 
 export class RecordCluster {
   readonly stores: ReadonlyMap<NodeId, MemberStore>;
@@ -72,9 +70,9 @@ export class RecordCluster {
   }
 
   /** Returns `ok`, `ADMITTED` or the code with which a store is rejected, once these processes have reported. */
-  verdictOf(peer: Peer, reporting: readonly Peer[], running = reporting): string {
-    const [store, others, voters] = [this.storeOf(peer), reporting.filter(keepsRecord), running.filter(keepsRecord)];
-    if (!keepsRecord(peer) || !showsAge(store)) return 'ok';
+  verdictOf(peer: Peer, others: readonly Peer[], voters = others): string {
+    const store = this.storeOf(peer);
+    if (!showsAge(store)) return 'ok';
     const foreign = voters.filter((other) => areForeign(store, this.storeOf(other))).length;
     if (foreign > this.faults && foreign > voters.length - foreign + Number(peer.hasMetGroup === true))
       return CODES.foreign;
@@ -85,9 +83,7 @@ export class RecordCluster {
 
   /** Returns the decisions that a process knows after the reports of these. Processes that may lie pass on none. */
   intentsOf(peer: Peer, others: readonly Peer[] = []): Map<NodeId, readonly string[]> {
-    const sources = others.filter(
-      (other) => this.faults === 0 && keepsRecord(other) && !areForeign(this.storeOf(peer), this.storeOf(other)),
-    );
+    const sources = others.filter((other) => this.faults === 0 && !areForeign(this.storeOf(peer), this.storeOf(other)));
     const all = Map.groupBy(
       [peer, ...sources].flatMap((each) => this.storeOf(each).record?.intents ?? []),
       ([id]) => id,
@@ -101,7 +97,7 @@ export class RecordCluster {
 
   /** Returns the machines that count for a process, by member. */
   machinesOf(peer: Peer): Map<NodeId, string | undefined> {
-    const others = this.peersOf(peer).filter(keepsRecord);
+    const others = this.peersOf(peer);
     const intents = this.intentsOf(peer, others);
     return new Map(
       others
@@ -120,10 +116,10 @@ export class RecordCluster {
     await this.#site.sleep(SETTLE_TICKS);
     await Promise.all(active.map(({ self }) => this.reread(self)));
     for (const peer of this.up.values()) await this.#expectVerdict(peer, verdicts.get(peer) ?? 'ok');
-    for (const peer of active.filter(keepsRecord)) {
+    for (const peer of active) {
       const [old, store] = [before.get(peer.self) as Stored, this.storeOf(peer)];
       if (peer === change.renewed || verdicts.get(peer) === ADMITTED) {
-        const witnesses = witnessesOf(store, this.peersOf(peer).filter(keepsRecord).map(this.storeOf));
+        const witnesses = witnessesOf(store, this.peersOf(peer).map(this.storeOf));
         run.expect(
           'whether a new history is accepted',
           [store.record?.runs.length, witnesses.length <= this.faults],
@@ -132,7 +128,7 @@ export class RecordCluster {
       } else if (peer === change.stamped) expectStamped(run, old, store, peer.service.positions.get(peer.self));
       else run.expect(`the stamp of ${peer.self}`, lastStamp(store), lastStamp(old));
     }
-    const running = [...this.up.values()].filter(keepsRecord);
+    const running = [...this.up.values()];
     for (const peer of running) {
       this.#expectMemory(peer, before.get(peer.self) as Stored, this.peersOf(peer, active), change);
       const [found, expected] = [this.intentsOf(peer), intents.get(peer) ?? new Map()];
@@ -186,8 +182,7 @@ export class RecordCluster {
       if (other !== undefined) {
         this.#meet(peer, other, other === gone);
         if (!this.up.has(self) && other !== stamped) continue;
-        if (!keepsRecord(other)) expected = undefined;
-        else if (!areForeign(store, theirs) && !lacks(theirs, expected)) expected = lastStamp(theirs);
+        if (!areForeign(store, theirs) && !lacks(theirs, expected)) expected = lastStamp(theirs);
       }
       this.#site.run.expect(`the stamp of ${self} at ${peer.self}`, remembered(store, self), expected);
     }
@@ -195,17 +190,17 @@ export class RecordCluster {
 
   #meet(peer: Peer, other: Peer, isBrief: boolean): void {
     const [own, theirs] = [this.storeOf(peer), this.storeOf(other)];
-    const result = keepsRecord(other) && areForeign(own, theirs) ? 'foreign' : 'compared';
+    const result = areForeign(own, theirs) ? 'foreign' : 'compared';
     const known = peer.met.get(other.self);
     const isUncertain =
       isBrief || (known === 'perhaps' && result === 'foreign') || (!this.up.has(other.self) && !theirs.origin);
     if (known !== 'compared') peer.met.set(other.self, isUncertain ? 'perhaps' : result);
-    if (keepsRecord(other) && own.origin === theirs.origin) peer.hasMetGroup ||= isBrief ? undefined : true;
+    if (own.origin === theirs.origin) peer.hasMetGroup ||= isBrief ? undefined : true;
   }
 
   async #expectGate({ gate, met, self }: Peer): Promise<void> {
     for (const id of this.#options.members) {
-      const [state, attempts] = [met.get(id), this.#site.run.pick('attempts', [GATE_ATTEMPTS - 1, GATE_ATTEMPTS])];
+      const [state, attempts] = [met.get(id), this.#site.run.pick('attempts', [1, GATE_ATTEMPTS])];
       if (gate === undefined || state === 'perhaps') continue;
       const isOpen = state === 'compared' || (state === undefined && attempts === GATE_ATTEMPTS);
       this.#site.run.expect(`the gate from ${self} to ${id}`, await gate.ask.isOpen({ id, attempts }), isOpen);

@@ -3,7 +3,7 @@ import type { NodeId } from '@troupe/protocol';
 import { drawFault } from '../drive.ts';
 import { CODES, type Site } from '../site.ts';
 import { areForeign, lacks, OUTDATED, remembered, type Stored, showsAge } from './member-store.ts';
-import { ADMITTED, keepsRecord, type Peer, type RecordCluster } from './record-cluster.ts';
+import { ADMITTED, type Peer, type RecordCluster } from './record-cluster.ts';
 import { type Options, OTHER_MACHINE, Service } from './service.ts';
 import { SETTLE_TICKS, STAMP_INTERVAL } from './thread-records.ts';
 
@@ -34,8 +34,7 @@ export class RecordStart {
     const hasOtherMachines = this.#others.some((other) => other.options.machine !== options.machine);
     if (verdicts.size > 0 && ((isContested && options.olderCopies) || isRefilled || hasOtherMachines)) return;
     const isRenewed = isRefilled || !showsAge(store);
-    const isOrdinary =
-      !isContested && verdicts.size === 0 && !isRenewed && keepsRecord(peer) && store.origin !== undefined;
+    const isOrdinary = !isContested && verdicts.size === 0 && !isRenewed && store.origin !== undefined;
     const losesStamp = isOrdinary && run.oneIn(6, 'the first stamp fails');
     if (losesStamp)
       service.onLoad = () =>
@@ -74,7 +73,7 @@ export class RecordStart {
     const machines = [...this.#cluster.machinesOf(this.#peer).values()];
     const same = machines.filter((machine) => machine === options.machine).length;
     const isOutvoted = same <= faults && machines.length - same > faults;
-    if (keepsRecord(this.#peer) && isNewMachine && !options.acceptsMachine && isOutvoted) return OTHER_MACHINE;
+    if (isNewMachine && !options.acceptsMachine && isOutvoted) return OTHER_MACHINE;
     if (isRefilled) return 'ok';
     if (verdict === OUTDATED) return verdict;
     const strangers = this.#others.filter((other) => lacks(storeOf(other), remembered(store, other.self)));
@@ -95,7 +94,7 @@ export class RecordStart {
   #expectHeldPeers(hasExposed: boolean): void {
     const { self, options, service } = this.#peer;
     const absent = options.members.filter((id) => id !== self && !this.#others.some((other) => other.self === id));
-    const holds = absent.length > 0 && this.#cluster.faults === 0 && keepsRecord(this.#peer);
+    const holds = absent.length > 0 && this.#cluster.faults === 0;
     if (!hasExposed) this.#site.run.expect('the held peers', service.heldPeers?.ids, holds ? absent : undefined);
     this.#peer.gate = service.heldPeers?.gate;
   }
@@ -133,6 +132,6 @@ export class RecordStart {
       origin,
       this.#store.origin ?? (adopts ? storeOf(this.#others[0] as Peer).origin : undefined),
     );
-    if (keepsRecord(this.#peer)) run.expect('the recorded machine', record?.machine, options.machine);
+    run.expect('the recorded machine', record?.machine, options.machine);
   }
 }

@@ -23,8 +23,6 @@ export interface Options extends Pick<RecordOptions, 'faults' | 'olderCopies'> {
   readonly hasCustomOpen?: boolean;
   readonly machine?: string;
   readonly acceptsMachine?: boolean;
-  /** Whether it keeps no record of the group, as release 0.2. */
-  readonly isOldRelease?: boolean;
   /** How many members a group on threads needs. By default, all. */
   readonly quorum?: number | undefined;
   /** Whether a lost store is replaced with an empty one, as in PBFT. */
@@ -122,7 +120,7 @@ export class Service {
       volumes,
       openVolume: options.hasCustomOpen ? host.disk.openVolume : undefined,
       restore,
-      record: options.isOldRelease ? undefined : record,
+      record,
       definition: ModelMember as never,
       createStores: async (locations, origin, onDisk) => {
         this.#expectDurable(['.creating']);

@@ -4,7 +4,7 @@ import { foundInCluster } from './cluster-founding.ts';
 import { keepRecordsInCluster } from './cluster-records.ts';
 import { changeOwnMember, inviteMember } from './member-changes.ts';
 import { checkOptions, findGroups, startUnlisted } from './placements.ts';
-import { decideOften, interruptKeeper, receiveReports } from './single-keeper.ts';
+import { interruptKeeper, receiveReports } from './single-keeper.ts';
 import { foundOnThreads } from './thread-founding.ts';
 import { keepRecordsOnThreads } from './thread-records.ts';
 
@@ -15,7 +15,6 @@ export default kitSimulation('model:groups', {
   'records are kept in a cluster': [keepRecordsInCluster, 4],
   'reports arrive in any order': [receiveReports, 20],
   'a keeper is interrupted': [interruptKeeper, 6],
-  'many members are removed': [decideOften, 1],
   'a member is changed': [changeOwnMember, 15],
   'a member is invited': [inviteMember, 3],
   'an unlisted process starts': [startUnlisted, 6],

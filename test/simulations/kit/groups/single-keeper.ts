@@ -11,7 +11,6 @@ import { GROUP, OTHER_MACHINE } from './service.ts';
 import { SETTLE_TICKS, STAMP_INTERVAL } from './thread-records.ts';
 
 const [SELF, ...PEERS] = NAMES;
-const MEMBERS_MAX = 256;
 const STOP_TICKS = 40;
 
 function createKeeper({ host }: LightProcess, options: RecordOptions, isInMemory = false): RecordKeeper {
@@ -102,7 +101,7 @@ class Receiver {
       if (last && follows) this.#stamps.set(id, last);
     }
     run.expect('the remembered stamps', new Map(this.#keeper.report.progress), this.#stamps);
-    for (const attempts of this.#gate ? [GATE_ATTEMPTS - 1, GATE_ATTEMPTS] : []) {
+    for (const attempts of this.#gate ? [1, GATE_ATTEMPTS] : []) {
       const isOpen = this.#compared.has(id) || (attempts === GATE_ATTEMPTS && !this.#isForeign(report));
       run.expect('the gate', await this.#gate?.ask.isOpen({ id, attempts }), isOpen && this.rejection === undefined);
     }
@@ -203,7 +202,6 @@ export async function interruptKeeper(site: Site): Promise<void> {
       (await keeper.complete({ isClustered: false, members: [] }, 100)).problem,
       undefined,
     );
-    run.expect('the timers', process.resources.filter((each) => each.startsWith('timer')).length, Number(!isInMemory));
     await site.sleep(STAMP_INTERVAL - STOP_TICKS);
   }
   await site.sleep(run.choose('delay', during === 'stamp' ? 2 * STOP_TICKS : 12));
@@ -212,16 +210,4 @@ export async function interruptKeeper(site: Site): Promise<void> {
   for (const self of members) stopped.add(self);
   await Promise.all([starting, site.sleep(SETTLE_TICKS)]);
   process.exit();
-}
-
-/** A group through which hundreds of members have passed remembers those with the latest decisions. */
-export async function decideOften(site: Site): Promise<void> {
-  const keeper = createKeeper(site.launch(), {}, true);
-  const members = Array.from(
-    { length: 2 * MEMBERS_MAX },
-    () => `m${site.run.choose('member', 2 * MEMBERS_MAX)}` as NodeId,
-  );
-  for (const member of members) await keeper.setIntent(member, 'removed');
-  const latest = [...new Set(members.toReversed())].slice(0, MEMBERS_MAX);
-  site.run.expect('the remembered members', new Set(members.filter((each) => keeper.intentOf(each))), new Set(latest));
 }

@@ -79,7 +79,6 @@ class ThreadFounder {
         syncDirectory: length + 2,
         remove: 1,
       });
-    process.featureLevel = run.choose('feature level', 2);
     process.onDisk = (method, path, argument) => {
       run.expect(
         `whether ${path} is deleted after it has served`,

@@ -122,7 +122,7 @@ export async function useSnapshotLog(site: Site): Promise<void> {
     if (!run.oneIn(3, 'snapshot')) return { id, truncates };
     const length = chunkBytes * run.pick('chunks', [1, 1, 2]) + run.choose('more bytes', 3) - 1;
     const item = { id, truncates, snapshot: { data: Uint8Array.from({ length }, (_, at) => id + at) } };
-    if (length > chunkBytes && (process.featureLevel > 0 || !hasOwner)) inBlobs.add(item);
+    if (length > chunkBytes) inBlobs.add(item);
     return item;
   };
   /** A crash during a snapshot leaves a part of its blob. */
@@ -149,7 +149,6 @@ export async function useSnapshotLog(site: Site): Promise<void> {
 
   for (let left = OPERATIONS; left > 0; left--) {
     site.note('use a snapshot log');
-    process.featureLevel = run.pick('feature level', [1, 1, 0]);
     if (run.oneIn(5, 'reopen')) {
       if (run.oneIn(2, 'unfinished blob')) leaveBlob();
       log = open();
