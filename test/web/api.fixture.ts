@@ -46,6 +46,8 @@ export async function startApi(
             pin: room.ask('pin', z.int()),
             hung: room.ask('reset'),
             slow: room.ask('slow', z.int()),
+            cancellable: room.ask('cancellable', z.int()),
+            page: room.view('page'),
             tokens: room.follow('tokens'),
             answer: room.stream('tokens'),
             echo: room.ask('echo', z.any()),

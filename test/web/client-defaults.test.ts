@@ -43,7 +43,7 @@ it('shares a request only among follows with the same headers', async () => {
   expect(senders.sort()).toEqual(['ann', 'bob', 'eve']);
 });
 
-it('opens no stream before its first read', async () => {
+it('opens no stream before its first read under the defaults of 0.3 (clientUsesSession)', async () => {
   const { url, checks, signal } = await serve();
   const { ask, follow, stream } = createClient<Api>({ url, headers }).room('a');
   const counts = follow.count(undefined, { signal });

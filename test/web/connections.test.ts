@@ -53,3 +53,31 @@ it('fetches a new token whenever one expires, even if that fails at first', asyn
     expect(await counts).toEqual([0, 1]);
   });
 });
+
+it('polls through a proxy that buffers responses, and stops polling when it is gone', async () => {
+  await simulateProcesses(SETUP, async (world) => {
+    await allUp(world);
+    let [isBuffering, requests] = [true, 0];
+    const { ask, follow } = createClient<Api>({
+      defaults: '0.4',
+      url,
+      headers: { authorization: 'ann' },
+      async fetch(request, init) {
+        requests++;
+        const response = await fetch(request, init);
+        return isBuffering ? new Response(await response.text(), response) : response;
+      },
+    }).room('a');
+    const log = follow.events();
+    const first = log.next();
+    await world.sleep(500);
+    expect(await ask.say('x', { timeout: 5_000 })).toBe(1);
+    expect((await first).value.event).toBe('x');
+    isBuffering = false;
+    await world.sleep(5_000);
+    requests = 0;
+    await world.sleep(10_000);
+    expect(requests).toBe(0);
+    await log.return();
+  });
+});

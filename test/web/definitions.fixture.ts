@@ -1,3 +1,4 @@
+import { setTimeout } from 'node:timers/promises';
 import { defineActor, Refusal } from 'troupe';
 import { defineEntity, eventLog } from 'troupe/entity';
 import { defineQueue } from 'troupe/queue';
@@ -8,7 +9,11 @@ export const KEPT = 3_000;
 export const Room = defineEntity(import.meta, 'Room', {
   init: () => ({ count: 0, secret: 'hidden' }),
   eventLog: eventLog<string>({ keep: KEPT }),
-  views: { count: ({ count }) => count, greeting: (_state, user: string) => `hello ${user}` },
+  views: {
+    count: ({ count }) => count,
+    greeting: (_state, user: string) => `hello ${user}`,
+    page: ({ count }) => `${count}’`.padEnd(200_000),
+  },
   readOnly: ['echo'],
   on: {
     post(state, text: string, ctx) {
@@ -34,6 +39,10 @@ export const Room = defineEntity(import.meta, 'Room', {
     },
     async slow(state, delay: number, ctx) {
       await ctx.sleep(delay);
+      return ++state.count;
+    },
+    async cancellable(state, delay: number, ctx) {
+      await setTimeout(delay, undefined, { signal: ctx.signal });
       return ++state.count;
     },
     async *tokens(_state, _none: undefined, ctx) {

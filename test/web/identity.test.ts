@@ -20,8 +20,8 @@ it('sends each call of a shared client with the headers of its own async context
   expect(await Promise.all(greetings.map((each) => take(each, 1)))).toEqual(names.map((name) => [`hello ${name}`]));
 });
 
-it('does not send a call that has had to wait as the user who has signed in since', async () => {
-  const { clientOf } = await serve();
+it('sends a call that has had to wait as its own user, although another has signed in since', async () => {
+  const { clientOf, signal } = await serve();
   const [sent, online] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let user = 'ann';
   const client = clientOf('', {
@@ -37,9 +37,9 @@ it('does not send a call that has had to wait as the user who has signed in sinc
   const waiting = client.room('b').ask.post('y');
   user = 'bob';
   online.resolve();
-  const [, outcome] = await Promise.allSettled([first, waiting]);
-  expect(outcome).toMatchObject({ reason: { code: 'TROUPE_WEB_USER_CHANGED' } });
-  expect(await client.room('b').ask.post('z')).toBe(1);
+  await Promise.all([first, waiting, client.room('b').ask.post('z')]);
+  const events = await take(client.room('b').follow.events({}, { signal }), 2);
+  expect(events.map(({ event }) => event)).toEqual(['ann: y', 'bob: z']);
 });
 
 it("does not continue one user's session in another's that a lost response has left", async () => {
@@ -102,4 +102,80 @@ it('does not let one gateway authorize a different route of another that has the
   target = open;
   await expect(client.room('bob:diary').ask.post('x')).rejects.toMatchObject({ code: 'TROUPE_WEB_NOT_FOUND' });
   expect(await ann.room('a').ask.post('x')).toBe(1);
+});
+
+it("keeps a shared client's users apart, and their calls in order, while the headers function throws", async () => {
+  const { clientOf, signal } = await serve();
+  const users = new AsyncLocalStorage<string>();
+  let failures = 0;
+  const { ask, follow } = clientOf('', {
+    headers() {
+      if (users.getStore() === 'eve' || failures-- > 0) throw new Error('The token service is down.');
+      return { authorization: users.getStore() as string };
+    },
+  }).room('a');
+  const log = users.run('ann', () => follow.events({}, { signal }));
+  await users.run('ann', () => ask.post('first'));
+  failures = 6;
+  void users.run('eve', () => ask.post('never', { signal })).catch(() => {});
+  await users.run('bob', () => Promise.all(['1', '2', '3'].map((text) => ask.post(text))));
+  expect((await take(log, 4)).map(({ event }) => event)).toEqual(['ann: first', 'bob: 1', 'bob: 2', 'bob: 3']);
+});
+
+it.each(['nothing', 'a lost response', 'an expired token'])(
+  'keeps the workspace header of a call after %s',
+  async (fault) => {
+    const { clientOf } = await serve();
+    const headers = { authorization: fault === 'an expired token' ? 'ann 1' : 'ann', 'x-workspace': 'old' };
+    const workspaces: unknown[] = [];
+    const { ask } = clientOf('', {
+      headers: ({ isRejected }) => Object.assign(headers, isRejected ? { authorization: 'ann' } : {}),
+      async fetch(request, init) {
+        if ((await request.clone().text()).includes('draft')) workspaces.push(request.headers.get('x-workspace'));
+        const response = await fetch(request, init);
+        if (fault === 'a lost response' && workspaces.length === 1) throw new TypeError('reset');
+        return response;
+      },
+    }).room('a');
+    const saved = ask.post('draft');
+    headers['x-workspace'] = 'new';
+    expect(await Promise.all([saved, ask.post('later')])).toEqual([1, 2]);
+    expect(new Set(workspaces)).toEqual(new Set(['old']));
+  },
+);
+
+it.each([
+  ['ann', 2],
+  ['bob', 'TROUPE_WEB_USER_CHANGED'],
+])("takes a renewed token in any header only if it is the same user's: %s", async (next, outcome) => {
+  let [token, expired, renewals] = ['ann Infinity', '', 0];
+  const { clientOf } = await serve({}, (gateway) => (request, response) => {
+    if (request.headers['x-token'] !== expired) request.headers.authorization = request.headers['x-token'] as string;
+    gateway.handle(request, response);
+  });
+  const { ask } = clientOf('', {
+    headers({ isRejected }) {
+      if (isRejected) [token, renewals] = [next, renewals + 1];
+      return { 'x-token': token };
+    },
+  }).room('a');
+  await ask.post('x');
+  expired = token;
+  expect([await ask.post('y').catch(({ code }) => code), renewals]).toEqual([outcome, 1]);
+});
+
+it('retries a call whose headers can be used only once', async () => {
+  const used = new Set<unknown>();
+  const { clientOf, gateway } = await serve();
+  let nonce = 0;
+  const { ask } = clientOf('', {
+    headers: () => ({ authorization: 'ann', 'x-nonce': String(nonce++) }),
+    async fetch(request) {
+      if (used.size === used.add(request.headers.get('x-nonce')).size) return new Response(null, { status: 403 });
+      const response = await gateway.fetch(request);
+      if (used.size === 1) throw new TypeError('reset');
+      return response;
+    },
+  }).room('a');
+  expect([await ask.post('x'), await ask.post('y')]).toEqual([1, 2]);
 });

@@ -15,14 +15,14 @@ export async function serve(
   mount: Mount = (gateway) => gateway.handle,
   defaults: '0.3' | '0.4' = '0.4',
 ) {
-  const errors: unknown[] = [];
+  const [errors, warnings]: [unknown[], unknown[]] = [[], []];
   const ignore = (): void => {};
   const logger = {
     trace: ignore,
     fatal: ignore,
     debug: ignore,
     info: ignore,
-    warn: ignore,
+    warn: (fields: unknown) => void warnings.push(fields),
     error: (fields: unknown) => void errors.push(fields),
   };
   const api = await startApi(
@@ -46,7 +46,7 @@ export async function serve(
       headers: { authorization: 'ann', ...(body && { 'content-type': 'application/json' }), ...headers },
       ...(body !== undefined && { method: 'POST', body }),
     });
-  return { ...api, server, url, errors, clientOf, curl, ann: clientOf('ann'), signal: finished.signal };
+  return { ...api, server, url, errors, warnings, clientOf, curl, ann: clientOf('ann'), signal: finished.signal };
 }
 
 export async function take<T>(values: AsyncIterator<T>, count: number): Promise<T[]> {

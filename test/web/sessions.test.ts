@@ -68,20 +68,23 @@ it('continues live values after a cut and a renewal, through any replica', async
 it.each([
   ['0.3', '0', 'TROUPE_WEB_UNAVAILABLE'],
   ['0.4', 'TROUPE_WEB_STREAM_GAP', 'TROUPE_WEB_STREAM_GAP'],
-] as const)('handles a lost session under the defaults of %s', async (defaults, followed, streamed) => {
-  let current: Api;
-  const served = await serve({}, () => (request, response) => current.handle(request, response), defaults);
-  const { ann, signal } = served;
-  current = served.gateway;
-  const { follow, stream, ask } = ann.room('a');
-  const [live, single, log] = [follow.live(1, { signal }), stream.numbers(1), follow.events({}, { signal })];
-  await Promise.all([live.next(), single.next(), ask.post('before'), log.next()]);
-  current.close();
-  current = served.createReplica();
-  expect(await Promise.all([live, single].map((each) => codeOf(take(each, 1))))).toEqual([followed, streamed]);
-  await ask.post('after');
-  expect((await log.next()).value.event).toBe('ann: after');
-});
+] as const)(
+  'handles a lost session under the defaults of %s (gatewayReportsGaps)',
+  async (defaults, followed, streamed) => {
+    let current: Api;
+    const served = await serve({}, () => (request, response) => current.handle(request, response), defaults);
+    const { ann, signal } = served;
+    current = served.gateway;
+    const { follow, stream, ask } = ann.room('a');
+    const [live, single, log] = [follow.live(1, { signal }), stream.numbers(1), follow.events({}, { signal })];
+    await Promise.all([live.next(), single.next(), ask.post('before'), log.next()]);
+    current.close();
+    current = served.createReplica();
+    expect(await Promise.all([live, single].map((each) => codeOf(take(each, 1))))).toEqual([followed, streamed]);
+    await ask.post('after');
+    expect((await log.next()).value.event).toBe('ann: after');
+  },
+);
 
 it.each(['authorization', 'cookie'])('never retries a call as another user, with %s', async (header) => {
   let user = 'ann';
@@ -243,4 +246,41 @@ it('reports a gap to a live follow that returns to its first session from anothe
   };
   expect(await readUntil(await send(1, false), 'updates')).not.toContain('isError');
   expect(await readUntil(await send(3, true), 'updates')).toContain('TROUPE_WEB_STREAM_GAP');
+});
+
+it.each([
+  ['0.3', true],
+  ['0.4', false],
+] as const)(
+  'accepts any rate of calls under the defaults of %s: %s (gatewayLimitsCalls)',
+  async (defaults, isUnlimited) => {
+    const { curl } = await serve({}, undefined, defaults);
+    const operations = range(500, 1).map((id) => ({ id, verb: 'ask', group: 'none', name: 'a', key: 'a', input: [] }));
+    const frame = { session: 's', serial: 1, received: 0, operations, closed: [], paused: [], hold: 0 };
+    const receipt = await readUntil(await curl('/rpc/v1/session', JSON.stringify(frame)), 'accepted');
+    expect(receipt.includes('"accepted":500')).toBe(isUnlimited);
+  },
+);
+
+it('resumes a log after its last event, and not from its start, in a new session', async () => {
+  const { gateway, createReplica, clientOf, signal } = await serve();
+  let current = gateway;
+  const { ask, follow } = clientOf('ann', { fetch: (request) => current.fetch(request) }).room('a');
+  await Promise.all([ask.say('1'), ask.say('2')]);
+  const [first] = await take(follow.events({}, { signal }), 1);
+  const log = follow.events({ after: first?.cursor }, { signal });
+  expect(await take(log, 1)).toMatchObject([{ event: '2' }]);
+  current = createReplica();
+  gateway.close();
+  await ask.say('3');
+  expect(await take(log, 1)).toMatchObject([{ event: '3' }]);
+});
+
+it('warns once about a handler that callTimeout keeps cancelling', async () => {
+  const { ann, warnings } = await serve({ callTimeout: 50 });
+  const call = ann.room('a').ask.cancellable(60_000, { timeout: 1_000 });
+  await expect(call).rejects.toMatchObject({ kind: 'outcome-unknown' });
+  const own = () => warnings.filter((fields) => 'route' in (fields as object));
+  await until(() => own().length > 0);
+  expect(own()).toEqual([{ route: 'room.cancellable', callTimeout: 50 }]);
 });

@@ -4,7 +4,7 @@ import { type Failure, FRAME_OPERATIONS_MAX, type Operation, type SessionUpdate 
 import { PendingCall } from './pending-call.ts';
 import type { Reader } from './reader.ts';
 import { backoff, decode, lost, type RequestFailure } from './transport.ts';
-import type { Credentials } from './users.ts';
+import { areSame, type Credentials, withTokens } from './users.ts';
 
 export interface Entry {
   readonly id: number;
@@ -16,10 +16,12 @@ export interface Entry {
   isPaused: boolean;
   /** Whether a later call to the stream's key has ended. Its answer can arrive before the stream's first update. */
   hasLaterCall?: true;
-  /** The credentials when the call was made, if they come from a function. */
-  readonly madeWith: Credentials | undefined;
-  /** The credentials of a call's first attempt, and their user if that is known. */
-  credentials: Credentials | undefined;
+  /** The headers of a call when it was made, or else at its first attempt. */
+  madeWith: { readonly headers: Headers; readonly credentials: Credentials } | undefined;
+  /** How often its headers were rejected. */
+  rejections: number;
+  /** Whether a frame may have left as the call's user. From then on the call names `user`, if that is known. */
+  isTried: boolean;
   user: string | undefined;
 }
 
@@ -55,7 +57,7 @@ export class Operations {
   }
 
   /** Also called whenever a reader has run out of values. */
-  add(task: PendingCall | Reader, madeWith?: Credentials): void {
+  add(task: PendingCall | Reader, madeWith?: Entry['madeWith']): void {
     const known = this.#readers.get(task as Reader) as Partial<Entry> | undefined;
     if (known !== undefined) {
       if (known.isPaused) this.#onChange(true);
@@ -63,7 +65,7 @@ export class Operations {
     }
     const id = ++this.#lastId;
     const flags = { isAccepted: false, mayBeAccepted: false, isPaused: false };
-    const entry: Entry = { id, task, ...flags, madeWith, credentials: undefined, user: undefined };
+    const entry: Entry = { id, task, ...flags, madeWith, rejections: 0, isTried: false, user: undefined };
     this.entries.set(id, entry);
     if (task instanceof PendingCall) task.onSettled = () => this.#onSettled(entry);
     else this.#readers.set(task, entry);
@@ -77,25 +79,24 @@ export class Operations {
     else if (known !== undefined) this.#drop(known);
   }
 
-  /** Returns the calls that are tried for the first time. One that was made with other credentials counts as a retry. */
-  takeFresh(current: Credentials): Entry[] {
-    const untried = this.unaccepted.filter(({ task, credentials }) => task instanceof PendingCall && !credentials);
-    for (const entry of untried) {
-      const { madeWith = current } = entry;
-      const isSame = madeWith.headers.get('authorization') === current.headers.get('authorization');
-      entry.credentials = isSame ? current : madeWith;
-      entry.user = entry.credentials.user;
-    }
-    return untried.filter(({ credentials }) => credentials === current);
+  get unacceptedCalls(): Entry[] {
+    return this.unaccepted.filter(({ task }) => task instanceof PendingCall);
   }
 
-  /** Returns the oldest entries that are not accepted, as many as fit in a frame. */
-  batch(charactersMax: number): Entry[] {
+  /** Returns the oldest entries that are not accepted, as many as fit in a frame and can share its headers. */
+  batch(charactersMax: number, current: Headers): [Entry[], Headers] {
     for (const call of this.calls) if (call.timeLeft <= 0) call.expire();
+    const [first] = this.unacceptedCalls;
+    const headers = first === undefined ? current : headersOf(first, current);
+    const entries = this.unaccepted.slice(0, FRAME_OPERATIONS_MAX);
     let characters = 0;
-    const fits = ({ task: { request } }: Entry, index: number): boolean =>
-      (characters += request.input.length + request.key.length + 200) <= charactersMax || index === 0;
-    return this.unaccepted.slice(0, FRAME_OPERATIONS_MAX).filter(fits);
+    const end = entries.findIndex((entry, index) => {
+      const { input, key } = entry.task.request;
+      if ((characters += input.length + key.length + 200) > charactersMax && index > 0) return true;
+      // Earlier streams go with the first call. As another user, they would take the session from it again and again.
+      return entry.id > (first?.id ?? Infinity) && !areSame(headersOf(entry, current), headers);
+    });
+    return [end < 0 ? entries : entries.slice(0, end), areSame(headers, current) ? current : headers];
   }
 
   /** Returns the ids of the streams whose readers are full. */
@@ -147,15 +148,6 @@ export class Operations {
     }
   }
 
-  /** Gives up all entries, and returns their tasks. */
-  takeAll(): (PendingCall | Reader)[] {
-    this.restart();
-    const tasks = Array.from(this.entries.values(), ({ task }) => task);
-    this.entries.clear();
-    for (const task of tasks) this.#readers.delete(task as Reader);
-    return tasks;
-  }
-
   #hasSuccessor({ id, task }: Entry): boolean {
     for (const other of this.entries.values())
       if (other.id > id && other.task.request.key === task.request.key) return true;
@@ -192,6 +184,14 @@ export class Operations {
     if (mayBeAccepted) this.closed.add(id);
     this.#onChange(mayBeAccepted);
   }
+}
+
+/** A call keeps its own headers. A repeat gets the current tokens, and the other current headers only as a last resort. */
+export function headersOf({ madeWith, rejections, mayBeAccepted, task }: Entry, current: Headers): Headers {
+  if (madeWith === undefined || rejections > 1) return current;
+  const { headers, credentials } = madeWith;
+  const isRepeat = rejections > 0 || credentials.isRejected || mayBeAccepted || task.isRepeat;
+  return isRepeat && !areSame(headers, current) ? withTokens(headers, current) : headers;
 }
 
 /** Returns an `Operation` as JSON. */

@@ -8,6 +8,8 @@ const SLOTS = 3;
 
 interface Browser {
   readonly document?: { readonly hidden: boolean };
+  /** The event whose listener is running. */
+  readonly event?: { readonly type: string };
   readonly location?: { readonly origin: string };
   readonly navigator?: {
     readonly locks?: {
@@ -37,9 +39,14 @@ export class Page {
     this.#listeners = { pagehide: set(true), pageshow: set(false) };
   }
 
+  /** Whether the page may be gone before a response arrives. */
+  get isLeaving(): boolean {
+    return this.isAway || (browser.event?.type === 'visibilitychange' && browser.document?.hidden === true);
+  }
+
   /** An idle client does not listen, so that it can be garbage collected. */
   listen(isActive: boolean): void {
-    this.isAway &&= isActive;
+    this.isAway = isActive && (this.isAway || browser.event?.type === 'pagehide');
     for (const [type, listener] of Object.entries(this.#listeners))
       browser[isActive ? 'addEventListener' : 'removeEventListener']?.(type, listener);
   }

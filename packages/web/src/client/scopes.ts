@@ -7,7 +7,8 @@ import type { ClientOptions } from './options.ts';
 import { PendingCall } from './pending-call.ts';
 import type { Reader } from './reader.ts';
 import { Session } from './session.ts';
-import { noCredentials, Transport } from './transport.ts';
+import { backoff, noCredentials, type RequestFailure, Transport } from './transport.ts';
+import { areSame, identityOf } from './users.ts';
 
 export type RunInContext = <T>(work: () => T) => T;
 
@@ -23,16 +24,16 @@ interface Scope {
 interface Waiting {
   readonly task: Task;
   readonly context: RunInContext;
-  readonly ready: Promise<unknown>;
-  /** The headers, once `ready` has resolved. */
-  result?: readonly [Headers | undefined];
+  /** Set while the headers function runs. */
+  asking?: Promise<void> | undefined;
+  headers?: Headers | undefined;
   isRemoved?: true;
 }
 
 /** How long an operation waits for its headers, in milliseconds. Its session then asks for them again. */
 const HEADERS_TIMEOUT = 30_000;
-/** These headers differ for each request, and name no user. */
-const TRACING = /trace|baggage|request-id|correlation-id/;
+/** An operation keeps its position for this many attempts to get its headers, which take about half a minute. */
+const HEADERS_ATTEMPTS = 16;
 
 interface Contexts {
   snapshot(): RunInContext;
@@ -48,9 +49,6 @@ export const contexts: Contexts | undefined = (globalThis as Runtime).process?.g
 ).AsyncLocalStorage;
 const runHere: RunInContext = (work) => work();
 
-export const identityOf = (headers: Headers | undefined): string | undefined =>
-  headers && JSON.stringify([...headers].filter(([name]) => !TRACING.test(name)));
-
 export class Scopes {
   readonly #transport: Transport;
   readonly #hasFunction: boolean;
@@ -59,15 +57,16 @@ export class Scopes {
   #others: Scope[] = [];
   /** The operations that wait for their headers, oldest first. */
   readonly #waiting = new Set<Waiting>();
+  #wake = (): void => {};
 
-  constructor(options: ClientOptions, timeout: number, onUnsupported: (tasks: Task[]) => void) {
+  constructor(options: ClientOptions, timeout: number) {
     const { headers } = options;
     this.#transport = new Transport(options);
     this.#hasFunction = typeof headers === 'function';
     this.#create = () => {
       const bound: ClientOptions =
         typeof headers === 'function' ? { ...options, headers: (at) => scope.context(() => headers(at)) } : options;
-      const session = new Session(new Transport(bound), options, timeout, onUnsupported);
+      const session = new Session(new Transport(bound), options, timeout);
       const scope: Scope = { session, context: runHere, identity: undefined };
       return scope;
     };
@@ -79,11 +78,14 @@ export class Scopes {
   }
 
   add(task: Task, context: RunInContext): void {
-    if (!this.#hasFunction) return addTo(this.#latest, task, undefined);
-    const ready = this.#headersIn(context, task).then((headers) => (waiting.result = [headers]));
-    const waiting: Waiting = { task, context, ready };
-    if (task instanceof PendingCall) task.lastFailure = noCredentials();
-    else task.source = { add() {}, remove: () => void (waiting.isRemoved = true) };
+    const waiting: Waiting = { task, context };
+    const remove = (): void => {
+      waiting.isRemoved = true;
+      this.#wake();
+    };
+    if (task instanceof PendingCall) [task.lastFailure, task.onSettled] = [noCredentials(), remove];
+    else task.source = { add() {}, remove };
+    this.#ask(waiting);
     if (this.#waiting.add(waiting).size === 1) void this.#drain();
   }
 
@@ -92,12 +94,13 @@ export class Scopes {
     session.expect(true);
     for (const waiting of this.#waiting) {
       // Operations that are ready together go in one frame.
-      if (waiting.result === undefined) await waiting.ready;
-      const { task, context, result: [headers] = [] } = waiting;
-      const identity = identityOf(headers);
+      if (waiting.asking !== undefined) await waiting.asking;
+      if (waiting.headers === undefined && contexts !== undefined) await this.#askAgain(waiting);
+      const { task, context, headers } = waiting;
+      const identity = headers && identityOf(headers);
       const scope = this.#find(identity) ?? ((await this.#agreesWithLatest(waiting)) ? this.#latest : this.#create());
       this.#waiting.delete(waiting);
-      if (waiting.isRemoved || (task as PendingCall).isSettled) continue;
+      if (waiting.isRemoved) continue;
       if (scope.session.isIdle) scope.context = context;
       scope.identity = identity;
       if (scope !== this.#latest)
@@ -107,21 +110,47 @@ export class Scopes {
     session.expect(false);
   }
 
+  #ask(waiting: Waiting): void {
+    waiting.asking ??= this.#headersIn(waiting.context, waiting).then((headers) => {
+      Object.assign(waiting, { headers, asking: undefined });
+      if (headers !== undefined) this.#wake();
+    });
+  }
+
+  /** An operation without headers could be any user's. It waits in line only while no later operation has headers. */
+  async #askAgain(first: Waiting): Promise<void> {
+    for (let attempt = 0; attempt < HEADERS_ATTEMPTS && first.headers === undefined && !first.isRemoved; attempt++) {
+      const isBlocking = [...this.#waiting].some(({ headers }) => headers !== undefined);
+      if (!(first.task instanceof PendingCall)) first.task.report('reconnecting');
+      let timer: ReturnType<typeof setTimeout> | undefined;
+      if (!isBlocking)
+        await new Promise<void>((resolve) => (timer = setTimeout((this.#wake = resolve), backoff(attempt))));
+      clearTimeout(timer);
+      for (const each of isBlocking ? [first] : this.#waiting) if (!each.headers && !each.isRemoved) this.#ask(each);
+      await first.asking;
+      if (isBlocking) return;
+    }
+  }
+
   #find(identity: string | undefined): Scope | undefined {
     const latest = this.#latest;
-    if (contexts === undefined) return latest;
+    if (contexts === undefined || !this.#hasFunction) return latest;
     const known = [latest, ...this.#others].find((each) => identity !== undefined && each.identity === identity);
     return known ?? (latest.session.isIdle ? latest : undefined);
   }
 
   /** Whether the headers have changed for all contexts, as they do when a token is renewed. */
-  async #agreesWithLatest({ task, context }: Waiting): Promise<boolean> {
-    const [own, other] = await Promise.all([context, this.#latest.context].map((each) => this.#headersIn(each, task)));
-    return identityOf(own) === identityOf(other);
+  async #agreesWithLatest(waiting: Waiting): Promise<boolean> {
+    const { context, headers } = waiting;
+    if (headers === undefined) return false;
+    const [own, other] = await Promise.all(
+      [context, this.#latest.context].map((each) => this.#headersIn(each, waiting)),
+    );
+    return own !== undefined && other !== undefined && areSame(own, other);
   }
 
   /** Resolves with undefined if the function throws or takes too long, or if the call ends first. */
-  #headersIn(context: RunInContext, task: Task): Promise<Headers | undefined> {
+  #headersIn(context: RunInContext, { task, context: own }: Waiting): Promise<Headers | undefined> {
     return new Promise((resolve) => {
       const end = (headers?: Headers): void => {
         clearTimeout(timer);
@@ -130,9 +159,18 @@ export class Scopes {
       const giveUp = (): void => end();
       const timer = setTimeout(giveUp, HEADERS_TIMEOUT);
       if (task instanceof PendingCall) task.result.catch(giveUp);
-      context(() => this.#transport.headers(false)).then(end, giveUp);
+      context(() => this.#transport.headers(false)).then(end, (failure: RequestFailure) => {
+        if (!failure.isRetryable && context === own) fail(task, failure);
+        end();
+      });
     });
   }
+}
+
+function fail(task: Task, failure: RequestFailure): void {
+  if (task instanceof PendingCall) return task.reject(failure);
+  task.source.remove(task);
+  task.end(failure);
 }
 
 function addTo({ session }: Scope, task: Task, headers: Headers | undefined): void {

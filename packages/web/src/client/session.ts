@@ -7,7 +7,7 @@
  */
 
 import { type Frame, HEARTBEAT, type Message, type Receipt } from '../contract.ts';
-import { type Entry, markSent, Operations, operationOf } from './operations.ts';
+import { type Entry, headersOf, markSent, Operations, operationOf } from './operations.ts';
 import type { ClientOptions } from './options.ts';
 import { Page } from './page.ts';
 import { PendingCall } from './pending-call.ts';
@@ -15,6 +15,7 @@ import type { Reader } from './reader.ts';
 import { Socket } from './socket.ts';
 import {
   backoff,
+  FORBIDDEN,
   lost,
   NOT_FOUND,
   noCredentials,
@@ -24,26 +25,34 @@ import {
   UNAUTHENTICATED,
   unanswered,
 } from './transport.ts';
-import { type Credentials, Users } from './users.ts';
+import { areSame, type Credentials, haveSameTokens, Users } from './users.ts';
 
 /** The inputs in one frame, in characters. A larger operation goes alone, and over HTTP. */
 const FRAME_MAX = 2 ** 15;
 /** These are in milliseconds. A frame without a receipt is sent again, after a time that grows with its size. */
 const RECEIPT_TIMEOUT = 10_000;
+/** Calls wait this long for a receipt before the client suspects a proxy of buffering. It doubles after each mistake. */
+const BUFFERING_TIMEOUT = 2_000;
+/** When the user changes, the former user's calls have this long to get their answers. */
+const HANDOVER = 2_000;
 /** A connection that delivers nothing for this long is dead, even if the socket does not notice. */
 const IDLE_MAX = 2.5 * HEARTBEAT;
 /** The backoff starts again after a response has lasted this long. A replaced one has as long to end. */
 const STABLE = 1_000;
 /** A tab without a slot keeps a response open for `hold` if it expects something, and otherwise polls. */
 const POLL = { hold: 200, busy: 100, quiet: 1_000 } as const;
-/** Replicas of release 0.3 or of another cluster cannot take a frame. This many in a row mean that no replica can. */
-const MISSES_MAX = { withSession: 12, without: 3 } as const;
+/** Replicas of another cluster cannot take a frame. This many in a row mean that no replica can. */
+const MISSES_MAX = 12;
 
 /** One frame and its response. */
 interface Exchange {
   readonly controller: AbortController;
-  readonly session: string;
+  /** Undefined once the response is of no use. */
+  session: string | undefined;
   timer?: ReturnType<typeof setTimeout>;
+  headers?: Headers;
+  /** The latest headers. A call that was made earlier may have given the frame others. */
+  current?: Headers;
   credentials?: Credentials;
   /** Whether the credentials were asked for after a rejection. */
   isRenewed?: boolean;
@@ -56,6 +65,7 @@ interface Exchange {
   isOnSocket?: boolean;
   isBrief?: boolean;
   hasUpdates?: true;
+  isHandingOver?: true;
   openedAt?: number;
 }
 
@@ -66,7 +76,6 @@ export class Session {
   readonly #socket: Socket;
   readonly #page: Page;
   readonly #timeout: number;
-  readonly #onUnsupported: (tasks: (PendingCall | Reader)[]) => void;
   #id = randomId();
   #home: string | undefined = undefined;
   #owner: string | undefined = undefined;
@@ -90,21 +99,21 @@ export class Session {
   #frameMax = FRAME_MAX;
   #firstHeaders: Headers | undefined = undefined;
   #isExpecting = false;
+  /** Whether a response seems to arrive only when it has ended. The client then polls. */
+  #isBuffered = false;
+  #bufferingTimeout = BUFFERING_TIMEOUT;
 
-  /** @param onUnsupported Takes over all operations, because the gateway is of release 0.3. */
-  constructor(
-    transport: Transport,
-    options: ClientOptions,
-    timeout: number,
-    onUnsupported: (tasks: (PendingCall | Reader)[]) => void,
-  ) {
+  constructor(transport: Transport, options: ClientOptions, timeout: number) {
     const url = transport.urlOf('session');
     this.#transport = transport;
     this.#users = new Users(transport);
     this.#socket = new Socket(url, options, () => this.#onChange(true));
     this.#page = new Page(url, () => this.#onPageChange());
     this.#timeout = timeout;
-    this.#onUnsupported = onUnsupported;
+  }
+
+  get #hasAcceptedCalls(): boolean {
+    return this.operations.calls.length > this.operations.unacceptedCalls.length;
   }
 
   get isIdle(): boolean {
@@ -113,8 +122,13 @@ export class Session {
 
   /** @param headers The result of the headers function when the operation was made. */
   add(task: PendingCall | Reader, headers: Headers | undefined): void {
-    if (this.isIdle) this.#firstHeaders = headers;
-    this.operations.add(task, headers && task instanceof PendingCall ? this.#users.credentialsOf(headers) : undefined);
+    const isCall = task instanceof PendingCall;
+    if (this.isIdle || this.#firstHeaders !== undefined) this.#firstHeaders = headers;
+    this.operations.add(
+      task,
+      headers && isCall ? { headers, credentials: this.#users.credentialsOf(headers) } : undefined,
+    );
+    if (isCall && this.#page.isLeaving) this.#stopWaiting();
   }
 
   /** Keeps the session for operations that wait for their headers, so that they stay behind a call that was given up. */
@@ -125,7 +139,8 @@ export class Session {
 
   #onChange(isUrgent: boolean): void {
     this.#isDirty ||= isUrgent;
-    if (isUrgent && !this.#mustWait) this.#wait(undefined);
+    if ((isUrgent && !this.#mustWait) || (this.#link?.isHandingOver && this.#mustWait && !this.#hasAcceptedCalls))
+      this.#wait(undefined);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     queueMicrotask(() => {
@@ -133,9 +148,10 @@ export class Session {
       const { entries, closed } = this.operations;
       if (entries.size === 0 && (closed.size === 0 || this.#link === undefined))
         return this.#isExpecting ? undefined : this.#reset();
-      const isDue = this.#isDirty || this.#link === undefined;
-      if (isDue && this.#attempt === undefined && this.#timer === undefined && !this.#page.isAway)
-        void this.#exchange();
+      const isDue = this.#page.isAway
+        ? this.operations.unacceptedCalls.length > 0
+        : this.#isDirty || this.#link === undefined;
+      if (isDue && this.#attempt === undefined && this.#timer === undefined) void this.#exchange();
     });
   }
 
@@ -180,22 +196,26 @@ export class Session {
     exchange.isRenewed = this.#isRejected;
     const known = exchange.isRenewed ? undefined : this.#firstHeaders;
     this.#firstHeaders = undefined;
-    const headers = known ?? (await this.#transport.headers(exchange.isRenewed));
+    const current = known ?? (await this.#transport.headers(exchange.isRenewed));
     signal.throwIfAborted();
-    const credentials = (exchange.credentials = this.#users.credentialsOf(headers));
-    exchange.fresh = operations.takeFresh(credentials);
+    const [batch, headers, credentials] = this.#prepare(exchange, current);
     const fresh = new Set(exchange.fresh);
-    const batch = operations.batch(this.#frameMax);
-    for (const entry of batch)
-      if (entry.credentials && !fresh.has(entry)) entry.user ??= await this.#users.userOf(entry.credentials, signal);
+    // Only a first attempt with the call's own headers needs no user.
+    const named = new Set(batch.filter((each) => each.madeWith && !(fresh.has(each) && isMadeWith(each, headers))));
+    for (const entry of named)
+      entry.user ??= await this.#users.userOf(entry.madeWith?.credentials as Credentials, signal);
+    const { isLeaving } = this.#page;
     // A socket keeps the cookies of its upgrade, and another user may have signed in since.
     const fitsSocket =
       batch[0] === undefined || (headers.has('authorization') && batch[0].task.request.input.length <= FRAME_MAX);
+    const canUseSocket = (): boolean => fitsSocket && !isLeaving && this.#socket.canSend(headers);
     exchange.isBrief =
-      !(fitsSocket && this.#socket.canSend(headers)) && operations.readers.length > 0 && !(await this.#page.takeSlot());
+      !canUseSocket() &&
+      (isLeaving || this.#isBuffered || (operations.readers.length > 0 && !(await this.#page.takeSlot())));
     signal.throwIfAborted();
-    exchange.isOnSocket = fitsSocket && this.#socket.canSend(headers);
-    exchange.entries = this.#mustGreet(batch, credentials) ? [] : batch.filter(({ id }) => operations.entries.has(id));
+    exchange.isOnSocket = canUseSocket();
+    const mustGreet = !isLeaving && this.#mustGreet(batch, credentials);
+    exchange.entries = mustGreet ? [] : batch.filter(({ id }) => operations.entries.has(id));
     exchange.closed = [...operations.closed];
     const frame: Omit<Frame, 'operations'> = {
       session: this.#id,
@@ -204,21 +224,57 @@ export class Session {
       serial: ++this.#serial,
       received: this.#received,
       isResumed: this.#cutAt !== undefined,
-      hold: exchange.isBrief ? (batch.length + operations.calls.length > 0 ? POLL.hold : 0) : undefined,
+      hold: exchange.isBrief
+        ? this.#isBuffered || batch.length + operations.calls.length > 0
+          ? POLL.hold
+          : 0
+        : undefined,
       closed: exchange.closed,
       paused: operations.pause(),
     };
-    const list = exchange.entries.map((entry) => operationOf(entry, fresh.has(entry) ? undefined : entry.user));
+    const list = exchange.entries.map((entry) => operationOf(entry, named.has(entry) ? entry.user : undefined));
     const text = `${JSON.stringify(frame).slice(0, -1)},"operations":[${list.join()}]}`;
     this.#isDirty = false;
     this.#unconfirmed = 0;
     exchange.unsend = markSent(exchange.entries);
-    this.#watch(exchange, (RECEIPT_TIMEOUT + text.length / 20) * Math.min(1 + this.#failures, 4), unanswered);
+    const upload = text.length / 20;
+    this.#awaitReceipt(exchange, (RECEIPT_TIMEOUT + upload) * Math.min(1 + this.#failures, 4), upload);
     if (exchange.isOnSocket) return this.#socket.send(text, signal);
     const result = await this.#transport.post('session', text, headers, signal);
     if (result.failure !== undefined) throw result.failure;
     if (result.events === undefined) throw unanswered();
     return result.events;
+  }
+
+  /** Chooses the entries of a frame and its headers, and notes the user of the calls that it speaks for. */
+  #prepare(exchange: Exchange, current: Headers): [Entry[], Headers, Credentials] {
+    const latest = this.#users.credentialsOf(current);
+    const [batch, headers] = this.operations.batch(this.#frameMax, current);
+    const calls = this.operations.unacceptedCalls;
+    for (const entry of calls) {
+      const own = (entry.madeWith ??= { headers: current, credentials: latest });
+      if (entry.isTried) continue;
+      entry.user = this.#users.recall(own.headers) ?? own.credentials.user;
+      if ((entry.isTried = haveSameTokens(own.headers, headers))) exchange.fresh.push(entry);
+    }
+    const credentials = haveSameTokens(headers, current) ? latest : (calls[0]?.madeWith?.credentials as Credentials);
+    Object.assign(exchange, { headers, current, credentials });
+    return [batch, headers, credentials];
+  }
+
+  /** A proxy that buffers responses holds the receipt back for as long as a stream or a slow call is open. */
+  #awaitReceipt(exchange: Exchange, timeLeft: number, upload: number): void {
+    const delay = Math.min(this.#bufferingTimeout + upload, timeLeft);
+    clearTimeout(exchange.timer);
+    exchange.timer = setTimeout(() => {
+      const isSuspect = !exchange.isBrief && !exchange.isOnSocket && this.#link === undefined;
+      const isRepeatable =
+        this.#home !== undefined || exchange.entries.every(({ task }) => task.request.verb === 'follow');
+      if (delay < timeLeft && !(isSuspect && isRepeatable && this.operations.calls.length > 0))
+        return this.#awaitReceipt(exchange, timeLeft - delay, 0);
+      this.#isBuffered ||= isSuspect;
+      this.#onFailure(exchange, unanswered());
+    }, delay);
   }
 
   /**
@@ -248,6 +304,10 @@ export class Session {
     if (updates.length > 0 && (this.#unconfirmed += size) > this.#window / 4) this.#onChange(true);
     if (error !== undefined) return this.#onFailure(exchange, error);
     if (!isLast) return;
+    if (this.#isBuffered && !exchange.isOnSocket && performance.now() - (exchange.openedAt as number) > POLL.hold / 2) {
+      this.#isBuffered = false;
+      this.#bufferingTimeout *= 2;
+    }
     this.#retire();
     this.#failures = 0;
     const isBusy = exchange.hasUpdates || this.operations.calls.length > 0;
@@ -257,7 +317,7 @@ export class Session {
 
   #onReceipt(exchange: Exchange, { home, user, accepted, retryAfter, window, canUpgrade }: Receipt): void {
     const { operations } = this;
-    const credentials = exchange.credentials as Credentials;
+    const { credentials, headers } = exchange as Required<Exchange>;
     if (this.#link !== undefined) this.#failures = 0;
     this.#retire();
     this.#link = exchange;
@@ -268,8 +328,9 @@ export class Session {
     this.#isRejected = this.#wasLost = false;
     this.#misses = 0;
     exchange.openedAt = performance.now();
-    credentials.user = user;
-    for (const entry of exchange.fresh) entry.user = user;
+    Object.assign(credentials, { user, isRejected: false });
+    this.#users.remember(headers, user);
+    for (const entry of exchange.fresh) if ((entry.isTried = isMadeWith(entry, headers))) entry.user = user;
     for (const id of exchange.closed) operations.closed.delete(id);
     for (const entry of operations.entries.values()) {
       const { task } = entry;
@@ -284,22 +345,28 @@ export class Session {
     if (exchange.isOnSocket) {
       this.#socket.onWorking();
       this.#page.releaseSlot();
-    } else if (canUpgrade && operations.readers.length > 0) this.#socket.prepare(credentials.headers);
+    } else if (canUpgrade && operations.readers.length > 0) this.#socket.prepare(headers);
     this.#onChange(operations.unaccepted.length > 0);
   }
 
   #onLost(exchange: Exchange, isHomeUnknown: boolean): void {
     exchange.unsend?.();
+    const link = this.#link;
+    // The frame may have come from another user than the session's, whose calls have not been tried yet.
+    for (const entry of exchange.fresh) entry.isTried = false;
     // An open response shows that the session still exists, so another request may reach its replica.
-    const isMiss = isHomeUnknown && this.#link !== undefined && ++this.#misses < MISSES_MAX.withSession;
-    if (exchange.isOnSocket || !isMiss) this.#socket.close();
-    if (isMiss) {
+    const isMiss = isHomeUnknown && link !== undefined && ++this.#misses < MISSES_MAX;
+    const isHandover = !isHomeUnknown && link !== undefined && !link.isHandingOver && this.#hasAcceptedCalls;
+    if (exchange.isOnSocket || !(isMiss || isHandover)) this.#socket.close();
+    if (isHandover) {
+      link.isHandingOver = true;
+      this.#wait(HANDOVER, true);
+    }
+    if (isMiss || isHandover) {
       stop(exchange);
       this.#attempt = undefined;
       return this.#onChange(true);
     }
-    // The frame may have come from another user than the session's, whose calls have not been tried yet.
-    for (const entry of exchange.fresh) entry.credentials = entry.user = undefined;
     this.operations.restart();
     this.#reset(true);
     if (this.#wasLost) this.#wait(backoff(this.#failures++));
@@ -322,17 +389,25 @@ export class Session {
       else if (this.#home === undefined) this.operations.restart();
     }
     if (exchange.isOnSocket && this.#attempt === undefined) this.#socket.close();
-    if (failure.code === UNAUTHENTICATED) {
-      this.#isRejected = true;
-      (exchange.credentials as Credentials).isRejected = true;
-    }
+    const isOutdated = exchange.headers !== exchange.current;
+    // A guard may forbid the second use of a nonce.
+    const isReplay = isOutdated && exchange.entries.some(({ mayBeAccepted, task }) => mayBeAccepted || task.isRepeat);
+    const isRejected = failure.code === UNAUTHENTICATED || (isReplay && failure.code === FORBIDDEN);
+    if (isRejected) this.#onRejected(exchange as Required<Exchange>, isLink);
     if (isLink || exchange.isOnSocket || failure.isRetryable) this.#retry(failure);
-    else if (failure.code === UNAUTHENTICATED && !exchange.isRenewed) this.#noteCut();
-    else if (failure.code === NOT_FOUND && failure.isOwn) this.#onMiss();
+    else if (isRejected && (isOutdated || !exchange.isRenewed)) this.#noteCut();
     else if (failure.code === 'TROUPE_WEB_TOO_LARGE' && exchange.entries.length > 1) this.#frameMax /= 4;
     else this.#giveUp(exchange, failure);
     if (this.operations.entries.size === 0) this.operations.closed.clear();
     this.#onChange(false);
+  }
+
+  #onRejected({ headers, current, credentials, isRenewed }: Required<Exchange>, isLink: boolean): void {
+    for (const entry of isLink ? [] : this.operations.unacceptedCalls)
+      if (areSame(headersOf(entry, current), headers)) entry.rejections++;
+    // Headers that have been replaced since need no further renewal.
+    this.#isRejected = headers === current || (!isRenewed && haveSameTokens(headers, current));
+    credentials.isRejected = true;
   }
 
   #retry(failure: RequestFailure): void {
@@ -349,7 +424,9 @@ export class Session {
 
   #giveUp(exchange: Exchange, failure: RequestFailure): void {
     const { operations } = this;
-    const isAboutEntries = exchange.entries.length > 0 && (this.#link !== undefined || failure.kind === 'invalid');
+    const isAboutEntries =
+      exchange.entries.length > 0 &&
+      (this.#link !== undefined || failure.kind === 'invalid' || exchange.headers !== exchange.current);
     // A URL that has worked is not wrong. During a deployment, a proxy may answer with 404 or with a page of its own.
     const isSpared = ({ task, isAccepted }: Entry): boolean =>
       failure.code === NOT_FOUND && (isAccepted || (task as Reader).hasConnected);
@@ -357,11 +434,6 @@ export class Session {
       if (!isSpared(entry)) operations.end(entry, failure);
     this.#isRejected = false;
     this.#retry(lost());
-  }
-
-  #onMiss(): void {
-    if (++this.#misses < (this.#home === undefined ? MISSES_MAX.without : MISSES_MAX.withSession)) return;
-    this.#onUnsupported(this.operations.takeAll());
   }
 
   #noteCut(): void {
@@ -372,9 +444,18 @@ export class Session {
 
   #onPageChange(): void {
     if (!this.#page.isAway) return this.#onChange(true);
-    for (const exchange of [this.#attempt, this.#link]) if (exchange) this.#onFailure(exchange, unanswered());
+    if (this.#link !== undefined) this.#onFailure(this.#link, unanswered());
+    this.#stopWaiting();
     this.#socket.close();
     this.#page.releaseSlot();
+  }
+
+  /** Lets a page that is leaving send its calls now. A request with calls is not aborted, so that `keepalive` applies. */
+  #stopWaiting(): void {
+    const attempt = this.#attempt;
+    if (attempt?.entries.some(({ task }) => task instanceof PendingCall)) attempt.session = undefined;
+    if (attempt !== undefined) this.#onFailure(attempt, unanswered());
+    this.#wait(undefined);
   }
 
   #watch(exchange: Exchange, delay: number, failure: () => RequestFailure): void {
@@ -413,7 +494,10 @@ const OVERLOADED: RequestFailure = {
   message: 'The gateway did not accept the call in time, because too many were sent or waiting. Send less.',
 };
 
-function stop({ controller, timer }: Exchange): void {
+const isMadeWith = ({ madeWith }: Entry, headers: Headers): boolean =>
+  madeWith !== undefined && areSame(madeWith.headers, headers);
+
+function stop({ controller, timer, session }: Exchange): void {
   clearTimeout(timer);
-  controller.abort();
+  if (session !== undefined) controller.abort();
 }

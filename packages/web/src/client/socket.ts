@@ -93,9 +93,7 @@ export class Socket {
     if (this.#matches(headers) && this.#opened?.socket.readyState === 0) return;
     this.close();
     const openedAt = performance.now();
-    // No other header can be part of an upgrade, and the application's guards may need it.
-    const hasOthers = [...headers.keys()].some((name) => name !== 'authorization');
-    if (this.#WebSocket === undefined || hasOthers || openedAt < this.#notBefore) return;
+    if (this.#WebSocket === undefined || !fitsUpgrade(headers) || openedAt < this.#notBefore) return;
     this.#notBefore = openedAt + COOLDOWN;
     const authorization = headers.get('authorization');
     const hex = authorization?.replace(/./gs, (letter) => letter.charCodeAt(0).toString(16).padStart(2, '0'));
@@ -117,7 +115,12 @@ export class Socket {
   #matches(headers: Headers): boolean {
     const opened = this.#opened;
     return (
-      opened?.authorization === headers.get('authorization') && performance.now() - opened.openedAt < SOCKET_AGE_MAX
+      fitsUpgrade(headers) &&
+      opened?.authorization === headers.get('authorization') &&
+      performance.now() - opened.openedAt < SOCKET_AGE_MAX
     );
   }
 }
+
+/** No other header can be part of an upgrade, and the application may need it. */
+const fitsUpgrade = (headers: Headers): boolean => [...headers.keys()].every((name) => name === 'authorization');

@@ -9,8 +9,6 @@ export interface RequestFailure extends Failure {
   readonly cause?: unknown;
   /** The `Retry-After` header, in milliseconds. */
   readonly retryAfter?: number;
-  /** Whether the gateway itself sent it. */
-  readonly isOwn?: true;
 }
 
 /** A JSON body, or the data of server-sent events. */
@@ -19,6 +17,7 @@ export type Result =
   | { readonly failure: RequestFailure };
 
 export const UNAUTHENTICATED = 'TROUPE_WEB_UNAUTHENTICATED';
+export const FORBIDDEN = 'TROUPE_WEB_FORBIDDEN';
 export const NOT_FOUND = 'TROUPE_WEB_NOT_FOUND';
 
 /** Only Node.js reports that a connection was never made. */
@@ -48,7 +47,9 @@ export class Transport {
     const { headers } = this.#options;
     let given: Record<string, string> | undefined;
     try {
-      given = typeof headers === 'function' ? await headers({ isRejected }) : headers;
+      const result = typeof headers === 'function' ? headers({ isRejected }) : headers;
+      // An object is copied before the caller can change it.
+      given = typeof result?.then === 'function' ? await result : (result as typeof given);
     } catch (cause) {
       throw noCredentials(cause);
     }
@@ -155,7 +156,7 @@ export const unanswered = (cause?: unknown): RequestFailure => ({
 const FOREIGN: Readonly<Record<number, Pick<Failure, 'code' | 'kind'>>> = {
   200: { code: NOT_FOUND, kind: 'failed' },
   401: { code: UNAUTHENTICATED, kind: 'failed' },
-  403: { code: 'TROUPE_WEB_FORBIDDEN', kind: 'failed' },
+  403: { code: FORBIDDEN, kind: 'failed' },
   404: { code: NOT_FOUND, kind: 'failed' },
   413: { code: 'TROUPE_WEB_TOO_LARGE', kind: 'invalid' },
 };
@@ -164,7 +165,7 @@ function failureOf({ status, headers }: Response, body: unknown): RequestFailure
   const header = headers.get('retry-after') ?? '';
   const retryAfter = Number(header) * 1_000 || Date.parse(header) - Date.now() || 0;
   const data = (body as { data?: Failure } | undefined)?.data;
-  if (data?.kind !== undefined) return { ...data, retryAfter, isOwn: true };
+  if (data?.kind !== undefined) return { ...data, retryAfter };
   if (status === 408 || status === 429) return { ...unreachable(), retryAfter };
   if (status >= 500) return { ...unanswered(), retryAfter };
   return {

@@ -6,26 +6,34 @@
 import type { ClientOptions, FollowOptions } from '../options.ts';
 import type { PendingCall } from '../pending-call.ts';
 import { Reader, type Source } from '../reader.ts';
-import { contexts, identityOf } from '../scopes.ts';
-import { Transport } from '../transport.ts';
-import type { Connection } from './connection.ts';
-import { Gateway03 } from './gateway-0.3.ts';
+import { contexts, type RunInContext } from '../scopes.ts';
+import {
+  backoff,
+  decode,
+  lost,
+  type RequestFailure,
+  type Result,
+  serializer,
+  Transport,
+  UNAUTHENTICATED,
+} from '../transport.ts';
+import { identityOf } from '../users.ts';
+import { Connection } from './connection.ts';
 
 export class PlainRequests implements Source {
   readonly #transport: Transport;
-  readonly #gateway: Gateway03;
+  readonly #shared = this.#connect();
   readonly #hasFunction: boolean;
   /** The connections of follows, by the identity of their headers. */
   readonly #connections = new Map<string | undefined, Connection>();
 
   constructor(options: ClientOptions) {
     this.#transport = new Transport(options);
-    this.#gateway = new Gateway03(this.#transport);
     this.#hasFunction = typeof options.headers === 'function';
   }
 
   call(call: PendingCall): void {
-    void this.#gateway.send(call);
+    void this.#send(call);
   }
 
   read(request: Reader['request'], options: FollowOptions): Reader {
@@ -34,7 +42,7 @@ export class PlainRequests implements Source {
 
   add(reader: Reader): void {
     if (contexts && this.#hasFunction && reader.request.verb === 'follow') return void this.#addByHeaders(reader);
-    reader.source = this.#gateway.connectionFor(reader);
+    reader.source = reader.request.verb === 'follow' ? this.#shared : this.#connect();
     reader.source.add(reader);
   }
 
@@ -48,9 +56,64 @@ export class PlainRequests implements Source {
     const identity = await this.#transport.headers(false).then(identityOf, () => undefined);
     if (isRemoved) return;
     for (const [each, { isIdle }] of this.#connections) if (isIdle) this.#connections.delete(each);
-    const connection = this.#connections.get(identity) ?? this.#gateway.connect(contexts?.snapshot());
+    const connection = this.#connections.get(identity) ?? this.#connect(contexts?.snapshot());
     if (identity !== undefined) this.#connections.set(identity, connection);
     reader.source = connection;
     connection.add(reader);
+  }
+
+  /** @param context The async context of its requests. */
+  #connect(context: RunInContext = (work) => work()): Connection {
+    return new Connection((...args) => context(() => this.#post('subscribe', ...args)));
+  }
+
+  /** Sends a call immediately, and repeats it until it is settled. Never rejects. */
+  async #send(call: PendingCall): Promise<void> {
+    const { group, name, key, input, requestId } = call.request;
+    const stop = new AbortController();
+    const settled = call.result.catch(() => {});
+    call.onSettled = () => stop.abort();
+    for (let failures = 0; !call.isSettled; failures++) {
+      if (call.timeLeft <= 0) return call.expire();
+      const isRejected = call.lastFailure?.code === UNAUTHENTICATED;
+      const request = { key, input: decode(JSON.parse(input))[0], requestId, isRepeat: call.isRepeat };
+      const result = await Promise.race([
+        this.#post(`ask/${group}/${name}`, request, stop.signal, isRejected, () => (call.isSent = true)),
+        settled,
+      ]);
+      if (call.isSettled) return;
+      const { failure, body } = result as { failure?: RequestFailure; body?: [unknown] };
+      if (failure === undefined) return call.resolve(body?.[0]);
+      call.isSent = false;
+      call.isRepeat ||= failure.kind === 'outcome-unknown';
+      call.lastFailure = failure;
+      if (failure.code === UNAUTHENTICATED && !isRejected) continue;
+      if (!failure.isRetryable) return call.reject(failure);
+      let timer: ReturnType<typeof setTimeout> | undefined;
+      await Promise.race([
+        new Promise((resolve) => (timer = setTimeout(resolve, backoff(failures, failure)))),
+        settled,
+      ]);
+      clearTimeout(timer);
+    }
+  }
+
+  async #post(
+    path: string,
+    input: unknown,
+    signal: AbortSignal,
+    isRejected: boolean,
+    onSend?: () => void,
+  ): Promise<Result> {
+    const [json, meta] = serializer.serialize(input);
+    return await this.#transport.headers(isRejected).then(
+      (headers) => {
+        // A replaced `fetch` may ignore the signal.
+        if (signal.aborted) return { failure: lost() };
+        onSend?.();
+        return this.#transport.post(path, JSON.stringify({ json, meta }), headers, signal);
+      },
+      (failure: RequestFailure) => ({ failure }),
+    );
   }
 }
