@@ -37,7 +37,7 @@ it.skipIf(!hasCommit(RELEASE) || !hasNatsServer())(
       ] as const) {
         const user = `${home.name} ${round}`;
         let [target, receipts] = [home, 0];
-        const { ask, follow } = createClient<typeof gateway>({
+        const { counter } = createClient<typeof gateway>({
           defaults: '0.4',
           url: `http://${other.address}/api`,
           headers: { authorization: user },
@@ -49,11 +49,13 @@ it.skipIf(!hasCommit(RELEASE) || !hasNatsServer())(
               this.on('message', (data) => String(data).includes('receipt') && receipts++);
             }
           },
-        }).counter(home.name);
+        });
         const ticks: number[] = [];
-        const reading = Array.fromAsync(follow.ticks(), (tick) => ticks.push(tick)).catch(({ code }) => code);
+        const reading = Array.fromAsync(counter(home.name).follow.ticks(), (tick) => ticks.push(tick)).catch(
+          ({ code }) => code,
+        );
         await until(() => receipts > 0, 'the session to move to a socket of the other replica');
-        expect(await ask.add()).toBe(round + 1);
+        expect(await counter(`${home.name}-adder`).ask.add()).toBe(round + 1);
         const { length } = ticks;
         await until(() => ticks.length > length, 'a tick through the other replica');
         target = newer;

@@ -44,6 +44,9 @@ export interface UntypedRef {
 /** Represents any handler's name. */
 export type Handler = 'handler';
 
+/** Removes the module's URL from the `action` of an actor's route, because it can differ in another process. */
+export const withoutModule = (action = ''): string => action.replace(/^\["actor\/[^#]*/, '');
+
 export function actorRoutes(system: System, definition: AnyDefinition, authorize: unknown): object {
   if (typeof definition?.key !== 'string') throw optionInvalid('the definition', 'one made by defineActor', definition);
   const target = `actor/${definition.key}`;

@@ -43,7 +43,8 @@ export const SessionHome: Definition<[id: string], { id: string }, Protocol> = d
     on: {
       attach: ({ id }, args: Parameters<Home['attach']>, ctx): Attached | undefined =>
         sessionsOf(id, ctx)?.attach(...args),
-      admit: ({ id }, args: readonly [Address, number, Admission], ctx): void => sessionsOf(id, ctx)?.admit(...args),
+      admit: ({ id }, args: readonly [Address, number, Admission], ctx): void =>
+        sessionsOf(id, ctx)?.admit(...args, true),
       read({ id }, address: Address, ctx): Batch | undefined {
         const reply = deferReply(ctx);
         void Promise.resolve(sessionsOf(id, ctx)?.read(address)).then((batch) => reply?.reply(batch));

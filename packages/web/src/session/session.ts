@@ -9,6 +9,7 @@ import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
 import { type Failure, type Frame, HEARTBEAT, type Item, type Operation } from '../contract.ts';
 import { gap, notFound, stopping, unauthenticated, webError } from '../errors.ts';
+import { withoutModule } from '../routes/actor.ts';
 import type { Admitted, CallRoute, RouteTable, StreamRoute } from '../routes/route.ts';
 import type { Calls } from '../server/calls.ts';
 import { failureOf } from '../server/failures.ts';
@@ -148,14 +149,15 @@ export class Session {
     return { link: outbox.link, accepted: this.#accepted, retryAfter, window: WINDOW.value, hasStreams, unchecked };
   }
 
-  admit(link: number, id: number, admission: Admission): void {
+  admit(link: number, id: number, admission: Admission, isRemote: boolean): void {
     const entry = this.#entries.get(id);
     const grantor = entry?.permission.checkerOn(link);
     if (entry === undefined || grantor === undefined) return;
     if (admission.failure !== undefined) return this.#deny(entry, admission.failure);
     const { action, payload, expiresAt } = admission;
     const { host, table } = this.#surroundings;
-    if (action !== table.get(entry.operation.group)?.get(entry.operation.name)?.action)
+    const own = table.get(entry.operation.group)?.get(entry.operation.name)?.action;
+    if (isRemote ? withoutModule(action) !== withoutModule(own) : action !== own)
       return this.#deny(entry, this.#failure(notFound()));
     // The payload can depend on the user's credentials. The client opens the stream again with the new one.
     if (entry.payload !== undefined && !isDeepStrictEqual(entry.payload[0], payload))

@@ -63,8 +63,8 @@ export class Sessions implements Home {
     return session.attach(frame, grantor);
   }
 
-  admit(address: Address, id: number, admission: Admission): void {
-    this.sessionOf(address)?.admit(address.link, id, admission);
+  admit(address: Address, id: number, admission: Admission, isRemote = false): void {
+    this.sessionOf(address)?.admit(address.link, id, admission, isRemote);
   }
 
   read(address: Address): Promise<Batch> | undefined {
