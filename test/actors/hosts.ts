@@ -68,7 +68,13 @@ export function onEveryHost(title: string, options: CreateOptions, suite: (stage
     stage.count = (counter) => [...stage.system.counters().values()].reduce((sum, node) => sum + node[counter], 0);
     beforeAll(async () => {
       const logger = { ...SILENT, warn: (_fields: unknown, text?: string) => void stage.warnings.push(text) };
-      stage.system = await createSystem({ logger, handleSigterm: false, ...options, nodes: host.nodes });
+      stage.system = await createSystem({
+        defaults: '0.4',
+        logger,
+        handleSigterm: false,
+        ...options,
+        nodes: host.nodes,
+      });
       stage.journal = await stage.system.spawn(Journal, undefined, { node: 'main' });
       stage.system.onEvent((event) => stage.events.push(event));
     });

@@ -24,7 +24,7 @@ type Redeliver = NonNullable<NodeOptions['redeliver']>;
 
 async function onThreads(scenario: Scenario, redeliver: Redeliver, count = 1): Promise<unknown> {
   const nodes = Array.from({ length: count }, (_, at) => ({ name: `n${at + 1}`, redeliver }));
-  await using system = await createSystem({ nodes, logger: SILENT, handleSigterm: false });
+  await using system = await createSystem({ defaults: '0.4', nodes, logger: SILENT, handleSigterm: false });
   const sleep = (milliseconds: number) => new Promise<void>((resolve) => setTimeout(resolve, milliseconds));
   const hang = async (node: string, milliseconds: number) => {
     const worker = await system.spawn(Worker, undefined, { node });
@@ -41,7 +41,7 @@ async function simulated(scenario: Scenario, redeliver: Redeliver, nodes = 1, ch
   const simulation = defineActorSimulation({
     name: 'scenario',
     nodes,
-    options: { redeliver },
+    options: { defaults: '0.4', redeliver },
     faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
     run: async (system, { sleep, pause, crash }) => {
       hand.end = () => crash('n1');
@@ -253,7 +253,7 @@ it('an unresponsive node is waited for once, not once per child', async () => {
   const simulation = defineActorSimulation({
     name: 'silent',
     safetyTicks: 120_000,
-    options: { hangTimeout: false },
+    options: { defaults: '0.4', hangTimeout: false },
     nodes: 1,
     faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
     run: async (system, { sleep, pause }) => {

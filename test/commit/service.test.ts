@@ -12,7 +12,7 @@ import { until } from '../until.ts';
 
 const inline = { nodes: ['main'], storage: 'memory' } as const;
 const patiently = { timeout: 120_000 };
-const quiet = { logLevel: 'fatal' } as const;
+const quiet = { defaults: '0.4', logLevel: 'fatal' } as const;
 const hooks: string[] = [];
 
 export const Stock = commit.defineParticipant(import.meta, 'Stock', {
@@ -119,6 +119,7 @@ it('keeps participants and the store on the simulated disk', async () => {
   const simulation = defineActorSimulation({
     name: 'durable-transactions',
     nodes: 1,
+    options: { defaults: '0.4' },
     faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
     livenessTicks: 120_000,
     async run(system, world) {

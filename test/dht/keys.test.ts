@@ -73,7 +73,11 @@ describe('listing keys', () => {
 });
 
 it('lists and reads values that together exceed the size of a message', async () => {
-  await using system = await createSystem({ nodes: [{ name: 'n1', hangTimeout: false }], logLevel: 'fatal' });
+  await using system = await createSystem({
+    defaults: '0.4',
+    nodes: [{ name: 'n1', hangTimeout: false }],
+    logLevel: 'fatal',
+  });
   await using store = await start<string>(system, { nodes: ['n1'], quorumTimeout: 60_000 });
   const keys = keysOf(40).sort();
   for (const key of keys) await store.put(key, key.padEnd(VALUE_LENGTH_MAX));
@@ -82,11 +86,11 @@ it('lists and reads values that together exceed the size of a message', async ()
 }, 120_000);
 
 it('restores the keys of a store in memory from a system snapshot', async () => {
-  await using first = await createSystem({ nodes: 'inline', logLevel: 'fatal' });
+  await using first = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'fatal' });
   await using store = await start(first, { nodes: { a: 'main', b: 'main', c: 'main' }, partitions: 16 });
   await store.put('key', 'old');
   const restore = await first.snapshot({ whenIdle: true });
-  await using second = await createSystem({ nodes: 'inline', logLevel: 'fatal', restore });
+  await using second = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'fatal', restore });
   await using restored = await attach(second);
   expect(await restored.get('key')).toBe('old');
   await restored.put('key', 'new');

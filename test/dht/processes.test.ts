@@ -13,7 +13,10 @@ const processes = ['a', 'b', 'c'] as const;
 const ALL = { r: 3, level: 'read-your-writes' } as const;
 
 async function open(process: string, listed: readonly string[] = processes): Promise<DhtStore> {
-  const system = await createSystem({ cluster: nats({ servers: '127.0.0.1:4222', name: 'shop', process }) });
+  const system = await createSystem({
+    defaults: '0.4',
+    cluster: nats({ servers: '127.0.0.1:4222', name: 'shop', process }),
+  });
   return await start(system, {
     processes: listed,
     partitions: 4,

@@ -98,7 +98,7 @@ describe('tells that do not fit in the record', () => {
     [1, 5_000_000],
     [68, 4_000_000],
   ])('fail their handler under troupe/durable, with %i of %i bytes', async (count, bytes) => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     await durable.start(system, { entities: [Reader, Writer], storage: 'memory' });
     const writer = system.entity(Writer, 'w');
     await expect(writer.ask.send({ pages: range(count), bytes })).rejects.toMatchObject({

@@ -17,6 +17,7 @@ async function hosts(ofA: (typeof Common)[], fault: () => unknown) {
   const database = await openEntityStore(undefined as never, 'memory');
   async function main({ name, sleep }: SimulatedProcess) {
     const system = await createSystem({
+      defaults: '0.4',
       nodes: 'inline',
       cluster: nats({ servers: 'nats.invalid', name: 'shop', process: name }),
     });

@@ -385,7 +385,7 @@ describe('failures of the store', () => {
   });
 
   it('can be started again after the store was down', async () => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     const store = Object.assign(await newDisk(), { isDown: true });
     await expect(startEntities(system, { entities: ALL, store })).rejects.toMatchObject(UNAVAILABLE);
     store.isDown = false;
@@ -436,7 +436,7 @@ describe('bad input', () => {
   });
 
   it('rejects calls before the start, and calls to a definition that was not listed', async () => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     const NOT_STARTED = withCode('TROUPE_ENTITY_NOT_STARTED');
     await expect(system.entity(Counter, 'a').ask.get()).rejects.toMatchObject(NOT_STARTED);
     await startEntities(system, { entities: [Counter], store: 'memory' });
@@ -455,7 +455,7 @@ describe('bad input', () => {
     { handoffTimeout: -1 },
     { unknown: 1 },
   ])('rejects invalid options of startEntities (%#)', async (options) => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     await expect(startEntities(system, { entities: ALL, store: 'memory', ...options })).rejects.toMatchObject(INVALID);
   });
 

@@ -31,7 +31,7 @@ const Slow = saga.defineSaga(
 );
 
 async function setUp(defaults: DefaultsRelease | undefined) {
-  const kit = await start([Shop, Buyer], defaults && { defaults });
+  const kit = await start([Shop, Buyer], { defaults });
   const [shop, clerk] = [kit.system.entity(Shop, 'shop'), await kit.system.spawn(Clerk)];
   return {
     ...kit,

@@ -265,7 +265,7 @@ describe('a cached ref', () => {
   it.each(['run', 'other'] as const)(
     'fails a second handler (%s) under troupe/durable, which would lose its tell',
     async (kind) => {
-      await using system = testSystem();
+      await using system = testSystem({ defaults: '0.4' });
       await durable.start(system, { entities: [Shop, Buyer], storage: 'memory' });
       const run = (key: string) => watch(system.entity(Buyer, key).ask.run(system.entity(Shop, 'shop')));
       script = buy;

@@ -15,6 +15,7 @@ describe.skipIf(!hasPostgres)('a second system without a cluster (needs PostgreS
     const [ignore, warn] = [() => {}, (_: unknown, text?: string) => void warnings.push(text)];
     const logger: Logger = { trace: ignore, debug: ignore, info: ignore, warn, error: warn, fatal: warn };
     const system = await createSystem({
+      defaults: '0.4',
       logger,
       handleSigterm: false,
       askTimeout: 60_000,

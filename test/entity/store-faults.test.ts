@@ -99,7 +99,7 @@ it.each(['open', 'add'] as const)('reloads and reports a lost commit at the next
 });
 
 it('accepts the messages of a new store whose numbers are lower, also after marks were dropped', async () => {
-  await using system = testSystem();
+  await using system = testSystem({ defaults: '0.4' });
   const queues = await queue.start(system, { queues: [Mail], storage: 'memory' });
   for (const storage of ['memory', await newDisk(), { ...(await newDisk()), storeId: 'second' }] as const) {
     const entities = await startEntities(system, { entities: [Stock], storage });

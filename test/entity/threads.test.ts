@@ -11,7 +11,13 @@ const KEYS = Array.from({ length: 40 }, (_, index) => `user:${index}`);
 it('keeps the order of calls while nodes come and go, and their state through a kill and a restart', async () => {
   const directory = testDirectory();
   const start = async () => {
-    const system = await createSystem({ nodes: 1, askTimeout: 60_000, logLevel: 'error', handleSigterm: false });
+    const system = await createSystem({
+      defaults: '0.4',
+      nodes: 1,
+      askTimeout: 60_000,
+      logLevel: 'error',
+      handleSigterm: false,
+    });
     return { system, entities: await startEntities(system, { entities: [Counter], store: { directory } }) };
   };
   const first = await start();
@@ -51,7 +57,13 @@ it('keeps the order of calls while nodes come and go, and their state through a 
 });
 
 it('starts again after a node could not load a definition, and saves and loads many large states together', async () => {
-  await using system = await createSystem({ nodes: 1, askTimeout: 60_000, logLevel: 'error', handleSigterm: false });
+  await using system = await createSystem({
+    defaults: '0.4',
+    nodes: 1,
+    askTimeout: 60_000,
+    logLevel: 'error',
+    handleSigterm: false,
+  });
   const url = import.meta.resolve('./fixtures/counter.ts');
   const Missing = defineEntity({ url }, 'Missing', { init: () => ({}), on: {} });
   await expect(startEntities(system, { entities: [Missing], store: 'memory' })).rejects.toMatchObject({

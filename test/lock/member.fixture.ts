@@ -6,7 +6,11 @@ import { nats } from 'troupe/nats';
 
 const { name, servers, processes, directory } = JSON.parse(process.argv[2] as string);
 process.on('disconnect', () => process.exit());
-const system = await createSystem({ cluster: nats({ servers, name: 'locks', process: name }), logLevel: 'fatal' });
+const system = await createSystem({
+  defaults: '0.4',
+  cluster: nats({ servers, name: 'locks', process: name }),
+  logLevel: 'fatal',
+});
 const storage = { directory: join(directory, name) };
 const locks = await lock.start(system, { processes, storage, requestTimeout: 60_000 });
 process.on('message', async ({ key, ttl }: { key: string; ttl: number }) => {

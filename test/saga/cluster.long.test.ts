@@ -32,7 +32,13 @@ describe.skipIf(!hasNatsServer())('sagas in a cluster (needs nats-server)', () =
     });
     await Promise.all(ready);
     const cluster = nats({ servers: broker.urls, name: 'sagas', process: 'client' });
-    await using system = await createSystem({ cluster, definitions: [], logLevel: 'fatal', handleSigterm: false });
+    await using system = await createSystem({
+      defaults: '0.4',
+      cluster,
+      definitions: [],
+      logLevel: 'fatal',
+      handleSigterm: false,
+    });
     const sagas = await attach(system, { saga: Recorded });
 
     const statuses = new Map<string, string>();

@@ -7,7 +7,7 @@ import { Changed, Order, Patient, script } from './fixtures/scripted.ts';
 beforeEach(() => void Object.assign(script, { calls: [], behaviours: {} }));
 
 async function running(options: { unfinishedMax?: number; finishedMax?: number } = {}) {
-  const system = testSystem();
+  const system = testSystem({ defaults: '0.4' });
   onTestFinished(() => system[Symbol.asyncDispose]());
   const sagas = await start(system, { saga: Order, storage: 'memory', ...options });
   /** Runs a saga for a minute of virtual time. */
@@ -162,7 +162,7 @@ describe('a saga', () => {
   });
 
   it('completes a step with unlimited attempts whose result cannot be stored', async () => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     const sagas = await start(system, { saga: Patient, storage: 'memory' });
     script.behaviours['notify'] = () => new Response('ok');
     const { status, steps, results } = await sagas.run(1);

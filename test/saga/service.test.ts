@@ -10,7 +10,7 @@ import { testDirectory } from '../directories.ts';
 import { Changed, Order, script } from './fixtures/scripted.ts';
 
 const INVALID = { code: 'TROUPE_OPTION_INVALID' };
-const quiet = { logLevel: 'fatal' } as const;
+const quiet = { defaults: '0.4', logLevel: 'fatal' } as const;
 
 let whenStopped = async (): Promise<unknown> => undefined;
 export const Stopper = defineActor(import.meta, 'Stopper', {
@@ -70,7 +70,7 @@ describe('a step that fails during a shutdown', () => {
 
 describe('attaching to sagas', () => {
   it('rejects another definition, also from a cached handle after the service was replaced', async () => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     const name = 'orders';
     const first = await start(system, { saga: Order, name, storage: 'memory' });
     const cached = await connect(system, { saga: Order, name });
@@ -85,7 +85,7 @@ describe('attaching to sagas', () => {
   });
 
   it('says whether a call that ended early can have had an effect', async () => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     const service = await start(system, { saga: Order, storage: 'memory' });
     const sagas = await attach(system, { saga: Order });
     script.behaviours['reserve'] = ({ ctx }) => ctx.sleep(900);
@@ -133,6 +133,7 @@ describe('the directory of a saga log', () => {
       const simulation = defineActorSimulation({
         name: 'durable-saga',
         nodes: 1,
+        options: { defaults: '0.4' },
         faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
         livenessTicks: 120_000,
         async run(system, world) {

@@ -65,6 +65,7 @@ function operatorsDirectory() {
 async function newSystem(options: CreateOptions = {}) {
   const logs: Logged[] = [];
   const system = await createSystem({
+    defaults: '0.4',
     logger: recordingLogger(logs),
     handleSigterm: false,
     askTimeout: 60_000,
@@ -147,7 +148,13 @@ describe('on another thread', () => {
   // The services share the thread, which takes much longer to load them than to test one.
   let system: System;
   beforeAll(async () => {
-    system = await createSystem({ nodes: 1, logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 });
+    system = await createSystem({
+      defaults: '0.4',
+      nodes: 1,
+      logLevel: 'fatal',
+      handleSigterm: false,
+      askTimeout: 60_000,
+    });
     return () => system[Symbol.asyncDispose]();
   });
 

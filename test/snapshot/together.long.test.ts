@@ -34,7 +34,7 @@ describe.each(CASES)('a snapshot of a system %s', (_what, options) => {
       expect(found).toBeGreaterThan(0);
       expect(await settle(system, branches)).toBe(TOTAL);
     }
-    await using again = await createSystem({ ...options, restore: decodeSnapshot(bytes) });
+    await using again = await createSystem({ defaults: '0.4', ...options, restore: decodeSnapshot(bytes) });
     const branches = await Promise.all(Array.from({ length: BRANCHES }, (_, at) => again.whereis(`b${at}`)));
     expect(await settle(again, branches as never)).toBe(TOTAL);
   });

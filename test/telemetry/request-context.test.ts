@@ -57,7 +57,11 @@ onEveryHost('the request context with a logical clock', { clock: 'vector', trace
 });
 
 it('the request context reaches a node with redelivery, also after the node restarts', async () => {
-  await using system = await createSystem({ nodes: [{ name: 'n1', redeliver: 'begun' }], logLevel: 'fatal' });
+  await using system = await createSystem({
+    defaults: '0.4',
+    nodes: [{ name: 'n1', redeliver: 'begun' }],
+    logLevel: 'fatal',
+  });
   await using _telemetry = await instrument(system);
   const service = await system.spawn(Service, undefined, { node: 'n1' });
   as('ann', () => service.tell.note('held'));
@@ -68,7 +72,7 @@ it('the request context reaches a node with redelivery, also after the node rest
 });
 
 it('the request context travels only while the system is instrumented', async () => {
-  await using system = await createSystem();
+  await using system = await createSystem({ defaults: '0.4' });
   const service = await system.spawn(Service);
   const seen = () => as('ann', () => service.ask.id());
   expect(await seen()).toBeUndefined();

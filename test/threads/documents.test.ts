@@ -6,7 +6,13 @@ import { startEntities } from 'troupe/entity';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Archive, convert, Folder, Printer } from './fixtures/documents.ts';
 
-const OPTIONS = { compute: { threads: 1 }, askTimeout: 50_000, logLevel: 'fatal', handleSigterm: false } as const;
+const OPTIONS = {
+  defaults: '0.4',
+  compute: { threads: 1 },
+  askTimeout: 50_000,
+  logLevel: 'fatal',
+  handleSigterm: false,
+} as const;
 const PAGE = 'x'.repeat(20_000);
 
 describe('on a worker', { timeout: 60_000 }, () => {

@@ -20,6 +20,7 @@ describe('troupe cluster', { timeout: 60_000 }, () => {
       vi.stubEnv('DATABASE_URL', connectionString);
       onTestFinished(() => void vi.unstubAllEnvs());
       await using system = await createSystem({
+        defaults: '0.4',
         cluster: postgres({ connectionString, name: 'shop', process: 'a' }),
         logLevel: 'fatal',
       });
@@ -57,6 +58,7 @@ describe('troupe cluster', { timeout: 60_000 }, () => {
       await using broker = await startNats();
       const args = ['cluster', 'status', '--name', 'shop', '--servers', broker.urls.join()];
       await using system = await createSystem({
+        defaults: '0.4',
         cluster: nats({ servers: broker.urls, name: 'shop', process: 'a', version: '1.2' }),
       });
       system.cluster.announce({
@@ -92,7 +94,11 @@ store  raft      a       a        role=lead?er
       await using broker = await startNats();
       const args = ['cluster', 'status', '--name', 'shop', '--servers', broker.urls.join()];
       const join = (process: string) =>
-        createSystem({ cluster: nats({ servers: broker.urls, name: 'shop', process }), logLevel: 'fatal' });
+        createSystem({
+          defaults: '0.4',
+          cluster: nats({ servers: broker.urls, name: 'shop', process }),
+          logLevel: 'fatal',
+        });
       await using a = await join('a');
       await using b = await join('b');
       const options = { machine: Store, processes: ['a', 'b'], storage: 'memory' } as const;

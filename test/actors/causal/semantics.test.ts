@@ -8,7 +8,13 @@ import { SILENT } from '../hosts.ts';
 
 describe('with a clock and a trace, a full mailbox', () => {
   const start = async () => {
-    const system = await createSystem({ clock: 'lamport', trace: true, logger: SILENT, handleSigterm: false });
+    const system = await createSystem({
+      defaults: '0.4',
+      clock: 'lamport',
+      trace: true,
+      logger: SILENT,
+      handleSigterm: false,
+    });
     const actor = await system.spawn(Bounded);
     const work = new AbortController();
     actor.ask.busy(60_000, { signal: work.signal }).catch(() => {});

@@ -59,7 +59,11 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
       keys: join(folder, `keys-${name}`),
     }));
     await members.start(...processes);
-    await using system = await createSystem({ cluster: nats(settings('pbft', 'client')), logLevel: 'fatal' });
+    await using system = await createSystem({
+      defaults: '0.4',
+      cluster: nats(settings('pbft', 'client')),
+      logLevel: 'fatal',
+    });
     await using handle = await pbft.attach(system, { machine: Ledger, keys: keysOf('client') });
     using store = new pbft.KeyValueStore(handle);
 
@@ -82,7 +86,11 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
       directory: join(folder, name),
     }));
     await members.start('a', 'b', 'c');
-    await using system = await createSystem({ cluster: nats(settings('dht', 'client')), logLevel: 'fatal' });
+    await using system = await createSystem({
+      defaults: '0.4',
+      cluster: nats(settings('dht', 'client')),
+      logLevel: 'fatal',
+    });
     const store = await dht.attach<number>(system);
     const keys = ['strong', ...Array.from({ length: 50 }, (_, n) => `k${n}`)];
     const putAll = (value: number) => eventually(() => Promise.all(keys.map((key) => store.put(key, value))));

@@ -113,7 +113,7 @@ const ThrowingHooks = defineActor(import.meta, 'ThrowingHooks', {
 });
 
 async function stage() {
-  const system = testSystem({ supervision: { intensity: 100 } });
+  const system = testSystem({ defaults: '0.4', supervision: { intensity: 100 } });
   const listener = await system.spawn(Listener);
   const subject = await system.spawn(Subject, listener);
   return { system, listener, subject, [Symbol.asyncDispose]: () => system[Symbol.asyncDispose]() };
@@ -224,7 +224,7 @@ describe('work left running by an incarnation', () => {
 });
 
 it('a signal that is queued when its actor stops is removed from the signals gauge', async () => {
-  await using system = testSystem();
+  await using system = testSystem({ defaults: '0.4' });
   const Watcher = defineActor(import.meta, 'Watcher', {
     init: () => ({}),
     signals: { down() {} },
@@ -266,7 +266,7 @@ describe('an actor that is told to stop', () => {
     },
   });
   const stopped = async (pause: number, isBusy = false): Promise<number> => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     const tidy = await system.spawn(Tidy, pause, { shutdown: 100 });
     if (isBusy) tidy.tell.tryAgain();
     await system.settle();
@@ -305,7 +305,7 @@ describe('an actor that stops itself', () => {
 });
 
 it('an actor that calls stop and then fails is restarted once, and the stop request is forgotten', async () => {
-  await using system = testSystem();
+  await using system = testSystem({ defaults: '0.4' });
   const Torn = defineActor(import.meta, 'Torn', {
     init: () => ({}),
     on: {
@@ -400,7 +400,7 @@ const Patient = defineActor(import.meta, 'Patient', {
 
 describe('a handler that waits indefinitely', () => {
   const waiting = async () => {
-    const system = testSystem();
+    const system = testSystem({ defaults: '0.4' });
     const source = await system.spawn(Patient);
     const full = await system.spawn(Patient);
     full.tell.waitForRoutees();
@@ -548,7 +548,7 @@ it.each(['call', 'callLater'] as const)(
   async (kind) => {
     heard = [];
     settle = Promise.withResolvers();
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     const caller = await system.spawn(Caller, await system.spawn(Ear));
     caller.tell[kind]();
     await system.advance(10);
@@ -564,7 +564,7 @@ it.each(['call', 'callLater'] as const)(
 
 describe('an application listener', () => {
   it('that stops the actor that triggered it waits for the running handler', async () => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     const Speaker = defineActor(import.meta, 'Speaker', {
       init: () => ({ hasSpoken: false }),
       on: {
@@ -585,7 +585,7 @@ describe('an application listener', () => {
   });
 
   it('that stops an actor before its first await cancels the asks made so far', async () => {
-    await using system = testSystem();
+    await using system = testSystem({ defaults: '0.4' });
     const Asker = defineActor(import.meta, 'Asker', {
       init: (whom: Ref<{ hang(): never }>) => ({ whom }),
       on: {

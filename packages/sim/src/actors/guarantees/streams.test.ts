@@ -11,6 +11,7 @@ const SEEDS = 20;
 const cancelling = defineActorSimulation({
   name: 'cancelled-readers',
   nodes: 2,
+  options: { defaults: '0.4' },
   faults: { processes: { crashes: () => 0 } },
   observed: () => ({ summed: 0, cancelled: 0, open: [] as readonly string[] }),
   run: async (system, world) => {
