@@ -1,4 +1,9 @@
-/** `npm test`: every test file except `*.long.test.ts`. */
+/** Every test file except `*.long.test.ts`. `scripts/test.ts` narrows them to the tier in `TROUPE_TIER`. */
 import { testConfig } from './scripts/test-config.ts';
+import { listTests } from './scripts/test-tiers.ts';
 
-export default testConfig('*.test.ts', ['**/*.long.test.ts']);
+const tier = process.env['TROUPE_TIER'];
+
+export default testConfig(
+  tier === 'quick' || tier === 'integration' ? listTests(tier) : listTests('quick', 'integration'),
+);

@@ -6,8 +6,6 @@ export default {
   test: {
     watch: false,
     include: ['test/toolchains/*.toolchain.ts'],
-    // These download large tools.
-    exclude: process.env['TROUPE_LONG'] === 'short' ? ['test/toolchains/{jest,runtimes}.toolchain.ts'] : [],
     globalSetup: ['test/toolchains/install.setup.ts'],
     maxWorkers: 2,
     testTimeout: 600_000,

@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { checkShares } from './ci/shares.ts';
 import { DEFAULTS_PAGE_PATH, renderDefaultsPage } from './defaults-page.ts';
 import { checkExamples } from './docstring-examples.ts';
 import { checkDocstrings } from './docstrings.ts';
@@ -17,6 +18,7 @@ import { checkPublicApi } from './public-api.ts';
 import { checkSignatures } from './signatures.ts';
 import { checkSnippets } from './snippets.ts';
 import { checkTestLayout } from './test-layout.ts';
+import { checkTiers, listTests } from './test-tiers.ts';
 import {
   type Manifest,
   ROOT,
@@ -51,7 +53,7 @@ export const CHECKS: readonly Check[] = [
   },
   { name: 'format', commands: [['biome', 'check', '--error-on-warnings', '.']] },
   { name: 'layering', find: findLayering },
-  { name: 'test-layout', find: () => checkTestLayout(readCommitted(), readPackageIds()) },
+  { name: 'test-layout', find: findMisplacedTests },
   { name: 'manifests', find: findManifests },
   { name: 'errors', find: findErrors },
   { name: 'defaults', find: findStaleDefaults },
@@ -61,7 +63,7 @@ export const CHECKS: readonly Check[] = [
   { name: 'api', find: findUnusedApi },
   { name: 'links', find: () => checkLinks(readUtf8()) },
   { name: 'hygiene', find: () => checkHygiene(readCommitted()) },
-  { name: 'tests', commands: [['vitest', 'run']] },
+  { name: 'tests', commands: [['node', 'scripts/test.ts']] },
 ];
 
 export async function currentErrorDocs(): Promise<string> {
@@ -71,6 +73,14 @@ export async function currentErrorDocs(): Promise<string> {
 /** Returns the committed files as UTF-8 text. `readCommitted` has one character per byte. */
 function readUtf8(): SourceFile[] {
   return readCommitted().map(({ path, text }) => ({ path, text: Buffer.from(text, 'latin1').toString('utf8') }));
+}
+
+function findMisplacedTests(): Finding[] {
+  return [
+    ...checkTestLayout(readCommitted(), readPackageIds()),
+    ...checkTiers(listTests('quick', 'integration')),
+    ...checkShares(listTests('long', 'toolchains')),
+  ];
 }
 
 function findUndocumented(): Finding[] {

@@ -1,13 +1,15 @@
-/** The vitest configuration that `npm test` and `npm run test:long` share. */
+/** The vitest configuration that the fast and the long tests share. */
 import { randomInt } from 'node:crypto';
-import { matchesGlob } from 'node:path';
+import { globSync } from 'node:fs';
+import { sep } from 'node:path';
 import type { TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
 import { COMPILE_CACHE } from './run-tool.ts';
+import { ROOT } from './workspace.ts';
 
 /** Packages whose tests, outside `service/`, start no threads and never wait for real time. */
 const SINGLE_THREADED = [
-  'packages/{actors,broadcast,check,clocks,codec,hash-ring,protocol,quorum,simulations,state-machine}/src',
-  'packages/*/src/{core,sim}',
+  'packages/{actors,broadcast,check,clocks,codec,hash-ring,protocol,quorum,simulations,state-machine}/src/**',
+  'packages/*/src/{core,sim}/**',
 ];
 
 /**
@@ -74,18 +76,15 @@ const groupsOf = (isLong: boolean) =>
 /** No test asserts speed. This limit only ends a test that hangs, so it is generous enough for a loaded machine. */
 const TIMEOUT_MILLISECONDS = 300_000;
 
-export const TAGS = [
-  { name: 'full', description: 'Too slow for the short form.', skip: process.env['TROUPE_LONG'] === 'short' },
-];
+export const TAGS = [{ name: 'full', description: 'Slow. CI runs it only in the share of its file.' }];
 
 /**
  * Returns a configuration with one project for each way to run a file.
  *
- * @param files a glob for the names of the test files
- * @param exclude globs for the paths to leave out
+ * @param files the paths of the test files
  * @param isLong whether these are the long tests, of which every file gets a process of its own
  */
-export function testConfig(files: string, exclude: readonly string[], { isLong = false } = {}): ViteUserConfig {
+export function testConfig(files: readonly string[], { isLong = false } = {}): ViteUserConfig {
   // Printed before any test runs, because a test that hangs prints nothing.
   if (process.env['TROUPE_PROPERTY_SEED'] === undefined) {
     process.env['TROUPE_PROPERTY_SEED'] = String(randomInt(2 ** 31));
@@ -103,34 +102,29 @@ export function testConfig(files: string, exclude: readonly string[], { isLong =
     tags: TAGS,
   };
   const groups = groupsOf(isLong);
-  const excluded = ['**/node_modules/**', '**/dist/**', ...exclude, ...MOCK_MODULES];
-  const inFolders = (folders: readonly string[]): string[] => folders.map((folder) => `${folder}/**/${files}`);
-  const among = (paths: readonly string[]): string[] => paths.filter((path) => matchesGlob(path, `**/${files}`));
-  // A file belongs to the first project that includes it.
+  const remaining = new Set(files);
+  // A file belongs to the first project that matches it.
+  const take = (patterns: readonly string[]): string[] =>
+    globSync(patterns, { cwd: ROOT })
+      .map((path) => path.replaceAll(sep, '/'))
+      .filter((path) => remaining.delete(path));
+  const mocks = { test: { ...common, ...groups.threaded, name: 'mocks', include: take(MOCK_MODULES) } };
   const native = [
-    { name: 'alone', include: among(ALONE), ...groups.alone },
-    { name: 'isolated', include: among(OWN_PROCESS), ...groups.threaded, isolate: true },
-    { name: 'single-threaded', include: inFolders(SINGLE_THREADED), ...groups.singleThreaded },
-    {
-      name: 'modules',
-      include: inFolders(['packages/*/src', 'scripts', 'benchmarks', 'examples']),
-      ...groups.threaded,
-    },
-    { name: 'integration', include: inFolders(['test']), ...groups.threaded },
+    { name: 'alone', include: take(ALONE), ...groups.alone },
+    { name: 'isolated', include: take(OWN_PROCESS), ...groups.threaded, isolate: true },
+    { name: 'single-threaded', include: take(SINGLE_THREADED), ...groups.singleThreaded },
+    { name: 'suites', include: take(['test/**/*.test.ts']), ...groups.threaded },
+    { name: 'modules', include: [...remaining], ...groups.threaded },
   ].map(
-    (project, index, all): TestProjectInlineConfiguration => ({
+    (project): TestProjectInlineConfiguration => ({
       test: {
         ...common,
         isolate: isLong || IS_WATCHING,
         ...project,
-        exclude: [...excluded, ...all.slice(0, index).flatMap(({ include }) => include)],
         ...(IS_WATCHING ? {} : { setupFiles: ['scripts/test-file.setup.js'] }),
         experimental: { viteModuleRunner: false, nodeLoader: false },
       },
     }),
   );
-  const mocks = {
-    test: { ...common, ...groups.threaded, name: 'mocks', include: among(MOCK_MODULES), exclude: [...exclude] },
-  };
   return { test: { watch: false, projects: [...native, mocks] } };
 }

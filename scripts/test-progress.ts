@@ -6,7 +6,7 @@ import { createWriteStream, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Reporter, TestModule, Vitest } from 'vitest/node';
 
-const LOG = join('dist', 'test-stderr.log');
+const LOG = join('dist', 'test-output.log');
 const LINES = 20;
 
 export default class TestProgress implements Reporter {
@@ -19,8 +19,9 @@ export default class TestProgress implements Reporter {
   onInit({ logger, config }: Vitest): void {
     const path = join(config.root, LOG);
     mkdirSync(dirname(path), { recursive: true });
-    // Vitest pipes each test process to this stream. Its own report of failures uses the original one.
+    // Vitest pipes each test process to these streams. Its own report of failures uses the original ones.
     logger.errorStream = createWriteStream(path);
+    logger.outputStream = logger.errorStream;
     this.print = (line) => logger.log(line);
   }
 
@@ -37,6 +38,6 @@ export default class TestProgress implements Reporter {
   }
 
   onTestRunEnd(_modules: unknown, _errors: unknown, reason: string): void {
-    if (reason === 'failed') this.print(`The standard error of the tests is in ${LOG}.`);
+    if (reason === 'failed') this.print(`The output of the tests is in ${LOG}.`);
   }
 }

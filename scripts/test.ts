@@ -1,6 +1,10 @@
-/** `npm test` and `npm run test:long`: runs Vitest, with the name of a package standing for all of its tests. */
-import { runTool } from './run-tool.ts';
-import { planRuns, SHARED_SUITES } from './test-layout.ts';
+/**
+ * `npm test`, `npm run test:integration` and `npm run test:long`: runs Vitest, with the name of a package standing for
+ * all of its tests.
+ */
+import { runTool, TOOL_ENV } from './run-tool.ts';
+import { planCommand } from './test-command.ts';
+import { SHARED_SUITES } from './test-layout.ts';
 import { readPackageIds, readSources } from './workspace.ts';
 
 /** On Windows, the `vitest` command can only be started through a shell. */
@@ -10,5 +14,7 @@ const given = process.argv.slice(2);
 const QUIET = ['--reporter=minimal', '--reporter=./scripts/test-progress.ts'];
 const reporters = given.some((argument) => argument.startsWith('--reporter')) ? [] : QUIET;
 const shared = SHARED_SUITES.flatMap((suite) => readSources(`test/${suite}`));
-for (const args of planRuns(given, readPackageIds(), shared))
-  if (!(await runTool([...VITEST, ...args, ...reporters]))) process.exitCode = 1;
+const { tier, runs } = planCommand(given, readPackageIds(), shared);
+Object.assign(TOOL_ENV, { TROUPE_TIER: tier });
+for (const args of runs)
+  if (!(await runTool([...VITEST, ...args, ...reporters, '--reporter=./scripts/test-times.ts']))) process.exitCode = 1;

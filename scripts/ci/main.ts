@@ -3,31 +3,46 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ROOT } from '../workspace.ts';
-import { describeFailures } from './failure.ts';
-import { type Output, runStep, type Step } from './step.ts';
+import { orUsageError, selectSteps } from './selection.ts';
+import { chooseShare, SHARES } from './shares.ts';
+import { exitOnSignals, type Output, runStep, type Step, type Tally } from './step.ts';
 import { planSteps, REPORTS, WARM_CACHE } from './steps.ts';
+import { printSummary } from './summary.ts';
 
-const { values } = parseArgs({
-  options: {
-    passed: { type: 'string', default: '0' },
-    failed: { type: 'string', multiple: true, default: [] },
-    /** The seconds that installation took. */
-    elapsed: { type: 'string', default: '0' },
-  },
-});
-let passed = Number(values.passed);
-/** The names of the steps that failed before this program started. */
-const failedSteps = values.failed;
-let failed = failedSteps.length;
-const failures: string[] = [];
-const skipped: string[] = [];
+const HELP = `Usage: .ci/run [STEP ...] [OPTIONS]
+
+Installs the workspace and the servers, and runs the steps of CI. With arguments, it reuses an installed workspace.
+
+  STEP        runs only the steps whose names start with this, such as verify, share or "example: shop"
+  --share N   the share of the slowest tests, from 1 to ${SHARES} (default: chosen by the commit's hash)
+  --list      prints the names of the steps, and runs nothing
+  --help      prints this text`;
+
+const { values, positionals } = orUsageError(() =>
+  parseArgs({
+    allowPositionals: true,
+    options: {
+      share: { type: 'string' },
+      list: { type: 'boolean' },
+      help: { type: 'boolean', short: 'h' },
+      // The results of installation, and the seconds that it took.
+      passed: { type: 'string', default: '0' },
+      failed: { type: 'string', multiple: true, default: [] },
+      elapsed: { type: 'string', default: '0' },
+    },
+  }),
+);
+if (values.help) {
+  console.log(HELP);
+  process.exit();
+}
+const share = orUsageError(() => chooseShare(values.share));
+const failures = values.failed.map((what) => ({ what, why: 'Its output is at the start of the log.' }));
+const tallies = new Map<string, Tally>([['installation', { passed: Number(values.passed), failures }]]);
 
 /** CI kills a run after 90 minutes and loses its results, so stop before that. */
 const RUN_SECONDS = 87 * 60 - Number(values.elapsed);
 
-// Remove the reports of an earlier run, so that they are not counted again.
-rmSync(join(ROOT, REPORTS), { recursive: true, force: true });
-mkdirSync(join(ROOT, REPORTS), { recursive: true });
 /** Only one sequence prints as it runs. The output of the others follows it, so that they do not mix. */
 const held: string[] = [];
 
@@ -45,34 +60,34 @@ async function runHeld(steps: Iterable<Step>): Promise<void> {
 
 const printHeld = (): void => void process.stdout.write(held.splice(0).join(''));
 
-await runLive([WARM_CACHE]);
-const plan = planSteps();
+exitOnSignals();
+if (positionals.length === 0 && !values.list) await runLive([WARM_CACHE]);
+const plan = planSteps(share);
+const selected = orUsageError(() => selectSteps(Object.values(plan).flat(2), positionals));
+if (values.list) {
+  console.log(selected.map(({ name }) => name).join('\n'));
+  process.exit();
+}
+const only = (steps: readonly Step[]): Step[] => steps.filter((step) => selected.includes(step));
+
+console.log(`\nThis run has share ${share} of ${SHARES}.`);
+// Remove the reports of an earlier run, so that they are not counted again.
+rmSync(join(ROOT, REPORTS), { recursive: true, force: true });
+mkdirSync(join(ROOT, REPORTS), { recursive: true });
 // Two sequences share this iterator. The second begins when the build has finished.
-const simulations = plan.simulations.values();
-const building = runHeld(plan.build);
+const simulations = only(plan.simulations).values();
+const building = runHeld(only(plan.build));
 const simulating = Promise.all([runHeld(simulations), building.then(() => runHeld(simulations))]);
-await Promise.all([runLive(plan.tests), building]);
+await Promise.all([runLive(only(plan.tests)), building]);
 printHeld();
-await Promise.all(plan.last.map((steps, index) => (index === 0 ? runLive(steps) : runHeld(steps))));
+await Promise.all(plan.last.map(only).map((steps, index) => (index === 0 ? runLive(steps) : runHeld(steps))));
 printHeld();
 await simulating;
 printHeld();
+printSummary(tallies, `To repeat a step, run .ci/run --share ${share} 'NAME'.`);
 
 async function run(step: Step, output: Output | undefined): Promise<void> {
   const secondsLeft = Math.max(0, Math.floor(RUN_SECONDS - performance.now() / 1_000));
   const limited = { ...step, timeoutSeconds: Math.min(step.timeoutSeconds, secondsLeft) };
-  const tally = await runStep(limited, output);
-  passed += tally.passed;
-  failed += tally.failures.length;
-  skipped.push(...(tally.skipped ?? []));
-  if (tally.failures.length === 0) return;
-  failedSteps.push(step.name);
-  failures.push(describeFailures(step.name, tally.failures));
+  tallies.set(step.name, await runStep(limited, output));
 }
-
-if (skipped.length > 0) console.log(`\nSkipped:\n    ${skipped.join('\n    ')}`);
-// Print failures last, because a long log is often truncated to its end.
-for (const failure of failures) console.log(`\n${failure}`);
-if (failedSteps.length > 0) console.log(`\nFailed: ${failedSteps.join(', ')}`);
-console.log(`\n${passed} passed, ${failed} failed`);
-process.exitCode = failed === 0 ? 0 : 1;

@@ -1,7 +1,8 @@
 import { getPriority } from 'node:os';
 import { describe, expect, it } from 'vitest';
+import { listTests } from '../test-tiers.ts';
 import { runStep, type Step, tallyOf } from './step.ts';
-import { countTests, listedSteps, planSteps } from './steps.ts';
+import { countTests, listedSteps, planSteps, releaseSteps } from './steps.ts';
 
 const run = (program: string, step: Partial<Step> = {}) =>
   runStep({ name: 'a step', command: ['node', '-e', program], timeoutSeconds: 60, ...step }, () => {});
@@ -72,7 +73,7 @@ describe('a step of CI', () => {
 
 describe('the steps of CI', () => {
   it('are every check, the tests, the packages, and every benchmark suite', () => {
-    const steps = Object.values(planSteps(false)).flat(2) as Step[];
+    const steps = Object.values(planSteps(1, false)).flat(2) as Step[];
     const names = steps.map((step) => step.name);
     // A time limit would make the seeds that run depend on the machine.
     expect(names.filter((name) => name.includes('--seconds'))).toEqual([]);
@@ -92,6 +93,15 @@ describe('the steps of CI', () => {
     const background = steps.filter((step) => step.isBackground).map((step) => step.name);
     expect(background).toEqual(names.filter((name) => /^(verify:|troupe|build|pack,) /.test(name)));
     expect(new Set(names).size).toBe(names.length);
+  });
+
+  it('have no short form in a release', () => {
+    const steps = releaseSteps();
+    const args = steps.flatMap(({ command }) => command);
+    expect(args).toEqual(expect.arrayContaining([...listTests('long'), 'test', 'test:integration', 'test:toolchains']));
+    expect(args.filter((argument) => /^--(tags-filter|max-states|first|orders)/.test(argument))).toEqual([]);
+    expect(steps.filter(({ env }) => env?.['TROUPE_LONG'] === 'short')).toEqual([]);
+    expect(new Set(steps.map(({ name }) => name)).size).toBe(steps.length);
   });
 
   it('include a failing step if the program that lists them fails or lists nothing', async () => {

@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { constants } from 'node:os';
 import { TOOL_ENV } from '../run-tool.ts';
 import { ROOT } from '../workspace.ts';
 import { type Failure, Tail } from './failure.ts';
@@ -24,6 +25,8 @@ export interface Step {
   readonly env?: Readonly<Record<string, string>>;
   /** A program that the step needs and that is not installed. The step is then skipped. */
   readonly missing?: string;
+  /** The name of an earlier step whose files this one reads. */
+  readonly needs?: string;
   /** Runs the step at a low priority, so that it uses the CPU time that other steps leave idle. */
   readonly isBackground?: boolean;
   /** Returns the results of a step that runs several tests. */
@@ -56,6 +59,12 @@ export async function runStep(step: Step, output: Output = (text) => void proces
   const verdict = failed === 0 ? `passed: ${name}` : `FAILED: ${name}${end === undefined ? '' : `, ${end}`}`;
   output(`--- ${verdict} (${seconds} s${cpu}${counts})\n`);
   return tally;
+}
+
+/** A terminal's signals do not reach the process groups of the steps. An exit of this process kills those groups. */
+export function exitOnSignals(): void {
+  for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const)
+    process.once(signal, () => process.exit(128 + constants.signals[signal]));
 }
 
 /**
@@ -94,6 +103,8 @@ function run({ command, timeoutSeconds, env, isBackground }: Step, output: Outpu
       // The process group has already exited.
     }
   };
+  const kill = (): void => end('SIGKILL');
+  process.once('exit', kill);
   let isLate = false;
   let grace: NodeJS.Timeout | undefined;
   const limit = setTimeout(() => {
@@ -114,6 +125,7 @@ function run({ command, timeoutSeconds, env, isBackground }: Step, output: Outpu
       grace = setTimeout(() => [child.stdout, child.stderr].forEach((stream) => void stream.destroy()), GRACE_MS);
     });
     child.once('close', (code, signal) => {
+      process.off('exit', kill);
       clearTimeout(grace);
       const failure = code === 0 ? undefined : `exit ${code ?? signal}`;
       resolve(isLate ? `not done after ${timeoutSeconds} s` : failure);

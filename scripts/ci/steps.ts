@@ -1,11 +1,13 @@
-/** The steps of CI. Examples, protocols and benchmark suites are discovered, so new ones need no entry here. */
+/** The steps of CI and of a release. Examples, protocols and benchmark suites are discovered, and need no entry here. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, statfsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { CHECKS } from '../checks.ts';
 import { TOOL_ENV } from '../run-tool.ts';
+import { listTests, type Tier } from '../test-tiers.ts';
 import { ROOT, readJson } from '../workspace.ts';
-import { BY_SERVICE, IN_ONE_THREAD, seedOptions } from './simulations.ts';
+import { divide } from './shares.ts';
+import { BY_SERVICE, IN_ONE_THREAD, seedOptions, seedsOf } from './simulations.ts';
 import type { Step, Tally } from './step.ts';
 import { REPORT_VARIABLE, type TestReport } from './test-reporter.ts';
 
@@ -14,6 +16,7 @@ export const REPORTS = 'dist/ci';
 const NOTHING: Tally = { passed: 0, failures: [] };
 
 const SHORT = { TROUPE_LONG: 'short' };
+const FULL = { TROUPE_LONG: 'full' };
 
 const NEED_NATS = ['example: cluster', 'example: operations', 'benchmark: cluster'];
 
@@ -32,19 +35,63 @@ export interface Plan {
   readonly simulations: readonly Step[];
 }
 
-export function planSteps(hasNats: boolean = hasNatsServer()): Plan {
-  const skip = (step: Step): Step =>
-    hasNats || !NEED_NATS.includes(step.name) ? step : { ...step, missing: 'nats-server' };
+/** Returns the steps of `.ci/run`. */
+export function planSteps(share: number, hasNats: boolean = hasNatsServer()): Plan {
+  const skip = skipping(hasNats);
   return {
     tests: [
-      testStep('long tests', ['run', 'test:long'], SHORT),
+      ...shareSteps('long tests', 'long', share, SHORT),
       testStep('tests', ['test'], filesInMemory()),
+      ...shareSteps('integration tests', 'integration', share, filesInMemory()),
       MAIN_JOB,
     ],
-    build: [...checkSteps(), ...PACKAGING].map(inBackground),
-    last: [exampleSteps().map(skip), [toolchainStep(), ...benchmarkSteps().map(skip)]],
+    build: [...checkSteps(), BUILD_ORDER, PACK].map(inBackground),
+    last: [exampleSteps(EXAMPLE_OPTIONS).map(skip), [...toolchainSteps(share), ...benchmarkSteps().map(skip)]],
     simulations: simulationSteps().map(inBackground),
   };
+}
+
+/** Only a step that hangs takes this long. */
+const RELEASE_STEP_SECONDS = 12 * 3_600;
+
+/**
+ * Returns the steps of `npm run test:release`. Each long file is a step, so that an interruption loses little.
+ *
+ * @param seeds the seeds of each simulation. By default, the most that CI would run in search of a rare condition.
+ */
+export function releaseSteps(seeds?: number): Step[] {
+  const script = (name: string, ...args: string[]): Omit<Step, 'timeoutSeconds'> => ({
+    name,
+    command: ['npm', 'run', ...args],
+  });
+  const simulate = (name: string): Step => {
+    const { from, max } = seedsOf(name);
+    const count = seeds ?? max;
+    return troupeStep(
+      'sim',
+      name,
+      ...`--from ${from} --seeds ${count} --max-seeds ${10 * Math.max(count, max)} --strict`.split(' '),
+    );
+  };
+  return [
+    ...checkSteps(),
+    script('build', 'build', '--', '--lint-all'),
+    testStep('tests', ['test'], FULL),
+    testStep('integration tests', ['test:integration'], FULL),
+    ...listTests('long').map((path) => testStep(`long: ${path}`, ['test:long', path], FULL)),
+    testStep('toolchains', ['test:toolchains'], FULL),
+    MAIN_JOB,
+    ...exampleSteps({}).map(skipping(hasNatsServer())),
+    script('benchmarks', 'bench', '--', '--quick'),
+    script('known mutations', 'sim:mutants', '--', '--file', 'scripts/sim-mutants/known.json'),
+    ...serviceSteps(),
+    ...[...IN_ONE_THREAD, ...BY_SERVICE, ...simulationFiles()].map(simulate),
+    ...packagedSteps(simulate, []),
+  ].map((step) => ({ ...step, timeoutSeconds: RELEASE_STEP_SECONDS }));
+}
+
+function skipping(hasNats: boolean): (step: Step) => Step {
+  return (step) => (hasNats || !NEED_NATS.includes(step.name) ? step : { ...step, missing: 'nats-server' });
 }
 
 /** Runs before `planSteps`, which loads every simulation to list them. */
@@ -82,13 +129,27 @@ function checkSteps(): Step[] {
   }));
 }
 
-function testStep(name: string, script: readonly string[], env: Readonly<Record<string, string>> = {}): Step {
-  const report = join(ROOT, REPORTS, `${name.replace(' ', '-')}.json`);
-  // In Vitest, `it.skipIf(false)` overrides the `skip` of a tag.
-  const filter = '--tags-filter=!full';
+/** Runs the regular files of a tier without their tests tagged `full`, and then the files of the share whole. */
+function shareSteps(name: string, tier: Tier, share: number, env: Step['env']): Step[] {
+  const { regular, whole } = divide(listTests(tier), share);
+  const steps = [testStep(name, [`test:${tier}`, ...regular, '--tags-filter=!full'], env)];
+  return whole.length === 0 ? steps : [...steps, testStep(`share of ${name}`, [`test:${tier}`, ...whole], env)];
+}
+
+function testStep(name: string, [script, ...args]: Step['command'], env: Step['env']): Step {
+  const report = join(ROOT, REPORTS, `${name.replace(/\W+/g, '-')}.json`);
   return {
     name,
-    command: ['npm', ...script, '--', filter, '--reporter=default', '--reporter=./scripts/ci/test-reporter.ts'],
+    command: [
+      'npm',
+      'run',
+      '--silent',
+      script,
+      '--',
+      ...args,
+      '--reporter=default',
+      '--reporter=./scripts/ci/test-reporter.ts',
+    ],
     timeoutSeconds: 2_700,
     env: { ...env, [REPORT_VARIABLE]: report },
     count: () => (existsSync(report) ? countTests(readJson(report)) : NOTHING),
@@ -102,16 +163,24 @@ export function countTests({ passed, failures, skipped, running }: TestReport): 
 }
 
 /** The two halves of `npm run build`. The packages are already compiled, so turbo only checks its task graph. */
-const PACKAGING: readonly Step[] = [
-  { name: 'build order', command: ['turbo', 'run', 'build', `--graph=${REPORTS}/build.dot`], timeoutSeconds: 120 },
-  { name: 'pack, publint, attw, install', command: ['npm', 'run', 'pack'], timeoutSeconds: 900 },
-];
+const BUILD_ORDER: Step = {
+  name: 'build order',
+  command: ['turbo', 'run', 'build', `--graph=${REPORTS}/build.dot`],
+  timeoutSeconds: 120,
+};
+const PACK: Step = {
+  name: 'pack, publint, attw, install',
+  command: ['npm', 'run', 'pack'],
+  timeoutSeconds: 900,
+  needs: 'verify: types',
+};
 
 /** Installs the tarball that the build has left. */
-function toolchainStep(): Step {
+function toolchainSteps(share: number): Step[] {
   const { version } = readJson<{ version: string }>(join(ROOT, 'packages/troupe/package.json'));
   const tarball = join(ROOT, `dist/troupe-${version}.tgz`);
-  return testStep('toolchains', ['run', 'test:toolchains'], { ...SHORT, TROUPE_TARBALL: tarball });
+  const steps = shareSteps('toolchains', 'toolchains', share, { ...SHORT, TROUPE_TARBALL: tarball });
+  return steps.map((step) => ({ ...step, needs: PACK.name }));
 }
 
 /** Runs through the README's command. Its time limit holds on two CPU cores. */
@@ -123,7 +192,7 @@ const EXAMPLE_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   shop: ['--orders', '600'],
 };
 
-function exampleSteps(): Step[] {
+function exampleSteps(options: typeof EXAMPLE_OPTIONS): Step[] {
   const folder = join(ROOT, 'examples');
   const examples = readdirSync(folder).filter((name) => existsSync(join(folder, name, 'main.ts')));
   return examples
@@ -131,7 +200,7 @@ function exampleSteps(): Step[] {
     .map(
       (name): Step => ({
         name: `example: ${name}`,
-        command: ['node', `examples/${name}/main.ts`, ...(EXAMPLE_OPTIONS[name] ?? [])],
+        command: ['node', `examples/${name}/main.ts`, ...(options[name] ?? [])],
         timeoutSeconds: 480,
       }),
     )
@@ -140,29 +209,39 @@ function exampleSteps(): Step[] {
 
 /** Runs seeds of every packaged protocol and every example's simulation, and explores the packaged protocols. */
 function simulationSteps(): Step[] {
-  const files = readdirSync(join(ROOT, 'examples'))
-    .map((name) => `examples/${name}/simulation.ts`)
-    .filter((file) => existsSync(join(ROOT, file)));
-  const packaged = listedSteps('simulations', ['npx', 'troupe', 'sim', '--list', '--json'], (listed) => {
-    const { protocols } = JSON.parse(listed) as {
-      readonly protocols: readonly { name: string; explorable: boolean }[];
-    };
-    return protocols.flatMap(({ name, explorable }) => [
-      ...([...BY_SERVICE, ...IN_ONE_THREAD].includes(name) ? [] : [troupeStep('sim', name, ...seedOptions(name))]),
-      ...(explorable ? [troupeStep('explore', name, '--max-states', '65000')] : []),
-    ]);
-  });
-  const others = [...files.sort(), 'test/web/simulation.ts'].map((file) =>
-    troupeStep('sim', file, ...seedOptions(file)),
-  );
+  const simulate = (name: string): Step => {
+    const step = troupeStep('sim', name, ...seedOptions(name));
+    return { ...step, command: [...step.command, ...BESIDE_THE_TESTS] };
+  };
   // The simulations of a group load the same code.
   const groups = Map.groupBy(IN_ONE_THREAD, (name) => /postgres|^model(?!.*postgres)/.exec(name)?.[0] ?? 'variations');
   return [
     ...[...groups].map(([group, names]) => seedsStep(`(${group})`, 'seeds.ts', names)),
-    ...BY_SERVICE.map((name) => seedsStep(`${name}, by service`, 'service-seeds.ts', [name])),
-    ...others,
-    ...packaged,
+    ...serviceSteps(),
+    ...simulationFiles().map(simulate),
+    ...packagedSteps(simulate, ['--max-states', '65000']),
   ];
+}
+
+function serviceSteps(): Step[] {
+  return BY_SERVICE.map((name) => seedsStep(`${name}, by service`, 'service-seeds.ts', [name]));
+}
+
+function simulationFiles(): string[] {
+  const files = readdirSync(join(ROOT, 'examples')).map((name) => `examples/${name}/simulation.ts`);
+  return [...files.filter((file) => existsSync(join(ROOT, file))).sort(), 'test/web/simulation.ts'];
+}
+
+function packagedSteps(simulate: (name: string) => Step, exploreOptions: readonly string[]): Step[] {
+  return listedSteps('simulations', ['npx', 'troupe', 'sim', '--list', '--json'], (listed) => {
+    const { protocols } = JSON.parse(listed) as {
+      readonly protocols: readonly { name: string; explorable: boolean }[];
+    };
+    return protocols.flatMap(({ name, explorable }) => [
+      ...([...BY_SERVICE, ...IN_ONE_THREAD].includes(name) ? [] : [simulate(name)]),
+      ...(explorable ? [troupeStep('explore', name, ...exploreOptions)] : []),
+    ]);
+  });
 }
 
 /** Seeds allocate quickly, and V8 would collect many times while it grows the heap. */
@@ -181,7 +260,7 @@ function troupeStep(...args: readonly string[]): Step {
   // The listing already runs through npx, which is slow to start.
   return {
     name: `troupe ${args.join(' ')}`,
-    command: ['node', 'node_modules/.bin/troupe', ...args, ...(args[0] === 'sim' ? BESIDE_THE_TESTS : [])],
+    command: ['node', 'node_modules/.bin/troupe', ...args],
     timeoutSeconds: 480,
   };
 }
