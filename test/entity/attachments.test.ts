@@ -27,10 +27,14 @@ const Writer = defineEntity(import.meta, 'Writer', {
   on: {
     send(state, { pages, bytes, readers = 1, after }: Mailing, ctx) {
       const text = new Uint8Array(bytes);
-      for (const page of pages) ctx.entity(Reader, `${Math.abs(page) % readers}`).tell.take([page, text]);
+      for (const page of pages) ctx.tell(Reader, `${Math.abs(page) % readers}`).take([page, text]);
       state.count += pages.length;
       if (after === 'erase') ctx.erase();
       if (after === 'spoil') Object.assign(state, { unstorable: () => {} });
+    },
+    sendByRef(_state, { pages, bytes }: Mailing, ctx) {
+      const text = new Uint8Array(bytes);
+      for (const page of pages) ctx.entity(Reader, '0').tell.take([page, text]);
     },
     add: (state, amount: number) => (state.count += amount),
   },
@@ -107,9 +111,11 @@ describe('tells that do not fit in the record', () => {
     expect([await writer.ask.add(0), await system.entity(Reader, '0').ask.pages()]).toEqual([0, []]);
   });
 
-  it('still arrive beyond the 256 MiB that one handler can save', { tags: 'full' }, async () => {
-    const { writer, pages, after } = await setUp();
-    expect(await after(10_000, writer.ask.send({ pages: range(68), bytes: 4_000_000 }))).toBeUndefined();
+  it('still arrive beyond the 256 MiB that one handler can save, under the defaults of 0.3', {
+    tags: 'full',
+  }, async () => {
+    const { writer, pages, after } = await setUp({ defaults: '0.3' });
+    expect(await after(10_000, writer.ask.sendByRef({ pages: range(68), bytes: 4_000_000 }))).toBeUndefined();
     expect((await pages()).toSorted((a, b) => a - b)).toEqual(range(68));
   });
 });
@@ -119,19 +125,25 @@ describe('a request id', () => {
   const add = (counter: Counter, id: number | string, amount = 1) => counter.ask.add(amount, { requestId: `${id}` });
   const addMany = (counter: Counter, from: number) => Promise.all(range(1_600).map((id) => add(counter, from + id)));
 
-  it('is kept for ten minutes, however many follow it, and then deleted', async () => {
-    const first = await setUp();
-    for (const from of [0, 1_600]) await addMany(first.writer, from);
-    await first.system.advance(1_000);
-    await first.stop();
-    const { system, disk, writer } = await setUp({ disk: first.disk, startAt: 590_000 });
-    expect(await partsIn(disk)).toBeGreaterThan(0);
-    expect(await Promise.all([0, 1_700, 3_199].map((id) => add(writer, id)))).toEqual([1, 1_701, 3_200]);
-    await writer.ask.send({ pages: [], bytes: 0, after: 'erase' });
-    expect([await add(writer, 1), await add(writer, 2, 50)]).toEqual([2, 50]);
-    await system.advance(20_000);
-    expect([await partsIn(disk), await add(writer, 0)]).toEqual([0, 51]);
-  });
+  it.each([
+    ['0.4', 'TROUPE_ENTITY_REPLY_DISCARDED'],
+    ['0.3', 2],
+  ] as const)(
+    'is kept for ten minutes under %s, however many follow it, and then deleted',
+    async (defaults, erasedReply) => {
+      const first = await setUp({ defaults });
+      for (const from of [0, 1_600]) await addMany(first.writer, from);
+      await first.system.advance(1_000);
+      await first.stop();
+      const { system, disk, writer } = await setUp({ disk: first.disk, startAt: 590_000, defaults });
+      expect(await partsIn(disk)).toBeGreaterThan(0);
+      expect(await Promise.all([0, 1_700, 3_199].map((id) => add(writer, id)))).toEqual([1, 1_701, 3_200]);
+      await writer.ask.send({ pages: [], bytes: 0, after: 'erase' });
+      expect([await add(writer, 1).catch(({ code }) => code), await add(writer, 2, 50)]).toEqual([erasedReply, 50]);
+      await system.advance(20_000);
+      expect([await partsIn(disk), await add(writer, 0)]).toEqual([0, 51]);
+    },
+  );
 
   it('does not make later saves larger, because the pages of old ids are merged', async () => {
     const { disk, writer } = await setUp();
@@ -162,8 +174,8 @@ describe('a request id', () => {
     expect(await Promise.all(['a', 'b', 'a'].map((end) => add(writer, 'x'.repeat(5_000) + end)))).toEqual([1, 2, 1]);
   });
 
-  it('causes a warning if it is reused with another payload', async () => {
-    const { system, writer } = await setUp();
+  it('causes a warning if it is reused with another payload, under the defaults of 0.3', async () => {
+    const { system, writer } = await setUp({ defaults: '0.3' });
     const warnings = () => system.logs.filter(({ text }) => text?.includes('reused with another payload')).length;
     expect([await add(writer, 'a'), await add(writer, 'a'), warnings()]).toEqual([1, 1, 0]);
     expect([await add(writer, 'a', 7), warnings()]).toEqual([1, 1]);

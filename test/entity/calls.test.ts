@@ -43,10 +43,10 @@ const Cart = defineEntity(import.meta, 'Cart', {
     },
     async notify(state, { inbox, fails }: { inbox: RefOf<typeof Inbox>; fails?: boolean }, ctx) {
       state.items.push('notified');
-      inbox.tell.note('before');
+      ctx.tell(inbox).note('before');
       await inbox.ask.note('asked');
-      inbox.tell.note('after');
-      ctx.entity(Counter, 'notified').tell.add(1);
+      ctx.tell(inbox).note('after');
+      ctx.tell(Counter, 'notified').add(1);
       ctx.publish(added, 'published');
       if (fails) throw new Error('failed');
     },
@@ -244,7 +244,7 @@ describe('concurrency', () => {
   it('lets a read-only handler change nothing', async () => {
     const { system } = await start(ALL);
     const cart = system.entity(Cart, 'ann');
-    await cart.ask.tamper();
+    await expect(cart.ask.tamper()).rejects.toMatchObject(withCode('TROUPE_ENTITY_READ_ONLY'));
     await expect(cart.ask.eraseReadOnly()).rejects.toMatchObject(withCode('TROUPE_ENTITY_READ_ONLY'));
     expect(await cart.ask.items()).toEqual([]);
   });
@@ -289,17 +289,28 @@ describe('request ids', () => {
     expect([await again.ask.add('a', once), await again.ask.items()]).toEqual([1, ['a', 'b']]);
   });
 
-  it('keeps the ids of handlers apart, and remembers them after an erase', async () => {
-    const { system, entities } = await start(ALL);
-    const cart = system.entity(Cart, 'ann');
-    const once = { requestId: 'order-1' };
-    await cart.ask.add('a', once);
-    await cart.ask.erase(undefined, once);
-    await system.advance(2_000);
-    expect(await collect(entities.keys(Cart))).toEqual([]);
-    await Promise.all([cart.ask.add('b'), cart.ask.erase(undefined, once), cart.ask.add('a', once)]);
-    expect(await cart.ask.items()).toEqual(['b']);
-  });
+  it.each([
+    ['0.4', 'TROUPE_ENTITY_REPLY_DISCARDED'],
+    ['0.3', 1],
+  ] as const)(
+    'keeps the ids of handlers apart, and after an erase under %s, a retry gets %s (erasesReplies)',
+    async (defaults, reply) => {
+      const { system, entities } = await start(ALL, { defaults });
+      const cart = system.entity(Cart, 'ann');
+      const once = { requestId: 'order-1' };
+      await cart.ask.add('a', once);
+      await cart.ask.erase(undefined, once);
+      await system.advance(2_000);
+      expect(await collect(entities.keys(Cart))).toEqual([]);
+      const calls = [
+        cart.ask.add('b'),
+        cart.ask.erase(undefined, once),
+        cart.ask.add('a', once).catch(({ code }) => code),
+      ];
+      expect(await Promise.all(calls)).toEqual([1, undefined, reply]);
+      expect(await cart.ask.items()).toEqual(['b']);
+    },
+  );
 
   it('applies a burst of retries once, although new calls overtake it', async () => {
     const { system, disk } = await start(ALL);
@@ -316,9 +327,9 @@ describe('request ids', () => {
   it('discards old replies that do not fit, but never applies their calls again', async () => {
     const { system } = await start(ALL);
     const cart = system.entity(Cart, 'ann');
-    const call = (id: number, length = 50_000) => cart.ask.addAndEcho(length, { requestId: `${id}` });
+    const call = (id: number) => cart.ask.addAndEcho(id === 30 ? 2 ** 21 : 50_000, { requestId: `${id}` });
     for (const id of range(30)) await call(id);
-    expect(await call(30, 2 ** 21)).toHaveLength(2 ** 21);
+    expect(await call(30)).toHaveLength(2 ** 21);
     await system.advance(2_000);
     expect(Number(await call(29))).toBe(30);
     for (const id of [0, 30]) await expect(call(id)).rejects.toMatchObject(withCode('TROUPE_ENTITY_REPLY_DISCARDED'));

@@ -24,8 +24,8 @@ const Agent = defineEntity(import.meta, 'Agent', {
     async late(state, witness: RefOf<typeof Witness>, ctx) {
       await ctx.sleep(2_000);
       state.answers.push('late');
-      witness.tell.note('told');
-      ctx.entity(Counter, 'a').tell.add(1);
+      ctx.tell(witness).note('told');
+      ctx.tell(Counter, 'a').add(1);
       const calls = [
         witness.ask.note('asked'),
         ctx.entity(Counter, 'a').ask.add(1),
@@ -120,7 +120,7 @@ async function setUp() {
   return {
     ...kit,
     agent: kit.system.entity(Agent, 'a'),
-    logged: () => kit.system.logs.flatMap(({ text, fields }) => (fields['supersededDefault'] ? [] : [text])),
+    logged: () => kit.system.logs.map(({ text }) => text),
   };
 }
 

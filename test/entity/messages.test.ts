@@ -38,17 +38,17 @@ const Source = defineEntity(import.meta, 'Source', {
   idle: 1_000,
   on: {
     send(_state, [kind, items]: ['put' | 'slow' | 'fail', (number | Uint8Array)[]], ctx) {
-      for (const item of items) ctx.entity(Sink, 'sink').tell[kind](item as number);
+      for (const item of items) ctx.tell(Sink, 'sink')[kind](item as number);
     },
-    user: (_state, _none: undefined, ctx) => ctx.entity(Sink, 'sink').tell.user(),
+    user: (_state, _none: undefined, ctx) => ctx.tell(Sink, 'sink').user(),
     sendAndErase(_state, item: number, ctx) {
-      ctx.entity(Sink, 'sink').tell.put(item);
+      ctx.tell(Sink, 'sink').put(item);
       ctx.erase();
     },
-    sendTo: (_state, key: string, ctx) => ctx.entity(Sink, key).tell.put(1),
+    sendTo: (_state, key: string, ctx) => ctx.tell(Sink, key).put(1),
     passOn: (_state, actor: RefOf<typeof Relay>, ctx) => ctx.entity(Sink, 'sink').tell.notify(actor),
     keep: (state, target: Target) => void (state.saved = target),
-    use: (state, item: number) => state.saved?.tell.put(item),
+    use: (state, item: number, ctx) => ctx.tell(state.saved as Target).put(item),
   },
 });
 
@@ -171,8 +171,8 @@ describe('tells between entities', () => {
     expect(system.logs.map(({ text }) => text)).toContain('a message could not be delivered, and will be resent');
   });
 
-  it('are delivered with a warning if they carry the ref of an actor', async () => {
-    const { system, source } = await setUp();
+  it('are delivered with a warning if they carry the ref of an actor, under the defaults of 0.3 (tellOwner)', async () => {
+    const { system, source } = await setUp({ defaults: '0.3' });
     const relay = await system.spawn(Relay);
     await Promise.all([source.ask.passOn(relay), source.ask.passOn(relay)]);
     await system.settle();

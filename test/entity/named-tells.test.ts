@@ -134,7 +134,7 @@ it.each([
   ['0.4', [], REVOKED, 0],
   [undefined, [1, 1], undefined, 1],
 ] as const)(
-  "under the defaults %s, a saga's action sends %j after its timeout",
+  "under the defaults %s, a saga's action sends %j after its timeout (revokesSagaSteps)",
   async (defaults, sent, outcome, warnings) => {
     const { system, after, shop, clerk, received, superseded } = await setUp(defaults);
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -155,7 +155,7 @@ it.each([
   ['0.2', ['borrower'], []],
   [undefined, [], [{ text: expect.stringContaining("defaults: '0.2'") }]],
 ] as const)(
-  'under the defaults %s, the cached ref of a handler that fails delivers %j',
+  'under the defaults %s, the cached ref of a handler that fails delivers %j (tellOwner)',
   async (defaults, sent, warnings) => {
     const { run, received, superseded } = await setUp(defaults);
     let cached: EntityRef<{ add(value: Value): void }>;

@@ -12,7 +12,7 @@ const Sender = defineEntity(import.meta, 'Same', {
   on: {
     send(state, to: string, ctx): void {
       state.count++;
-      ctx.entity(Counter, to).tell.add();
+      ctx.tell(Counter, to).add();
     },
   },
 });

@@ -1,7 +1,7 @@
 /** Handlers share a limiter, which runs each task in the async context of the task before it. */
 
 import { EventEmitter } from 'node:events';
-import { type Context, defineActor } from 'troupe';
+import { type Context, type DefaultsRelease, defineActor } from 'troupe';
 import * as durable from 'troupe/durable';
 import { defineEntity, type EntityContext, type EntityRef } from 'troupe/entity';
 import * as lock from 'troupe/lock';
@@ -96,8 +96,8 @@ const Locking = saga.defineSaga(
   }),
 );
 
-async function setUp() {
-  const kit = await start([Shop, Buyer]);
+async function setUp(defaults: DefaultsRelease) {
+  const kit = await start([Shop, Buyer], { defaults });
   const shop = kit.system.entity(Shop, 'shop');
   return { ...kit, shop, run: (key: string) => watch(kit.system.entity(Buyer, key).ask.run(shop)) };
 }
@@ -110,30 +110,33 @@ const SOURCES: Record<string, Script> = {
   'a reply': (ctx) => ctx.entity(Shop, 'shop').ask.self(),
 };
 
-describe.each(Object.entries(SOURCES))('a tell through a ref from %s', (_name, source) => {
-  it.each([
-    ['throws', 'good'],
-    ['good', 'throws'],
-    ['hangs', 'good'],
-    ['good', 'hangs'],
-  ])('shares the fate of its own handler, among %s and %s', async (...keys) => {
-    const { system, shop, run } = await setUp();
-    script = async (ctx, state, payload) => {
-      const ref = (await source(ctx, state, payload)) as ShopRef;
-      await limited(() => ctx.sleep(10).then(() => ref.tell.add(ctx.key)));
-      await (ctx.key === 'hangs' ? never() : ctx.sleep(100));
-      if (ctx.key === 'throws') throw new Error('no');
-    };
-    for (const key of keys) await system.entity(Buyer, key).ask.prepare();
-    keys.forEach(run);
-    await system.advance(2_000);
-    expect(await shop.ask.list()).toEqual(['good']);
-  });
-});
+describe.each(Object.entries(SOURCES))(
+  'a tell through a ref from %s under the defaults of 0.3 (tellOwner)',
+  (_name, source) => {
+    it.each([
+      ['throws', 'good'],
+      ['good', 'throws'],
+      ['hangs', 'good'],
+      ['good', 'hangs'],
+    ])('shares the fate of its own handler, among %s and %s', async (...keys) => {
+      const { system, shop, run } = await setUp('0.3');
+      script = async (ctx, state, payload) => {
+        const ref = (await source(ctx, state, payload)) as ShopRef;
+        await limited(() => ctx.sleep(10).then(() => ref.tell.add(ctx.key)));
+        await (ctx.key === 'hangs' ? never() : ctx.sleep(100));
+        if (ctx.key === 'throws') throw new Error('no');
+      };
+      for (const key of keys) await system.entity(Buyer, key).ask.prepare();
+      keys.forEach(run);
+      await system.advance(2_000);
+      expect(await shop.ask.list()).toEqual(['good']);
+    });
+  },
+);
 
-describe('a tell', () => {
+describe('a tell under the defaults of 0.3 (tellOwner)', () => {
   it('is dropped if its handler has already failed in another branch', async () => {
-    const { system, shop, run } = await setUp();
+    const { system, shop, run } = await setUp('0.3');
     script = (ctx) =>
       Promise.all([
         Promise.reject(new Error('no')),
@@ -145,7 +148,7 @@ describe('a tell', () => {
   });
 
   it.each(['the system', 'a cache'])('through a ref from %s belongs to the running handler', async (source) => {
-    const { system, shop, run } = await setUp();
+    const { system, shop, run } = await setUp('0.3');
     let ref = source === 'the system' ? shop : undefined;
     script = (ctx) => {
       (ref ??= ctx.entity(Shop, 'shop')).tell.add(ctx.key);
@@ -157,7 +160,7 @@ describe('a tell', () => {
   });
 
   it("of a listener stays with the listener's handler when the emitting handler throws", async () => {
-    const { system, shop, run } = await setUp();
+    const { system, shop, run } = await setUp('0.3');
     const emitter = new EventEmitter();
     script = async (ctx) => {
       if (ctx.key === 'emits') throw new Error(`${emitter.emit('sold', 'a') && emitter.emit('sold', 'b')}`);
@@ -173,7 +176,7 @@ describe('a tell', () => {
   });
 
   it('does not belong to the handler that sent the ref', async () => {
-    const { system, shop, run } = await setUp();
+    const { system, shop, run } = await setUp('0.3');
     script = async (ctx, _state, payload) => {
       if (ctx.key === 'inner') return payload.tell.add('inner');
       await ctx.entity(Buyer, 'inner').ask.run(ctx.entity(Shop, 'shop'));
@@ -185,7 +188,7 @@ describe('a tell', () => {
   });
 
   it('of an actor is not rolled back with an entity', async () => {
-    const { system, shop, run } = await setUp();
+    const { system, shop, run } = await setUp('0.3');
     script = (ctx) => limited(() => ctx.sleep(10)).then(never);
     run('a');
     await system.advance(1);
@@ -195,7 +198,7 @@ describe('a tell', () => {
   });
 });
 
-describe('a cached ref', () => {
+describe('a cached ref under the defaults of 0.3 (tellOwner)', () => {
   const buy: Script = async (ctx) => {
     cached ??= ctx.entity(Shop, 'shop');
     await ctx.sleep(ctx.key === 'slow' ? 500 : 10);
@@ -209,7 +212,7 @@ describe('a cached ref', () => {
     ['good', 'throws', 0],
     ['hangs', 'good', 2_000],
   ])('of the handler %s serves the handler %s, %i ms later', async (first, second, delay) => {
-    const { system, shop, run } = await setUp();
+    const { system, shop, run } = await setUp('0.3');
     script = buy;
     run(first);
     await system.advance(delay);
@@ -219,7 +222,7 @@ describe('a cached ref', () => {
   });
 
   it('of a failed handler serves the main program, and lets no overlapping handler commit without its tell', async () => {
-    const { system, shop, run, after } = await setUp();
+    const { system, shop, run, after } = await setUp('0.3');
     script = async (ctx, ...rest) => {
       if (ctx.key === 'slow') return buy(ctx, ...rest);
       cached = ctx.entity(Shop, 'shop');
@@ -238,7 +241,7 @@ describe('a cached ref', () => {
       ['good', 'throws', 'good'],
       ['throws', 'slow', 'slow'],
     ])('by the handler %s serves a different handler %s', async (first, second, kept) => {
-      const { system, shop, run } = await setUp();
+      const { system, shop, run } = await setUp('0.3');
       const earlier = when === 'again' ? ['fills', 'reads'] : [];
       script = buy;
       for (const key of earlier) await Promise.all([run(key), system.advance(900)]);
@@ -252,7 +255,7 @@ describe('a cached ref', () => {
   });
 
   it('that two running handlers share causes a warning', async () => {
-    const { system, run, after, shop } = await setUp();
+    const { system, run, after, shop } = await setUp('0.3');
     script = buy;
     await after(900, system.entity(Buyer, 'first').ask.run(shop));
     cached = undefined;
@@ -265,7 +268,7 @@ describe('a cached ref', () => {
   it.each(['run', 'other'] as const)(
     'fails a second handler (%s) under troupe/durable, which would lose its tell',
     async (kind) => {
-      await using system = testSystem({ defaults: '0.4' });
+      await using system = testSystem({ defaults: '0.3' });
       await durable.start(system, { entities: [Shop, Buyer], storage: 'memory' });
       const run = (key: string) => watch(system.entity(Buyer, key).ask.run(system.entity(Shop, 'shop')));
       script = buy;
@@ -280,7 +283,7 @@ describe('a cached ref', () => {
   );
 
   it('of an actor joins the transaction of a handler', async () => {
-    const { system, shop, run } = await setUp();
+    const { system, shop, run } = await setUp('0.3');
     script = buy;
     await (await system.spawn(Clerk)).ask.remember();
     ['throws', 'good'].forEach(run);
@@ -289,9 +292,9 @@ describe('a cached ref', () => {
   });
 });
 
-describe('an abandoned handler', () => {
+describe.each(['0.3', '0.4'] as const)('an abandoned handler under the defaults of %s', (defaults) => {
   it.each(['an actor', 'a step'])('leaves the lock of %s behind it alone', async (holder) => {
-    const { system, run, after } = await setUp();
+    const { system, run, after } = await setUp(defaults);
     const locks = (await after(2_000, lock.start(system))) as lock.Locks;
     const sagas = await saga.start(system, { saga: Locking, storage: 'memory' });
     script = (ctx) => lockBehindLimiter(ctx, 'hangs');
@@ -302,7 +305,7 @@ describe('an abandoned handler', () => {
   });
 
   it.each([true, false])('does not block the jobs after it (with their signals: %s)', async (hasSignal) => {
-    const { system, shop } = await setUp();
+    const { system, shop } = await setUp(defaults);
     const queues = await queue.start(system, { queues: [Jobs], storage: 'memory' });
     const job = async (delay: number, signal: AbortSignal): Promise<void> => {
       await shop.ask.wait(delay, hasSignal ? { signal } : {});
@@ -316,7 +319,7 @@ describe('an abandoned handler', () => {
   });
 
   it('loses its lock after the TTL, while the handler behind it keeps its own', async () => {
-    const { system, run, after } = await setUp();
+    const { system, run, after } = await setUp(defaults);
     const locks = (await after(2_000, lock.start(system))) as lock.Locks;
     script = async (ctx) => {
       const own = await lock.attach(ctx);
@@ -332,7 +335,7 @@ describe('an abandoned handler', () => {
   });
 
   it('of a saga loses its lock', async () => {
-    const { system, after } = await setUp();
+    const { system, after } = await setUp(defaults);
     const locks = (await after(2_000, lock.start(system))) as lock.Locks;
     await after(900, (await saga.start(system, { saga: Hanging, storage: 'memory' })).run());
     expect(await after(2_000, locks.isLocked('report'))).toBe(true);

@@ -76,7 +76,7 @@ describe('the stored format with messages', () => {
       begin(_state, _none: undefined, ctx): void {
         ctx.items.put('a', 1);
         ctx.remind('fail', { cron: '@daily' });
-        ctx.entity(First, 'bob').tell.greet('hi');
+        ctx.tell(First, 'bob').greet('hi');
       },
       fail() {
         throw new Error('no');

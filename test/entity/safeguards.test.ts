@@ -66,7 +66,7 @@ describe.each<[string, string, string, number, (kit: Kit) => Promise<unknown>]>(
     0,
     ({ system, ref }) => queue.start(system, { queues: [Jobs], storage: 'memory' }).then(() => ref.ask.enqueue(1)),
   ],
-])('%s', (_name, behaviour, code, count, call) => {
+])('%s (%s)', (_name, behaviour, code, count, call) => {
   it('is rejected, and changes nothing', async () => {
     const kit = await setUp({ defaults: '0.4' });
     await expect(call(kit)).rejects.toMatchObject({ code });
@@ -76,7 +76,7 @@ describe.each<[string, string, string, number, (kit: Kit) => Promise<unknown>]>(
   });
 
   it('causes a warning without the option', async () => {
-    const kit = await setUp({});
+    const kit = await setUp({ defaults: undefined });
     await call(kit);
     expect(kit.system.logs.flatMap(({ fields }) => fields['supersededDefault'] ?? [])).toEqual([behaviour]);
   });
@@ -112,13 +112,13 @@ describe('a custom store without acceptsAnyType', () => {
     expect(new Set(disk.saves.flat().map(({ type }) => type))).toEqual(new Set(['Counter']));
   });
 
-  it('saves the large tells of other entities once it has loaded an attachment', async () => {
+  it('saves the large tells of other entities once it has loaded an attachment, under the defaults of 0.3 (declaresRecordTypes)', async () => {
     const disk = await newDisk(false);
     const declaring = { ...disk, acceptsAnyType: true };
     const earlier = await setUp({ disk: declaring });
     await addMany(earlier);
     await earlier.stop();
-    const { ref, system } = await setUp({ disk });
+    const { ref, system } = await setUp({ disk, defaults: '0.3' });
     await ref.ask.add(0);
     await system.entity(Counter, 'other').ask.forward(2 ** 20);
     await system.advance(5_000);

@@ -58,7 +58,7 @@ it('hides the changes that a view makes to the state from the other views', asyn
   });
 });
 
-it('gives each reader its own run of a view and its own state under the defaults of 0.3', async () => {
+it('gives each reader its own run of a view and its own state under the defaults of 0.3 (sharesViews)', async () => {
   await simulateActors({ nodes: 0, options: { defaults: '0.3' } }, async (system) => {
     await start(system, { entities: [Board], storage: 'memory' });
     const board = system.entity(Board, 'a');

@@ -244,13 +244,17 @@ describe('stored data', () => {
     const { system, get, post } = await inspected({ actions: true, state: true, redact: () => 'hidden' });
     const queues = await queue.start(system, { queues: [Mails], storage: 'memory' });
     const service = { name: 'queues', type: 'Mails' };
-    for (const priority of [2, 1, 3]) await queues.enqueue(Mails, 'private', { priority });
+    const ids: string[] = [];
+    for (const priority of [2, 1, 3]) ids.push(`${(await queues.enqueue(Mails, 'private', { priority })).id}`);
     await queues.schedule(Mails, 'leap day', { cron: '0 0 29 2 *', payload: 'private' });
     await post('pause', service);
-    await post('cancel-message', { ...service, id: '3' });
-    await expect(post('discard', { ...service, id: '2' })).rejects.toThrow('404');
+    await post('cancel-message', { ...service, id: ids[2] });
+    await expect(post('discard', { ...service, id: ids[1] })).rejects.toThrow('404');
     expect(await get('queue', service)).toMatchObject({ isPaused: true, counts: { ready: 2 } });
-    expect(await get('messages', service)).toMatchObject([{ id: '2', values: [{ value: 'hidden' }] }, { id: '1' }]);
+    expect(await get('messages', service)).toMatchObject([
+      { id: ids[1], values: [{ value: 'hidden' }] },
+      { id: ids[0] },
+    ]);
     expect(await get('schedules', service)).toMatchObject([{ id: 'leap day', overlap: 'skip' }]);
     await post('unschedule', { ...service, id: 'leap day' });
     await expect(post('purge', service)).rejects.toThrow('400');

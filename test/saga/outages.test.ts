@@ -11,18 +11,21 @@ it.each([
   ['0.4', new Error('HTTP 503'), {}, 'completed'],
   ['0.3', noLeader, {}, 'completed'],
   ['0.3', noLeader, { attempts: 2 }, 'compensated'],
-] as const)('under %s, a minute of %s with the retries %j leaves a saga %s', async (defaults, error, retry, status) => {
-  let isUp = false;
-  const saga = defineSaga(
-    import.meta,
-    `Order${definitions++}`,
-    steps().step('ship', { action: () => isUp || Promise.reject(error), retry }),
-  );
-  await using system = testSystem({ defaults });
-  const orders = await start(system, { saga, storage: 'memory' });
-  await orders.begin(undefined, { id: 'o' });
-  await system.advance(60_000);
-  isUp = true;
-  await system.advance(120_000);
-  expect((await orders.get('o'))?.status).toBe(status);
-});
+] as const)(
+  'under %s, a minute of %s with the retries %j leaves a saga %s (longStepRetries)',
+  async (defaults, error, retry, status) => {
+    let isUp = false;
+    const saga = defineSaga(
+      import.meta,
+      `Order${definitions++}`,
+      steps().step('ship', { action: () => isUp || Promise.reject(error), retry }),
+    );
+    await using system = testSystem({ defaults });
+    const orders = await start(system, { saga, storage: 'memory' });
+    await orders.begin(undefined, { id: 'o' });
+    await system.advance(60_000);
+    isUp = true;
+    await system.advance(120_000);
+    expect((await orders.get('o'))?.status).toBe(status);
+  },
+);

@@ -96,19 +96,21 @@ describe.each([
   it.each([
     ['0.3', Prober],
     ['0.4', Lenient],
-  ])('can run the member under %s, and names it in health until its next start', (defaults, service) =>
-    simulate(names, mainOf(service as Any, { ...placement, defaults }), async (world) => {
-      // The second round shows that the admitted store is tracked again.
-      for (const _round of [1, 2]) {
-        await setBack(world, ['b'], () => put(world));
-        await startAll(world);
-        expect(await put(world)).toBe('stored');
-        await until(world, 'b', 'isReady');
-        for (const name of names) expect(await reasonsOf(world, name)).toMatch(/older copy.*writes: b\./);
-        await world.restart('b');
-        for (const name of names) await until(world, name, 'isHealthy');
-      }
-    }),
+  ])(
+    'can run the member under %s, and names it in health until its next start (rejectsOlderCopy)',
+    (defaults, service) =>
+      simulate(names, mainOf(service as Any, { ...placement, defaults }), async (world) => {
+        // The second round shows that the admitted store is tracked again.
+        for (const _round of [1, 2]) {
+          await setBack(world, ['b'], () => put(world));
+          await startAll(world);
+          expect(await put(world)).toBe('stored');
+          await until(world, 'b', 'isReady');
+          for (const name of names) expect(await reasonsOf(world, name)).toMatch(/older copy.*writes: b\./);
+          await world.restart('b');
+          for (const name of names) await until(world, name, 'isHealthy');
+        }
+      }),
   );
 
   it.each([

@@ -2,9 +2,9 @@
 import { inspect } from 'node:util';
 import { createSystem, type SystemSnapshot } from 'troupe';
 import { nats } from 'troupe/nats';
-import { expect } from 'vitest';
+import { expect, it } from 'vitest';
 import { all, forEachService, membersOf, onDisk, onNodes } from './fixtures/scenarios.ts';
-import { holds, simulate, use, type World, writeTwice } from './fixtures/simulated.ts';
+import { holds, mainOf, simulate, use, type World, writeTwice } from './fixtures/simulated.ts';
 import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
 
 const DISK = { directory: '/data', create: true };
@@ -89,3 +89,17 @@ forEachService(
       onDisk(subject) ? keepsData(subject) : undefined,
     ),
 );
+
+it.each([
+  ['0.3', true],
+  ['0.4', false],
+])('paxos: under %s, a snapshot copies the members on disk: %s (snapshotOmitsStoredState)', (defaults, isCopied) => {
+  const subject = SUBJECTS['paxos'] as Subject;
+  return simulate(['a'], mainOf(subject, { ...onNodes(subject), storage: DISK, defaults }), async (world) => {
+    await world.whenUp('a');
+    await writeTwice(world, subject);
+    const { actors } = await use<SystemSnapshot>(world, 'a', (_, system) => system.snapshot({ whenIdle: true }));
+    const members = actors.filter(({ suspended }) => suspended === 'it has a storage of its own');
+    expect(members.some(({ state }) => (state as Any).core !== undefined)).toBe(isCopied);
+  });
+});

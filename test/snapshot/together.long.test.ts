@@ -19,7 +19,7 @@ describe.each(CASES)('a snapshot of a system %s', (_what, options) => {
   it('conserves its money, also after a restore', async () => {
     let bytes = new Uint8Array();
     {
-      await using system = await createSystem(options);
+      await using system = await createSystem({ defaults: '0.4', ...options });
       const branches = await bank(system, system.nodes, false);
       for (const branch of branches) branch.tell.start(1_000_000_000);
       let found = 0;

@@ -35,8 +35,8 @@ it.concurrent('terminates loops that take turns', async () => {
   ]);
 });
 
-it.concurrent("warns if it terminates a call within a timeout that the program's defaults ignore", async () => {
-  await using run = await running(OPTIONS);
+it.concurrent("warns if it terminates a call within a timeout that the program's defaults ignore (blocksUntilTimeout)", async () => {
+  await using run = await running({ ...OPTIONS, defaults: undefined });
   await startEntities(run.system, { entities: [BlockingEntity], storage: 'memory' });
   const down = run.event('node-down');
   void settled(run.system.entity(BlockingEntity, 'slow').ask.block({ calls: 1, milliseconds: 60_000 }));

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { project, troupeSim } from './command.fixture.ts';
 
-it('calls a run inconclusive if no request succeeds, and shows why', () => {
+it('calls a run inconclusive if no request succeeds, and shows why (inconclusiveSimulationFails)', () => {
   const folder = project({
     'simulation.mjs': `
       import { createServer } from 'node:http';
@@ -19,7 +19,7 @@ it('calls a run inconclusive if no request succeeds, and shows why', () => {
   expect([json.status, JSON.parse(json.stdout).inconclusive]).toEqual([1, 'nothing-succeeded']);
 });
 
-it('shares globals and reads SQLite files in a simulation written for 0.3.0', () => {
+it('shares globals and reads SQLite files in a simulation written for 0.3.0 (separateSimulatedGlobals)', () => {
   const folder = project({
     'app.mjs': `
       import { DatabaseSync } from 'node:sqlite';

@@ -53,6 +53,18 @@ it('troupe sim rejects native access to real files', () => {
   expect([status, contents()]).toEqual([1, before]);
 });
 
+it('troupe sim writes to a file that was already open, under the defaults of 0.3 (simulationGuardsOpenFiles)', () => {
+  const folder = project({
+    'simulation.mjs': `
+      import { openSync, writeSync } from 'node:fs';
+      const descriptor = openSync('app.log', 'a');
+      const a = () => writeSync(descriptor, 'started');
+      export default { name: 'log', faults: false, processes: { a }, run: (world) => world.whenUp('a') };`,
+  });
+  expect(troupeSim(folder).status).toBe(0);
+  expect(readFileSync(join(folder, 'app.log'), 'utf8')).toContain('started');
+});
+
 it.each([
   ['({ load }) => load(url)', 0],
   ['() => leaveVirtualTime().then(() => import(url))', 1],
@@ -79,7 +91,7 @@ it.each([
       const leaveVirtualTime = () => new Promise((resolve) => waiting.push(resolve));
       setInterval(() => waiting.pop()?.(), 1);
       const url = new URL('./app.mjs', import.meta.url);
-      export default { name: 'guards', faults: false, processes: { a: ${main} }, run: (world) => world.sleep(500) };`,
+      export default { name: 'guards', defaults: '0.4', faults: false, processes: { a: ${main} }, run: (world) => world.sleep(500) };`,
   });
   const before = readdirSync(folder);
   expect(troupeSim(folder).status).toBe(exitCode);

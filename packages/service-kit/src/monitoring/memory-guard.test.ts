@@ -11,7 +11,7 @@ it.each([
   [undefined, false, ['strictMemoryGuard']],
   ['0.3', false, []],
   ['0.4', true, []],
-])('with the defaults %s, a store without memory is full: %s', (defaults, isFull, expected) => {
+])('with the defaults %s, a store without memory is full: %s (strictMemoryGuard)', (defaults, isFull, expected) => {
   const warnings: { supersededDefault?: string }[] = [];
   const host = {
     clock: { now: () => 0 },

@@ -28,7 +28,7 @@ it.each([
   [9, undefined, ['budgetsRings']],
   [64, '0.3', []],
 ] as const)(
-  'keeps the size of 0.3 for %i workers and the defaults %s, and warns of %j',
+  'keeps the size of 0.3 for %i workers and the defaults %s, and warns of %j (budgetsRings)',
   (workers, release, expected) => {
     const { kernel, warnings } = worker(workers, release);
     expect(defaultRingBytes(kernel, 2, false)).toBe(RING_BYTES_DEFAULT);
