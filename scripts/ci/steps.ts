@@ -229,7 +229,11 @@ function serviceSteps(): Step[] {
 
 function simulationFiles(): string[] {
   const files = readdirSync(join(ROOT, 'examples')).map((name) => `examples/${name}/simulation.ts`);
-  return [...files.filter((file) => existsSync(join(ROOT, file))).sort(), 'test/web/simulation.ts'];
+  return [
+    ...files.filter((file) => existsSync(join(ROOT, file))).sort(),
+    'test/web/simulation.ts',
+    'test/durable/comparison/simulation.ts',
+  ];
 }
 
 function packagedSteps(simulate: (name: string) => Step, exploreOptions: readonly string[]): Step[] {

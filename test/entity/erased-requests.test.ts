@@ -1,7 +1,7 @@
 /** After an erase, the payload tells a retry from a new call with the same `requestId`. */
 import { defineActor, type System } from 'troupe';
 import { defineEntity, start } from 'troupe/entity';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { simulateActors } from '../simulate.ts';
 import { start as startInKit } from './fixtures/kit.ts';
 
@@ -17,32 +17,6 @@ const Cart = defineEntity(import.meta, 'Cart', {
 });
 const Listener = defineActor(import.meta, 'Listener', { init: () => ({}), on: { notify() {} } });
 
-it.each([
-  ['ask', 'a small payload', () => 1],
-  ['ask', 'a payload too large to store', () => new Uint8Array(2 ** 20)],
-  ['ask', 'a new actor ref in every attempt', (system: System) => system.spawn(Listener)],
-  ['send', 'a small payload', () => 1],
-] as const)('%s with %s applies a new call, and no retry', async (method, _, extraOf) => {
-  await simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system, world) => {
-    await start(system, { entities: [Cart], storage: 'memory' });
-    const cart = system.entity(Cart, 'ann');
-    const once = { requestId: 'line-1' };
-    const add = async (item: string): Promise<string[]> => {
-      await cart[method].add({ items: [item], extra: await extraOf(system) }, once);
-      // The entity is passivated, so the next call reads its record.
-      await world.sleep(2_000);
-      return await cart.ask.items();
-    };
-    expect([await add('tea'), await add('rum')]).toEqual([['tea'], ['tea']]);
-    await cart.ask.checkOut('visa', once);
-    expect([await add('tea'), await add('milk'), await add('tea')]).toEqual([[], ['milk'], ['milk']]);
-    await cart.ask.checkOut('visa', once);
-    expect(await cart.ask.items()).toEqual(['milk']);
-    await cart.ask.checkOut('cash', once);
-    expect(await cart.ask.items()).toEqual([]);
-  });
-});
-
 const Till = defineEntity(import.meta, 'Till', {
   idle: 100,
   init: () => ({ total: 0 }),
@@ -55,35 +29,77 @@ const Till = defineEntity(import.meta, 'Till', {
   },
 });
 
-it('answers a retry of the erasing call that has a new timestamp', async () => {
-  await simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system, world) => {
-    await start(system, { entities: [Till], storage: 'memory' });
-    const till = system.entity(Till, 'a');
-    await till.ask.add({});
-    expect(await till.ask.close(1, { requestId: 'r' })).toBe(1);
-    await world.sleep(2_000);
-    expect(await till.ask.close(2, { requestId: 'r' })).toBe(1);
-  });
-});
+const codeOf = ({ code }: { code: string }): string => code;
+const [CONFLICT, DISCARDED] = ['TROUPE_ENTITY_REQUEST_ID_CONFLICT', 'TROUPE_ENTITY_REPLY_DISCARDED'];
 
-it.each(['ask', 'send'] as const)(
-  '%s recognizes a retry with reordered keys, copied parts or a cycle',
-  async (method) => {
-    await simulateActors({ nodes: 1, livenessTicks: 60_000 }, async (system) => {
+describe.each(['0.4', '0.3'] as const)('under the defaults of %s', (defaults) => {
+  const setup = { nodes: 1, livenessTicks: 60_000, options: { defaults } };
+
+  it.each([
+    ['ask', 'a small payload', () => 1],
+    ['ask', 'a payload too large to store', () => new Uint8Array(2 ** 20)],
+    ['ask', 'a new actor ref in every attempt', (system: System) => system.spawn(Listener)],
+    ['send', 'a small payload', () => 1],
+  ] as const)('%s with %s applies a new call, and no retry', async (method, _, extraOf) => {
+    await simulateActors(setup, async (system, world) => {
+      await start(system, { entities: [Cart], storage: 'memory' });
+      const cart = system.entity(Cart, 'ann');
+      const once = { requestId: 'line-1' };
+      const codes: string[] = [];
+      const add = async (item: string): Promise<string[]> => {
+        await cart[method]
+          .add({ items: [item], extra: await extraOf(system) }, once)
+          .catch(({ code }) => codes.push(code));
+        // The entity is passivated, so the next call reads its record.
+        await world.sleep(2_000);
+        return await cart.ask.items();
+      };
+      expect([await add('tea'), await add('rum')]).toEqual([['tea'], ['tea']]);
+      await cart.ask.checkOut('visa', once);
+      expect([await add('tea'), await add('milk'), await add('tea')]).toEqual([[], ['milk'], ['milk']]);
+      await cart.ask.checkOut('visa', once);
+      expect(await cart.ask.items()).toEqual(['milk']);
+      await cart.ask.checkOut('cash', once);
+      expect(await cart.ask.items()).toEqual([]);
+      const retries = method === 'ask' ? [DISCARDED, DISCARDED] : [];
+      expect(codes).toEqual(defaults === '0.4' ? [CONFLICT, ...retries] : []);
+    });
+  });
+
+  it('recognizes a retry of the erasing call that has a new timestamp', async () => {
+    await simulateActors(setup, async (system, world) => {
       await start(system, { entities: [Till], storage: 'memory' });
       const till = system.entity(Till, 'a');
-      const address = { city: 'Oslo', zip: 1 };
-      const cycle: unknown[] = [];
-      cycle.push(cycle, cycle);
-      await till[method].add({ from: address, to: address }, { requestId: 'r' });
-      await till[method].add(cycle, { requestId: 'cycle' });
-      expect(await till.ask.close(1)).toBe(2);
-      await till[method].add({ to: { zip: 1, city: 'Oslo' }, from: address }, { requestId: 'r' });
-      await till[method].add(cycle, { requestId: 'cycle' });
-      expect(await till.ask.close(2)).toBe(0);
+      await till.ask.add({});
+      expect(await till.ask.close(1, { requestId: 'r' })).toBe(1);
+      await world.sleep(2_000);
+      expect(await till.ask.close(2, { requestId: 'r' }).catch(codeOf)).toBe(defaults === '0.4' ? DISCARDED : 1);
     });
-  },
-);
+  });
+
+  it.each(['ask', 'send'] as const)(
+    '%s recognizes a retry with reordered keys, copied parts or a cycle',
+    async (method) => {
+      await simulateActors(setup, async (system) => {
+        await start(system, { entities: [Till], storage: 'memory' });
+        const till = system.entity(Till, 'a');
+        const address = { city: 'Oslo', zip: 1 };
+        const cycle: unknown[] = [];
+        cycle.push(cycle, cycle);
+        await till[method].add({ from: address, to: address }, { requestId: 'r' });
+        await till[method].add(cycle, { requestId: 'cycle' });
+        expect(await till.ask.close(1)).toBe(2);
+        const replies = [
+          await till[method].add({ to: { zip: 1, city: 'Oslo' }, from: address }, { requestId: 'r' }).catch(codeOf),
+          await till[method].add(cycle, { requestId: 'cycle' }).catch(codeOf),
+        ];
+        const remembered = defaults === '0.4' ? [DISCARDED, DISCARDED] : [1, 2];
+        expect(replies).toEqual(method === 'ask' ? remembered : [undefined, undefined]);
+        expect(await till.ask.close(2)).toBe(0);
+      });
+    },
+  );
+});
 
 it.each([70, 200, 400])('discards the replies to %i calls, also while they move to the archive', async (count) => {
   const { system, disk } = await startInKit([Till], { defaults: '0.4' });

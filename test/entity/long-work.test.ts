@@ -115,8 +115,8 @@ const Child = defineEntity(import.meta, 'Child', {
   on: { ping: () => 'pong' },
 });
 
-async function setUp() {
-  const kit = await start([Agent, Counter, Peer, Hooked, Child]);
+async function setUp(options?: Parameters<typeof start>[1]) {
+  const kit = await start([Agent, Counter, Peer, Hooked, Child], options);
   return {
     ...kit,
     agent: kit.system.entity(Agent, 'a'),
@@ -221,8 +221,8 @@ it('fails a stream that falls too far behind its events', async () => {
   await expect(stream.next()).rejects.toMatchObject({ code: 'TROUPE_ENTITY_EVENTS_OVERLOADED' });
 });
 
-it('reports every change to the state that is not saved', async () => {
-  const { system, agent, logged } = await setUp();
+it('reports every change to the state that is not saved, under the defaults of 0.3 (isolatesEntityState)', async () => {
+  const { system, agent, logged } = await setUp({ defaults: '0.3' });
   await agent.ask.tamper();
   await collect(agent.stream.tamperInStream());
   await agent.ask.answer({ text: 'a', tampers: true });
@@ -232,6 +232,16 @@ it('reports every change to the state that is not saved', async () => {
   const culprits = logged().map((text) => text?.split(' changed the state')[0]);
   expect(culprits).toEqual(['a read-only handler', 'a stream', 'background work', 'unawaited work']);
   expect(await agent.ask.answers()).toEqual(['a']);
+});
+
+it('saves no change by background work or unawaited work', async () => {
+  const { system, agent } = await setUp();
+  await agent.ask.answer({ text: 'a', tampers: true });
+  await system.advance(1_100);
+  await agent.ask.leave();
+  await system.advance(100);
+  await agent.ask.finish('b');
+  expect(await agent.ask.answers()).toEqual(['a', 'b']);
 });
 
 it('reports the changes that follow an erase, and starts no work that precedes it', async () => {

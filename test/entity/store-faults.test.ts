@@ -30,7 +30,7 @@ const Stock = defineEntity(import.meta, 'Stock', {
 });
 
 async function setUp() {
-  const kit = await start([Stock]);
+  const kit = await start([Stock], { disk: Object.assign(await newDisk(), { storeId: 'first' }) });
   const stock = kit.system.entity(Stock, 'main');
   await stock.ask.open();
   return { ...kit, stock };
@@ -98,8 +98,8 @@ it.each(['open', 'add'] as const)('reloads and reports a lost commit at the next
   expect(await stock.ask.log()).toEqual(['a']);
 });
 
-it('accepts the messages of a new store whose numbers are lower, also after marks were dropped', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+it('accepts the messages of a new store whose numbers are lower, also after marks were dropped, under the defaults of 0.3', async () => {
+  await using system = testSystem({ defaults: '0.3' });
   const queues = await queue.start(system, { queues: [Mail], storage: 'memory' });
   for (const storage of ['memory', await newDisk(), { ...(await newDisk()), storeId: 'second' }] as const) {
     const entities = await startEntities(system, { entities: [Stock], storage });
