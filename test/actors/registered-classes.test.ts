@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { double, Price, Prices, Till, TooExpensive } from './fixtures/priced.ts';
 import { SILENT } from './hosts.ts';
 
-const options = { defaults: '0.4', nodes: 1, logger: SILENT, handleSigterm: false };
+const options = { defaults: '0.4' as const, nodes: 1, logger: SILENT, handleSigterm: false };
 
 it('instances reach a thread as spawn arguments, payloads and errors, also while it restarts', async () => {
   await using system = await createSystem(options);

@@ -61,8 +61,9 @@ describe.each(['0.4', '0.3'] as const)('under the defaults of %s', (defaults) =>
       expect(await cart.ask.items()).toEqual(['milk']);
       await cart.ask.checkOut('cash', once);
       expect(await cart.ask.items()).toEqual([]);
-      const retries = method === 'ask' ? [DISCARDED, DISCARDED] : [];
-      expect(codes).toEqual(defaults === '0.4' ? [CONFLICT, ...retries] : []);
+      // The last call conflicts with 'milk', which has taken over the id.
+      const retry = method === 'ask' ? [DISCARDED] : [];
+      expect(codes).toEqual(defaults === '0.4' ? [CONFLICT, ...retry, CONFLICT] : []);
     });
   });
 

@@ -248,8 +248,8 @@ describe('stored data', () => {
     for (const priority of [2, 1, 3]) ids.push(`${(await queues.enqueue(Mails, 'private', { priority })).id}`);
     await queues.schedule(Mails, 'leap day', { cron: '0 0 29 2 *', payload: 'private' });
     await post('pause', service);
-    await post('cancel-message', { ...service, id: ids[2] });
-    await expect(post('discard', { ...service, id: ids[1] })).rejects.toThrow('404');
+    await post('cancel-message', { ...service, id: `${ids[2]}` });
+    await expect(post('discard', { ...service, id: `${ids[1]}` })).rejects.toThrow('404');
     expect(await get('queue', service)).toMatchObject({ isPaused: true, counts: { ready: 2 } });
     expect(await get('messages', service)).toMatchObject([
       { id: ids[1], values: [{ value: 'hidden' }] },

@@ -50,7 +50,11 @@ describe('createSystem', () => {
   });
 
   it('rejects definitions that cannot be imported', async () => {
-    const options = { defaults: '0.4', cluster: nats(VALID), definitions: new URL('file:///missing/actors.js') };
+    const options = {
+      defaults: '0.4' as const,
+      cluster: nats(VALID),
+      definitions: new URL('file:///missing/actors.js'),
+    };
     await expect(createSystem(options)).rejects.toMatchObject({ code: 'TROUPE_MODULE_LOAD' });
   });
 });
