@@ -6,22 +6,40 @@ import { Any, Leaf, OneForAll, OneForOne } from './fixtures/tree.ts';
 import { Caller, Spinner, Stuck, Worker } from './fixtures/worker.ts';
 import { onEveryHost, SILENT } from './hosts.ts';
 
-onEveryHost('shutdown', {}, (stage) => {
-  describe('the messages of an incarnation that did not stop in time', () => {
-    it('are dropped and counted, including its reply', async () => {
+for (const defaults of ['0.4', '0.3'] as const)
+  onEveryHost(`an incarnation that does not stop in time under ${defaults} (lateSends)`, { defaults }, (stage) => {
+    const isDropped = defaults === '0.3';
+
+    it('cannot reply, and its tells are dropped only under 0.3', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there, shutdown: 20 });
       const answer = expect(worker.ask.hangThenSend(200)).rejects.toMatchObject({ code: 'TROUPE_ASK_LOST' });
       await stage.lines(1);
       const [revoked, dead] = [stage.count('revoked'), stage.count('deadRevoked')];
       await stage.system.stop(worker);
       await answer;
-      await stage.until(() => stage.count('revoked') - revoked >= 2);
-      expect(stage.count('deadRevoked') - dead).toBe(1);
-      expect(await stage.journal.ask.lines()).toEqual(['begun']);
+      await stage.until(() => stage.count('revoked') - revoked >= (isDropped ? 2 : 1));
+      expect(stage.count('deadRevoked') - dead).toBe(isDropped ? 1 : 0);
+      const lines = isDropped ? ['begun'] : ['begun', 'sent after the end'];
+      expect(await stage.lines(lines.length)).toEqual(lines);
+    });
+
+    it('is limited to its shutdown time if it keeps asking', async () => {
+      const other = await stage.system.spawn(Worker, stage.journal, { node: stage.there, shutdown: 20 });
+      const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here, shutdown: 20 });
+      const revoked = stage.count('revoked');
+      worker.tell.askForEver(other);
+      await stage.lines(1);
+      await stage.system.stop(worker);
+      const lines = ['asks', 'TROUPE_ASK_CANCELLED', ...(isDropped ? [] : ['TROUPE_ASK_CANCELLED'])];
+      expect(await stage.lines(lines.length)).toEqual(lines);
+      // The revoked handler has finished by now.
+      await stage.until(() => stage.count('revoked') - revoked >= 1);
+      await stage.system.stop(other);
     });
   });
 
-  it('do not leave its unfinished hook in the signals gauge', async () => {
+onEveryHost('shutdown', {}, (stage) => {
+  it('does not leave an unfinished hook in the signals gauge', async () => {
     const stuck = await stage.system.spawn(Stuck, stage.journal, { node: stage.there, shutdown: 20 });
     await stage.lines(1);
     expect(stage.count('signals')).toBe(1);
@@ -68,19 +86,6 @@ onEveryHost('shutdown', {}, (stage) => {
       await stage.lines(1);
       await stage.system.stop(worker);
       expect(await stage.lines(2)).toEqual(['reads', 'TROUPE_STOPPED']);
-    });
-
-    it('and keeps asking is limited to its shutdown time', async () => {
-      const other = await stage.system.spawn(Worker, stage.journal, { node: stage.there, shutdown: 20 });
-      const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here, shutdown: 20 });
-      const revoked = stage.count('revoked');
-      worker.tell.askForEver(other);
-      await stage.lines(1);
-      await stage.system.stop(worker);
-      expect(await stage.lines(2)).toEqual(['asks', 'TROUPE_ASK_CANCELLED']);
-      // The revoked handler has finished by now.
-      await stage.until(() => stage.count('revoked') - revoked >= 1);
-      await stage.system.stop(other);
     });
   });
 

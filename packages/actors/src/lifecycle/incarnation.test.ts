@@ -112,8 +112,8 @@ const ThrowingHooks = defineActor(import.meta, 'ThrowingHooks', {
   on: {},
 });
 
-async function stage() {
-  const system = testSystem({ defaults: '0.4', supervision: { intensity: 100 } });
+async function stage(defaults: '0.3' | '0.4' = '0.4') {
+  const system = testSystem({ defaults, supervision: { intensity: 100 } });
   const listener = await system.spawn(Listener);
   const subject = await system.spawn(Subject, listener);
   return { system, listener, subject, [Symbol.asyncDispose]: () => system[Symbol.asyncDispose]() };
@@ -148,8 +148,8 @@ describe('work left running by an incarnation', () => {
     expect(await it.subject.ask.behaviour()).toBeUndefined();
   });
 
-  it('has its tells turned into dead letters and its asks rejected', async () => {
-    await using it = await stage();
+  it('has its tells turned into dead letters and its asks rejected under 0.3 (lateSends)', async () => {
+    await using it = await stage('0.3');
     it.subject.tell.linger();
     await it.system.settle();
     const stopping = it.system.stop(it.subject);
@@ -163,9 +163,9 @@ describe('work left running by an incarnation', () => {
     expect(it.system.counters().get('main')?.revoked).toBe(3);
   });
 
-  it('has no sender, and is dropped after the incarnation ends, whether or not another actor is suspended', async () => {
+  it('has no sender, and under 0.3 is dropped after the incarnation ends, even if another actor is suspended', async () => {
     for (const isAwaiting of [false, true]) {
-      await using it = await stage();
+      await using it = await stage('0.3');
       said = [];
       const other = await it.system.spawn(Subject, it.listener);
       if (isAwaiting) other.tell.busy(1e6);
