@@ -8,7 +8,7 @@ import type { Finding } from '../finding.ts';
 import { ROOT } from '../workspace.ts';
 
 /** More shares make each run shorter. */
-export const SHARES = 8;
+export const SHARES = 10;
 
 /** Every run has `troupe sim` on each protocol, and one seed for each injected bug. */
 const SEED_RUNS = [

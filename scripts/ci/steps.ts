@@ -6,7 +6,7 @@ import { CHECKS } from '../checks.ts';
 import { TOOL_ENV } from '../run-tool.ts';
 import { listTests, type Tier } from '../test-tiers.ts';
 import { ROOT, readJson } from '../workspace.ts';
-import { divide } from './shares.ts';
+import { divide, SHARES } from './shares.ts';
 import { BY_SERVICE, IN_ONE_THREAD, seedOptions, seedsOf } from './simulations.ts';
 import type { Step, Tally } from './step.ts';
 import { REPORT_VARIABLE, type TestReport } from './test-reporter.ts';
@@ -43,6 +43,7 @@ export function planSteps(share: number, hasNats: boolean = hasNatsServer()): Pl
       ...shareSteps('long tests', 'long', share, SHORT),
       testStep('tests', ['test'], filesInMemory()),
       ...shareSteps('integration tests', 'integration', share, filesInMemory()),
+      { ...previousReleaseStep('share of the previous release', share), env: filesInMemory() },
       MAIN_JOB,
     ],
     build: [...checkSteps(), BUILD_ORDER, PACK].map(inBackground),
@@ -60,6 +61,7 @@ const RELEASE_STEP_SECONDS = 12 * 3_600;
  * @param seeds the seeds of each simulation. By default, the most that CI would run in search of a rare condition.
  */
 export function releaseSteps(seeds?: number): Step[] {
+  const shares = Array.from({ length: SHARES }, (_, index) => index + 1);
   const script = (name: string, ...args: string[]): Omit<Step, 'timeoutSeconds'> => ({
     name,
     command: ['npm', 'run', ...args],
@@ -80,6 +82,8 @@ export function releaseSteps(seeds?: number): Step[] {
     testStep('integration tests', ['test:integration'], FULL),
     ...listTests('long').map((path) => testStep(`long: ${path}`, ['test:long', path], FULL)),
     testStep('toolchains', ['test:toolchains'], FULL),
+    ...shares.map((share) => previousReleaseStep(`previous release: tests ${share}/${SHARES}`, share)),
+    ...shares.map((share) => previousReleaseStep(`previous release: long tests ${share}/${SHARES}`, share, '--long')),
     MAIN_JOB,
     ...exampleSteps({}).map(skipping(hasNatsServer())),
     script('benchmarks', 'bench', '--', '--quick'),
@@ -134,6 +138,14 @@ function shareSteps(name: string, tier: Tier, share: number, env: Step['env']): 
   const { regular, whole } = divide(listTests(tier), share);
   const steps = [testStep(name, [`test:${tier}`, ...regular, '--tags-filter=!full'], env)];
   return whole.length === 0 ? steps : [...steps, testStep(`share of ${name}`, [`test:${tier}`, ...whole], env)];
+}
+
+function previousReleaseStep(name: string, share: number, ...options: string[]): Step {
+  return {
+    name,
+    command: ['npm', 'run', 'test:previous', '--', '--share', `${share}/${SHARES}`, ...options],
+    timeoutSeconds: 1_200,
+  };
 }
 
 function testStep(name: string, [script, ...args]: Step['command'], env: Step['env']): Step {
