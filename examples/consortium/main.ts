@@ -1,6 +1,7 @@
 /**
  * Four parties that do not trust each other keep one ledger. Each is a process with only its own key, and they connect
- * directly over TLS. The bank misbehaves in five ways, while an auditor pays and checks every result.
+ * directly over TLS. The bank misbehaves in five ways, while two customers pay each other and an auditor checks the
+ * balances.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, fork } from 'node:child_process';
@@ -20,6 +21,7 @@ import { Ledger } from './ledger.ts';
 const HONEST = ['exchange', 'insurer', 'regulator'];
 /** The first by name is the first primary. */
 const PARTIES = ['bank', ...HONEST];
+const CLIENTS = ['ada', 'bo', 'auditor'];
 const root = mkdtempSync(join(tmpdir(), 'consortium-'));
 const running = new Map<string, ChildProcess>();
 process.once('exit', () => {
@@ -32,21 +34,19 @@ process.env['NODE_COMPILE_CACHE'] ??= join(root, 'compiled');
 
 // Each party makes its key in its own directory. Only the public entries and the roster are shared.
 const ports = await freePorts(PARTIES.length);
-await troupe('pbft key auditor --name auditor');
+for (const name of CLIENTS) await troupe(`pbft key ${name} --name ${name}`);
 await Promise.all(
   PARTIES.map((name, at) => troupe(`pbft key ${name} --name ${name} --address 127.0.0.1:${ports[at]}`)),
 );
-const entries = [...PARTIES, 'auditor'].map((name) => `${name}/${name}.public.json`);
+const entries = [...PARTIES, ...CLIENTS].map((name) => `${name}/${name}.public.json`);
 console.log(await troupe(`pbft roster roster.json ${entries.join(' ')}`));
 for (const name of PARTIES) copyFileSync(join(root, 'roster.json'), join(root, name, 'roster.json'));
 await Promise.all([run('bank', 'equivocates'), ...HONEST.map((name) => run(name))]);
 
 await using system = await createSystem({ defaults: '0.4', logLevel: 'error' });
-await using handle = await pbft.attach(system, {
-  machine: Ledger,
-  roster: await pbft.readRoster(join(root, 'roster.json')),
-  key: await pbft.readKey(join(root, 'auditor/auditor.private.json')),
-});
+await using handle = await attach('auditor');
+await using ada = await attach('ada');
+await using bo = await attach('bo');
 const expected = ledger.create();
 let transfers = 0;
 
@@ -72,16 +72,25 @@ await run('bank');
 await pay('runs the correct program again');
 await until(async () => (await statuses()).filter(({ index }) => index === transfers).length === PARTIES.length);
 console.log(`All four parties have applied ${transfers} transfers.`);
+assert.equal(await handle.propose({ from: 'cy', to: 'bo', amount: 1 }, { timeout: 60_000 }), 'declined');
+console.log("The auditor cannot spend from a customer's account.");
 await Promise.all(PARTIES.map(kill));
+
+async function attach(client: string) {
+  return await pbft.attach(system, {
+    machine: Ledger,
+    roster: await pbft.readRoster(join(root, 'roster.json')),
+    key: await pbft.readKey(join(root, `${client}/${client}.private.json`)),
+  });
+}
 
 /** Makes transfers, and compares their results and the balances with a local copy of the ledger. */
 async function pay(situation: string): Promise<void> {
-  const accounts = [...expected.keys()];
   const options = { timeout: 60_000 };
   for (const end = transfers + 20; transfers < end; transfers++) {
-    const [from, to] = [accounts[transfers % 3], accounts[(transfers + 1) % 3]] as [string, string];
+    const [payer, from, to] = transfers % 2 === 0 ? [ada, 'ada', 'bo'] : [bo, 'bo', 'ada'];
     const transfer = { from, to, amount: 1 + ((transfers * 37) % 150) };
-    assert.equal(await handle.propose(transfer, options), ledger.apply(expected, transfer, undefined as never));
+    assert.equal(await payer.propose(transfer, options), ledger.apply(expected, transfer, undefined as never));
   }
   assert.deepEqual(await handle.read(null, options), expected);
   console.log(`The bank ${situation}: after ${transfers} transfers,`, Object.fromEntries(expected));

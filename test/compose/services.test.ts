@@ -10,7 +10,7 @@ import { OnPbft as RenamedOnPbft } from './fixtures/renamed.ts';
 import { bank, OnBroadcast, OnPaxos, OnPbft, OnRaft, Tally, tally } from './fixtures/services.ts';
 
 it.each([OnRaft, OnPaxos, OnPbft, OnBroadcast] as (typeof OnRaft)[])('one table runs $name', async (Bank) => {
-  await using system = await createSystem({ logLevel: 'fatal' });
+  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
   const nodes = { a: 'main', b: 'main', c: 'main', d: 'main' };
   const keys = Bank.name === OnPbft.name && { keys: generateKeys({ nodes: Object.keys(nodes) }) };
   const options = { nodes, storage: { directory: testDirectory() }, ...keys };
@@ -21,11 +21,11 @@ it.each([OnRaft, OnPaxos, OnPbft, OnBroadcast] as (typeof OnRaft)[])('one table 
     const results = await Promise.all(Array.from({ length: 1_200 }, () => ask.add(1)));
     expectTypeOf(results).toEqualTypeOf<{ ann: number }[]>();
     expectTypeOf(ask.add).parameter(0).toEqualTypeOf<number>();
-    expectTypeOf<keyof typeof ask>().toEqualTypeOf<'add' | 'fail' | 'stamp' | 'watch' | 'balance' | 'watched'>();
+    expectTypeOf<keyof typeof ask>().toEqualTypeOf<'add' | 'fail' | 'watch' | 'balance' | 'watched'>();
     expect(results.map(({ ann }) => ann).sort((a, b) => a - b)).toEqual(results.map((_, index) => index + 1));
     await expect(ask.add(-5_000)).rejects.toEqual(new Refusal('Insufficient funds.', { balance: 1_200 }));
     await expect(ask.fail()).rejects.toMatchObject({ code: 'TROUPE_PROTOCOL_HANDLER_FAILED' });
-    await expect(ask.add(new Date() as never)).rejects.toMatchObject({ code: 'TROUPE_NOT_PLAIN_DATA' });
+    await expect(ask.add(new WeakMap() as never)).rejects.toMatchObject({ code: 'TROUPE_NOT_PLAIN_DATA' });
     await expect(Reflect.get(ask, 'typo')()).rejects.toMatchObject({ code: 'TROUPE_UNKNOWN_HANDLER' });
   }
   await using _restarted = await Bank.start(system, options);
@@ -39,19 +39,13 @@ it('PBFT rejects a store whose handler was renamed, rather than skip its calls',
   const nodes = { a: 'main', b: 'main', c: 'main', d: 'main' };
   const options = { nodes, storage: { directory: testDirectory() }, keys: generateKeys({ nodes: Object.keys(nodes) }) };
   const add = async (Bank: typeof OnPbft) => {
-    await using system = await createSystem({ logLevel: 'fatal' });
+    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
     await using handle = await Bank.start(system, options);
     return await handle.ask.add(1);
   };
   await add(OnPbft);
   await expect(add(RenamedOnPbft as never)).rejects.toThrow('no longer has: add.');
   expect(await add(OnPbft)).toEqual({ ann: 2 });
-});
-
-it('a value that cannot be stored fails the first call that puts it in the state', () => {
-  const network = new Network(bank);
-  expect(network.ask('stamp', true).error.message).toMatch(/after 'stamp'.*WeakMap at changedAt/);
-  expect(network.ask('stamp', false)).toEqual({ value: undefined });
 });
 
 it("a member that catches up from another's checkpoint answers its caller", () => {
@@ -80,6 +74,7 @@ it('a protocol across processes survives a power loss, rebuilds a store, and rep
     (join: boolean) =>
     async ({ name }: { name: string }) => {
       const system = await createSystem({
+        defaults: '0.4',
         cluster: nats({ servers: 'nats://127.0.0.1', name: 'tally', process: name }),
       });
       return { system, handle: await Tally.start(system, { processes, storage: { directory: '/data', join } }) };

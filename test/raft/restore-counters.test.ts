@@ -11,7 +11,7 @@ it.each([
   { defaults: '0.3', isRaised: false, isWarned: false },
   { defaults: '0.4', isRaised: true, isWarned: false },
 ] as const)(
-  'raft.restore with the defaults $defaults raises revisions: $isRaised',
+  'raft.restore with the defaults $defaults raises revisions: $isRaised (restoreRaisesCounters)',
   async ({ defaults, ...expected }) => {
     let [lost, first, second] = [0, 0, 0];
     const { logs } = await simulateProcesses(

@@ -94,7 +94,12 @@ describe.each(sweep(PROTOCOLS))('$id with a large state', ({ start, position, op
 it('raft in memory keeps a large log snapshot in a system snapshot, and sends it to a new member', async () => {
   let restore: SystemSnapshot | undefined;
   const main = async () => {
-    const system = await createSystem({ nodes: ['n1'], logLevel: 'fatal', ...(restore && { restore }) });
+    const system = await createSystem({
+      defaults: '0.4',
+      nodes: ['n1'],
+      logLevel: 'fatal',
+      ...(restore && { restore }),
+    });
     const options = { machine: RaftLarge, nodes: ['main'], storage: 'memory' } as const;
     return { system, handle: await raft.start(system, options) };
   };

@@ -4,6 +4,7 @@ export { Queue } from './collections/queue.ts';
 export { onAbort } from './compute/abort-listeners.ts';
 export type { HeldPeers } from './core/cluster-peers.ts';
 export type { Companion } from './core/companion.ts';
+export { CoreProblems } from './core/core-problems.ts';
 export type { BehaviourName, BehaviourValue } from './defaults/behaviours.ts';
 export { behaviourIn, checkDefaults, Defaults, warningOnce } from './defaults/defaults.ts';
 export { TimeSlice } from './dispatch/time-slice.ts';

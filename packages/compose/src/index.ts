@@ -17,3 +17,4 @@ export type { HandlerFailure, HandlerReply } from './core/outcome.ts';
 export { protocol } from './core/protocol.ts';
 export { type Replicated, type ReplicatedDefinition, replicated } from './core/replicated.ts';
 export type { Protocol } from './core/state.ts';
+export type { TableContext } from './core/table/table-context.ts';

@@ -1,7 +1,9 @@
 /** What `defineRaft`, `definePaxos` and `definePbft` share. */
+
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { assertOption } from '@troupe/protocol';
 import type {
+  CommittedCommand,
   MachineCommand,
   MachineCopy,
   MachineResult,
@@ -9,8 +11,9 @@ import type {
   SessionOptions,
   StateMachine,
 } from '@troupe/state-machine';
-import { runningMachine } from '@troupe/state-machine/internal';
-import { answerWithinLimit, memberMachine } from './member-machine.ts';
+import { hooksOf, runningMachine } from '@troupe/state-machine/internal';
+import { isBlock } from './block.ts';
+import { answerWithinLimit, type MemberState, memberMachine } from './member-machine.ts';
 import { resultSender } from './result-blocks.ts';
 
 /** The type of a setting, or the defaults of a group of settings, which show their types. */
@@ -92,6 +95,23 @@ export function logMachine<State, Command, Query, Result, Answer>(
       throw failure(message, error);
     }
   };
+  const { finishScans } = hooksOf(machine);
+  const scansOf = (run: RunningMachine) => {
+    const state = run.state?.() as MemberState<State, Result>;
+    return finishScans?.(state.inner.inner);
+  };
+  function* applyBetweenScans(
+    run: RunningMachine,
+    all: readonly CommittedCommand[],
+  ): Generator<void, MachineResult, void> {
+    const results: unknown[] = [];
+    for (const commands of Map.groupBy(all, ({ index }) => index).values()) {
+      yield* scansOf(run) ?? [];
+      const result = applyCommands(run, { kind: 'apply', commands });
+      if (result.kind === 'applied') results.push(...result.results.map(encode));
+    }
+    return { kind: 'applied', results };
+  }
   return {
     create: () => runningMachine(replicated, undefined, mayPage),
     snapshot: (run) => run.copy(),
@@ -101,7 +121,13 @@ export function logMachine<State, Command, Query, Result, Answer>(
       const result = command.kind === 'apply' ? applyCommands(run, command) : run(command);
       return isAwaited && result.kind === 'applied' ? { ...result, results: result.results.map(encode) } : result;
     },
-    applyInTurns: (run, command) => (command.kind === 'restore' ? run.restore(command.data) : undefined),
+    applyInTurns(run, command) {
+      if (command.kind === 'restore') return run.restore(command.data);
+      if (finishScans === undefined || command.kind !== 'apply') return undefined;
+      // The marker of a comparison begins a scan within a batch.
+      const mayWait = scansOf(run) !== undefined || !command.commands.every(({ data }) => isBlock(data));
+      return mayWait ? applyBetweenScans(run, command.commands) : undefined;
+    },
   };
 }
 

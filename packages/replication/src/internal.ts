@@ -2,8 +2,19 @@ export { restoredPages } from './backup/restored-state.ts';
 export { statePages, streamCopies } from './backup/state-copy.ts';
 
 export type { Admission } from './checks/admission.ts';
+export {
+  askCheck,
+  type CheckedMember,
+  type CheckRequest,
+  type Sample,
+  type StartedMembers,
+} from './checks/check-messages.ts';
+export { saveAtStop } from './checks/clean-stop.ts';
 export { GroupChecks } from './checks/group-checks.ts';
 export { logChecks, memoryChecks } from './checks/member-checks.ts';
+export { codeOf, ReplayCheck } from './checks/replay-check.ts';
+export { hashOf, mix } from './checks/state-digest.ts';
+export { compareSamples, StateSamples } from './checks/state-samples.ts';
 export { BATCH_BYTES_MAX, BATCH_MAX } from './client/call-queue.ts';
 export { OUTSTANDING_BYTES_MAX, OUTSTANDING_MAX } from './client/send-window.ts';
 export { ANSWERS_BYTES_MAX } from './member-machine.ts';

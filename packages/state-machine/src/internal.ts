@@ -1,5 +1,6 @@
 export type { Snapshots } from './incremental-snapshots.ts';
 export { snapshotsBy } from './incremental-snapshots.ts';
+export { HOOKS, hooksOf, type MachineHooks, runsUserCode } from './machine-hooks.ts';
 export { runningMachine } from './machine-of.ts';
 export { PageReader } from './pages/page-reader.ts';
 export { copyOfMap, type MapCopy, PageWriter } from './pages/page-writer.ts';
@@ -26,4 +27,3 @@ export {
   snapshotPages,
   trustMethods,
 } from './pages/paged-snapshots.ts';
-export { AFTER_CHECKPOINT, HANDLER_NAMES } from './pbft-hooks.ts';

@@ -1,7 +1,7 @@
 /** Runs a user's state machine for a member. It executes the core's `apply` effect on every host. */
 import { assertDefined, unreachable } from '@troupe/protocol';
 import { atOnce, join, restoreInTurns, snapshotInTurns } from './incremental-snapshots.ts';
-import type { MachineCommand, MachineResult } from './machine-commands.ts';
+import type { CommittedCommand, MachineCommand, MachineResult } from './machine-commands.ts';
 import { asCoreData, bytesBetween, wholeBytes } from './pages/paged-bytes.ts';
 import { sharedForm, snapshotBytes } from './pages/paged-snapshots.ts';
 import { answerCopy } from './plain/answer-copy.ts';
@@ -20,6 +20,8 @@ export interface RunningMachine {
   copiesValues?: boolean;
   /** @internal Called when a state has been decoded, in time to set `copiesValues`. */
   onDecoded?: () => void;
+  /** @internal Called after each batch of commands. */
+  onResults?: (commands: readonly CommittedCommand[], results: readonly unknown[]) => void;
 }
 
 /** The serialized form of a `RunningMachine`. */
@@ -76,6 +78,7 @@ export function runningMachine<State, Command, Query, Result, Answer>(
         const results = command.commands.map(({ index, time, data }) =>
           machine.apply(state, data as Command, { index, time }),
         );
+        running.onResults?.(command.commands, results);
         return { kind: 'applied', results };
       }
       case 'query': {

@@ -7,12 +7,14 @@ import type { Brand, Ticks } from '@troupe/protocol';
 /** The position of an entry in a replicated log. The first entry has index 1. */
 export type LogIndex = Brand<number, 'LogIndex'>;
 
-/** The log position and time of a command. Both are the same on every replica. */
+/** The log position, time and sender of a command. They are the same on every replica. */
 export interface Applying {
   /** The index of the command's log entry. Commands that were proposed together may share an entry. */
   readonly index: LogIndex;
   /** Log time. It never decreases, and it advances only when an entry is committed. */
   readonly time: Ticks;
+  /** On PBFT, the authenticated name of the client or party that sent the command. */
+  readonly sender?: string;
 }
 
 /**
@@ -31,8 +33,8 @@ export interface Applying {
  */
 export interface StateMachine<State, Command, Query, Result, Answer> {
   /**
-   * Identifies everything besides the commands that results depend on, such as limits. The log is applied again at each start,
-   * so a store written under another version is rejected. Without a version, changes to `apply` are not detected.
+   * Identifies everything besides the commands that results depend on, such as limits. The log is applied again after a
+   * crash, so a store written under another version is rejected. Without a version, changed results are only reported.
    */
   readonly version?: string;
   /** Returns the initial state. */

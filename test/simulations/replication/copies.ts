@@ -18,7 +18,7 @@ import { codeOf, collect, type Run } from '../../../packages/simulations/src/mod
 import { machineOf, Probe } from './faulty-machines.ts';
 
 const [COPIES_MAX, IDLE_TICKS_MAX, ATTEMPTS, STEPS_PER_QUERY_MAX] = [4, 120_000, 4, 8];
-const QUERIES_MAX = 40;
+const QUERIES_MAX = 1_000;
 
 export class CopyEpisode {
   readonly #run: Run;

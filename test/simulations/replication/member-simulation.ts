@@ -2,15 +2,12 @@
 import { episodeSimulation } from '../episodes.ts';
 import { ComparisonEpisode } from './comparisons.ts';
 import { CopyEpisode } from './copies.ts';
-import { backgroundEpisode, coordinatorsEpisode } from './digest-timing.ts';
 import { backupFileEpisode, bootstrapEpisode } from './files.ts';
 import { admissionEpisode, earlySnapshotEpisode } from './memory.ts';
 
 export default episodeSimulation('model:replica-member', {
   comparisons: [8, (run, system) => new ComparisonEpisode(run, system, false).play()],
   'large comparison': [1, (run, system) => new ComparisonEpisode(run, system, true).play()],
-  'background comparisons': [4, backgroundEpisode],
-  coordinators: [2, coordinatorsEpisode],
   admission: [4, admissionEpisode],
   'early snapshots': [4, earlySnapshotEpisode],
   bootstraps: [2, bootstrapEpisode],

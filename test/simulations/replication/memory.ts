@@ -12,7 +12,8 @@ import { type Replica, Replicas } from './replica.ts';
 
 /** Long enough for a new reading, and for an alarm to reach the clients. */
 const SETTLE = 200;
-const RECHECK = 1_000;
+/** A generous bound on the time until a member reads its memory again. */
+const RECHECK = 3_000;
 const LIMIT = 1_000;
 const SCREENED_BYTES_MAX = 1 << 20;
 

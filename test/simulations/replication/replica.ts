@@ -1,10 +1,12 @@
 /** Replicas that run the real checks of a member. The model takes the place of consensus, and decides what they apply. */
+
 import { type Context, defineActor, memberName, type System } from '@troupe/actors';
 import type { Companion } from '@troupe/actors/internal';
 import { logMachine } from '@troupe/replication';
 import { GroupChecks, logChecks } from '@troupe/replication/internal';
 import { clientHost, type Lifetime, startService } from '@troupe/service-kit';
 import type { MachineCommand, MachineResult, RunningMachine, StateMachine } from '@troupe/state-machine';
+import { HOOKS } from '@troupe/state-machine/internal';
 import type { Run } from '../../../packages/simulations/src/model/run.ts';
 import { currentRun } from '../../../packages/simulations/src/model/simulation.ts';
 
@@ -97,7 +99,9 @@ export class Replicas<State> {
         await ref.ask.connect(null);
         // The last replica has joined later, so it is not among the founders.
         const options = { self: replica.id, nodes: nodes.slice(0, -1) };
-        replica.checks = logChecks('model', replica.machine)(replica.ctx, { group, options }, replica.running);
+        // The episodes start every comparison themselves.
+        const machine = { ...replica.machine, [HOOKS]: { isBuiltIn: true } };
+        replica.checks = logChecks('model', machine)(replica.ctx, { group, options }, replica.running);
       }
       this.lifetime = lifetime;
       this.checks = new GroupChecks(lifetime, 'model', { ids: () => nodes, find: (id) => refs.get(id) }, faults);

@@ -106,7 +106,6 @@ export class CoreProcess<S extends CoreShape> {
       record === undefined
         ? machine?.create(start.options)
         : machine?.restore?.(record.machine as never, start.options);
-    this.companion = settings.companion?.(ctx, start, this.machine as never);
     this.waiting = new RequestQueue(ctx, record?.requests);
     const events: LinkEvents = {
       hasRoomAgain: () => this.later(ADMIT),
@@ -131,6 +130,7 @@ export class CoreProcess<S extends CoreShape> {
       at === undefined
         ? new CoreDriver(core, start.options, this.host(), durable)
         : CoreDriver.resume(core, this.host(), { ...at.record.situation, state: at.state });
+    this.companion = settings.companion?.(ctx, start, this.machine as never, this.driver.state);
     this.settings.onStart?.(this.driver.state, ctx);
   }
 

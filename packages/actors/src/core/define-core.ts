@@ -75,8 +75,8 @@ export interface CoreSettings<S extends CoreShape> {
   readonly onStart?: (state: S['State'], ctx: Context) => void;
   /** @internal Called when an incarnation stops running the core, before another one starts. */
   readonly onStop?: (state: S['State']) => void;
-  /** @internal Creates the companion of an incarnation. `machine` is the state of `settings.machine`. */
-  companion?(ctx: Context, start: Omit<CoreStart<CoreShape>, 'subscriber'>, machine: never): Companion;
+  /** @internal Creates the companion of an incarnation. `machine` is the state of `settings.machine`, and `state` the core's. */
+  companion?(ctx: Context, start: Omit<CoreStart<CoreShape>, 'subscriber'>, machine: never, state: unknown): Companion;
 }
 
 /** The default values of `CoreSettings`. */

@@ -159,12 +159,14 @@ export function deliverUpTo<E extends LogEntry>(
 /**
  * Handles a checkpoint or an unacceptable request completely. For a valid broadcast, returns the message to send.
  *
+ * @param flush makes the checkpoint durable, and then replies
  * @param queued messages outside the log that count against its limits
  */
 export function admit(
   log: DeliveryLog,
   { id, request }: RequestEvent<DurableBroadcastRequest<unknown>>,
   out: Upward,
+  flush: () => void,
   queued: Size = { entries: 0, bytes: 0 },
 ): Uint8Array | undefined {
   const invalid = (detail: string): undefined => {
@@ -188,7 +190,7 @@ export function admit(
     if (request.index > (log.checkpoint?.index ?? 0)) log.checkpoint = { index: request.index, data };
     if (log.hasFailedCheckpoint) reportProblem(out, 'checkpoint');
     log.hasFailedCheckpoint = false;
-    return void out.reply(id, { kind: 'accepted' });
+    return void (request.flush === true ? flush() : out.reply(id, { kind: 'accepted' }));
   }
   if (data.length > MESSAGE_BYTES_MAX)
     return invalid(`The message has ${data.length} bytes, and the limit is ${MESSAGE_BYTES_MAX}.`);

@@ -23,7 +23,13 @@ export interface DurableBroadcastOptions extends GroupOptions {
 export type DurableBroadcastRequest<M, State = unknown> =
   | BroadcastRequest<M>
   /** Replaces the deliveries up to `index` with the state that they have produced. The state is copied. */
-  | { readonly kind: 'checkpoint'; readonly index: number; readonly state: State };
+  | {
+      readonly kind: 'checkpoint';
+      readonly index: number;
+      readonly state: State;
+      /** Writes the checkpoint now, and replies when it is durable. */
+      readonly flush?: boolean;
+    };
 
 /** Reports that a request had no effect. */
 export interface BroadcastRejection {

@@ -129,6 +129,8 @@ interface LoggedState {
   readonly peers: Map<NodeId, Peer>;
   /** By sequence number: the requests that wait for their write. */
   readonly requests: Map<number, RequestId>;
+  /** The requests that wait for the write of the checkpoint. */
+  flushes?: (RequestId | null)[];
   stored: Position;
   /** One write is in flight at a time, so a failure leaves no gap. */
   writing: Position | 'failed' | null;
@@ -195,6 +197,8 @@ function loggedBroadcast(name: string, isCausal: boolean): Core<LoggedBroadcast<
       else state.writing = 'failed';
       dropStable(state);
       write(state, out);
+      if (state.flushes !== undefined && state.stored.checkpoint === (state.log.checkpoint?.index ?? 0))
+        for (const id of state.flushes.splice(0)) out.reply(id, { kind: 'accepted' });
       if (state.isTimerSet) return;
       state.isTimerSet =
         state.writing === 'failed' ||
@@ -271,7 +275,7 @@ function onStart(state: LoggedState, restarted: boolean, out: Out): void {
 
 function onRequest(state: LoggedState, event: RequestEvent<DurableBroadcastRequest<unknown>>, out: Out): void {
   const { log, self, nodes, received, nonces, nonce } = state;
-  const data = admit(log, event, out);
+  const data = admit(log, event, out, () => (state.flushes ??= []).push(event.id));
   if (data === undefined) return;
   const at = nodes.indexOf(self);
   const sequence = (received[at] as number)++;

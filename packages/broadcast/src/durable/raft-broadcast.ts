@@ -13,6 +13,7 @@ import {
   type NodeId,
   PartPort,
   type RequestId,
+  type ScopedName,
   type Shape,
   type Ticks,
 } from '@troupe/protocol';
@@ -209,7 +210,10 @@ class Step extends PartPort {
       this.#writeIncarnation();
     }
     if (event.kind === 'request') {
-      const data = admit(log, event, this.#out, { entries: outbox.length, bytes: state.outboxBytes });
+      const data = admit(log, event, this.#out, () => this.#flush(event.id), {
+        entries: outbox.length,
+        bytes: state.outboxBytes,
+      });
       if (data === undefined) return this.#compact();
       outbox.push({ id: event.id, data });
       state.outboxBytes += data.length;
@@ -232,6 +236,11 @@ class Step extends PartPort {
     // A checkpoint is restored only from a log snapshot.
     if (this.buggify(EARLY_CHECKPOINT))
       this.#events.push({ kind: 'request', now: this.#now, id: null, request: { kind: 'take-snapshot' } });
+  }
+
+  #flush(name: RequestId | null): void {
+    const id = name === null ? null : { scope: 0, name };
+    this.#events.push({ kind: 'request', now: this.#now, id, request: { kind: 'take-snapshot' } });
   }
 
   #writeIncarnation(): void {
@@ -293,8 +302,12 @@ class Step extends PartPort {
     this.#events.push({ kind: 'request', now: this.#now, id: 'announce', request });
   }
 
-  /** Raft's replies are for this core, which learns every outcome from the log. */
-  override reply(): void {}
+  /** Only a flush has a scoped id. This core learns every other outcome from the log. */
+  override reply(id: RequestId | null, reply: Raft['Reply']): void {
+    if (typeof id !== 'object' || id === null) return;
+    const rejection = { kind: 'rejected', reason: 'invalid', detail: 'The checkpoint could not be written.' } as const;
+    this.#out.reply((id as ScopedName).name, reply.kind === 'snapshot-taken' ? { kind: 'accepted' } : rejection);
+  }
 
   /** The requests that have just been committed belong to this member's last entries, or lie within a checkpoint. */
   #deliver(): void {

@@ -109,7 +109,8 @@ export class ByteWriter {
   float(value: number, at: number): number {
     if (at + 9 > this.limit) throw OVERFLOW;
     this.bytes[at] = Token.Float64;
-    this.view.setFloat64(at + 1, value);
+    // The bits of a computed NaN depend on the processor and the compiler, and PBFT replicas compare bytes.
+    this.view.setFloat64(at + 1, Number.isNaN(value) ? Number.NaN : value);
     return at + 9;
   }
 

@@ -1,8 +1,8 @@
 /** Tables of handlers: their types, their validation, and running one on a state. */
 import { type Answered, preview, TroupeError } from '@troupe/protocol';
 import { copyValue } from '@troupe/protocol/internal';
-import { copy, failed, type HandlerReply } from './outcome.ts';
-import { packState } from './packed-state.ts';
+import { afterWrite, copy, failed, type HandlerReply } from './outcome.ts';
+import { encode } from './table/values.ts';
 
 /** Synchronous handlers by name. Each receives the state and the payload of a call. */
 export type HandlerTable<State, More extends unknown[] = []> = Record<
@@ -47,7 +47,7 @@ export type None = Record<never, never>;
 /** @internal A definition with the exact types of its tables. */
 export type Defined<Definition, Tables> = { readonly definition: Omit<Definition, keyof Tables> & Readonly<Tables> };
 
-/** @internal The user's state, and how often each handler has changed it. */
+/** @internal The user's state. Only tables count `runs`, but release 0.4 needs the field in every store. */
 export interface Guarded<State = unknown> {
   readonly data: State;
   readonly runs: Map<string, number>;
@@ -103,12 +103,10 @@ export function unknownHandler(name: unknown, table: object): TroupeError {
   return new TroupeError('TROUPE_UNKNOWN_HANDLER', message);
 }
 
-/** @throws TROUPE_NOT_PLAIN_DATA */
-const mustBeStorable = (data: unknown): void => void copy(packState(data).tree);
-
+/** @throws TROUPE_DEFINITION_INVALID, TROUPE_NOT_PLAIN_DATA */
 export function guarded(data: unknown): Guarded {
   mustBe(isObject(data), 'the state to be an object, which handlers can change', data);
-  mustBeStorable(data);
+  encode(data, 'state');
   return { data: copyValue(data), runs: new Map() };
 }
 
@@ -127,24 +125,12 @@ export function run(table: AnyTable, { data }: Guarded, call: HandlerRequest, co
 }
 
 /**
- * Runs a handler that changes the state. The state is validated after its runs number 1, 2, 4 and so on, which finds a
- * value that cannot be stored long before the first checkpoint does.
+ * Runs a handler that changes the state.
  *
  * @throws TROUPE_UNKNOWN_HANDLER, because a member that skipped a stored call would diverge
  */
 export function runWrite(table: AnyTable, state: Guarded, call: HandlerRequest, context?: unknown): HandlerReply {
   const { handler } = call;
   if (!has(table, handler)) throw unknownHandler(handler, table);
-  const reply = run(table, state, call, context);
-  const runs = (state.runs.get(handler) ?? 0) + 1;
-  try {
-    if ((runs & (runs - 1)) === 0) mustBeStorable(state.data);
-  } catch (thrown) {
-    const { error } = failed(thrown, handler);
-    return {
-      error: { ...error, kind: 'failed', message: `The state cannot be stored after '${handler}'. ${error.message}` },
-    };
-  }
-  state.runs.set(handler, runs);
-  return reply;
+  return afterWrite(run(table, state, call, context));
 }

@@ -1,4 +1,5 @@
 /** The result of a handler as plain data, which can be sent, stored and compared between replicas. */
+
 import {
   classNamed,
   clonePlain,
@@ -9,6 +10,7 @@ import {
   TroupeError,
 } from '@troupe/protocol';
 import { plainCopy } from '@troupe/state-machine';
+import { copyData } from './table/values.ts';
 
 /** The fields of the `TroupeError` that a failed handler gives its caller. */
 export interface HandlerFailure {
@@ -43,6 +45,10 @@ export function failed(thrown: unknown, handler: string): { readonly error: Hand
   return { error: { code: 'TROUPE_PROTOCOL_HANDLER_FAILED', kind: 'failed', message, data: { handler } } };
 }
 
+/** A write that has run may have changed the state, so its error must not have a kind that promises no effect. */
+export const afterWrite = (reply: HandlerReply): HandlerReply =>
+  'error' in reply && reply.error.code !== 'TROUPE_REFUSED' ? { error: { ...reply.error, kind: 'failed' } } : reply;
+
 export function timedOut(handler: string, timeout: number, missing: Iterable<string>): HandlerReply {
   const members = [...missing].sort();
   const cause = members.length === 0 ? '' : ` These members have not answered: ${members.join(', ')}.`;
@@ -54,8 +60,8 @@ export function errorOf({ code, kind, message, data }: HandlerFailure): TroupeEr
   // A core cannot import the package that defines Refusal.
   const refusal = code === 'TROUPE_REFUSED' ? classNamed('troupe:Refusal') : undefined;
   return refusal === undefined
-    ? new TroupeError(code, message, { kind, data: copy(data) })
-    : new (refusal.type as unknown as new (message: string, data: object) => TroupeError)(message, copy(data));
+    ? new TroupeError(code, message, { kind, data: copyData(data) })
+    : new (refusal.type as unknown as new (message: string, data: object) => TroupeError)(message, copyData(data));
 }
 
 const EXPECTED: readonly string[] = ['TROUPE_REFUSED', 'TROUPE_PROTOCOL_TIMEOUT', 'TROUPE_SERVICE_OVERLOADED'];

@@ -3,7 +3,7 @@ import { Refusal } from '@troupe/actors';
 import type { RepliesOf } from '@troupe/protocol';
 import type { ClientOwner } from '@troupe/service-kit';
 import { type ArgumentsOf, type HandlerRequest, RESERVED } from '../core/handlers.ts';
-import { copy, errorOf, type HandlerReply } from '../core/outcome.ts';
+import { errorOf, type HandlerReply } from '../core/outcome.ts';
 
 /** @internal */
 type ValueOf<Reply> = Reply extends { readonly value: infer Value } ? Value : never;
@@ -31,12 +31,13 @@ export interface ProtocolService<Handle, StartOptions, AttachOptions> {
   ): Promise<Handle>;
 }
 
+/** It copies the payload before it returns. */
 export type Send<Handle> = (handle: Handle, request: HandlerRequest, options?: object) => Promise<HandlerReply>;
 
 /** Returns a view of the handle. A property would not do, because entities share one handle through views of their own. */
 export function withAsk<Handle extends object>(handle: Handle, send: Send<Handle>): never {
   const methodOf = (handler: string) => async (payload: unknown, options?: object) => {
-    const reply = await send(handle, { handler, payload: copy(payload) }, options);
+    const reply = await send(handle, { handler, payload }, options);
     if (!('error' in reply)) return reply.value;
     const { error } = reply;
     throw error.code === 'TROUPE_REFUSED' ? new Refusal(error.message, error.data) : errorOf(error);

@@ -10,9 +10,11 @@ import {
   TIMEOUT_DEFAULT,
 } from '@troupe/service-kit';
 import { type HandlerRequest, has } from '../core/handlers.ts';
-import type { HandlerReply } from '../core/outcome.ts';
+import { copy, type HandlerReply } from '../core/outcome.ts';
 import { findTable } from '../core/replicated.ts';
+import { copyData } from '../core/table/values.ts';
 import { type Asking, type ProtocolService, type Send, withAsk } from './ask.ts';
+import { tableChecks } from './table-checks.ts';
 
 /** @internal An operator such as `withSnapshots` adds requests and replies of its own. */
 export type HandlerShape<Other = { readonly kind: string }> = GroupShape & {
@@ -41,12 +43,17 @@ export function defineProtocol<S extends HandlerShape, Details = undefined>(
   mustBeObject('the settings of defineProtocol', settings);
   const reads = findTable(core)?.reads ?? {};
   const isReadOnly = (request: unknown): boolean => has(reads, (request as HandlerRequest)?.handler);
-  const service = defineService<S, Details>(meta, name, core as never, { isReadOnly, ...settings });
+  const service = defineService<S, Details>(meta, name, core as never, {
+    isReadOnly,
+    ...settings,
+    checks: tableChecks(core),
+  });
+  const copyOf = findTable(core) === undefined ? copy : copyData;
   const { tickMilliseconds = 1 } = settings;
   const send: Send<CoreHandle<AnyShape, Details>> = (handle, { handler, payload }, options?: CoreRequestOptions) => {
     // The member stops working on a request when its caller has stopped waiting.
     const timeout = Math.ceil((options?.timeout ?? TIMEOUT_DEFAULT) / tickMilliseconds);
-    return handle.request({ handler, payload, timeout }, options) as Promise<HandlerReply>;
+    return handle.request({ handler, payload: copyOf(payload), timeout }, options) as Promise<HandlerReply>;
   };
   return {
     name,

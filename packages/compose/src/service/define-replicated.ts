@@ -6,18 +6,20 @@ import * as raft from '@troupe/raft/service';
 import {
   type CoreHandle,
   type CoreRequestOptions,
+  clientHost,
   createdOnFirstUse,
   type RequestOptions,
   type ServiceAttachOptions,
   type ServiceSettings,
   type ServiceStartOptions,
 } from '@troupe/service-kit';
-import { guarded, type HandlerRequest, has, unknownHandler } from '../core/handlers.ts';
-import { machineOf } from '../core/machine.ts';
+import { guarded, has } from '../core/handlers.ts';
 import type { HandlerReply } from '../core/outcome.ts';
 import { tableOf } from '../core/replicated.ts';
-import { type Asking, type ProtocolService, type Send, withAsk } from './ask.ts';
+import type { Asking, ProtocolService } from './ask.ts';
 import { defineProtocol, type HandlerShape } from './define-protocol.ts';
+import { machineOf } from './machine.ts';
+import { tableClient } from './table-client.ts';
 
 /** The protocol that replicates a table. `'broadcast'` is the table's own, which is total-order broadcast by default. */
 export type Replication = 'raft' | 'paxos' | 'pbft' | 'broadcast';
@@ -91,25 +93,18 @@ export function defineReplicated<S extends HandlerShape, R extends Replication>(
   // The three protocols have the same form, so Raft's types serve for all.
   const { define, start, attach } = PROTOCOLS[replication as 'raft'];
   const machine = define(meta, name, machineOf(table, version), tuning as object);
-  const send: Send<raft.RaftHandle<HandlerRequest, HandlerRequest, HandlerReply, HandlerReply>> = (
-    handle,
-    request,
-    options,
-  ) => {
-    if (has(table.on, request.handler)) return handle.propose(request, options);
-    if (has(table.reads, request.handler)) return handle.read(request, options);
-    throw unknownHandler(request.handler, { ...table.on, ...table.reads });
-  };
   const service: Services<HandlerShape>['raft'] = {
     name,
     async start(owner, options) {
       mustBeObject(`the options of ${name}.start`, options);
       const storage = createdOnFirstUse(options.storage, true);
-      return withAsk(await start(owner, { ...options, storage, machine }), send);
+      const handle = await start(owner, { ...options, storage, machine });
+      return await tableClient(clientHost(owner), table, handle, options);
     },
     async attach(owner, options = {}) {
       mustBeObject(`the options of ${name}.attach`, options);
-      return withAsk(await attach(owner, { ...options, machine }), send);
+      const handle = await attach(owner, { ...options, machine });
+      return await tableClient(clientHost(owner), table, handle, options);
     },
   };
   if (replication === 'pbft') byzantineServices.add(service);

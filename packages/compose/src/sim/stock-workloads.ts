@@ -2,17 +2,17 @@
 import { type Call, type History, ILLEGAL, keyValue, type Model, type Operation, register } from '@troupe/check';
 import { type Core, type CoreShape, fingerprint, preview } from '@troupe/protocol';
 import { explained } from '@troupe/sim/history';
-import { plainToBytes } from '@troupe/state-machine';
 import { has, run, unknownHandler } from '../core/handlers.ts';
-import { type PackedState, packState, unpackState } from '../core/packed-state.ts';
 import { tableOf } from '../core/replicated.ts';
+import { tableContext } from '../core/table/table-context.ts';
+import { decode, encode } from '../core/table/values.ts';
 import type { Workload } from './workload.ts';
 
 const REFUSED = { threw: 'Refusal' };
 
 /**
  * Creates a workload that requires a protocol to be linearizable, with a table as its sequential specification. A call
- * must throw a `Refusal` exactly when the table does.
+ * must throw a `Refusal` exactly when the table does. The results must not depend on the time or on randomness.
  *
  * @param specification the result of `replicated`
  * @param calls by handler: returns a payload, from a unique positive integer and a key
@@ -30,22 +30,21 @@ export function behavesLike<S extends CoreShape>(specification: Core<S>, calls: 
   };
 }
 
-function modelOf(specification: { readonly name: string }): Model<PackedState, Call, unknown> {
+function modelOf(specification: { readonly name: string }): Model<Uint8Array, Call, unknown> {
   const { init, on, reads } = tableOf(specification);
   const handlers = { ...on, ...reads };
   return {
     name: specification.name.split('/')[0] as string,
-    init: () => packState(init()),
-    // The default ignores the order of keys, which a handler can observe.
-    fingerprint: (state) => plainToBytes(state).join(),
-    describeState: ({ tree }) => preview(tree),
+    init: () => encode(init(), 'state'),
+    fingerprint: (state) => state.join(),
+    describeState: (state) => preview(decode(state)),
     isReadOnly: ({ f }) => has(reads, f),
     step(state, { f, value }, output) {
-      const next = { data: unpackState(state), runs: new Map() };
-      const reply = run(handlers, next, { handler: f, payload: value });
-      if (output === undefined) return packState(next.data);
+      const next = { data: decode(state), runs: new Map() };
+      const reply = run(handlers, next, { handler: f, payload: value }, tableContext(0, state.join()));
+      if (output === undefined) return encode(next.data, 'state');
       if ('error' in reply && reply.error.code !== 'TROUPE_REFUSED') return ILLEGAL;
-      return isSame('value' in reply ? (reply.value ?? null) : REFUSED, output) ? packState(next.data) : ILLEGAL;
+      return isSame('value' in reply ? (reply.value ?? null) : REFUSED, output) ? encode(next.data, 'state') : ILLEGAL;
     },
   };
 }

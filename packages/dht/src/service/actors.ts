@@ -1,4 +1,5 @@
 /** The actors of a store, and the names and topics by which clients find them. */
+
 import {
   type Context,
   type CoreProtocol,
@@ -12,6 +13,7 @@ import { type NodeId, ticks } from '@troupe/protocol';
 import type { RaftDefinition, RaftHandle } from '@troupe/raft/service';
 import { defineRaft } from '@troupe/raft/service';
 import type { GroupName } from '@troupe/service-kit';
+import { HOOKS } from '@troupe/state-machine/internal';
 import type { DhtState } from '../core/state/state.ts';
 import {
   type ControlCommand,
@@ -82,7 +84,9 @@ export const DhtMemoryMember = defineCore(import.meta, 'DhtMemoryMember', withou
 
 /** The Raft group that orders ring changes and stores the `strong` keys. It sends nothing while it is idle. */
 export const DhtControl: RaftDefinition<ControlCommand, ControlQuery, ControlResult, ControlResult> = {
-  ...defineRaft(import.meta, 'DhtControl', controlMachine(), { raft: { quiesceTicks: ticks(1_000) } }),
+  ...defineRaft(import.meta, 'DhtControl', Object.assign(controlMachine(), { [HOOKS]: { isBuiltIn: true } }), {
+    raft: { quiesceTicks: ticks(1_000) },
+  }),
   dropsIdleSession: true,
 };
 

@@ -59,7 +59,7 @@ export function definePaxos<State, Command, Query, Result, Answer>(
   const version = `${name}: ${machine.version ?? 'no version'}, sessions ${JSON.stringify(sessions)}`;
   const core = defineCore(meta, name, multiPaxos as Core<PaxosMember>, {
     startsAlone: true,
-    companion: logChecks('paxos', machine),
+    companion: logChecks('paxos', machine, ({ location }: PaxosMember['Options']) => location),
     storage: ({ options }, { disk, owner }) => memberStorage(options, version, disk, storageHost(owner)),
     machine: logMachine(
       machine,

@@ -76,7 +76,7 @@ export function memberStorage(
       store.write({ values: { identity: Buffer.from(expected) } });
     }
     const log = memberLog(store, host);
-    return { load: () => log.load(), writeAll: (records) => log.append(records) };
+    return { store, load: () => log.load(), writeAll: (records) => log.append(records) };
   });
 }
 

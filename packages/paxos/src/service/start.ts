@@ -24,7 +24,9 @@ import {
   startService,
 } from '@troupe/service-kit';
 import { storageHost } from '@troupe/service-kit/internal';
+import { runsUserCode } from '@troupe/state-machine/internal';
 import { type PaxosOptions, paxosSettings } from '../index.ts';
+import { saveMembersAtStop } from './clean-stop.ts';
 import type { PaxosDefinition } from './define-paxos.ts';
 import { paxosError } from './errors.ts';
 import { PaxosHandle } from './handle.ts';
@@ -119,6 +121,7 @@ export async function start<Command, Query, Result, Answer>(
         return (reply.kind === 'status' && reply.status.writes?.finished) || 0;
       },
     });
+    if (storage !== 'memory' && runsUserCode(machine.stateMachine)) saveMembersAtStop(lifetime, refs);
     const handle = new PaxosHandle<Command, Query, Result, Answer>({
       lifetime,
       refs,

@@ -6,8 +6,8 @@
  *
  * @paper Castro & Liskov §4.3
  */
-import { assert, type NodeId } from '@troupe/protocol';
-import { threshold } from '@troupe/protocol/internal';
+import { assert, type NodeId, type Ticks } from '@troupe/protocol';
+import { reportProblem, threshold } from '@troupe/protocol/internal';
 import { atOnce, chunkAt, manifestOf } from '@troupe/state-machine';
 import { asCoreData, bytesBetween, type PagedBytes, pagedBytes, pagesIn } from '@troupe/state-machine/internal';
 import type { Verifier } from './cryptography.ts';
@@ -45,8 +45,22 @@ export function hashCheckpoint(replica: Replica, data: Uint8Array, manifest: str
     return out.apply({ kind: 'query', queries: [] }, 'execute');
   }
   const snapshot = { sequence: state.lastExecuted, digest: manifestDigest(manifest, cryptography), manifest, data };
+  if (snapshot.sequence % replica.settings.checkpointInterval !== 0) return onLocalSnapshot(replica, snapshot);
   persist(replica, { kind: 'snapshot', snapshot });
   voteFor(replica, snapshot);
+}
+
+/**
+ * Stores the snapshot of a clean stop, or restores it if the replay after the restart has given another state.
+ *
+ * Starting from it directly could halt a correct group. A restored state may give other bytes later, for example if it held
+ * a constant of the user's module. Replicas that restart at different positions would then disagree on the next checkpoint.
+ */
+function onLocalSnapshot(replica: Replica, snapshot: Snapshot): void {
+  const saved = replica.durable.snapshots.get(snapshot.sequence);
+  replica.state.resumesAt = undefined;
+  if (saved === undefined) persist(replica, { kind: 'snapshot', snapshot: { ...snapshot, isLocal: true } });
+  else if (saved.digest !== snapshot.digest) restore(replica, saved);
 }
 
 /** Returns the first checkpoint of a group that is restored from a backup. Replicas vote for it when they start. */
@@ -160,6 +174,11 @@ export function onCheckpoint(
     const frames = all.filter((vote) => vote.digest === candidate).map((vote) => vote.frame);
     if (frames.length >= rules.quorum(settings)) return makeStable(replica, { sequence, digest: candidate, frames });
   }
+  const agreeing = Math.max(...all.map((vote) => all.filter((other) => other.digest === vote.digest).length));
+  if (all.length - agreeing <= settings.faults) return;
+  state.isSplit = true;
+  const detail = `The replicas of '${settings.group}' disagree on checkpoint ${sequence}, so the group will stop. Make the machine deterministic, save one state with handle.backupReplica, and restore the group from it.`;
+  reportProblem(replica.out, 'checkpoint', detail);
 }
 
 /** Moves the watermarks and discards everything below them. */
@@ -173,6 +192,10 @@ export function makeStable(replica: Replica, certificate: Certificate): void {
   trimRetained(replica);
   deleteWhere(state.slots, (other) => other <= sequence);
   deleteWhere(state.checkpoints, (other) => other <= sequence);
+  if (state.isSplit) {
+    state.isSplit = false;
+    reportProblem(out, 'checkpoint');
+  }
   out.indicate({ kind: 'checkpoint-stable', sequence });
 }
 
@@ -185,6 +208,6 @@ export function restore(replica: Replica, snapshot: Snapshot): void {
   state.time = time;
   state.sessions = rules.restoredSessions(tableOf(rows), state.sessions);
   state.running = { kind: 'restore' };
-  out.apply({ kind: 'restore', data: machine }, 'execute');
+  out.apply({ kind: 'restore', data: machine, at: { index, time: time as Ticks } }, 'execute');
   answerPending(replica, state.pending.keys());
 }

@@ -35,6 +35,8 @@ export interface Snapshot {
   readonly digest: string;
   readonly manifest: readonly string[];
   readonly data: Uint8Array;
+  /** Set in the snapshot of a clean stop, which lies between checkpoints. A replica keeps at most one. */
+  readonly isLocal?: true;
 }
 
 /** A batch that this replica pre-prepared. A batch from a NEW-VIEW has no PRE-PREPARE frame, and may have no bytes. */
@@ -157,7 +159,10 @@ export function applyChange(durable: PbftDurable, change: Change): void {
       // Later snapshots exist only on a replica that diverged and is now being rolled back.
       deleteWhere(
         durable.snapshots,
-        (sequence) => sequence > change.snapshot.sequence || sequence < durable.stable.sequence,
+        (sequence) =>
+          sequence > change.snapshot.sequence ||
+          sequence < durable.stable.sequence ||
+          durable.snapshots.get(sequence)?.isLocal === true,
       );
       durable.snapshots.set(change.snapshot.sequence, change.snapshot);
       return;

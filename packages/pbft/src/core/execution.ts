@@ -6,7 +6,7 @@ import type { Replica } from './replica.ts';
 import { answerPending } from './requests.ts';
 import { cachedReply, markExecuted } from './sessions.ts';
 import type { PbftOperation, PbftResult } from './shape.ts';
-import { needsState, type PbftState } from './state.ts';
+import { isResuming, isSaveDue, needsState, type PbftState } from './state.ts';
 
 const NULL_BATCH: Pick<Batch, 'time' | 'requests'> = { time: 0, requests: [] };
 const NO_RESULT = new Uint8Array(0);
@@ -17,6 +17,9 @@ export function execute(replica: Replica): void {
     if (isSnapshotDue(state)) {
       state.running = { kind: 'snapshot' };
       out.apply({ kind: 'snapshot' }, 'execute');
+    } else if (isLocalSnapshotDue(state)) {
+      state.running = { kind: 'snapshot' };
+      out.apply({ kind: 'snapshot', isLocal: true }, 'execute');
     } else if (nextCommitted(state) === undefined || needsState(state)) {
       return;
     } else {
@@ -28,6 +31,10 @@ export function execute(replica: Replica): void {
 function isSnapshotDue({ lastExecuted, settings, durable }: PbftState): boolean {
   if (lastExecuted === 0 || lastExecuted % settings.checkpointInterval !== 0) return false;
   return lastExecuted >= durable.stable.sequence && !durable.snapshots.has(lastExecuted);
+}
+
+function isLocalSnapshotDue(state: PbftState): boolean {
+  return isResuming(state) ? state.lastExecuted === state.resumesAt : isSaveDue(state) && !needsState(state);
 }
 
 function nextCommitted({ slots, lastExecuted }: PbftState): typeof NULL_BATCH | undefined {
@@ -54,7 +61,7 @@ function executeBatches(replica: Replica): void {
       operations.push(operation);
       executed.push(request);
     }
-    if (++state.lastExecuted % settings.checkpointInterval === 0) break;
+    if (++state.lastExecuted % settings.checkpointInterval === 0 || state.lastExecuted === state.resumesAt) break;
   }
   state.idlePeriods = 0;
   state.catchUp.executedAt = replica.now;
@@ -70,7 +77,7 @@ function operationOf(state: PbftState, request: ClientRequest): PbftOperation | 
   // A query runs only while its client waits here. Otherwise one that ends its thread would do so in every replay of the log.
   if (mode === 'query' && (state.pending.get(request.digest)?.waiter ?? null) === null) return undefined;
   if (mode === 'write') state.index++;
-  return { index: state.index, time: state.time as Ticks, isQuery: mode === 'query', data };
+  return { index: state.index, time: state.time as Ticks, isQuery: mode === 'query', client: request.client, data };
 }
 
 export function onExecuted(

@@ -33,7 +33,7 @@ import { trimRetained } from './retention.ts';
 import { onStatus, startPeriod } from './retransmission.ts';
 import { RULES, type Rules } from './rules.ts';
 import type { Pbft, PbftRequest, PbftResult } from './shape.ts';
-import { createState, upgradeState } from './state.ts';
+import { createState, isSaveDue, needsState, upgradeState } from './state.ts';
 import { advanceTransfer, onFetchState, onStable, onState, retryTransfer } from './state-transfer.ts';
 import { statusMessage, statusOf } from './status.ts';
 import { announceViewChange, followWantedViews, onNewView, onViewChange, runViewTimer } from './view-change.ts';
@@ -130,6 +130,7 @@ function onStart(replica: Replica, isRestart: boolean): void {
   const identity = identityOf(settings);
   if (durable.identity !== identity) persist(replica, { kind: 'identity', identity });
   const snapshots = [...durable.snapshots.values()].sort((a, b) => a.sequence - b.sequence);
+  if (snapshots.at(-1)?.isLocal) state.resumesAt = snapshots.pop()?.sequence;
   const latest = snapshots.at(-1);
   if (latest !== undefined) restore(replica, latest);
   startLogClock(state.clock, replica.now, Math.max(durable.time, state.time));
@@ -177,6 +178,7 @@ function onRequest(replica: Replica, id: RequestId | null, input: PbftRequest): 
   const { state, settings, durable, cryptography, out } = replica;
   if (input?.kind === 'status') return out.reply(id, { kind: 'status', status: statusOf(state) });
   if (input?.kind === 'proofs') return out.reply(id, { kind: 'proofs', proofs: [...durable.proofs.values()] });
+  if (input?.kind === 'save') return onSave(replica, id);
   const request = input?.kind === 'request' ? parseRequest(input.frame, settings, cryptography) : undefined;
   if (request === undefined) return drop(replica, id, 'malformed');
   // A request that executed is authentic. Skipping its check keeps a replica at one per request.
@@ -184,6 +186,15 @@ function onRequest(replica: Replica, id: RequestId | null, input: PbftRequest): 
   if (request.message.mode === 'read') addRead(replica, request, id, replica.rules.readBarrier(state));
   else if (request.message.mode === 'peek') addRead(replica, request, id, state.preparedAtStart ?? 0);
   else if (admit(replica, request, id) === 'overloaded') drop(replica, id, 'overloaded');
+}
+
+function onSave({ state, out }: Replica, id: RequestId | null): void {
+  if (needsState(state) || state.disk.isFailing) return out.reply(id, { kind: 'dropped', reason: 'stale' });
+  state.saveFrom ??= state.lastExecuted;
+  const isWriting = state.disk.unacknowledged.some(({ changes }) => changes.some(({ kind }) => kind === 'snapshot'));
+  if (isSaveDue(state) || isWriting) return out.reply(id, { kind: 'dropped', reason: 'overloaded' });
+  state.saveFrom = undefined;
+  out.reply(id, { kind: 'status', status: statusOf(state) });
 }
 
 /** The size of the largest valid frame: a batch, a chunk or a NEW-VIEW, with its envelope. */

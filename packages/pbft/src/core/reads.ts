@@ -10,10 +10,11 @@
 import type { Ticks } from '@troupe/protocol';
 import { drop, type Replica, reply } from './replica.ts';
 import { REQUEST_AGE_MAX, release } from './requests.ts';
-import { awaitsLostState, needsState } from './state.ts';
+import { awaitsLostState, isResuming, needsState } from './state.ts';
 
 export function runReads({ state, out }: Replica): void {
   if (state.reads.length === 0 || state.reading.length > 0 || needsState(state) || awaitsLostState(state)) return;
+  if (isResuming(state)) return;
   state.reading = state.reads.filter(({ barrier }) => barrier <= state.lastExecuted);
   if (state.reading.length === 0) return;
   state.reads = state.reads.filter(({ barrier }) => barrier > state.lastExecuted);

@@ -4,6 +4,7 @@
  * A message leaves only after every earlier change is on disk. A replica that restarts therefore remembers everything
  * that it has told others, and never contradicts itself.
  */
+
 import type { Effects, NodeId, RequestId, Ticks } from '@troupe/protocol';
 import type { ClientRequest } from './batch.ts';
 import type { Cryptography } from './cryptography.ts';
@@ -14,6 +15,7 @@ import { type PbftSettings, primaryOf } from './options.ts';
 import type { Rules } from './rules.ts';
 import type { DropReason, Pbft } from './shape.ts';
 import type { OwnCommit, PbftState } from './state.ts';
+import { isResuming } from './state.ts';
 import { type VoteMessage, voteBody, voteFrame } from './vote-frames.ts';
 
 /** Messages beyond this many bytes are dropped while they wait for the disk. Retransmission replaces them. */
@@ -141,7 +143,8 @@ export function reply(
   result: Uint8Array,
   nextEpoch = 0,
 ): void {
-  if (waiter !== null)
+  if (isResuming(replica.state)) drop(replica, waiter, 'stale');
+  else if (waiter !== null)
     sendToClient(replica, waiter, request.client, { kind: 'reply', request: request.digest, nextEpoch, result });
 }
 

@@ -23,7 +23,11 @@ export type Pbft = Shape<{
 /** A request to a replica. Each gets at most one reply. */
 export type PbftRequest =
   /** A frame from `PbftClient`. The reply is `reply` or `dropped`. */
-  { readonly kind: 'request'; readonly frame: Uint8Array } | { readonly kind: 'status' } | { readonly kind: 'proofs' };
+  | { readonly kind: 'request'; readonly frame: Uint8Array }
+  | { readonly kind: 'status' }
+  | { readonly kind: 'proofs' }
+  /** @internal Asks for a local snapshot. Repeat it while it is dropped as `overloaded`. A `status` means success. */
+  | { readonly kind: 'save' };
 
 /** A replica's reply to a `PbftRequest`. */
 export type PbftReply =
@@ -89,6 +93,8 @@ export interface PbftOperation {
   readonly time: Ticks;
   /** True for a read that fell back to ordering. It must not change the state. */
   readonly isQuery: boolean;
+  /** The authenticated client that sent the request. */
+  readonly client?: string;
   readonly data: Uint8Array;
 }
 
@@ -101,8 +107,9 @@ export type PbftCommand =
       /** The position of the last operation. Present if a query is a peek. */
       readonly at?: Pick<PbftOperation, 'index' | 'time'>;
     }
-  | { readonly kind: 'snapshot' }
-  | { readonly kind: 'restore'; readonly data: Uint8Array };
+  /** With `isLocal`, the other replicas take no snapshot at this position. */
+  | { readonly kind: 'snapshot'; readonly isLocal?: true }
+  | { readonly kind: 'restore'; readonly data: Uint8Array; readonly at?: Pick<PbftOperation, 'index' | 'time'> };
 
 /** The machine's result for a `PbftCommand`. The core keeps the byte arrays, so the machine must not reuse them. */
 export type PbftResult =

@@ -34,6 +34,12 @@ export interface PbftState {
   sessions: SessionTable;
   /** The command that the machine is running, apart from read-only queries. */
   running: (Running & { isFromEarlierPeriod?: boolean }) | null;
+  /** Whether correct replicas have disagreed on a checkpoint since the last stable one. */
+  isSplit?: boolean;
+  /** The sequence number at which the host asked for a local snapshot. */
+  saveFrom?: number | undefined;
+  /** The sequence number of the local snapshot, until the replay has been compared with it. */
+  resumesAt?: number | undefined;
 
   /** Authenticated requests that have no result yet, by digest, oldest first. */
   readonly pending: Map<string, Pending>;
@@ -273,4 +279,14 @@ export function needsState({ durable: { stable, snapshots } }: PbftState): boole
 /** True if a whole retransmission period passed without progress. An idle replica is stalled too. */
 export function isStalled(state: PbftState): boolean {
   return state.idlePeriods >= 2;
+}
+
+/** True while the replica replays commands whose outcome its local snapshot will decide. */
+export function isResuming({ resumesAt, durable }: PbftState): boolean {
+  return resumesAt !== undefined && durable.snapshots.has(resumesAt);
+}
+
+/** True if the host waits for a snapshot that has not been taken. */
+export function isSaveDue({ saveFrom, durable }: PbftState): boolean {
+  return saveFrom !== undefined && saveFrom > 0 && durable.snapshots.keys().every((sequence) => sequence < saveFrom);
 }

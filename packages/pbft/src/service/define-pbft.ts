@@ -1,15 +1,15 @@
 import { type CoreDefinition, defineCore, mustBeObject } from '@troupe/actors';
 import type { Core } from '@troupe/protocol';
 import { checkDefinition } from '@troupe/replication';
-import { memoryChecks } from '@troupe/replication/internal';
 import type { OpenVolume } from '@troupe/service-kit';
 import { storageHost } from '@troupe/service-kit/internal';
 import type { StateMachine } from '@troupe/state-machine';
-import { HANDLER_NAMES } from '@troupe/state-machine/internal';
+import { hooksOf } from '@troupe/state-machine/internal';
 import { type Cryptography, type Pbft, type PbftOptions, type PbftSettings, pbft } from '../index.ts';
 import { cryptographyOf } from './cryptography.ts';
 import type { KeySet } from './keys.ts';
 import type { Replica, ReplicaOptions } from './replica.ts';
+import { replicaChecks } from './replica-checks.ts';
 import { replicaMachine } from './replica-machine.ts';
 import { replicaStorage } from './replica-storage.ts';
 
@@ -91,10 +91,10 @@ export function definePbft<State, Command, Query, Result, Answer>(
     ...inner,
     init: ({ store: _store, ...options }: ReplicaOptions, durable) => inner.init(options, durable),
   };
-  const handlers: readonly string[] | undefined = Reflect.get(machine, HANDLER_NAMES);
+  const { handlers } = hooksOf(machine);
   const core = defineCore(meta, name, replica, {
     startsAlone: true,
-    companion: memoryChecks('pbft', machine),
+    companion: replicaChecks(machine),
     machine: replicaMachine(machine),
     storage: ({ options: { store, ...options } }, { disk, owner }) =>
       store && replicaStorage(inner, options, store, settings.openVolume, disk, storageHost(owner), handlers),

@@ -1,23 +1,26 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
-import { clusterSupports } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
 import type { AskMember } from '@troupe/replication';
 import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
-import { GroupChecks } from '@troupe/replication/internal';
+import { askCheck, GroupChecks } from '@troupe/replication/internal';
 import {
+  type BackupOptions,
+  BackupRun,
   type BackupSource,
+  type BackupSummary,
   checkRequestOptions,
   type Lifetime,
   memberStatuses,
   type RequestOptions,
   seriesOf,
   watchMembers,
+  writeBackup,
 } from '@troupe/service-kit';
 import type { EquivocationProof, PbftOutcome, PbftSettings, PbftStatus, Verifier } from '../index.ts';
 import { pbftBackup } from './backup.ts';
 import { Batcher } from './batcher.ts';
 import { Connection } from './connection.ts';
-import { copySource } from './copy-source.ts';
+import { copySource, replicaSource } from './copy-source.ts';
 import { cryptographyOf } from './cryptography.ts';
 import { CLIENT_ERRORS, serviceError } from './errors.ts';
 import type { KeySet } from './keys.ts';
@@ -215,14 +218,45 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     });
   }
 
+  /**
+   * Writes the state of one replica to a backup file. No other replica confirms it, so it works when the replicas disagree
+   * and the group has stopped. With a roster, a party can export only its own replica.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_PBFT_NOT_RUNNING, and the errors of `backup`
+   */
+  async backupReplica(replica: string, file: string, options: BackupOptions = {}): Promise<BackupSummary> {
+    const { lifetime, replicas, version } = this.#parts;
+    const id = replica as NodeId;
+    if (!this.nodes.includes(id)) throw optionInvalid('replica', `one of ${this.nodes.join(', ')}`, replica);
+    const run = new BackupRun(lifetime, options);
+    run.mustContinue();
+    const endpoint = replicas.get(id);
+    if (endpoint === undefined) throw notFound(id);
+    return await writeBackup(lifetime.host, file, pbftBackup(version, replicaSource(lifetime.host, endpoint))(run));
+  }
+
+  /** @internal Whether a table may use the formats of release 0.5. Parties have no cluster that knows their releases. */
+  async supportsTableFormat(): Promise<boolean> {
+    const { lifetime, replicas, group } = this.#parts;
+    const ask = (id: NodeId) =>
+      askCheck<{ isUpgraded?: unknown }, object>(
+        lifetime.host,
+        replicas.get(id),
+        { kind: 'table-format' },
+        { timeout: 1_000 },
+      );
+    const answers = (await Promise.all(this.nodes.map(ask))).map((reply) => reply?.isUpgraded);
+    return answers.every((each) => each !== undefined) || answers.filter((each) => each === true).length > group.faults;
+  }
+
   /** @internal Every page is confirmed like any other result. */
   protected backupSource(): BackupSource {
-    const { version, group, lifetime } = this.#parts;
+    const { version, group } = this.#parts;
     const through =
       (batcher: Batcher): AskMember =>
       (query, options) =>
         batcher.call({ [COPY]: query }, options, checkReadOptions) as Promise<never>;
-    const peek = clusterSupports(lifetime.host.owner, '0.3') ? through(this.#peeks) : undefined;
+    const peek = through(this.#peeks);
     return pbftBackup(
       version,
       copySource({ faults: group.faults, inOrder: through(this.#copies), peek, status: () => this.status() }),

@@ -1,7 +1,7 @@
 import type { Ticks } from '@troupe/protocol';
 import { BlockWriter, type CopyQuery } from '@troupe/replication';
-import { keyValue } from '@troupe/state-machine';
-import { AFTER_CHECKPOINT } from '@troupe/state-machine/internal';
+import { atOnce, keyValue } from '@troupe/state-machine';
+import { HOOKS } from '@troupe/state-machine/internal';
 import { expect, it, vi } from 'vitest';
 import { decodeResults, encodeOperation } from './operations.ts';
 import { COPY, replicaMachine } from './replica-machine.ts';
@@ -16,7 +16,7 @@ function operationOf(query: CopyQuery): Uint8Array {
 it('serves a page of a backup to a retransmitted query, which is not ordered', () => {
   const store = keyValue();
   const machine = replicaMachine(store);
-  const running = machine.create({} as never) as never;
+  const running = machine.create({ nodes: [] } as never) as never;
   const data = operationOf({ kind: 'copy-begin', id: 'a', hasTail: false });
   machine.apply(running, { kind: 'execute', operations: [{ index: 3, time: 0 as Ticks, isQuery: true, data }] }, true);
   const page = operationOf({ kind: 'copy-page', id: 'a', index: 3, part: 'state', offset: 0 });
@@ -28,11 +28,11 @@ it('serves a page of a backup to a retransmitted query, which is not ordered', (
 
 it('notifies the machine of a checkpoint, but not of a backup, which the other replicas do not restore', () => {
   const onCheckpoint = vi.fn();
-  const machine = replicaMachine(Object.assign(keyValue(), { [AFTER_CHECKPOINT]: onCheckpoint }));
-  const running = machine.create({} as never) as never;
+  const machine = replicaMachine(Object.assign(keyValue(), { [HOOKS]: { afterCheckpoint: onCheckpoint } }));
+  const running = machine.create({ nodes: [] } as never) as never;
   const data = operationOf({ kind: 'copy-begin', id: 'a', hasTail: false });
   machine.apply(running, { kind: 'execute', operations: [{ index: 3, time: 0 as Ticks, isQuery: true, data }] }, true);
   expect(onCheckpoint).not.toHaveBeenCalled();
-  machine.apply(running, { kind: 'snapshot' }, true);
+  atOnce(machine.applyInTurns?.(running, { kind: 'snapshot' }) as never);
   expect(onCheckpoint).toHaveBeenCalledOnce();
 });

@@ -1,11 +1,14 @@
 /** Runs a user's state machine on the operations that the core has ordered. */
+
 import type { Machine } from '@troupe/actors';
 import type { Ticks } from '@troupe/protocol';
 import { type CopyQuery, StateCopies } from '@troupe/replication';
+import type { StateSamples } from '@troupe/replication/internal';
 import { atOnce, type LogIndex, restoreInTurns, type StateMachine } from '@troupe/state-machine';
 import {
-  AFTER_CHECKPOINT,
   asCoreData,
+  bytesBetween,
+  hooksOf,
   ownSnapshots,
   PAGED_BYTES_MIN,
   pagedBytes,
@@ -17,12 +20,22 @@ import {
 } from '@troupe/state-machine/internal';
 import type { PbftCommand, PbftOperation, PbftResult } from '../index.ts';
 import { decodeOperation, encodeResults } from './operations.ts';
+import { replicasByClient } from './parties/roster.ts';
 import type { Replica } from './replica.ts';
 
-interface Running<State> {
+export interface Running<State> {
   state: State;
+  readonly parties: ReadonlyMap<string, string>;
+  /** The position of the last command, and its result unless the state has been restored since. */
+  at?: Position | undefined;
+  result?: Uint8Array | undefined;
+  samples?: StateSamples;
+  /** Whether a checkpoint or a restore is in progress. */
+  isBusy?: boolean;
   /** The backups that this replica is serving. They are not replicated. */
   copies?: StateCopies;
+  /** The copies for `backupReplica`, which other replicas do not have. */
+  ownCopies?: StateCopies;
   /** The position of the last ordered query about a copy. */
   copiedAt?: Position;
   /** If so, checkpoints copy their values. Sharing would keep replaced values on the heap. */
@@ -51,6 +64,7 @@ export function replicaMachine<State, Command, Query>(
   machine: StateMachine<State, Command, Query, unknown, unknown>,
 ): Machine<Replica> {
   const snapshots = ownSnapshots(machine);
+  const { afterCheckpoint, finishScans } = hooksOf(machine);
 
   /** Correct replicas give equal answers, because they run these queries at the same position. */
   const copy = (running: Running<State>, request: CopyQuery, ordered: Position | undefined): unknown => {
@@ -72,11 +86,14 @@ export function replicaMachine<State, Command, Query>(
       return request === undefined ? machine.query(running.state, each as Query) : copy(running, request, at);
     });
 
-  const execute = (running: Running<State>, { index, time, isQuery, data }: PbftOperation): Uint8Array => {
+  const execute = (running: Running<State>, { index, time, isQuery, client = '', data }: PbftOperation): Uint8Array => {
     if (isQuery) return query(running, data, { index, time });
-    const at = { index: index as LogIndex, time };
+    const at = { index: index as LogIndex, time, sender: running.parties.get(client) ?? client };
     running.copies?.record(undefined, at);
-    return encodeResults(decodeOperation(data), (each) => machine.apply(running.state, each as Command, at));
+    running.at = at;
+    running.result = encodeResults(decodeOperation(data), (each) => machine.apply(running.state, each as Command, at));
+    running.samples?.onChanged();
+    return running.result;
   };
 
   const executeAll = (running: Running<State>, operations: readonly PbftOperation[]): PbftResult => ({
@@ -84,13 +101,31 @@ export function replicaMachine<State, Command, Query>(
     results: operations.map((operation) => execute(running, operation)),
   });
 
-  function* executeAfterCopies(running: Running<State>, operations: readonly PbftOperation[]): Work {
+  function* executeBetweenScans(running: Running<State>, operations: readonly PbftOperation[]): Work {
     yield* running.copies?.complete() ?? [];
-    return executeAll(running, operations);
+    const results: Uint8Array[] = [];
+    for (const operation of operations) {
+      yield* finishScans?.(running.state) ?? [];
+      while (!operation.isQuery && running.samples?.holds(operation.time)) yield;
+      results.push(execute(running, operation));
+    }
+    return { kind: 'results', results };
   }
 
-  function* checkpoint({ state, isHeapShort }: Running<State>): Work {
-    return { kind: 'snapshot', data: yield* checkpointOf(snapshots, state, !isHeapShort?.()) };
+  /** A user's machine may support only one snapshot or restore at a time. */
+  function* exclusively(running: Running<State>, work: Work): Work {
+    while (running.samples?.holds()) yield;
+    running.isBusy = true;
+    for (const copies of [running.copies, running.ownCopies]) yield* copies?.complete() ?? [];
+    const result = yield* work;
+    running.isBusy = false;
+    return result;
+  }
+
+  function* checkpoint({ state, isHeapShort }: Running<State>, isLocal = false): Work {
+    const data = yield* checkpointOf(snapshots, state, !isHeapShort?.());
+    if (!isLocal) afterCheckpoint?.(state, bytesBetween(data));
+    return { kind: 'snapshot', data };
   }
 
   function* restore(running: Running<State>, data: Uint8Array): Work {
@@ -99,27 +134,36 @@ export function replicaMachine<State, Command, Query>(
     return shared === undefined ? { kind: 'restored' } : { kind: 'restored', data: asCoreData(shared) };
   }
 
+  const runningWith = (state: State, { nodes }: Replica['Options']): Running<State> => ({
+    state,
+    parties: replicasByClient(nodes),
+  });
+
   return {
     applyInTurns(running: Running<State>, command: PbftCommand): Work | undefined {
-      if (command.kind === 'snapshot' && snapshots.snapshotInTurns !== undefined) return checkpoint(running);
-      if (command.kind === 'restore' && snapshots.restoreInTurns !== undefined) return restore(running, command.data);
-      const waits = command.kind === 'execute' && running.copies?.isComplete === false;
-      return waits ? executeAfterCopies(running, command.operations) : undefined;
+      if (command.kind === 'snapshot' && snapshots.snapshotInTurns !== undefined)
+        return exclusively(running, checkpoint(running, command.isLocal));
+      if (command.kind === 'restore' && snapshots.restoreInTurns !== undefined)
+        return exclusively(running, restore(running, command.data));
+      if (command.kind !== 'execute') return undefined;
+      const { copies, samples, state } = running;
+      const { operations } = command;
+      // An ordered query can begin a copy.
+      const mayScan = finishScans && (finishScans(state) || operations.some(({ isQuery }) => isQuery));
+      const waits = copies?.isComplete === false || mayScan || samples?.isDue(operations.at(-1)?.time ?? 0);
+      return waits ? executeBetweenScans(running, operations) : undefined;
     },
-    create: (): Running<State> => ({ state: machine.create() }),
+    create: (options) => runningWith(machine.create(), options),
     snapshot: ({ state }: Running<State>): Uint8Array => machine.snapshot(state),
-    restore: (data: Uint8Array): Running<State> => ({ state: machine.restore(data) }),
+    restore: (data: Uint8Array, options) => runningWith(machine.restore(data), options),
     apply(running: Running<State>, command: PbftCommand): PbftResult {
       switch (command.kind) {
         case 'execute':
           return executeAll(running, command.operations);
         case 'query':
           return { kind: 'results', results: command.queries.map((data) => query(running, data, command.at)) };
-        case 'snapshot': {
-          const data = machine.snapshot(running.state);
-          Reflect.get(machine, AFTER_CHECKPOINT)?.(running.state);
-          return { kind: 'snapshot', data };
-        }
+        case 'snapshot':
+          return { kind: 'snapshot', data: machine.snapshot(running.state) };
         case 'restore':
           // Copied, because a machine may view the whole underlying buffer or keep and mutate it.
           running.state = machine.restore(new Uint8Array(command.data));

@@ -102,6 +102,7 @@ export function replicaStorage(
     checkClaim(store, options, handlers);
     const log = replicaLog(core, store, host);
     return {
+      store,
       async load() {
         const durable = await log.load();
         // `init` rejects a store with other settings. Here that fails `start`. Later it would cause a restart loop.

@@ -18,6 +18,7 @@ import { deriveKeys, type KeySet, keysFor } from './keys.ts';
 import { monitorGroup } from './monitor.ts';
 import { hasRoster } from './parties/party.ts';
 import { type PartyStartOptions, startParty } from './parties/start-party.ts';
+import { superviseReplicas } from './replica-checks.ts';
 import { openRestore, startReplicas } from './start-replicas.ts';
 
 /** The options of `start`. */
@@ -114,6 +115,11 @@ export async function start<Command, Query, Result, Answer>(
       events,
       version: machine.version,
       ownsGroup: !isClustered,
+    });
+    superviseReplicas(lifetime, machine.stateMachine, replicas, {
+      local: [...local.keys()],
+      faults: group.faults,
+      isOnDisk: storage !== 'memory',
     });
     monitorGroup(lifetime, handle, { isClustered, storage, quorum: group.quorum, faults: group.faults });
     return handle;

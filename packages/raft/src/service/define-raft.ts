@@ -99,7 +99,7 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   const core = defineCore(meta, name, raftMember, {
     tickMilliseconds,
     startsAlone: true,
-    companion: logChecks('raft', machine),
+    companion: logChecks('raft', machine, ({ place }: RaftMember['Options']) => place),
     memberEnded: (member): RaftRequest => ({ kind: 'member-ended', member }),
     storage: ({ options: { place, machine } }, { disk, owner }) =>
       place === null ? undefined : diskStorage(place, openVolume, machine, disk, raiseCounters, storageHost(owner)),

@@ -110,6 +110,7 @@ export class RaftHandle<Command, Query, Result, Answer>
       for (const reader of this.readers.values()) reader.close(closing.signal.reason);
     });
     lifetime.defer(() => this.roster.end());
+    this.roster.saveAtStop();
     lifetime.defer(() => lifetime.untilDone((done) => this.proposer.close(closing.signal.reason, done)));
   }
 

@@ -1,4 +1,5 @@
 /** Creates the stores of members and spawns their actors. Only a handle that knows the group's storage has a launcher. */
+
 import { join } from 'node:path';
 import { memberName, type OwnedRef, optionInvalid, type Ref } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks, type TroupeError } from '@troupe/protocol';
@@ -20,6 +21,7 @@ import {
   writeOrigin,
 } from '@troupe/service-kit';
 import { type RecordKeeper, warnOfUnusedStores } from '@troupe/service-kit/internal';
+import { runsUserCode } from '@troupe/state-machine/internal';
 import type { Volume } from '@troupe/storage';
 import { type LogPosition, RAFT_DEFAULTS } from '../index.ts';
 import { createStores, firstRecords, makeJoining } from './bootstrap.ts';
@@ -132,6 +134,12 @@ export class Launcher {
   nodeOf(self: NodeId): string {
     const { isClustered, local } = this.plan.placement;
     return isClustered ? (local.get(self) ?? this.host.node) : self;
+  }
+
+  /** Whether members take a snapshot before they stop. With snapshots turned off, a machine need not implement them. */
+  get savesAtStop(): boolean {
+    const { machine, storage } = this.plan;
+    return storage !== 'memory' && machine.settings.raft?.snapshotEntries !== 0 && runsUserCode(machine.stateMachine);
   }
 
   get isClustered(): boolean {

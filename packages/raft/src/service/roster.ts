@@ -1,10 +1,12 @@
 /** The member actors of a handle: those that it started and will stop, and those that it found running. */
+
 import { memberName, type OwnedRef } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { GroupEvents, ProposerOptions } from '@troupe/replication';
+import { saveAtStop } from '@troupe/replication/internal';
 import { type Cancel, type ClientHost, type Lifetime, watchMembers } from '@troupe/service-kit';
 import { RecordKeeper } from '@troupe/service-kit/internal';
-import type { LogPosition } from '../index.ts';
+import type { LogPosition, RaftReply } from '../index.ts';
 import type { RaftEvent } from './client/listener.ts';
 import type { MemberRef, Members } from './client/members.ts';
 import { groupName, type Launcher } from './launcher.ts';
@@ -189,6 +191,22 @@ export class Roster {
     void this.launcher?.record.stopped(id);
     this.owned.delete(id);
     this.members.delete(id);
+  }
+
+  /** Makes the members that this handle starts save their states before they stop. */
+  saveAtStop(): void {
+    if (!this.launcher?.savesAtStop) return;
+    const { members, owned, parts } = this;
+    const started = {
+      ids: () => members.ids,
+      local: () => [...owned.keys()],
+      find: (id: string) => members.find(id as NodeId),
+    };
+    saveAtStop(parts.lifetime, started, async (ask, position) => {
+      const reply = await ask<RaftReply>({ kind: 'take-snapshot' });
+      // The request may have joined an earlier snapshot.
+      return reply?.kind === 'snapshot-taken' && (reply.lastIncludedIndex >= position || undefined);
+    });
   }
 
   /** Stops the members that this handle started. */

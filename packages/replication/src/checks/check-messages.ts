@@ -1,4 +1,4 @@
-/** The requests that a member answers without its core. A member of release 0.2 rejects them as malformed. */
+/** The requests that a member answers without its core. A member that lacks a check rejects them as malformed. */
 import type { AskOptions } from '@troupe/actors';
 import { askMember, type ClientHost } from '@troupe/service-kit';
 import type { StateMachine } from '@troupe/state-machine';
@@ -9,6 +9,20 @@ export type AnyMachine = StateMachine<unknown, never, never, unknown, unknown>;
 /** The actor of a member of any protocol. */
 export interface CheckedMember {
   readonly ask: { request(request: never, options: AskOptions): Promise<unknown> };
+}
+
+/** The members of a group, as the process that has started some of them knows them. */
+export interface StartedMembers {
+  readonly ids: () => Iterable<string>;
+  readonly local: () => readonly string[];
+  readonly find: (id: string) => CheckedMember | undefined;
+}
+
+/** The hashes of a member's state and of its last result. Members at one position have applied the same commands. */
+export interface Sample {
+  readonly position: string;
+  readonly state: number;
+  readonly result?: number | undefined;
 }
 
 export type DigestRequest =
@@ -28,6 +42,9 @@ export interface Verdict {
 export type CheckRequest =
   | { readonly kind: 'list-problems' }
   | { readonly kind: 'screen-commands'; readonly commands: readonly unknown[] }
+  | { readonly kind: 'applied-position' | 'list-samples' }
+  | { readonly kind: 'state-saved'; readonly position: number }
+  | { readonly kind: 'sample-verdict'; readonly differsFrom: readonly string[] }
   | DigestRequest;
 
 export type DigestReply =
@@ -40,6 +57,8 @@ export type CheckReply =
   | { readonly kind: 'problems'; readonly problems: readonly string[] }
   /** Whether each command must be rejected, or null if the machine cannot tell which commands add data. */
   | { readonly kind: 'screened'; readonly rejected: readonly boolean[] | null }
+  | { readonly kind: 'applied-position'; readonly position: number; readonly needsSave: boolean }
+  | { readonly kind: 'samples'; readonly samples: readonly Sample[] }
   | DigestReply;
 
 /** Resolves with a member's reply, or with undefined if there is none in time. */

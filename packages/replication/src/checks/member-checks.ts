@@ -1,13 +1,17 @@
 /** Connects the checks of a member to its actor, as the `companion` of `defineCore`. */
+
 import type { Context } from '@troupe/actors';
 import type { Companion } from '@troupe/actors/internal';
-import { clientHost } from '@troupe/service-kit';
+import { clientHost, type StoreLocation } from '@troupe/service-kit';
+import { storeAt } from '@troupe/service-kit/internal';
 import type { MachineCommand, MachineResult, RunningMachine } from '@troupe/state-machine';
+import { runsUserCode } from '@troupe/state-machine/internal';
 import type { MemberState } from '../member-machine.ts';
 import { type AnyMachine, askCheck, type CheckReply, type CheckRequest } from './check-messages.ts';
 import { EarlySnapshots } from './early-snapshots.ts';
 import { MemberDigests } from './member-digests.ts';
 import { MemberMemory } from './member-memory.ts';
+import { codeOf, ReplayCheck } from './replay-check.ts';
 
 interface Start {
   readonly group: string;
@@ -17,24 +21,53 @@ interface Start {
 
 type Checks<Running> = (ctx: Context, start: Start, running: Running) => Companion;
 
-/** Returns the memory guard and the digests of a member that runs `logMachine`. */
-export function logChecks(protocol: string, machine: AnyMachine): Checks<RunningMachine> {
+/** Returns the memory guard, the digests and the replay check of a member that runs `logMachine`. */
+export function logChecks(
+  protocol: string,
+  machine: AnyMachine,
+  locationIn?: (options: never) => StoreLocation | null,
+): Checks<RunningMachine> {
   return (ctx, start, running) => {
     const { self, nodes } = start.options;
-    const state = () => running.state?.() as MemberState<unknown, unknown>;
+    const state = () => stateOf(running);
     const rank = nodes.includes(self) ? nodes.indexOf(self) : nodes.length;
     const name = { protocol, group: start.group };
     const host = clientHost(ctx);
     const memory = memoryOf(ctx, start, protocol, machine, () => state().inner.inner);
     const takeSnapshot = () =>
       askCheck<unknown, object>(host, ctx.self as never, { kind: 'take-snapshot', slot: state().index }, {});
-    return companionOf(
+    const companion = companionOf(
       memory,
       new MemberDigests({ host, name, self, rank, machine, state }),
       machine.snapshotInTurns && new EarlySnapshots(memory, running, takeSnapshot),
     );
+    const store = runsUserCode(machine) && storeAt(locationIn?.(start.options as never));
+    return store ? withReplayCheck(companion, new ReplayCheck(ctx, store, codeOf(machine)), running) : companion;
   };
 }
+
+function withReplayCheck(companion: Companion, replay: ReplayCheck, running: RunningMachine): Companion {
+  running.onResults = (commands, results) => {
+    let first = 0;
+    // The commands of a Paxos slot share an index.
+    for (const [at, { index }] of commands.entries())
+      if (commands[at + 1]?.index !== index) replay.onResult(index, results.slice(first, (first = at + 1)));
+  };
+  return {
+    answer: (request: CheckRequest) => companion.answer(request) ?? replay.answer(request),
+    onApplied(command: MachineCommand, result) {
+      companion.onApplied(command, result);
+      if (command.kind === 'snapshot' && !command.goesOn) replay.onSnapshot();
+      if (command.kind === 'restore') replay.onRestored(stateOf(running).index);
+    },
+    stop() {
+      companion.stop();
+      replay.stop();
+    },
+  };
+}
+
+const stateOf = (running: RunningMachine) => running.state?.() as MemberState<unknown, unknown>;
 
 /** Returns only the memory guard, for a protocol that compares its replicas itself. */
 export function memoryChecks(
@@ -64,7 +97,10 @@ function companionOf(memory: MemberMemory, digests?: MemberDigests, snapshots?: 
     answer(request: CheckRequest | undefined): CheckReply | undefined {
       switch (request?.kind) {
         case 'list-problems':
-          return { kind: 'problems', problems: memory.problems().concat(digests?.problem ?? []) };
+          return {
+            kind: 'problems',
+            problems: memory.problems().concat(digests?.problem ?? [], digests?.failure ?? []),
+          };
         case 'screen-commands':
           return { kind: 'screened', rejected: memory.screen(request.commands) };
         case 'digest-expect':

@@ -2,19 +2,25 @@
  * The member's side of a comparison. It also starts a comparison some time after its state has changed, unless another
  * member does so first. An idle member has no timer.
  */
+
 import { type Cancel, type ClientHost, findMembers, type GroupName } from '@troupe/service-kit';
 import type { MachineCommand, MachineResult } from '@troupe/state-machine';
-import { isPaged } from '@troupe/state-machine/internal';
+import { hooksOf, isPaged, runsUserCode } from '@troupe/state-machine/internal';
 import { isBlock } from '../block.ts';
 import type { MemberState } from '../member-machine.ts';
 import type { AnyMachine, CheckedMember, DigestReply, DigestRequest, Verdict } from './check-messages.ts';
 import { Comparison } from './comparison.ts';
 import { digestOf, ONE_STEP_BYTES_MAX, type StateDigest } from './state-digest.ts';
+import { cannotStore } from './state-samples.ts';
 
 /** The time from a change to a background comparison, and how much longer each further member waits. @units milliseconds */
 const DELAY = { first: 60_000, perRank: 5_000 } as const;
+/** The author of a machine should see a difference in its first run. */
+const USER_DELAY = { first: 2_000, perRank: 500 } as const;
 /** Each millisecond of hashing delays the next background comparison by this many. */
 const PAUSE_PER_WORK = 200;
+/** Writes wait for the digest of a table, and do its work. Each millisecond until it ends delays the next by this many. */
+const PAUSE_PER_SCAN = 50;
 /** The pause between two turns of a background comparison. @units milliseconds */
 const BACKGROUND_PAUSE = 10;
 const TURN = { milliseconds: 2, steps: 256 } as const;
@@ -29,6 +35,8 @@ interface Digest {
   reply: DigestReply;
   index: number;
   work?: Generator<void, StateDigest, void>;
+  /** When the first step of a table's digest ended. */
+  scanBegunAt?: number;
   cancelExpiry?: Cancel;
 }
 
@@ -45,6 +53,8 @@ export interface DigestSetup {
 export class MemberDigests {
   /** How this member differed in the last comparison, as the text after its name. */
   problem: string | undefined;
+  /** Why the state of a table cannot be stored, in the same form. */
+  failure: string | undefined;
   readonly #setup: DigestSetup;
   readonly #digests = new Map<string, Digest>();
   #cancelTimer: Cancel | undefined;
@@ -106,7 +116,8 @@ export class MemberDigests {
     const { index, inner: sessions } = state;
     this.#cancelTimer = void this.#cancelTimer?.();
     // A user's `snapshotInTurns` may support only one call at a time. A second call could then corrupt a log snapshot.
-    if (machine.digestItems === undefined && machine.snapshotInTurns !== undefined && !isPaged(machine)) {
+    const hasOwnDigest = (machine.digestItems ?? hooksOf(machine).digest) !== undefined;
+    if (!hasOwnDigest && machine.snapshotInTurns !== undefined && !isPaged(machine)) {
       if (this.#isTakingSnapshot || state.copies?.isComplete === false) return this.#postpone(digest);
       state.onSnapshot?.();
       state.onSnapshot = () => {
@@ -117,6 +128,7 @@ export class MemberDigests {
     digest.reply = { kind: 'digest-working' };
     digest.work = digestOf(machine, sessions.inner);
     this.#advance(digest, 1);
+    if (hooksOf(machine).digest !== undefined) digest.scanBegunAt = this.#setup.host.now();
   }
 
   #postpone(digest: Digest): void {
@@ -126,16 +138,28 @@ export class MemberDigests {
   }
 
   #advance(digest: Digest, steps: number): void {
-    const { host } = this.#setup;
+    const { host, machine, name, self } = this.#setup;
     const begin = host.now();
     try {
       for (let left = steps; left > 0 && digest.reply.kind === 'digest-working'; left--) {
         const step = digest.work?.next();
-        if (step?.done === true) digest.reply = { kind: 'digest', index: digest.index, ...step.value };
+        if (step?.done === true) {
+          digest.reply = { kind: 'digest', index: digest.index, ...step.value };
+          this.failure = undefined;
+          this.#pausedUntil = Math.max(
+            this.#pausedUntil,
+            begin + PAUSE_PER_SCAN * (begin - (digest.scanBegunAt ?? begin)),
+          );
+        }
         if (host.now() >= begin + TURN.milliseconds) break;
       }
     } catch (error) {
       digest.reply = { kind: 'digest-failed', reason: `Its machine threw: ${(error as Error | undefined)?.message}` };
+      if (hooksOf(machine).digest !== undefined) {
+        if (this.failure === undefined)
+          host.log.error({ group: name.group, member: self, err: error }, 'a member cannot store its state');
+        this.failure = cannotStore(error);
+      }
     }
     this.#pausedUntil = Math.max(this.#pausedUntil, begin) + PAUSE_PER_WORK * (host.now() - begin);
   }
@@ -156,13 +180,17 @@ export class MemberDigests {
         ? undefined
         : `has another state than ${differsFrom.join(', ')} at index ${index}. Check that the machine is deterministic, ${advice}`;
     if (wasEqual && this.problem !== undefined)
-      host.log.error({ group: name.group, member: self, index, differsFrom }, 'the state of a replica differs');
+      host.log.error(
+        { group: name.group, member: self, index, differsFrom, problem: this.problem },
+        'the state of a replica differs',
+      );
   }
 
   #schedule(): void {
     const { host, rank, machine } = this.#setup;
     const isIncremental = (machine.digestItems ?? machine.snapshotInTurns) !== undefined;
-    const delay = Math.max(DELAY.first, this.#pausedUntil - host.now()) + rank * DELAY.perRank;
+    const { first, perRank } = runsUserCode(machine) ? USER_DELAY : DELAY;
+    const delay = Math.max(first, this.#pausedUntil - host.now()) + rank * perRank;
     this.#cancelTimer = host.after(delay, () => {
       this.#cancelTimer = undefined;
       if (host.now() < this.#pausedUntil) this.#schedule();
@@ -172,8 +200,18 @@ export class MemberDigests {
   }
 
   async #compare(): Promise<void> {
-    const { host, name } = this.#setup;
+    const { host, name, machine } = this.#setup;
     const members = await findMembers<CheckedMember>(host, name);
     if (members.size > 1) await new Comparison(host, name.group, members, {}, BACKGROUND_PAUSE).run();
+    else if (hooksOf(machine).digest !== undefined) await this.#digestAlone();
+  }
+
+  /** The digest of a table also shows whether its state can be stored. */
+  async #digestAlone(): Promise<void> {
+    const { host, self: id } = this.#setup;
+    this.answer({ kind: 'digest-expect', id });
+    this.#begin(id);
+    while (this.answer({ kind: 'digest-continue', id }).kind === 'digest-working') await host.sleep(BACKGROUND_PAUSE);
+    this.#drop(id);
   }
 }

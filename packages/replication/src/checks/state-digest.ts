@@ -8,7 +8,7 @@ import { deserialize } from 'node:v8';
 import { crc32 } from 'node:zlib';
 import { instanceParts, isInstance } from '@troupe/protocol';
 import { plainFromBytes, plainToBytes, snapshotInTurns } from '@troupe/state-machine';
-import { isPaged } from '@troupe/state-machine/internal';
+import { hooksOf, isPaged } from '@troupe/state-machine/internal';
 import type { AnyMachine } from './check-messages.ts';
 
 export interface StateDigest {
@@ -24,7 +24,7 @@ export interface StateDigest {
 
 /** A larger snapshot takes too long to write or decode in one step. */
 export const ONE_STEP_BYTES_MAX = 4 << 20;
-/** Raise it with every change to the hashes. */
+/** Raise it, and the format of `ReplayCheck`, with every change to the hashes. */
 const FORMAT = 2;
 const STEP = { items: 16, bytes: 1 << 16 } as const;
 /** From this length on, a native call is faster than a loop. */
@@ -35,6 +35,8 @@ const V8_HEADER = 0xff;
 /** Hashes the state as it is at the first step. */
 export function* digestOf(machine: AnyMachine, state: unknown): Generator<void, StateDigest, void> {
   const scheme = `${FORMAT} ${machine.version}`;
+  const { digest } = hooksOf(machine);
+  if (digest !== undefined) return { scheme: `${scheme} graph`, values: yield* digest(state), bytes: undefined };
   if (machine.digestItems === undefined) {
     const parts = yield* snapshotInTurns(machine, state);
     // A new snapshot format needs no new version, so the code that writes it is part of the scheme.
@@ -89,7 +91,8 @@ function hashOfDecoded(parts: readonly Uint8Array[]): number | undefined {
   return undefined;
 }
 
-function mix(hash: number, value: number): number {
+/** Adds a 32-bit value to a hash. */
+export function mix(hash: number, value: number): number {
   const first = Math.imul(Math.imul(hash, 0x9e3779b1) ^ value, 0x85ebca6b);
   const second = Math.imul(first ^ (first >>> 15), 0xc2b2ae35);
   return second ^ (second >>> 16);

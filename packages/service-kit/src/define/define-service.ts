@@ -1,6 +1,7 @@
 /** Gives a user's core the life cycle of Troupe's own services. */
 
 import {
+  type Context,
   type CoreDefinition,
   type CoreSettings,
   defineCore,
@@ -11,6 +12,7 @@ import {
   optionInvalid,
 } from '@troupe/actors';
 import { mustBeFunction } from '@troupe/actors/host';
+import type { Companion } from '@troupe/actors/internal';
 import { type AnyShape, type Core, isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import type { Volume } from '@troupe/storage';
 import { openBackup } from '../backup/restore.ts';
@@ -26,10 +28,12 @@ import {
   type StorageOption,
 } from '../groups/placement.ts';
 import { type ReplaceRunning, startMembers } from '../groups/start-members.ts';
+import type { Lifetime } from '../lifetime.ts';
 import { watchStoreSize } from '../monitoring/service-monitor.ts';
 import { createdOnFirstUse, mustBeBoolean, serviceName } from '../options.ts';
 import { attachService, mustRunDefinition, startService } from '../service-handle.ts';
 import { storageHost } from '../volumes/storage-host.ts';
+import { type OpenStore, storeAt } from '../volumes/volume-storage.ts';
 import { CoreHandle, type RepeatSettings } from './core-handle.ts';
 import { isOwnReply, type Member, type MemberRef, memberCore } from './member-core.ts';
 import { memberStorage, raiseRestored, restoreLog, volumes, writeIdentity } from './member-storage.ts';
@@ -61,6 +65,16 @@ export interface ServiceSettings<S extends GroupShape, Details = undefined>
     margin: number,
     raise: (counter: number) => number,
   ) => S['Durable'];
+  /** @internal */
+  readonly checks?: ServiceChecks | undefined;
+}
+
+/** @internal Work on a core's state that needs the host. */
+export interface ServiceChecks {
+  /** Runs beside each incarnation of a member. */
+  companion(ctx: Context, state: unknown, store: OpenStore | undefined): Companion;
+  /** Called when this process has started its members. */
+  started(lifetime: Lifetime, members: ReadonlyMap<string, MemberRef>, local: readonly string[]): void;
 }
 
 /** The options of a service's `attach`. */
@@ -208,6 +222,7 @@ export function defineService<S extends GroupShape, Details = undefined>(
         const handle = new CoreHandle<S, Details>(lifetime, members, handleSettings, name);
         watchStoreSize(lifetime, name, storage);
         monitorService(lifetime, name, members, placement.isClustered);
+        settings.checks?.started(lifetime, members.refs, [...refs.keys()]);
         return handle;
       });
     },
@@ -231,7 +246,7 @@ function checkDefinition(core: Core<AnyShape>, settings: ServiceSettings<AnyShap
   if (core.fold !== undefined) mustBeFunction('core.fold', core.fold);
   if (core.rejectsOlderCopy !== undefined) mustBeBoolean('core.rejectsOlderCopy', core.rejectsOlderCopy);
   mustBeObject('the settings of defineService', settings);
-  mustHaveOnly('defineService', settings, ['version', 'tickMilliseconds', 'machine', ...FUNCTIONS]);
+  mustHaveOnly('defineService', settings, ['version', 'tickMilliseconds', 'machine', 'checks', ...FUNCTIONS]);
   if (settings.version !== undefined) mustBeName('version', settings.version);
   for (const key of FUNCTIONS) if (settings[key] !== undefined) mustBeFunction(key, settings[key]);
   if (settings.raiseCounters !== undefined) mustBeFunction('core.fold', core.fold);
@@ -245,7 +260,7 @@ function defineMember(
   core: Core<AnyShape>,
   settings: ServiceSettings<AnyShape, unknown> & { readonly version: string },
 ): CoreDefinition<Member> {
-  const { version, status, tickMilliseconds = 1, machine, memberEnded, unheard } = settings;
+  const { version, status, tickMilliseconds = 1, machine, memberEnded, unheard, checks } = settings;
   const member = memberCore(core, Math.ceil(PAUSE_MAX / tickMilliseconds) as Ticks, status);
   const wrap = (request: unknown): Member['Request'] => ({ kind: 'request', request });
   return defineCore<Member>(meta, name, member, {
@@ -262,6 +277,10 @@ function defineMember(
             storageHost(owner),
           ),
     ...(machine && { machine: machine as Machine<Member> }),
+    ...(checks && {
+      companion: (ctx, { options }, _machine, state) =>
+        checks.companion(ctx, (state as Member['State']).core, storeAt((options as Member['Options']).storeLocation)),
+    }),
     ...(memberEnded && { memberEnded: (id) => wrap(memberEnded(id)) }),
     unheard(reply) {
       const request = isOwnReply(reply) ? undefined : unheard?.(reply);

@@ -103,6 +103,7 @@ export function memberStorage(
     const log = new RecordLog(core, store, { foreign, values });
     log.beforeCompaction = () => copier.beforeCompaction(store);
     return {
+      store,
       async load() {
         if (store.get('started') !== undefined) {
           const durable = await stepByStep(host, log.loadIncrementally());

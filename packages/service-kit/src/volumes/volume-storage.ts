@@ -7,12 +7,14 @@
  */
 import type { CoreStorage } from '@troupe/actors';
 import { type CoreShape, isTroupeError, TroupeError } from '@troupe/protocol';
-import type { Volume } from '@troupe/storage';
+import type { LogStore, Volume } from '@troupe/storage';
 import type { OpenVolume, StoreLocation } from './location.ts';
 import type { Volumes } from './volumes.ts';
 
 /** The contents of a volume, as the records of a core. */
 export interface VolumeRecords<S extends CoreShape> {
+  /** @internal The store for `storeAt`. */
+  readonly store?: LogStore;
   /** Returns the durable state that the records add up to. */
   load(): S['Durable'] | undefined | Promise<S['Durable'] | undefined>;
   /** Writes records in order. They become durable with the volume's next sync. Returns undefined if it finished synchronously. */
@@ -32,6 +34,16 @@ const FINAL: ReadonlySet<string> = new Set([
   'TROUPE_STORAGE_VERSION',
 ]);
 
+const openStores = new WeakMap<StoreLocation, OpenStore>();
+
+/** Returns a store of a running member, or undefined while its volume is being reopened. */
+export type OpenStore = () => LogStore | undefined;
+
+/** Gives access to a store of the member whose options have this location object. A member in memory has none. */
+export function storeAt(location: StoreLocation | null | undefined): OpenStore | undefined {
+  return location ? openStores.get(location) : undefined;
+}
+
 /**
  * Returns a `storage` for `defineCore` that keeps its records in an existing volume.
  *
@@ -50,6 +62,7 @@ export function volumeStorage<S extends CoreShape>(
   /** The rejected writes are still in the volume's memory. */
   let isFull = false;
   let opened: { readonly volume: Volume; readonly records: VolumeRecords<S> } | undefined;
+  openStores.set(location, () => (isClosed ? undefined : opened?.records.store));
 
   const isFinal = (failure: unknown): boolean =>
     isTroupeError(failure) &&

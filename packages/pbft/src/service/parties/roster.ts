@@ -119,6 +119,10 @@ export function clientNameOf({ replicas }: Roster, party: string): string {
   return replicas.some(({ name }) => name === party) ? party + CLIENT_SUFFIX : party;
 }
 
+/** Returns the replicas by the names in their parties' requests. */
+export const replicasByClient = (replicas: readonly string[]): Map<string, string> =>
+  new Map(replicas.map((name) => [name + CLIENT_SUFFIX, name]));
+
 /**
  * Returns the key set of one party. Each replica is also a client, with the same keys.
  *

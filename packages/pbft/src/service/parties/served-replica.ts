@@ -14,7 +14,14 @@ import { reportOf } from './direct-records.ts';
 import type { Party } from './party.ts';
 import { clientNameOf } from './roster.ts';
 
-const REPORTS: readonly unknown[] = ['status', 'proofs', 'list-problems'];
+const REPORTS: readonly unknown[] = [
+  'status',
+  'proofs',
+  'list-problems',
+  'list-samples',
+  'applied-position',
+  'table-format',
+];
 /** Each record may cause a disk write, so a party's further records are ignored for this long. @units milliseconds */
 const RECORD_INTERVAL = 100;
 

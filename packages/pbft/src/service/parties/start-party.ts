@@ -1,4 +1,5 @@
 /** `start` with a roster: one replica, whose peers are behind direct links. */
+
 import { optionInvalid } from '@troupe/actors';
 import { TroupeError } from '@troupe/protocol';
 import { type ClientOwner, checkStorage, mustBeBoolean, type StorageOption, startService } from '@troupe/service-kit';
@@ -8,6 +9,7 @@ import { Acceptor, reservePort } from '../links/acceptor.ts';
 import { parseAddress } from '../links/transport.ts';
 import { monitorGroup } from '../monitor.ts';
 import type { ReplicaRef } from '../replica.ts';
+import { superviseReplicas } from '../replica-checks.ts';
 import { openRestore, startReplicas } from '../start-replicas.ts';
 import { agreedPoint } from './agreed-restore.ts';
 import { reportChannel } from './direct-records.ts';
@@ -84,11 +86,17 @@ export async function startParty<Command, Query, Result, Answer>(
     const served = servedReplica(lifetime, party, replica);
     const acceptor = new Acceptor(host, party.transport, group.group, roster, served, server);
     lifetime.defer(() => acceptor.close());
+    const endpoints = party.endpoints().set(self, replica);
+    superviseReplicas(lifetime, machine.stateMachine, endpoints, {
+      local: [self],
+      faults: group.faults,
+      isOnDisk: storage !== 'memory',
+    });
     const handle = new PbftHandle<Command, Query, Result, Answer>({
       lifetime,
       group,
       keys: settings.clientKeys,
-      replicas: party.endpoints().set(self, replica),
+      replicas: endpoints,
       events,
       version: machine.version,
       ownsGroup: false,

@@ -24,6 +24,7 @@ export function diskStorage(
     // After a reopen, the version that `load` wrote may have been lost with the failed sync.
     if (isLoaded && machine !== undefined) records.runs(machine);
     return {
+      store,
       async load() {
         const durable = await stepByStep(host, records.loadIncrementally());
         const { cluster, self } = durable;

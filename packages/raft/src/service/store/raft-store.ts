@@ -326,7 +326,7 @@ export function isUnused(volume: Volume): boolean {
   return volume.stores().every((name) => {
     if (name !== STORE_NAME) return false;
     const store = volume.open(name);
-    return store.lastIndex === 0 && store.names().every((value) => value === 'identity' || value === 'machine');
+    return store.lastIndex === 0 && store.names().every((value) => ['identity', 'machine', 'results'].includes(value));
   });
 }
 

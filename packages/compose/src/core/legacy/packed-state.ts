@@ -1,6 +1,6 @@
 /**
- * The stored form of a table's state. Serialization turns an object that the state holds twice into two copies, and a
- * restored member would then differ from the others. This form lists such objects, and also the dates.
+ * A table's state as release 0.4 stores it: a tree, with a list of its dates and of the objects that it holds twice. It is
+ * still written beside members of that release, because they install these snapshots and PBFT compares their bytes.
  */
 import { PLAIN_DEPTH_MAX } from '@troupe/protocol';
 import { copyValue, isBuiltIn, isRecord, localPrototypeOf } from '@troupe/protocol/internal';

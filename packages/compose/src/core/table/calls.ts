@@ -1,0 +1,116 @@
+/** The calls of a table and their replies, as all four engines carry them. Release 0.4 ignores the added fields. */
+import { isTroupeError } from '@troupe/protocol';
+import { copyValue } from '@troupe/protocol/internal';
+import { type AnyTable, type HandlerRequest, has, run, unknownHandler } from '../handlers.ts';
+import { copy, failed, type HandlerReply } from '../outcome.ts';
+import { ReadView } from './read-view.ts';
+import type { TableContext } from './table-context.ts';
+import { CODEC_FORMAT, finishScansNow, type TableState } from './table-state.ts';
+import { decode, pack } from './values.ts';
+
+/** @internal */
+export interface Table {
+  readonly init: () => unknown;
+  readonly on: AnyTable;
+  readonly reads: AnyTable;
+}
+
+/** @internal */
+export interface Stamp {
+  readonly time: number;
+  readonly seed: string;
+  /** `CODEC_FORMAT`, once no member of release 0.4 runs. */
+  readonly format: number;
+}
+
+/** @internal A call from release 0.4 or from `handle.propose` has no stamp. */
+export type TableCall = HandlerRequest & Partial<Stamp>;
+/** @internal */
+export type TableReply = HandlerReply | { readonly encoded: Uint8Array };
+
+/** The handler of a call whose payload is `[handler, bytes]`. Release 0.4 fails on it, rather than misread it. */
+export const ENCODED = 'troupe/encoded';
+
+/** Returns the source text of the functions that a table's state depends on. */
+export const codeOf = ({ init, on }: Table): string => `${init}${Object.entries(on)}`;
+
+/** Copies a request into plain data. @throws TROUPE_NOT_PLAIN_DATA */
+export function packRequest({ handler, payload }: HandlerRequest, mayEncode: boolean): HandlerRequest {
+  const packed = mayEncode ? pack(payload, 'payload') : { copy: copy(payload) };
+  return 'copy' in packed ? { handler, payload: packed.copy } : { handler: ENCODED, payload: [handler, packed] };
+}
+
+export const unpackReply = (reply: TableReply): HandlerReply =>
+  'encoded' in reply ? (decode(reply.encoded) as HandlerReply) : reply;
+
+const handlerOf = ({ handler, payload }: HandlerRequest): string =>
+  handler === ENCODED ? (payload as [string])[0] : handler;
+const payloadOf = ({ handler, payload }: HandlerRequest): unknown =>
+  handler === ENCODED ? decode((payload as [string, Uint8Array])[1]) : copy(payload);
+
+/**
+ * @param mayEncode whether the reply may be encoded
+ * @throws TROUPE_UNKNOWN_HANDLER, because a member that skipped a stored call would diverge
+ */
+export function write(
+  { on }: Table,
+  state: TableState,
+  call: TableCall,
+  context: TableContext,
+  mayEncode: boolean,
+): TableReply {
+  const handler = handlerOf(call);
+  if (!has(on, handler)) throw unknownHandler(handler, on);
+  finishScansNow(state);
+  if (call.format === CODEC_FORMAT) state.format = CODEC_FORMAT;
+  state.runs.set(handler, (state.runs.get(handler) ?? 0) + 1);
+  if (!mayEncode) return run(on, state, call, context);
+  return replyOf(handler, () => on[handler]?.(state.data, payloadOf(call), context));
+}
+
+export function read(
+  { reads }: Table,
+  { data }: TableState,
+  call: TableCall,
+  context: TableContext,
+  mayEncode: boolean,
+): TableReply {
+  const handler = handlerOf(call);
+  const answer = (): unknown => {
+    if (!has(reads, handler)) throw unknownHandler(handler, reads);
+    const view = new ReadView(handler);
+    try {
+      return copyValue(reads[handler]?.(view.of(data), payloadOf(call), context));
+    } catch (error) {
+      if (view.violation !== undefined || isTroupeError(error)) throw error;
+      // Native functions such as `structuredClone` reject proxies.
+      return reads[handler]?.(data, payloadOf(call), context);
+    }
+  };
+  if (mayEncode) return replyOf(handler, answer);
+  try {
+    return { value: copy(answer()) };
+  } catch (error) {
+    return failed(error, handler);
+  }
+}
+
+function replyOf(handler: string, compute: () => unknown): TableReply {
+  try {
+    return packReply({ value: compute() });
+  } catch (thrown) {
+    const { error } = failed(thrown, handler);
+    try {
+      return isTroupeError(thrown)
+        ? packReply({ error: { ...error, data: copyValue(thrown.data) as never } })
+        : { error };
+    } catch {
+      return { error };
+    }
+  }
+}
+
+function packReply(reply: HandlerReply): TableReply {
+  const packed = pack(reply, 'reply');
+  return 'copy' in packed ? (packed.copy as HandlerReply) : { encoded: packed };
+}

@@ -1,0 +1,229 @@
+/**
+ * Runs a table above a durable broadcast. A checkpoint or a digest of a large state takes many steps. Events from the
+ * broadcast wait meanwhile, and the broadcast itself keeps running.
+ */
+import type {
+  DurableBroadcastIndication,
+  DurableBroadcastReply,
+  DurableBroadcastRequest,
+  DurableDelivery,
+} from '@troupe/broadcast';
+import {
+  assertDefined,
+  type Core,
+  type Effects,
+  type NodeId,
+  type RequestEvent,
+  type RequestId,
+  type Shape,
+  type Ticks,
+  TroupeError,
+} from '@troupe/protocol';
+import { copyValue, drawNonce, reportProblem } from '@troupe/protocol/internal';
+import { FORMAT, guarded, type HandlerRequest, has, unknownHandler } from '../handlers.ts';
+import { afterWrite, copy, failed, type HandlerReply } from '../outcome.ts';
+import {
+  ENCODED,
+  packRequest,
+  read,
+  type Stamp,
+  type Table,
+  type TableCall,
+  type TableReply,
+  unpackReply,
+  write,
+} from './calls.ts';
+import { tableContext } from './table-context.ts';
+import { CODEC_FORMAT, restoredTable, type StoredTable, storedForm, type TableState } from './table-state.ts';
+
+/** The handler of the request for a durable checkpoint. */
+export const SAVE = 'troupe/save';
+
+/** What a service adds to the core of a member. Without it, `time` is in ticks and nothing is checked. */
+export interface TableHost {
+  wall(): number;
+  /** Whether all members read `CODEC_FORMAT`. */
+  isUpgraded(): boolean;
+  /** Whether a write with this time must wait for a later step. */
+  holds(time: number): boolean;
+  onResult(reply: TableReply): void;
+  onCheckpoint(): void;
+  onRestored(): void;
+}
+
+/** By the state of a layer. */
+export const tableHosts: WeakMap<object, TableHost> = new WeakMap();
+/** The checkpoints in progress. A copy of a layer's state begins its checkpoint again. */
+const checkpoints = new WeakMap<object, Generator<void, StoredTable, void>>();
+
+/** `oldest` is the origin's first call that still needs its reply. A read broadcasts null, to find its position. */
+type Command = readonly [sequence: number, oldest: number, handler: string, payload: unknown, stamp?: Stamp] | null;
+/** @internal By origin and sequence number. An origin that catches up from another member's checkpoint finds its replies here. */
+type Replies = Map<NodeId, Map<number, TableReply>>;
+
+/** @internal */
+type Task =
+  | DurableBroadcastIndication<unknown>
+  | { readonly kind: 'replied'; readonly token: number; readonly reply: DurableBroadcastReply }
+  | { readonly kind: 'checkpoint'; readonly token?: number };
+
+/** @internal The optional fields are missing from a system snapshot of release 0.4. */
+export type TableLayer<State = unknown, Request = HandlerRequest> = Shape<{
+  Options: { readonly self: NodeId };
+  State: TableState<State> & {
+    readonly self: NodeId;
+    readonly pending: Map<number, { readonly id: RequestId | null; readonly read: TableCall | null }>;
+    replies: Replies;
+    oldest: number;
+    next: number;
+    nonce?: number;
+    /** The index of the last delivery that the state reflects. */
+    index?: number;
+    tasks?: Task[];
+    hasFailedCheckpoint?: boolean;
+  };
+  Request: Request;
+  Reply: HandlerReply;
+  Timer: 'continue';
+  Token: number;
+  LowerRequest: DurableBroadcastRequest<unknown>;
+  LowerReply: DurableBroadcastReply;
+  LowerIndication: DurableBroadcastIndication<unknown>;
+}>;
+
+type State = TableLayer['State'];
+type Out = Effects<TableLayer>;
+
+export function layerOf(name: string, table: Table): Core<TableLayer> {
+  return {
+    name,
+    init: ({ self }) => ({
+      format: FORMAT,
+      ...guarded(table.init()),
+      replies: new Map(),
+      self,
+      pending: new Map(),
+      oldest: 0,
+      next: 0,
+    }),
+    step(state, event, out) {
+      const tasks = (state.tasks ??= []);
+      const isWaiting = tasks.length > 0 && event.kind !== 'timeout';
+      if (event.kind === 'start' && (event.restarted || tableHosts.has(state))) state.nonce = drawNonce(out);
+      if (event.kind === 'request') onRequest(table, state, event, out);
+      if (event.kind === 'replied') tasks.push({ kind: 'replied', token: event.token, reply: event.reply });
+      if (event.kind === 'indication') tasks.push(event.indication);
+      if (!isWaiting) runTasks(table, state, tasks, out);
+    },
+  };
+}
+
+function runTasks(table: Table, state: State, tasks: Task[], out: Out): void {
+  let done = 0;
+  for (let task = tasks[0]; task !== undefined && runTask(table, state, task, out); task = tasks[done])
+    if (task.kind === 'deliver' && task.isCheckpointDue) tasks[done] = { kind: 'checkpoint' };
+    else done++;
+  tasks.splice(0, done);
+  if (tasks.length > 0) out.setTimer('continue', 0 as Ticks);
+}
+
+/** Returns false if the task needs another step. */
+function runTask(table: Table, state: State, task: Task, out: Out): boolean {
+  if (task.kind === 'deliver') return deliver(table, state, task);
+  if (task.kind === 'checkpoint') return checkpoint(state, task.token, out);
+  if (task.kind === 'replied') onReplied(table, state, task.token, task.reply, out);
+  if (task.kind === 'restore') {
+    const stored = task.state as StoredTable & { readonly replies: Replies };
+    Object.assign(state, restoredTable(stored), { replies: copyValue(stored.replies), index: task.index });
+    tableHosts.get(state)?.onRestored();
+  }
+  return true;
+}
+
+function onRequest(
+  { on, reads }: Table,
+  state: State,
+  { id, request, now }: RequestEvent<HandlerRequest>,
+  out: Out,
+): void {
+  const isRead = has(reads, request?.handler);
+  if (!isRead && !has(on, request?.handler)) {
+    if (request?.handler !== SAVE)
+      return out.reply(id, failed(unknownHandler(request?.handler, { ...on, ...reads }), ''));
+    state.pending.set(state.next, { id, read: request });
+    return void state.tasks?.push({ kind: 'checkpoint', token: state.next++ });
+  }
+  const host = tableHosts.get(state);
+  const isUpgraded = host?.isUpgraded();
+  let call: HandlerRequest;
+  try {
+    call = packRequest(request, isUpgraded ?? true);
+  } catch (error) {
+    return out.reply(id, failed(error, request.handler));
+  }
+  const sequence = state.next++;
+  const time = host?.wall() ?? now;
+  // Without a host, the releases of the other members are unknown.
+  const format = isUpgraded || call.handler === ENCODED ? CODEC_FORMAT : FORMAT;
+  const stamp = { time, seed: `${state.self} ${state.nonce ?? 0} ${sequence}`, format };
+  state.pending.set(sequence, { id, read: isRead ? { ...call, ...stamp } : null });
+  const message: Command = isRead ? null : [sequence, state.oldest, call.handler, call.payload, stamp];
+  out.request({ kind: 'broadcast', message }, sequence);
+}
+
+function deliver(table: Table, state: State, { from, message, index }: DurableDelivery<unknown>): boolean {
+  if (message !== null) {
+    const [sequence, oldest, handler, payload, stamp] = message as NonNullable<Command>;
+    const { time = 0, seed = `${from} ${sequence}`, format = FORMAT } = stamp ?? {};
+    const host = tableHosts.get(state);
+    if (host?.holds(time)) return false;
+    const kept = state.replies.get(from) ?? new Map<number, TableReply>();
+    // Sequence numbers start again when the origin restarts.
+    for (const earlier of kept.keys()) {
+      if (earlier >= oldest && earlier < sequence) break;
+      kept.delete(earlier);
+    }
+    // Only the origin reads the reply.
+    const reply = write(table, state, { handler, payload, format }, tableContext(time, seed), stamp !== undefined);
+    state.replies.set(from, kept.set(sequence, reply));
+    host?.onResult(reply);
+  }
+  state.index = index;
+  return true;
+}
+
+function checkpoint(state: State, token: number | undefined, out: Out): boolean {
+  const work = checkpoints.get(state) ?? storedForm(state);
+  let problem = '';
+  try {
+    checkpoints.set(state, work);
+    const { done, value } = work.next();
+    if (!done) return false;
+    tableHosts.get(state)?.onCheckpoint();
+    const stored = { ...value, replies: copyValue(state.replies) };
+    out.request({ kind: 'checkpoint', index: state.index ?? 0, state: stored, flush: token !== undefined }, token);
+  } catch (error) {
+    problem = `A checkpoint failed, so the log of the broadcast will fill up. ${(error as Error).message}`;
+    const reply = { kind: 'rejected', reason: 'invalid', detail: problem } as const;
+    if (token !== undefined) state.tasks?.push({ kind: 'replied', token, reply });
+  }
+  if (problem !== '' || state.hasFailedCheckpoint) reportProblem(out, 'checkpoint', problem);
+  state.hasFailedCheckpoint = problem !== '';
+  checkpoints.delete(state);
+  return true;
+}
+
+function onReplied(table: Table, state: State, sequence: number, reply: DurableBroadcastReply, out: Out): void {
+  const { pending, replies, self } = state;
+  const { id, read: call } = assertDefined(pending.get(sequence), 'a reply to a pending broadcast');
+  pending.delete(sequence);
+  while (state.oldest < state.next && !pending.has(state.oldest)) state.oldest++;
+  if (reply.kind === 'rejected') {
+    const code = reply.reason === 'log-full' ? 'TROUPE_SERVICE_OVERLOADED' : 'TROUPE_VALUE_REFUSED';
+    out.reply(id, failed(new TroupeError(code, reply.detail), ''));
+  } else if (call === null) {
+    const kept = assertDefined(replies.get(self)?.get(sequence), 'an accepted call to have a reply');
+    out.reply(id, afterWrite(unpackReply(copy(kept))));
+  } else if (call.handler === SAVE) out.reply(id, { value: true });
+  else out.reply(id, unpackReply(read(table, state, call, tableContext(call.time ?? 0, call.seed ?? ''), true)));
+}

@@ -1,0 +1,74 @@
+/** The state of a table at one member, and its stored form. */
+import { atOnce, plainSize } from '@troupe/state-machine';
+import { FORMAT, mustHaveFormat } from '../handlers.ts';
+import { type PackedState, packState, unpackState } from '../legacy/packed-state.ts';
+import { decode, encodeInTurns } from './values.ts';
+
+/** The version of the calls and checkpoints that use the codec. */
+export const CODEC_FORMAT = 2;
+
+/** @internal */
+export interface TableState<State = unknown> {
+  /** A call raises it, so that all members change the format of their checkpoints at the same position. */
+  format: number;
+  data: State;
+  /** How often each handler in `on` has run. */
+  runs: Map<string, number>;
+}
+
+export type StoredTable = TableState<Uint8Array | PackedState>;
+
+/** Returns the state as plain data. It must not change in the meantime. @throws TROUPE_NOT_PLAIN_DATA */
+export function* storedForm({ format, data, runs }: TableState): Generator<void, StoredTable, void> {
+  const packed = format === FORMAT ? packState(data) : undefined;
+  if (packed !== undefined && plainSize(packed.tree) !== null) return { format, data: packed, runs: new Map(runs) };
+  return { format: CODEC_FORMAT, data: yield* encodeInTurns(data, 'state'), runs: new Map(runs) };
+}
+
+/** @throws TROUPE_CORE_OPTIONS for a later format */
+export function restoredTable({ format, data, runs }: StoredTable): TableState {
+  if (format === CODEC_FORMAT) return { format, data: decode(data as Uint8Array), runs: new Map(runs) };
+  mustHaveFormat({ format });
+  return { format, data: unpackState(data as PackedState), runs: new Map(runs) };
+}
+
+/** The scans in progress. Each function does one step of its scan. */
+const scans = new WeakMap<TableState, Set<() => void>>();
+
+/** Runs work that reads the state over several turns. Handlers change the state in place, so a write finishes it first. */
+export function* scan<T>(state: TableState, work: Generator<void, T, void>): Generator<void, T, void> {
+  const steps = scans.get(state) ?? new Set();
+  let outcome = undefined as { readonly value: T } | { readonly error: unknown } | undefined;
+  const step = (): void => {
+    try {
+      const { done, value } = work.next();
+      if (done) outcome = { value };
+    } catch (error) {
+      outcome = { error };
+    }
+    if (outcome !== undefined) steps.delete(step);
+  };
+  scans.set(state, steps.add(step));
+  try {
+    for (step(); outcome === undefined; outcome ?? step()) yield;
+  } finally {
+    steps.delete(step);
+  }
+  if ('error' in outcome) throw outcome.error;
+  return outcome.value;
+}
+
+/** Returns the rest of the scans in progress, if there are any. */
+export function finishScans(state: TableState): Generator<void, void, void> | undefined {
+  const steps = scans.get(state);
+  return steps?.size ? runAll(steps) : undefined;
+}
+
+export function finishScansNow(state: TableState): void {
+  const rest = finishScans(state);
+  if (rest !== undefined) atOnce(rest);
+}
+
+function* runAll(steps: ReadonlySet<() => void>): Generator<void, void, void> {
+  for (const step of steps) while (steps.has(step)) yield step();
+}

@@ -1,0 +1,57 @@
+import { atOnce, snapshotInTurns } from '@troupe/state-machine';
+import { hooksOf } from '@troupe/state-machine/internal';
+import { expect, it } from 'vitest';
+import { machineOf } from './machine.ts';
+
+const machineWith = (init: () => unknown, on = {}) => machineOf({ init, on, reads: {} }, '1');
+
+it('restores dates, and an object that the state holds several times', () => {
+  const account = { opened: new Date(5), key: Uint8Array.of(1), tags: Object.create(null) };
+  const state = { list: [account], set: new Set([account]), map: new Map([[account, account.opened]]), last: [7] };
+  const machine = machineWith(() => state);
+  const restored = machine.restore(machine.snapshot(machine.create())).data as typeof state;
+  expect(restored).toStrictEqual(state);
+  const first = restored.list[0] as typeof account;
+  expect(restored.set.has(first)).toBe(true);
+  expect(restored.map.get(first)).toBe(first.opened);
+});
+
+it('restores a state with cycles', () => {
+  const state: unknown[] = [];
+  state.push(state, state);
+  const machine = machineWith(() => state);
+  const restored = machine.restore(machine.snapshot(machine.create())).data as unknown[];
+  expect(restored[1]).toBe(restored);
+});
+
+it('rejects an initial state that cannot be stored', () => {
+  expect(() => machineWith(() => ({ cache: new WeakMap() })).create()).toThrow('state.cache');
+});
+
+it('keeps a write out of the snapshot that is in progress', () => {
+  const rows = () => Array.from({ length: 5_000 }, (_, id) => ({ id, text: 'x'.repeat(100) }));
+  const machine = machineWith(rows, { drop: (state: unknown[]) => void state.pop() });
+  const state = machine.create();
+  const drop = () => machine.apply(state, { handler: 'drop', payload: null, format: 2 }, {} as never);
+  drop();
+  const work = snapshotInTurns(machine, state);
+  expect(work.next().done).toBe(false);
+  drop();
+  expect(machine.restore(Buffer.concat(atOnce(work))).data).toHaveLength(4_999);
+});
+
+it.each([1, 2])(
+  'gives a restored member the same checkpoints of format %i when the state holds a constant',
+  (format) => {
+    const plan = { fee: 0 };
+    const machine = machineWith(() => [], { add: (plans: object[]) => plans.push(plan) });
+    const running = machine.create();
+    const add = (state: typeof running) => machine.apply(state, { handler: 'add', payload: null, format }, {} as never);
+    add(running);
+    const restored = machine.restore(machine.snapshot(running));
+    hooksOf(machine).afterCheckpoint?.(running, machine.snapshot(running));
+    add(running);
+    add(restored);
+    expect(machine.snapshot(restored)).toEqual(machine.snapshot(running));
+  },
+);

@@ -1,0 +1,111 @@
+/** The work beside a replica's core that needs no quorum: its checks, its clean stop and the export of its state. */
+
+import { crc32 } from 'node:zlib';
+import type { CoreSettings } from '@troupe/actors';
+import type { Companion } from '@troupe/actors/internal';
+import type { NodeId, Ticks } from '@troupe/protocol';
+import { type CopyQuery, StateCopies } from '@troupe/replication';
+import {
+  type CheckRequest,
+  codeOf,
+  compareSamples,
+  memoryChecks,
+  ReplayCheck,
+  type Sample,
+  StateSamples,
+  saveAtStop,
+} from '@troupe/replication/internal';
+import type { Lifetime } from '@troupe/service-kit';
+import { storeAt } from '@troupe/service-kit/internal';
+import { type StateMachine, snapshotInTurns } from '@troupe/state-machine';
+import { hooksOf, ownSnapshots, runsUserCode, type Snapshots, snapshotPages } from '@troupe/state-machine/internal';
+import { isResuming, type PbftState } from '../core/state.ts';
+import type { PbftCommand, PbftReply, PbftResult } from '../index.ts';
+import type { Replica, ReplicaEndpoint, ReplicaOptions } from './replica.ts';
+import type { Running } from './replica-machine.ts';
+
+type AnyMachine = StateMachine<unknown, never, never, unknown, unknown>;
+type Request =
+  | CheckRequest
+  | { readonly kind: 'own-copy'; readonly query: CopyQuery }
+  | { readonly kind: 'table-format' };
+
+const START = { index: 0, time: 0 as Ticks } as const;
+
+export function replicaChecks(machine: AnyMachine): NonNullable<CoreSettings<Replica>['companion']> {
+  const snapshots = ownSnapshots(machine);
+  return (ctx, start, running: Running<unknown>, core): Companion => {
+    const memory = memoryChecks('pbft', machine)(ctx, start, running);
+    const store = storeAt((start.options as ReplicaOptions).store?.location);
+    const replay = store && runsUserCode(machine) ? new ReplayCheck(ctx, store, codeOf(machine)) : undefined;
+    const copies = (running.ownCopies = new StateCopies());
+    const isSettled = (): boolean => !running.isBusy && !isResuming(core as PbftState);
+    const maySample = (): boolean => isSettled() && running.copies?.isComplete !== false && copies.isComplete;
+    if (runsUserCode(machine))
+      running.samples = new StateSamples(ctx, () => (maySample() ? sampleOf(snapshots, running) : undefined));
+    return {
+      answer(request: Request | undefined) {
+        if (request?.kind === 'table-format')
+          return { isUpgraded: hooksOf(machine).isUpgraded?.(running.state) === true };
+        if (request?.kind !== 'own-copy')
+          return memory.answer(request) ?? replay?.answer(request) ?? running.samples?.answer(request);
+        if (request.query.kind === 'copy-begin' && (!isSettled() || running.samples?.holds())) return { kind: 'busy' };
+        try {
+          return copies.answer(request.query, running.at ?? START, () => snapshotPages(snapshots, running.state));
+        } catch (error) {
+          return { kind: 'failed', message: (error as Error | undefined)?.message };
+        }
+      },
+      onApplied(command: PbftCommand, result: PbftResult) {
+        memory.onApplied(command, result);
+        if (command.kind === 'snapshot') replay?.onSnapshot();
+        if (command.kind === 'restore') {
+          running.at = command.at;
+          running.result = undefined;
+          running.samples?.onRestored();
+          replay?.onRestored(command.at?.index ?? 0);
+        }
+        if (replay === undefined || command.kind !== 'execute' || result.kind !== 'results') return;
+        for (const [at, { index, isQuery }] of command.operations.entries())
+          if (!isQuery) replay.onResult(index, result.results[at]);
+      },
+      stop() {
+        memory.stop();
+        replay?.stop();
+        running.samples?.stop();
+      },
+    };
+  };
+}
+
+/** It hashes the bytes of a snapshot, because checkpoints must agree on those. */
+function* sampleOf(
+  snapshots: Snapshots<unknown>,
+  { state, at = START, result }: Running<unknown>,
+): Generator<void, Sample, void> {
+  let hash = 0;
+  for (const part of yield* snapshotInTurns(snapshots, state)) if (part.length > 0) hash = crc32(part, hash);
+  return { position: `${at.index}`, state: hash, result: result && crc32(result) };
+}
+
+/** Compares this process's replicas with the others, and saves their states before they stop. */
+export function superviseReplicas(
+  lifetime: Lifetime,
+  machine: AnyMachine,
+  replicas: ReadonlyMap<NodeId, ReplicaEndpoint>,
+  {
+    local,
+    faults,
+    isOnDisk,
+  }: { readonly local: readonly NodeId[]; readonly faults: number; readonly isOnDisk: boolean },
+): void {
+  if (!runsUserCode(machine)) return;
+  const members = { ids: () => replicas.keys(), local: () => local, find: (id: string) => replicas.get(id as NodeId) };
+  compareSamples(lifetime, members, faults);
+  if (!isOnDisk) return;
+  saveAtStop(lifetime, members, async (ask) => {
+    const reply = await ask<PbftReply>({ kind: 'save' });
+    if (reply?.kind === 'status') return true;
+    return reply?.kind === 'dropped' && reply.reason === 'overloaded' ? undefined : false;
+  });
+}

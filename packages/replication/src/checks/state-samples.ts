@@ -1,0 +1,166 @@
+/**
+ * Compares members that cannot order a marker, as on PBFT and on broadcasts. Each member hashes its state when it is idle,
+ * and before the first command of each period of the commands' time. Members therefore choose the same positions without
+ * messages. The process that has started a member fetches the samples, and gives that member its verdict.
+ */
+import type { Context } from '@troupe/actors';
+import { CoreProblems } from '@troupe/actors/internal';
+import { type Cancel, type ClientHost, clientHost, type Lifetime } from '@troupe/service-kit';
+import { askCheck, type CheckReply, type CheckRequest, type Sample, type StartedMembers } from './check-messages.ts';
+
+/** The shortest period. Longer ones are doubled from it, so that their boundaries coincide. @units milliseconds */
+const PERIOD_MIN = 1_000;
+/** A period is at least this multiple of the time that the last sample took. */
+const PERIOD_PER_WORK = 50;
+/** A further sample drops the oldest. */
+const SAMPLES_MAX = 16;
+const TURN_MILLISECONDS = 2;
+
+type Sampling = Generator<void, Sample, void>;
+
+/** @internal The member's side. */
+export class StateSamples {
+  readonly #host: ClientHost;
+  readonly #member: string | undefined;
+  readonly #topic: string;
+  readonly #problems: CoreProblems;
+  readonly #sample: () => Sampling | undefined;
+  #samples: Sample[] = [];
+  #work: Sampling | undefined;
+  #workMilliseconds = 0;
+  #period = PERIOD_MIN;
+  #time = 0;
+  #pausedUntil = 0;
+  /** The number of changes so far, and at the last sample. */
+  #changes = 0;
+  #sampled = 0;
+  #cancelTimer: Cancel | undefined;
+
+  /** @param sample returns undefined if the state cannot be hashed now */
+  constructor(ctx: Context, sample: () => Sampling | undefined, topic = 'state') {
+    this.#host = clientHost(ctx);
+    this.#member = ctx.name;
+    this.#topic = topic;
+    this.#problems = new CoreProblems(ctx);
+    this.#sample = sample;
+  }
+
+  /** Whether `holds` has work to do before a command with this time. */
+  isDue(time: number): boolean {
+    return this.#work !== undefined || Math.floor(time / this.#period) > Math.floor(this.#time / this.#period);
+  }
+
+  /** Call it before a change of the state, and again in later turns until it returns false. */
+  holds(time = 0): boolean {
+    if (!this.isDue(time)) return false;
+    this.#time = Math.max(this.#time, time);
+    // A member that is catching up passes many periods in a moment.
+    if (this.#work === undefined && this.#host.now() >= this.#pausedUntil) this.#begin();
+    return this.#advance();
+  }
+
+  onChanged(): void {
+    this.#changes++;
+    if (this.#cancelTimer === undefined) this.#sampleWhenIdle();
+  }
+
+  onRestored(): void {
+    this.stop();
+    this.#samples = [];
+    this.onChanged();
+  }
+
+  answer(request: CheckRequest | undefined): CheckReply | undefined {
+    if (request?.kind === 'sample-verdict') {
+      const others = request.differsFrom.join(', ');
+      const detail = `The member ${this.#member} has another state or result than ${others}. Check that all members run the same code, and that it is deterministic: it must not read the clock or draw random numbers.`;
+      this.#problems.report(this.#topic, others && detail);
+    } else if (request?.kind !== 'list-samples') return undefined;
+    return { kind: 'samples', samples: this.#samples };
+  }
+
+  stop(): void {
+    this.#cancelTimer = void this.#cancelTimer?.();
+    this.#work = void this.#work?.return(undefined as never);
+    this.#problems.clear();
+  }
+
+  #sampleWhenIdle(): void {
+    const changes = this.#changes;
+    this.#cancelTimer = this.#host.after(this.#work === undefined ? this.#period : 1, () => {
+      this.#cancelTimer = undefined;
+      if (this.#work === undefined && this.#changes === changes) this.#begin();
+      if (this.#advance() || this.#changes > this.#sampled) this.#sampleWhenIdle();
+    });
+  }
+
+  #begin(): void {
+    this.#work = this.#changes > this.#sampled ? this.#sample() : undefined;
+    if (this.#work !== undefined) [this.#sampled, this.#workMilliseconds] = [this.#changes, 0];
+  }
+
+  /** Returns whether work is left. */
+  #advance(): boolean {
+    if (this.#work === undefined) return false;
+    const begin = this.#host.now();
+    try {
+      let step = this.#work.next();
+      while (!step.done && this.#host.now() < begin + TURN_MILLISECONDS) step = this.#work.next();
+      if (!step.done) return true;
+      this.#samples = [...this.#samples, step.value].slice(-SAMPLES_MAX);
+      this.#problems.report(`${this.#topic} snapshot`, '');
+    } catch (error) {
+      this.#problems.report(`${this.#topic} snapshot`, `The member ${this.#member} ${cannotStore(error)}.`);
+    } finally {
+      this.#workMilliseconds += this.#host.now() - begin;
+    }
+    this.#work = undefined;
+    for (this.#period = PERIOD_MIN; this.#period < PERIOD_PER_WORK * this.#workMilliseconds; ) this.#period *= 2;
+    this.#pausedUntil = this.#host.now() + this.#period / 4;
+    return false;
+  }
+}
+
+/** Describes a failure to serialize the state, as the text after the member's name. */
+export const cannotStore = (error: unknown): string =>
+  `cannot store its state. ${(error as Error | undefined)?.message} Its next snapshot fails unless the state is corrected`;
+
+/** Compares the samples of this process's members with those of all others. @param faults how many members may lie */
+export function compareSamples(lifetime: Lifetime, { ids, local, find }: StartedMembers, faults = 0): void {
+  const { host } = lifetime;
+  const options = { timeout: PERIOD_MIN };
+  /** By member: the position of its latest sample, once all members have had it. */
+  const compared = new Map<string, string>();
+  const samplesOf = async (id: string): Promise<readonly [string, readonly Sample[]]> => {
+    const reply = await askCheck(host, find(id), { kind: 'list-samples' }, options);
+    return [id, reply?.kind === 'samples' && Array.isArray(reply.samples) ? reply.samples.slice(-SAMPLES_MAX) : []];
+  };
+  const compare = async (): Promise<void> => {
+    const own = await Promise.all(local().map(samplesOf));
+    if (own.every(([id, samples]) => samples.at(-1)?.position === compared.get(id))) return;
+    const all = await Promise.all([...ids()].map(samplesOf));
+    for (const [self, samples] of own) {
+      const peersAt = ({ position }: Sample) =>
+        all.flatMap(([id, theirs]) => {
+          const sample = theirs.find((each) => each?.position === position);
+          return sample && id !== self ? [{ id, sample }] : [];
+        });
+      const sample = samples.findLast((each) => peersAt(each).length > faults);
+      if (sample === undefined) continue;
+      const peers = peersAt(sample);
+      if (peers.length === all.length - 1) compared.set(self, sample.position);
+      const others = peers.filter((peer) => differ(sample, peer.sample)).map(({ id }) => id);
+      const differsFrom = others.length > faults && 2 * others.length > peers.length ? others : [];
+      await askCheck(host, find(self), { kind: 'sample-verdict', differsFrom }, options);
+    }
+  };
+  let cancel: Cancel | undefined;
+  const schedule = (): void => {
+    if (!lifetime.isClosed) cancel = host.after(PERIOD_MIN, () => void compare().then(schedule));
+  };
+  if (local().length > 0) schedule();
+  lifetime.onClose(() => cancel?.());
+}
+
+const differ = (a: Sample, b: Sample): boolean =>
+  a.state !== b.state || (a.result ?? b.result) !== (b.result ?? a.result);

@@ -1,0 +1,34 @@
+/** What Troupe's own machines tell a member beyond the `StateMachine` interface. */
+import type { Snapshots } from './incremental-snapshots.ts';
+import { isPaged } from './pages/paged-snapshots.ts';
+
+/** The key of a machine's `MachineHooks`. */
+export const HOOKS: unique symbol = Symbol('machine hooks');
+
+/** All but `isBuiltIn` belong to the machine of a `replicated` table. */
+export interface MachineHooks<State = unknown> {
+  /** Set if the machine runs none of the program's code. */
+  readonly isBuiltIn?: true;
+  /**
+   * PBFT must skip a command that throws, because a faulty client can send any command. It would therefore skip the stored
+   * calls of a removed handler, so its stores reject such a machine.
+   */
+  readonly handlers?: readonly string[];
+  /** The source text of the user's functions. */
+  readonly code?: string;
+  /** Removes any difference from a restored state that could show in the bytes of later PBFT checkpoints. */
+  afterCheckpoint?(state: State, checkpoint: Uint8Array): void;
+  /** Finishes the snapshots and digests in progress. Otherwise the next `apply` finishes them in one step. */
+  finishScans?(state: State): Generator<void, void, void> | undefined;
+  /** Hashes the state as it is at the first step. @throws if the state cannot be stored */
+  digest?(state: State): Generator<void, number, void>;
+  /** Whether release 0.4 can no longer read the snapshots. */
+  isUpgraded?(state: State): boolean;
+}
+
+/** Returns the hooks of a machine. A user's machine has none. */
+export const hooksOf = (machine: object): MachineHooks => Reflect.get(machine, HOOKS) ?? {};
+
+/** Whether a deployment can change the results of a machine's commands. */
+export const runsUserCode = <State>(machine: Snapshots<State>): boolean =>
+  !isPaged(machine) && !hooksOf(machine).isBuiltIn;

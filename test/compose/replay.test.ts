@@ -1,0 +1,101 @@
+import { createSystem } from 'troupe';
+import { nats } from 'troupe/nats';
+import { type ProcessWorld, RandomChooser } from 'troupe/sim';
+import { describe, expect, it } from 'vitest';
+import { repetitions } from '../repetitions.ts';
+import { allUp, replicas, simulateProcesses } from '../simulate.ts';
+import { keys, MEMBERS, original } from './fixtures/accounts.ts';
+import { edited } from './fixtures/accounts-edited.ts';
+import { faulty } from './fixtures/accounts-faulty.ts';
+
+describe.each(Object.keys(original.start))('%s', (engine) => {
+  const main =
+    (version: typeof original, isClustered = false) =>
+    async ({ name }: { name: string }) => {
+      const cluster = isClustered && { cluster: nats({ servers: 'nats://127.0.0.1', name: 'bank', process: name }) };
+      const system = await createSystem({ defaults: '0.4', ...cluster });
+      const placement = isClustered ? { processes: MEMBERS } : { nodes: replicas(MEMBERS, 'main') };
+      const options = {
+        ...placement,
+        storage: { directory: '/data', create: true },
+        ...(engine.endsWith('pbft') && { keys }),
+      };
+      const start = version.start[engine] as (typeof version.start)[string];
+      return { system, account: await start(system, options as never) };
+    };
+  type World = Pick<ProcessWorld<{ a: Awaited<ReturnType<ReturnType<typeof main>>> }>, 'call' | 'sleep'>;
+  const deposit = (world: World, amount: number) => world.call('a', ({ account }) => account.deposit(amount));
+  const total = (world: World) => world.call('a', ({ account }) => account.total());
+  const problems = async (world: World): Promise<string> => {
+    const { parts } = await world.call('a', ({ system }) => system.health());
+    return parts.flatMap(({ state, reason }) => (state === 'ok' ? [] : reason)).join('\n');
+  };
+
+  it.each(Array.from({ length: repetitions(4) }, (_, seed) => seed))(
+    'equals a plain object across stops, kills and edits, or reports the difference (seed %i)',
+    async (seed) => {
+      const chooser = new RandomChooser(seed);
+      const draw = (n: number) => chooser.choose('test', n);
+      await simulateProcesses({ seed, processes: { a: main(original) } }, async (world) => {
+        await allUp(world);
+        let version = original;
+        const plain = version.code.init();
+        const events = ['close and edit', 'stop and edit', 'kill', 'kill and edit', 'kill', 'stop'];
+        while (events.length > 0) {
+          for (let left = draw(6); left >= 0; left--) {
+            const amount = left === 0 ? 5_000 : draw(2_000);
+            expect(await deposit(world, amount)).toBe(version.code.deposit(plain, amount));
+          }
+          const [event] = events.splice(draw(events.length), 1) as [string];
+          const next = event.endsWith('edit') === (version === original) ? edited : original;
+          if (event.startsWith('close')) await world.call('a', ({ account }) => account.close());
+          if (event.startsWith('kill')) {
+            await world.sleep(500);
+            world.kill('a', { powerLoss: draw(2) === 0 });
+          }
+          await world.upgrade('a', main(next));
+          if (event === 'kill and edit' && (await total(world)) !== plain.total) {
+            expect(await problems(world)).toMatch(/other results.*start the previous code/);
+            await world.upgrade('a', main(version));
+          } else version = next;
+          expect(await total(world), event).toBe(plain.total);
+          expect(await problems(world), event).not.toMatch(/other results|another state/);
+        }
+        await world.sleep(4_000);
+        expect(await problems(world)).toBe('');
+      });
+    },
+  );
+
+  it('warns of an edit after a kill that came right after a reply', async () => {
+    const { logs } = await simulateProcesses({ processes: { a: main(original) } }, async (world) => {
+      await allUp(world);
+      await deposit(world, 5_000);
+      world.kill('a', { powerLoss: true });
+      await world.upgrade('a', main(edited));
+    });
+    expect(JSON.stringify(logs)).toContain('its code has changed');
+  });
+
+  it('keeps its past when all processes stop together for an edit', async () => {
+    await simulateProcesses({ processes: replicas(MEMBERS, main(original, true)) }, async (world) => {
+      await allUp(world);
+      await deposit(world, 5_000);
+      await Promise.all(MEMBERS.map((name) => world.stop(name)));
+      await Promise.all(MEMBERS.map((name) => world.upgrade(name, main(edited, true))));
+      expect(await deposit(world, 5_000)).toBe(6_000);
+      await world.sleep(4_000);
+      for (const name of MEMBERS) expect(await world.call(name, ({ account }) => account.total())).toBe(6_000);
+      expect(await problems(world)).toBe('');
+    });
+  });
+
+  it.each([1, 10])('reports members that disagree within seconds, during %i writes', async (count) => {
+    const { logs } = await simulateProcesses({ processes: { a: main(faulty) } }, async (world) => {
+      await allUp(world);
+      for (let left = count; left > 0; left--) await Promise.all([deposit(world, 1), world.sleep(4_000 / count)]);
+      expect(await problems(world)).toMatch(/another state.*deterministic/);
+    });
+    expect(JSON.stringify(logs)).toContain('deterministic');
+  });
+});
