@@ -194,7 +194,8 @@ class PackageCheck {
     for (const name of declared) {
       if (!this.#imported.has(name)) this.#found(path, undefined, `declares ${name}, which no shipped source imports`);
     }
-    const siblings = this.#input.packages.filter((other) => declared.includes(other.manifest.name));
+    const used = { ...manifest.dependencies, ...manifest.peerDependencies };
+    const siblings = this.#input.packages.filter((other) => other.manifest.name in used);
     const expected = siblings.map((sibling) => sibling.id).sort();
     if (expected.join() !== [...references].sort().join()) {
       const got = references.join(', ');
