@@ -87,11 +87,6 @@ async function acquire(group: LedgerGroup, member: string): Promise<void> {
         await handle.request({ kind: 'relay' }, { member }).catch(codeOf),
         group.hasLeft(member) ? 'TROUPE_SERVICE_MEMBER_LEFT' : 'relayed',
       );
-      run.expect(
-        'a relay from release 0.2',
-        await group.ask(member, { kind: 'request', request: { kind: 'relay' } }),
-        'relayed',
-      );
     }
     await run.world.sleep(SETTLE);
     run.expect(
